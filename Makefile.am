@@ -1,5 +1,5 @@
-# One Makefile for the whole tree. Each folder lists its own files in its files.mk; this file holds
-# what they share. Code includes its headers by folder: "base/bytes.h", "raft/rlog.h", <raft.h>.
+# This is the only Makefile for the tree. Each directory lists its files in its own files.mk, and this file contains
+# the shared settings. Headers are included with their directory: "base/bytes.h", "raft/rlog.h", <raft.h>.
 
 AM_CPPFLAGS = -I$(srcdir)/src -Isrc -I$(srcdir) $(RAFT_CPPFLAGS) -D_GNU_SOURCE -UNDEBUG
 AM_CFLAGS = $(HF_CFLAGS) $(HF_HARDEN) $(HF_SANITIZE) -pthread \
@@ -7,7 +7,7 @@ AM_CFLAGS = $(HF_CFLAGS) $(HF_HARDEN) $(HF_SANITIZE) -pthread \
 	$(ZLIB_CFLAGS) $(INIH_CFLAGS) $(EXPAT_CFLAGS) $(CHECK_CFLAGS)
 AM_LDFLAGS = $(HF_LDFLAGS) $(HF_SANITIZE) -pthread
 
-# Without "u", which deterministic archives ignore with a warning.
+# Omit the "u" flag, which ar ignores with a warning when it creates deterministic archives.
 ARFLAGS = cr
 
 bin_PROGRAMS =
@@ -18,8 +18,8 @@ check_LIBRARIES =
 EXTRA_DIST =
 CLEANFILES =
 
-# What a program links to use a folder's library: the library and everything below it, in the one
-# order that the layering allows. Arrows point down only.
+# Each variable lists a directory's library followed by all of its dependencies, in link order. A library depends only
+# on libraries that come after it.
 BASE_LIBS = src/base/libbase.a $(YAJL_LIBS) $(OPENSSL_LIBS)
 QUEUE_LIBS = src/queue/libqueue.a $(BASE_LIBS)
 RPC_LIBS = src/rpc/librpc.a $(QUEUE_LIBS)
@@ -47,7 +47,7 @@ SERVER_LIBS = src/server/libserver.a src/admin/commands/libadmin_commands.a src/
 	$(LIBEVENT_LIBS) $(LIBUV_LIBS) $(OPENSSL_LIBS) $(YAJL_LIBS) $(ZLIB_LIBS) $(INIH_LIBS) $(EXPAT_LIBS)
 CTL_LIBS = src/ctl/libctl.a src/ctl/commands/libctl_commands.a src/ctl/transport/libctl_transport.a src/ctl/cli/libcli.a \
 	src/client/libclient.a src/protocol/http/libhttp.a src/protocol/libprotocol.a src/rpc/librpc.a $(BASE_LIBS)
-# What a unit test adds to one of the above: $(UNIT_LIBS) comes last.
+# A unit test links one of these lists, followed by $(UNIT_LIBS).
 
 include $(srcdir)/src/base/files.mk
 include $(srcdir)/src/queue/files.mk
@@ -95,7 +95,7 @@ include $(srcdir)/tests/clients/files.mk
 include $(srcdir)/tests/drills/files.mk
 include $(srcdir)/deploy/files.mk
 
-# All test programs, without running them (tests/run does that).
+# Builds or lists all test programs. Use tests/run to run them.
 .PHONY: test-programs list-test-programs
 test-programs: $(check_PROGRAMS)
 list-test-programs:
@@ -104,20 +104,20 @@ list-test-programs:
 EXTRA_DIST += .ci .clang-format .gitattributes CHANGELOG.md LICENSE README.md deploy docs man src/net/README.md tests
 EXTRA_DIST += src/client/go src/client/js src/client/python
 
-# Only reads every file, for the warnings of another compiler than the one that builds: `make warnings CC=clang`.
+# Checks every file for warnings without building it. Use this with a second compiler: `make warnings CC=clang`.
 .PHONY: warnings
 warnings:
 	@$(MAKE) -s -k -j"$$(nproc)" -f $(srcdir)/tests/warnings.mk srcdir=$(srcdir) \
 	    CHECK='$(CC) $(DEFS) $(DEFAULT_INCLUDES) $(AM_CPPFLAGS) $(CPPFLAGS) $(AM_CFLAGS) $(CFLAGS)'
 
-# Whole folders bring along what was built or installed in them.
+# EXTRA_DIST copies entire directories, so remove the build products and installed packages that they contain.
 dist-hook:
 	find $(distdir) \( -name .deps -o -name .dirstamp -o -name node_modules -o -name __pycache__ \) -prune -exec rm -rf {} +
 	find $(distdir) \( -name '*.o' -o -name '*.pyc' -o -name package-lock.json \) -exec rm -f {} +
 	cd $(distdir) && rm -f $(check_PROGRAMS) $(MUTANTS) $(REPLICA_MUTANTS)
 	$(srcdir)/deploy/version --commit >$(distdir)/deploy/commit
 
-# The manual pages that are there.
+# Installs every manual page in man/.
 install-data-local:
 	@for page in $(srcdir)/man/*.[1-9]; do \
 	    test -f "$$page" || continue; \
@@ -131,6 +131,6 @@ uninstall-local:
 	    rm -f "$(DESTDIR)$(mandir)/man$${page##*.}/$${page##*/}"; \
 	done
 
-# `make distcheck` builds with the same Raft library, and installs the units too.
+# `make distcheck` builds with the Raft library of this build and also installs the systemd units.
 AM_DISTCHECK_CONFIGURE_FLAGS = --with-raft='$(RAFT_LIBS:/lib/libraft.a=)' \
 	--with-systemdsystemunitdir=$$dc_install_base/lib/systemd/system

@@ -1,4 +1,4 @@
-dnl Holdfast's configure script. deploy/build calls it with the right options; by hand:
+dnl Holdfast's configure script. deploy/build runs it with the right options. To run it by hand:
 dnl   autoreconf -i && mkdir build && cd build && ../configure --with-raft="$(../deploy/build-raft)"
 
 AC_PREREQ([2.69])
@@ -8,7 +8,7 @@ AC_CONFIG_AUX_DIR([build-aux])
 AM_INIT_AUTOMAKE([1.16 foreign subdir-objects dist-xz no-dist-gzip -Wall -Wno-portability])
 AM_SILENT_RULES([yes])
 
-# Ours rather than autoconf's "-g -O2", and set before the compiler is looked for.
+# Set the default CFLAGS before AC_PROG_CC, which would otherwise choose its own.
 : ${CFLAGS="-O2 -g"}
 AC_PROG_CC
 AM_PROG_AR
@@ -34,7 +34,7 @@ AS_CASE([$enable_sanitizers], [yes], [enable_sanitizers=address,undefined], [no]
 
 # --- flags -------------------------------------------------------------------------------------
 
-# hf_TRY_CFLAG(FLAG, VARIABLE): adds the flag to the variable if the compiler knows it.
+# hf_TRY_CFLAG(FLAG, VARIABLE) appends FLAG to VARIABLE if the compiler accepts it.
 AC_DEFUN([hf_TRY_CFLAG], [
   hf_saved_CFLAGS=$CFLAGS
   CFLAGS="$CFLAGS -Werror $1"
@@ -86,8 +86,8 @@ AM_CONDITIONAL([ENABLE_FUZZ], [test "x$enable_fuzz" = xyes])
 
 # --- libraries ---------------------------------------------------------------------------------
 
-# hf_NEED(VARIABLE, MODULES, NAME): a library that must be there; what is missing is collected, so
-# that one run of configure names everything.
+# hf_NEED(VARIABLE, MODULES, NAME) checks for a required library. Missing libraries are collected so that a single run
+# of configure reports all of them.
 hf_missing=
 AC_DEFUN([hf_NEED], [
   PKG_CHECK_MODULES([$1], [$2], [], [
@@ -107,11 +107,11 @@ AS_IF([test -n "$hf_missing"],
   [AC_MSG_ERROR([libraries are missing: run deploy/install-deps$hf_missing])])
 PKG_CHECK_MODULES([CHECK], [check >= 0.11], [],
   [AC_MSG_RESULT([no: the unit tests cannot be built before deploy/install-deps test])])
-# tests/unit/marks.c stands between the tests and check.
+# tests/unit/marks.c intercepts the calls of _mark_point() in the check library.
 CHECK_LIBS="-Wl,--wrap=_mark_point $CHECK_LIBS"
 
-# The Raft library: only from the given prefix. Its folder comes before the system's, so that an
-# older raft.h of the distribution is not picked up; the version is compared as well.
+# The Raft library is used only from the given prefix. Its include directory precedes the system directories so that
+# the distribution's older raft.h is not used. The version is also checked.
 AS_IF([test -z "$with_raft" || test "x$with_raft" = xyes || test "x$with_raft" = xno],
   [AC_MSG_ERROR([say where the Raft library is: --with-raft="\$(deploy/build-raft)" (deploy/build does it)])])
 AC_MSG_CHECKING([for raft 0.22.1 in $with_raft])
@@ -133,7 +133,7 @@ CPPFLAGS=$hf_saved_CPPFLAGS
 AC_SUBST([RAFT_CPPFLAGS])
 AC_SUBST([RAFT_LIBS])
 
-# systemd's folder for units, if there is one to install into.
+# The directory for systemd units. By default, no units are installed.
 AC_ARG_WITH([systemdsystemunitdir],
   [AS_HELP_STRING([--with-systemdsystemunitdir=DIR], [where the systemd unit goes (default: nowhere)])],
   [], [with_systemdsystemunitdir=no])

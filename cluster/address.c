@@ -1,4 +1,4 @@
-/* Addresses: from text to a socket address, and back. */
+/* Converts between address strings and socket addresses. */
 #include "cluster/address.h"
 
 #include <arpa/inet.h>
@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The port must be one to five digits, at most 65535. */
+/* Returns true if text has one to five digits and a value of at most 65535. */
 static bool
 is_port(const char *text)
 {
@@ -32,7 +32,7 @@ address_parse(const char *text, struct address *ret_address)
         if (end == NULL || end + 1 != colon)
             return ST_INVALID;
     } else if (memchr(text, ':', (size_t)(colon - text)) != NULL) {
-        return ST_INVALID; /* a bare v6 address is ambiguous */
+        return ST_INVALID; /* An IPv6 address without brackets is ambiguous. */
     }
     size_t length = (size_t)(end - host);
     if (length >= sizeof address.host)

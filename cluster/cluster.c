@@ -1,8 +1,8 @@
-/* Cluster: puts the parts together: who is a member, the listener, the links of others
- * to us (inbound.h), our links to them (peer.h), certificates (tls.h).
+/* Connects the membership with the listener, the inbound links (inbound.h), the
+ * outbound links (peer.h) and the certificates (tls.h).
  *
- * Invariants: peers holds each member once, never this node; none of the callbacks runs
- * inside a function of cluster.h, so those may be called from any callback. */
+ * The peers array contains each member once and never contains this node. No callback
+ * runs inside a function of cluster.h, so every callback may call those functions. */
 #include "cluster/cluster.h"
 
 #include "base/limits.h"
@@ -27,7 +27,7 @@ struct cluster {
     uv_loop_t *loop;
     struct cluster_callbacks callbacks;
     struct frame_hello own;
-    struct bytes hello; /* own, encoded */
+    struct bytes hello; /* The encoded form of own. */
     struct cluster_tls *tls;
     struct listener *listener;
     struct inbound inbound;
@@ -59,7 +59,7 @@ has_voter(const struct rlog_members *members, uint64_t id)
     return member != NULL && member->is_voter;
 }
 
-/* --- what peers and inbound links ask and tell --- */
+/* --- Callbacks of peers and inbound links --- */
 
 static bool
 is_of_another_backup(const struct cluster *c, const struct frame_hello *hello)
@@ -71,19 +71,20 @@ is_of_another_backup(const struct cluster *c, const struct frame_hello *hello)
 
 static void add_peer(struct cluster *c, const struct rlog_member *member);
 
-/* One that knows later members than this node, and is one of them, as it seems. */
+/* Adds a non-member as a provisional peer if its hello shows a newer configuration than
+ * this node has. Returns NULL if it does not qualify or no slot is free. */
 static struct peer *
-take_client(struct cluster *c, const struct frame_hello *hello)
+add_provisional_peer(struct cluster *c, const struct frame_hello *hello)
 {
-    struct rlog_member client = {.id = hello->node};
+    struct rlog_member member = {.id = hello->node};
     if (hello->members_index <= c->own.members_index ||
         hello->cluster_address[0] == '\0' || c->peer_count == LIMIT_PEERS)
         return NULL;
-    memcpy(client.address, hello->cluster_address, sizeof client.address);
+    memcpy(member.address, hello->cluster_address, sizeof member.address);
     log_event(LOG_INFO, "peer.provisional",
-              "peer=%" PRIu64 " address=%s members_index=%" PRIu64, client.id,
-              log_quote(client.address), hello->members_index);
-    add_peer(c, &client);
+              "peer=%" PRIu64 " address=%s members_index=%" PRIu64, member.id,
+              log_quote(member.address), hello->members_index);
+    add_peer(c, &member);
     return find_peer(c, hello->node);
 }
 
@@ -97,7 +98,7 @@ on_hello(void *ctx, const struct frame_hello *hello)
         return FRAME_REFUSE_OWN_ID;
     struct peer *p = find_peer(c, hello->node);
     if (p == NULL)
-        p = take_client(c, hello);
+        p = add_provisional_peer(c, hello);
     if (p == NULL)
         return FRAME_REFUSE_UNKNOWN;
     if ((hello->features & FRAME_FEATURE_EMPTY) != 0 &&
@@ -168,7 +169,7 @@ on_accept(void *ctx, int fd, const struct sockaddr_storage *from)
     inbound_add(&c->inbound, fd, from);
 }
 
-/* --- members --- */
+/* --- Members --- */
 
 static void
 add_peer(struct cluster *c, const struct rlog_member *member)
@@ -252,7 +253,7 @@ cluster_feature_format_version(uint64_t features)
            FRAME_FEATURE_FORMAT_MASK;
 }
 
-/* --- frames --- */
+/* --- Frames --- */
 
 void
 cluster_send(struct cluster *c, uint64_t peer, const struct rlog_frame *frame)
@@ -290,7 +291,7 @@ on_check(uv_check_t *check)
     cluster_flush(check->data);
 }
 
-/* --- certificates --- */
+/* --- Certificates --- */
 
 enum status
 cluster_reload_certificates(struct cluster *c)
@@ -312,7 +313,7 @@ cluster_certificate_expires_s(const struct cluster *c)
     return cluster_tls_expires_s(c->tls);
 }
 
-/* --- open and close --- */
+/* --- Opening and closing --- */
 
 static void
 on_unused(void *ctx)
@@ -343,7 +344,8 @@ cluster_close(struct cluster *c, void (*closed_cb)(void *ctx), void *ctx)
     c->closed_cb = closed_cb;
     c->closed_ctx = ctx;
     cluster_flush(c);
-    /* The listener first: who redials must be refused. */
+    /* Close the listener first, so that the immediate redial of each peer is
+     * refused. */
     listener_close(c->listener);
     for (uint32_t i = 0; i < c->peer_count; i++)
         peer_close(c->peers[i]);
@@ -357,7 +359,7 @@ cluster_close(struct cluster *c, void (*closed_cb)(void *ctx), void *ctx)
 
 /* Builds the hello that this node sends to its peers. */
 static void
-introduce(struct cluster *c, const struct cluster_options *options)
+build_hello(struct cluster *c, const struct cluster_options *options)
 {
     c->own.version = FRAME_VERSION;
     c->own.features = options->features;
@@ -400,8 +402,8 @@ open_listener(struct cluster *c, const struct cluster_options *options)
     return listener_open(&listener, &c->listener);
 }
 
-/* Writing to a connection that the other side has closed must be an error, not the end
- * of the process; OpenSSL writes without MSG_NOSIGNAL. */
+/* OpenSSL writes without MSG_NOSIGNAL. Without this function, a write to a closed
+ * connection would terminate the process. */
 static void
 ignore_sigpipe(void)
 {
@@ -422,7 +424,7 @@ cluster_open(uv_loop_t *loop,
     c->callbacks = *callbacks;
     c->refcount = (struct refcount){.none_cb = on_unused, .ctx = c};
     ignore_sigpipe();
-    introduce(c, options);
+    build_hello(c, options);
     enum status status = open_tls(c, options);
     if (status == ST_OK)
         status = open_listener(c, options);

@@ -1,26 +1,30 @@
-/* Cluster: the links to the other nodes.
+/* Maintains the peer links between this node and the other nodes.
  *
- * Each node dials every other one and sends on the connection that it dialled; what it
- * accepts it only reads from. TLS 1.3 both ways with the cluster's own CA; the name in
- * the peer's certificate must be that of the node id it claims. Then a hello each way:
- * protocol version, cluster id, node id, the address of its cluster listener. After
- * that, frames (cluster/frame.h).
+ * Each node dials every other node. It sends frames on the connection that it dialled
+ * and receives frames on the connections that it accepted. A connection starts with a
+ * mutual TLS 1.3 handshake under the cluster's own CA. The two sides then exchange a
+ * hello with their protocol version, cluster id, node id and cluster listener address.
+ * Frames follow (cluster/frame.h). Any protocol violation closes the connection.
  *
- * Anything else closes the connection; garbage before the handshake costs no memory
- * beyond one TLS session, and there are at most 32 of those. Reconnects with jitter
- * (50 ms doubling to 1 s; at once after a loss and after a peer's own hello), names are
- * looked up again at each dial (libuv's pool), TCP_NODELAY, TCP_USER_TIMEOUT 3 s, and a
- * keepalive each 2 s: a peer silent for 10 s is dropped. What waits for a peer is
- * bounded (LIMIT_PEER_QUEUE_BYTES): beyond it, and while a peer is not connected,
- * frames to it are dropped whole (Raft resends).
+ * Every certificate, including this node's, must have the SAN
+ * DNS:node-<id>.holdfast.internal for the node id in the hello. It must also have the
+ * extended key usages serverAuth and clientAuth.
  *
- * Certificates: SAN DNS:node-<id>.holdfast.internal and extended key usage serverAuth
- * and clientAuth are required, in our own too.
+ * Limits and timeouts:
+ * - An unauthenticated connection uses the memory of one TLS session, and at most 32
+ *   such connections exist.
+ * - The reconnect delay doubles from 50 ms to 1 s, with jitter. There is no delay after
+ *   a lost connection or after a hello from the peer. Each dial resolves the name again
+ *   in the libuv thread pool.
+ * - Sockets use TCP_NODELAY and a TCP_USER_TIMEOUT of 3 s. A keepalive is sent every 2
+ *   s, and a peer that is silent for 10 s is disconnected.
+ * - The send queue of a peer is limited to LIMIT_PEER_QUEUE_BYTES. If the queue is full
+ *   or the peer is disconnected, complete frames are dropped, and Raft resends them.
  *
- * Lives on one libuv loop, the core thread. Callbacks come from that loop only, never
- * inside a function below, and may call any function below, also cluster_close() and
- * cluster_set_members(). SIGPIPE is ignored from cluster_open() on (unless the process
- * has a handler of its own). */
+ * All functions and callbacks run on the libuv loop of the core thread. A callback
+ * never runs inside a function of this header, so it may call any of them, including
+ * cluster_close() and cluster_set_members(). cluster_open() makes the process ignore
+ * SIGPIPE unless a handler is installed. */
 #ifndef HF_CLUSTER_CLUSTER_H
 #define HF_CLUSTER_CLUSTER_H
 
@@ -30,39 +34,46 @@
 
 struct cluster;
 
-#define CLUSTER_FRAME_USER 64 /* first kind that is the user's */
+#define CLUSTER_FRAME_USER 64 /* The first frame kind that the caller may define. */
 
-/* What a node says of itself in its hello. */
-#define CLUSTER_FEATURE_EMPTY                   1u /* made to join, and it has nothing yet */
-#define CLUSTER_FEATURE_NEW                     2u /* it has only what data init made */
+/* The feature bits that a node announces in its hello. */
+/* The node was created to join a cluster and has no data yet. */
+#define CLUSTER_FEATURE_EMPTY                   1u
+/* The node has only the data that `holdfastctl data init` created. */
+#define CLUSTER_FEATURE_NEW                     2u
 /* The highest format version that the node supports. */
 #define CLUSTER_FEATURE_FORMAT_VERSION(version) ((uint64_t)(version) << 8)
-/* What its data were restored from: two nodes that say something else do not talk. 0:
- * they were not restored, or it joined later. */
+/* The id of the backup from which the node was restored, or 0 if it was not restored or
+ * joined later. Two nodes with different nonzero ids reject each other. */
 #define CLUSTER_FEATURE_BACKUP_ID(origin)       ((uint64_t)(origin) << 32)
+
+/* Returns the format version that is encoded in features. */
 uint32_t cluster_feature_format_version(uint64_t features);
 
 struct cluster_peer_info {
     uint64_t id;
-    bool is_connected;      /* we can send to it */
-    uint32_t version;       /* of its protocol */
-    uint64_t features;      /* CLUSTER_FEATURE bits */
-    uint64_t members_index; /* of the committed members that it knew at its hello */
-    uint8_t refusal;        /* of our last try: enum frame_refusal */
+    bool is_connected; /* True if frames can be sent to the peer. */
+    uint32_t version;  /* The peer's cluster protocol version. */
+    uint64_t features; /* The peer's CLUSTER_FEATURE bits. */
+    /* The index of the peer's committed configuration at the time of its hello. */
+    uint64_t members_index;
+    /* The enum frame_refusal with which the peer rejected the last dial. */
+    uint8_t refusal;
 };
 
 struct cluster_callbacks {
-    /* A frame of kind 1..31 or >= CLUSTER_FRAME_USER. body is borrowed, never NULL.
-     * Anything but ST_OK closes the connection. */
+    /* Receives a frame of kind 1 to 31, or CLUSTER_FRAME_USER and above. body is
+     * borrowed and never NULL. Any result other than ST_OK closes the connection. */
     enum status (*frame_cb)(void *ctx, uint64_t peer, uint8_t kind, struct blob *body);
-    /* A peer has said who it is (cluster_peer()), before any frame of it. May be NULL.
-     */
+    /* Reports an accepted hello, before any frame from that peer. cluster_peer()
+     * returns its contents. May be NULL. */
     void (*hello_cb)(void *ctx, uint64_t peer);
-    /* We can send to peer. */
+    /* Reports that frames can now be sent to the peer. */
     void (*up_cb)(void *ctx, uint64_t peer);
-    /* Once for each up_cb, but not for a peer that cluster_set_members() removed.
-     * was_refused: the connection ended and a dial at once was refused, so its process
-     * is gone (within about 1 ms of its death). false comes at most 50 ms after the
+    /* Reports a lost connection, once for each up_cb, except for a peer that
+     * cluster_set_members() removed. was_refused is true if an immediate redial was
+     * refused, which means that the peer's process is gone. That report arrives about 1
+     * ms after the process ended. Otherwise the report arrives at most 50 ms after the
      * loss. */
     void (*down_cb)(void *ctx, uint64_t peer, bool was_refused);
     void *ctx;
@@ -71,52 +82,67 @@ struct cluster_callbacks {
 struct cluster_options {
     uint64_t id;
     uint8_t cluster_id[16];
-    const char *listen_address;  /* host:port, [v6]:port */
-    const char *cluster_address; /* where the peers may dial this node, or NULL */
+    /* The address to listen on, as host:port or [v6]:port. */
+    const char *listen_address;
+    /* The address at which peers can dial this node, or NULL. */
+    const char *cluster_address;
     const char *ca_file;
     const char *cert_file;
     const char *key_file;
     uint64_t features;
-    struct rlog_members members; /* whom to dial (not this node) */
+    struct rlog_members members; /* The members to dial. This node is skipped. */
 };
 
-/* Listens and begins to dial. Logs and returns the status of what failed: a port in use
- * (ST_EXISTS), a bad certificate or key (ST_INVALID); nothing is left then. */
+/* Starts to listen and to dial the members. Returns ST_EXISTS if the port is in use,
+ * ST_INVALID for an unusable certificate or key, or another error of listener_open().
+ * On failure, it logs the cause and leaves nothing open. */
 enum status cluster_open(uv_loop_t *loop,
                          const struct cluster_options *options,
                          const struct cluster_callbacks *callbacks,
                          struct cluster **ret_cluster) MUST_USE;
-/* Sends what is queued as far as it goes without waiting, then closes everything, the
- * listener first. closed_cb (may be NULL) when the loop is rid of it; no other callback
- * comes any more. */
+/* Sends as much queued data as possible without blocking, then closes the listener and
+ * all links and frees c. closed_cb, which may be NULL, is called when all libuv handles
+ * are closed. No other callback follows. */
 void cluster_close(struct cluster *c, void (*closed_cb)(void *ctx), void *ctx);
-/* The members from now on, with a vote or not; this node among them or not makes no
- * difference. Who is gone is cut off in both directions, who is new is dialled. Who has
- * a vote and says that it has nothing is refused: it does not know what it has voted
- * and stored. A node that is not a member, but knows members of a later entry than this
- * one does, is a guest: it may be the leader that has that entry for us. It is dialled,
- * and stays until this node knows as much. */
+/* Replaces the set of members, which includes standbys and may include this node.
+ * Removed members are disconnected in both directions, and new members are dialled.
+ *
+ * A voter that announces CLUSTER_FEATURE_EMPTY is rejected, because it has forgotten
+ * its votes and entries. A non-member with a newer configuration is accepted as a
+ * provisional peer, because it may be the leader that will send that configuration. It
+ * is dialled and remains a peer until this node's configuration is equally new. */
 void cluster_set_members(struct cluster *c, const struct rlog_members *members);
-/* What it says of itself from now on, on new connections: features, and the index of
- * the entry with the committed members that it knows. */
+/* Sets the feature bits that this node announces on new connections. */
 void cluster_set_features(struct cluster *c, uint64_t features);
+
+/* Sets the index of the committed configuration that this node announces on new
+ * connections. */
 void cluster_set_members_index(struct cluster *c, uint64_t index);
-/* Reads the certificate files again; the old ones stay when the new ones are bad. */
+/* Reloads the certificate files. If they are unusable, it logs the reason, returns
+ * ST_INVALID and continues with the old certificates. */
 enum status cluster_reload_certificates(struct cluster *c) MUST_USE;
 
-/* Queues a frame of a kind that is handed on; it leaves at cluster_flush() or when the
- * loop next waits (a prepare and a check handle see to it). At most LIMIT_FRAME_BYTES
- * together (asserted). References of the payloads are taken; head is copied. */
+/* Queues a frame for a peer, or drops it if the peer is disconnected or its queue is
+ * full. The frame is sent by cluster_flush() or before the loop next blocks.
+ *
+ * The kind must satisfy frame_is_forwarded(), and the total size must not exceed
+ * LIMIT_FRAME_BYTES. Copies the header and takes its own references to the payloads. */
 void cluster_send(struct cluster *c, uint64_t peer, const struct rlog_frame *frame);
+
+/* Queues a copy of body like cluster_send(). kind must be at least
+ * CLUSTER_FRAME_USER. */
 void
 cluster_send_user(struct cluster *c, uint64_t peer, uint8_t kind, struct slice body);
+
+/* Writes the queued frames of all peers as far as possible without blocking. */
 void cluster_flush(struct cluster *c);
 
-/* ST_NOTFOUND: not a member. */
+/* Copies the current information about a peer to ret_info. Returns ST_NOTFOUND if there
+ * is no such peer. */
 enum status cluster_peer(const struct cluster *c,
                          uint64_t peer,
                          struct cluster_peer_info *ret_info) MUST_USE;
-/* When this node's certificate ends, in seconds since 1970 (for the alarm). */
+/* Returns the expiry time of this node's certificate, in seconds since 1970. */
 int64_t cluster_certificate_expires_s(const struct cluster *c);
 
 #endif

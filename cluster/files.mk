@@ -1,4 +1,4 @@
-# The other nodes. List every .c and .h of this folder.
+# The peer links between nodes. List every .c and .h file of this directory.
 noinst_LIBRARIES += cluster/libcluster.a
 cluster_libcluster_a_SOURCES = \
 	cluster/address.c cluster/address.h \

@@ -1,4 +1,4 @@
-/* The codec of frames; the formats are in frame.h. */
+/* Encodes and decodes frames. frame.h describes the formats. */
 #include "cluster/frame.h"
 
 #include "base/crc32c.h"
@@ -63,7 +63,7 @@ frame_put(struct bytes *out, uint8_t kind, struct slice body)
     bytes_put_slice(out, body);
 }
 
-/* Offsets in the body of a hello. */
+/* Byte offsets in the body of a hello. */
 #define HELLO_FEATURES      8
 #define HELLO_MEMBERS_INDEX 40
 
@@ -93,7 +93,7 @@ frame_hello_set_members_index(uint8_t *hello, uint64_t index)
     put_u64(hello + HELLO_MEMBERS_INDEX, index);
 }
 
-/* An address goes into log lines: printable ASCII only. */
+/* Addresses appear in log lines, so they may contain only printable ASCII. */
 static bool
 is_printable(struct slice text)
 {
@@ -160,19 +160,19 @@ frame_refusal_name(enum frame_refusal refusal)
     case FRAME_REFUSE_NONE:
         return "none";
     case FRAME_REFUSE_VERSION:
-        return "protocol version not spoken";
+        return "unsupported protocol version";
     case FRAME_REFUSE_CLUSTER:
-        return "another cluster id";
+        return "the cluster ids differ";
     case FRAME_REFUSE_OWN_ID:
-        return "claims the id of this very node";
+        return "both nodes have the same node id";
     case FRAME_REFUSE_UNKNOWN:
         return "not a member of this cluster";
     case FRAME_REFUSE_NAME:
-        return "certificate is of another node";
+        return "the certificate belongs to another node";
     case FRAME_REFUSE_HELLO:
         return "malformed hello";
     case FRAME_REFUSE_EMPTY:
-        return "a voter without its data: remove it from the cluster, then add it "
+        return "the voter has lost its data: remove it from the cluster, then add it "
                "again";
     case FRAME_REFUSE_BACKUP_ID:
         return "restored from another backup: all nodes must be restored from the "

@@ -1,45 +1,49 @@
-/* Frames between nodes: the codec of the head, its checksum, the hello and the refusal.
- * Pure: no socket, no clock, no log; every byte may come from an enemy.
+/* Encodes and decodes the frames between nodes: the header with its checksum, the hello
+ * and the refusal. No function performs I/O, and all input is untrusted.
  *
  *   offset size
  *   0      4    size of the body in bytes, at most LIMIT_FRAME_BYTES
- *   4      1    kind: 1..31 raft (raft/wire.h), 32..63 cluster's own (enum frame_kind),
- *               64.. the user's
+ *   4      1    kind: 1..31 Raft (raft/wire.h), 32..63 internal (enum frame_kind),
+ *               64 and above defined by the caller
  *   5      3    zero
  *   8      4    CRC-32C of bytes 0..7 and the body
  *   12     ...  body
  *
- * TLS already guards the bytes on the way; the checksum is for what happens in memory
- * before and after, on machines that run for years.
+ * TLS protects the bytes in transit. The checksum detects corruption in the memory of
+ * the sender or the receiver.
  *
- * Hello (kind 33), the first frame in each direction:
+ * The hello (kind 33) is the first frame in each direction:
  *
  *   offset size
  *   0      4    "HFcl"
  *   4      4    protocol version
- *   8      8    feature bits: 0: it has nothing yet (it was made to join);
- *               1: it has only what data init made;
- *               8 to 15: the highest format version that it supports;
- *               32 to 63: what its data were restored from, 0 = they were not
+ *   8      8    feature bits: 0: the node was created to join and has no data yet
+ *               1: the node has only the data from `data init`
+ *               8 to 15: the highest supported format version
+ *               32 to 63: the backup id, or 0 if the node was not restored
  *   16     16   cluster id
  *   32     8    node id
- *   40     8    index of the entry that holds the members that it knows as committed
- *   48     2    n: bytes of the address of its cluster listener, at most 127
- *   50     n    that address, host:port, printable ASCII
- *   ...    ...  what later versions add; ignored
+ *   40     8    index of the node's committed configuration
+ *   48     2    n: length of the cluster listener's address, at most 127
+ *   50     n    that address, as host:port in printable ASCII
+ *   ...    ...  ignored, reserved for later versions
  *
- * Refusal (kind 34), instead of the answering hello: one byte, enum frame_refusal. */
+ * The accepting side can reply with a refusal (kind 34) instead of its hello. The body
+ * of a refusal is one byte, an enum frame_refusal. */
 #ifndef HF_CLUSTER_FRAME_H
 #define HF_CLUSTER_FRAME_H
 
 #include "base/bytes.h"
 
 #define FRAME_HEADER_BYTES    12
-#define FRAME_HELLO_BYTES_MAX 1024 /* limit of a body until both hellos are there */
-#define FRAME_VERSION         2    /* ours; 1 was used only before the first release */
-#define FRAME_VERSION_OLDEST  2    /* that we still speak */
+/* The maximum body size until both hellos have been exchanged. */
+#define FRAME_HELLO_BYTES_MAX 1024
+/* This node's protocol version. Version 1 was used only before the first release. */
+#define FRAME_VERSION         2
+#define FRAME_VERSION_OLDEST  2 /* The oldest protocol version that is accepted. */
 #define FRAME_CLUSTER_ID      16
-#define FRAME_ADDRESS_MAX     128 /* with the final NUL */
+/* The size of an address, including the terminating NUL. */
+#define FRAME_ADDRESS_MAX     128
 
 #define FRAME_FEATURE_EMPTY           1u
 #define FRAME_FEATURE_NEW             2u
@@ -50,23 +54,24 @@
 enum frame_kind {
     FRAME_RAFT_FIRST = 1,
     FRAME_RAFT_LAST = 31,
-    FRAME_KEEPALIVE = 32, /* empty; the accepting side answers with the same */
+    FRAME_KEEPALIVE = 32, /* An empty frame, which the accepting side echoes. */
     FRAME_HELLO = 33,
     FRAME_REFUSAL = 34,
     FRAME_USER_FIRST = 64,
 };
 
-/* Why a hello was turned down; also on the wire, so numbers never change. */
+/* The reasons for rejecting a hello. The values are sent on the wire and must not
+ * change. */
 enum frame_refusal {
     FRAME_REFUSE_NONE = 0,
     FRAME_REFUSE_VERSION = 1,
-    FRAME_REFUSE_CLUSTER = 2, /* another cluster id */
-    FRAME_REFUSE_OWN_ID = 3,  /* claims the id of whom it talks to */
-    FRAME_REFUSE_UNKNOWN = 4, /* not a member */
-    FRAME_REFUSE_NAME = 5,    /* the certificate belongs to another node */
-    FRAME_REFUSE_HELLO = 6,   /* malformed */
-    FRAME_REFUSE_EMPTY = 7,   /* a voter that has lost its data and does not know it */
-    FRAME_REFUSE_BACKUP_ID = 8, /* restored from another backup */
+    FRAME_REFUSE_CLUSTER = 2,   /* The sender has a different cluster id. */
+    FRAME_REFUSE_OWN_ID = 3,    /* The sender claims the receiver's node id. */
+    FRAME_REFUSE_UNKNOWN = 4,   /* The sender is not a member. */
+    FRAME_REFUSE_NAME = 5,      /* The certificate belongs to another node. */
+    FRAME_REFUSE_HELLO = 6,     /* The hello is malformed. */
+    FRAME_REFUSE_EMPTY = 7,     /* The sender is a voter that has lost its data. */
+    FRAME_REFUSE_BACKUP_ID = 8, /* The sender was restored from a different backup. */
 };
 
 struct frame_header {
@@ -81,41 +86,50 @@ struct frame_hello {
     uint8_t cluster_id[FRAME_CLUSTER_ID];
     uint64_t node;
     uint64_t members_index;
-    char cluster_address[FRAME_ADDRESS_MAX]; /* "": not told */
+    /* The sender's listener address, or "" if it sent none. */
+    char cluster_address[FRAME_ADDRESS_MAX];
 };
 
-/* True for kinds that are handed on to the frame callback. */
+/* Returns true if frames of this kind are passed to the frame callback. */
 bool frame_is_forwarded(uint8_t kind);
 
-/* Writes the head of a body that consists of several parts: begin gives the checksum
- * of the first eight bytes, the caller runs crc32c() over the parts, end stores it. */
+/* Writes the first eight bytes of a frame header and returns their checksum. The
+ * caller extends the checksum over the body with crc32c() and passes it to
+ * frame_header_end(). */
 uint32_t
 frame_header_begin(uint8_t out[FRAME_HEADER_BYTES], uint8_t kind, uint32_t size);
+
+/* Completes a frame header by storing its checksum. */
 void frame_header_end(uint8_t out[FRAME_HEADER_BYTES], uint32_t crc);
 
-/* ST_INVALID: kind 0 or a reserved byte is set. ST_RANGE: the body is above max_bytes.
- */
+/* Decodes a frame header. Returns ST_INVALID if the kind is 0 or a reserved byte is
+ * set, and ST_RANGE if the body is larger than max_bytes. */
 enum status frame_header_read(const uint8_t in[FRAME_HEADER_BYTES],
                               uint32_t max_bytes,
                               struct frame_header *ret_header) MUST_USE;
-/* The body against the head that came with it. ST_CORRUPT: the checksum differs. */
+/* Verifies the checksum of a frame. Returns ST_CORRUPT on a mismatch. */
 enum status frame_check(const uint8_t header[FRAME_HEADER_BYTES],
                         struct slice body) MUST_USE;
 
-/* Appends a whole frame, head and body. */
+/* Appends a complete frame, with header and body, to out. */
 void frame_put(struct bytes *out, uint8_t kind, struct slice body);
 
-/* Appends the body of a hello. cluster_address is cut at 127 bytes by its type. */
+/* Appends the body of a hello to out. At most 127 bytes of cluster_address are used. */
 void frame_hello_put(struct bytes *out, const struct frame_hello *hello);
-/* Other values in the body of a hello that was put. */
+/* Overwrites the feature bits in an encoded hello body. */
 void frame_hello_set_features(uint8_t *hello, uint64_t features);
+
+/* Overwrites the configuration index in an encoded hello body. */
 void frame_hello_set_members_index(uint8_t *hello, uint64_t index);
-/* ST_INVALID: not a hello. ST_VERSION: of a version that we do not speak (version and
- * node are then set all the same, for the log line). */
+/* Decodes a hello. Returns ST_INVALID if it is malformed. Returns ST_VERSION if its
+ * protocol version is too old, and then sets only version and node, for logging. */
 enum status frame_hello_read(struct slice body, struct frame_hello *ret_hello) MUST_USE;
 
-/* Unknown numbers become FRAME_REFUSE_HELLO. */
+/* Decodes a refusal. Returns FRAME_REFUSE_HELLO if the body is malformed or the reason
+ * is unknown. */
 enum frame_refusal frame_refusal_read(struct slice body);
+
+/* Returns a static description of a refusal for the log. */
 const char *frame_refusal_name(enum frame_refusal refusal);
 
 #endif

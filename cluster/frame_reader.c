@@ -1,5 +1,7 @@
-/* Intake. Invariants: body is set exactly when the head is whole;
- * filled <= body->size; max_bytes bounds body->size at the time of its allocation. */
+/* Reassembles frames from a byte stream.
+ *
+ * body is set if and only if the header is complete. filled never exceeds body->size,
+ * and body->size was at most max_bytes when the body was allocated. */
 #include "cluster/frame_reader.h"
 
 #include <assert.h>
@@ -19,7 +21,8 @@ frame_reader_fini(struct frame_reader *in)
     in->header_size = 0;
 }
 
-/* Moves at most want bytes from the front of bytes to out; how many it were. */
+/* Moves at most want bytes from the front of *bytes to out, and returns their
+ * number. */
 static uint32_t
 move(struct slice *bytes, uint8_t *out, uint32_t want)
 {

@@ -1,4 +1,5 @@
-/* Inbound. Invariant: pending is the number of links with peer 0. */
+/* Manages inbound connections. The pending counter always equals the number of links
+ * whose peer is 0. */
 #include "cluster/inbound.h"
 
 #include "base/log.h"
@@ -14,7 +15,7 @@ struct inbound_link {
     struct list_node node;
     struct inbound *in;
     struct peer_link *link;
-    uint64_t peer; /* 0 until its hello was accepted */
+    uint64_t peer; /* The node id, or 0 until the hello is accepted. */
     char from[64];
 };
 
@@ -27,7 +28,7 @@ inbound_init(struct inbound *in, const struct inbound_options *options)
     list_init(&in->links);
 }
 
-/* Takes it off the list and frees it; link must be closed or closing. */
+/* Unlinks and frees il. Its link must already be closed or closing. */
 static void
 forget(struct inbound_link *il)
 {
@@ -108,7 +109,7 @@ on_hello(void *ctx, const struct frame_hello *hello)
     enum frame_refusal refusal = in->o.callbacks->hello_cb(in->o.ctx, hello);
     if (refusal != FRAME_REFUSE_NONE)
         return refusal;
-    inbound_drop(in, hello->node); /* an older one of the same peer */
+    inbound_drop(in, hello->node); /* Close any older connection from this peer. */
     il->peer = hello->node;
     in->pending--;
     return FRAME_REFUSE_NONE;
@@ -121,7 +122,7 @@ on_open(void *ctx)
     il->in->o.callbacks->open_cb(il->in->o.ctx, il->peer);
 }
 
-/* il may be gone when frame_cb returns. */
+/* il may have been freed when frame_cb returns. */
 static enum status
 on_frame(void *ctx, uint8_t kind, struct blob *body)
 {
@@ -141,7 +142,7 @@ on_closed(void *ctx, const struct link_end *end)
                     "peer=%" PRIu64 " from=%s cause=%s", peer, il->from,
                     log_quote(end->text));
     } else if (end->was_reset) {
-        /* A knock, a port scan: nothing was asked of us. */
+        /* A peer's probe or a port scan needs no warning. */
         log_event(LOG_DEBUG, "peer.closed_before_handshake", "from=%s", il->from);
     } else {
         log_limited(LOG_WARN, "cluster.refused", "from=%s cause=%s consequence=closed",

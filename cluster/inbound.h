@@ -1,8 +1,9 @@
-/* Inbound: the connections that others dialled to us.
+/* Manages the connections that other nodes have dialled to this node.
  *
- * Until its certificate and hello are checked a connection is pending: at most
- * INBOUND_PENDING_MAX of them, the oldest gives way. Afterwards there is one for each
- * peer: a newer one replaces it (its dialler has given the old one up). */
+ * A connection is pending until its certificate and hello have been verified. At the
+ * limit of INBOUND_PENDING_MAX, the oldest pending connection is closed. Each peer has
+ * at most one verified connection. A new connection replaces the old one, because the
+ * peer has abandoned it. */
 #ifndef HF_CLUSTER_INBOUND_H
 #define HF_CLUSTER_INBOUND_H
 
@@ -15,7 +16,8 @@ struct inbound_callbacks {
     enum frame_refusal (*hello_cb)(void *ctx, const struct frame_hello *hello);
     void (*open_cb)(void *ctx, uint64_t peer);
     enum status (*frame_cb)(void *ctx, uint64_t peer, uint8_t kind, struct blob *body);
-    /* The connection of a peer ended by itself (not: was replaced or dropped). */
+    /* Reports that a peer's connection has ended. It is not called if this node
+     * replaced or dropped the connection. */
     void (*ended_cb)(void *ctx, uint64_t peer);
 };
 
@@ -30,14 +32,20 @@ struct inbound_options {
 
 struct inbound {
     struct inbound_options o;
-    struct list links; /* struct inbound_link, oldest first */
+    struct list links; /* The list of struct inbound_link, oldest first. */
     uint32_t pending;
 };
 
+/* Initializes an empty set of connections and copies options. */
 void inbound_init(struct inbound *in, const struct inbound_options *options);
-/* Takes fd. */
+/* Starts the handshake on an accepted socket. Takes ownership of fd, and closes it if
+ * memory is exhausted. */
 void inbound_add(struct inbound *in, int fd, const struct sockaddr_storage *from);
-void inbound_drop(struct inbound *in, uint64_t peer); /* without ended_cb */
+
+/* Closes the connection from a peer without calling ended_cb. */
+void inbound_drop(struct inbound *in, uint64_t peer);
+
+/* Closes all connections, including pending connections, without calling ended_cb. */
 void inbound_drop_all(struct inbound *in);
 
 #endif

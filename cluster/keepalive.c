@@ -1,7 +1,8 @@
-/* Pulse: when a link owes a keep-alive, and when the other side counts as silent. */
+/* Decides when a link must send a keepalive and when its peer counts as dead. */
 #include "cluster/keepalive.h"
 
-#define FENCED_MS 3000 /* no tick for so long: we stood still ourselves */
+/* A longer gap between ticks means that this process was suspended. */
+#define SUSPENDED_MS 3000
 
 void
 keepalive_init(struct keepalive *p, bool is_dialler, uint64_t now_ms)
@@ -15,12 +16,12 @@ keepalive_init(struct keepalive *p, bool is_dialler, uint64_t now_ms)
 enum keepalive_verdict
 keepalive_tick(struct keepalive *p, struct keepalive_backlog backlog, uint64_t now_ms)
 {
-    bool was_fenced = now_ms - p->ticked_ms > FENCED_MS;
-    bool is_under_way =
+    bool was_suspended = now_ms - p->ticked_ms > SUSPENDED_MS;
+    bool is_in_transit =
         p->is_dialler && backlog.queued_bytes + backlog.unacknowledged_bytes > 0;
     bool is_stuck = backlog.queued_bytes > 0 && !p->is_moving;
 
-    if (was_fenced || (is_under_way && !is_stuck))
+    if (was_suspended || (is_in_transit && !is_stuck))
         p->heard_ms = now_ms;
     p->ticked_ms = now_ms;
     p->is_moving = false;

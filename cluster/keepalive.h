@@ -1,11 +1,12 @@
-/* Pulse: is the other side of an open link still alive? Pure; the caller gives the
- * time.
+/* Detects an unresponsive peer on an open link. The caller supplies the time and
+ * performs the I/O.
  *
- * The dialler calls every two seconds (a keepalive frame) and the accepter answers. So
- * each side hears something every two seconds, and ten seconds of silence mean that the
- * other process hangs (a dead machine or a cut cable shows earlier, by
- * TCP_USER_TIMEOUT). Two silences say nothing and do not count: the dialler's while its
- * bytes are still on the way, and any in which this very process stood still. */
+ * The dialling side sends a keepalive frame every two seconds, and the accepting side
+ * echoes it. Ten seconds of silence therefore mean that the other process hangs.
+ * TCP_USER_TIMEOUT detects a dead machine or a broken network sooner.
+ *
+ * Silence does not count while the dialling side's own data is still in transit, or
+ * while this process was suspended. */
 #ifndef HF_CLUSTER_KEEPALIVE_H
 #define HF_CLUSTER_KEEPALIVE_H
 
@@ -13,13 +14,14 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define KEEPALIVE_TICK_MS     1000 /* how often keepalive_tick() is to be called */
+/* The interval at which keepalive_tick() must be called. */
+#define KEEPALIVE_TICK_MS     1000
 #define KEEPALIVE_INTERVAL_MS 2000
 #define KEEPALIVE_DEAD_MS     10000
 
 enum keepalive_verdict {
     KEEPALIVE_OK,
-    KEEPALIVE_SEND, /* send a keepalive now (dialler only) */
+    KEEPALIVE_SEND, /* The dialling side must send a keepalive now. */
     KEEPALIVE_DEAD,
 };
 
@@ -28,16 +30,21 @@ struct keepalive {
     uint64_t sent_ms;
     uint64_t ticked_ms;
     bool is_dialler;
-    bool is_moving; /* set by the owner: something left the queue since the last tick */
+    bool is_moving; /* Set by the owner if queued data was sent since the last tick. */
 };
 
-/* What the dialler knows of its own bytes: still queued here; in the kernel. */
+/* The outgoing bytes that are still in the send queue, and those that are
+ * unacknowledged in the kernel. */
 struct keepalive_backlog {
     size_t queued_bytes;
     size_t unacknowledged_bytes;
 };
 
+/* Initializes the state for a link that has just opened. */
 void keepalive_init(struct keepalive *p, bool is_dialler, uint64_t now_ms);
+
+/* Advances the state to now_ms, which is monotonic, and returns the action that the
+ * owner must take. */
 enum keepalive_verdict
 keepalive_tick(struct keepalive *p, struct keepalive_backlog backlog, uint64_t now_ms);
 

@@ -1,13 +1,16 @@
-/* Link: see link.h for what it is and the diagram of its states.
+/* Implements the state machine of a peer link, which link.h shows.
  *
- * Invariants: ssl is set from HANDSHAKE on until CLOSED; the fd is open until CLOSED;
- * a frame is handed on only in OPEN; link_send() only appends, all writing is in
- * step_write(), so queue order is wire order. A link is live before ENDING.
+ * Invariants:
+ * - ssl is set from HANDSHAKE until CLOSED, and fd is open until CLOSED.
+ * - Frames are passed to the owner only in OPEN.
+ * - link_send() only appends and step_write() does all writing, so frames are sent in
+ *   queue order.
+ * - A link is live in the states before ENDING.
  *
- * Readable is always watched, so the end of the other side is seen at once; writable
- * only while something waits. OpenSSL reads ahead: bytes may lie in its buffer when the
- * socket is no longer readable, so a turn that ends by its budget arms an idle handle.
- */
+ * The socket is always polled for reading, so a close by the peer is noticed
+ * immediately. It is polled for writing only while output is blocked. OpenSSL reads
+ * ahead and can have buffered bytes when the socket is no longer readable. A read that
+ * exhausts its budget therefore starts an idle handle to continue. */
 #include "cluster/link.h"
 
 #include "base/limits.h"
@@ -25,7 +28,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#define REPLIES_BYTES (64u << 10) /* queue of an accepted link: keepalives only */
+/* The send queue limit of an accepted link, which sends only its hello and
+ * keepalives. */
+#define REPLIES_BYTES (64u << 10)
 
 enum link_state {
     LINK_CONNECTING,
@@ -50,14 +55,15 @@ static const bool transitions[LINK_STATES][LINK_STATES] = {
 struct peer_link {
     uv_poll_t poll;
     uv_timer_t timer;
-    uv_idle_t more; /* bytes may be left in OpenSSL's buffer */
+    uv_idle_t more; /* Active while OpenSSL may have buffered input. */
     struct link_options o;
     enum link_state state;
-    int handles; /* libuv's, not yet closed */
+    int handles; /* The number of libuv handles that are not yet closed. */
     int fd;
-    int watched; /* events that poll looks for */
+    int watched; /* The events that are being polled. */
     bool is_dialled;
-    bool is_blocked; /* a write, or TLS, waits for the socket to become writable */
+    /* True if a write or TLS waits for the socket to become writable. */
+    bool is_blocked;
     SSL *ssl;
     struct tls_pace pace;
     struct tls_io tls_io;
@@ -117,7 +123,7 @@ on_ending(uv_timer_t *timer)
     l->o.callbacks->closed_cb(l->o.ctx, &l->end);
 }
 
-/* The end begins; closed_cb follows from the loop's next turn, at once. */
+/* Moves the link to ENDING. closed_cb follows in the next event loop iteration. */
 static void PRINTF_LIKE(3, 4)
     finish(struct peer_link *l, enum status reason, const char *format, ...)
 {
@@ -143,13 +149,13 @@ finish_errno(struct peer_link *l, int error)
            error == 0 ? "closed by the other side" : strerror(error));
 }
 
-/* What a TLS call that did not succeed means for the link. */
+/* Ends the link after a failed TLS operation. */
 static void
 finish_tls(struct peer_link *l, enum status status)
 {
     char reason[TLS_REASON_MAX];
     if (status == ST_CLOSED) {
-        /* What killed the socket: the call's errno first, then what is pending. */
+        /* Prefer the errno of the operation to the socket's pending error. */
         int error = errno == 0 || errno == EAGAIN ? sock_error(l->fd) : errno;
         finish_errno(l, error);
     } else {
@@ -160,7 +166,7 @@ finish_tls(struct peer_link *l, enum status status)
 
 static void on_poll(uv_poll_t *poll, int status, int events);
 
-/* Tells libuv what to wait for, when it changed. */
+/* Updates the polled events if they have changed. */
 static void
 watch(struct peer_link *l)
 {
@@ -198,7 +204,7 @@ link_flush(struct peer_link *l)
         step_write(l);
 }
 
-/* Once a second while the link is open. */
+/* Runs the keepalive check once per second while the link is open. */
 static void
 on_tick(uv_timer_t *timer)
 {
@@ -230,16 +236,17 @@ refuse(struct peer_link *l, enum frame_refusal refusal, uint64_t node)
            frame_refusal_name(refusal));
 }
 
-/* The first frame of the other side. */
+/* Handles the peer's first frame, which must be a hello or a refusal. */
 static void
-take_hello(struct peer_link *l, uint8_t kind, struct blob *body)
+handle_hello(struct peer_link *l, uint8_t kind, struct blob *body)
 {
     struct frame_hello hello = {0};
 
     if (kind == FRAME_REFUSAL && l->is_dialled) {
         enum frame_refusal refusal = frame_refusal_read(blob_slice(body));
         l->end.refusal = refusal;
-        finish(l, ST_DENIED, "it refused us: %s", frame_refusal_name(refusal));
+        finish(l, ST_DENIED, "the peer refused this node: %s",
+               frame_refusal_name(refusal));
         return;
     }
     enum status status = ST_INVALID;
@@ -271,22 +278,23 @@ take_hello(struct peer_link *l, uint8_t kind, struct blob *body)
     l->o.callbacks->open_cb(l->o.ctx);
 }
 
-/* False: the link is no longer live, and perhaps its session is gone. */
+/* Handles a received frame. Returns false if the link is no longer live, in which case
+ * its TLS session may have been freed. */
 static bool
-take_frame(void *ctx, uint8_t kind, struct blob *body)
+handle_frame(void *ctx, uint8_t kind, struct blob *body)
 {
     struct peer_link *l = ctx;
     if (l->state == LINK_HELLO) {
-        take_hello(l, kind, body);
+        handle_hello(l, kind, body);
     } else if (kind == FRAME_KEEPALIVE && body->size == 0) {
         if (!l->is_dialled && outq_has_capacity(&l->out, FRAME_HEADER_BYTES))
             outq_put_own_frame(&l->out, FRAME_KEEPALIVE, slice_of("", 0));
     } else if (l->is_dialled || !frame_is_forwarded(kind)) {
-        finish(l, ST_INVALID, "unexpected kind of frame");
+        finish(l, ST_INVALID, "unexpected frame kind");
     } else {
         enum status status = l->o.callbacks->frame_cb(l->o.ctx, kind, body);
         if (status != ST_OK)
-            finish(l, status, "frame of kind %u turned down: %s", kind,
+            finish(l, status, "frame of kind %u rejected: %s", kind,
                    status_name(status));
     }
     return is_live(l);
@@ -298,7 +306,7 @@ static void
 step_read(struct peer_link *l)
 {
     uint64_t received_before = l->tls_io.received_bytes;
-    enum status status = tls_io_in(&l->tls_io, l->ssl, &l->in, take_frame, l);
+    enum status status = tls_io_in(&l->tls_io, l->ssl, &l->in, handle_frame, l);
 
     if (!is_live(l))
         return;
@@ -329,7 +337,7 @@ step_handshake(struct peer_link *l)
     }
     /* The hello is sent only to the node that was dialled. */
     if (l->is_dialled && cluster_tls_check_peer(l->ssl, l->o.peer) != ST_OK) {
-        finish(l, ST_DENIED, "its certificate is not that of the node we dialled");
+        finish(l, ST_DENIED, "the peer's certificate does not name the dialled node");
         return;
     }
     set_state(l, LINK_HELLO);
@@ -344,16 +352,17 @@ step_connect(struct peer_link *l)
     if (error != 0) {
         finish_errno(l, error);
     } else if (l->o.is_probe) {
-        finish(l, ST_OK, "somebody listens");
+        finish(l, ST_OK, "the port accepts connections");
     } else if (cluster_tls_session(l->o.tls, l->fd, true, &l->pace, &l->ssl) != ST_OK) {
         l->end.was_local = true;
-        finish(l, ST_NOMEM, "no memory for TLS");
+        finish(l, ST_NOMEM, "out of memory for TLS");
     } else {
         set_state(l, LINK_HANDSHAKE);
     }
 }
 
-/* As far as it goes without waiting, then waits for the right thing. */
+/* Makes all progress that is possible without blocking, then updates the polled
+ * events. */
 static void
 advance(struct peer_link *l, int events)
 {
@@ -377,8 +386,9 @@ on_poll(uv_poll_t *poll, int status, int events)
         advance(l, events);
         return;
     }
-    /* libuv's word for POLLERR, and it polls no more. What came before the error, an
-     * alert or a refusal that says why, can still be read. */
+    /* libuv reports POLLERR as a nonzero status and stops polling. Data that arrived
+     * before the error can still be read, and may contain a TLS alert or a refusal with
+     * the reason. */
     if (l->state != LINK_CONNECTING)
         advance(l, UV_READABLE);
     if (is_live(l))
@@ -402,7 +412,7 @@ on_setup_timeout(uv_timer_t *timer)
            l->state == LINK_CONNECTING ? "connect" : "handshake");
 }
 
-/* Takes fd; closes it on failure. */
+/* Creates a link. Takes ownership of fd and closes it on failure. */
 static enum status
 start(const struct link_options *options,
       int fd,
@@ -453,7 +463,7 @@ link_dial(const struct link_options *options,
     ret_end->was_local = error == 0 || error == EMFILE || error == ENFILE ||
                          error == ENOMEM || error == ENOBUFS;
     snprintf(ret_end->text, sizeof ret_end->text, "%s",
-             error == 0 ? "no memory" : strerror(error));
+             error == 0 ? "out of memory" : strerror(error));
     return status;
 }
 

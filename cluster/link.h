@@ -1,26 +1,26 @@
-/* Link: one connection to or from another node, from connect or accept to its end.
+/* Runs one connection to or from another node, from connect or accept until it closes.
  *
  *            dial                    accept
  *              │                        │
  *              v                        │
- *         CONNECTING ──(a knock ends)   │
+ *         CONNECTING ──(a probe ends)   │
  *              │                        │
  *              v                        v
- *         HANDSHAKE ◄───────────────────┘     TLS, both certificates
+ *         HANDSHAKE ◄───────────────────┘     mutual TLS
  *              │
  *              v
- *            HELLO      dialled: ours is sent, theirs awaited; accepted: theirs awaited
+ *            HELLO      the dialling side sends its hello first
  *              │
  *              v
- *            OPEN       dialled: frames go out; accepted: frames come in
+ *            OPEN       dialled: sends frames; accepted: receives frames
  *
- *   any of them ──► ENDING ──► CLOSED         ENDING: closed_cb comes from the loop
- *   any of them ──► CLOSED                    link_close() by the owner, no closed_cb
+ *   any state ──► ENDING ──► CLOSED           the loop calls closed_cb
+ *   any state ──► CLOSED                      the owner calls link_close(), no closed_cb
  *
- * It knows nothing of members, reconnecting or who replaces whom; that is the owner's.
- * Callbacks come only from the loop, never inside link_send() or link_flush(), and the
- * owner may call link_close() in any of them. The memory goes when libuv is rid of the
- * handles. One thread. */
+ * The owner handles membership, reconnecting and the replacement of links. Callbacks
+ * run only from the event loop and never inside link_send() or link_flush(). Any
+ * callback may call link_close(). The link is freed when its libuv handles have closed.
+ * Core thread only. */
 #ifndef HF_CLUSTER_LINK_H
 #define HF_CLUSTER_LINK_H
 
@@ -31,58 +31,74 @@
 
 #include <uv.h>
 
-#define LINK_SETUP_MS 5000 /* from connect or accept to the end of the hellos */
+/* The timeout from connect or accept until both hellos are exchanged. */
+#define LINK_SETUP_MS 5000
 
 struct peer_link;
 
 struct link_end {
-    enum status status; /* ST_OK: a knock was answered */
-    bool was_refused;   /* nobody listens there: ECONNREFUSED on connect */
-    bool was_reset;     /* EOF or reset by the other side */
-    bool was_local; /* out of descriptors or memory here: says nothing of the peer */
-    enum frame_refusal refusal; /* what it told us instead of its hello */
-    char text[TLS_REASON_MAX];  /* for the log */
+    /* The cause. ST_OK means that a probe connected successfully. */
+    enum status status;
+    bool was_refused; /* True if connect failed with ECONNREFUSED. */
+    bool was_reset;   /* True if the other side closed or reset the connection. */
+    /* True if the cause was local, such as a lack of descriptors or memory. */
+    bool was_local;
+    /* The refusal that the peer sent instead of its hello. */
+    enum frame_refusal refusal;
+    char text[TLS_REASON_MAX]; /* A description for the log. */
 };
 
 struct link_callbacks {
-    /* The other side's hello, its certificate already checked against its node id.
-     * Anything but FRAME_REFUSE_NONE is told to it (by the accepting side) and ends
-     * the link. */
+    /* Receives the peer's hello, after its certificate was verified against its node
+     * id. Any result other than FRAME_REFUSE_NONE closes the link. An accepted link
+     * first sends that result to the peer. */
     enum frame_refusal (*hello_cb)(void *ctx, const struct frame_hello *hello);
     void (*open_cb)(void *ctx);
-    /* Accepted links only. body is borrowed. Anything but ST_OK ends the link. */
+    /* Receives a frame on an accepted link. body is borrowed. Any result other than
+     * ST_OK closes the link. */
     enum status (*frame_cb)(void *ctx, uint8_t kind, struct blob *body);
-    /* It ended by itself: the last callback, the pointer is dead afterwards. */
+    /* Reports that the link ended without a call to link_close(). This is the last
+     * callback, and the link pointer is invalid afterwards. */
     void (*closed_cb)(void *ctx, const struct link_end *end);
 };
 
 struct link_options {
     uv_loop_t *loop;
-    const struct cluster_tls *tls; /* used at the start only */
+    const struct cluster_tls *tls; /* Used only to create the TLS session. */
     struct refcount *refcount;
-    struct slice hello; /* body of our own hello; borrowed as long as the link lives */
-    uint64_t peer;      /* dialled: who must be there; accepted: 0 */
-    bool is_probe;      /* only to see whether somebody listens */
+    /* The body of this node's hello, borrowed for the lifetime of the link. */
+    struct slice hello;
+    /* The expected node id of a dialled link, or 0 for an accepted link. */
+    uint64_t peer;
+    /* True if the link only tests whether the port accepts connections. */
+    bool is_probe;
     const struct link_callbacks *callbacks;
     void *ctx;
 };
 
-/* Dials. Failure: ret_end says why, there is no link and no callback comes. */
+/* Starts to connect to addr. On failure, it returns ST_CLOSED or ST_NOMEM with the
+ * cause in ret_end, and no callback follows. */
 enum status link_dial(const struct link_options *options,
                       const struct sockaddr_storage *addr,
                       struct link_end *ret_end,
                       struct peer_link **ret_link) MUST_USE;
-/* Takes fd, also on failure (ST_NOMEM). */
+/* Creates a link for an accepted socket. Takes ownership of fd, also when it fails with
+ * ST_NOMEM. */
 enum status link_accept(const struct link_options *options,
                         int fd,
                         struct peer_link **ret_link) MUST_USE;
-void link_close(struct peer_link *l); /* NULL is fine */
 
-/* Dialled and open: queues the frame, whole, or drops it, whole, when the queue is full
- * (ST_AGAIN). It leaves with link_flush(). */
+/* Closes the link and discards its queued frames. closed_cb is not called. l may be
+ * NULL. */
+void link_close(struct peer_link *l);
+
+/* Queues a frame on a dialled link for link_flush() to send. Drops the entire frame and
+ * returns ST_AGAIN if the queue is full, or ST_CLOSED if the link is not open. */
 enum status link_send(struct peer_link *l, const struct rlog_frame *frame) MUST_USE;
+
+/* Writes as much queued data as possible without blocking. */
 void link_flush(struct peer_link *l);
-/* Bytes that wait in the queue. */
+/* Returns the number of bytes in the send queue. */
 size_t link_backlog(const struct peer_link *l);
 
 #endif

@@ -1,4 +1,5 @@
-/* Listener: its sockets, and the ration of handshakes that pauses them. */
+/* Manages the listening sockets of the cluster port and the rate limit that pauses
+ * them. */
 #include "cluster/listener.h"
 
 #include "base/log.h"
@@ -11,18 +12,20 @@
 #include <string.h>
 #include <unistd.h>
 
-#define SOCKETS_MAX     4
-#define ACCEPT_PER_TURN 16
+#define SOCKETS_MAX           4
+#define ACCEPTS_PER_ITERATION 16
 
 struct listener {
     struct listener_options o;
     uv_poll_t polls[SOCKETS_MAX];
     struct sockaddr_storage addrs[SOCKETS_MAX];
     int fds[SOCKETS_MAX];
-    int count; /* of fds */
+    int count; /* The number of sockets. */
     uv_timer_t pause;
     int handles;
-    uint64_t ration_ms; /* the ration is full when this lies a second back */
+    /* The token bucket as a time. The bucket is full when this time is one second in
+     * the past. */
+    uint64_t bucket_ms;
 };
 
 static void on_readable(uv_poll_t *poll, int status, int events);
@@ -43,16 +46,16 @@ pause_all(struct listener *l)
     uv_timer_start(&l->pause, on_pause_over, LISTENER_PAUSE_MS, 0);
 }
 
-/* Takes one from the ration: a clock that may run at most a second behind. */
+/* Removes one token from the bucket. Returns false if the bucket is empty. */
 static bool
-take_ration(struct listener *l)
+try_consume_token(struct listener *l)
 {
     uint64_t now_ms = uv_now(l->o.loop);
-    if (l->ration_ms + 1000 < now_ms)
-        l->ration_ms = now_ms - 1000;
-    if (l->ration_ms >= now_ms)
+    if (l->bucket_ms + 1000 < now_ms)
+        l->bucket_ms = now_ms - 1000;
+    if (l->bucket_ms >= now_ms)
         return false;
-    l->ration_ms += 1000 / LISTENER_RATE;
+    l->bucket_ms += 1000 / LISTENER_RATE;
     return true;
 }
 
@@ -65,10 +68,10 @@ on_readable(uv_poll_t *poll, int status, int events)
     (void)events;
     if (uv_fileno((uv_handle_t *)poll, &fd) != 0)
         return;
-    for (int i = 0; i < ACCEPT_PER_TURN; i++) {
+    for (int i = 0; i < ACCEPTS_PER_ITERATION; i++) {
         struct sockaddr_storage from = {0};
         int accepted;
-        if (status != 0 || !take_ration(l)) {
+        if (status != 0 || !try_consume_token(l)) {
             pause_all(l);
             return;
         }
@@ -88,7 +91,8 @@ on_readable(uv_poll_t *poll, int status, int events)
     }
 }
 
-/* One more socket, unless the same address was given twice. Returns errno. */
+/* Adds a listening socket unless the address already has one. Returns 0 or an errno
+ * value. */
 static int
 add(struct listener *l, const struct addrinfo *a, int is_dual)
 {
@@ -124,7 +128,7 @@ bind_all(struct listener *l)
     for (const struct addrinfo *a = found; a != NULL && l->count < SOCKETS_MAX;
          a = a->ai_next) {
         int one = add(l, a, found->ai_next == NULL);
-        /* A family that the machine lacks is no failure while another works. */
+        /* An unsupported address family is not an error if another family works. */
         if (one == EAFNOSUPPORT || one == EADDRNOTAVAIL)
             lacking = one;
         else if (one != 0)
@@ -157,7 +161,8 @@ listener_open(const struct listener_options *options, struct listener **ret_list
     l->o = *options;
     enum status status = bind_all(l);
     for (int i = 0; status == ST_OK && i < l->count; i++) {
-        /* Fails only when epoll cannot take the first descriptor, with nothing left. */
+        /* This fails only if epoll rejects the first descriptor. No handle needs to be
+         * closed in that case. */
         if (uv_poll_init(options->loop, &l->polls[i], l->fds[i]) != 0 && i == 0)
             status = ST_IO;
     }

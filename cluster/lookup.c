@@ -1,4 +1,4 @@
-/* Look-up: one request to libuv's pool at a time, and whom its answer is for. */
+/* Resolves host names with at most one outstanding libuv request. */
 #include "cluster/lookup.h"
 
 #include "base/mem.h"
@@ -11,9 +11,9 @@ struct lookup {
     struct refcount *refcount;
     lookup_cb *cb;
     void *ctx;
-    struct address asked;  /* what the running request asks for */
-    struct address wanted; /* the latest that was asked for */
-    bool is_running;       /* request belongs to libuv */
+    struct address asked;  /* The address of the running request. */
+    struct address wanted; /* The most recently requested address. */
+    bool is_running;       /* True while libuv owns request. */
     bool is_freed;
 };
 
@@ -88,7 +88,8 @@ lookup_free(struct lookup *l)
         return;
     l->is_freed = true;
     if (l->is_running)
-        (void)uv_cancel((uv_req_t *)&l->request); /* on_found comes in any case */
+        /* libuv calls on_found() even after a cancellation. */
+        (void)uv_cancel((uv_req_t *)&l->request);
     else
         mem_free(l);
 }

@@ -1,7 +1,9 @@
-/* Look-up: a host name to socket addresses, in libuv's pool, one at a time.
+/* Resolves a host name to socket addresses in the libuv thread pool, one request at a
+ * time.
  *
- * A second start while one runs does not stack up: when the name is still the same the
- * answer under way will do, else it is thrown away and asked anew. */
+ * Requests are not queued. If a lookup is started while another is running, the running
+ * request serves both when the address is the same. Otherwise its result is discarded
+ * and the new address is resolved. Core thread only. */
 #ifndef HF_CLUSTER_LOOKUP_H
 #define HF_CLUSTER_LOOKUP_H
 
@@ -17,18 +19,22 @@ struct lookup;
 struct lookup_result {
     struct sockaddr_storage addrs[LOOKUP_ADDRS_MAX];
     uint32_t count;
-    const char *error; /* NULL: none */
+    const char *error; /* The error message, or NULL on success. */
 };
 
-/* result is borrowed. */
+/* Receives the result of a lookup, which is borrowed. */
 typedef void lookup_cb(void *ctx, const struct lookup_result *result);
 
+/* Creates a resolver that passes its results to cb. The caller frees it with
+ * lookup_free(). */
 struct lookup *
 lookup_new(uv_loop_t *loop, struct refcount *refcount, lookup_cb *cb, void *ctx)
     __attribute__((returns_nonnull));
-/* The callback comes from the loop. ST_IO: it could not be started. */
+/* Starts to resolve address. The callback runs later from the event loop. Returns ST_IO
+ * if the request cannot be started. */
 enum status lookup_start(struct lookup *l, const struct address *address) MUST_USE;
-/* No callback comes any more; frees it as soon as libuv lets go. */
+/* Cancels a running request and frees l when libuv has released it. No callback
+ * follows. l may be NULL. */
 void lookup_free(struct lookup *l);
 
 #endif

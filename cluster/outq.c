@@ -1,9 +1,9 @@
-/* Outgoing queue: a ring of pieces, and the frames that are made of them.
+/* Implements the send queue as a ring of chunks.
  *
- * Invariants: bytes = what is left of gather + the sizes of all pieces; no piece is
- * empty; the gathered bytes come before the first piece. Memory: pieces by reference
- * are larger than OUTQ_COPY_MAX, so the ring has at most about two places per 2 KiB of
- * limit_bytes. */
+ * The bytes field equals the unconsumed size of the gather buffer plus the sizes of all
+ * chunks. No chunk is empty, and the gathered bytes precede the first chunk. Referenced
+ * payloads are larger than OUTQ_COPY_MAX, so the ring needs at most about two slots per
+ * 2 KiB of limit_bytes. */
 #include "cluster/outq.h"
 
 #include "base/crc32c.h"
@@ -61,7 +61,7 @@ outq_has_capacity(const struct outq *q, size_t frame_bytes)
     return q->bytes == 0 || q->bytes + frame_bytes <= q->limit_bytes;
 }
 
-/* Doubles the ring and straightens it. */
+/* Doubles the ring and moves its first chunk to slot 0. */
 static void
 grow(struct outq *q)
 {
@@ -75,7 +75,7 @@ grow(struct outq *q)
     q->first = 0;
 }
 
-/* Takes the caller's reference of blob. */
+/* Appends a chunk and takes ownership of the caller's reference to blob. */
 static void
 push(struct outq *q, struct blob *blob, uint32_t offset, uint32_t size)
 {
@@ -85,8 +85,8 @@ push(struct outq *q, struct blob *blob, uint32_t offset, uint32_t size)
     q->count++;
 }
 
-/* A chunk with free room: the present one, emptied when nobody refers to it any more,
- * or a new one. */
+/* Ensures that q->chunk has free space. Reuses the buffer if it has no other
+ * references, and replaces it if it is full. */
 static void
 need_chunk(struct outq *q)
 {
@@ -106,8 +106,8 @@ outq_put(struct outq *q, struct slice bytes)
     q->bytes += bytes.size;
     while (bytes.size > 0) {
         need_chunk(q);
-        uint32_t room = q->chunk->size - q->chunk_used;
-        uint32_t count = bytes.size < room ? (uint32_t)bytes.size : room;
+        uint32_t available = q->chunk->size - q->chunk_used;
+        uint32_t count = bytes.size < available ? (uint32_t)bytes.size : available;
         memcpy(q->chunk->data + q->chunk_used, bytes.data, count);
         struct outq_chunk *last = q->count == 0 ? NULL : chunk_at(q, q->count - 1);
         if (last != NULL && last->blob == q->chunk &&
@@ -144,7 +144,7 @@ outq_put_blob(struct outq *q, struct blob *blob, uint32_t offset, uint32_t size)
     q->bytes += size;
 }
 
-/* Takes count bytes off the first piece. */
+/* Removes count bytes from the first chunk. */
 static void
 shrink_first(struct outq *q, uint32_t count)
 {
@@ -159,7 +159,8 @@ shrink_first(struct outq *q, uint32_t count)
     q->count--;
 }
 
-/* Moves pieces, the last one perhaps in part, into the gather buffer. */
+/* Moves queued bytes into the gather buffer until it is full, splitting the last chunk
+ * if necessary. */
 static void
 gather(struct outq *q)
 {
@@ -168,8 +169,8 @@ gather(struct outq *q)
     q->gather_size = q->gather_done = 0;
     while (q->count > 0 && q->gather_size < OUTQ_GATHER_BYTES) {
         const struct outq_chunk *chunk = chunk_at(q, 0);
-        uint32_t room = OUTQ_GATHER_BYTES - q->gather_size;
-        uint32_t count = chunk->size < room ? chunk->size : room;
+        uint32_t available = OUTQ_GATHER_BYTES - q->gather_size;
+        uint32_t count = chunk->size < available ? chunk->size : available;
         memcpy(q->gather + q->gather_size, chunk->blob->data + chunk->offset, count);
         q->gather_size += count;
         q->is_gather_secret |= chunk->is_secret;
@@ -232,7 +233,8 @@ outq_put_frame(struct outq *q, const struct rlog_frame *frame)
     }
     frame_header_end(header, crc);
     outq_put(q, slice_of(header, sizeof header));
-    if (frame->kind >= FRAME_USER_FIRST) /* passwords, keys: the user's own business */
+    /* These frames can contain passwords and secret keys. */
+    if (frame->kind >= FRAME_USER_FIRST)
         outq_put_secret(q, frame->header);
     else
         outq_put(q, frame->header);

@@ -1,8 +1,8 @@
-/* Peer: see peer.h for the diagram and the rules.
+/* Implements the state machine of an outbound peer, which peer.h shows.
  *
- * Invariants: link is set exactly in DIALLING and UP; is_down_owed means that the loss
- * of an UP link was not reported yet, and then the verdict timer runs; the last address
- * that led to an open link is in last. */
+ * link is set only in DIALLING and UP. is_down_pending means that the loss of an UP
+ * link has not been reported, and the verdict timer is then running. last is the most
+ * recent address that led to an open link. */
 #include "cluster/peer.h"
 
 #include "base/log.h"
@@ -15,14 +15,14 @@
 #include <stdio.h>
 #include <string.h>
 
-#define STEADY_MS      1000 /* up for so long: the next loss begins with a short wait */
-#define CUT_TRIES      3
-#define RUSH_PERIOD_MS 1000
-#define PEER_HANDLES   2
+#define STEADY_MS           1000 /* A link that was up for this long resets the backoff. */
+#define RESET_RETRIES       3
+#define IMMEDIATE_PERIOD_MS 1000
+#define PEER_HANDLES        2
 
 enum peer_state {
     PEER_WAITING,
-    PEER_LOOKING,
+    PEER_RESOLVING,
     PEER_DIALLING,
     PEER_UP,
     PEER_GONE,
@@ -31,10 +31,10 @@ enum peer_state {
 
 static const bool transitions[PEER_STATES][PEER_STATES] = {
     [PEER_WAITING] = {[PEER_WAITING] = true,
-                      [PEER_LOOKING] = true,
+                      [PEER_RESOLVING] = true,
                       [PEER_DIALLING] = true,
                       [PEER_GONE] = true},
-    [PEER_LOOKING] =
+    [PEER_RESOLVING] =
         {[PEER_WAITING] = true, [PEER_DIALLING] = true, [PEER_GONE] = true},
     [PEER_DIALLING] = {[PEER_WAITING] = true,
                        [PEER_DIALLING] = true,
@@ -45,10 +45,11 @@ static const bool transitions[PEER_STATES][PEER_STATES] = {
 
 struct peer {
     uv_timer_t retry;
-    uv_timer_t verdict; /* when it fires a loss is reported */
+    uv_timer_t verdict; /* Reports a pending loss when it fires. */
     struct lookup *lookup;
     struct peer_options o;
-    struct address address; /* port "" when the text was no address */
+    /* The parsed address. Its port is "" if the text is malformed. */
+    struct address address;
     char text[ADDRESS_TEXT_MAX];
     enum peer_state state;
     int handles;
@@ -59,13 +60,16 @@ struct peer {
     uint32_t target_next;
     struct sockaddr_storage last;
     bool has_last;
-    bool is_down_owed;
-    bool was_refused;   /* of the loss that is owed */
-    uint8_t looks;      /* turns of the loop since the verdict's time has passed */
-    bool is_dropping;   /* the queue is full; said once */
-    uint32_t cut_tries; /* dials that may still be cut after a loss */
-    uint32_t rushes;    /* left in this period */
-    uint64_t rush_ms;   /* when the period began */
+    bool is_down_pending;
+    bool was_refused; /* The was_refused argument for the pending down_cb. */
+    uint8_t
+        extra_polls; /* The number of times that the verdict timer has been extended. */
+    /* True while the send queue is full, so that the warning is logged once. */
+    bool is_dropping;
+    /* The remaining redials after a loss that may end in a reset. */
+    uint32_t reset_retries;
+    uint32_t immediate_dials; /* The remaining immediate dials of this period. */
+    uint64_t period_start_ms; /* The start of the rate limit period. */
     uint32_t wait_ms;
     uint64_t up_ms;
     struct cluster_peer_info info;
@@ -78,81 +82,83 @@ set_state(struct peer *p, enum peer_state state)
     p->state = state;
 }
 
-/* --- waiting and reporting --- */
+/* --- Backoff and reporting --- */
 
-/* One dial without waiting, if the ration allows. */
+/* Counts an immediate dial against the rate limit. Returns false if the limit is
+ * reached. */
 static bool
-take_rush(struct peer *p)
+try_immediate_dial(struct peer *p)
 {
     uint64_t now_ms = uv_now(p->o.loop);
-    if (now_ms - p->rush_ms >= RUSH_PERIOD_MS) {
-        p->rush_ms = now_ms;
-        p->rushes = PEER_IMMEDIATE_DIALS;
+    if (now_ms - p->period_start_ms >= IMMEDIATE_PERIOD_MS) {
+        p->period_start_ms = now_ms;
+        p->immediate_dials = PEER_IMMEDIATE_DIALS;
     }
-    if (p->rushes == 0)
+    if (p->immediate_dials == 0)
         return false;
-    p->rushes--;
+    p->immediate_dials--;
     return true;
 }
 
 static void
 report_down(struct peer *p)
 {
-    assert(p->is_down_owed);
-    p->is_down_owed = false;
+    assert(p->is_down_pending);
+    p->is_down_pending = false;
     p->o.callbacks->down_cb(p->o.ctx, p->info.id, p->was_refused);
 }
 
-/* This process may have stood still, and the answer to the dial be there unread: the
- * loop looks at its sockets once more, and a link tells what it saw there a turn later. */
+/* Reports a pending loss. If this process was suspended, the result of the dial may
+ * still be unread. The report therefore waits for two more iterations: one polls the
+ * socket, and the link reports the result in the next. */
 static void
 on_verdict(uv_timer_t *timer)
 {
     struct peer *p = timer->data;
-    if (p->state == PEER_DIALLING && !p->was_refused && p->looks < 2) {
-        p->looks++;
+    if (p->state == PEER_DIALLING && !p->was_refused && p->extra_polls < 2) {
+        p->extra_polls++;
         uv_timer_start(&p->verdict, on_verdict, 1, 0);
         return;
     }
     report_down(p);
 }
 
-/* A loss is owed: reported after delay_ms at the latest, from the loop. */
+/* Schedules down_cb to be called from the event loop within delay_ms. */
 static void
-owe_down(struct peer *p, bool was_refused, uint64_t delay_ms)
+schedule_down(struct peer *p, bool was_refused, uint64_t delay_ms)
 {
-    p->is_down_owed = true;
+    p->is_down_pending = true;
     p->was_refused = was_refused;
-    p->looks = 0;
+    p->extra_polls = 0;
     uv_timer_start(&p->verdict, on_verdict, delay_ms, 0);
 }
 
 static void on_retry(uv_timer_t *timer);
 
-/* Waits before the next dial, longer each time. */
+/* Schedules the next dial and doubles the backoff. */
 static void
 wait(struct peer *p)
 {
     uint8_t noise = 0;
-    (void)RAND_bytes(&noise, 1); /* without it the wait is only less random */
+    (void)RAND_bytes(&noise, 1); /* A failure only removes the jitter. */
     uint32_t spread = p->wait_ms / 4;
     uint64_t delay_ms = p->wait_ms - spread / 2 + spread * noise / 255;
 
     set_state(p, PEER_WAITING);
     uv_timer_start(&p->retry, on_retry, delay_ms, 0);
     p->wait_ms = p->wait_ms * 2 > PEER_WAIT_MAX_MS ? PEER_WAIT_MAX_MS : p->wait_ms * 2;
-    if (p->is_down_owed)
-        owe_down(p, p->was_refused, 0);
+    if (p->is_down_pending)
+        schedule_down(p, p->was_refused, 0);
 }
 
 static void
-complain(struct peer *p, const char *cause)
+log_unreachable(struct peer *p, const char *cause)
 {
     log_limited(LOG_WARN, "peer.unreachable", "peer=%" PRIu64 " address=%s cause=%s",
                 p->info.id, log_quote(p->text), log_quote(cause));
 }
 
-/* --- dialling --- */
+/* --- Dialling --- */
 
 static const struct link_callbacks link_callbacks;
 static const struct link_callbacks probe_callbacks;
@@ -172,7 +178,7 @@ link_options(struct peer *p, bool is_probe)
     };
 }
 
-/* Dials the next address that can be dialled; waits when there is none left. */
+/* Dials the next usable address, or starts the backoff if none remains. */
 static void
 dial_targets(struct peer *p)
 {
@@ -186,7 +192,7 @@ dial_targets(struct peer *p)
             return;
         }
         p->was_refused = p->was_refused || end.was_refused;
-        complain(p, end.text);
+        log_unreachable(p, end.text);
     }
     wait(p);
 }
@@ -200,7 +206,7 @@ dial_one(struct peer *p, const struct sockaddr_storage *target)
     dial_targets(p);
 }
 
-/* A dial from the beginning: the name is looked up again. */
+/* Dials the configured address, and resolves it first if it is a name. */
 static void
 dial(struct peer *p)
 {
@@ -208,19 +214,20 @@ dial(struct peer *p)
 
     uv_timer_stop(&p->retry);
     if (p->address.port[0] == '\0') {
-        complain(p, "not an address (host:port)");
+        log_unreachable(p, "invalid address: expected host:port");
         wait(p);
     } else if (address_numeric(&p->address, &target) == ST_OK) {
         dial_one(p, &target);
     } else if (lookup_start(p->lookup, &p->address) == ST_OK) {
-        set_state(p, PEER_LOOKING);
+        set_state(p, PEER_RESOLVING);
     } else {
-        complain(p, "look-up could not start");
+        log_unreachable(p, "cannot start the DNS lookup");
         wait(p);
     }
 }
 
-/* A dial at once, to where it was last. */
+/* Dials the last working address immediately, or the configured address if none has
+ * worked. */
 static void
 redial(struct peer *p)
 {
@@ -235,14 +242,14 @@ static void
 on_found(void *ctx, const struct lookup_result *result)
 {
     struct peer *p = ctx;
-    if (p->state != PEER_LOOKING)
+    if (p->state != PEER_RESOLVING)
         return;
     if (result->error != NULL)
-        complain(p, result->error);
+        log_unreachable(p, result->error);
     memcpy(p->targets, result->addrs, sizeof p->targets);
     p->target_count = result->count;
     p->target_next = 0;
-    /* Without an answer the last good address is better than none. */
+    /* If the name cannot be resolved, fall back to the last working address. */
     if (p->target_count == 0 && p->has_last)
         p->targets[p->target_count++] = p->last;
     dial_targets(p);
@@ -256,7 +263,7 @@ on_retry(uv_timer_t *timer)
         dial(p);
 }
 
-/* --- the link --- */
+/* --- Link callbacks --- */
 
 static enum frame_refusal
 on_hello(void *ctx, const struct frame_hello *hello)
@@ -282,7 +289,7 @@ on_open(void *ctx)
     p->info.is_connected = true;
     log_event(LOG_INFO, "peer.up", "peer=%" PRIu64 " address=%s", p->info.id,
               log_quote(p->text));
-    if (p->is_down_owed) {
+    if (p->is_down_pending) {
         uv_timer_stop(&p->verdict);
         report_down(p);
     }
@@ -290,7 +297,7 @@ on_open(void *ctx)
         p->o.callbacks->up_cb(p->o.ctx, p->info.id);
 }
 
-/* Accounts for the end of an UP link, however it came. */
+/* Leaves the UP state and schedules down_cb. */
 static void
 leave_up(struct peer *p, const char *cause)
 {
@@ -301,8 +308,8 @@ leave_up(struct peer *p, const char *cause)
     p->is_dropping = false;
     if (was_up_ms >= STEADY_MS)
         p->wait_ms = PEER_WAIT_MIN_MS;
-    p->cut_tries = CUT_TRIES;
-    owe_down(p, false, PEER_VERDICT_MS);
+    p->reset_retries = RESET_RETRIES;
+    schedule_down(p, false, PEER_VERDICT_MS);
     log_event(LOG_INFO, "peer.down", "peer=%" PRIu64 " cause=%s consequence=redial",
               p->info.id, log_quote(cause));
     set_state(p, PEER_WAITING);
@@ -316,17 +323,18 @@ on_closed(void *ctx, const struct link_end *end)
     p->info.refusal = (uint8_t)end->refusal;
     if (p->state == PEER_UP) {
         leave_up(p, end->text);
-        if (take_rush(p))
+        if (try_immediate_dial(p))
             redial(p);
         else
             wait(p);
         return;
     }
-    complain(p, end->text);
+    log_unreachable(p, end->text);
     p->was_refused = p->was_refused || end->was_refused;
-    if (p->is_down_owed && end->was_reset && p->cut_tries > 0) {
-        /* A dying process may close its listener last: it took the dial and cut it. */
-        p->cut_tries--;
+    if (p->is_down_pending && end->was_reset && p->reset_retries > 0) {
+        /* A dying process may close its listener last, so it can still accept the dial
+         * and then reset it. */
+        p->reset_retries--;
         redial(p);
     } else {
         dial_targets(p);
@@ -339,8 +347,8 @@ static const struct link_callbacks link_callbacks = {
     .closed_cb = on_closed,
 };
 
-/* Nobody listens where an UP link leads: the process is gone, the link only does not
- * know yet. */
+/* Closes a link that is still up although the peer's port refuses connections, which
+ * means that its process is gone. */
 static void
 declare_gone(struct peer *p)
 {
@@ -348,7 +356,7 @@ declare_gone(struct peer *p)
         return;
     link_close(p->link);
     p->link = NULL;
-    leave_up(p, "its connection to us ended and its port refuses");
+    leave_up(p, "the inbound link ended and the peer's port refuses connections");
     p->was_refused = true;
     wait(p);
 }
@@ -367,9 +375,9 @@ static const struct link_callbacks probe_callbacks = {.closed_cb = on_probe_clos
 void
 peer_lost_inbound(struct peer *p)
 {
-    if (p->state == PEER_WAITING && take_rush(p)) {
+    if (p->state == PEER_WAITING && try_immediate_dial(p)) {
         redial(p);
-    } else if (p->state == PEER_UP && p->probe == NULL && take_rush(p)) {
+    } else if (p->state == PEER_UP && p->probe == NULL && try_immediate_dial(p)) {
         struct link_options options = link_options(p, true);
         struct link_end end;
         if (link_dial(&options, &p->last, &end, &p->probe) != ST_OK && end.was_refused)
@@ -380,11 +388,11 @@ peer_lost_inbound(struct peer *p)
 void
 peer_heard(struct peer *p)
 {
-    if (p->state == PEER_WAITING && take_rush(p))
+    if (p->state == PEER_WAITING && try_immediate_dial(p))
         dial(p);
 }
 
-/* --- for the owner --- */
+/* --- Public functions --- */
 
 static void
 set_address(struct peer *p, const char *text)
@@ -446,8 +454,8 @@ peer_set_address(struct peer *p, const char *address)
     p->link = NULL;
     set_address(p, address);
     if (was_up) {
-        leave_up(p, "its address changed");
-        owe_down(p, false, 0);
+        leave_up(p, "the peer's address changed");
+        schedule_down(p, false, 0);
     } else {
         set_state(p, PEER_WAITING);
     }

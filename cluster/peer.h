@@ -1,23 +1,25 @@
-/* Peer: another member and our way to it: finding, dialling, redialling, sending.
+/* Maintains the outbound link to one other member: it resolves the address, dials,
+ * redials and sends.
  *
- *                  retry time, its hello, loss of its connection to us
- *         WAITING ─────────────────────────────────────────► LOOKING   (names only)
- *            ▲                                                  │
- *            │   all addresses failed                           v
- *            ├──────────────────────────────────────────── DIALLING
- *            │                                                  │ both hellos
- *            │   the link ended                                 v
- *            └──────(at once, no wait, DIALLING)◄────────────  UP
+ *                    retry timer, hello from the peer, loss of the inbound link
+ *           WAITING ─────────────────────────────────────────► RESOLVING (names only)
+ *              ▲                                                  │
+ *              │   all addresses failed                           v
+ *              ├──────────────────────────────────────────── DIALLING
+ *              │                                                  │ hellos exchanged
+ *              │   the link ended                                 v
+ *              └──────(redials immediately)◄────────────────────  UP
  *
- * Fast failover: when a peer's process dies, its kernel closes the sockets. So at the
- * end of a link we dial the same address again at once. Refused: the process is gone,
- * and down_cb says so within about a millisecond. Answered, or silent for
- * PEER_VERDICT_MS: down_cb without was_refused. A loss is reported exactly once, before
- * the next up_cb. When instead the peer's connection to us ends while ours seems well,
- * a knock (connect and close) finds out the same.
+ * When a peer's process dies, its kernel closes the sockets. For a fast failover, this
+ * module redials the same address as soon as a link ends. If the dial is refused, the
+ * process is gone, and down_cb reports was_refused within about a millisecond. If the
+ * dial succeeds or has no result within PEER_VERDICT_MS, down_cb is called without
+ * was_refused. Each loss is reported exactly once, before the next up_cb. If only the
+ * inbound link ends, a probe (a connect followed by a close) makes the same test.
  *
- * Dialling without waiting is rationed (PEER_IMMEDIATE_DIALS a second); otherwise the wait is
- * 50 ms doubling to 1 s, a quarter of it random. Callbacks come from the loop only. */
+ * At most PEER_IMMEDIATE_DIALS dials per second are immediate. Other dials wait for a
+ * backoff that doubles from 50 ms to 1 s, with 25 % jitter. Callbacks run only from the
+ * event loop. Core thread only. */
 #ifndef HF_CLUSTER_PEER_H
 #define HF_CLUSTER_PEER_H
 
@@ -32,7 +34,8 @@
 struct peer;
 
 struct peer_callbacks {
-    /* See link.h; the node id is already that of the peer. */
+    /* Receives the peer's hello as described in link.h. The node id has already been
+     * checked. */
     enum frame_refusal (*hello_cb)(void *ctx, const struct frame_hello *hello);
     void (*up_cb)(void *ctx, uint64_t peer);
     void (*down_cb)(void *ctx, uint64_t peer, bool was_refused);
@@ -47,26 +50,37 @@ struct peer_options {
     void *ctx;
 };
 
-/* Begins to dial from the loop's next turn. */
+/* Creates a peer that starts to dial in the next event loop iteration. The caller
+ * releases it with peer_close(). */
 struct peer *peer_new(const struct peer_options *options,
                       const struct rlog_member *member)
     __attribute__((returns_nonnull));
-/* No callback comes any more; the memory goes when libuv is rid of it. */
+/* Closes the peer's links and frees it when its libuv handles have closed. No callback
+ * follows. */
 void peer_close(struct peer *p);
-/* Another address: leaves the old one (down_cb follows from the loop if it was up). */
+/* Closes the link and dials the new address, if the address has changed. If the link
+ * was up, down_cb follows from the event loop. */
 void peer_set_address(struct peer *p, const char *address);
 
+/* Returns the peer's node id. */
 uint64_t peer_id(const struct peer *p);
+
+/* Returns the peer's current information, which is valid until the peer is closed. */
 const struct cluster_peer_info *peer_info(const struct peer *p);
-/* Takes over what its hello says, by whichever connection it came. */
+/* Updates the peer's information from a hello that arrived on an inbound or outbound
+ * link. */
 void peer_apply_hello(struct peer *p, const struct frame_hello *hello);
-/* It dialled us: it lives, so dial it now if we were waiting. */
+/* Reports a new inbound link from the peer. Dials immediately if the peer was waiting
+ * for a retry. */
 void peer_heard(struct peer *p);
-/* Its connection to us ended: perhaps its process is gone. */
+/* Reports that the inbound link from the peer has ended. Dials or probes to find out
+ * whether its process is gone. */
 void peer_lost_inbound(struct peer *p);
 
-/* Queues a frame when the peer is up and there is room; else it is dropped whole. */
+/* Queues a frame. Drops the entire frame if the link is down or its queue is full. */
 void peer_send(struct peer *p, const struct rlog_frame *frame);
+
+/* Writes as much queued data as possible without blocking. */
 void peer_flush(struct peer *p);
 
 #endif

@@ -1,6 +1,6 @@
-/* Uses: counts the libuv handles and requests that are still open, so that a cluster
- * can say when the loop is rid of it. Each part takes one use when it gives libuv a
- * pointer and puts it back in the last callback. */
+/* Counts the open libuv handles and requests of a cluster, so that the cluster can
+ * report when it is completely closed. A component acquires a reference when it passes
+ * a pointer to libuv, and releases it in the last callback. */
 #ifndef HF_CLUSTER_REFCOUNT_H
 #define HF_CLUSTER_REFCOUNT_H
 
@@ -9,17 +9,20 @@
 
 struct refcount {
     uint32_t count;
-    void (*none_cb)(void *ctx); /* the last use was put back; may free the owner */
+    /* Called when the last reference is released. It may free the owner. */
+    void (*none_cb)(void *ctx);
     void *ctx;
 };
 
+/* Acquires a reference. */
 static inline void
 refcount_get(struct refcount *refcount)
 {
     refcount->count++;
 }
 
-/* The last act of whoever calls it: the owner may be gone afterwards. */
+/* Releases a reference. The owner may be freed, so this must be the caller's last
+ * action. */
 static inline void
 refcount_put(struct refcount *refcount)
 {

@@ -1,4 +1,4 @@
-/* Sockets: connect, listen and accept, with the options that links want. */
+/* Connects, listens and accepts with the socket options for peer links. */
 #include "cluster/sock.h"
 
 #include "cluster/address.h"
@@ -15,7 +15,7 @@
 static void
 set_option(int fd, int level, int name, int value)
 {
-    /* A refusal costs only the refinement. */
+    /* The socket also works without the option. */
     (void)setsockopt(fd, level, name, &value, sizeof value);
 }
 

@@ -1,6 +1,6 @@
-/* Sockets: the few system calls that links and the listener share. Non-blocking and
- * close-on-exec throughout. Errors are errno values, so that callers can tell refused
- * from unreachable. */
+/* Wraps the socket system calls that links and the listener share. All sockets are
+ * non-blocking and close-on-exec. Errors are returned as errno values, so that callers
+ * can distinguish a refused connection from an unreachable host. */
 #ifndef HF_CLUSTER_SOCK_H
 #define HF_CLUSTER_SOCK_H
 
@@ -9,20 +9,25 @@
 #include <stddef.h>
 #include <sys/socket.h>
 
-#define SOCK_USER_TIMEOUT_MS 3000 /* sent and not acknowledged for so long: dead */
+/* A connection fails if sent data is unacknowledged for this long. */
+#define SOCK_USER_TIMEOUT_MS 3000
 
-/* Starts a connect. 0: under way or done (becomes writable then). */
+/* Starts to connect and returns 0 or an errno value. The caller owns the socket, which
+ * becomes writable when the attempt ends. */
 int sock_connect(const struct sockaddr_storage *addr, int *ret_fd) MUST_USE;
-/* Binds and listens; v6 sockets also take v4 when is_dual. 0 on success. */
+/* Creates a listening socket, which the caller owns, and returns 0 or an errno value.
+ * If is_dual is set, an IPv6 socket also accepts IPv4. */
 int sock_listen(const struct sockaddr_storage *addr, int is_dual, int *ret_fd) MUST_USE;
-/* The next accepted connection. 0, EAGAIN, or what accept() says. */
+/* Accepts a connection, which the caller owns. Returns 0, EAGAIN if none is waiting, or
+ * another errno value of accept(). */
 int sock_accept(int listener, struct sockaddr_storage *ret_addr, int *ret_fd) MUST_USE;
 
-/* TCP_NODELAY, keepalive, TCP_USER_TIMEOUT. */
+/* Enables TCP_NODELAY, TCP keepalives and TCP_USER_TIMEOUT. Errors are ignored. */
 void sock_tune(int fd);
-/* The pending error of a socket; 0 when there is none. Clears it. */
+/* Returns and clears the pending error of a socket, or returns 0 if there is none. */
 int sock_error(int fd);
-/* Bytes that the peer's kernel has not acknowledged. */
+/* Returns the number of written bytes that the peer's kernel has not acknowledged, or 0
+ * on error. */
 size_t sock_unacknowledged(int fd);
 
 #endif

@@ -1,4 +1,5 @@
-/* TLS between nodes: the context, made anew at each reload, and whom it trusts. */
+/* Builds the TLS context for peer links and verifies certificates. Each reload creates
+ * a new context. */
 #include "cluster/tls.h"
 
 #include "base/mem.h"
@@ -12,10 +13,11 @@
 #include <string.h>
 #include <time.h>
 
-/* AES-128 first: as safe here as 256, and a third faster. */
+/* AES-128 is preferred, because it is sufficiently secure here and a third faster than
+ * AES-256. */
 #define CIPHERS                                                                        \
     "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256"
-#define CHAIN_BYTES_MAX (32u << 10) /* of a peer's certificates */
+#define CHAIN_BYTES_MAX (32u << 10) /* The maximum size of a peer's certificates. */
 
 struct cluster_tls {
     SSL_CTX *context;
@@ -32,9 +34,10 @@ cluster_tls_node_name(uint64_t id, char out[TLS_NAME_MAX])
     snprintf(out, TLS_NAME_MAX, "node-%" PRIu64 ".holdfast.internal", id);
 }
 
-/* Keeps what preverify found, but for "not yet valid" (tls.h says why). */
+/* Accepts OpenSSL's verification result, but ignores "not yet valid". tls.h gives the
+ * reason. */
 static int
-forgive_early(int is_ok, X509_STORE_CTX *ctx)
+allow_not_yet_valid(int is_ok, X509_STORE_CTX *ctx)
 {
     if (!is_ok && X509_STORE_CTX_get_error(ctx) == X509_V_ERR_CERT_NOT_YET_VALID) {
         X509_STORE_CTX_set_error(ctx, X509_V_OK);
@@ -43,7 +46,7 @@ forgive_early(int is_ok, X509_STORE_CTX *ctx)
     return is_ok;
 }
 
-/* An encrypted key must fail, not ask on the terminal. */
+/* Makes an encrypted key fail to load instead of prompting on the terminal. */
 static int
 no_password(char *out, int size, int is_write, void *ctx)
 {
@@ -51,11 +54,11 @@ no_password(char *out, int size, int is_write, void *ctx)
     return -1;
 }
 
-/* "what file: reason of OpenSSL" */
+/* Formats an error as "description file: OpenSSL reason" and returns ST_INVALID. */
 static enum status
-complain(char why[TLS_REASON_MAX], const char *what, const char *file)
+format_error(char why[TLS_REASON_MAX], const char *what, const char *file)
 {
-    unsigned long code = ERR_peek_error(); /* the first one is the cause */
+    unsigned long code = ERR_peek_error(); /* The first error is the root cause. */
     const char *reason = code == 0 ? NULL : ERR_reason_error_string(code);
     if (ERR_SYSTEM_ERROR(code))
         reason = strerror(ERR_GET_REASON(code));
@@ -65,7 +68,7 @@ complain(char why[TLS_REASON_MAX], const char *what, const char *file)
     return ST_INVALID;
 }
 
-/* True when cert names node id and may do all of usage (XKU_...). */
+/* Returns true if cert names node id and has all the XKU_* flags in usage. */
 static bool
 is_node_certificate(X509 *cert, uint64_t id, uint32_t usage)
 {
@@ -79,8 +82,8 @@ is_node_certificate(X509 *cert, uint64_t id, uint32_t usage)
     return X509_check_host(cert, name, strlen(name), flags, NULL) == 1;
 }
 
-/* Our own certificate under our own CA: a mix-up of files shows here and not in the
- * logs of the other nodes. */
+/* Verifies this node's certificate against its own CA. Mismatched files are then
+ * reported here and not in the logs of other nodes. */
 static bool
 is_trusted(SSL_CTX *context, X509 *cert)
 {
@@ -90,7 +93,7 @@ is_trusted(SSL_CTX *context, X509 *cert)
 
     if (check != NULL && SSL_CTX_get0_chain_certs(context, &chain) == 1 &&
         X509_STORE_CTX_init(check, SSL_CTX_get_cert_store(context), cert, chain) == 1) {
-        X509_STORE_CTX_set_verify_cb(check, forgive_early);
+        X509_STORE_CTX_set_verify_cb(check, allow_not_yet_valid);
         is_valid = X509_verify_cert(check) == 1;
     }
     X509_STORE_CTX_free(check);
@@ -129,11 +132,11 @@ new_context(void)
     SSL_CTX_set_max_cert_list(context, CHAIN_BYTES_MAX);
     SSL_CTX_set_default_passwd_cb(context, no_password);
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT,
-                       forgive_early);
+                       allow_not_yet_valid);
     return context;
 }
 
-/* A new context from the files of t, checked as a whole. */
+/* Creates a context from the files of t and checks that they match each other. */
 static enum status
 load(const struct cluster_tls *t,
      char reason[TLS_REASON_MAX],
@@ -146,23 +149,25 @@ load(const struct cluster_tls *t,
     X509 *cert;
 
     if (context == NULL) {
-        status = complain(reason, "no memory for", "a TLS context");
+        status = format_error(reason, "out of memory for", "a TLS context");
     } else if (SSL_CTX_load_verify_locations(context, t->ca_file, NULL) != 1) {
-        status = complain(reason, "cannot use CA file", t->ca_file);
+        status = format_error(reason, "cannot use CA file", t->ca_file);
     } else if (SSL_CTX_use_certificate_chain_file(context, t->cert_file) != 1) {
-        status = complain(reason, "cannot use certificate", t->cert_file);
+        status = format_error(reason, "cannot use certificate", t->cert_file);
     } else if (SSL_CTX_use_PrivateKey_file(context, t->key_file, SSL_FILETYPE_PEM) !=
                    1 ||
                SSL_CTX_check_private_key(context) != 1) {
-        status = complain(reason, "cannot use key", t->key_file);
+        status = format_error(reason, "cannot use key", t->key_file);
     } else if (cert = SSL_CTX_get0_certificate(context),
                !is_node_certificate(cert, t->id, XKU_SSL_SERVER | XKU_SSL_CLIENT)) {
-        status =
-            complain(reason, "not this node's name, or not serverAuth+clientAuth, in",
-                     t->cert_file);
+        status = format_error(
+            reason,
+            "certificate must name this node and allow serverAuth and clientAuth:",
+            t->cert_file);
     } else if (!is_trusted(context, cert)) {
-        status =
-            complain(reason, "expired, or not signed by the CA file:", t->cert_file);
+        status = format_error(
+            reason,
+            "certificate has expired or is not signed by the CA:", t->cert_file);
     } else {
         *ret_context = context;
         *ret_expires_s = expiry_of(cert);
@@ -250,9 +255,9 @@ cluster_tls_session(const struct cluster_tls *t,
     return ST_OK;
 }
 
-/* What a call that gave result means. */
+/* Converts the result of an OpenSSL operation to a status. */
 static enum status
-judge(const SSL *ssl, int result)
+status_of_result(const SSL *ssl, int result)
 {
     if (result > 0)
         return ST_OK;
@@ -263,7 +268,7 @@ judge(const SSL *ssl, int result)
     case SSL_ERROR_ZERO_RETURN:
         return ST_CLOSED;
     case SSL_ERROR_SYSCALL:
-        return ST_CLOSED; /* EOF, reset, timed out by the kernel */
+        return ST_CLOSED; /* End of file, a reset or a kernel timeout. */
     default:
         return ST_INVALID;
     }
@@ -274,7 +279,7 @@ cluster_tls_handshake(SSL *ssl)
 {
     ERR_clear_error();
     errno = 0;
-    return judge(ssl, SSL_do_handshake(ssl));
+    return status_of_result(ssl, SSL_do_handshake(ssl));
 }
 
 enum status
@@ -282,7 +287,7 @@ cluster_tls_read(SSL *ssl, uint8_t *out, size_t size, size_t *ret_size)
 {
     ERR_clear_error();
     errno = 0;
-    return judge(ssl, SSL_read_ex(ssl, out, size, ret_size));
+    return status_of_result(ssl, SSL_read_ex(ssl, out, size, ret_size));
 }
 
 bool
@@ -296,7 +301,7 @@ cluster_tls_write(SSL *ssl, struct slice bytes, size_t *ret_size)
 {
     ERR_clear_error();
     errno = 0;
-    return judge(ssl, SSL_write_ex(ssl, bytes.data, bytes.size, ret_size));
+    return status_of_result(ssl, SSL_write_ex(ssl, bytes.data, bytes.size, ret_size));
 }
 
 bool

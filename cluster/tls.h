@@ -1,17 +1,21 @@
-/* TLS between nodes: 1.3 only, our own CA only, a certificate required on both sides.
+/* Provides mutual TLS 1.3 between nodes, and trusts only the cluster's CA.
  *
- * A certificate counts only when it chains to the CA file, carries the extended key
- * usage of its side (serverAuth when we dialled, clientAuth when we accepted; absent is
- * not enough) and names the node: SAN DNS:node-<id>.holdfast.internal. The common name
- * and wildcards are not looked at. No tickets, no resumption, no early data: each
- * connection proves its certificate anew, so a replaced CA takes effect at once for
- * new connections.
+ * A certificate is accepted only if it meets three conditions:
+ * - It chains to the CA file.
+ * - It explicitly has the extended key usage of its side: serverAuth for the dialled
+ *   node and clientAuth for the dialling node.
+ * - It has the SAN DNS:node-<id>.holdfast.internal. The common name and wildcards are
+ *   ignored.
  *
- * "Not yet valid" is forgiven: between nodes it says that our clock is behind, and a
- * clock that is a day wrong must not take a node out of its cluster. Expired is not.
+ * Session tickets, resumption and early data are disabled. Every connection verifies
+ * its certificate, so a replaced CA applies to all new connections.
  *
- * The OpenSSL error queue is emptied before each call, since SSL_get_error() looks at
- * what lies in it, whoever put it there. One thread. */
+ * A certificate that is not yet valid is accepted. That error means that the local
+ * clock is behind, and a wrong clock must not disconnect a node from its cluster. An
+ * expired certificate is rejected.
+ *
+ * The OpenSSL error queue is cleared before each operation, because SSL_get_error()
+ * would also see errors from unrelated code. Core thread only. */
 #ifndef HF_CLUSTER_TLS_H
 #define HF_CLUSTER_TLS_H
 
@@ -23,52 +27,72 @@
 struct cluster_tls;
 
 struct cluster_tls_options {
-    uint64_t id; /* of this node: its own certificate must name it */
+    uint64_t id; /* This node's id, which its certificate must name. */
     const char *ca_file;
-    const char *cert_file; /* own certificate, then its chain */
+    /* This node's certificate, followed by its intermediate certificates. */
+    const char *cert_file;
     const char *key_file;
 };
 
 #define TLS_NAME_MAX   64
 #define TLS_REASON_MAX 160
 
-/* Reads and checks the three files. ST_INVALID: why says which and what is wrong. */
+/* Loads and verifies the CA, certificate and key files. On failure, returns ST_INVALID
+ * and writes the file name and the cause to reason. */
 enum status cluster_tls_open(const struct cluster_tls_options *options,
                              char reason[TLS_REASON_MAX],
                              struct cluster_tls **ret_tls) MUST_USE;
-void cluster_tls_free(struct cluster_tls *t); /* sessions live on */
-/* Reads the files again; on failure all stays as it was. */
+
+/* Frees t, which may be NULL. Existing TLS sessions remain usable. */
+void cluster_tls_free(struct cluster_tls *t);
+/* Reloads the files. On failure, returns ST_INVALID with the cause in reason and leaves
+ * t unchanged. */
 enum status cluster_tls_reload(struct cluster_tls *t,
                                char reason[TLS_REASON_MAX]) MUST_USE;
-/* When our own certificate ends, in seconds since 1970. */
+/* Returns the expiry time of this node's certificate, in seconds since 1970. */
 int64_t cluster_tls_expires_s(const struct cluster_tls *t);
 
-/* A session on fd (borrowed); pace bounds what its handshake may be. ST_NOMEM. */
+/* Creates a TLS session on fd, which is borrowed. pace limits the handshake. The caller
+ * frees the session with SSL_free(). Returns ST_NOMEM on failure. */
 enum status cluster_tls_session(const struct cluster_tls *t,
                                 int fd,
                                 bool is_client,
                                 struct tls_pace *pace,
                                 SSL **ret_ssl) MUST_USE;
 
-/* ST_OK; ST_AGAIN: cluster_tls_wants_write() says what to wait for; ST_CLOSED: the
- * other side ended or reset it; ST_INVALID: TLS failed, cluster_tls_error() says how. */
+/* Continues the handshake and returns one of these results:
+ * - ST_OK if it is complete.
+ * - ST_AGAIN if it must wait for the socket. cluster_tls_wants_write() gives the
+ *   direction.
+ * - ST_CLOSED if the peer closed or reset the connection.
+ * - ST_INVALID if TLS failed. cluster_tls_error() gives the cause. */
 enum status cluster_tls_handshake(SSL *ssl) MUST_USE;
+
+/* Reads at most size bytes and stores their number in ret_size. Returns the same errors
+ * as cluster_tls_handshake(). */
 enum status
 cluster_tls_read(SSL *ssl, uint8_t *out, size_t size, size_t *ret_size) MUST_USE;
-/* Bytes from the socket that were not given out yet. */
+/* Returns true if OpenSSL has buffered input that has not been returned yet. */
 bool cluster_tls_has_more(const SSL *ssl);
+
+/* Writes a prefix of bytes and stores its length in ret_size. Returns the same errors
+ * as cluster_tls_handshake(). */
 enum status cluster_tls_write(SSL *ssl, struct slice bytes, size_t *ret_size) MUST_USE;
+
+/* Returns true if the operation that returned ST_AGAIN needs a writable socket. */
 bool cluster_tls_wants_write(const SSL *ssl);
-/* Changes our sending key before the next write; no write may be half done. */
+/* Updates the sending key before the next write. No write may be incomplete. */
 void cluster_tls_rekey(SSL *ssl);
-void
-cluster_tls_shutdown(SSL *ssl); /* close_notify, as far as it goes without waiting */
-/* The cause of the last ST_INVALID of this thread. */
+
+/* Sends close_notify if that is possible without blocking. */
+void cluster_tls_shutdown(SSL *ssl);
+/* Writes the cause of this thread's last ST_INVALID to out. */
 void cluster_tls_error(const SSL *ssl, char out[TLS_REASON_MAX]);
 
-/* "node-7.holdfast.internal" */
+/* Writes the certificate name of a node, such as "node-7.holdfast.internal", to out. */
 void cluster_tls_node_name(uint64_t id, char out[TLS_NAME_MAX]);
-/* After the handshake: the peer's certificate is that of node id. ST_DENIED else. */
+/* Verifies after the handshake that the peer's certificate belongs to node id. Returns
+ * ST_DENIED if it does not. */
 enum status cluster_tls_check_peer(const SSL *ssl, uint64_t id) MUST_USE;
 
 #endif

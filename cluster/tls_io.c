@@ -1,12 +1,12 @@
-/* Pump: the loops around SSL_write() and SSL_read(). */
+/* Implements the loops around SSL_write() and SSL_read(). */
 #include "cluster/tls_io.h"
 
 #include "cluster/frame.h"
 
 #include <string.h>
 
-#define SCRATCH_BYTES (16u << 10) /* one TLS record */
-#define LITTLE_BYTES  (8u << 10)  /* far less than one read of the socket takes */
+#define SCRATCH_BYTES (16u << 10) /* The size of one TLS record. */
+#define LITTLE_BYTES  (8u << 10) /* This is far less than one socket read can return. */
 
 enum status
 tls_io_out(struct tls_io *p, SSL *ssl, struct outq *out, bool *ret_is_blocked)
@@ -16,7 +16,8 @@ tls_io_out(struct tls_io *p, SSL *ssl, struct outq *out, bool *ret_is_blocked)
     *ret_is_blocked = false;
     while (out->bytes > 0) {
         if (budget == 0) {
-            *ret_is_blocked = true; /* goes on when the loop comes round */
+            /* Writing continues in the next event loop iteration. */
+            *ret_is_blocked = true;
             return ST_AGAIN;
         }
         struct slice front = outq_front(out);
@@ -39,9 +40,13 @@ tls_io_out(struct tls_io *p, SSL *ssl, struct outq *out, bool *ret_is_blocked)
     return ST_OK;
 }
 
-/* Hands on all frames that rest completes. ST_CLOSED: the callback said stop. */
+/* Feeds rest to the reader and passes all completed frames to cb. Returns ST_CLOSED if
+ * cb returned false. */
 static enum status
-take(struct frame_reader *in, struct slice rest, tls_io_frame_cb *cb, void *ctx)
+deliver_frames(struct frame_reader *in,
+               struct slice rest,
+               tls_io_frame_cb *cb,
+               void *ctx)
 {
     do {
         uint8_t kind;
@@ -72,24 +77,25 @@ tls_io_in(
     uint8_t scratch[SCRATCH_BYTES];
 
     for (size_t done = 0; done < TLS_IO_IN_BYTES;) {
-        size_t room;
+        size_t available;
         size_t count = 0;
-        uint8_t *body = frame_reader_space(in, &room);
-        bool is_direct = room > 0;
-        enum status status = cluster_tls_read(
-            ssl, is_direct ? body : scratch, is_direct ? room : sizeof scratch, &count);
+        uint8_t *body = frame_reader_space(in, &available);
+        bool is_direct = available > 0;
+        enum status status =
+            cluster_tls_read(ssl, is_direct ? body : scratch,
+                             is_direct ? available : sizeof scratch, &count);
         if (status != ST_OK)
             return status;
         done += count;
         p->received_bytes += count;
         if (is_direct)
             frame_reader_fill(in, count);
-        status = take(in, slice_of(scratch, is_direct ? 0 : count), cb, ctx);
+        status = deliver_frames(in, slice_of(scratch, is_direct ? 0 : count), cb, ctx);
         if (!is_direct)
-            explicit_bzero(scratch, count); /* perhaps with a password */
+            explicit_bzero(scratch, count); /* The bytes may include a password. */
         if (status != ST_OK)
             return status == ST_CLOSED ? ST_OK : status;
-        /* So little was in the socket that it is empty now; to ask costs a call. */
+        /* After such a short read the socket is empty, so avoid another system call. */
         if (done < LITTLE_BYTES && !cluster_tls_has_more(ssl))
             return ST_AGAIN;
     }

@@ -1,5 +1,5 @@
-/* Pump: moves bytes between a TLS session and the queues of a link, as far as it goes
- * without waiting and within a budget, so that one link cannot hold up the loop. */
+/* Moves bytes between a TLS session and the queues of a link without blocking. Each
+ * operation has a byte budget, so that one link cannot stall the event loop. */
 #ifndef HF_CLUSTER_TLS_IO_H
 #define HF_CLUSTER_TLS_IO_H
 
@@ -7,30 +7,36 @@
 #include "cluster/outq.h"
 #include "cluster/tls.h"
 
-#define TLS_IO_IN_BYTES      (256u << 10) /* of one link in one turn */
+/* The read budget of one link per event loop iteration. */
+#define TLS_IO_IN_BYTES      (256u << 10)
 #define TLS_IO_OUT_BYTES     (1u << 20)
-/* AES-GCM must change its key before 2^24.5 records (RFC 8446 section 5.5); a link may
- * live for months. */
+/* AES-GCM needs a new key before 2^24.5 records (RFC 8446 section 5.5), and a link can
+ * stay open for months. */
 #define TLS_IO_REKEY_RECORDS (4u << 20)
 
 struct tls_io {
-    uint32_t records; /* written under the present key */
+    uint32_t records; /* The number of records written with the current key. */
     uint64_t sent_bytes;
     uint64_t received_bytes;
 };
 
-/* body is borrowed. False: stop; session and intake may be gone then. */
+/* Receives a frame, whose body is borrowed. Returns false to stop reading. The TLS
+ * session and the frame reader may then have been freed. */
 typedef bool tls_io_frame_cb(void *ctx, uint8_t kind, struct blob *body);
 
-/* ST_OK: the queue is empty. ST_AGAIN: the rest must wait (*ret_is_blocked: for the
- * socket to become writable). Else what cluster_tls_write() says. */
+/* Writes queued bytes, and returns ST_OK if the queue is now empty. Returns ST_AGAIN if
+ * bytes remain, and sets *ret_is_blocked if the caller must wait for a writable socket.
+ * Other errors are those of cluster_tls_write(). */
 enum status
 tls_io_out(struct tls_io *p, SSL *ssl, struct outq *out, bool *ret_is_blocked) MUST_USE;
 
-/* ST_OK: the budget is used up, or the callback said stop; in the first case more may
- * lie in OpenSSL's buffer without the socket being readable. ST_AGAIN: nothing more
- * now. ST_CLOSED, ST_INVALID: see cluster_tls_read(). ST_CORRUPT, ST_RANGE, ST_NOMEM:
- * what came was no frame, was above the limit, or found no memory. */
+/* Reads from the session and passes each complete frame to cb. Returns one of these
+ * results:
+ * - ST_OK if cb returned false or the budget is exhausted. In the second case, OpenSSL
+ *   may have buffered input although the socket is not readable.
+ * - ST_AGAIN if no more input is available.
+ * - ST_CLOSED or ST_INVALID from cluster_tls_read().
+ * - ST_CORRUPT for a malformed frame, ST_RANGE for an oversized frame, or ST_NOMEM. */
 enum status tls_io_in(struct tls_io *p,
                       SSL *ssl,
                       struct frame_reader *in,

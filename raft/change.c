@@ -1,4 +1,5 @@
-/* Change: whether a step can be taken now, and which. */
+/* Decides whether a membership change can proceed, and computes its next
+ * configuration. */
 #include "raft/change.h"
 
 #include "raft/members.h"
@@ -14,9 +15,9 @@ find_peer(const struct rlog_status *leader, uint64_t id)
     return NULL;
 }
 
-/* Up, and it has the members that are in force. */
+/* Returns true if the node is connected and has the current configuration. */
 static bool
-is_with_us(const struct rlog_status *leader, uint64_t now_index, uint64_t id)
+is_up_to_date(const struct rlog_status *leader, uint64_t now_index, uint64_t id)
 {
     const struct rlog_peer_status *p = find_peer(leader, id);
     if (id == leader->id)
@@ -33,18 +34,19 @@ can_continue(const struct rlog_status *leader,
              uint64_t absent_id)
 {
     uint32_t voters = 0;
-    uint32_t with_us = 0;
+    uint32_t up_to_date = 0;
     for (uint32_t i = 0; i < next->count; i++) {
         if (!next->members[i].is_voter)
             continue;
         voters++;
-        with_us += next->members[i].id != absent_id &&
-                   is_with_us(leader, now_index, next->members[i].id);
+        up_to_date += next->members[i].id != absent_id &&
+                      is_up_to_date(leader, now_index, next->members[i].id);
     }
-    return with_us > voters / 2;
+    return up_to_date > voters / 2;
 }
 
-/* SETTLED: all voters that are up have the members that are in force. */
+/* SETTLED: returns true if the current configuration is committed and all connected
+ * voters have it. */
 static bool
 has_settled(const struct rlog_status *leader, uint64_t now_index)
 {
@@ -85,7 +87,7 @@ set_address(struct rlog_member *member, const char *address)
     return true;
 }
 
-/* G7: without a vote, until it has caught up. */
+/* G7: a new node has no vote until it has caught up. */
 static enum rlog_change_state
 add_standby(const struct rlog_change *change, struct rlog_members *next)
 {
@@ -107,8 +109,8 @@ promote(const struct rlog_status *leader,
     const struct rlog_peer_status *p = find_peer(leader, member->id);
     if (p == NULL || !p->is_connected)
         return RLOG_CHANGE_DISCONNECTED;
-    /* PROMOTE: with its gate closed it would vote for nobody: were it the one that is
-     * needed after the leader's end, nobody could be elected. */
+    /* PROMOTE: a recovering node does not vote. If the leader failed and the quorum
+     * needed this node, no leader could be elected. */
     if (p->match_index < now_index ||
         p->match_index + RLOG_CHANGE_NEAR < leader->last_index || p->is_recovering)
         return RLOG_CHANGE_CATCHING_UP;
@@ -136,10 +138,10 @@ change_address(const struct rlog_status *leader,
 }
 
 static enum rlog_change_state
-bring_in(const struct rlog_status *leader,
-         uint64_t now_index,
-         const struct rlog_change *change,
-         struct rlog_members *next)
+next_join_step(const struct rlog_status *leader,
+               uint64_t now_index,
+               const struct rlog_change *change,
+               struct rlog_members *next)
 {
     struct rlog_member *member = find_mutable(next, change->id);
     if (member == NULL)
@@ -152,10 +154,10 @@ bring_in(const struct rlog_status *leader,
 }
 
 static enum rlog_change_state
-take_out(const struct rlog_status *leader,
-         uint64_t now_index,
-         const struct rlog_change *change,
-         struct rlog_members *next)
+next_removal_step(const struct rlog_status *leader,
+                  uint64_t now_index,
+                  const struct rlog_change *change,
+                  struct rlog_members *next)
 {
     struct rlog_member *member = find_mutable(next, change->id);
     if (member == NULL)
@@ -169,7 +171,8 @@ take_out(const struct rlog_status *leader,
     if (is_up && change->is_needed)
         return RLOG_CHANGE_NEEDED;
     if (is_up && member->is_voter)
-        member->is_voter = false; /* it is to know that it has no vote */
+        /* Demote it first, so that it learns that it has no vote. */
+        member->is_voter = false;
     else
         drop(next, change->id);
     return can_continue(leader, now_index, next, 0) ? RLOG_CHANGE_STEP
@@ -186,9 +189,10 @@ rlog_change_next(const struct rlog_status *leader,
     *ret_next = *now;
     if (!has_settled(leader, now_index))
         return RLOG_CHANGE_BUSY;
-    enum rlog_change_state state = change->target == RLOG_TARGET_REMOVED
-                                       ? take_out(leader, now_index, change, ret_next)
-                                       : bring_in(leader, now_index, change, ret_next);
+    enum rlog_change_state state =
+        change->target == RLOG_TARGET_REMOVED
+            ? next_removal_step(leader, now_index, change, ret_next)
+            : next_join_step(leader, now_index, change, ret_next);
     if (state == RLOG_CHANGE_STEP && rlog_members_check(ret_next) != ST_OK)
         return RLOG_CHANGE_IMPOSSIBLE;
     return state;
@@ -200,12 +204,12 @@ rlog_change_name(enum rlog_change_state state)
     static const char *const names[] = {
         "done",
         "proposed",
-        "the step before is not with all nodes yet",
+        "the previous change has not reached all voters yet",
         "the node is not connected",
         "catching up",
-        "too few of the voters that would be left are up",
+        "too few of the resulting voters are connected",
         "the other nodes do not have all archives yet (archive status)",
-        "it leads, and another has to take over first",
+        "the node is the leader and must transfer leadership first",
         "not possible",
     };
     return names[state];

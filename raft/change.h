@@ -1,51 +1,63 @@
-/* Change: the next step of a change of members.
+/* Computes the next step of a membership change, without side effects.
  *
- * A node comes in as a stand-by, gets everything, and is made a voter only then (G7);
- * one that is up loses its vote before it goes, so that it knows; and no step is taken
- * from which fewer than a majority of voters would be there that are up and have the
- * present members. What is wanted is asked again and again until it is done: the steps
- * follow from what is so, and nothing has to be remembered. Pure. */
+ * A new node joins as a standby and is promoted only after it has caught up (G7). A
+ * connected voter is demoted before it is removed, so that it learns that it has no
+ * vote. A step is rejected unless a majority of the resulting voters is connected and
+ * has the current configuration.
+ *
+ * The caller repeats its request until the change is done. Each step follows from the
+ * current status, so no progress has to be stored. */
 #ifndef HF_RAFT_CHANGE_H
 #define HF_RAFT_CHANGE_H
 
 #include "raft/rlog.h"
 
-/* Entries: so near to the end a stand-by has caught up. */
+/* A standby counts as caught up if it lags by at most this many entries. */
 #define RLOG_CHANGE_NEAR 256
 
 enum rlog_target_role {
-    RLOG_TARGET_STANDBY, /* a member without a vote, or with the one it has */
+    /* The node must be a member. An existing voter is not demoted. */
+    RLOG_TARGET_STANDBY,
     RLOG_TARGET_VOTER,
     RLOG_TARGET_REMOVED,
 };
 
 enum rlog_change_state {
     RLOG_CHANGE_DONE,
-    RLOG_CHANGE_STEP,         /* *ret_next is to be proposed */
-    RLOG_CHANGE_BUSY,         /* the step before is not with all of them yet */
-    RLOG_CHANGE_DISCONNECTED, /* the node is not connected */
-    RLOG_CHANGE_CATCHING_UP,  /* it does not have nearly everything yet */
-    RLOG_CHANGE_TOO_FEW,      /* too few of the voters that would be are up */
-    RLOG_CHANGE_NEEDED,       /* it is up, and is_needed */
-    RLOG_CHANGE_LEADS,        /* it leads: hand over first */
-    RLOG_CHANGE_IMPOSSIBLE, /* no place, an address that another has, the last voter */
+    RLOG_CHANGE_STEP, /* The caller must propose *ret_next. */
+    /* The previous change is not yet committed and on all connected voters. */
+    RLOG_CHANGE_BUSY,
+    RLOG_CHANGE_DISCONNECTED, /* The node is not connected. */
+    RLOG_CHANGE_CATCHING_UP,  /* The node has not caught up yet. */
+    RLOG_CHANGE_TOO_FEW,      /* Too few of the resulting voters are connected. */
+    RLOG_CHANGE_NEEDED,       /* The node is running and is_needed is set. */
+    RLOG_CHANGE_LEADS, /* The node is the leader and must transfer leadership first. */
+    /* The cluster is full, the address is invalid or in use, or the node is the last
+     * voter. */
+    RLOG_CHANGE_IMPOSSIBLE,
 };
 
 struct rlog_change {
     enum rlog_target_role target;
     uint64_t id;
-    const char *address; /* NULL: that of the member; not for RLOG_TARGET_REMOVED */
-    bool
-        is_needed; /* for RLOG_TARGET_REMOVED: it may have files that the others lack */
+    /* The node's address, or NULL to leave it unchanged. Ignored for
+     * RLOG_TARGET_REMOVED. */
+    const char *address;
+    /* For RLOG_TARGET_REMOVED: true if the node may have archive files that the others
+     * lack. */
+    bool is_needed;
 };
 
-/* leader: the status of the one that leads. now: its newest members, of the entry with
- * index now_index. */
+/* Returns the state of a change. If it is RLOG_CHANGE_STEP, ret_next is the
+ * configuration to propose. leader is the leader's status, now is its newest
+ * configuration, and now_index is the index of that configuration. */
 enum rlog_change_state rlog_change_next(const struct rlog_status *leader,
                                         const struct rlog_members *now,
                                         uint64_t now_index,
                                         const struct rlog_change *change,
                                         struct rlog_members *ret_next) MUST_USE;
+
+/* Returns a static description of state for operators. */
 const char *rlog_change_name(enum rlog_change_state state);
 
 #endif

@@ -1,6 +1,6 @@
-/* The rows of the log and the cache of its newest payloads: two rings that grow by
- * doubling. An index is its own address (index & mask), so nothing moves when entries
- * are dropped at either end. */
+/* Stores the log's rows and cached payloads in two rings that grow by doubling. An
+ * entry's slot is index & mask, so nothing moves when entries are removed at either
+ * end. */
 #include "raft/entries.h"
 
 #include "base/mem.h"

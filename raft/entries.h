@@ -1,25 +1,28 @@
-/* The log as rlog sees it: a row for every entry and the payloads of the newest.
+/* Indexes the replicated log in memory and caches the newest payloads.
  *
- * Rows are for all entries of the log, first..last: term, size, how much it takes to
- * count as stored and where in the disk's stream it is. Payloads are kept for
- * cached_first..last; older ones are read from the disk. Not thread-safe, no I/O. */
+ * Every entry from first to last has a row with its term, size, sync requirement and
+ * position in the disk's record stream. Payloads are cached from cached_first to last,
+ * and the caller reads older payloads from disk. The module performs no I/O and is not
+ * thread-safe. */
 #ifndef HF_RAFT_ENTRIES_H
 #define HF_RAFT_ENTRIES_H
 
 #include "raft/rlog.h"
 
-/* Of an entry beside its payload: the head and the padding of its record on the disk
- * (raft/disk/format.h), and about as much in memory. Counted with every entry, so that
- * many small ones are bounded like few large ones. */
+/* The bytes that are counted for each entry in addition to its payload. This
+ * approximates the record header and padding on disk (raft/disk/format.h) and the
+ * overhead in memory. Byte limits thereby also bound the number of small entries. */
 #define RLOG_ENTRY_OVERHEAD 64
 
 struct rlog_row {
     uint64_t term;
-    uint64_t end_bytes; /* this entry's and all before it, ever, with the overhead */
-    uint64_t position;  /* in the record stream: counts when position <= the mark */
+    /* The cumulative size of all entries up to this one, including overhead. */
+    uint64_t end_bytes;
+    /* The position in the record stream, which disk completions refer to. */
+    uint64_t position;
     uint32_t size;
     uint8_t type;
-    bool is_sync; /* counts when synced, not when written */
+    bool is_sync; /* True if the entry counts as stored only after an fsync. */
 };
 
 struct rlog_cached {
@@ -29,60 +32,66 @@ struct rlog_cached {
 };
 
 struct rlog_entries {
-    uint64_t first; /* index of the first row; last + 1 when there are none */
+    uint64_t first; /* The index of the first row, or last + 1 if the log is empty. */
     uint64_t last;
-    uint64_t base_bytes;   /* end_bytes of the entry before first */
-    struct rlog_row *rows; /* ring: rows[index & mask] */
+    uint64_t base_bytes;   /* The end_bytes value of the entry before first. */
+    struct rlog_row *rows; /* A ring, accessed as rows[index & mask]. */
     uint64_t mask;
     uint64_t cached_first;
     uint64_t cached_bytes;
-    struct rlog_cached *cached; /* ring */
+    struct rlog_cached *cached; /* A ring, accessed as cached[index & cached_mask]. */
     uint64_t cached_mask;
 };
 
-/* An empty log whose next entry is first. */
+/* Initializes an empty log whose next entry has the index first. */
 void rlog_entries_init(struct rlog_entries *e, uint64_t first);
+
+/* Releases all rows and cached payloads. */
 void rlog_entries_fini(struct rlog_entries *e);
 
-/* A row without payload, found at open: position 0. Only while nothing is cached. */
+/* Appends a row at position 0, without a payload, for an entry that was found at
+ * startup. The cache must be empty. */
 void rlog_entries_load(struct rlog_entries *e,
                        uint64_t term,
                        enum rlog_type type,
                        bool is_sync,
                        uint32_t size);
-/* entry->index must be last + 1. Takes a reference of its blob. */
+/* Appends an entry, whose index must be last + 1, and takes its own reference to the
+ * blob. */
 void rlog_entries_append(struct rlog_entries *e,
                          const struct rlog_entry *entry,
                          uint64_t position);
-/* Drops index and all after it; index > first - 1. */
+/* Removes the entry at index and all later entries. index is from first to last + 1. */
 void rlog_entries_truncate(struct rlog_entries *e, uint64_t index);
-/* Drops all below keep_first (at most last + 1). */
+/* Removes all entries below keep_first, which is at most last + 1. */
 void rlog_entries_trim(struct rlog_entries *e, uint64_t keep_first);
-/* Drops everything; the next entry is first. */
+/* Removes all entries, so that the next entry has the index first. */
 void rlog_entries_reset(struct rlog_entries *e, uint64_t first);
-/* Drops the oldest payloads below keep_from while more than limit_bytes are held. */
+/* Evicts the oldest payloads below the index keep_from until at most limit_bytes are
+ * cached. */
 void
 rlog_entries_evict(struct rlog_entries *e, uint64_t keep_from, uint64_t limit_bytes);
 
+/* Returns true if the log contains index. */
 static inline bool
 rlog_entries_has(const struct rlog_entries *e, uint64_t index)
 {
     return index >= e->first && index <= e->last;
 }
 
-/* index must be there. */
+/* Returns the row of an entry, which must be in the log. */
 static inline const struct rlog_row *
 rlog_entries_row(const struct rlog_entries *e, uint64_t index)
 {
     return &e->rows[index & e->mask];
 }
 
-/* 0 when it is not there. */
+/* Returns the term of an entry, or 0 if it is not in the log. */
 uint64_t rlog_entries_term(const struct rlog_entries *e, uint64_t index);
-/* Bytes, with the overhead, up to and with index; index >= first - 1 (less is taken as
- * that). */
+/* Returns the cumulative size of the entries up to and including index, with overhead.
+ * An index below first is treated as first - 1. */
 uint64_t rlog_entries_bytes(const struct rlog_entries *e, uint64_t index);
-/* True and borrowed (no reference) when its payload is in memory. */
+/* Returns true and fills ret_entry if the payload is cached. The blob is borrowed. */
 bool rlog_entries_cached(const struct rlog_entries *e,
                          uint64_t index,
                          struct rlog_entry *ret_entry);

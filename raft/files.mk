@@ -1,4 +1,4 @@
-# The replicated log of one node, without any I/O.
+# The replicated log of one node, which performs no I/O.
 noinst_LIBRARIES += raft/librlog.a
 raft_librlog_a_SOURCES = \
 	raft/change.c raft/change.h \

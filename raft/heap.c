@@ -1,7 +1,9 @@
-/* The Raft library's heap. Out of memory stops the process: in 0.22.1 a failed
- * allocation leaves half-changed state. And payloads of ours are no allocations of the
- * library: every entry's batch is one address that frees to nothing, so that neither
- * side ever copies or frees a payload. */
+/* Provides the Raft library's allocator.
+ *
+ * An allocation failure aborts the process, because version 0.22.1 would leave its
+ * state partly updated. Holdfast owns all payloads. The batch pointer of every entry is
+ * therefore one sentinel address that heap_free() ignores, and the library never copies
+ * or frees a payload. */
 #include "base/mem.h"
 #include "raft/internal.h"
 
@@ -40,7 +42,7 @@ heap_realloc(void *data, void *p, size_t size)
     return mem_realloc(p, size);
 }
 
-/* The core never asks for these. */
+/* The library's core never requests aligned memory. */
 static void *
 heap_aligned_alloc(void *data, size_t alignment, size_t size)
 {

@@ -1,18 +1,19 @@
-/* Inside the replicated log: its structure, and what its files offer each other.
+/* Declares the structures and functions that the files of the replicated log share.
  *
- *   rlog.c          open, close, time, status
- *   rlog_step.c     one event in, the update carried out in order; apply
- *   rlog_receive.c  frames to events, with the guards of the input
- *   rlog_send.c     messages to frames: the cursor of each peer
- *   rlog_submit.c   entries of our own: commands, barrier, change; hand-over
- *   rlog_store.c    marks: written, synced, stored; when to sync
- *   rlog_elect.c    timeouts and the fast election
- *   rlog_disk_health.c     who has room, who would lead better
- *   rlog_recovery.c     the restart gate, and what the leader of a gated node does
- *   rlog_snapshot.c local and incoming snapshots; rlog_snapshot_send.c: outgoing ones
+ *   rlog.c                opening, closing, time and status
+ *   rlog_step.c           passes an event to the library, executes its update, applies entries
+ *   rlog_receive.c        validates frames and converts them to events
+ *   rlog_send.c           converts messages to frames, with a send cursor for each peer
+ *   rlog_submit.c         commands, barriers, configuration changes and leadership transfer
+ *   rlog_store.c          written, synced and stored positions, and fsync requests
+ *   rlog_elect.c          timeouts and the fast election
+ *   rlog_disk_health.c    full and slow disks, and the choice of a better leader
+ *   rlog_recovery.c       the recovering state, and the leader's handling of it
+ *   rlog_snapshot.c       local and incoming snapshots
+ *   rlog_snapshot_send.c  outgoing snapshots
  *
- * A call of the public interface notes the time, makes events, and ends in
- * rlog_settle(), which alone calls the user back (but for send_cb and fatal_cb). */
+ * A public function updates the time, generates events and ends with rlog_settle(),
+ * which calls apply_cb and role_cb. */
 #ifndef HF_RAFT_INTERNAL_H
 #define HF_RAFT_INTERNAL_H
 
@@ -25,57 +26,71 @@
 #include <raft.h>
 
 _Static_assert(RAFT_VERSION_NUMBER == 2201,
-               "docs/raft.md: the guards are about 0.22.1");
+               "review the workarounds in docs/internals/raft.md");
 
-#ifndef RLOG_INFLIGHT_ENTRIES /* the simulator has less of everything */
-/* Unacknowledged entries per peer in the library. */
+#ifndef RLOG_INFLIGHT_ENTRIES /* The simulator defines smaller limits. */
+/* The library's limit on unacknowledged entries per peer. */
 #define RLOG_INFLIGHT_ENTRIES    128
-#define RLOG_PEER_WINDOW_BYTES   (8u << 20) /* sent to a peer, not yet acknowledged */
-#define RLOG_UNCOMMITTED_ENTRIES 4096       /* the library looks through all, often */
+/* The limit on unacknowledged bytes per peer. */
+#define RLOG_PEER_WINDOW_BYTES   (8u << 20)
+/* The library frequently scans all uncommitted entries. */
+#define RLOG_UNCOMMITTED_ENTRIES 4096
 #define RLOG_UNCOMMITTED_BYTES   (64u << 20)
-#define RLOG_APPLY_ENTRIES       4096       /* at most so many in one call */
-#define RLOG_APPLY_BYTES         (1u << 20) /* a turn stays far below E */
+/* The maximum number of entries applied at a time. */
+#define RLOG_APPLY_ENTRIES       4096
+/* This limit keeps an event loop iteration far below the election timeout. */
+#define RLOG_APPLY_BYTES         (1u << 20)
 #endif
-/* Kept from before a snapshot at least: more than that, so that a peer's match is never
- * below our first entry (G4). */
+/* The minimum number of entries that are retained before a snapshot. It exceeds
+ * RLOG_INFLIGHT_ENTRIES, so that a peer's match index is never below the first entry
+ * (G4). */
 #define RLOG_TRAILING_ENTRIES (2 * RLOG_INFLIGHT_ENTRIES)
-#define RLOG_TRAILING_MAX     32768 /* of what fits in LIMIT_TRAILING_BYTES */
+/* The maximum number of retained entries, if they fit in LIMIT_TRAILING_BYTES. */
+#define RLOG_TRAILING_MAX     32768
 #define RLOG_SNAPSHOT_WINDOW  (4u * LIMIT_SNAPSHOT_CHUNK)
 #define RLOG_PEERS_MAX        16
-#define RLOG_TIMEOUT_PAUSE_MS 5 /* G8 */
+#define RLOG_TIMEOUT_PAUSE_MS 5 /* The minimum interval between timeouts (G8). */
 
-/* A snapshot on its way to a peer. */
+/* A snapshot that is being sent to a peer. */
 struct rlog_outgoing {
     bool is_active;
-    bool is_replied; /* the peer said from where on */
-    uint64_t term;   /* ours when it began */
+    bool is_replied; /* True after the peer has replied with its starting offset. */
+    uint64_t term;   /* This node's term when the transfer started. */
     struct rlog_snapshot_meta meta;
-    uint64_t next;  /* offset of the next chunk to send */
-    uint64_t acked; /* the peer has written up to here */
+    uint64_t next;  /* The offset of the next chunk to send. */
+    uint64_t acked; /* The offset up to which the peer has written. */
     uint64_t progress_ms;
     uint64_t offered_ms;
 };
 
 struct rlog_peer {
-    uint64_t id; /* 0: the row is free */
+    uint64_t id; /* The node id, or 0 for a free slot. */
     bool is_connected;
-    /* Leader: entries up to sent were given to the transport, up to want the library
-     * believes so; acked is what the peer confirmed. */
+    /* The leader's send cursor. Entries up to sent were passed to the transport, the
+     * library considers entries up to want as sent, and the peer has acknowledged
+     * entries up to acked. */
     uint64_t sent;
     uint64_t want;
     uint64_t acked;
-    bool has_reported; /* in this term of ours, about its disk: */
+    /* True if the peer has reported is_full and is_slow in this term. */
+    bool has_reported;
     bool is_full;
     bool is_slow;
-    bool must_rewind; /* what was sent may be lost: start where the library says */
-    uint64_t sent_ms; /* last AppendEntries frame */
+    /* True if sent entries may be lost, so that sending restarts at the library's
+     * index. */
+    bool must_rewind;
+    uint64_t sent_ms; /* The time of the last AppendEntries frame. */
     uint64_t progress_ms;
     uint64_t commit_sent;
-    uint64_t heard_ms; /* when the newest AppendEntries was sent that it answered */
-    /* Gate. */
-    bool has_position;  /* since our start */
-    bool has_recovered; /* on this link it said that its gate is */
-    bool must_recount;  /* when it says on this link that it is gated */
+    /* The send time of the newest AppendEntries to which the peer has replied. */
+    uint64_t heard_ms;
+    /* The peer's recovery state. */
+    /* True if the peer has sent its position since this node started. */
+    bool has_position;
+    /* True if the peer has reported on this link that it is not recovering. */
+    bool has_recovered;
+    /* True if the next report of recovery on this link must reset the match index. */
+    bool must_reset_match;
     struct rlog_position position;
     struct rlog_outgoing out;
 };
@@ -86,34 +101,36 @@ struct rlog_incoming {
     uint64_t peer;
     uint64_t term;
     struct rlog_snapshot_meta meta;
-    uint64_t received; /* given to the disk */
+    uint64_t received; /* The number of bytes passed to the disk. */
     uint64_t written;
 };
 
 struct rlog_recovery {
     bool is_active;
-    bool is_strict;  /* only having everything again opens it */
-    uint64_t target; /* opens when committed and synced up to here; 0 = not known */
-    uint64_t target_term; /* of the leader that it is from */
-    uint64_t deadline_ms; /* grace; UINT64_MAX = none */
-    uint64_t heard_ms;    /* of a leader */
+    bool is_strict; /* True if only catching up can end the recovery (GATE_STRICT). */
+    /* Recovery ends when this index is committed and synced. 0 means unknown. */
+    uint64_t target;
+    uint64_t target_term; /* The term of the leader that supplied target. */
+    /* The end of the grace period, or UINT64_MAX if there is none. */
+    uint64_t deadline_ms;
+    uint64_t heard_ms; /* The time of the last contact with a leader. */
     uint64_t reported_ms;
-    uint64_t reported_index; /* what the peers know of us */
+    uint64_t reported_index; /* The last index that was reported to the peers. */
     uint64_t reported_term;
 };
 
 struct rlog_fast_election {
-    uint64_t until_ms; /* 0: not under way */
+    uint64_t until_ms; /* The end of the fast election, or 0 if none is in progress. */
     uint64_t next_ms;
     uint32_t tries_left;
-    uint64_t term;   /* when it began */
-    uint64_t leader; /* that is gone */
+    uint64_t term;   /* The term in which the fast election started. */
+    uint64_t leader; /* The leader that failed. */
 };
 
 enum rlog_transfer {
     RLOG_TRANSFER_NONE,
-    RLOG_TRANSFER_DRAINING, /* no submits until the target has everything */
-    RLOG_TRANSFER_SENT,     /* TimeoutNow is on its way */
+    RLOG_TRANSFER_DRAINING, /* Submits are rejected while the target catches up. */
+    RLOG_TRANSFER_SENT,     /* TimeoutNow has been sent. */
 };
 
 struct rlog {
@@ -122,46 +139,52 @@ struct rlog {
     struct rlog_disk *disk;
     struct raft raft;
     uint64_t now_ms;
-    uint64_t clock_offset_ms; /* Raft's time is now_ms + this */
+    uint64_t clock_offset_ms; /* The library's time is now_ms plus this offset. */
     uint64_t random;
     bool is_opening;
-    bool is_started; /* raft is initialised */
+    bool is_started; /* True if the raft field is initialized. */
     bool is_stopped;
     bool is_settling;
     enum status open_status;
 
     /* The log. */
     struct rlog_entries log;
-    uint64_t position; /* records appended */
+    uint64_t position; /* The number of records appended since the log was opened. */
     uint64_t written_position;
     uint64_t synced_position;
-    uint64_t sync_requested_position; /* a sync up to here was asked for */
-    uint64_t sync_at_ms;              /* background sync is due; UINT64_MAX = none */
-    uint64_t stored;                  /* reported to the library */
+    /* The position up to which an fsync was requested. */
+    uint64_t sync_requested_position;
+    uint64_t sync_at_ms; /* The time of the next background fsync, or UINT64_MAX. */
+    uint64_t stored;     /* The stored index that was reported to the library. */
     uint64_t synced;
-    uint64_t commit; /* never goes back, unlike the library's (G5) */
+    /* The commit index. Unlike the library's, it never decreases (G5). */
+    uint64_t commit;
     uint64_t applied;
     uint64_t applied_hash;
-    uint64_t applied_hash_from; /* the oldest index that chains may have */
-    uint64_t applied_hashes
-        [RLOG_APPLIED_HASHES]; /* of the newest indexes, at index % RLOG_APPLIED_HASHES */
-    struct rlog_snapshot_meta snapshot; /* index 0 = none */
-    struct rlog_members members;        /* latest applied */
+    uint64_t applied_hash_from; /* The oldest index that can have an applied hash. */
+    /* The hashes of the newest indexes, at index % RLOG_APPLIED_HASHES. */
+    uint64_t applied_hashes[RLOG_APPLIED_HASHES];
+    /* The newest snapshot. Its index is 0 if there is none. */
+    struct rlog_snapshot_meta snapshot;
+    struct rlog_members members; /* The latest applied configuration. */
     uint64_t members_index;
     bool has_more_to_apply;
 
-    /* Told by role_cb. */
+    /* The values that role_cb last reported. */
     enum rlog_role reported_role;
     uint64_t reported_term;
     uint64_t reported_leader;
 
-    uint64_t leader_timestamp_ms; /* of the leader's newest AppendEntries, sent back */
+    /* The timestamp of the leader's newest AppendEntries, which replies echo. */
+    uint64_t leader_timestamp_ms;
     uint64_t leader_heard_ms;
-    uint64_t fired_ms;        /* last TIMEOUT */
-    uint64_t listen_until_ms; /* after it stood still: no silence counts before */
-    /* The disk, as it was when it was last looked at. */
+    uint64_t fired_ms; /* The time of the last RAFT_TIMEOUT event. */
+    /* After a suspension, no timeout fires before this time (LISTEN). */
+    uint64_t listen_until_ms;
+    /* The result of the last disk health check. */
     uint64_t health_checked_ms;
-    uint64_t unhealthy_since_ms; /* full or slow; 0 = it is not */
+    /* The time since which the disk is full or slow, or 0. */
+    uint64_t unhealthy_since_ms;
     uint64_t slow_until_ms;
     uint64_t slow_ms;
     bool is_full;
@@ -173,159 +196,270 @@ struct rlog {
     uint64_t transfer_until_ms;
 
     /* Snapshots. */
-    bool is_presettled; /* a local one is begun */
-    bool is_presettled_finished;
-    struct rlog_snapshot_meta presettled;
+    bool is_snapshotting; /* True while a local snapshot is in progress. */
+    bool is_snapshot_finished;
+    struct rlog_snapshot_meta pending_snapshot;
     bool is_installing;
-    bool is_restoring; /* installed on the disk; the user's state is not yet */
+    /* True if a snapshot is installed on disk but the caller has not restored it
+     * yet. */
+    bool is_restoring;
     struct raft_configuration install_configuration;
     struct rlog_incoming incoming;
-    int64_t
-        credit_bytes;   /* of snapshots that may be sent now; less than 0: overdrawn */
-    uint64_t credit_ms; /* when it was reckoned */
+    /* The rate limit's remaining bytes for outgoing snapshots, which can be
+     * negative. */
+    int64_t credit_bytes;
+    uint64_t credit_ms; /* The time at which credit_bytes was updated. */
 
-    /* Scratch. */
-    struct rlog_entry *in_entries;   /* RLOG_WIRE_ENTRIES_MAX */
-    struct raft_entry *raft_entries; /* the same number */
-    struct rlog_entry *send_entries; /* RLOG_INFLIGHT_ENTRIES */
+    /* Scratch buffers. */
+    struct rlog_entry *in_entries;   /* An array of RLOG_WIRE_ENTRIES_MAX. */
+    struct raft_entry *raft_entries; /* An array of RLOG_WIRE_ENTRIES_MAX. */
+    struct rlog_entry *send_entries; /* An array of RLOG_INFLIGHT_ENTRIES. */
     struct bytes header;
 };
 
-/* Where an event's entries come from, for carrying out its update. */
+/* The context of an event, which is needed to execute its update. */
 struct rlog_source {
-    const struct raft_entry *raft_entries; /* the array that the event had */
-    const struct rlog_entry *entries;      /* in the same order */
-    bool is_stale;                         /* the message was of an older term (G1) */
+    const struct raft_entry *raft_entries; /* The entry array of the event. */
+    const struct rlog_entry *entries; /* The corresponding entries with their blobs. */
+    bool is_stale; /* True if the message was from an older term (G1). */
     bool is_submit;
-    bool is_synthetic;  /* no peer has sent the message, so none gets its answer */
-    uint64_t rejecting; /* the peer whose rejection this is, or 0 */
+    bool is_synthetic; /* True if no peer sent the message, so that no reply is sent. */
+    uint64_t rejecting; /* The peer that sent this rejection, or 0. */
 };
 
-/* ---- what the files offer each other ---- */
+/* ---- rlog.c ---- */
 
-/* rlog.c */
+/* Stops the log permanently and calls fatal_cb, or makes rlog_open() fail. Only the
+ * first failure is reported. */
 void rlog_fatal(struct rlog *r, enum status reason, const char *what);
-uint64_t rlog_random(struct rlog *r, uint64_t below);        /* 0..below-1 */
-uint64_t rlog_term_of(const struct rlog *r, uint64_t index); /* log or snapshot, or 0 */
+
+/* Returns a deterministic pseudorandom number from 0 to below - 1. */
+uint64_t rlog_random(struct rlog *r, uint64_t below);
+
+/* Returns the term of an entry in the log or of the snapshot's last entry, and 0 for
+ * other indexes. */
+uint64_t rlog_term_of(const struct rlog *r, uint64_t index);
+
+/* Returns the term of the last entry, or 0 if there is none. */
 uint64_t rlog_last_term(const struct rlog *r);
+
+/* Returns true if the library is in the leader state. */
 bool rlog_is_leader(const struct rlog *r);
-/* In the library's configuration; NULL: it is not. */
+/* Returns a server from the library's newest configuration, or NULL. */
 struct raft_server *rlog_server(const struct rlog *r, uint64_t id);
+
+/* Returns the id of the current leader, or 0 if it is unknown. */
 uint64_t rlog_known_leader(const struct rlog *r);
-/* The row of a peer; a new one when it has none. */
+/* Returns the state of a peer, and creates it if necessary. */
 struct rlog_peer *rlog_peer(struct rlog *r, uint64_t id);
-struct rlog_peer *rlog_peer_find(struct rlog *r, uint64_t id); /* or NULL */
+
+/* Returns the state of a peer, or NULL. */
+struct rlog_peer *rlog_peer_find(struct rlog *r, uint64_t id);
+
+/* Returns the read-only state of a peer, or NULL. */
 const struct rlog_peer *rlog_peer_find_const(const struct rlog *r, uint64_t id);
 
-/* heap.c: the aborting heap, and a payload "allocation" of RLOG_NO_PAYLOAD_BYTES zeros
- * that frees to nothing. */
+/* The size of the placeholder that the library receives for an absent payload. */
 #define RLOG_NO_PAYLOAD_BYTES 8u
+
+/* Installs the allocator of heap.c in the library. Repeated calls have no effect. */
 void rlog_heap_install(void);
+
+/* Returns a pointer to RLOG_NO_PAYLOAD_BYTES zeros that the library can free without
+ * effect. */
 void *rlog_heap_batch(void);
 
-/* rlog_step.c */
+/* Passes an event to the library and executes its update. An error of the library is
+ * fatal. src may be NULL. */
 void rlog_step(struct rlog *r, struct raft_event *event, const struct rlog_source *src);
-int rlog_try_step(struct rlog *r,
-                  struct raft_event *event,
-                  const struct rlog_source *src); /* gives the library's code back */
+
+/* Works like rlog_step(), but returns the library's error code instead of stopping. */
+int
+rlog_try_step(struct rlog *r, struct raft_event *event, const struct rlog_source *src);
+
+/* Finishes a public function. It reports role changes, applies committed entries,
+ * advances a recovery or leadership transfer, and requests fsyncs. Nested calls have no
+ * effect. */
 void rlog_settle(struct rlog *r);
-/* Tells the library that the change at index is committed; a second time is ignored. */
+/* Reports to the library that the configuration at index is committed. A repeated
+ * report is ignored. */
 void
 rlog_report_change(struct rlog *r, uint64_t index, const struct rlog_members *members);
-/* The entry at index with a reference of its blob; false after rlog_fatal(). */
+/* Returns an entry from the cache or the disk. The caller owns a reference to its blob.
+ * On failure, calls rlog_fatal() and returns false. */
 bool rlog_load_entry(struct rlog *r, uint64_t index, struct rlog_entry *ret_entry);
-/* The state is that of a snapshot: its chain goes on from there. */
+/* Restarts the applied hash from the value in the snapshot at index. */
 void rlog_applied_hash_reset(struct rlog *r, uint64_t index, uint64_t applied_hash);
 
-/* rlog_store.c */
+/* Appends entries to the log and the disk, replacing any existing entries from index
+ * on. */
 void rlog_store_entries(struct rlog *r,
                         uint64_t index,
                         const struct rlog_entry *entries,
                         uint32_t count);
-void rlog_report_stored(struct rlog *r);
-void rlog_request_sync(struct rlog *r);
-void rlog_tick_sync(struct rlog *r);
-/* What holds whenever a call ends, asserted: no more is synced than written, and no more
- * written than appended; no peer has confirmed more than it was sent. */
-void rlog_check_marks(const struct rlog *r);
 
-/* rlog_send.c */
+/* Advances the stored index after a disk completion and reports it to the library. */
+void rlog_report_stored(struct rlog *r);
+
+/* Requests an fsync if a new entry needs one or the node is recovering. */
+void rlog_request_sync(struct rlog *r);
+
+/* Requests the background fsync if it is due. */
+void rlog_tick_sync(struct rlog *r);
+/* Asserts that synced <= written <= appended, and that no peer has acknowledged more
+ * than was sent to it. */
+void rlog_check_positions(const struct rlog *r);
+
+/* Sends a message of the library, with the corrections of the workarounds. */
 void rlog_send_message(struct rlog *r,
                        const struct raft_message *m,
                        const struct rlog_source *src);
+
+/* Sends a frame that consists of r->header and the payloads of entries. */
 void rlog_send_frame(struct rlog *r,
                      uint64_t peer,
                      enum rlog_frame_kind kind,
                      const struct rlog_entry *entries,
                      uint32_t count);
+
+/* Sends a peer its waiting entries, as far as its window allows (R6). */
 void rlog_send_pending(struct rlog *r, struct rlog_peer *p);
+
+/* Resets the send cursors and disk reports of all peers (R5). */
 void rlog_reset_cursors(struct rlog *r);
+
+/* Sends an empty AppendEntries after the last entry that was actually sent. */
 void rlog_send_heartbeat(struct rlog *r, struct rlog_peer *p);
+
+/* Sends an acknowledgement of last_log_index without involving the library. */
 void rlog_send_result(struct rlog *r, uint64_t peer, uint64_t last_log_index);
 
-/* rlog_submit.c */
-/* Asks all members for an answer now. */
-void rlog_round(struct rlog *r, uint64_t now_ms);
+/* Sends a heartbeat to all other members if this node is the leader. */
+void rlog_send_heartbeats(struct rlog *r, uint64_t now_ms);
+
+/* Appends the barrier that starts a leader's term (G2). */
 void rlog_submit_barrier(struct rlog *r);
+
+/* Advances a leadership transfer, or ends it after its timeout. */
 void rlog_tick_transfer(struct rlog *r);
-/* The connected voter that would lead best, those with a good disk before others; 0:
- * none. wanted: that one only, if not 0. */
+/* Returns the connected voter that is best suited to lead, or 0 if there is none. A
+ * healthy disk counts first, then the match index. If wanted is not 0, only that node
+ * is considered. */
 uint64_t rlog_choose_target(const struct rlog *r, uint64_t wanted);
 
-/* rlog_disk_health.c */
+/* Polls the health of the local disk, at most once per millisecond. */
 void rlog_check_disk(struct rlog *r);
+
+/* Returns true if the local disk is slow or was slow recently. */
 bool rlog_is_slow(const struct rlog *r);
 
-/* rlog_elect.c */
+/* Advances r->now_ms, which never decreases, and detects a suspension of the process
+ * (LISTEN). */
 void rlog_update_time(struct rlog *r, uint64_t now_ms);
-void rlog_fire_timeout(struct rlog *r);
-void rlog_tick_election(struct rlog *r);
-uint64_t rlog_election_deadline(const struct rlog *r);
-void rlog_fast_start(struct rlog *r, uint64_t wait_ms, uint32_t tries);
-void rlog_fast_stop(struct rlog *r);
-void rlog_fast_heard(struct rlog *r, uint64_t peer);
-/* A pre-vote was asked from us, or refused to us. */
-void rlog_fast_on_prevote(struct rlog *r);
-void rlog_fast_refused(struct rlog *r);
-void rlog_fast_boot(struct rlog *r); /* a peer's position came */
 
-/* rlog_recovery.c */
-/* Raises the term of a start that must; false after rlog_fatal(). */
+/* Passes a RAFT_TIMEOUT event to the library. */
+void rlog_fire_timeout(struct rlog *r);
+
+/* Fires the fast election or the library's timer if it is due. */
+void rlog_tick_election(struct rlog *r);
+
+/* Returns the time at which rlog_tick_election() must next run. */
+uint64_t rlog_election_deadline(const struct rlog *r);
+
+/* Schedules a fast election after wait_ms, with at most tries attempts. */
+void rlog_fast_start(struct rlog *r, uint64_t wait_ms, uint32_t tries);
+
+/* Cancels the fast election. */
+void rlog_fast_stop(struct rlog *r);
+
+/* Cancels the fast election if an AppendEntries from peer shows that a leader is
+ * alive. */
+void rlog_fast_heard(struct rlog *r, uint64_t peer);
+/* Handles a pre-vote request. Starts a fast election if the leader has also been silent
+ * towards this node. */
+void rlog_fast_on_prevote(struct rlog *r);
+
+/* Schedules a quick retry after this node's pre-vote was rejected. */
+void rlog_fast_refused(struct rlog *r);
+
+/* Starts a fast election at cluster startup if this node has the best log of a
+ * connected majority. */
+void rlog_fast_boot(struct rlog *r);
+
+/* Durably increments the term at startup if this node is the sole voter (ALONE). On
+ * failure, calls rlog_fatal() and returns false. */
 bool rlog_raise_term(struct rlog *r, uint64_t *term, uint64_t *vote);
+
+/* Enters the recovering state (GATE). */
 void rlog_recovery_begin(struct rlog *r);
-bool rlog_recovery_may_stand(struct rlog *r);
+
+/* Returns true if the recovery rules let this node become a candidate. */
+bool rlog_recovery_may_campaign(struct rlog *r);
+
+/* Returns true if the recovery rules let this node vote for a candidate with this last
+ * entry. */
 bool rlog_recovery_may_vote(struct rlog *r, uint64_t last_term, uint64_t last_index);
-/* It votes, gate closed, and has not heard of a leader for an election timeout. */
+/* Returns true if this node is recovering and has had no contact with a leader for an
+ * election timeout. */
 bool rlog_recovery_misses_leader(const struct rlog *r);
-/* An AppendEntries of a leader came, of our term. */
+/* Handles an AppendEntries from the current leader. Extends the grace period and sets
+ * the recovery target. */
 void rlog_recovery_heard(struct rlog *r, uint64_t peer, uint64_t term);
+
+/* Ends the recovery if its target is committed and synced. */
 void rlog_recovery_check(struct rlog *r);
+
+/* Ends the recovery after the grace period, and periodically sends this node's
+ * position. */
 void rlog_tick_recovery(struct rlog *r);
+
+/* Records a position from a peer, resets its match index if necessary (LOST_TAIL), and
+ * replies to a recovering peer. */
 void rlog_recovery_position(struct rlog *r,
                             struct rlog_peer *p,
                             const struct rlog_position *position);
+
+/* Sends this node's last term, last index and recovery state to a peer. */
 void rlog_send_position(struct rlog *r, uint64_t peer, bool is_reply);
 
-/* rlog_snapshot.c */
+/* Starts to install the complete incoming snapshot, as the library's update
+ * requests. */
 void rlog_install_begin(struct rlog *r, struct raft_update *u);
+
+/* Starts or resumes the receipt of a snapshot that the leader offers. */
 void rlog_receive_offer(struct rlog *r,
                         uint64_t peer,
                         uint64_t term,
                         const struct rlog_snapshot_meta *meta);
+
+/* Passes a snapshot chunk to the disk. frame is borrowed. */
 void rlog_receive_chunk(struct rlog *r,
                         uint64_t peer,
                         const struct rlog_chunk *chunk,
                         struct blob *frame);
 
-/* rlog_snapshot_send.c */
+/* Offers the snapshot at index to a peer, unless a transfer is already making progress
+ * (G12). */
 void rlog_offer_start(struct rlog *r, struct rlog_peer *p, uint64_t index);
+
+/* Ends the snapshot transfer to a peer, if there is one. */
 void rlog_offer_stop(struct rlog *r, struct rlog_peer *p);
+
+/* Ends all outgoing snapshot transfers. */
 void rlog_offer_stop_all(struct rlog *r);
+
+/* Handles a snapshot acknowledgement and sends further chunks. */
 void rlog_offer_replied(struct rlog *r,
                         struct rlog_peer *p,
                         const struct rlog_snapshot_ack *ack);
-void rlog_offer_resume(struct rlog *r, struct rlog_peer *p); /* the link is back */
+
+/* Repeats the offer of an active transfer after a reconnect. */
+void rlog_offer_resume(struct rlog *r, struct rlog_peer *p);
+
+/* Sends the chunks that the rate limit allows, and repeats stalled offers. */
 void rlog_tick_offers(struct rlog *r);
+
+/* Returns the time at which rlog_tick_offers() must next run, or UINT64_MAX. */
 uint64_t rlog_offer_deadline(const struct rlog *r);
 
 #endif

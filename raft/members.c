@@ -1,9 +1,10 @@
-/* Encoding, offset by offset (raft 0.22, src/configuration.c):
+/* Encodes configurations as src/configuration.c of the Raft library 0.22 does:
  *
- *   0  1  format, 1
- *   1  8  number of members
- *   then for each: 8 id, the address and its NUL, 1 role (0 stand-by, 1 voter)
- *   then zeros up to a multiple of 8 */
+ *   offset size
+ *   0      1    format, always 1
+ *   1      8    number of members
+ *   ...         for each member: id (8), address with NUL, role (1: 0 standby, 1 voter)
+ *   ...         zeros up to a multiple of 8 */
 #include "raft/members.h"
 
 #include <assert.h>
@@ -164,7 +165,8 @@ rlog_members_to_raft(const struct rlog_members *m,
         int rv = raft_configuration_add(
             ret_configuration, m->members[i].id, m->members[i].address,
             m->members[i].is_voter ? RAFT_VOTER : RAFT_STANDBY);
-        assert(rv == 0); /* checked when it was decoded; the heap aborts */
+        /* The members were validated, and allocation failures abort. */
+        assert(rv == 0);
         (void)rv;
     }
 }

@@ -1,8 +1,8 @@
-/* Members: the payload of a membership entry, and the Raft library's own structure.
+/* Validates, encodes and decodes cluster configurations, without side effects.
  *
- * The bytes are the Raft library's encoding of a configuration (format 1), because the
- * library reads it from the entry. Our decoder is strict and comes first: the library's
- * reads past the end of what is malformed. Pure. */
+ * The encoding is the Raft library's format 1, because the library reads configurations
+ * directly from log entries. The strict decoder here always runs first, because the
+ * library's decoder reads past the end of malformed input. */
 #ifndef HF_RAFT_MEMBERS_H
 #define HF_RAFT_MEMBERS_H
 
@@ -10,24 +10,34 @@
 
 #include <raft.h>
 
-/* 1 to RLOG_MEMBERS_MAX members, ids not 0 and ascending, addresses not empty and
- * distinct; else ST_INVALID. */
+/* Validates a configuration. Returns ST_INVALID unless it has 1 to RLOG_MEMBERS_MAX
+ * members with ascending nonzero ids and distinct, nonempty addresses. */
 enum status rlog_members_check(const struct rlog_members *m) MUST_USE;
+
+/* Sorts the members by id. */
 void rlog_members_sort(struct rlog_members *m);
-/* Appends the encoding. m must be right (asserted). */
+/* Appends the encoding of m, which must be valid, to out. */
 void rlog_members_encode(const struct rlog_members *m, struct bytes *out);
-/* Exactly one encoding; ST_INVALID for anything else. */
+/* Decodes a configuration. Returns ST_INVALID unless s is exactly one valid
+ * encoding. */
 enum status rlog_members_decode(struct slice s,
                                 struct rlog_members *ret_members) MUST_USE;
-/* NULL when it is not there. */
+/* Returns the member with this id, or NULL. */
 const struct rlog_member *rlog_members_find(const struct rlog_members *m, uint64_t id);
-uint32_t rlog_members_voters(const struct rlog_members *m); /* how many vote */
+
+/* Returns the number of voters. */
+uint32_t rlog_members_voters(const struct rlog_members *m);
+
+/* Returns true if id is the only voter. */
 bool rlog_members_is_sole_voter(const struct rlog_members *m, uint64_t id);
-/* Are the others a majority of the voters without that one? */
+/* Returns true if the voters other than id form a majority. */
 bool rlog_members_can_spare(const struct rlog_members *m, uint64_t id);
+
+/* Returns true if a and b have the same ids, roles and addresses in the same order. */
 bool rlog_members_equal(const struct rlog_members *a, const struct rlog_members *b);
 
-/* For the library; to be closed with raft_configuration_close() or given away. */
+/* Converts m to the library's structure. The caller must close it with
+ * raft_configuration_close() or pass its ownership to the library. */
 void rlog_members_to_raft(const struct rlog_members *m,
                           struct raft_configuration *ret_configuration);
 

@@ -1,5 +1,5 @@
-/* The replicated log of one node: opening on what the disk found, time, peers, status.
- * raft/internal.h says which file does what. */
+/* Opens and closes the replicated log, runs its timers and reports its status.
+ * raft/internal.h describes the other files. */
 #include "raft/rlog.h"
 
 #include "raft/internal.h"
@@ -95,7 +95,8 @@ rlog_peer(struct rlog *r, uint64_t id)
     for (int i = 0; i < RLOG_PEERS_MAX && p == NULL; i++)
         if (r->peers[i].id == 0)
             p = &r->peers[i];
-    /* More rows than members: one of a former member is free. */
+    /* There are more slots than members, so the slot of a former member can be
+     * reused. */
     for (int i = 0; i < RLOG_PEERS_MAX && p == NULL; i++)
         if (rlog_server(r, r->peers[i].id) == NULL)
             p = &r->peers[i];
@@ -127,7 +128,8 @@ start_library(struct rlog *r)
     raft_set_max_inflight_entries(&r->raft, RLOG_INFLIGHT_ENTRIES);
 }
 
-/* The library reads the payload of membership entries only. */
+/* Builds the library's entry array. Only configuration changes are loaded, because the
+ * library reads no other payloads. */
 static bool
 load_changes(struct rlog *r, struct raft_entry *entries, struct blob **blobs)
 {
@@ -187,7 +189,7 @@ feed_start(struct rlog *r, uint64_t term, uint64_t vote)
 }
 
 static void
-take_found(struct rlog *r)
+load_found(struct rlog *r)
 {
     const struct rlog_found *found = &r->disk->found;
     rlog_entries_init(&r->log, found->first_index);
@@ -207,8 +209,8 @@ take_found(struct rlog *r)
     r->disk->ops->snapshot_hold(r->disk->ctx, r->snapshot.index);
 }
 
-/* What the library takes for granted of the log that it starts with. With a term it can
- * be empty when it was set aside, and of a new member that has only heard of a term. */
+/* Checks the library's assumptions about the initial log. A log can be empty despite a
+ * nonzero term if it was quarantined, or if a new member has learned only a term. */
 static bool
 found_is_sane(const struct rlog_found *f, bool is_rejoining)
 {
@@ -231,7 +233,7 @@ open_log(struct rlog *r)
     const struct rlog_found *found = &r->disk->found;
     uint64_t term = found->term;
     uint64_t vote = found->vote;
-    take_found(r);
+    load_found(r);
     if ((r->options.is_crashed || r->options.is_rejoining) && found->term > 0)
         rlog_recovery_begin(r);
     if (!rlog_raise_term(r, &term, &vote))
@@ -275,7 +277,7 @@ rlog_open(const struct rlog_options *options,
     disk->ops->found_done(disk->ctx);
     r->is_opening = false;
     if (!r->is_stopped) {
-        r->has_more_to_apply = true; /* the first tick is due at once */
+        r->has_more_to_apply = true; /* This makes the first tick due immediately. */
         return ST_OK;
     }
     enum status st = r->open_status;
@@ -294,7 +296,7 @@ rlog_close(struct rlog *r)
         rlog_offer_stop(r, &r->peers[i]);
     if (r->snapshot.index != 0)
         r->disk->ops->snapshot_release(r->disk->ctx, r->snapshot.index);
-    if (r->is_presettled)
+    if (r->is_snapshotting)
         r->disk->ops->snapshot_cancel(r->disk->ctx);
     if (r->incoming.is_active && !r->is_installing)
         r->disk->ops->incoming_cancel(r->disk->ctx);
@@ -357,7 +359,7 @@ majority_heard(const struct rlog *r)
         const struct raft_server *s = &r->raft.configuration.servers[i];
         if (s->role != RAFT_VOTER || count == RLOG_PEERS_MAX)
             continue;
-        /* Itself it hears always, also long after the last call. */
+        /* The leader always counts as being in contact with itself. */
         uint64_t ms = s->id == r->options.id ? UINT64_MAX / 2 : 0;
         for (int k = 0; k < RLOG_PEERS_MAX; k++)
             if (r->peers[k].id == s->id)
@@ -391,7 +393,7 @@ fill_peers(const struct rlog *r, struct rlog_status *s)
         raft_index match = 0;
         if (rlog_is_leader(r) && raft_match_index(&r->raft, server->id, &match) == 0)
             out->match_index = match;
-        assert(match <= r->log.last); /* more is refused (G1) */
+        assert(match <= r->log.last); /* Larger acknowledgements are rejected (G1). */
     }
 }
 

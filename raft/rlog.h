@@ -1,46 +1,46 @@
-/* Replicated log: the log of one node, and everything that the rest of the program may
- * ask of it.
+/* Provides one node's copy of the replicated log.
  *
- * The leader submits entries, which are opaque bytes; each node is given every committed
- * entry once, in order. An entry counts as stored when it is written, or with is_sync
- * when it is also synced. Raft itself is a library; the rules that keep its contract are
- * in docs/raft.md.
+ * The leader submits entries, which are opaque bytes. Every node receives each
+ * committed entry exactly once and in order. An entry counts as stored when it is
+ * written, or after an fsync if is_sync is set. A library implements Raft itself, and
+ * docs/internals/raft.md lists the rules for using it correctly.
  *
- * The log has no clock, socket, file or thread of its own. Time comes in with the calls.
- * Frames to the other nodes go out by a callback. The disk is a struct rlog_disk: the
- * real one is in raft/disk, the simulator has another.
+ * The log uses no clock, socket, file or thread directly. The caller passes the
+ * monotonic time in milliseconds and sends frames through a callback. Storage is a
+ * struct rlog_disk, which raft/disk and the simulator implement.
  *
- * One thread: the core. Callbacks run inside the calls below and must not call back into
- * the same rlog, except where said. */
+ * Core thread only. Callbacks run inside the functions below and must not call the same
+ * rlog, unless their comments allow it. */
 #ifndef HF_RAFT_RLOG_H
 #define HF_RAFT_RLOG_H
 
 #include "base/blob.h"
 
 struct rlog;
-struct rlog_disk; /* raft/rlog_disk.h */
+struct rlog_disk; /* Defined in raft/rlog_disk.h. */
 
-/* ---- entries ---- */
+/* ---- Entries ---- */
 
 enum rlog_type {
-    RLOG_COMMAND = 1, /* the payload is the user's */
-    RLOG_BARRIER = 2, /* empty: a leader's first entry */
-    RLOG_CHANGE = 3,  /* membership */
+    RLOG_COMMAND = 1, /* An entry with the caller's payload. */
+    RLOG_BARRIER = 2, /* An empty entry that starts a leader's term. */
+    RLOG_CHANGE = 3,  /* A configuration change. */
 };
 
-/* An entry and where its payload is: [offset, offset + size) of blob. Whoever keeps one
- * holds a reference of blob. */
+/* A log entry, whose payload is the range [offset, offset + size) of blob. Code that
+ * retains an entry must hold a reference to blob. */
 struct rlog_entry {
     uint64_t index;
     uint64_t term;
     enum rlog_type type;
     bool is_sync;
-    uint32_t crc;      /* CRC-32C of the payload */
-    struct blob *blob; /* NULL when size is 0 */
+    uint32_t crc;      /* The CRC-32C of the payload. */
+    struct blob *blob; /* NULL if size is 0. */
     uint32_t offset;
     uint32_t size;
 };
 
+/* Returns the payload of an entry, which is borrowed from its blob. */
 static inline struct slice
 rlog_payload(const struct rlog_entry *e)
 {
@@ -48,125 +48,150 @@ rlog_payload(const struct rlog_entry *e)
                         : slice_of(e->blob->data + e->offset, e->size);
 }
 
-/* A frame to a peer: kind and head are ours, the payloads of entries (count may be 0)
- * follow head in order. The receiver borrows it during the call and takes references for
- * what it keeps. */
+/* An outgoing frame. Its body is header followed by the payloads of count entries.
+ * send_cb borrows the frame and must take references to any payloads that it
+ * retains. */
 struct rlog_frame {
-    uint8_t kind; /* enum rlog_frame_kind, raft/wire.h: 1..31 */
+    uint8_t kind; /* An enum rlog_frame_kind (raft/wire.h), from 1 to 31. */
     struct slice header;
     const struct rlog_entry *entries;
     uint32_t count;
 };
 
-/* ---- open and close ---- */
+/* ---- Opening and closing ---- */
 
 enum rlog_role {
     RLOG_FOLLOWER,
     RLOG_CANDIDATE,
     RLOG_LEADER,
-    RLOG_STOPPED, /* after fatal_cb */
+    RLOG_STOPPED, /* The state after fatal_cb. */
 };
 
 struct rlog_callbacks {
-    /* To a peer, in order; may drop (never reorder, never shorten). */
+    /* Sends a frame to a peer. It may drop frames, but must not reorder or truncate
+     * them. */
     void (*send_cb)(void *ctx, uint64_t peer, const struct rlog_frame *frame);
-    /* A committed entry, each index once, in order, also barriers and changes. On the
-     * leader after it is stored by a majority. May call rlog_submit(). */
+    /* Applies a committed entry. It is called once for each index in order, including
+     * barriers and configuration changes. It may call rlog_submit(). */
     void (*apply_cb)(void *ctx, const struct rlog_entry *entry);
-    /* Role, term or known leader (0 = none) changed. Becoming leader: the log may take
-     * submits from now on. May call rlog_submit(). */
+    /* Reports a change of the role, the term or the leader, which is 0 if unknown. A
+     * new leader can accept entries from this point. It may call rlog_submit(). */
     void (*role_cb)(void *ctx, enum rlog_role role, uint64_t term, uint64_t leader);
-    /* The state is to be replaced by this snapshot (rlog_snapshot_read), also at
-     * start-up. ST_AGAIN: later; nothing is applied until rlog_restored(). */
+    /* Replaces the caller's state with a snapshot, which it reads with
+     * rlog_snapshot_read(). It is also called at startup. For a received snapshot, it
+     * may return ST_AGAIN to finish later, and nothing is then applied until
+     * rlog_restored(). */
     enum status (*restore_cb)(void *ctx, uint64_t index, uint64_t term);
-    /* The end: what failed. The caller stops the process (or the simulated node).
-     * ST_CONFLICT: what was committed here contradicts the leader's log. ST_CORRUPT:
-     * what the disk has is damaged. Any other error of the disk ends here, too. */
+    /* Reports a fatal error, after which the caller must stop the node. ST_CONFLICT
+     * means that locally committed entries contradict the leader's log. ST_CORRUPT
+     * means that stored data is corrupt. All other disk errors are also fatal. */
     void (*fatal_cb)(void *ctx, enum status reason, const char *what);
     void *ctx;
 };
 
 struct rlog_options {
     uint64_t id;
-    uint64_t election_ms;  /* E; default 1000 */
-    uint64_t heartbeat_ms; /* default 100 */
-    uint64_t sync_ms;      /* background sync of written-only entries: default 50 */
-    uint64_t grace_ms;     /* restart gate: default 30000 */
-    uint64_t seed;         /* for election timeouts */
-    bool is_crashed;       /* the machine crashed since the last clean stop: gated */
-    /* The log was set aside: gated without grace or relaxation. The log may be empty
-     * although there is a term. */
+    uint64_t election_ms;  /* The election timeout, 1000 by default. */
+    uint64_t heartbeat_ms; /* The heartbeat interval, 100 by default. */
+    /* The delay of the background fsync for entries without is_sync, 50 by default. */
+    uint64_t sync_ms;
+    uint64_t grace_ms; /* The grace period of the recovering state, 30000 by default. */
+    uint64_t seed;     /* The random seed for election timeouts. */
+    /* True if the machine has crashed since the last clean stop, so the node starts in
+     * the recovering state. */
+    bool is_crashed;
+    /* True if the log was quarantined, so that only catching up ends the recovery
+     * (GATE_STRICT). The log may then be empty although there is a term. */
     bool is_rejoining;
 };
 
-/* Starts on what disk found (raft/rlog_disk.h: term, vote, snapshot, log). Calls
- * restore_cb when there is a snapshot, with *ret_rlog set already; no other callback
- * before the first rlog_tick, which is due at once. now_ms: monotonic. On failure
- * nothing is kept and *ret_rlog is NULL. The Raft library's heap is set (to one that
- * aborts when memory is out), once in the process. */
+/* Opens the log from the term, vote, snapshot and entries in disk->found
+ * (raft/rlog_disk.h). Borrows disk until rlog_close().
+ *
+ * If there is a snapshot, it sets *ret_rlog and then calls restore_cb. The caller must
+ * call rlog_tick() immediately, and no other callback runs before that. The first call
+ * also installs the Raft library's process-wide allocator, which aborts when memory is
+ * exhausted.
+ *
+ * Returns ST_CORRUPT for inconsistent data, or an error of the disk or restore_cb.
+ * Nothing remains allocated after a failure. */
 enum status rlog_open(const struct rlog_options *options,
                       struct rlog_disk *disk,
                       const struct rlog_callbacks *callbacks,
                       uint64_t now_ms,
                       struct rlog **ret_rlog) MUST_USE;
-void rlog_close(struct rlog *r); /* NULL is fine; does not close disk */
 
-/* ---- time and peers ---- */
+/* Frees r, which may be NULL. Does not close the disk. */
+void rlog_close(struct rlog *r);
 
-/* rlog_deadline: the next time at which rlog_tick must be called (absolute ms, at least
- * now). */
+/* ---- Time and peers ---- */
+
+/* Runs the timers that are due and continues to apply committed entries. */
 void rlog_tick(struct rlog *r, uint64_t now_ms);
+
+/* Returns the absolute time in milliseconds at which rlog_tick() must next be called,
+ * or UINT64_MAX if the log has stopped. */
 uint64_t rlog_deadline(const struct rlog *r);
 
-/* A frame from an authenticated peer; blob is borrowed (references are taken for
- * entries that are kept). Malformed: ST_INVALID, nothing happened, close the peer. */
+/* Handles a frame from an authenticated peer. Borrows frame and takes references for
+ * the entries that it retains. Returns ST_INVALID for a malformed frame, which has no
+ * effect, and the caller must then close the link. Returns ST_CLOSED if the log has
+ * stopped. */
 enum status rlog_receive(struct rlog *r,
                          uint64_t peer,
                          uint8_t kind,
                          struct blob *frame,
                          uint64_t now_ms) MUST_USE;
-/* What a leader has committed, said outside the log's own frames. */
+/* A leader's commit index that arrived outside the log's own frames. */
 struct rlog_commit {
     uint64_t leader;
     uint64_t term;
     uint64_t index;
 };
-/* A follower of that leader and term applies what it has of it, and need not wait for the next
- * frame of the log. Nothing is sent. To any other node it means nothing. */
+/* Advances the commit index of a follower without waiting for the next AppendEntries,
+ * and applies the committed entries that it has stored. Sends nothing. Has no effect
+ * unless this node follows that leader in that term. */
 void
 rlog_learn_commit(struct rlog *r, const struct rlog_commit *commit, uint64_t now_ms);
-/* The link to a peer came up or went down. was_refused: its address refused or reset
- * us, so its process is gone (fast election when it was the leader). */
+/* Reports that the link to a peer is up. */
 void rlog_peer_up(struct rlog *r, uint64_t peer, uint64_t now_ms);
+
+/* Reports that the link to a peer is down. was_refused means that the peer's process is
+ * gone, which starts a fast election if it was the leader. */
 void rlog_peer_down(struct rlog *r, uint64_t peer, bool was_refused, uint64_t now_ms);
 
-/* ---- the leader ---- */
+/* ---- Leader ---- */
 
-/* Appends one command entry (takes the reference of payload, also on failure).
- * ret_index: its index. ST_NOTLEADER: not leader, or handing over. ST_AGAIN: the window
- * of uncommitted entries is full; try after the next commit. */
+/* Appends a command entry and returns its index in ret_index. Takes ownership of
+ * payload, also on failure.
+ *
+ * Returns ST_NOTLEADER if this node is not the leader or is transferring leadership,
+ * and ST_RANGE if payload exceeds LIMIT_ENTRY_BYTES. Returns ST_AGAIN if too many
+ * entries are uncommitted, and the caller can retry after the next commit. */
 enum status rlog_submit(struct rlog *r,
                         struct blob *payload,
                         bool is_sync,
                         uint64_t *ret_index) MUST_USE;
 
-/* Hands over to target (0 = the best). Blocks submits (ST_NOTLEADER) until it is done or
- * one election timeout has passed. ST_NOTFOUND: no such voter is up. */
+/* Starts a leadership transfer to target, or to the best voter if target is 0.
+ * rlog_submit() returns ST_NOTLEADER until the transfer completes or times out. Returns
+ * the errors of rlog_can_transfer(). */
 enum status rlog_transfer(struct rlog *r, uint64_t target, uint64_t now_ms) MUST_USE;
-/* What it would say now: ST_OK, ST_NOTLEADER, ST_AGAIN (one is under way) or
- * ST_NOTFOUND. */
+/* Checks whether a leadership transfer could start. Returns ST_NOTLEADER, ST_AGAIN if a
+ * transfer is in progress, or ST_NOTFOUND if no suitable voter is connected. */
 enum status rlog_can_transfer(struct rlog *r, uint64_t target) MUST_USE;
-/* Its own disk is full or slow; a connected voter whose disk is neither and who has all
- * that is committed. 0: no reason to move, or nobody better: equals stay. */
+/* Returns a voter that should replace this leader because the local disk is full or
+ * slow. That voter is connected, has a healthy disk and has all committed entries.
+ * Returns 0 if the local disk is healthy or no voter qualifies. */
 uint64_t rlog_better_leader(const struct rlog *r);
 
-/* ---- members ---- */
+/* ---- Members ---- */
 
 #define RLOG_MEMBERS_MAX 9
 struct rlog_member {
     uint64_t id;
     bool is_voter;
-    char address[128]; /* host:port of its cluster listener */
+    char address[128]; /* The host:port of the member's cluster listener. */
 };
 
 struct rlog_members {
@@ -174,85 +199,117 @@ struct rlog_members {
     struct rlog_member members[RLOG_MEMBERS_MAX];
 };
 
-/* The latest committed ones; and the index of the entry that holds them, 0: not yet
- * known. */
+/* Copies the latest applied configuration to ret_members. */
 void rlog_get_members(const struct rlog *r, struct rlog_members *ret_members);
+
+/* Returns the index of the latest applied configuration, or 0 if there is none yet. */
 uint64_t rlog_members_committed(const struct rlog *r);
-/* The latest ones, committed or not: whom to keep links to. Returns the index of the
- * entry; 0: a node that joins has none yet. */
+/* Copies the newest configuration, committed or not, which determines the required peer
+ * links. Returns its index, or 0 if a joining node has none yet. */
 uint64_t rlog_newest_members(const struct rlog *r, struct rlog_members *ret_members);
-/* Another number whenever that is another entry. */
+/* Returns a value that changes whenever the newest configuration changes. */
 uint64_t rlog_members_generation(const struct rlog *r);
-/* The newest ones of what was found at open, committed or not. ST_NOTFOUND: there are
- * none. */
+/* Reads the newest configuration, committed or not, from disk->found. Returns
+ * ST_NOTFOUND if there is none, or the error of reading or decoding it. */
 enum status rlog_found_members(const struct rlog_disk *disk,
                                struct rlog_members *ret_members) MUST_USE;
 
-/* Leader: proposes new members, which may differ from the present ones by one voter, or
- * in stand-bys. ST_AGAIN: nothing of this term is committed yet, or a change is under
- * way. ST_INVALID: not a legal step. */
+/* Proposes a configuration and returns its index in ret_index. It may differ from the
+ * current one by any number of standbys and at most one voter.
+ *
+ * Returns ST_NOTLEADER like rlog_submit(), and ST_INVALID for an illegal change.
+ * Returns ST_AGAIN if no entry of this term is committed or another change is
+ * uncommitted. */
 enum status rlog_change_members(struct rlog *r,
                                 const struct rlog_members *members,
                                 uint64_t *ret_index) MUST_USE;
 
-/* Has this node only what data init made: entry 1, in the first term? */
+/* Returns true if the node has only the initial data from `holdfastctl data init`,
+ * which is entry 1 in term 1. */
 bool rlog_is_new(const struct rlog *r);
-/* The cluster has more than a new node, so it may be a voter that lost its disk: from
- * now on it is gated as one that rejoins. False: it is not new any more. */
+/* Puts a new node into strict recovery (GATE_STRICT). Call it if the cluster already
+ * has more data, because the node may be a voter that lost its disk. Returns false and
+ * does nothing if the node is no longer new. */
 bool rlog_mark_empty(struct rlog *r);
 
-/* ---- snapshots ---- */
+/* ---- Snapshots ---- */
 
-/* Local ones. The user takes an image of its state at exactly the last applied entry:
- * begin gives the index; write pieces (takes the blob); finish or cancel. Only one at a
- * time; ST_AGAIN while one is installed, another runs, or the last applied entry is not
- * stored here yet; ST_EXISTS: there is one at this index. The log is trimmed when the
- * disk says that it is durable. */
+/* Starts a local snapshot at the last applied entry, whose index ret_index receives.
+ * The caller writes its state at exactly that index and then finishes or cancels the
+ * snapshot.
+ *
+ * Returns ST_AGAIN if a snapshot is being written or installed, or if the last applied
+ * entry is not stored yet. Returns ST_EXISTS if a snapshot at this index exists. */
 enum status rlog_snapshot_begin(struct rlog *r, uint64_t *ret_index) MUST_USE;
+
+/* Appends a chunk to the local snapshot, or discards it if the snapshot was cancelled.
+ * Takes ownership of chunk. */
 void rlog_snapshot_write(struct rlog *r, struct blob *chunk);
+
+/* Completes the local snapshot. The log is trimmed when the disk reports that the
+ * snapshot is durable. */
 void rlog_snapshot_finish(struct rlog *r);
+
+/* Discards the local snapshot, if one is in progress. */
 void rlog_snapshot_cancel(struct rlog *r);
-bool rlog_snapshot_is_running(const struct rlog *r); /* begun, not yet stored or gone */
-/* How many piece bytes wait for the disk: the user paces itself by it. */
+
+/* Returns true from the start of a local snapshot until it is stored, fails or is
+ * cancelled. */
+bool rlog_snapshot_is_running(const struct rlog *r);
+/* Returns the snapshot bytes that are waiting for the disk, so that the caller can
+ * throttle its writes. */
 uint64_t rlog_snapshot_backlog_bytes(const struct rlog *r);
 
-/* From restore_cb on: at most max bytes of the image at offset; size 0: the end. */
+/* Reads at most max bytes of the current snapshot at offset, during or after
+ * restore_cb. The caller owns ret_chunk, which is empty at the end. Returns
+ * ST_NOTFOUND, ST_CORRUPT or ST_IO on failure. */
 enum status rlog_snapshot_read(struct rlog *r,
                                uint64_t offset,
                                size_t max,
                                struct blob **ret_chunk) MUST_USE;
-uint64_t rlog_snapshot_bytes(const struct rlog *r); /* the size of the image */
-/* What restore_cb was asked for is done, or has failed. */
+
+/* Returns the size of the current snapshot in bytes. */
+uint64_t rlog_snapshot_bytes(const struct rlog *r);
+/* Reports the result of a restore for which restore_cb returned ST_AGAIN. An error is
+ * fatal. */
 void rlog_restored(struct rlog *r, enum status st, uint64_t now_ms);
 
-/* ---- room on the disks ---- */
+/* ---- Disk space and health ---- */
 
-/* Bytes of the entries since the snapshot, with the records' heads; and of all that are
- * kept, also from before it. */
+/* Returns the size of the entries after the snapshot, including their overhead. */
 uint64_t rlog_log_bytes(const struct rlog *r);
+
+/* Returns the size of all retained entries, including those that the snapshot
+ * covers. */
 uint64_t rlog_retained_bytes(const struct rlog *r);
-bool rlog_is_full(const struct rlog *r); /* this node's own disk */
-/* How long it was at one write or sync when that was a second or more, lately; else 0.
- */
+
+/* Returns true if this node's disk is full. */
+bool rlog_is_full(const struct rlog *r);
+/* Returns the duration of a recent write or fsync that took at least a second, or 0 if
+ * there was none. */
 uint64_t rlog_slow_ms(const struct rlog *r);
-/* The disk counts as slow because of a write of the caller's, which has taken so long. */
+/* Marks the disk as slow because one of the caller's own writes took busy_ms. */
 void rlog_report_slow(struct rlog *r, uint64_t busy_ms);
-/* Leader: may the log grow? Every answer of a follower says whether its disk is full.
- * False when a voter is known to be full and those that are connected and not full are
- * no majority: then only what makes room should be submitted. */
+/* Returns true if the leader may let the log grow. Followers report a full disk in
+ * every reply.
+ *
+ * Returns false if a voter's disk is full and the connected voters with free space are
+ * not a majority. The caller should then submit only entries that free space. */
 bool rlog_has_capacity(const struct rlog *r);
 
-/* ---- what is so ---- */
+/* ---- Status ---- */
 
 struct rlog_peer_status {
     uint64_t id;
     bool is_voter;
     bool is_connected;
-    bool is_full; /* leader: of its disk, as it says */
+    bool is_full; /* Leader only. True if the peer reports a full disk. */
     bool is_slow;
-    bool is_recovering;   /* or it has not said yet that it is not */
-    uint64_t match_index; /* leader: what it is known to have stored */
-    /* Leader: when the newest round that it answered was sent. */
+    bool is_recovering; /* True until the peer reports that it is not recovering. */
+    /* Leader only. The last index that the peer is known to have stored. */
+    uint64_t match_index;
+    /* Leader only. The send time of the newest AppendEntries to which the peer has
+     * replied. */
     uint64_t last_heard_ms;
 };
 
@@ -260,40 +317,47 @@ struct rlog_status {
     enum rlog_role role;
     uint64_t id;
     uint64_t term;
-    uint64_t leader; /* 0 = none known */
+    uint64_t leader; /* The leader's id, or 0 if it is unknown. */
     uint64_t first_index;
     uint64_t last_index;
     uint64_t stored_index;
     uint64_t commit_index;
     uint64_t applied_index;
     uint64_t snapshot_index;
-    uint64_t applied_hash; /* up to applied_index */
+    uint64_t applied_hash; /* The hash of the entries up to applied_index. */
     bool is_recovering;
-    bool is_rejoining; /* gated, and without grace or relaxation */
+    bool is_rejoining; /* True if the node is in strict recovery (GATE_STRICT). */
     bool is_transferring;
-    bool is_full;      /* its disk */
-    bool is_slow;      /* so is, or was a while ago */
-    bool has_capacity; /* leader: rlog_has_capacity() */
-    /* Leader: when the newest round was sent that a majority (with itself) answered;
-     * far ahead of any time when it is one alone. */
+    bool is_full;      /* True if this node's disk is full. */
+    bool is_slow;      /* True if this node's disk is slow or was slow recently. */
+    bool has_capacity; /* Leader only. The result of rlog_has_capacity(). */
+    /* Leader only. The send time of the newest AppendEntries to which a majority,
+     * including the leader, has replied. For a sole voter, it is far in the future. */
     uint64_t majority_heard_ms;
     uint32_t peer_count;
     struct rlog_peer_status peers[RLOG_MEMBERS_MAX];
 };
 
+/* Copies the current status of this node and its peers to ret_status. */
 void rlog_get_status(const struct rlog *r, struct rlog_status *ret_status);
-/* "follower", "candidate", "leader", "stopped". */
+/* Returns "follower", "candidate", "leader" or "stopped". */
 const char *rlog_role_name(enum rlog_role role);
-/* Entries that the peer is not known to have stored; 0 unless s is a leader's. */
+/* Returns the number of entries that the peer is not known to have stored, or 0 if s is
+ * not a leader's status. */
 uint64_t rlog_peer_lag(const struct rlog_status *s, const struct rlog_peer_status *p);
-uint64_t rlog_applied(const struct rlog *r); /* status.applied_index */
 
-/* The chain: a checksum over index, term, type and payload of every entry that was
- * applied, in order. Two nodes whose chains are equal at one index applied the same up to
- * it; two that differ at one differ at every later one. The newest RLOG_APPLIED_HASHES are kept,
- * so that nodes that are not equally far can compare. False: the entry is not applied
- * yet, or was too long ago. */
+/* Returns the index of the last applied entry. */
+uint64_t rlog_applied(const struct rlog *r);
+
+/* The applied hash is a running checksum of the index, term, type and payload of every
+ * applied entry. If two nodes have the same hash at an index, they have applied the
+ * same entries up to it. If their hashes differ, they also differ at every later index.
+ * This many recent hashes are retained, so that nodes at different indexes can compare
+ * them. */
 #define RLOG_APPLIED_HASHES 4096
+
+/* Returns the applied hash at index in ret_applied_hash. Returns false if that entry is
+ * not applied yet or its hash is no longer retained. */
 bool
 rlog_applied_hash_at(const struct rlog *r, uint64_t index, uint64_t *ret_applied_hash);
 

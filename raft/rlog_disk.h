@@ -1,99 +1,110 @@
-/* The disk under a replicated log: what rlog asks of it and what it reports back.
+/* Defines the storage interface of the replicated log, with its operations and
+ * completions.
  *
- * Two implementations: raft/disk/disk.h (files, a writer thread, a snapshot thread) and
- * the simulator's. rlog calls the operations from the core thread only; completions are
- * delivered on the core thread too, from outside of any rlog call, through the
- * rlog_on_...() functions below and never from inside an operation.
+ * raft/disk/disk.h and the simulator implement it. The log calls the operations on the
+ * core thread. The disk delivers completions through the rlog_on_*() functions, also on
+ * the core thread, but never from inside an operation or another rlog function.
  *
- * The log is one stream of records. append() puts records at its end; a record whose
- * index is <= the last one replaces that entry and all after it. A stream position is
- * the number of records appended since open: append() of n entries moves it by n.
- * Everything found at open is at position 0: present, and durable (open syncs it).
+ * The stored log is one stream of records, and append() adds records at its end. A
+ * record whose index already exists replaces that entry and all later entries. A stream
+ * position is the number of records appended since the disk was opened. All existing
+ * records are fsynced at that time and have position 0.
  *
- *   rlog_on_written(p)   the first p records survive the death of the process
- *   rlog_on_synced(p)    the first p records survive a power cut
+ *   rlog_on_written(p)   the first p records survive a process crash
+ *   rlog_on_synced(p)    the first p records survive a power failure
  *
- * Reports may skip, and one may say less than one before it. A position may be reported
- * synced without having been reported written before (it is written then).
+ * Completions may skip positions or arrive out of order. A synced position is also
+ * written, even if that was not reported.
  *
- * There is no failing completion. A write or sync that failed is reported once by
- * rlog_on_failed() and nothing is reported after it; nothing is tried again. */
+ * A failed write or fsync is reported once through rlog_on_failed(). It is not retried,
+ * and no completion follows. */
 #ifndef HF_RAFT_RLOG_DISK_H
 #define HF_RAFT_RLOG_DISK_H
 
 #include "raft/rlog.h"
 
-/* What a snapshot is of. */
+/* The metadata of a snapshot. */
 struct rlog_snapshot_meta {
-    uint64_t index; /* last entry in it; 0 = there is no snapshot */
+    uint64_t index; /* The last entry that it covers, or 0 if there is no snapshot. */
     uint64_t term;
-    uint64_t applied_hash;       /* rlog_status.chain at index */
-    uint64_t members_index;      /* of the entry that holds members */
-    struct rlog_members members; /* last committed configuration at or below index */
-    uint64_t size_bytes;         /* of the image; 0 when begun, set when finished */
-    uint32_t crc;                /* CRC-32C of the image; as above */
+    uint64_t applied_hash;  /* The applied hash at index. */
+    uint64_t members_index; /* The index of the entry that contains members. */
+    /* The last committed configuration at or below index. */
+    struct rlog_members members;
+    /* The size of the data. It is 0 until the snapshot is finished. */
+    uint64_t size_bytes;
+    uint32_t crc; /* The CRC-32C of the data. It is 0 until the snapshot is finished. */
 };
 
-/* How a disk does. */
+/* The result of a disk health check. */
 struct rlog_disk_health {
-    bool is_full; /* what is written comes out of a reserve, or soon will, or waits */
-    /* How long the longest write or sync has taken that ended since the last look, or
-     * that still runs. */
+    /* True if writes use the reserve, soon will, or are waiting for space. */
+    bool is_full;
+    /* The duration of the longest write or fsync that is still running or has ended
+     * since the last check. */
     uint64_t busy_ms;
 };
 
-/* One entry of the log found at open, without its payload. */
+/* An entry that was found at startup, without its payload. */
 struct rlog_found_entry {
     uint64_t term;
     uint32_t size;
-    uint8_t type; /* enum rlog_type */
+    uint8_t type; /* An enum rlog_type. */
     bool is_sync;
 };
 
-/* What was there at open. Rule R9 is the disk's: a log that neither holds the entry
- * (snapshot.index, snapshot.term) nor starts right after it was discarded. */
+/* The stored state at startup. The disk enforces R9: it has discarded a log that
+ * neither contains the snapshot's last entry nor starts directly after it. */
 struct rlog_found {
     uint64_t term;
     uint64_t vote;
     struct rlog_snapshot_meta snapshot;
-    uint64_t first_index; /* of entries[0]; snapshot.index + 1 when there are none */
+    /* The index of entries[0], or snapshot.index + 1 if there are no entries. */
+    uint64_t first_index;
     uint64_t count;
-    struct rlog_found_entry *entries; /* the disk's; may be freed by found_done() */
+    /* Owned by the disk, which may free it in found_done(). */
+    struct rlog_found_entry *entries;
 };
 
 struct rlog_disk_ops {
-    /* Durable when it returns. Anything but ST_OK is the end. */
+    /* Writes the term and vote, which are durable when it returns. Any error is
+     * fatal. */
     enum status (*write_term)(void *ctx, uint64_t term, uint64_t vote);
 
-    /* Appends count entries (consecutive indexes, the first at most last + 1), and gives
-     * the position after them. Takes a reference of each blob. Asynchronous:
-     * rlog_on_written(). */
+    /* Appends count entries with consecutive indexes, the first of which is at most
+     * last + 1. Takes its own reference to each blob and returns the new stream
+     * position. rlog_on_written() or rlog_on_synced() follows asynchronously. */
     uint64_t (*append)(void *ctx, const struct rlog_entry *entries, uint32_t count);
-    /* Asks that all records appended so far become durable: rlog_on_synced() with at
-     * least this position follows. May be asked while another one runs. */
+    /* Requests an fsync of all appended records. rlog_on_synced() follows with at least
+     * the current position. It may be called while another fsync is running. */
     void (*sync)(void *ctx);
-    /* An entry of the log whose record is written, with its payload, checked; the
-     * caller gets a reference of ret_entry->blob. Synchronous, bounded by the size of
-     * one entry. ST_CORRUPT or ST_IO is the end. */
+    /* Synchronously reads and verifies an entry whose record is written. The caller
+     * owns a reference to ret_entry->blob. Returns ST_CORRUPT or ST_IO on failure,
+     * which is fatal. */
     enum status (*read)(void *ctx, uint64_t index, struct rlog_entry *ret_entry);
-    /* Entries below keep_first are not needed any more. What is removed, and when, is
-     * the disk's choice: a later open may find some of them again. */
+    /* Allows the disk to delete the entries below keep_first. The disk chooses when to
+     * delete them, so the next start may still find some. */
     void (*trim)(void *ctx, uint64_t keep_first);
 
-    /* A local snapshot, one at a time: begin, pieces (takes the blob), then finish,
-     * which ends in RLOG_SNAPSHOT_STORED or _FAILED, or cancel, which ends it here: no
-     * completion of it comes after. An incoming one may run beside it. */
+    /* These operations write one local snapshot at a time, possibly in parallel with an
+     * incoming snapshot. snapshot_write takes ownership of chunk. snapshot_finish
+     * results in RLOG_SNAPSHOT_STORED or RLOG_SNAPSHOT_FAILED. No completion follows
+     * snapshot_cancel. */
     void (*snapshot_begin)(void *ctx, const struct rlog_snapshot_meta *meta);
     void (*snapshot_write)(void *ctx, struct blob *chunk);
     void (*snapshot_finish)(void *ctx);
     void (*snapshot_cancel)(void *ctx);
-    uint64_t (*snapshot_backlog)(void *ctx); /* bytes of pieces not yet written */
+    /* Returns the number of snapshot bytes that are not yet written. */
+    uint64_t (*snapshot_backlog)(void *ctx);
 
-    /* A snapshot from the leader: begin, pieces in order (each [offset, offset + size)
-     * of blob; takes a reference), RLOG_SNAPSHOT_CHUNK for each written; finish ends in
-     * RLOG_SNAPSHOT_COMPLETE (verified against meta's size and crc, durable, not in
-     * force) or _FAILED. cancel forgets it at any time before install, also when
-     * there is none; no completion of it comes after. */
+    /* These operations store a snapshot from the leader.
+     *
+     * incoming_write appends the range [offset, offset + size) of blob, takes its own
+     * reference, and results in RLOG_SNAPSHOT_CHUNK. incoming_finish verifies the size
+     * and checksum against meta and fsyncs the snapshot without activating it. It
+     * results in RLOG_SNAPSHOT_COMPLETE or RLOG_SNAPSHOT_REFUSED. incoming_cancel may
+     * be called at any time before the installation, even without a snapshot, and no
+     * completion follows it. */
     void (*incoming_begin)(void *ctx, const struct rlog_snapshot_meta *meta);
     void (*incoming_write)(void *ctx,
                            struct blob *blob,
@@ -101,30 +112,34 @@ struct rlog_disk_ops {
                            uint32_t size);
     void (*incoming_finish)(void *ctx);
     void (*incoming_cancel)(void *ctx);
-    /* Puts the complete incoming snapshot in force and discards the whole log, after
-     * all records appended so far, as one atomic step: RLOG_SNAPSHOT_INSTALLED. The
-     * next append is at meta.index + 1. A local snapshot was cancelled before. */
+    /* Atomically activates the complete incoming snapshot and discards the entire log,
+     * including all records appended so far. It results in RLOG_SNAPSHOT_INSTALLED, and
+     * the next append is at meta.index + 1. Any local snapshot must have been
+     * cancelled. */
     void (*incoming_install)(void *ctx);
 
-    /* At most max bytes (the caller's max <= LIMIT_SNAPSHOT_CHUNK) of the image of the
-     * snapshot at index, checked; size 0 at the end. ST_NOTFOUND: it is no longer
-     * there (the newest always is; so are those held). */
+    /* Reads and verifies at most max bytes of the snapshot at index. max must not
+     * exceed LIMIT_SNAPSHOT_CHUNK. The caller owns ret_chunk, which is empty at the
+     * end. Returns ST_NOTFOUND if the snapshot was deleted, which never happens to the
+     * newest or a held snapshot. */
     enum status (*snapshot_read)(void *ctx,
                                  uint64_t index,
                                  uint64_t offset,
                                  size_t max,
                                  struct blob **ret_chunk);
-    /* Keeps a snapshot readable when a newer one comes; counted. */
+    /* These operations acquire and release a counted reference that prevents the
+     * deletion of a snapshot. */
     void (*snapshot_hold)(void *ctx, uint64_t index);
     void (*snapshot_release)(void *ctx, uint64_t index);
 
-    /* rlog has taken what it needs out of found. */
+    /* Reports that the log no longer needs found.entries. */
     void (*found_done)(void *ctx);
-    /* The restart gate is open: a machine crash before this start is history, and the
-     * next start is gated only if the machine crashes again. Until then every start
-     * must be (rlog_options.is_crashed, is_rejoining). May be NULL. */
+    /* Reports that recovery has ended. Until then, the disk must make every start a
+     * recovering one (rlog_options.is_crashed and is_rejoining). Afterwards, only a new
+     * machine crash does so. May be NULL. */
     void (*recovery_done)(void *ctx);
-    /* How it does; often asked. NULL: always well. */
+    /* Returns the disk's health, and is called frequently. If it is NULL, the disk
+     * always counts as healthy. */
     void (*health)(void *ctx, struct rlog_disk_health *ret_health);
 };
 
@@ -135,25 +150,34 @@ struct rlog_disk {
 };
 
 enum rlog_snapshot_event {
-    RLOG_SNAPSHOT_STORED,    /* local: durable and the newest; meta filled */
-    RLOG_SNAPSHOT_FAILED,    /* local: not kept (no room on the disk) */
-    RLOG_SNAPSHOT_CHUNK,     /* incoming: written up to bytes */
-    RLOG_SNAPSHOT_COMPLETE,  /* incoming: all there, right and durable */
-    RLOG_SNAPSHOT_REFUSED,   /* incoming: wrong size or checksum, or no room; gone */
-    RLOG_SNAPSHOT_INSTALLED, /* incoming: in force, the log is empty after it */
+    RLOG_SNAPSHOT_STORED, /* The local snapshot is durable and is now the newest. */
+    /* The local snapshot was discarded because the disk is full. */
+    RLOG_SNAPSHOT_FAILED,
+    /* The incoming snapshot is written up to the bytes argument. */
+    RLOG_SNAPSHOT_CHUNK,
+    /* The incoming snapshot is complete, verified and durable. */
+    RLOG_SNAPSHOT_COMPLETE,
+    /* The incoming snapshot was discarded for a wrong size or checksum, or a full
+     * disk. */
+    RLOG_SNAPSHOT_REFUSED,
+    /* The incoming snapshot is active, and the log after it is empty. */
+    RLOG_SNAPSHOT_INSTALLED,
 };
 
-/* Everything up to that position of the stream is written, or synced. */
+/* Reports that all records up to position are written. */
 void rlog_on_written(struct rlog *r, uint64_t position, uint64_t now_ms);
+
+/* Reports that all records up to position are written and fsynced. */
 void rlog_on_synced(struct rlog *r, uint64_t position, uint64_t now_ms);
-/* What happened to a snapshot, on the core thread. meta: of that snapshot, size and crc
- * filled in for STORED, COMPLETE and INSTALLED. bytes: for PIECE. */
+/* Reports a snapshot event. meta describes that snapshot, and includes its size and
+ * checksum for STORED, COMPLETE and INSTALLED. bytes applies only to
+ * RLOG_SNAPSHOT_CHUNK. */
 void rlog_on_snapshot(struct rlog *r,
                       enum rlog_snapshot_event event,
                       const struct rlog_snapshot_meta *meta,
                       uint64_t bytes,
                       uint64_t now_ms);
-/* The disk failed: fatal_cb is called with this; nothing may follow. */
+/* Reports a disk failure, which is passed to fatal_cb. No completion may follow. */
 void rlog_on_failed(struct rlog *r, enum status reason, const char *what);
 
 #endif

@@ -1,10 +1,10 @@
-/* Room and speed of the members' disks.
+/* Tracks which members have full or slow disks.
  *
- * A disk that was slow counts as slow for a while: leadership that went away because of
- * it does not come back at once. */
+ * A slow disk keeps that status for SLOW_HOLD_MS, so that leadership does not return to
+ * its node immediately after a transfer. */
 #include "raft/internal.h"
 
-#define SLOW_MS      1000 /* a single write or sync */
+#define SLOW_MS      1000 /* The threshold for a single write or fsync. */
 #define SLOW_HOLD_MS 30000
 #define ROUNDS       3
 
@@ -81,7 +81,8 @@ rlog_has_capacity(const struct rlog *r)
 uint64_t
 rlog_better_leader(const struct rlog *r)
 {
-    /* What strikes all at once has been told by all before anybody moves. */
+    /* Wait for a few heartbeats, so that a fault that affects all nodes is reported by
+     * all of them before leadership moves. */
     if (r->is_stopped || !rlog_is_leader(r) || r->transfer != RLOG_TRANSFER_NONE ||
         r->unhealthy_since_ms == 0 ||
         r->now_ms < r->unhealthy_since_ms + ROUNDS * r->options.heartbeat_ms)

@@ -1,27 +1,26 @@
-/* When TIMEOUT fires, and the fast election.
+/* Fires election timeouts and implements the fast election. E denotes the election
+ * timeout.
  *
- * The library's own timer is E to 2E after the last word of the leader. When the
- * leader's process is known to be gone (its sockets refused or reset us) a follower
- * does not wait: it moves its Raft clock forward to raft_timeout() and fires. The
- * others do the same, each 0 to 20 ms later, because their links were reset too. The
- * first to fire is refused by those that still know a leader; the second finds a first
- * that knows none, and wins; and a candidate that was refused fires again 15 to 40 ms
- * later, a few times. A node asks first whether it would win (the pre-vote), so that
- * one that merely lost its own link does not disturb a living leader.
+ * The library's timer fires E to 2E after the last message from the leader. If refused
+ * connections show that the leader's process is gone, a follower does not wait. After a
+ * random 0 to 20 ms, it advances its Raft clock to raft_timeout() and fires the timer.
+ * The first candidate is rejected by the nodes that still know a leader. The second
+ * candidate gets the vote of the first and wins. A rejected candidate retries a few
+ * times at intervals of 15 to 40 ms. The pre-vote ensures that a node that has only
+ * lost its own link does not disrupt a live leader.
  *
- * A cluster that starts whole has no leader whose silence could be waited out: there
- * the best log stands as soon as a majority is connected.
+ * When an entire cluster starts, there is no leader to wait for. The node with the best
+ * log campaigns as soon as a majority is connected.
  *
- * A silent machine resets nothing. There the first time-out is the library's; a
- * follower that is then asked for a pre-vote and has itself not heard the leader for
- * E/3 does not wait for its own timer, so that one round is enough (a leader's death
- * costs 2E and not 4E).
+ * A failed machine resets no connections, so the first timeout is then the library's. A
+ * follower that receives a pre-vote request and has had no contact with the leader for
+ * E/3 also fires its timer. One round is thus enough, and the failover takes at most 2E
+ * instead of 4E.
  *
- * LISTEN: silence counts only while this process listens. When it stood still (it was
- * stopped, or its virtual machine was), its timer is due at once, and so are those of
- * the others when all stood still, though the leader is well. So it listens first: a
- * follower for E, as if it had just heard its leader; a leader asks all, and gives them
- * E/2. */
+ * LISTEN: silence counts only while this process is running. After the process or its
+ * virtual machine was suspended, its timer has expired although the leader may be
+ * healthy. A follower therefore waits for another E. A leader sends heartbeats and
+ * waits E/2 for the replies. */
 #include "raft/internal.h"
 
 #include <assert.h>
@@ -29,7 +28,8 @@
 
 #define RETRY_MIN_MS    15
 #define RETRY_SPREAD_MS 26
-#define LEFTOVER_MS     50 /* in sockets, after the leader's death is known */
+/* Frames from a dead leader can remain in socket buffers for this long. */
+#define LEFTOVER_MS     50
 
 static uint64_t
 raft_clock(const struct rlog *r)
@@ -37,7 +37,8 @@ raft_clock(const struct rlog *r)
     return r->now_ms + r->clock_offset_ms;
 }
 
-/* Absolute ms at which the library's timer is due, by the clock of this node. */
+/* Returns the time at which the library's timer is due, in milliseconds of this node's
+ * clock. */
 static uint64_t
 timer_due(const struct rlog *r)
 {
@@ -51,8 +52,9 @@ later(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
-/* This process stood still until now. A follower that has heard nobody since the last
- * time does not begin anew: its leader is dead, however often it stands still. */
+/* Postpones the timeout after a suspension. A follower that has had no contact with its
+ * leader since the previous suspension gets no extension, so repeated suspensions
+ * cannot hide a dead leader. */
 static void
 listen_first(struct rlog *r)
 {
@@ -62,19 +64,20 @@ listen_first(struct rlog *r)
     if (r->is_stopped || rlog_known_leader(r) == 0 || !(is_leader || was_heard))
         return;
     r->listen_until_ms = r->now_ms + (is_leader ? wait_ms / 2 : wait_ms);
-    rlog_round(r, r->now_ms);
+    rlog_send_heartbeats(r, r->now_ms);
 }
 
 void
 rlog_update_time(struct rlog *r, uint64_t now_ms)
 {
-    /* The library asserts that time does not go back. */
+    /* The library asserts that time never goes backwards. */
     if (now_ms <= r->now_ms)
         return;
-    /* A tick is due with each heartbeat, if only for the disk. */
-    bool stood_still = now_ms - r->now_ms > r->options.election_ms / 2;
+    /* A tick is due at least once per heartbeat interval, so a longer gap means a
+     * suspension. */
+    bool was_suspended = now_ms - r->now_ms > r->options.election_ms / 2;
     r->now_ms = now_ms;
-    if (stood_still)
+    if (was_suspended)
         listen_first(r);
 }
 
@@ -91,7 +94,7 @@ rlog_fire_timeout(struct rlog *r)
 void
 rlog_fast_start(struct rlog *r, uint64_t wait_ms, uint32_t tries)
 {
-    if (r->recovery.is_active && !rlog_recovery_may_stand(r))
+    if (r->recovery.is_active && !rlog_recovery_may_campaign(r))
         return;
     r->fast.until_ms = r->now_ms + r->options.election_ms;
     r->fast.next_ms = r->now_ms + wait_ms;
@@ -106,8 +109,8 @@ rlog_fast_stop(struct rlog *r)
     r->fast.until_ms = 0;
 }
 
-/* AppendEntries came. The dead leader's last ones may still be in a socket when its
- * end is known already; later ones, or another leader's, say that there is life. */
+/* The last frames of a dead leader can arrive after its failure is known. Only a later
+ * frame, or a frame from another leader, shows that a leader is alive. */
 void
 rlog_fast_heard(struct rlog *r, uint64_t peer)
 {
@@ -140,10 +143,10 @@ rlog_fast_refused(struct rlog *r)
         rlog_fast_start(r, 2 * RETRY_MIN_MS + rlog_random(r, RETRY_SPREAD_MS), 3);
 }
 
-/* A cluster that starts whole: nobody has a leader to wait for. Once a majority of the
- * voters has said where its log ends, the best of them (of equals the one with the
- * lowest id) stands at once, also one that had begun to stand when it was alone. Where
- * there is a leader after all, pre-vote refuses. */
+/* When a majority of the voters has reported its last position, the node with the best
+ * log campaigns immediately. The lowest id breaks a tie. This also applies to a node
+ * that became a candidate while it was alone. If a leader already exists, the pre-vote
+ * fails. */
 void
 rlog_fast_boot(struct rlog *r)
 {
@@ -178,13 +181,14 @@ rlog_fast_boot(struct rlog *r)
         rlog_fast_start(r, rlog_random(r, 21), 3);
 }
 
-/* True when there is nothing left to hurry for. */
+/* Returns true if the fast election has succeeded, expired or become unnecessary. */
 static bool
 fast_is_over(const struct rlog *r)
 {
     if (r->fast.tries_left == 0 || r->now_ms >= r->fast.until_ms || rlog_is_leader(r))
         return true;
-    /* Our vote of a new term is given to another, who is about to win. */
+    /* This node has voted in a new term for another candidate, which is about to
+     * win. */
     uint64_t vote = raft_voted_for(&r->raft);
     return r->raft.state == RAFT_FOLLOWER && rlog_known_leader(r) == 0 && vote != 0 &&
            vote != r->options.id && raft_current_term(&r->raft) > r->fast.term;
@@ -195,14 +199,13 @@ tick_fast(struct rlog *r)
 {
     if (r->fast.until_ms == 0)
         return;
-    if (fast_is_over(r) || !rlog_recovery_may_stand(r)) {
+    if (fast_is_over(r) || !rlog_recovery_may_campaign(r)) {
         rlog_fast_stop(r);
         return;
     }
     if (r->now_ms < r->fast.next_ms)
         return;
-    /* With entries still on their way to the disk the library would only wind up its
-     * timer again. */
+    /* While entries are not yet stored, the library would only restart its timer. */
     if (r->is_installing || r->stored < r->log.last) {
         r->fast.next_ms = r->now_ms + RLOG_TIMEOUT_PAUSE_MS;
         return;
@@ -222,11 +225,11 @@ rlog_tick_election(struct rlog *r)
     if (r->is_stopped || raft_clock(r) < raft_timeout(&r->raft) ||
         r->now_ms < r->listen_until_ms)
         return;
-    /* G8: for a node that takes no part the timeout stays in the past for ever. */
+    /* G8: on a node that takes no part in elections, the deadline stays in the past. */
     if (r->fired_ms != 0 && r->now_ms < r->fired_ms + RLOG_TIMEOUT_PAUSE_MS)
         return;
-    if (!rlog_is_leader(r) && !rlog_recovery_may_stand(r)) {
-        r->fired_ms = r->now_ms; /* look again later */
+    if (!rlog_is_leader(r) && !rlog_recovery_may_campaign(r)) {
+        r->fired_ms = r->now_ms; /* Check again after the pause. */
         return;
     }
     rlog_fire_timeout(r);
@@ -250,15 +253,16 @@ rlog_peer_up(struct rlog *r, uint64_t peer, uint64_t now_ms)
     if (r->is_stopped || peer == r->options.id)
         return;
     struct rlog_peer *p = rlog_peer(r, peer);
-    p->is_connected = p->must_recount = true;
+    p->is_connected = p->must_reset_match = true;
     rlog_send_position(r, peer, false);
     if (rlog_is_leader(r) && rlog_server(r, peer) != NULL) {
-        /* So that the peer says at once where it is. */
+        /* The heartbeat makes the peer report its last index immediately. */
         rlog_send_heartbeat(r, p);
         p->must_rewind = true;
         rlog_offer_resume(r, p);
     }
-    rlog_fast_boot(r); /* what it said may have come before the link to it was up */
+    /* The peer's position may have arrived before this link was up. */
+    rlog_fast_boot(r);
     rlog_settle(r);
 }
 
@@ -271,7 +275,7 @@ rlog_peer_down(struct rlog *r, uint64_t peer, bool was_refused, uint64_t now_ms)
     struct rlog_peer *p = rlog_peer(r, peer);
     p->is_connected = p->has_recovered = false;
     p->must_rewind = true;
-    /* The leader's process is gone: its own time-out is all that we would wait for. */
+    /* The leader's process is gone, so there is no reason to wait for the timeout. */
     if (was_refused && r->raft.state == RAFT_FOLLOWER && rlog_known_leader(r) == peer)
         rlog_fast_start(r, rlog_random(r, 21), 10);
     rlog_settle(r);

@@ -1,16 +1,18 @@
-/* Frames of peers to events. raft/wire.h has checked each frame by itself; here is what
- * depends on our state, and the guards of the input. */
+/* Converts frames from peers to events for the Raft library. raft/wire.h validates each
+ * frame in isolation. This file adds the checks that depend on the node's state, and
+ * the workarounds for input that the library mishandles. */
 #include "raft/internal.h"
 
 #include <assert.h>
 #include <string.h>
 
-/* Further above ours than any real cluster gets: the next election would wrap. */
+/* No real cluster gets this far ahead of a node's term. Larger terms are rejected so
+ * that the term cannot overflow. */
 #define TERM_AHEAD_MAX (UINT64_C(1) << 32)
 
 static const char peer_address[] = "peer";
 static const char snapshot_conflict[] =
-    "the snapshot here conflicts with the leader's log";
+    "the local snapshot conflicts with the leader's log";
 
 static bool
 term_is_sane(const struct rlog *r, uint64_t term)
@@ -33,9 +35,10 @@ feed(struct rlog *r,
     rlog_step(r, &event, src);
 }
 
-/* G13: the library keeps one uncommitted change, and forgets it when the next comes.
- * A leader makes a change only when the one before is committed: so a message that
- * joins our log after that one, and begins with another, proves the commit. */
+/* G13: the library retains only one uncommitted change and forgets it when the next
+ * arrives. A leader proposes a change only after the previous change is committed. A
+ * message that starts with a change and continues this log after the previous change
+ * therefore proves that commit. */
 static void
 commit_earlier_change(struct rlog *r, const struct raft_append_entries *ae)
 {
@@ -48,7 +51,7 @@ commit_earlier_change(struct rlog *r, const struct raft_append_entries *ae)
     rlog_report_change(r, index, &members);
 }
 
-/* One AppendEntries with entries [from, from + count) of in_entries. */
+/* Passes one AppendEntries with in_entries[from, from + count) to the library. */
 static void
 feed_append(struct rlog *r,
             uint64_t peer,
@@ -85,9 +88,10 @@ feed_append(struct rlog *r,
     feed(r, peer, &m, &src);
 }
 
-/* G6: entries from below our first one: the library would take them as new ones at the
- * end of the log. What we have below is committed, so the leader has it too; where both
- * know that, we say so, and the leader goes on from there. */
+/* G6: returns true if the message has entries from before the start of the log, which
+ * the library would append as new entries. The trimmed entries are committed, so the
+ * leader has them too. This function acknowledges an index that both nodes know to be
+ * committed, and the leader continues from there. */
 static bool
 is_below_log(struct rlog *r, uint64_t peer, const struct raft_append_entries *ae)
 {
@@ -102,10 +106,10 @@ is_below_log(struct rlog *r, uint64_t peer, const struct raft_append_entries *ae
     return true;
 }
 
-/* AHEAD: terms never go down along a log. So a leader that shows, at or below our
- * snapshot, a term above that of the snapshot's last entry does not have that entry,
- * which was committed here. Without this its messages would be dropped (G6) for as long
- * as its log is the shorter one. */
+/* AHEAD: terms never decrease along a log. If the leader has a newer term than the
+ * snapshot's at or below the snapshot's index, it lacks an entry that was committed
+ * here. Without this check, G6 would drop its messages for as long as its log is
+ * shorter. */
 static bool
 contradicts_snapshot(const struct rlog *r, uint64_t index, uint64_t term)
 {
@@ -115,7 +119,8 @@ contradicts_snapshot(const struct rlog *r, uint64_t index, uint64_t term)
     return term > s->term || (index == s->index && term != s->term);
 }
 
-/* By the last entry that the message shows of those that our snapshot covers. */
+/* Applies contradicts_snapshot() to the last entry of the message that the snapshot
+ * covers. */
 static bool
 is_behind_snapshot(const struct rlog *r, const struct raft_append_entries *ae)
 {
@@ -152,8 +157,8 @@ receive_append(struct rlog *r, uint64_t peer, struct blob *frame)
     }
     if (is_below_log(r, peer, &ae))
         return ST_OK;
-    /* G3: the library records a change at the index of the first new entry of its
-     * message; so each change begins a message of its own. */
+    /* G3: the library records a change under the index of the first new entry in the
+     * message, so each change must start its own message. */
     uint32_t from = 0;
     do {
         uint32_t end = from + 1;
@@ -169,8 +174,10 @@ receive_append(struct rlog *r, uint64_t peer, struct blob *frame)
     return ST_OK;
 }
 
-/* G4: rejections below what the peer had confirmed come late or twice, or the peer has
- * trimmed its log; the library would move next below match and stop. False: drop it. */
+/* G4: a rejection can report less than the peer's match index if it is late or
+ * duplicated, or if the peer has trimmed its log. The library would then move the next
+ * index below the match index and abort. Raises the reported index, or returns false if
+ * the rejection must be dropped. */
 static bool
 bound_rejection(struct rlog *r, uint64_t peer, struct raft_append_entries_result *m)
 {
@@ -185,10 +192,10 @@ bound_rejection(struct rlog *r, uint64_t peer, struct raft_append_entries_result
 }
 
 static void
-note_reply(struct rlog *r,
-           struct rlog_peer *p,
-           const struct raft_append_entries_result *m,
-           uint64_t timestamp_ms)
+record_reply(struct rlog *r,
+             struct rlog_peer *p,
+             const struct raft_append_entries_result *m,
+             uint64_t timestamp_ms)
 {
     if (timestamp_ms > p->heard_ms && timestamp_ms <= r->now_ms)
         p->heard_ms = timestamp_ms;
@@ -219,31 +226,32 @@ receive_append_result(struct rlog *r, uint64_t peer, struct slice body)
     struct rlog_peer *p = rlog_peer(r, peer);
     struct rlog_source src = {0};
     if (result->term == raft_current_term(&r->raft)) {
-        /* G1: nobody can have stored more of our term than we made. */
+        /* G1: no peer can have stored more entries than the leader of this term has. */
         if (result->rejected == 0 && result->last_log_index > r->log.last)
             return ST_INVALID;
         p->has_reported = true;
         p->is_full = (disk & RLOG_WIRE_FULL) != 0;
         p->is_slow = (disk & RLOG_WIRE_SLOW) != 0;
-        note_reply(r, p, result, timestamp_ms);
+        record_reply(r, p, result, timestamp_ms);
         if (!bound_rejection(r, peer, result))
             return ST_OK;
         src.rejecting = result->rejected != 0 ? peer : 0;
     }
     feed(r, peer, &m, &src);
     rlog_send_pending(r, p);
-    /* AHEAD: probes go back along the log, and may never show the peer an entry of
-     * this term. Until one is committed, we also say where our log ends. */
+    /* AHEAD: probes move backwards through the log and may never show the peer an entry
+     * of this term. Until such an entry is committed, the leader therefore also sends
+     * its last position. */
     if (rlog_is_leader(r) && !r->is_stopped &&
         rlog_term_of(r, r->commit) != raft_current_term(&r->raft))
         rlog_send_position(r, peer, true);
     return ST_OK;
 }
 
-/* STAND_BY: who may vote is for the candidate to know: it asks the voters of its own
- * newest configuration, which may have one that we have not got. The library refuses a
- * vote by ours; a cluster whose last change made this node a voter would wait for it
- * for ever. Nor does the library let a node without a vote forget a silent leader. */
+/* STAND_BY: the candidate's configuration determines the voters, and it may be newer
+ * than this node's. The library refuses to vote if the local configuration lists this
+ * node as a standby, which could block all elections after a promotion. It also never
+ * lets a standby forget a silent leader. This function overrides both behaviours. */
 static void
 feed_vote(struct rlog *r, uint64_t peer, struct raft_message *m)
 {
@@ -256,7 +264,8 @@ feed_vote(struct rlog *r, uint64_t peer, struct raft_message *m)
     if (r->now_ms - r->leader_heard_ms >= r->options.election_ms)
         m->request_vote.disrupt_leader = true;
     self->role = RAFT_VOTER;
-    feed(r, peer, m, NULL); /* a vote changes no configuration */
+    /* A vote request never changes the configuration, so self stays valid. */
+    feed(r, peer, m, NULL);
     self->role = role;
 }
 
@@ -289,11 +298,12 @@ receive_vote_result(struct rlog *r, uint64_t peer, struct slice body)
     if (rlog_wire_get_vote_result(body, &m.request_vote_result) != ST_OK ||
         !term_is_sane(r, m.request_vote_result.term))
         return ST_INVALID;
-    /* G11: in other states the library reads a candidate's fields that are not there.
-     */
+    /* G11: in other states, the library would read candidate fields that are not
+     * valid. */
     if (r->raft.state != RAFT_CANDIDATE)
         return ST_OK;
-    /* A pre-vote for a term that we never asked for: the library asserts on it. */
+    /* The library asserts if a pre-vote is granted for a term that this node never
+     * requested. */
     if (m.request_vote_result.vote_granted &&
         m.request_vote_result.term > raft_current_term(&r->raft) + 1)
         return ST_INVALID;
@@ -313,7 +323,7 @@ receive_timeout_now(struct rlog *r, uint64_t peer, struct slice body)
     if (rlog_wire_get_timeout_now(body, &m.timeout_now) != ST_OK ||
         !term_is_sane(r, m.timeout_now.term))
         return ST_INVALID;
-    /* GATE: it is not to lead. */
+    /* GATE: a recovering node must not take over the leadership. */
     if (r->recovery.is_active)
         return ST_OK;
     feed(r, peer, &m, NULL);
@@ -391,7 +401,7 @@ receive(struct rlog *r, uint64_t peer, enum rlog_frame_kind kind, struct blob *f
     case RLOG_FRAME_SNAPSHOT_ACK:
         return receive_snapshot_ack(r, peer, body);
     }
-    return ST_INVALID; /* a kind that this version does not know */
+    return ST_INVALID; /* The frame kind is unknown to this version. */
 }
 
 enum status
@@ -408,8 +418,9 @@ rlog_receive(
     return st;
 }
 
-/* HEARD_COMMIT: a log that ends with an entry of the leader's term is the leader's up to there. So
- * this is the heartbeat that the leader would send, and the library does the rest. */
+/* HEARD_COMMIT: a log that ends with an entry of the leader's term matches the leader's
+ * log up to that entry. It is therefore safe to synthesize the heartbeat that the
+ * leader would send. */
 void
 rlog_learn_commit(struct rlog *r, const struct rlog_commit *commit, uint64_t now_ms)
 {

@@ -1,17 +1,18 @@
-/* The restart gate (GATE): a node whose machine crashed may have lost a tail that it
- * had acknowledged as written. It neither votes nor stands until
+/* Implements the recovering state (GATE). After a machine crash, a node may have lost
+ * entries that it acknowledged without an fsync. It neither votes nor campaigns until
+ * one of these conditions holds:
+ * - It has committed and synced the leader's log up to the position that the leader
+ *   reported. That range includes every relevant entry that the node ever acknowledged.
+ * - It has learned the last position of every voter since its start. It may then vote
+ *   for, or become, a candidate whose log is at least as recent as the best of them
+ *   (GATE_RELAX).
+ * - It has had no contact with a leader for grace_ms.
  *
- *   - it has again what the leader's log had when the leader was asked, committed and
- *     synced: all that this node ever acknowledged and that counts is in there; or
- *   - it has seen, since its start, where the logs of all voters end: then it may vote
- *     for, or be, a candidate at least as good as the best of them (GATE_RELAX); or
- *   - no leader was heard for grace_ms.
+ * A node whose log was quarantined has also lost synced entries, so only the first
+ * condition applies to it (GATE_STRICT). A recovering node fsyncs all entries.
  *
- * A node that rejoins after its log was set aside has lost also what it had synced: for
- * it only the first counts (GATE_STRICT). While the gate is closed all is synced.
- *
- * The leader goes on leading. It counts anew what the peer has, from where the peer
- * says that its log ends. */
+ * The leader remains in office. It resets the peer's match index and resumes
+ * replication from the position that the peer reports. */
 #include "raft/internal.h"
 
 #include <assert.h>
@@ -59,14 +60,15 @@ rlog_mark_empty(struct rlog *r)
 }
 
 static bool
-as_valid(uint64_t term, uint64_t index, uint64_t than_term, uint64_t than_index)
+is_at_least(uint64_t term, uint64_t index, uint64_t than_term, uint64_t than_index)
 {
     return term > than_term || (term == than_term && index >= than_index);
 }
 
-/* GATE_RELAX: the best of all voters' logs and ours; false while one is unknown. A node
- * without a vote by its own log has lost nothing that counted: what made it one was
- * synced. */
+/* GATE_RELAX: finds the most recent last position among this node and all voters.
+ * Returns false while a position is unknown, and in strict recovery. A node that is a
+ * standby in its own log has lost no entry that counted towards a quorum, because the
+ * configuration entry was synced. */
 static bool
 best_of_all(struct rlog *r, uint64_t *ret_term, uint64_t *ret_index)
 {
@@ -85,7 +87,7 @@ best_of_all(struct rlog *r, uint64_t *ret_term, uint64_t *ret_index)
         const struct rlog_peer *p = rlog_peer_find(r, s->id);
         if (p == NULL || !p->has_position)
             return false;
-        if (!as_valid(term, index, p->position.last_term, p->position.last_index)) {
+        if (!is_at_least(term, index, p->position.last_term, p->position.last_index)) {
             term = p->position.last_term;
             index = p->position.last_index;
         }
@@ -103,12 +105,12 @@ rlog_recovery_may_vote(struct rlog *r, uint64_t last_term, uint64_t last_index)
     if (!r->recovery.is_active)
         return true;
     return best_of_all(r, &term, &index) &&
-           as_valid(last_term, last_index, term, index);
+           is_at_least(last_term, last_index, term, index);
 }
 
-/* The library's own timer, which would forget a silent leader, does not fire while the
- * gate is closed: without this a leader that was heard once and is gone would keep the
- * node from voting until the grace has passed. */
+/* The library forgets a silent leader only when its timer fires, and the timer does not
+ * fire during recovery. Without this check, a dead leader would prevent the node from
+ * voting until the grace period ends. */
 bool
 rlog_recovery_misses_leader(const struct rlog *r)
 {
@@ -117,18 +119,19 @@ rlog_recovery_misses_leader(const struct rlog *r)
 }
 
 bool
-rlog_recovery_may_stand(struct rlog *r)
+rlog_recovery_may_campaign(struct rlog *r)
 {
-    /* A candidate shows what it has stored. */
+    /* A candidate advertises its last stored entry. */
     return rlog_recovery_may_vote(r, rlog_term_of(r, r->stored), r->stored);
 }
 
-/* GATE_TERM, GATE_END: the target is where the leader's log ended when it said so,
- * after our start. In its own term a leader only appends: what we had acknowledged to
- * it is not after that. And all that was committed before its term is below its first
- * entry, so its word counts only when its log ended in that term. Its commit index
- * would not do: it is low before an entry of its own is committed, and later it can be
- * below what we have lost. */
+/* GATE_TERM, GATE_END: the target is the last index that the leader has reported since
+ * this node started. A leader only appends within its term, so this node cannot have
+ * acknowledged a later entry to it. The report counts only if that entry is from the
+ * leader's term, because all earlier commits are then below it.
+ *
+ * The leader's commit index is not sufficient. It is low until an entry of the new term
+ * commits, and even then it can be below the lost entries. */
 void
 rlog_recovery_heard(struct rlog *r, uint64_t peer, uint64_t term)
 {
@@ -159,7 +162,8 @@ rlog_recovery_check(struct rlog *r)
 {
     if (!r->recovery.is_active || r->is_installing)
         return;
-    /* Elected through the relaxed rule: the first commit of the own term opens it. */
+    /* A leader that was elected under GATE_RELAX recovers at the first commit of its
+     * term. */
     if (rlog_is_leader(r) && rlog_term_of(r, r->commit) == raft_current_term(&r->raft))
         r->recovery.target = r->commit;
     if (r->recovery.target == 0 || r->commit < r->recovery.target ||
@@ -185,10 +189,10 @@ rlog_send_position(struct rlog *r, uint64_t peer, bool is_reply)
     rlog_send_frame(r, peer, RLOG_FRAME_POSITION, NULL, 0);
 }
 
-/* PROMOTE: a leader gives a stand-by its vote only when it knows that its gate is open.
- * What was said when it opened may have been lost. */
+/* PROMOTE: a leader promotes a standby only if it knows that the standby has recovered.
+ * The standby repeats its report periodically, because the first may have been lost. */
 static void
-tell_as_stand_by(struct rlog *r)
+report_as_standby(struct rlog *r)
 {
     const struct raft_server *self = rlog_server(r, r->options.id);
     const struct rlog_peer *leader = rlog_peer_find(r, rlog_known_leader(r));
@@ -204,7 +208,7 @@ void
 rlog_tick_recovery(struct rlog *r)
 {
     if (!r->recovery.is_active) {
-        tell_as_stand_by(r);
+        report_as_standby(r);
         return;
     }
     if (r->now_ms >= r->recovery.deadline_ms) {
@@ -215,7 +219,8 @@ rlog_tick_recovery(struct rlog *r)
         return;
     bool is_changed = r->recovery.reported_index != r->log.last ||
                       r->recovery.reported_term != rlog_last_term(r);
-    uint64_t leader = rlog_known_leader(r); /* its answer is waited for */
+    /* The node needs the leader's reply for its target. */
+    uint64_t leader = rlog_known_leader(r);
     r->recovery.reported_ms = r->now_ms;
     for (int i = 0; i < RLOG_PEERS_MAX; i++) {
         const struct rlog_peer *p = &r->peers[i];
@@ -251,13 +256,13 @@ is_sole_voter(struct rlog *r)
     struct rlog_members members;
     enum status st = rlog_found_members(r->disk, &members);
     if (st == ST_CORRUPT || st == ST_IO)
-        rlog_fatal(r, st, "the entry with the members could not be read");
+        rlog_fatal(r, st, "the membership entry could not be read");
     return st == ST_OK && rlog_members_is_sole_voter(&members, r->options.id);
 }
 
-/* ALONE: a sole voter raises its term at each start: the library makes it leader again
- * in the term that it led before, and what it had sent but not written would come a
- * second time, with other contents. */
+/* ALONE: a sole voter increments its term at every start. Otherwise the library would
+ * make it leader again in its old term, and entries that it had sent but not written
+ * would be reused with different contents. */
 bool
 rlog_raise_term(struct rlog *r, uint64_t *term, uint64_t *vote)
 {
@@ -267,24 +272,24 @@ rlog_raise_term(struct rlog *r, uint64_t *term, uint64_t *vote)
     *vote = 0;
     enum status st = r->disk->ops->write_term(r->disk->ctx, *term, *vote);
     if (st != ST_OK)
-        rlog_fatal(r, st, "the raised term could not be written");
+        rlog_fatal(r, st, "the incremented term could not be written");
     return st == ST_OK;
 }
 
-/* ---- where a peer says that its log ends ----
+/* ---- Position reports from peers ----
  *
- * LOST_TAIL: the Raft library never lowers a match index within a term, because Raft's
- * disks lose nothing. After a crash of its machine a peer can lack a tail that it had
- * acknowledged as written, and after its log was set aside it lacks everything: the
- * leader would count for ever what is gone, and not send it again. A new term would mend
- * that, at the price of an election for all clients. So the leader forgets what the peer
- * had confirmed, and begins with it as with a new one.
+ * LOST_TAIL: the library never lowers a match index within a term, because Raft assumes
+ * that disks lose nothing. A peer can lose unsynced entries in a machine crash, and
+ * loses all entries in a quarantine. The leader would continue to count those entries
+ * and never resend them. A new term would fix that, but an election delays all clients.
+ * The leader therefore resets the peer's progress and treats it as a new follower.
  *
- * Nothing committed is at risk: the peer does not vote before it has everything again,
- * and to know less of a peer than is true only delays a commit. */
+ * This cannot endanger committed entries. The peer does not vote until it has caught
+ * up, and a match index that is too low only delays commits. */
 
-/* The library's row for a peer, which raft.h only names: src/progress.h of 0.22.1,
- * whose source deploy/build-raft pins by its checksum. */
+/* The library's replication state for a peer, which raft.h only declares. This is a
+ * copy from src/progress.h of version 0.22.1, which deploy/build-raft pins by
+ * checksum. */
 struct raft_progress {
     unsigned short state;
     unsigned short catch_up;
@@ -299,7 +304,8 @@ struct raft_progress {
         raft_time last_send;
     } snapshot;
 };
-#define PROGRESS_PROBE 0 /* one message at a time until the peer has confirmed one */
+/* The library sends one message at a time until the peer acknowledges one. */
+#define PROGRESS_PROBE 0
 
 static void
 forget(struct rlog *r, struct rlog_peer *p, struct raft_progress *progress)
@@ -314,18 +320,20 @@ forget(struct rlog *r, struct rlog_peer *p, struct raft_progress *progress)
     p->progress_ms = r->now_ms;
 }
 
-/* Frames of a peer come in order, and a link that is replaced is closed before the new
- * one is read: what the peer had acknowledged was in its log when it sent this. If its
- * log is shorter, that is lost. If it is not, it can still be another one: what had
- * replaced older entries may be what was lost. So one that is gated is counted anew
- * once for each link, whatever it says. */
+/* Resets the match index of a peer that may have lost entries.
+ *
+ * A peer's frames arrive in order, and an old link is closed before its replacement
+ * is read. A reported position below the match index therefore proves a loss. A log
+ * that is long enough can still differ, because the lost entries may have replaced
+ * older ones. A recovering peer is therefore reset once per link, regardless of its
+ * position. */
 static void
 recount(struct rlog *r, struct rlog_peer *p)
 {
     raft_index match = 0;
-    bool is_back = p->position.is_recovering && p->must_recount;
+    bool is_back = p->position.is_recovering && p->must_reset_match;
     if (p->position.is_recovering)
-        p->must_recount = false;
+        p->must_reset_match = false;
     if (!rlog_is_leader(r) || raft_match_index(&r->raft, p->id, &match) != 0 ||
         match == 0 || (p->position.last_index >= match && !is_back))
         return;

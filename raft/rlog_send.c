@@ -1,15 +1,17 @@
-/* Messages of the Raft library to frames.
+/* Converts the messages of the Raft library to frames.
  *
- * Votes and results go out as they are, but for the fields that guards G1 and G10
- * correct. AppendEntries go through a cursor per peer. The library counts entries as
- * sent when it emits the message (want); we hand them to the transport in frames of
- * bounded size while the peer's window of unacknowledged bytes has room (sent), and the
- * rest as acknowledgements come in. R6: nothing is shortened: want stays, and nothing
- * after sent is claimed to have been sent, heartbeats included.
+ * Votes and results are sent unchanged, except for the fields that G1 and G10 correct.
+ * AppendEntries messages pass through a cursor for each peer. The library considers
+ * entries as sent when it emits the message (want). This file passes them to the
+ * transport in frames of bounded size while the peer's window of unacknowledged bytes
+ * allows it (sent). The rest follows as acknowledgements arrive.
  *
- * R5: what waits between sent and want is only an index range. That is safe because a
- * leader never replaces entries of its own log: the range is dropped when the role or
- * the term changes. */
+ * R6: a message is never truncated. want is preserved, and no frame, including a
+ * heartbeat, claims that an entry after sent has been sent.
+ *
+ * R5: the pending entries between sent and want are stored only as an index range. This
+ * is safe because a leader never replaces its own entries, and the range is reset when
+ * the role or term changes. */
 #include "raft/internal.h"
 
 #include "base/mem.h"
@@ -55,8 +57,8 @@ send_append(struct rlog *r,
             const struct rlog_entry *entries,
             uint32_t count)
 {
-    /* The commit index is bounded by the end of this message, so that an old library
-     * on the other side never moves its own back (G5). */
+    /* Limit the commit index to the end of this message, so that an old library on the
+     * receiver never lowers its own (G5). */
     uint64_t end = prev + count;
     struct raft_append_entries m = {
         .term = raft_current_term(&r->raft),
@@ -71,11 +73,11 @@ send_append(struct rlog *r,
     rlog_send_frame(r, p->id, RLOG_FRAME_APPEND, entries, count);
 }
 
-/* The last index that may be sent to a peer now. DEMOTED: an entry that takes its vote
- * is kept from it until it is committed, which it can be without the peer: by its own
- * newest configuration the peer would not stand, and were it the only one to have the
- * entry when the leader is lost, it would refuse all the others and nobody could be
- * elected. */
+/* Returns the last index that may be sent to a peer now.
+ *
+ * DEMOTED: an entry that removes the peer's vote is withheld until it is committed,
+ * which is possible without the peer. If only that peer had the entry when the leader
+ * failed, it would not campaign and would reject all other candidates. */
 static uint64_t
 send_limit(const struct rlog *r, const struct rlog_peer *p)
 {
@@ -89,8 +91,9 @@ send_limit(const struct rlog *r, const struct rlog_peer *p)
     return is != NULL && is->role == RAFT_VOTER ? p->want : change - 1;
 }
 
-/* As many entries after p->sent, up to limit, as one frame takes: by bytes, at least
- * one, and a membership change alone (G3). Returns how many, with references. */
+/* Loads the entries after p->sent, up to limit, for one frame and returns their number.
+ * The frame is limited in bytes but takes at least one entry, and a configuration
+ * change is sent alone (G3). The caller releases the blobs in r->send_entries. */
 static uint32_t
 collect(struct rlog *r, const struct rlog_peer *p, uint64_t limit)
 {
@@ -134,7 +137,8 @@ rlog_send_pending(struct rlog *r, struct rlog_peer *p)
         if (p->sent == 0 || prev_term != 0)
             count = collect(r, p, limit);
         if (count == 0) {
-            /* Trimmed meanwhile: the library will send a snapshot. */
+            /* The entries were trimmed in the meantime, so the library will send a
+             * snapshot. */
             p->sent = p->want;
             return;
         }
@@ -146,7 +150,6 @@ rlog_send_pending(struct rlog *r, struct rlog_peer *p)
     }
 }
 
-/* An empty AppendEntries at what was really sent. */
 void
 rlog_send_heartbeat(struct rlog *r, struct rlog_peer *p)
 {
@@ -167,9 +170,9 @@ send_entries(struct rlog *r,
     uint64_t sent_before = p->sent;
     bool is_stuck =
         p->sent > p->acked && r->now_ms - p->progress_ms >= r->options.election_ms;
-    /* The library probes by sending the same range again at every heartbeat. Over a
-     * link that keeps order that is only needed when the peer said no, the link was
-     * down, or nothing came back for long. */
+    /* The library probes by resending the same range at every heartbeat. On an ordered
+     * link, that is necessary only after a rejection, a reconnect or a long time
+     * without progress. */
     if (p->must_rewind || src->rejecting == p->id || m->prev_log_index > p->want ||
         is_stuck) {
         p->must_rewind = false;
@@ -184,7 +187,7 @@ send_entries(struct rlog *r,
     rlog_send_pending(r, p);
     if (p->sent != sent_before || r->is_stopped)
         return;
-    /* With a full window the library emits an empty message at every submit. */
+    /* When its window is full, the library emits an empty message for every submit. */
     if (src->is_submit && r->now_ms - p->sent_ms < r->options.heartbeat_ms / 2)
         return;
     if (m->prev_log_index <= p->sent)
@@ -219,8 +222,8 @@ send_append_result(struct rlog *r,
                    const struct rlog_source *src)
 {
     struct raft_append_entries_result m = message->append_entries_result;
-    /* G1: the answer to a message of an older term carries an index that the library
-     * never set. Nothing was accepted; our term is all that the sender needs. */
+    /* G1: the library's reply to a message from an older term contains an uninitialized
+     * index. Nothing was accepted, and the sender needs only the new term. */
     if (src->is_stale)
         m.rejected = m.last_log_index = 0;
     bytes_clear(&r->header);
@@ -233,8 +236,8 @@ static void
 send_vote_result(struct rlog *r, const struct raft_message *message)
 {
     struct raft_request_vote_result m = message->request_vote_result;
-    /* G10: a pre-vote refusal echoes the candidate's term; with ours it learns that it
-     * is behind and catches up. */
+    /* G10: the library's pre-vote rejection echoes the candidate's term. Send the newer
+     * term, so that the candidate can adopt it. */
     if (m.pre_vote && !m.vote_granted && m.term < raft_current_term(&r->raft))
         m.term = raft_current_term(&r->raft);
     rlog_wire_put_vote_result(&r->header, &m);

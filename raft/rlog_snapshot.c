@@ -1,41 +1,41 @@
-/* Snapshots taken here, and snapshots received from the leader.
+/* Creates local snapshots and receives snapshots from the leader.
  *
- * An incoming one goes to the disk piece by piece beside the running log. Only when it
- * is complete, checked and durable does the library hear of it, as one INSTALL_SNAPSHOT
- * message of the leader's term; only when the library wants it is it put in force.
+ * An incoming snapshot is written in chunks while the log continues to run. When it is
+ * complete, verified and durable, the library receives it as one INSTALL_SNAPSHOT
+ * message of the leader's term. It is activated only if the library requests that.
  *
- *   offer -> pieces -> COMPLETE -> library -> install -> INSTALLED -> restore
+ *   offer -> chunks -> COMPLETE -> library -> install -> INSTALLED -> restore
  *
- * Restoring takes as many turns as the user wants: until it says that it is done, the
- * snapshot is being installed, so nothing is applied, stored or offered. A crash in
- * between starts with the new snapshot, which is in force on the disk.
- */
+ * The caller may spread the restore over many event loop iterations. Until it finishes,
+ * nothing is applied or stored and offers are ignored. After a crash during the
+ * restore, the node starts from the new snapshot, which is already active on disk. */
 #include "raft/internal.h"
 
 #include <assert.h>
 #include <string.h>
 
-/* ---- local ---- */
+/* ---- Local snapshots ---- */
 
 enum status
 rlog_snapshot_begin(struct rlog *r, uint64_t *ret_index)
 {
-    /* R8: only at an applied index that is stored here, and growing. */
-    if (r->is_stopped || r->is_presettled || r->is_installing ||
+    /* R8: the applied index must be stored locally and be newer than the last
+     * snapshot. */
+    if (r->is_stopped || r->is_snapshotting || r->is_installing ||
         r->applied > r->stored || r->applied == 0)
         return ST_AGAIN;
     if (r->applied <= r->snapshot.index)
         return ST_EXISTS;
-    memset(&r->presettled, 0, sizeof r->presettled);
-    r->presettled.index = r->applied;
-    r->presettled.term = rlog_term_of(r, r->applied);
-    r->presettled.applied_hash = r->applied_hash;
-    r->presettled.members = r->members;
-    r->presettled.members_index = r->members_index;
-    assert(r->presettled.term != 0 && r->members_index != 0);
-    r->is_presettled = true;
-    r->is_presettled_finished = false;
-    r->disk->ops->snapshot_begin(r->disk->ctx, &r->presettled);
+    memset(&r->pending_snapshot, 0, sizeof r->pending_snapshot);
+    r->pending_snapshot.index = r->applied;
+    r->pending_snapshot.term = rlog_term_of(r, r->applied);
+    r->pending_snapshot.applied_hash = r->applied_hash;
+    r->pending_snapshot.members = r->members;
+    r->pending_snapshot.members_index = r->members_index;
+    assert(r->pending_snapshot.term != 0 && r->members_index != 0);
+    r->is_snapshotting = true;
+    r->is_snapshot_finished = false;
+    r->disk->ops->snapshot_begin(r->disk->ctx, &r->pending_snapshot);
     *ret_index = r->applied;
     return ST_OK;
 }
@@ -43,36 +43,36 @@ rlog_snapshot_begin(struct rlog *r, uint64_t *ret_index)
 void
 rlog_snapshot_write(struct rlog *r, struct blob *chunk)
 {
-    if (!r->is_presettled || r->is_stopped) {
-        blob_put(chunk); /* it was cancelled by an install */
+    if (!r->is_snapshotting || r->is_stopped) {
+        blob_put(chunk); /* An installation has cancelled the snapshot. */
         return;
     }
-    assert(!r->is_presettled_finished);
+    assert(!r->is_snapshot_finished);
     r->disk->ops->snapshot_write(r->disk->ctx, chunk);
 }
 
 void
 rlog_snapshot_finish(struct rlog *r)
 {
-    if (!r->is_presettled || r->is_stopped)
+    if (!r->is_snapshotting || r->is_stopped)
         return;
-    r->is_presettled_finished = true;
+    r->is_snapshot_finished = true;
     r->disk->ops->snapshot_finish(r->disk->ctx);
 }
 
 void
 rlog_snapshot_cancel(struct rlog *r)
 {
-    if (!r->is_presettled)
+    if (!r->is_snapshotting)
         return;
-    r->is_presettled = false;
+    r->is_snapshotting = false;
     r->disk->ops->snapshot_cancel(r->disk->ctx);
 }
 
 bool
 rlog_snapshot_is_running(const struct rlog *r)
 {
-    return r->is_presettled;
+    return r->is_snapshotting;
 }
 
 uint64_t
@@ -106,8 +106,9 @@ set_snapshot(struct rlog *r, const struct rlog_snapshot_meta *meta)
         r->disk->ops->snapshot_release(r->disk->ctx, old);
 }
 
-/* Entries kept from before a snapshot: enough for every peer that the library may still
- * send entries to, and what fits in LIMIT_TRAILING_BYTES. */
+/* Returns the number of entries to retain before a snapshot. The minimum covers every
+ * peer to which the library may still send entries. Unless the disk is full, more are
+ * retained up to LIMIT_TRAILING_BYTES. */
 static unsigned
 trailing(const struct rlog *r, uint64_t index)
 {
@@ -120,7 +121,7 @@ trailing(const struct rlog *r, uint64_t index)
     return (unsigned)count;
 }
 
-/* A local snapshot is durable: the library and the log let go of what it covers. */
+/* Reports a durable local snapshot to the library and trims the log. */
 static void
 snapshot_stored(struct rlog *r, const struct rlog_snapshot_meta *meta)
 {
@@ -146,15 +147,16 @@ local_ended(struct rlog *r,
             enum rlog_snapshot_event event,
             const struct rlog_snapshot_meta *meta)
 {
-    /* R8: one that an install overtook was cancelled and is not fed. */
-    if (!r->is_presettled)
+    /* R8: a snapshot that an installation has cancelled is not reported to the
+     * library. */
+    if (!r->is_snapshotting)
         return;
-    r->is_presettled = false;
+    r->is_snapshotting = false;
     if (event == RLOG_SNAPSHOT_STORED)
         snapshot_stored(r, meta);
 }
 
-/* ---- incoming ---- */
+/* ---- Incoming snapshots ---- */
 
 static void
 reply(struct rlog *r,
@@ -178,9 +180,9 @@ drop_incoming(struct rlog *r)
     r->incoming.is_active = false;
 }
 
-/* The library decides: it answers at once when it has all that is in the snapshot, or
- * asks for the install. G12: never while one is being installed (the library would
- * neither keep nor free the configuration). */
+/* Passes a snapshot to the library, which either replies that it already has those
+ * entries or requests the installation. G12: this must not happen during another
+ * installation, because the library would leak the configuration. */
 static void
 feed_install(struct rlog *r,
              uint64_t peer,
@@ -236,7 +238,8 @@ rlog_receive_offer(struct rlog *r,
                    const struct rlog_snapshot_meta *meta)
 {
     if (term < raft_current_term(&r->raft) || r->is_installing)
-        return; /* heartbeats tell an old leader */
+        /* A deposed leader learns the new term from the replies to its heartbeats. */
+        return;
     if (has_all_of(r, meta)) {
         drop_incoming(r);
         reply(r, peer, meta, meta->size_bytes, RLOG_SNAPSHOT_DONE);
@@ -245,7 +248,8 @@ rlog_receive_offer(struct rlog *r,
     }
     struct rlog_incoming *in = &r->incoming;
     if (in->is_active && is_same_snapshot(&in->meta, meta)) {
-        /* A new connection, or a new leader with the same image: go on where it is. */
+        /* Resume the transfer after a reconnect, or if a new leader offers the same
+         * snapshot. */
         in->peer = peer;
         in->term = term;
         in->meta = *meta;
@@ -257,7 +261,7 @@ rlog_receive_offer(struct rlog *r,
         in->term = term;
         in->meta = *meta;
         r->disk->ops->incoming_begin(r->disk->ctx, meta);
-        finish_incoming(r); /* an empty image */
+        finish_incoming(r); /* An empty snapshot is already complete. */
     }
     reply(r, peer, &in->meta, in->received, RLOG_SNAPSHOT_CONTINUE);
 }
@@ -278,7 +282,8 @@ rlog_receive_chunk(struct rlog *r,
         return;
     }
     if (chunk->offset != in->received) {
-        if (chunk->offset > in->received) /* one was lost: from here again */
+        /* A chunk was lost, so report the expected offset. */
+        if (chunk->offset > in->received)
             reply(r, peer, &in->meta, in->received, RLOG_SNAPSHOT_CONTINUE);
         return;
     }
@@ -312,11 +317,12 @@ incoming_complete(struct rlog *r)
     reply(r, in->peer, &in->meta, in->meta.size_bytes, RLOG_SNAPSHOT_DONE);
     feed_install(r, in->peer, in->term, &in->meta);
     if (!r->is_installing && !r->is_stopped)
-        drop_incoming(r); /* the library has answered the leader */
+        /* The library does not need the snapshot and has replied to the leader. */
+        drop_incoming(r);
 }
 
-/* From inside of the step: R4, R7, R8. Everything outstanding belongs to a log that is
- * to go; applying stops; a local snapshot that is under way is worth nothing. */
+/* Runs inside a step. Outstanding disk completions belong to the discarded log (R4),
+ * applying stops (R7), and a local snapshot is cancelled (R8). */
 void
 rlog_install_begin(struct rlog *r, struct raft_update *u)
 {
@@ -329,7 +335,8 @@ rlog_install_begin(struct rlog *r, struct raft_update *u)
     r->disk->ops->incoming_install(r->disk->ctx);
 }
 
-/* The user's state is that of the snapshot: the library hears that it is in force. */
+/* Reports to the library that the snapshot is installed, after the caller has restored
+ * its state. */
 static void
 restored(struct rlog *r, enum status st)
 {

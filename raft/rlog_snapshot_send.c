@@ -1,11 +1,13 @@
-/* A snapshot on its way to a peer: offer, answer with the offset to begin at, chunks
- * with a window, each acknowledged when the peer has written it. The leader serves
- * meanwhile: all transfers together send LIMIT_SNAPSHOT_RATE bytes a second at most,
- * one chunk at a time (a chunk costs the core thread a good part of a millisecond).
+/* Sends snapshots to peers.
  *
- * The image that is sent is held on the disk for as long as the transfer lives, also
- * when a newer snapshot comes. A broken link does not end it: when the peer is back
- * the offer is repeated, and the peer says where it had got to. */
+ * The leader offers a snapshot, and the peer replies with the offset at which to start.
+ * The leader then sends chunks within a window, and the peer acknowledges each after
+ * writing it. A chunk takes a large fraction of a millisecond on the core thread, so
+ * all transfers together are limited to LIMIT_SNAPSHOT_RATE bytes per second.
+ *
+ * The snapshot stays on disk until the transfer ends, even if a newer one is created. A
+ * transfer survives a broken link: the leader repeats the offer, and the peer replies
+ * with its current offset. */
 #include "raft/internal.h"
 
 #include "base/crc32c.h"
@@ -28,7 +30,7 @@ void
 rlog_offer_start(struct rlog *r, struct rlog_peer *p, uint64_t index)
 {
     struct rlog_outgoing *out = &p->out;
-    /* G12: the library repeats INSTALL_SNAPSHOT all through a transfer. */
+    /* G12: the library repeats INSTALL_SNAPSHOT throughout a transfer. */
     if (out->is_active && out->term == raft_current_term(&r->raft) &&
         r->now_ms - out->progress_ms < 3 * r->options.election_ms)
         return;
@@ -64,14 +66,14 @@ rlog_offer_stop_all(struct rlog *r)
         rlog_offer_stop(r, &r->peers[i]);
 }
 
-/* What may be sent now; a chunk may overdraw it. */
+/* Updates the rate limit and returns true if a chunk may be sent. That chunk may make
+ * the credit negative. */
 static bool
 has_credit(struct rlog *r)
 {
     uint64_t earned = (r->now_ms - r->credit_ms) * (LIMIT_SNAPSHOT_RATE / 1000);
     r->credit_ms = r->now_ms;
-    if (earned >
-        LIMIT_SNAPSHOT_CHUNK) /* the pause between two transfers earns nothing */
+    if (earned > LIMIT_SNAPSHOT_CHUNK) /* Idle time earns at most one chunk. */
         earned = LIMIT_SNAPSHOT_CHUNK;
     r->credit_bytes += (int64_t)earned;
     if (r->credit_bytes > (int64_t)LIMIT_SNAPSHOT_CHUNK)
@@ -79,7 +81,7 @@ has_credit(struct rlog *r)
     return r->credit_bytes > 0;
 }
 
-/* It has something to send, and the peer room for it. */
+/* Returns true if a chunk is ready and the peer's window has space for it. */
 static bool
 is_sending(const struct rlog_peer *p)
 {
@@ -94,12 +96,12 @@ send_chunks(struct rlog *r, struct rlog_peer *p)
 {
     struct rlog_outgoing *out = &p->out;
     while (is_sending(p) && !r->is_stopped && has_credit(r)) {
-        struct blob *piece = NULL;
+        struct blob *data = NULL;
         enum status st = r->disk->ops->snapshot_read(
-            r->disk->ctx, out->meta.index, out->next, LIMIT_SNAPSHOT_CHUNK, &piece);
-        if (st != ST_OK || piece->size == 0) {
+            r->disk->ctx, out->meta.index, out->next, LIMIT_SNAPSHOT_CHUNK, &data);
+        if (st != ST_OK || data->size == 0) {
             if (st == ST_OK)
-                blob_put(piece);
+                blob_put(data);
             rlog_fatal(r, st == ST_OK ? ST_CORRUPT : st,
                        "the snapshot could not be read");
             return;
@@ -109,16 +111,16 @@ send_chunks(struct rlog *r, struct rlog_peer *p)
             .index = out->meta.index,
             .snapshot_term = out->meta.term,
             .offset = out->next,
-            .size = piece->size,
-            .crc = crc32c(0, piece->data, piece->size),
+            .size = data->size,
+            .crc = crc32c(0, data->data, data->size),
         };
-        struct rlog_entry payload = {.blob = piece, .size = piece->size};
+        struct rlog_entry payload = {.blob = data, .size = data->size};
         bytes_clear(&r->header);
         rlog_wire_put_chunk(&r->header, &chunk);
         rlog_send_frame(r, p->id, RLOG_FRAME_SNAPSHOT_CHUNK, &payload, 1);
-        out->next += piece->size;
-        r->credit_bytes -= piece->size;
-        blob_put(piece);
+        out->next += data->size;
+        r->credit_bytes -= data->size;
+        blob_put(data);
     }
 }
 
@@ -134,7 +136,7 @@ rlog_offer_replied(struct rlog *r,
     switch (ack->reply) {
     case RLOG_SNAPSHOT_ABORT:
     case RLOG_SNAPSHOT_DONE:
-        /* Done: the library hears of it by an AppendEntries result. */
+        /* The library learns of a completed transfer from an AppendEntries result. */
         rlog_offer_stop(r, p);
         return;
     case RLOG_SNAPSHOT_CONTINUE:
@@ -146,7 +148,8 @@ rlog_offer_replied(struct rlog *r,
     }
     if (ack->next >= out->acked)
         out->progress_ms = r->now_ms;
-    /* It has less than was sent, and nothing is on its way any more: sent again. */
+    /* Acknowledgements only advance the offsets. A repeated offer causes lost chunks to
+     * be resent. */
     if (ack->next > out->acked)
         out->acked = ack->next;
     if (out->next < out->acked)
@@ -161,8 +164,8 @@ rlog_offer_resume(struct rlog *r, struct rlog_peer *p)
         send_offer(r, p);
 }
 
-/* Half an election timeout without an answer: the offer again; the peer says from
- * where. */
+/* Repeats an offer after half an election timeout without progress. The peer then
+ * replies with its offset. */
 void
 rlog_tick_offers(struct rlog *r)
 {

@@ -1,14 +1,14 @@
-/* One event into the Raft library, and its update carried out.
+/* Passes one event to the Raft library and executes the resulting update.
  *
- * The order inside an update is the point of this file (docs/raft.md has the rules):
+ * Correctness depends on the order of these steps (see docs/internals/raft.md):
+ * 1. The term and vote are made durable.
+ * 2. A snapshot installation starts, which invalidates outstanding writes.
+ * 3. New entries are appended to the record stream.
+ * 4. A state change resets the send cursors and the leadership transfer.
+ * 5. Messages are sent as frames, and a new leader appends its barrier.
  *
- *   term and vote -> durable
- *   snapshot      -> install begins, everything outstanding is void
- *   entries       -> appended to the stream
- *   state         -> cursors, hand-over, barrier
- *   messages      -> frames
- *   then, outside: role, apply, gate, sync
- */
+ * Afterwards, rlog_settle() reports the role, applies entries, checks the recovery and
+ * requests an fsync. */
 #include "raft/internal.h"
 
 #include <assert.h>
@@ -16,8 +16,8 @@
 
 static const struct rlog_source no_source;
 
-/* R1: term and vote are durable before any message of this or a later update leaves,
- * and before any entry of that term is written. */
+/* R1: the term and vote are durable before any message of this or a later update is
+ * sent, and before any entry of that term is written. */
 static bool
 store_term(struct rlog *r, const struct raft_update *u)
 {
@@ -32,14 +32,16 @@ store_term(struct rlog *r, const struct raft_update *u)
     return false;
 }
 
-/* The entries of an update are the array of the event, a slice of it, or the library's
- * own barrier of a new leader. */
+/* Stores the entries of an update. They are either a range of the event's array or the
+ * barrier that the library creates for a new leader. */
 static bool
-take_entries(struct rlog *r, const struct raft_update *u, const struct rlog_source *src)
+store_update_entries(struct rlog *r,
+                     const struct raft_update *u,
+                     const struct rlog_source *src)
 {
     uint64_t index = u->entries.index;
-    /* G5: the library's commit index can move back, and then it does not notice that
-     * the leader replaces what was committed. */
+    /* G5: the library's commit index can decrease, and it then does not notice that the
+     * leader replaces committed entries. */
     if (index <= r->commit) {
         rlog_fatal(r, ST_CONFLICT,
                    "the leader replaces entries that were committed here");
@@ -74,26 +76,26 @@ change_state(struct rlog *r)
 }
 
 static void
-carry_out(struct rlog *r, struct raft_update *u, const struct rlog_source *src)
+execute_update(struct rlog *r, struct raft_update *u, const struct rlog_source *src)
 {
     if (!store_term(r, u))
         return;
     if ((u->flags & RAFT_UPDATE_SNAPSHOT) != 0)
         rlog_install_begin(r, u);
-    if ((u->flags & RAFT_UPDATE_ENTRIES) != 0 && !take_entries(r, u, src))
+    if ((u->flags & RAFT_UPDATE_ENTRIES) != 0 && !store_update_entries(r, u, src))
         return;
-    /* G5: the highest ever seen, also when the library's goes back. */
+    /* G5: retain the highest commit index, even if the library's decreases. */
     if (raft_commit_index(&r->raft) > r->commit)
         r->commit = raft_commit_index(&r->raft);
     if ((u->flags & RAFT_UPDATE_STATE) != 0)
         change_state(r);
-    /* R2: a leader's messages may leave before its own write; a follower's answers are
-     * made by the library only for what we reported as stored. */
+    /* R2: a leader may send entries before it has written them. The library creates a
+     * follower's acknowledgements only for entries that were reported as stored. */
     if ((u->flags & RAFT_UPDATE_MESSAGES) != 0)
         for (unsigned i = 0; i < u->messages.n && !r->is_stopped; i++)
             rlog_send_message(r, &u->messages.batch[i], src);
-    /* G2: every term begins with an entry of its own; the library makes one only when
-     * something is uncommitted. */
+    /* G2: every term must start with its own entry, but the library creates a barrier
+     * only if uncommitted entries exist. */
     if ((u->flags & RAFT_UPDATE_STATE) != 0 && rlog_is_leader(r) &&
         (u->flags & RAFT_UPDATE_ENTRIES) == 0)
         rlog_submit_barrier(r);
@@ -110,7 +112,7 @@ rlog_try_step(struct rlog *r, struct raft_event *event, const struct rlog_source
     event->capacity = 0;
     int rv = raft_step(&r->raft, event, &update);
     if (rv == 0)
-        carry_out(r, &update, src == NULL ? &no_source : src);
+        execute_update(r, &update, src == NULL ? &no_source : src);
     return rv;
 }
 
@@ -146,7 +148,7 @@ rlog_load_entry(struct rlog *r, uint64_t index, struct rlog_entry *ret_entry)
         e.type != row->type) {
         if (e.blob != NULL)
             blob_put(e.blob);
-        rlog_fatal(r, ST_CORRUPT, "the log on disk holds another entry");
+        rlog_fatal(r, ST_CORRUPT, "an entry on disk does not match the log in memory");
         return false;
     }
     *ret_entry = e;
@@ -170,7 +172,7 @@ rlog_applied_hash_at(const struct rlog *r, uint64_t index, uint64_t *ret_applied
     return true;
 }
 
-/* CHAIN: the checksum over all that was applied goes on. */
+/* CHAIN: extends the applied hash with an entry. */
 static void
 add_to_applied_hash(struct rlog *r, const struct rlog_entry *e)
 {
@@ -197,8 +199,8 @@ rlog_report_change(struct rlog *r, uint64_t index, const struct rlog_members *me
     rlog_step(r, &event, NULL);
 }
 
-/* A committed change: the library must hear of it before later entries are applied:
- * only then may another follow, and a leader that was removed steps down. */
+/* Reports a committed change to the library before later entries are applied. Only then
+ * can the next change follow, and a removed leader step down. */
 static void
 apply_change(struct rlog *r, const struct rlog_entry *e)
 {
@@ -209,15 +211,15 @@ apply_change(struct rlog *r, const struct rlog_entry *e)
     r->members_index = e->index;
     rlog_report_change(r, e->index, &r->members);
     for (int i = 0; i < RLOG_PEERS_MAX && rlog_is_leader(r); i++)
-        rlog_send_pending(r,
-                          &r->peers[i]); /* it was kept from one that loses its vote */
+        /* Send the change to a peer that it demotes (DEMOTED). */
+        rlog_send_pending(r, &r->peers[i]);
 }
 
-/* True when there was something to tell. An entry is never applied under an older role
- * than it was committed in: a deposed leader would take another's entries for its own.
- */
+/* Calls role_cb and returns true if the role, term or leader has changed. This runs
+ * before each entry is applied, because a deposed leader would otherwise mistake the
+ * new leader's entries for its own. */
 static bool
-tell_role(struct rlog *r)
+report_role(struct rlog *r)
 {
     enum rlog_role role = RLOG_FOLLOWER;
     if (r->raft.state == RAFT_LEADER)
@@ -236,7 +238,7 @@ tell_role(struct rlog *r)
     return true;
 }
 
-/* R7: what is committed and present, in order, never while a snapshot is installed. */
+/* R7: applies committed entries in order, but never during a snapshot installation. */
 static void
 apply_some(struct rlog *r)
 {
@@ -244,7 +246,7 @@ apply_some(struct rlog *r)
     uint64_t bytes = 0;
     r->has_more_to_apply = false;
     while (!r->is_installing && !r->is_stopped) {
-        tell_role(r);
+        report_role(r);
         if (r->applied >= r->commit)
             break;
         if (count >= RLOG_APPLY_ENTRIES || bytes >= RLOG_APPLY_BYTES) {
@@ -264,7 +266,8 @@ apply_some(struct rlog *r)
         bytes += e.size;
         blob_put(e.blob);
     }
-    /* Kept in memory: all that is not applied or not yet on disk, and the newest. */
+    /* Unapplied and unsynced entries stay in memory, as do the newest entries within
+     * the cache limit. */
     uint64_t keep_from = r->applied + 1;
     if (r->synced + 1 < keep_from)
         keep_from = r->synced + 1;
@@ -279,16 +282,16 @@ rlog_settle(struct rlog *r)
     r->is_settling = true;
     rlog_check_disk(r);
     do {
-        tell_role(r);
+        report_role(r);
         apply_some(r);
         if (!r->is_stopped)
             rlog_recovery_check(r);
         if (!r->is_stopped)
             rlog_tick_transfer(r);
-    } while (tell_role(r));
+    } while (report_role(r));
     if (!r->is_stopped) {
         rlog_request_sync(r);
-        rlog_check_marks(r);
+        rlog_check_positions(r);
     }
     r->is_settling = false;
 }

@@ -1,8 +1,8 @@
-/* What of the log is stored here: the marks, and when to ask for a sync.
+/* Tracks which entries are stored locally, and decides when to request an fsync.
  *
- * An entry counts as stored when its record's position in the stream is at or below
- * the written mark, or the synced mark when is_sync says so; the stored index is the
- * end of the longest prefix for which every entry counts. */
+ * An entry is stored when its stream position is at or below the written position, or
+ * the synced position if is_sync is set. The stored index is the end of the longest
+ * prefix of stored entries. */
 #include "raft/internal.h"
 
 #include <assert.h>
@@ -15,9 +15,9 @@ rlog_store_entries(struct rlog *r,
                    uint32_t count)
 {
     assert(count > 0 && index <= r->log.last + 1 && !r->is_installing);
-    /* R4: a completion belongs to a position in the stream, not to an index. What is
-     * replaced takes its old positions with it, so that completions that are still
-     * out can only count for what was written then. */
+    /* R4: completions refer to stream positions and not to indexes. Replacement entries
+     * get new positions, so an outstanding completion for the old entries cannot
+     * acknowledge them. */
     if (index <= r->log.last) {
         rlog_entries_truncate(&r->log, index);
         if (r->stored >= index)
@@ -31,13 +31,16 @@ rlog_store_entries(struct rlog *r,
         rlog_entries_append(&r->log, &entries[i], r->position);
     }
     uint64_t position = r->disk->ops->append(r->disk->ctx, entries, count);
-    assert(position == r->position); /* or its reports would be about other records */
+    /* Otherwise completions would refer to the wrong records. */
+    assert(position == r->position);
     if (r->sync_at_ms == UINT64_MAX)
         r->sync_at_ms = r->now_ms + r->options.sync_ms;
 }
 
-/* R2: only from this event on does the library acknowledge the entries.
- * R3: completions are reported in order of index and together, one event for all. */
+/* R2: the library acknowledges entries only after this event.
+ *
+ * R3: entries are reported in index order, with one event for all newly stored
+ * entries. */
 void
 rlog_report_stored(struct rlog *r)
 {
@@ -68,30 +71,29 @@ rlog_report_stored(struct rlog *r)
 }
 
 static void
-ask(struct rlog *r)
+start_sync(struct rlog *r)
 {
     r->sync_requested_position = r->position;
     r->sync_at_ms = UINT64_MAX;
     r->disk->ops->sync(r->disk->ctx);
 }
 
-/* At the end of a call: what waits for a sync gets one at once. */
 void
 rlog_request_sync(struct rlog *r)
 {
     if (r->sync_requested_position >= r->position)
         return;
     if (r->recovery.is_active) {
-        ask(r);
+        start_sync(r);
         return;
     }
-    /* From the end: the newest entries are the ones that were not asked for. */
+    /* Search backwards, because only the newest entries lack an fsync request. */
     for (uint64_t i = r->log.last; i > r->stored && i >= r->log.first; i--) {
         const struct rlog_row *row = rlog_entries_row(&r->log, i);
         if (row->position <= r->sync_requested_position)
             break;
         if (row->is_sync) {
-            ask(r);
+            start_sync(r);
             return;
         }
     }
@@ -104,11 +106,11 @@ rlog_tick_sync(struct rlog *r)
         return;
     r->sync_at_ms = UINT64_MAX;
     if (r->sync_requested_position < r->position)
-        ask(r);
+        start_sync(r);
 }
 
 static void
-move_marks(struct rlog *r, uint64_t written, uint64_t synced)
+advance_positions(struct rlog *r, uint64_t written, uint64_t synced)
 {
     assert(written <= r->position && synced <= r->position);
     if (written > r->written_position)
@@ -124,7 +126,7 @@ rlog_on_written(struct rlog *r, uint64_t position, uint64_t now_ms)
     rlog_update_time(r, now_ms);
     if (r->is_stopped)
         return;
-    move_marks(r, position, 0);
+    advance_positions(r, position, 0);
     rlog_settle(r);
 }
 
@@ -134,19 +136,20 @@ rlog_on_synced(struct rlog *r, uint64_t position, uint64_t now_ms)
     rlog_update_time(r, now_ms);
     if (r->is_stopped)
         return;
-    move_marks(r, position, position);
+    advance_positions(r, position, position);
     rlog_settle(r);
 }
 
 void
 rlog_on_failed(struct rlog *r, enum status reason, const char *what)
 {
-    /* R10: there is no event for it and no second try; the process ends. */
+    /* R10: the library has no event for a disk failure, and the operation is not
+     * retried. */
     rlog_fatal(r, reason, what);
 }
 
 void
-rlog_check_marks(const struct rlog *r)
+rlog_check_positions(const struct rlog *r)
 {
     assert(r->synced_position <= r->written_position);
     assert(r->written_position <= r->position);

@@ -1,5 +1,4 @@
-/* Entries of our own: commands, the barrier of a new term, membership changes; and the
- * hand-over of leadership. */
+/* Submits commands, barriers and configuration changes, and transfers leadership. */
 #include "raft/internal.h"
 
 #include "base/crc32c.h"
@@ -7,8 +6,8 @@
 #include <assert.h>
 #include <string.h>
 
-/* G9: what is submitted is always one entry, so that a change that the library refuses
- * leaves nothing of its event there. */
+/* G9: each event submits exactly one entry, so a change that the library rejects leaves
+ * no other entries behind. */
 static enum status
 submit(struct rlog *r, struct rlog_entry *e)
 {
@@ -84,8 +83,7 @@ rlog_submit(struct rlog *r, struct blob *payload, bool is_sync, uint64_t *ret_in
     return st;
 }
 
-/* ONE_VOTER: whether a may become b in one step: at most one voter more, less or
- * changed. */
+/* ONE_VOTER: returns true if b has a voter and differs from a by at most one voter. */
 static bool
 is_one_step(const struct rlog_members *a, const struct rlog_members *b)
 {
@@ -113,7 +111,7 @@ rlog_change_members(struct rlog *r,
 {
     if (r->is_stopped || !rlog_is_leader(r) || r->transfer != RLOG_TRANSFER_NONE)
         return ST_NOTLEADER;
-    /* G2: no change before an entry of this term is committed. */
+    /* G2: no change is allowed until an entry of this term is committed. */
     if (rlog_term_of(r, r->commit) != raft_current_term(&r->raft))
         return ST_AGAIN;
     if (r->raft.configuration_uncommitted_index != 0)
@@ -139,7 +137,7 @@ rlog_change_members(struct rlog *r,
 }
 
 void
-rlog_round(struct rlog *r, uint64_t now_ms)
+rlog_send_heartbeats(struct rlog *r, uint64_t now_ms)
 {
     rlog_update_time(r, now_ms);
     if (r->is_stopped || !rlog_is_leader(r))
@@ -210,8 +208,8 @@ rlog_transfer(struct rlog *r, uint64_t target, uint64_t now_ms)
     return ST_OK;
 }
 
-/* DRAIN first: with entries in flight the library tells the target too early, the
- * target ignores it, and it is never told again. */
+/* DRAIN: the transfer waits until the target has all entries. Otherwise the library
+ * would signal the target too early, and it does not repeat an ignored signal. */
 void
 rlog_tick_transfer(struct rlog *r)
 {
@@ -220,7 +218,8 @@ rlog_tick_transfer(struct rlog *r)
     raft_index match = 0;
     bool is_over = r->now_ms >= r->transfer_until_ms || !rlog_is_leader(r) ||
                    raft_match_index(&r->raft, r->transfer_target, &match) != 0;
-    /* Once sent, the library refuses submits until its own time-out ends it. */
+    /* After TimeoutNow is sent, the library rejects submits until its own timeout ends
+     * the transfer. */
     if (is_over && r->transfer == RLOG_TRANSFER_SENT && rlog_is_leader(r) &&
         raft_transferee(&r->raft) != 0) {
         r->transfer_until_ms = r->now_ms + r->options.heartbeat_ms;

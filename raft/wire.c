@@ -1,6 +1,6 @@
-/* Bodies of the raft frames. All integers are little-endian; unused bytes are zero and
- * checked to be. A term, index or size at or above 2^62 is refused here, so that sums
- * of two never wrap anywhere after this. */
+/* Encodes and decodes Raft frames. All integers are little-endian, and unused bytes
+ * must be zero. Terms, indexes and sizes of 2^62 or more are rejected, so that adding
+ * two of them cannot overflow. */
 #include "raft/wire.h"
 
 #include "base/crc32c.h"
@@ -16,7 +16,7 @@
 #define FLAG_RECOVERING 1u
 #define FLAG_REPLY      2u
 
-/* The library's messages have versions; these are what 0.22.1 sends. */
+/* The message versions that version 0.22.1 of the library sends. */
 #define VERSION_VOTE          2
 #define VERSION_VOTE_RESULT   2
 #define VERSION_APPEND        0
@@ -39,7 +39,7 @@ read_zeros(struct reader *r, size_t count)
             r->bad = true;
 }
 
-/* A term, index or size: bounded, so that arithmetic cannot wrap. */
+/* Reads a term, index or size, and rejects values that could overflow. */
 static uint64_t
 read_number(struct reader *r)
 {
@@ -108,16 +108,17 @@ read_entry(struct reader *r, struct rlog_entry *e, uint64_t index)
     else
         e->type = (enum rlog_type)type;
     e->is_sync = is_sync == 1;
-    /* A barrier is empty, and barriers and changes always count when synced. */
+    /* A barrier is empty, and barriers and configuration changes always require an
+     * fsync. */
     if (e->type == RLOG_BARRIER && (e->size != 0 || !e->is_sync))
         r->bad = true;
     if (e->type == RLOG_CHANGE && !e->is_sync)
         r->bad = true;
 }
 
-/* The payload of e is next in the frame. */
+/* Reads and verifies the payload of e, which is next in the frame. */
 static enum status
-take_payload(struct reader *r, struct blob *frame, struct rlog_entry *e)
+read_payload(struct reader *r, struct blob *frame, struct rlog_entry *e)
 {
     struct slice payload = read_slice(r, e->size);
     if (r->bad || crc32c(0, payload.data, payload.size) != e->crc)
@@ -161,7 +162,7 @@ rlog_wire_get_append(struct blob *frame,
         term = entries[i].term;
     }
     for (uint32_t i = 0; i < count; i++)
-        if (take_payload(&r, frame, &entries[i]) != ST_OK)
+        if (read_payload(&r, frame, &entries[i]) != ST_OK)
             return ST_INVALID;
     if (!reader_done(&r))
         return ST_INVALID;
@@ -330,7 +331,7 @@ rlog_wire_get_position(struct slice body, struct rlog_position *p)
     return reader_done(&r) ? ST_OK : ST_INVALID;
 }
 
-/* ---- snapshots; their meta is in files, too ---- */
+/* ---- Snapshots. Snapshot files use the same metadata encoding. ---- */
 
 void
 rlog_meta_put(struct bytes *out, const struct rlog_snapshot_meta *meta)

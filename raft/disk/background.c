@@ -1,7 +1,10 @@
-/* The helper thread: segments made ahead and removed, snapshots written, the reserve
- * kept. Whatever is slow and must not delay the log. Making a segment goes before
- * everything else; when the disk is full it comes out of the reserve, and when that is
- * used up it is tried again until there is room. */
+/* Runs the background thread, which does the slow disk work that must not delay the
+ * log. It preallocates and deletes segments, writes snapshots and maintains the disk
+ * reserve.
+ *
+ * Creating a segment has the highest priority. If the disk is full, the segment comes
+ * from the reserve. If the reserve is exhausted, the thread retries until space is
+ * available. */
 #include "raft/disk/internal.h"
 
 #include "base/mem.h"
@@ -11,17 +14,19 @@
 #include <string.h>
 #include <unistd.h>
 
-#define FULL_LOOK_MS 200
-#define LOOK_MS      1000 /* somebody else may fill the disk */
+#define FULL_CHECK_MS  200
+/* The interval between checks of the free space, which other processes can also use
+ * up. */
+#define SPACE_CHECK_MS 1000
 
 struct background {
     struct disk *d;
     struct disk_job *first;
     struct disk_job **last;
-    struct disk_job *prepare; /* segments still to be made, oldest first */
+    struct disk_job *prepare; /* The segments to create, oldest first. */
     struct disk_snapshot_writer *local;
     struct disk_snapshot_writer *incoming;
-    uint64_t look_ms; /* when it is looked at the room again */
+    uint64_t check_at_ms; /* The time of the next free space check. */
     bool is_quitting;
 };
 
@@ -51,7 +56,7 @@ forget_below(struct background *h, uint64_t number)
 }
 
 static void
-take_mail(struct background *h)
+receive_jobs(struct background *h)
 {
     struct mail *next;
     for (struct mail *m = mailbox_take(&h->d->background.box); m != NULL; m = next) {
@@ -73,16 +78,17 @@ take_mail(struct background *h)
     }
 }
 
-/* False: no room, later. */
+/* Creates a segment and passes it to the writer. Returns false if the disk is full and
+ * the job must be retried. */
 static bool
-make_segment(struct background *h, struct disk_job *job)
+create_segment(struct background *h, struct disk_job *job)
 {
     struct disk *d = h->d;
     struct segment_header header = {.number = job->segment,
                                     .salt = job->salt,
                                     .cluster = d->cluster,
                                     .node_id = d->node_id};
-    int fd = disk_make_segment(&d->sys, d->log_fd, &header, job->bytes);
+    int fd = disk_create_segment(&d->sys, d->log_fd, &header, job->bytes);
     if (fd < 0 && disk_errno_status(errno) == ST_FULL) {
         atomic_store(&d->is_full, true);
         fd = disk_reserve_segment(d, &header);
@@ -90,7 +96,7 @@ make_segment(struct background *h, struct disk_job *job)
     if (fd < 0 && disk_errno_status(errno) == ST_FULL)
         return false;
     if (fd < 0) {
-        disk_report_failure(d, "making a segment of the log", errno);
+        disk_report_failure(d, "creating a log segment", errno);
         return true;
     }
     struct disk_job *ready = disk_job_new(JOB_READY, 0);
@@ -102,18 +108,19 @@ make_segment(struct background *h, struct disk_job *job)
 }
 
 static void
-make_segments(struct background *h)
+create_segments(struct background *h)
 {
     while (h->prepare != NULL && !is_failed(h) && !h->is_quitting) {
         struct disk_job *job = h->prepare;
-        if (!make_segment(h, job))
+        if (!create_segment(h, job))
             return;
         h->prepare = (struct disk_job *)job->mail.next;
         disk_job_free(job);
     }
 }
 
-/* One at a time and each durably, the oldest first: what is left is an end of it. */
+/* Deletes a segment durably. Segments are deleted oldest first, so a crash leaves a
+ * suffix of the log. */
 static void
 remove_segment(struct background *h, uint64_t number)
 {
@@ -121,7 +128,7 @@ remove_segment(struct background *h, uint64_t number)
     disk_segment_name(number, name);
     if ((unlinkat(h->d->log_fd, name, 0) != 0 && errno != ENOENT) ||
         fsync(h->d->log_fd) != 0) {
-        disk_report_failure(h->d, "removing a segment of the log", errno);
+        disk_report_failure(h->d, "deleting a log segment", errno);
     }
 }
 
@@ -162,26 +169,27 @@ run_job(struct background *h, struct disk_job *job)
     case JOB_PREPARE:
     case JOB_FORGET:
     case JOB_QUIT:
-        abort(); /* jobs of the writer */
+        abort(); /* These jobs are never queued here. */
         break;
     }
 }
 
 static void
-tend(struct background *h)
+maintain_reserve(struct background *h)
 {
     uint64_t now_ms = disk_micros_now() / 1000;
-    bool is_due = now_ms >= h->look_ms || atomic_load(&h->d->is_starved);
+    bool is_due = now_ms >= h->check_at_ms || atomic_load(&h->d->is_starved);
     if (is_failed(h) || h->is_quitting || !is_due)
         return;
     disk_reserve_refill(h->d, h->prepare != NULL);
-    h->look_ms = now_ms + (atomic_load(&h->d->is_full) ? FULL_LOOK_MS : LOOK_MS);
+    h->check_at_ms =
+        now_ms + (atomic_load(&h->d->is_full) ? FULL_CHECK_MS : SPACE_CHECK_MS);
 }
 
 static void
 wait_for_mail(struct background *h)
 {
-    uint64_t wait_ms = atomic_load(&h->d->is_full) ? FULL_LOOK_MS : LOOK_MS;
+    uint64_t wait_ms = atomic_load(&h->d->is_full) ? FULL_CHECK_MS : SPACE_CHECK_MS;
     if (h->first == NULL)
         (void)disk_wait_wakeup(&h->d->background, is_failed(h) ? 0 : wait_ms);
 }
@@ -206,9 +214,9 @@ disk_background_run(void *ctx)
     h->incoming = disk_snapshot_writer_new(h->d, true);
     while (!h->is_quitting) {
         wait_for_mail(h);
-        take_mail(h);
-        make_segments(h);
-        tend(h);
+        receive_jobs(h);
+        create_segments(h);
+        maintain_reserve(h);
         struct disk_job *job = h->first;
         if (job == NULL || h->is_quitting)
             continue;

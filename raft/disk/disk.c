@@ -1,4 +1,4 @@
-/* Opening and closing a data directory; completions. */
+/* Opens and closes a data directory, and delivers completions to the replicated log. */
 #include "raft/disk/disk.h"
 
 #include "raft/disk/internal.h"
@@ -104,8 +104,8 @@ disk_open_directory(struct disk *d, struct disk_error *e)
     if (!is_there) {
         disk_error_set(
             e,
-            "%s: no data here; in a new cluster run: holdfastctl data init; if it was "
-            "a member: not data init, see REPLACING in holdfast-cluster(7)",
+            "%s: no data here. For a new cluster, run: holdfastctl data init. If this "
+            "node was a member, do not run it and see REPLACING in holdfast-cluster(7)",
             d->dir);
         return ST_NOTFOUND;
     }
@@ -132,7 +132,7 @@ disk_open_dirs(struct disk *d, struct disk_error *e)
 }
 
 static void
-tell_salvaged(const struct disk *d)
+log_salvaged(const struct disk *d)
 {
     char name[DISK_NAME_MAX];
     for (uint32_t i = 0; i < d->salvaged_count; i++) {
@@ -141,11 +141,12 @@ tell_salvaged(const struct disk *d)
         log_event(LOG_WARN, "disk.body_damaged",
                   "file=log/%s offset=%" PRIu64 " index=%" PRIu64 " consequence=%s",
                   name, s->offset, s->index,
-                  log_quote("the message is a dead letter, as damaged"));
+                  log_quote("the damaged message is dead-lettered"));
     }
 }
 
-/* What is appended now goes into a segment of its own: nothing stale is after it. */
+/* Starts the threads and a new segment. A new segment guarantees that no stale bytes
+ * follow the next records. */
 static enum status
 begin_segment(struct disk *d, struct disk_error *e)
 {
@@ -157,7 +158,7 @@ begin_segment(struct disk *d, struct disk_error *e)
                                     .salt = disk_salt(d->salt_base, d->next_segment),
                                     .cluster = d->cluster,
                                     .node_id = d->node_id};
-    int fd = disk_make_segment(&d->sys, d->log_fd, &header, d->segment_bytes);
+    int fd = disk_create_segment(&d->sys, d->log_fd, &header, d->segment_bytes);
     if (fd < 0 && disk_errno_status(errno) == ST_FULL) {
         atomic_store(&d->is_full, true);
         fd = disk_reserve_segment(d, &header);
@@ -172,7 +173,7 @@ begin_segment(struct disk *d, struct disk_error *e)
         disk_error_set(e, "threads: %s", strerror(errno));
         return ST_IO;
     }
-    /* Without room it begins all the same: what is appended waits. */
+    /* The node also starts if the disk is full. Appends then wait for the segment. */
     struct disk_job *ready = disk_job_new(fd < 0 ? JOB_PREPARE : JOB_READY, 0);
     ready->segment = header.number;
     ready->salt = header.salt;
@@ -189,9 +190,10 @@ begin_segment(struct disk *d, struct disk_error *e)
     return ST_OK;
 }
 
-/* Whose directory it is, and that its log is where it belongs. */
+/* Locks the directory, verifies its owner, completes an interrupted quarantine and
+ * opens the subdirectories. */
 static enum status
-open_place(struct disk *d, const struct disk_options *o, struct disk_error *e)
+open_and_lock(struct disk *d, const struct disk_options *o, struct disk_error *e)
 {
     char quarantine[DISK_QUARANTINE_NAME_BYTES];
     enum status st = disk_open_directory(d, e);
@@ -210,7 +212,7 @@ static enum status
 open_disk(struct disk *d, const struct disk_options *o, struct disk_error *e)
 {
     struct disk_scan scan;
-    enum status st = open_place(d, o, e);
+    enum status st = open_and_lock(d, o, e);
     if (st == ST_OK)
         disk_reserve_open(d, o->segment_bytes == 0);
     if (st == ST_OK)
@@ -222,16 +224,16 @@ open_disk(struct disk *d, const struct disk_options *o, struct disk_error *e)
     st = disk_scan_log(d, &scan, e);
     if (st != ST_OK)
         return st;
-    st = disk_settle_found(d, &scan, e);
+    st = disk_finish_recovery(d, &scan, e);
     disk_scan_fini(&scan);
     if (st != ST_OK)
         return st;
-    tell_salvaged(d);
+    log_salvaged(d);
     memset(d->boot.boot_id, 0, sizeof d->boot.boot_id);
     memcpy(d->boot.boot_id, o->boot_id, strlen(o->boot_id));
     d->boot.is_clean = false;
     d->boot.number = 0;
-    st = disk_write_meta(d); /* heals a copy that was damaged */
+    st = disk_write_meta(d); /* This also repairs a corrupt copy. */
     if (st == ST_OK)
         st = disk_write_boot(d);
     if (st != ST_OK) {
@@ -260,7 +262,8 @@ disk_open(const struct disk_options *options,
     return st;
 }
 
-/* What came in last: was everything synced, and did nothing fail? */
+/* Drains the remaining completions. Returns true if all records were synced and no
+ * operation failed. */
 static bool
 all_is_synced(struct disk *d)
 {
@@ -343,7 +346,7 @@ deliver_snapshot(struct disk *d,
 {
     uint64_t now = done->is_incoming ? d->incoming_generation : d->local_generation;
     if (done->generation != now)
-        return; /* cancelled meanwhile */
+        return; /* The snapshot was cancelled in the meantime. */
     if (done->event == RLOG_SNAPSHOT_STORED) {
         disk_add_snapshot(d, done->meta);
         d->is_newest_valid = true;
@@ -392,7 +395,7 @@ disk_deliver(struct disk *d, struct rlog *r, uint64_t now_ms)
     for (struct mail *m = mailbox_take(&d->done); m != NULL; m = next) {
         struct disk_done *done = (struct disk_done *)m;
         next = m->next;
-        /* Written twice in a row: the later one says it all. */
+        /* Of two consecutive write completions, the later one covers both. */
         bool is_stale = done->kind == DONE_WRITTEN && next != NULL &&
                         ((struct disk_done *)next)->kind == DONE_WRITTEN;
         if (!d->is_failed && !is_stale)

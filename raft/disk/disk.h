@@ -1,22 +1,23 @@
-/* The real disk of a replicated log: a data directory.
+/* Stores a replicated log in a data directory.
  *
- *   lock             held while the directory is open
- *   meta-1, meta-2   term, vote, node id, cluster id: two copies, one after the other
- *   boot             boot id of the machine at the last start; was the stop clean
- *   log/N.seg        segments of the record stream
- *   snapshots/       INDEX-TERM.snap, chunked
- *   reserve-N        room for the time when the disk is full
- *   quarantine-DATE/      log and snapshots that were found damaged, kept for people
+ *   lock              locked while the directory is open
+ *   meta-1, meta-2    term, vote, node id and cluster id, in two copies written in sequence
+ *   boot              the machine's boot id at the last start, and whether the stop was clean
+ *   log/N.seg         segments of the record stream
+ *   snapshots/        INDEX-TERM.snap, in chunks
+ *   reserve-N         space that is reserved for when the disk is full
+ *   quarantine-DATE/  a corrupt log and its snapshots, retained for inspection
  *
- * man/holdfast-files.5 has the bytes. The core thread plans where each record goes and
- * calls the operations; the writer thread writes the log; the syncer thread syncs it;
- * the helper thread makes segments ahead, removes old ones and writes snapshots. They
- * share nothing but mailboxes. Completions ring the bell and wait for disk_deliver().
+ * man/holdfast-files.5 describes the formats. The core thread calls the operations and
+ * assigns each record its location. The writer thread writes the log, and the sync
+ * thread calls fsync. The background thread preallocates and deletes segments and
+ * writes snapshots. The threads communicate through mailboxes. A completion calls the
+ * wakeup callback and waits for disk_deliver().
  *
- * A write or sync that fails is the end of it all: it is reported once, nothing is
- * tried again and nothing written after it. Only when there is no room is what comes
- * next taken from the reserve (raft/disk/reserve.c), and when that is used up, too, it
- * waits for room: until there is some, appends are not completed. */
+ * A failed write or fsync is fatal. It is reported once and is not retried, and nothing
+ * is written afterwards. A full disk is not a failure. New segments then come from the
+ * reserve (raft/disk/reserve.c). When the reserve is exhausted, appends wait until
+ * space is available. */
 #ifndef HF_RAFT_DISK_DISK_H
 #define HF_RAFT_DISK_DISK_H
 
@@ -37,18 +38,21 @@ struct disk;
 #define DISK_QUARANTINES_PER_HOUR  3
 #define DISK_QUARANTINE_NAME_BYTES 48
 
-/* What went wrong, for the log line: names the file and, for damage, the offset. The
- * rest is about damage (ST_CORRUPT). */
+/* Describes an error for the log. text names the file and, for corruption, the offset.
+ * The other fields apply only to ST_CORRUPT. */
 struct disk_error {
     char text[320];
-    char file[64];   /* below the directory; "" when it is not in one place */
-    uint64_t offset; /* in it */
-    bool is_final;   /* term and vote are lost: nothing is to be guessed */
-    struct rlog_members members; /* as far as could be read; count 0: not at all */
+    /* The path relative to the data directory, or "" if no single file is at fault. */
+    char file[64];
+    uint64_t offset; /* The byte offset in that file. */
+    /* True if the term and vote are lost, so that no automatic recovery is safe. */
+    bool is_final;
+    /* The newest readable configuration. Its count is 0 if there is none. */
+    struct rlog_members members;
 };
 
-/* The system calls whose failures are tested; NULL members are the real ones. The
- * second three are those of setting aside. */
+/* The system calls that tests can replace to inject failures. A NULL member selects the
+ * real function. fsync, mkdirat and renameat are used for quarantining. */
 struct disk_sys {
     ssize_t (*pwritev)(int fd, const struct iovec *iov, int count, off_t offset);
     int (*fdatasync)(int fd);
@@ -63,72 +67,94 @@ struct disk_options {
     const char *dir;
     uint64_t node_id;
     uint8_t cluster_id[DISK_CLUSTER_ID_BYTES];
-    const char *boot_id;  /* of the running machine; at most DISK_BOOT_ID_MAX */
-    size_t segment_bytes; /* 0 = DISK_SEGMENT_BYTES, less on a small file system */
-    /* Called on another thread when there is something for disk_deliver(). */
+    /* The machine's current boot id, of at most DISK_BOOT_ID_MAX bytes. */
+    const char *boot_id;
+    /* The segment size. 0 selects DISK_SEGMENT_BYTES, or less on a small file
+     * system. */
+    size_t segment_bytes;
+    /* Called on a disk thread when completions are ready for disk_deliver(). */
     void (*wakeup)(void *ctx);
     void *wakeup_ctx;
-    const struct disk_sys *sys; /* NULL = the system's */
-    /* Of a payload whose checksum is not crc: is all of it as it was written but for
-     * bodies of messages? Then the record counts. NULL: no record does. */
+    const struct disk_sys *sys; /* Replacement system calls, or NULL. */
+    /* Examines a payload whose checksum differs from crc. Returns true if only message
+     * bodies are corrupt, and the record is then accepted. If this callback is NULL, no
+     * such record is accepted. */
     bool (*salvage_cb)(struct slice payload, uint32_t crc);
-    /* While it opens: so many segments of the log are read. NULL is fine. */
+    /* Reports the number of log segments read during disk_open(). May be NULL. */
     void (*progress_cb)(void *ctx, uint64_t done, uint64_t total);
     void *progress_ctx;
 };
 
-/* Opens it and checks all that is in it; a torn tail is cut, all found is synced.
+/* Opens and verifies a data directory, truncates a torn tail and fsyncs the log. The
+ * caller closes it with disk_close(). On failure, ret_error has the details.
  *
- *   ST_NOTFOUND  no data there (run holdfastctl data init)
- *   ST_DENIED    it belongs to another node or cluster
- *   ST_EXISTS    another process has it open
- *   ST_CORRUPT   damaged; nothing was changed
- *   ST_VERSION   written by a newer or a pre-release version
- *   ST_FULL, ST_IO */
+ *   ST_NOTFOUND  The directory has no data (run holdfastctl data init).
+ *   ST_DENIED    It belongs to another node or cluster.
+ *   ST_EXISTS    Another process has it open.
+ *   ST_CORRUPT   It is corrupt. Nothing was changed.
+ *   ST_VERSION   It was written by a newer or a pre-release version.
+ *   ST_FULL      The disk is full.
+ *   ST_IO        Another system call failed. */
 enum status disk_open(const struct disk_options *options,
                       struct disk **ret_disk,
                       struct disk_error *ret_error) MUST_USE;
-/* is_clean: everything is synced and the stop marked as clean; ST_IO when that failed.
- * Otherwise as little as a killed process would do. NULL is fine. After rlog_close().
- * The bell may ring until it returns. */
+/* Stops the threads and frees d, which may be NULL. Call it after rlog_close(). The
+ * wakeup callback can run until it returns.
+ *
+ * If is_clean is true, it fsyncs the log and records a clean stop, and returns ST_IO or
+ * ST_FULL if that fails. Otherwise it leaves the files as a killed process would. */
 enum status disk_close(struct disk *d, bool is_clean);
 
+/* Returns the interface to pass to rlog_open(). It is valid until d is closed. */
 struct rlog_disk *disk_rlog(struct disk *d);
-/* The machine crashed since the last clean stop: rlog_options.is_crashed. */
+/* Returns true if the node must start in the recovering state, for example because the
+ * machine has crashed. Pass the result in rlog_options.is_crashed. */
 bool disk_is_crashed(const struct disk *d);
-/* The log was set aside, and what had been acknowledged is not all here again. */
+/* Returns true if the log was quarantined or started empty, and the node has not caught
+ * up since. */
 bool disk_is_rejoining(const struct disk *d);
-bool disk_is_joining(const struct disk *d);  /* the same, since disk_join() */
-enum status disk_mark_empty(struct disk *d); /* is_rejoining from now on; durable */
-/* Where the last read that gave ST_CORRUPT found damage; borrowed. */
+
+/* Returns true if disk_join() created the directory and the node has not caught up
+ * since. */
+bool disk_is_joining(const struct disk *d);
+
+/* Durably marks the node as rejoining. Returns ST_FULL or ST_IO on failure. */
+enum status disk_mark_empty(struct disk *d);
+/* Returns the location of the corruption that the last ST_CORRUPT read found. The
+ * result is borrowed. */
 const struct disk_error *disk_damage(const struct disk *d);
 
-/* Moves log and snapshots of a closed directory into quarantine-DATE, beside a file that
- * says why; ret_name is its name. The next open finds an empty log that waits for the
- * other members (disk_is_rejoining). Term and vote stay; nothing is ever removed. Ends
- * half-way: the next open finishes it. Of options: dir, node_id, cluster_id, sys.
+/* Moves the log and snapshots of a closed data directory to quarantine-DATE and
+ * records the reason there. ret_name receives the name of that directory. Uses dir,
+ * node_id, cluster_id and sys from options.
  *
- *   ST_RANGE  DISK_QUARANTINES_MAX are kept already
- *   ST_AGAIN  DISK_QUARANTINES_PER_HOUR were made within the hour
- *   and as disk_open() */
+ * The term and vote are preserved, and nothing is deleted. The next disk_open()
+ * finds an empty log that must catch up from the other members (disk_is_rejoining).
+ * It also completes an interrupted quarantine.
+ *
+ * Returns ST_RANGE if DISK_QUARANTINES_MAX quarantines exist, ST_AGAIN if
+ * DISK_QUARANTINES_PER_HOUR were created in the last hour, or an error of
+ * disk_open(). */
 enum status disk_quarantine(const struct disk_options *options,
                             const char *reason,
                             char ret_name[DISK_QUARANTINE_NAME_BYTES],
                             struct disk_error *ret_error) MUST_USE;
-/* Hands over what the threads completed. Core thread, not inside an rlog call. */
+/* Passes the completions of the disk threads to r. Call it on the core thread, outside
+ * any rlog function. */
 void disk_deliver(struct disk *d, struct rlog *r, uint64_t now_ms);
 
 struct disk_status {
     uint64_t segment_count;
-    uint64_t log_bytes;     /* of segment files */
-    uint64_t waiting_bytes; /* appended, not yet written */
-    struct histogram syncs; /* how long each took */
-    uint64_t free_bytes;    /* when it was last looked at */
+    uint64_t log_bytes;     /* The total size of the segment files. */
+    uint64_t waiting_bytes; /* The bytes that are appended but not yet written. */
+    struct histogram syncs; /* The fsync durations in microseconds. */
+    uint64_t free_bytes;    /* The free disk space at the last check. */
     uint64_t reserve_bytes;
-    uint64_t capacity_bytes; /* of the file system; 0 = not known */
-    bool is_full; /* what is written comes out of the reserve, or soon will */
+    uint64_t capacity_bytes; /* The size of the file system, or 0 if it is unknown. */
+    bool is_full;            /* True if writes use the reserve or soon will. */
 };
 
+/* Copies the current disk statistics to ret_status. Core thread only. */
 void disk_get_status(struct disk *d, struct disk_status *ret_status);
 
 #endif

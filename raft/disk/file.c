@@ -1,4 +1,5 @@
-/* Files and directories: names, whole reads and writes, replacement. */
+/* Provides file names, complete reads and writes, and atomic file replacement for the
+ * data directory. */
 #include "raft/disk/internal.h"
 
 #include <errno.h>
@@ -196,16 +197,16 @@ disk_finish_segment(const struct disk_sys *sys,
 }
 
 int
-disk_make_segment(const struct disk_sys *sys,
-                  int log_fd,
-                  const struct segment_header *header,
-                  uint64_t bytes)
+disk_create_segment(const struct disk_sys *sys,
+                    int log_fd,
+                    const struct segment_header *header,
+                    uint64_t bytes)
 {
     int fd = openat(log_fd, "next.tmp", O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     if (fd < 0)
         return -1;
-    /* Allocated first: a write into it later never lacks room. A file system that
-     * cannot is written without. */
+    /* Preallocate the segment so that later writes cannot run out of space. If the file
+     * system cannot preallocate, only set the size. */
     int rv = sys->fallocate(fd, 0, 0, (off_t)bytes);
     if (rv != 0 && (errno == EOPNOTSUPP || errno == ENOSYS))
         rv = ftruncate(fd, (off_t)bytes);

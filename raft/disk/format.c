@@ -1,3 +1,4 @@
+/* Encodes and decodes the files of a data directory. */
 #include "raft/disk/format.h"
 
 #include "base/crc32c.h"
@@ -11,7 +12,8 @@ static const uint8_t meta_magic[8] = "HFMETADT";
 static const uint8_t boot_magic[8] = "HFBOOTID";
 static const uint8_t snapshot_magic[8] = "HFSNAPSH";
 
-/* Magic and version; ST_VERSION only for what carries our magic and a good checksum. */
+/* Checks the magic number, checksum and version. Returns ST_VERSION only if the first
+ * two are valid. */
 static enum status
 check_frame(const uint8_t *in, size_t size, const uint8_t magic[8])
 {
@@ -195,7 +197,7 @@ snapshot_header_get(const uint8_t in[SNAPSHOT_FILE_HEADER_BYTES],
     return ST_OK;
 }
 
-/* The number of the chunk is in its checksum, so that two cannot change places. */
+/* The checksum includes the chunk number, so that swapped chunks are detected. */
 static uint32_t
 chunk_crc(uint64_t chunk, const void *data, uint32_t size)
 {

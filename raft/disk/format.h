@@ -1,4 +1,8 @@
-/* Bytes of the files in a data directory (tables in man/holdfast-files.5). Pure. */
+/* Encodes and decodes the files of a data directory, without performing I/O.
+ * man/holdfast-files.5 has the byte tables.
+ *
+ * The decoders that return a status report a wrong magic number or checksum as
+ * ST_CORRUPT, and an unsupported version as ST_VERSION. */
 #ifndef HF_RAFT_DISK_FORMAT_H
 #define HF_RAFT_DISK_FORMAT_H
 
@@ -23,33 +27,39 @@ const char *disk_version_error(const uint8_t *header);
 struct segment_header {
     uint64_t number;
     uint64_t salt;
-    uint64_t cluster; /* first eight bytes of the cluster id */
+    uint64_t cluster; /* The first eight bytes of the cluster id. */
     uint64_t node_id;
 };
 
-/* A record type beside enum rlog_type. No entry: it only says what is synced, and is
- * overwritten by the next. */
+/* A record type in addition to enum rlog_type. A sync marker contains no entry. It
+ * records how far the log is synced, and the next record overwrites it. */
 #define RECORD_SYNC_MARKER 4
 
 struct record_header {
     uint32_t size;
-    uint32_t crc; /* of the payload */
+    uint32_t crc; /* The checksum of the payload. */
     uint8_t type;
     bool is_sync;
-    uint64_t number; /* of the record in the stream; of the last one, for a mark */
+    /* The record's sequence number. A sync marker repeats the number of the last
+     * record. */
+    uint64_t number;
     uint64_t index;
     uint64_t term;
-    uint64_t synced; /* highest record number known to be synced when it was written */
+    /* The highest record number that was known to be synced when this record was
+     * written. */
+    uint64_t synced;
 };
 
-/* A log that was set aside (raft/disk/quarantine.c), or is that of a new node. In meta, not
- * in boot: there are two copies of it, and to forget this would open the restart gate
- * too early. */
+/* The progress of a node that was quarantined or is new. It is stored in the meta files
+ * and not in the boot file, because meta has two copies. Losing this value would end
+ * recovery too early. */
 enum disk_rejoin {
     DISK_REJOIN_NONE = 0,
-    DISK_REJOIN_MOVING = 1,  /* log and snapshots are on their way to aside */
-    DISK_REJOIN_WAITING = 2, /* what was acknowledged is not all here again */
-    DISK_REJOIN_JOINING = 3, /* a new node: the same, and it never had anything */
+    /* The log and snapshots are being moved to the quarantine. */
+    DISK_REJOIN_MOVING = 1,
+    /* The node has not yet regained all entries that it had acknowledged. */
+    DISK_REJOIN_WAITING = 2,
+    DISK_REJOIN_JOINING = 3, /* The node is new and has not yet caught up. */
 };
 
 struct disk_meta {
@@ -62,49 +72,74 @@ struct disk_meta {
 };
 
 struct disk_boot {
-    bool is_clean; /* stopped with everything synced */
-    bool
-        is_crashed; /* the machine crashed, and the restart gate has not opened since */
-    uint64_t number; /* last record, when clean */
+    bool is_clean; /* True if the node stopped with all records synced. */
+    /* True if the machine crashed and the node has not completed recovery since. */
+    bool is_crashed;
+    uint64_t number; /* The number of the last record, if is_clean is set. */
     char boot_id[DISK_BOOT_ID_MAX + 1];
 };
 
+/* Returns the size of a record on disk, including its header and padding. */
 static inline size_t
 record_bytes(size_t payload_size)
 {
     return DISK_RECORD_HEADER_BYTES + ((payload_size + 7) & ~(size_t)7);
 }
 
+/* Encodes a segment header. */
 void segment_header_put(uint8_t out[SEGMENT_HEADER_BYTES],
                         const struct segment_header *h);
+
+/* Decodes a segment header from SEGMENT_HEADER_BYTES bytes. */
 enum status segment_header_get(const uint8_t *in, struct segment_header *h) MUST_USE;
+
+/* Encodes a record header, whose checksum includes the segment's salt. */
 void record_header_put(uint8_t out[DISK_RECORD_HEADER_BYTES],
                        const struct record_header *h,
                        uint64_t salt);
-/* False: not a record of this segment. */
+/* Decodes a record header. Returns false if the bytes are not a valid header for the
+ * segment with this salt. */
 bool
 record_header_get(const uint8_t *in, uint64_t salt, struct record_header *h) MUST_USE;
+
+/* Encodes a meta file. */
 void disk_meta_put(uint8_t out[META_BYTES], const struct disk_meta *m);
+
+/* Decodes a meta file. */
 enum status disk_meta_get(const uint8_t in[META_BYTES], struct disk_meta *m) MUST_USE;
+
+/* Encodes the boot file. */
 void disk_boot_put(uint8_t out[BOOT_BYTES], const struct disk_boot *b);
+
+/* Decodes the boot file. */
 enum status disk_boot_get(const uint8_t in[BOOT_BYTES], struct disk_boot *b) MUST_USE;
+
+/* Encodes the header of a snapshot file. cluster is the first eight bytes of the
+ * cluster id. */
 void snapshot_header_put(uint8_t out[SNAPSHOT_FILE_HEADER_BYTES],
                          const struct rlog_snapshot_meta *m,
                          uint64_t cluster);
+
+/* Decodes the header of a snapshot file. */
 enum status snapshot_header_get(const uint8_t in[SNAPSHOT_FILE_HEADER_BYTES],
                                 struct rlog_snapshot_meta *m,
                                 uint64_t *ret_cluster) MUST_USE;
+
+/* Encodes the header for the snapshot chunk with the given number and data. */
 void snapshot_chunk_put(uint8_t out[SNAPSHOT_CHUNK_HEADER],
                         uint64_t chunk,
                         const void *data,
                         uint32_t size);
-/* True when data is what the head says. */
+/* Returns true if the size and checksum in a chunk header match the chunk number and
+ * data. */
 bool snapshot_chunk_check(const uint8_t in[SNAPSHOT_CHUNK_HEADER],
                           uint64_t chunk,
                           const void *data,
                           uint32_t size);
-/* Size of the whole file for an image of so many bytes. */
+/* Returns the file size for a snapshot with snapshot_bytes of state. */
 uint64_t snapshot_file_bytes(uint64_t snapshot_bytes);
+
+/* Returns the file offset of a chunk's header. Chunks are numbered from 0. */
 static inline uint64_t
 snapshot_chunk_offset(uint64_t chunk)
 {

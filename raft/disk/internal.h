@@ -1,22 +1,24 @@
-/* Inside the real disk: the mail between its threads, its structure, and what its files
- * offer each other.
+/* Declares the structures and functions that the files of raft/disk share. raft/offline
+ * also uses them.
  *
- *   disk.c     open and close
- *   plan.c     the operations: where records go, jobs (core thread)
- *   read.c     reading entries and images (core thread)
- *   thread.c   mail between the threads; their start and end
- *   metadata.c     lock, meta and boot files (core thread)
- *   quarantine.c    setting a damaged log aside
- *   scan.c     what is in the segments at open; torn tail or damage
- *   recovery.c   what open changes, once everything is known to be good
- *   writer.c   the writer thread; sync.c the syncer thread
- *   reserve.c  room for the time when the disk is full
- *   background.c   the helper thread; snapshot_write.c writes its snapshots
- *   snapshot_read.c  a snapshot, read beside the running node
- *   file.c     small files, directories, names
- *   format.c   bytes
+ *   disk.c            opening and closing
+ *   plan.c            the rlog_disk operations: record locations and jobs (core thread)
+ *   read.c            reading entries and snapshots (core thread)
+ *   thread.c          mailboxes, and starting and stopping the threads
+ *   metadata.c        the lock, meta and boot files (core thread)
+ *   quarantine.c      quarantining a corrupt log
+ *   scan.c            scanning the segments at startup for a torn tail or corruption
+ *   recovery.c        the changes at startup after all checks have passed
+ *   writer.c          the writer thread
+ *   sync.c            the sync thread
+ *   reserve.c         reserved space for a full disk
+ *   background.c      the background thread
+ *   snapshot_write.c  writing snapshots (background thread)
+ *   snapshot_read.c   reading a snapshot while the node runs
+ *   file.c            file names and I/O helpers
+ *   format.c          encoding and decoding
  *
- * raft/offline stands on it, too. */
+ * A function with a struct disk_error parameter describes its failure there. */
 #ifndef HF_RAFT_DISK_INTERNAL_H
 #define HF_RAFT_DISK_INTERNAL_H
 
@@ -28,24 +30,26 @@
 
 #define DISK_SNAPSHOTS_MAX 16
 #define DISK_TERM_UNKNOWN  UINT64_MAX
-#define DISK_SALVAGED_MAX  64 /* records with damaged bodies in one log */
+/* The maximum number of records with corrupt message bodies in one log. */
+#define DISK_SALVAGED_MAX  64
 #define DISK_NAME_MAX      48
 
-/* ---- mail between the threads ----
+/* ---- Messages between the threads ----
  *
- * Jobs go to the writer, the helper and the syncer; what was done comes back to the core
+ * Jobs go to the writer, background and sync threads. Completions return to the core
  * thread. */
 
 enum disk_job_kind {
-    JOB_APPEND,  /* writer */
-    JOB_SYNC,    /* writer; from it, to the syncer */
-    JOB_ROTATE,  /* writer: syncs the present segment, goes on in another */
-    JOB_READY,   /* writer, from the helper: a segment that was made */
-    JOB_SYNCED,  /* writer, from the syncer */
-    JOB_INSTALL, /* writer: incoming snapshot in force, segments removed */
-    JOB_BARRIER, /* writer: says that it came to here */
-    JOB_PREPARE, /* helper: make a segment */
-    JOB_FORGET,  /* helper: those below are not needed any more */
+    JOB_APPEND, /* Writer: appends records. */
+    /* Writer: requests an fsync, which the writer can forward to the sync thread. */
+    JOB_SYNC,
+    JOB_ROTATE,  /* Writer: fsyncs the current segment and switches to the next. */
+    JOB_READY,   /* Writer: receives a new segment from the background thread. */
+    JOB_SYNCED,  /* Writer: receives a completion from the sync thread. */
+    JOB_INSTALL, /* Writer: activates the incoming snapshot and deletes the segments. */
+    JOB_BARRIER, /* Writer: reports DONE_INSTALLED after all earlier jobs. */
+    JOB_PREPARE, /* Background: creates a segment. */
+    JOB_FORGET,  /* Background: cancels the creation of segments with lower numbers. */
     JOB_REMOVE_SEGMENT,
     JOB_SNAPSHOT_BEGIN,
     JOB_SNAPSHOT_WRITE,
@@ -55,7 +59,7 @@ enum disk_job_kind {
     JOB_QUIT,
 };
 
-/* Who may be at a write or sync for long. */
+/* The threads whose write and fsync durations are monitored. */
 enum disk_busy {
     DISK_BUSY_WRITER,
     DISK_BUSY_SYNCER,
@@ -64,7 +68,7 @@ enum disk_busy {
 
 struct disk_record {
     uint8_t header[DISK_RECORD_HEADER_BYTES];
-    struct blob *blob; /* NULL: empty */
+    struct blob *blob; /* The payload, or NULL if it is empty. */
     uint32_t offset;
     uint32_t size;
 };
@@ -74,26 +78,31 @@ struct disk_job {
     enum disk_job_kind kind;
     uint64_t segment;
     uint64_t salt;
-    uint64_t offset;   /* in the segment, of the first record */
-    uint64_t position; /* after it */
-    uint64_t number;   /* of the last record */
+    uint64_t offset;   /* The offset of the first record in the segment. */
+    uint64_t position; /* The stream position after this job. */
+    uint64_t number;   /* The number of the last record. */
     uint64_t bytes;
-    uint64_t micros;   /* SYNCED: how long it took */
-    bool has_unsynced; /* APPEND: an entry that counts as soon as it is written */
+    uint64_t micros; /* For JOB_SYNCED: the duration of the fsync. */
+    /* For JOB_APPEND: true if an entry counts as stored without an fsync. */
+    bool has_unsynced;
     int fd;
-    bool is_incoming; /* images: the incoming one, else the local one */
+    /* For snapshot jobs: true for the incoming snapshot and false for the local
+     * snapshot. */
+    bool is_incoming;
     uint64_t generation;
-    struct rlog_snapshot_meta *meta; /* the job's */
-    struct disk_record one;          /* IMAGE_WRITE: blob, offset, size */
+    struct rlog_snapshot_meta *meta; /* Owned by the job. */
+    struct disk_record one; /* For JOB_SNAPSHOT_WRITE: the blob range to write. */
     uint32_t count;
-    struct disk_record records[]; /* APPEND; INSTALL: numbers in head */
+    /* For JOB_APPEND: the records. For JOB_INSTALL: each header contains a segment
+     * number. */
+    struct disk_record records[];
 };
 
 enum disk_done_kind {
     DONE_WRITTEN,
     DONE_SYNCED,
     DONE_FAILED,
-    DONE_SNAPSHOT, /* event and meta */
+    DONE_SNAPSHOT, /* Uses the event and meta fields. */
     DONE_INSTALLED,
 };
 
@@ -111,22 +120,22 @@ struct disk_done {
     char text[160];
 };
 
-/* ---- the disk ---- */
+/* ---- Disk state ---- */
 
-/* Where an entry is. */
+/* The location of an entry on disk. */
 struct disk_location {
     uint64_t segment;
-    uint32_t offset; /* of the record's head */
-    uint32_t size;   /* of the payload */
+    uint32_t offset; /* The offset of the record header. */
+    uint32_t size;   /* The size of the payload. */
 };
 
 struct disk_segment {
     uint64_t number;
     uint64_t salt;
-    uint64_t bytes; /* of the file */
+    uint64_t bytes; /* The file size. */
 };
 
-/* A record whose payload is not what its checksum says, and counts all the same. */
+/* A record that is accepted although its payload does not match its checksum. */
 struct disk_salvaged {
     uint64_t segment;
     uint64_t offset;
@@ -135,8 +144,8 @@ struct disk_salvaged {
 
 /* A complete snapshot. */
 struct disk_snapshot {
-    struct rlog_snapshot_meta meta; /* index 0: the row is free */
-    int fd;                         /* -1 until it is first read */
+    struct rlog_snapshot_meta meta; /* An index of 0 marks a free slot. */
+    int fd;                         /* The open file, or -1 until the first read. */
     unsigned holds;
 };
 
@@ -152,7 +161,7 @@ struct disk {
     struct disk_sys sys;
     char *dir;
     uint64_t node_id;
-    uint64_t cluster; /* first eight bytes of its id */
+    uint64_t cluster; /* The first eight bytes of the cluster id. */
     size_t segment_bytes;
     void (*wakeup)(void *ctx);
     void *wakeup_ctx;
@@ -163,30 +172,32 @@ struct disk {
     int meta_fd[2];
     struct disk_meta meta;
     struct disk_boot boot;
-    struct disk_error damage; /* found by the last read that gave ST_CORRUPT */
+    struct disk_error damage; /* The corruption that the last ST_CORRUPT read found. */
     bool (*salvage_cb)(struct slice payload, uint32_t crc);
     void (*progress_cb)(void *ctx, uint64_t done, uint64_t total);
     void *progress_ctx;
     struct disk_salvaged salvaged[DISK_SALVAGED_MAX];
     uint32_t salvaged_count;
-    /* For mending: what a scan would find if the log were cut so. */
-    uint64_t scan_from;   /* segments below are passed over */
-    uint64_t scan_until;  /* the last one; 0 = all */
-    uint64_t scan_offset; /* where it ends */
+    /* Limits that let a repair scan the log as if it were already truncated. */
+    uint64_t scan_from;   /* Segments with lower numbers are skipped. */
+    uint64_t scan_until;  /* The last segment to scan, or 0 for no limit. */
+    uint64_t scan_offset; /* The offset at which that segment ends. */
 
-    /* Core thread: the log as planned. */
+    /* Core thread: the layout of the log, including records that are not yet
+     * written. */
     uint64_t first;
     uint64_t last;
-    struct disk_location *locations; /* ring */
+    struct disk_location *locations; /* A ring that is indexed by entry index. */
     uint64_t locations_mask;
-    struct disk_segment *segments; /* ascending; the last one is written */
+    /* The segments in ascending order. Appends go to the last segment. */
+    struct disk_segment *segments;
     size_t segment_count;
     size_t segment_capacity;
     uint64_t salt_base;
-    uint64_t next_segment; /* number of the one that is made ahead */
-    uint64_t offset;       /* in the last segment */
+    uint64_t next_segment; /* The number of the preallocated segment. */
+    uint64_t offset;       /* The append offset in the last segment. */
     uint64_t position;
-    uint64_t number_base; /* number of a record is this + its position */
+    uint64_t number_base; /* A record's number is this base plus its stream position. */
     uint64_t synced_position;
     int read_fd;
     uint64_t read_segment;
@@ -194,12 +205,13 @@ struct disk {
     /* Core thread: snapshots. */
     struct disk_snapshot snapshots[DISK_SNAPSHOTS_MAX];
     uint64_t newest;
-    bool is_newest_valid; /* written and read back by this process */
+    /* True if this process has written and verified the newest snapshot. */
+    bool is_newest_valid;
     uint64_t local_generation;
     uint64_t incoming_generation;
     bool is_incoming;
     struct rlog_snapshot_meta incoming;
-    struct blob *chunk; /* last one read */
+    struct blob *chunk; /* The most recently read snapshot chunk. */
     uint64_t chunk_snapshot;
     uint64_t chunk_number;
 
@@ -207,23 +219,28 @@ struct disk {
     struct disk_thread background;
     struct disk_thread syncer;
     struct mailbox done;
-    bool is_failed; /* delivered */
+    bool is_failed; /* True after a failure was delivered to the replicated log. */
     _Atomic uint64_t waiting_bytes;
     _Atomic uint64_t snapshot_backlog;
     _Atomic bool is_full;
-    _Atomic bool is_starved; /* the writer stands in the middle of a write */
-    _Atomic uint64_t busy_since_us[DISK_BUSY_COUNT]; /* a write or sync runs; 0 */
-    _Atomic uint64_t busy_max_us; /* the longest one since the last look */
+    /* True while a write of the writer thread waits for disk space. */
+    _Atomic bool is_starved;
+    /* The start of each running write or fsync, or 0. */
+    _Atomic uint64_t busy_since_us[DISK_BUSY_COUNT];
+    /* The longest write or fsync since the last health check. */
+    _Atomic uint64_t busy_max_us;
     uint64_t capacity_bytes;
-    uint32_t reserve; /* which of its files are there, bits: the helper thread's */
+    /* A bit for each existing reserve file. Background thread only. */
+    uint32_t reserve;
     uint32_t reserve_want;
     _Atomic uint64_t free_bytes;
     _Atomic uint64_t reserve_bytes;
-    _Atomic bool is_broken; /* a failure was reported: nothing is written any more */
+    /* True after a failure was reported. Nothing is written afterwards. */
+    _Atomic bool is_broken;
     struct histogram syncs;
 };
 
-/* What is found in the log's segments when it is opened. */
+/* An entry that the startup scan found in a segment. */
 struct disk_scan_entry {
     struct disk_location location;
     uint64_t term;
@@ -232,201 +249,370 @@ struct disk_scan_entry {
 };
 
 struct disk_scan {
-    uint64_t first; /* index of entries[0] */
+    uint64_t first; /* The index of entries[0]. */
     uint64_t count;
     struct disk_scan_entry *entries;
     uint64_t capacity;
-    struct disk_segment *segments; /* those with a file, ascending */
+    struct disk_segment *segments; /* The segment files in ascending order. */
     size_t segment_count;
-    uint64_t number;      /* last record; 0 = none */
-    uint64_t marked;      /* highest record number said to be synced */
-    size_t tail;          /* segments[tail] holds the last record */
-    uint64_t tail_offset; /* right after it */
-    bool is_torn;         /* something bad was after it */
+    uint64_t number; /* The number of the last record, or 0 if there is none. */
+    uint64_t marked; /* The highest record number that any record reports as synced. */
+    size_t tail;     /* The array index of the segment that contains the last record. */
+    uint64_t tail_offset; /* The offset after the last record. */
+    bool is_torn;         /* True if invalid bytes follow the last record. */
     bool has_record;
-    struct rlog_members members; /* of the last members entry; count 0: there is none */
-    bool has_bad;                /* ST_CORRUPT because of the record here: */
+    /* The last configuration in the log. Its count is 0 if there is none. */
+    struct rlog_members members;
+    /* True if the record at bad_segment and bad_offset caused ST_CORRUPT. */
+    bool has_bad;
     uint64_t bad_segment;
     uint64_t bad_offset;
 };
 
-/* ---- what the files offer each other ---- */
+/* ---- disk.c ---- */
 
-/* disk.c: what has to do with a directory that is not opened as a log. */
+/* Allocates a disk without opening any file. The caller frees it with disk_free(). */
 struct disk *disk_new(const struct disk_options *o);
+
+/* Stops the threads, closes all files and frees d. */
 void disk_free(struct disk *d);
+
+/* Opens the data directory. Returns ST_NOTFOUND if it has no complete data, or
+ * ST_IO. */
 enum status disk_open_directory(struct disk *d, struct disk_error *e) MUST_USE;
+
+/* Opens the log and snapshots directories. Returns ST_CORRUPT if one is missing, or
+ * ST_IO. */
 enum status disk_open_dirs(struct disk *d, struct disk_error *e) MUST_USE;
 
-/* file.c: 0 or -1 with errno, unless said. Names are relative to a directory. */
+/* ---- file.c ----
+ *
+ * Unless stated otherwise, an int result is 0 on success or -1 with errno set. File
+ * names are relative to a directory descriptor. */
+
+/* Formats the text of an error. */
 void disk_error_set(struct disk_error *e, const char *format, ...) PRINTF_LIKE(2, 3);
-/* Where the damage is: folder may be "". */
+/* Sets the file and offset of an error. dir may be "". */
 void disk_error_set_location(struct disk_error *e,
                              const char *dir,
                              const char *name,
                              uint64_t at);
-enum status disk_errno_status(int error); /* ENOSPC, EDQUOT: ST_FULL; else ST_IO */
+
+/* Returns ST_FULL for ENOSPC and EDQUOT, and ST_IO for other errors. */
+enum status disk_errno_status(int error);
+
+/* Writes the file name of a segment to out. */
 void disk_segment_name(uint64_t number, char out[DISK_NAME_MAX]);
+
+/* Writes the file name of a snapshot to out. */
 void disk_snapshot_name(const struct rlog_snapshot_meta *m, char out[DISK_NAME_MAX]);
+
+/* Returns the static file name of an unfinished incoming or local snapshot. */
 const char *disk_temporary_name(bool is_incoming);
+
+/* Parses the file name of a segment. Returns false for any other name. */
 bool disk_segment_parse(const char *name, uint64_t *ret_number);
+
+/* Parses the file name of a snapshot. Returns false for any other name. */
 bool disk_snapshot_parse(const char *name, uint64_t *ret_index, uint64_t *ret_term);
-/* What is left of a write: after a failure it can go on with it. */
+/* The remainder of a write, which can be resumed after a failure. */
 struct disk_pending_write {
     struct iovec *iov;
     int count;
     uint64_t offset;
 };
+
+/* Writes all of *left, and advances *left past the written bytes even on failure. */
 int
 disk_write_resume(const struct disk_sys *sys, int fd, struct disk_pending_write *left);
+
+/* Writes exactly size bytes at offset. */
 int disk_write_at(
     const struct disk_sys *sys, int fd, const void *data, size_t size, uint64_t offset);
-/* Reads exactly size bytes; 1 when the file ends before. */
+/* Reads exactly size bytes at offset. Returns 1 if the file is too short. */
 int disk_read_at(int fd, void *data, size_t size, uint64_t offset);
-/* The file's bytes appear under name as a whole, durably. */
+/* Creates or replaces a file atomically and durably. */
 int disk_replace_file(const struct disk_sys *sys,
                       int dir_fd,
                       const char *name,
                       const void *data,
                       size_t size);
-/* A segment with its head, allocated and durable under its name. -1 with errno. */
-int disk_make_segment(const struct disk_sys *sys,
-                      int log_fd,
-                      const struct segment_header *header,
-                      uint64_t bytes);
-/* The same of "next.tmp", open as fd; takes fd. */
+/* Durably creates a preallocated segment with its header. Returns a descriptor that the
+ * caller owns, or -1. */
+int disk_create_segment(const struct disk_sys *sys,
+                        int log_fd,
+                        const struct segment_header *header,
+                        uint64_t bytes);
+/* Writes a segment header to "next.tmp", which is open as fd, and durably renames that
+ * file. Returns fd, or closes it and returns -1. */
 int disk_finish_segment(const struct disk_sys *sys,
                         int log_fd,
                         int fd,
                         const struct segment_header *header);
+
+/* Derives the checksum salt of a segment from a random base and the segment number. */
 uint64_t disk_salt(uint64_t base, uint64_t number);
+
+/* Copies in, which may be NULL, to out and fills the NULL members with the real system
+ * calls. */
 void disk_fill_system(struct disk_sys *out, const struct disk_sys *in);
 
-/* metadata.c */
+/* ---- metadata.c ---- */
+
+/* Locks the directory exclusively. Returns ST_EXISTS if another process has the lock,
+ * ST_FULL or ST_IO. */
 enum status disk_lock(struct disk *d, struct disk_error *e) MUST_USE;
+
+/* Loads the newer valid meta file into d->meta. Returns ST_NOTFOUND if both copies are
+ * missing, ST_CORRUPT if neither is valid, ST_VERSION or ST_IO. */
 enum status disk_read_meta(struct disk *d, struct disk_error *e) MUST_USE;
+
+/* Returns ST_DENIED if d->meta names another cluster or node than the options. */
 enum status disk_check_owner(struct disk *d,
                              const struct disk_options *o,
                              struct disk_error *e) MUST_USE;
+
+/* Writes and fsyncs d->meta to both copies in sequence. Returns ST_FULL or ST_IO on
+ * failure. */
 enum status disk_write_meta(struct disk *d) MUST_USE;
+
+/* Loads the boot file into d->boot and compares it with boot_id to detect a machine
+ * crash. A missing or corrupt file counts as a crash. Returns ST_VERSION or ST_IO on
+ * failure. */
 enum status
 disk_read_boot(struct disk *d, const char *boot_id, struct disk_error *e) MUST_USE;
+
+/* Writes d->boot durably. Returns ST_FULL or ST_IO on failure. */
 enum status disk_write_boot(struct disk *d) MUST_USE;
 
-/* quarantine.c: makes a name that is not taken; finishes what was begun. */
+/* ---- quarantine.c ---- */
+
+/* Performs the remaining steps of a quarantine that has begun. ret_name receives its
+ * name, or "" if it was named earlier. Returns ST_FULL or ST_IO on failure. */
 enum status disk_finish_quarantine(struct disk *d,
                                    char ret_name[DISK_QUARANTINE_NAME_BYTES],
                                    struct disk_error *e) MUST_USE;
+
+/* Parses the name of a quarantine directory into seconds since 1970. Returns false for
+ * any other name. */
 bool disk_quarantine_parse(const char *name, int64_t *ret_time);
+
+/* Returns ST_RANGE if DISK_QUARANTINES_MAX quarantines exist. If is_hourly is set, also
+ * returns ST_AGAIN at the hourly limit. */
 enum status
 disk_check_quarantines(struct disk *d, bool is_hourly, struct disk_error *e) MUST_USE;
-/* "quarantine" with why and the small files; then its name by date. */
-enum status
-disk_make_quarantine(struct disk *d, const char *reason, struct disk_error *e) MUST_USE;
+/* Creates the directory "quarantine" with the reason and copies of the boot and meta
+ * files. Returns ST_FULL or ST_IO on failure. */
+enum status disk_create_quarantine(struct disk *d,
+                                   const char *reason,
+                                   struct disk_error *e) MUST_USE;
+
+/* Durably renames "quarantine" to an unused name with the current date, which ret_name
+ * receives. Returns ST_FULL or ST_IO on failure. */
 enum status disk_name_quarantine(struct disk *d,
                                  char ret_name[DISK_QUARANTINE_NAME_BYTES],
                                  struct disk_error *e) MUST_USE;
 
-/* scan.c: reads every segment; changes nothing. ST_CORRUPT names file and offset. */
+/* ---- scan.c ---- */
+
+/* Reads all segments into s without changing them. On success, the caller releases s
+ * with disk_scan_fini(). Returns ST_CORRUPT with the file and offset in e, ST_DENIED,
+ * ST_VERSION, ST_NOMEM or ST_IO. */
 enum status
 disk_scan_log(struct disk *d, struct disk_scan *s, struct disk_error *e) MUST_USE;
+
+/* Frees the arrays of a scan and clears it. */
 void disk_scan_fini(struct disk_scan *s);
-/* Their names, in order. */
+/* Adds the segment numbers to an empty scan in ascending order. Returns ST_IO on
+ * failure. */
 enum status
 disk_list_segments(struct disk *d, struct disk_scan *s, struct disk_error *e) MUST_USE;
-/* The whole file, which the caller frees; fills in segment->bytes. */
+/* Reads a segment file into a buffer that the caller frees, and sets segment->bytes.
+ * Returns ST_CORRUPT for an impossible size, ST_NOMEM or ST_IO. */
 enum status disk_load_segment(struct disk *d,
                               struct disk_segment *segment,
                               uint8_t **ret_bytes,
                               struct disk_error *e) MUST_USE;
-/* Its head; fills in segment->salt. */
+/* Verifies the header of a loaded segment and sets segment->salt. Returns ST_CORRUPT,
+ * ST_VERSION, or ST_DENIED if another node or cluster owns the segment. */
 enum status disk_check_segment(struct disk *d,
                                struct disk_segment *segment,
                                const uint8_t *bytes,
                                struct disk_error *e) MUST_USE;
-/* The record at offset when it is whole, or counts as that. */
+/* Decodes the record header at offset. Returns true if the record is intact or was
+ * salvaged. */
 bool disk_get_record(const struct disk *d,
                      const struct disk_segment *segment,
                      const uint8_t *bytes,
                      uint64_t offset,
                      struct record_header *h) MUST_USE;
+
+/* Returns true if the record at this location was accepted despite corrupt message
+ * bodies. */
 bool disk_is_salvaged(const struct disk *d, uint64_t segment, uint64_t offset);
 
-/* reserve.c; -1 with errno. is_size_free: segments may be made smaller. */
+/* ---- reserve.c ---- */
+
+/* Finds the existing reserve files and deletes unsuitable ones. If is_size_free is set,
+ * it reduces the segment size on a small file system. */
 void disk_reserve_open(struct disk *d, bool is_size_free);
+
+/* Converts a reserve file into a segment. Returns a descriptor that the caller owns, or
+ * -1 with errno set. */
 int disk_reserve_segment(struct disk *d, const struct segment_header *header);
-/* One file is removed; false: there is none left. */
+/* Deletes one reserve file to free its space. Returns false if none is left or the
+ * fsync fails. */
 bool disk_reserve_release(struct disk *d);
-/* Makes what is missing, and d->is_full. is_log_waiting: a segment is missing. */
+/* Recreates missing reserve files and updates d->is_full. If is_log_waiting is set, the
+ * log needs the space for a segment, and no reserve file is created. */
 void disk_reserve_refill(struct disk *d, bool is_log_waiting);
 
-/* recovery.c */
+/* ---- recovery.c ---- */
+
+/* Registers the existing snapshots and stores the newest in d->rlog.found. Returns an
+ * error of disk_check_snapshot() if the newest is unusable. */
 enum status disk_find_snapshots(struct disk *d, struct disk_error *e) MUST_USE;
-/* Its head, and that the file is as long as it says. */
+/* Verifies the header and size of a snapshot file and returns its metadata. Returns
+ * ST_CORRUPT, ST_VERSION or ST_IO on failure. */
 enum status disk_check_snapshot(struct disk *d,
                                 const char *name,
                                 struct rlog_snapshot_meta *meta) MUST_USE;
-/* All of it; ST_CORRUPT with the offset. */
+/* Verifies a snapshot file like disk_check_snapshot(), and also verifies all its data.
+ * On ST_CORRUPT, ret_offset receives the location. */
 enum status disk_verify_snapshot(struct disk *d,
                                  const char *name,
                                  struct rlog_snapshot_meta *meta,
                                  uint64_t *ret_offset) MUST_USE;
-/* Their names, the newest first. */
+/* Lists the snapshot file names, newest first, and returns their number. */
 unsigned disk_list_snapshots(struct disk *d,
                              char names[DISK_SNAPSHOTS_MAX][DISK_NAME_MAX]);
-/* R9, and what else must hold between snapshot, log and meta. */
-enum status disk_check_joined(struct disk *d,
-                              const struct disk_scan *s,
-                              bool *ret_discard,
-                              struct disk_error *e) MUST_USE;
-enum status
-disk_settle_found(struct disk *d, struct disk_scan *s, struct disk_error *e) MUST_USE;
+/* Checks that the snapshot, the log and the meta files are consistent (R9), and returns
+ * ST_CORRUPT if they are not. Sets *ret_discard if the log is left over from a snapshot
+ * installation. */
+enum status disk_check_continuity(struct disk *d,
+                                  const struct disk_scan *s,
+                                  bool *ret_discard,
+                                  struct disk_error *e) MUST_USE;
 
-/* read.c */
+/* Runs disk_check_continuity(), truncates a torn tail, deletes leftover files and fills
+ * d->rlog.found. Returns ST_CORRUPT, ST_FULL or ST_IO on failure. */
+enum status disk_finish_recovery(struct disk *d,
+                                 struct disk_scan *s,
+                                 struct disk_error *e) MUST_USE;
+
+/* ---- read.c (core thread) ---- */
+
+/* Implements rlog_disk_ops.read. */
 enum status disk_read_entry(void *ctx, uint64_t index, struct rlog_entry *ret_entry);
+
+/* Implements rlog_disk_ops.snapshot_read. */
 enum status disk_read_snapshot(
     void *ctx, uint64_t index, uint64_t offset, size_t max, struct blob **ret_chunk);
+
+/* Returns the snapshot with this index, or NULL. Index 0 finds a free slot. */
 struct disk_snapshot *disk_snapshot_find(struct disk *d, uint64_t index);
+
+/* Registers a complete snapshot as the newest. */
 void disk_add_snapshot(struct disk *d, const struct rlog_snapshot_meta *meta);
+
+/* Schedules the deletion of older snapshots that are not in use, once the newest is
+ * verified. */
 void disk_reap_snapshots(struct disk *d);
+
+/* Closes the segment descriptor that is cached for reads. */
 void disk_forget_fds(struct disk *d);
 
-/* snapshot_write.c, helper thread */
+/* ---- snapshot_write.c (background thread) ---- */
+
 struct disk_snapshot_writer;
+
+/* Creates a writer for incoming or for local snapshots. */
 struct disk_snapshot_writer *disk_snapshot_writer_new(struct disk *d, bool is_incoming);
+
+/* Deletes an unfinished snapshot and frees w. */
 void disk_snapshot_writer_free(struct disk_snapshot_writer *w);
+
+/* Starts the snapshot that job describes, and discards an unfinished predecessor. */
 void disk_snapshot_writer_begin(struct disk_snapshot_writer *w, struct disk_job *job);
+
+/* Appends the data of job. Ignores a job for a snapshot that was cancelled or has
+ * failed. */
 void disk_snapshot_writer_write(struct disk_snapshot_writer *w, struct disk_job *job);
+
+/* Completes, verifies and fsyncs the snapshot, and reports the result to the core
+ * thread. */
 void disk_snapshot_writer_finish(struct disk_snapshot_writer *w, struct disk_job *job);
+
+/* Deletes the temporary file if it belongs to this generation. */
 void disk_snapshot_writer_cancel(struct disk_snapshot_writer *w, uint64_t generation);
 
-/* plan.c */
+/* ---- plan.c (core thread) ---- */
+
 extern const struct rlog_disk_ops disk_ops;
+
+/* Appends a segment to d->segments. Its number must be the highest. */
 void disk_add_segment(struct disk *d, uint64_t number, uint64_t salt, uint64_t bytes);
+
+/* Requests the creation of segment d->next_segment from the background thread. */
 void disk_prepare_next(struct disk *d);
+
+/* Records the location of an entry and makes that entry the last. index is from
+ * d->first to d->last + 1. */
 void
 disk_set_location(struct disk *d, uint64_t index, const struct disk_location *place);
 
-/* thread.c */
+/* ---- thread.c ---- */
+
+/* Allocates a job with count uninitialized records. */
 struct disk_job *disk_job_new(enum disk_job_kind kind, uint32_t count);
+
+/* Frees a job with its blobs, descriptor and metadata. */
 void disk_job_free(struct disk_job *job);
+
+/* Sends a job to a disk thread. Takes ownership of job. */
 void disk_post(struct disk_thread *t, struct disk_job *job);
-/* Until it has mail: true. Or, if wait_ms is not 0, so long: false. */
+/* Blocks until the thread is woken, and returns true. Returns false if wait_ms passes
+ * first or the timed wait is interrupted. A wait_ms of 0 means no timeout. */
 bool disk_wait_wakeup(struct disk_thread *t, uint64_t wait_ms);
+
+/* Sends a completion to the core thread. Takes ownership of done. */
 void disk_report(struct disk *d, struct disk_done *done);
+
+/* Allocates a zeroed completion. */
 struct disk_done *disk_done_new(enum disk_done_kind kind);
+
+/* Reports a fatal failure with its errno value and stops all writing. Only the first
+ * failure is reported. */
 void disk_report_failure(struct disk *d, const char *what, int error);
+
+/* Starts the three disk threads. Returns false if one cannot be started. */
 bool disk_start_threads(struct disk *d);
+
+/* Stops and joins the running disk threads, and frees their remaining jobs. */
 void disk_stop_threads(struct disk *d);
+
+/* Runs the writer thread. ctx is the struct disk. */
 void *disk_writer_run(void *ctx);
+
+/* Runs the background thread. ctx is the struct disk. */
 void *disk_background_run(void *ctx);
+
+/* Runs the sync thread. ctx is the struct disk. */
 void *disk_syncer_run(void *ctx);
-/* sync.c: 0 or -1 with errno */
+/* ---- sync.c ---- */
+
+/* Calls fdatasync and measures its duration. Returns 0, or -1 with errno set. */
 int disk_timed_sync(struct disk *d, enum disk_busy who, int fd, uint64_t *ret_micros);
-/* Around what may take long; disk_end_busy() gives how long it took. */
+/* Marks the start of a write or fsync for the health check. */
 void disk_begin_busy(struct disk *d, enum disk_busy who);
+
+/* Marks the end of a write or fsync, and returns its duration in microseconds. */
 uint64_t disk_end_busy(struct disk *d, enum disk_busy who);
-uint64_t disk_micros_now(void); /* monotonic */
+
+/* Returns the monotonic time in microseconds. */
+uint64_t disk_micros_now(void);
+
+/* Implements rlog_disk_ops.health. */
 void disk_get_health(void *ctx, struct rlog_disk_health *ret_health);
 
 #endif

@@ -1,8 +1,9 @@
-/* The small files of a data directory: lock, the two copies of meta, boot.
+/* Reads and writes the small files of a data directory: lock, boot and the two copies
+ * of meta.
  *
- * Meta is written to the first copy, synced, then to the second, synced; only then the
- * new term or vote may be acted on. So a torn or damaged copy never leaves us with less
- * than what was acted on: the other one has it, or it was not acted on yet. */
+ * The first meta copy is written and fsynced before the second. The node acts on a new
+ * term or vote only after both are durable. If one copy is torn or corrupt, the other
+ * therefore contains every value that the node has acted on. */
 #include "raft/disk/internal.h"
 
 #include <errno.h>
@@ -32,13 +33,14 @@ disk_lock(struct disk *d, struct disk_error *e)
         return ST_EXISTS;
     }
     int n = snprintf(text, sizeof text, "%ld\n", (long)getpid());
-    /* Only a hint for people; a full disk must not keep the node from starting. */
+    /* The process id is only a hint for operators. A full disk must not prevent the
+     * start. */
     if (ftruncate(d->lock_fd, 0) != 0 || pwrite(d->lock_fd, text, (size_t)n, 0) != n)
         errno = 0;
     return ST_OK;
 }
 
-/* One copy: ST_OK, ST_CORRUPT when it is not whole, ST_VERSION. */
+/* Reads one copy. Returns ST_NOTFOUND, ST_CORRUPT, ST_VERSION or ST_IO on failure. */
 static enum status
 read_copy_of_meta(struct disk *d, int i, uint8_t bytes[META_BYTES], struct disk_meta *m)
 {
@@ -69,14 +71,14 @@ disk_read_meta(struct disk *d, struct disk_error *e)
     if (st[0] == ST_NOTFOUND && st[1] == ST_NOTFOUND) {
         disk_error_set(
             e,
-            "%s: no data here; in a new cluster run: holdfastctl data init; if it was "
-            "a member: not data init, see REPLACING in holdfast-cluster(7)",
+            "%s: no data here. For a new cluster, run: holdfastctl data init. If this "
+            "node was a member, do not run it and see REPLACING in holdfast-cluster(7)",
             d->dir);
         return ST_NOTFOUND;
     }
     if (st[0] != ST_OK && st[1] != ST_OK) {
-        disk_error_set(e, "%s/%s and %s/%s: both damaged", d->dir, meta_name[0], d->dir,
-                       meta_name[1]);
+        disk_error_set(e, "%s/%s and %s/%s: both copies are damaged", d->dir,
+                       meta_name[0], d->dir, meta_name[1]);
         disk_error_set_location(e, "", meta_name[0], 0);
         e->is_final = true;
         return ST_CORRUPT;
@@ -103,7 +105,7 @@ disk_check_owner(struct disk *d, const struct disk_options *o, struct disk_error
     return ST_OK;
 }
 
-/* A copy that was lost is made again here. */
+/* Opens a copy, and recreates it if it is missing. */
 static int
 open_meta(struct disk *d, int i)
 {
@@ -149,18 +151,19 @@ disk_read_boot(struct disk *d, const char *boot_id, struct disk_error *e)
         }
         is_known = st == ST_OK;
     }
-    /* Not readable: as careful as after a crash. */
+    /* Treat an unreadable boot file as a machine crash. */
     if (!is_known)
         d->boot = (struct disk_boot){.is_crashed = true};
     else if (!d->boot.is_clean && strcmp(d->boot.boot_id, boot_id) != 0)
         d->boot.is_crashed = true;
     if (d->meta.rejoin != DISK_REJOIN_NONE)
-        d->boot.is_crashed = true; /* so that an older version is gated, too */
+        /* This makes an older version start in the recovering state, too. */
+        d->boot.is_crashed = true;
     return ST_OK;
 }
 
-/* No room for another file beside it. Torn it is as good as none: the next start is as
- * careful as after a crash. */
+/* Overwrites a file in place when the disk is too full for a temporary file. A torn
+ * boot file is safe, because the next start treats it as a machine crash. */
 static enum status
 overwrite(struct disk *d, const char *name, const uint8_t *bytes, size_t size)
 {

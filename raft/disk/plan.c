@@ -1,5 +1,6 @@
-/* The operations of struct rlog_disk on the real disk. The core thread decides where
- * every record goes (segment, offset) and what is removed; the threads only do it. */
+/* Implements the operations of struct rlog_disk for a data directory. The core thread
+ * assigns the segment and offset of every record and selects the files to delete. The
+ * disk threads only execute those decisions. */
 #include "raft/disk/internal.h"
 
 #include "base/log.h"
@@ -58,23 +59,23 @@ rotate(struct disk *d)
 }
 
 void
-disk_set_location(struct disk *d, uint64_t index, const struct disk_location *place)
+disk_set_location(struct disk *d, uint64_t index, const struct disk_location *location)
 {
     assert(index >= d->first && index <= d->last + 1);
     if (index - d->first > d->locations_mask) {
         uint64_t mask = d->locations_mask * 2 + 1;
-        struct disk_location *places = mem_calloc(mask + 1, sizeof *places);
+        struct disk_location *locations = mem_calloc(mask + 1, sizeof *locations);
         for (uint64_t i = d->first; i < index; i++)
-            places[i & mask] = d->locations[i & d->locations_mask];
+            locations[i & mask] = d->locations[i & d->locations_mask];
         mem_free(d->locations);
-        d->locations = places;
+        d->locations = locations;
         d->locations_mask = mask;
     }
-    d->locations[index & d->locations_mask] = *place;
+    d->locations[index & d->locations_mask] = *location;
     d->last = index;
 }
 
-/* How many of entries go into the present segment now. */
+/* Returns the number of entries that fit in the current segment and in one job. */
 static uint32_t
 count_fitting(const struct disk *d, const struct rlog_entry *entries, uint32_t count)
 {
@@ -82,7 +83,7 @@ count_fitting(const struct disk *d, const struct rlog_entry *entries, uint32_t c
     uint32_t n = 0;
     for (; n < count && n < RECORDS_PER_JOB; n++) {
         uint64_t end = offset + record_bytes(entries[n].size);
-        /* A record larger than a segment has one for itself. */
+        /* A record that is larger than a segment gets its own segment. */
         if (end > d->segment_bytes && offset != SEGMENT_HEADER_BYTES)
             break;
         offset = end;
@@ -100,7 +101,7 @@ post_append(struct disk *d, const struct rlog_entry *entries, uint32_t count)
     for (uint32_t i = 0; i < count; i++) {
         const struct rlog_entry *e = &entries[i];
         struct disk_record *r = &job->records[i];
-        struct disk_location place = {segment->number, (uint32_t)d->offset, e->size};
+        struct disk_location location = {segment->number, (uint32_t)d->offset, e->size};
         d->position++;
         job->has_unsynced = job->has_unsynced || !e->is_sync;
         struct record_header header = {
@@ -117,7 +118,7 @@ post_append(struct disk *d, const struct rlog_entry *entries, uint32_t count)
         r->blob = e->size == 0 ? NULL : blob_get(e->blob);
         r->offset = e->offset;
         r->size = e->size;
-        disk_set_location(d, e->index, &place);
+        disk_set_location(d, e->index, &location);
         d->offset += record_bytes(e->size);
     }
     job->bytes = d->offset - job->offset;
@@ -174,7 +175,7 @@ op_trim(void *ctx, uint64_t keep_first)
         disk_forget_fds(d);
 }
 
-/* ---- snapshots ---- */
+/* ---- Snapshots ---- */
 
 static struct disk_job *
 snapshot_job(struct disk *d, enum disk_job_kind kind, bool is_incoming)
@@ -291,7 +292,8 @@ op_incoming_install(void *ctx)
     }
     job->meta = copy_meta(&d->incoming);
     disk_post(&d->writer, job);
-    /* After it: now the writer waits for none of these. */
+    /* Post this after JOB_INSTALL, when the writer no longer waits for any of these
+     * segments. */
     job = disk_job_new(JOB_FORGET, 0);
     job->segment = d->next_segment;
     disk_post(&d->background, job);
@@ -334,7 +336,8 @@ static void
 op_recovery_done(void *ctx)
 {
     struct disk *d = ctx;
-    /* Not written, here and below: the next start is gated for nothing, that is all. */
+    /* If either write below fails, the only effect is an unnecessary recovery at the
+     * next start. */
     if (d->meta.rejoin != DISK_REJOIN_NONE) {
         enum disk_rejoin was = d->meta.rejoin;
         d->meta.rejoin = DISK_REJOIN_NONE;

@@ -1,15 +1,18 @@
-/* Setting a damaged log aside, so that the node can come back as one that has lost
- * everything and knows it (GATE_STRICT).
+/* Quarantines a corrupt log, so that the node can rejoin with the knowledge that it has
+ * lost all its entries (GATE_STRICT).
  *
- *   1  quarantine/ is made, with why, and copies of boot and meta
- *   2  meta: moving                 from here on every open finishes it
- *   3  log and snapshots go into quarantine/
- *   4  quarantine/ becomes quarantine-DATE/
- *   5  an empty log, empty snapshots, boot as after a crash of the machine
- *   6  meta: waiting                until the restart gate opens
+ * 1. Create quarantine/ with the reason and copies of the boot and meta files.
+ * 2. Record DISK_REJOIN_MOVING in meta. From then on, every start completes the
+ *    remaining steps.
+ * 3. Move the log and snapshots into quarantine/.
+ * 4. Rename quarantine/ to quarantine-DATE/.
+ * 5. Create empty log and snapshot directories, and a boot file that records a machine
+ *    crash.
+ * 6. Record DISK_REJOIN_WAITING in meta, which stays until recovery ends.
  *
- * Each step is durable before the next and can be repeated: a file that is not where
- * it was is where it belongs. Term and vote stay in meta. Nothing is removed. */
+ * Each step is idempotent and is durable before the next begins. A file that is missing
+ * from its source has already been moved. The term and vote stay in meta, and nothing
+ * is deleted. */
 #include "raft/disk/internal.h"
 
 #include "base/version.h"
@@ -24,7 +27,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define SMALL_FILE_BYTES 4096 /* of those that are copied */
+#define SMALL_FILE_BYTES 4096 /* The maximum size of a copied file. */
 #define SUFFIX_MAX       99
 #define HOUR_SECS        3600
 
@@ -35,7 +38,7 @@ static enum status
 fail(struct disk *d, struct disk_error *e, const char *what)
 {
     enum status st = disk_errno_status(errno);
-    disk_error_set(e, "%s: setting the log aside: %s: %s", d->dir, what,
+    disk_error_set(e, "%s: cannot quarantine the log: %s: %s", d->dir, what,
                    strerror(errno));
     return st;
 }
@@ -47,14 +50,15 @@ exists(int dir_fd, const char *name)
     return fstatat(dir_fd, name, &stat, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
-/* "quarantine-20261130T120000Z" and, when that was taken, "-2" and so on after it. */
+/* A name has the form "quarantine-20261130T120000Z", with a suffix such as "-2" if that
+ * name was in use. */
 bool
 disk_quarantine_parse(const char *name, int64_t *ret_time)
 {
     struct tm tm = {0};
     if (strncmp(name, "quarantine-", 11) != 0)
         return false;
-    const char *end = strptime(name + 6, "%Y%m%dT%H%M%SZ", &tm);
+    const char *end = strptime(name + 11, "%Y%m%dT%H%M%SZ", &tm);
     if (end == NULL || (*end != 0 && *end != '-'))
         return false;
     *ret_time = timegm(&tm);
@@ -69,7 +73,8 @@ now_utc(void)
     return *gmtime_r(&now, &tm);
 }
 
-/* How many there are: all, and of the last hour; the first and the last name. */
+/* The number of quarantines in total and in the last hour, with the oldest and newest
+ * names. */
 struct quarantines {
     unsigned count;
     unsigned recent;
@@ -114,15 +119,15 @@ disk_check_quarantines(struct disk *d, bool is_hourly, struct disk_error *e)
         return fail(d, e, "listing");
     if (a.count >= DISK_QUARANTINES_MAX) {
         disk_error_set(e,
-                       "%s: %u logs were set aside already, %s to %s: move away those "
-                       "that are not needed",
+                       "%s: %u logs are already quarantined, from %s to %s: remove the "
+                       "directories that you no longer need",
                        d->dir, a.count, a.first, a.last);
         return ST_RANGE;
     }
     if (is_hourly && a.recent >= DISK_QUARANTINES_PER_HOUR) {
         disk_error_set(e,
-                       "%s: %u logs were set aside within an hour, the last one is %s: "
-                       "is the disk sound?",
+                       "%s: %u logs were quarantined within an hour, most recently in "
+                       "%s: check the disk for faults",
                        d->dir, a.recent, a.last);
         return ST_AGAIN;
     }
@@ -141,7 +146,8 @@ copy_small(struct disk *d, int to_fd, const char *name)
         (void)disk_replace_file(&d->sys, to_fd, name, bytes, (size_t)size);
 }
 
-/* For people. On a full disk it goes without: the log line has said it, too. */
+/* Writes the reason and copies the small files for operators. Failures such as a full
+ * disk are ignored, because the reason is also logged. */
 static void
 write_reason(struct disk *d, int to_fd, const char *reason)
 {
@@ -150,7 +156,7 @@ write_reason(struct disk *d, int to_fd, const char *reason)
     struct tm tm = now_utc();
     strftime(date, sizeof date, "%Y-%m-%dT%H:%M:%SZ", &tm);
     int size = snprintf(text, sizeof text,
-                        "This log was set aside; the node went on without it.\n"
+                        "This log was quarantined, and the node continued without it.\n"
                         "date: %s\nnode: %" PRIu64 "\nversion: %s\nreason: %.640s\n",
                         date, d->node_id, version_text(), reason);
     (void)disk_replace_file(&d->sys, to_fd, "reason", text, (size_t)size);
@@ -158,7 +164,6 @@ write_reason(struct disk *d, int to_fd, const char *reason)
         copy_small(d, to_fd, copied[i]);
 }
 
-/* A name by date that is not taken. */
 enum status
 disk_name_quarantine(struct disk *d,
                      char ret_name[DISK_QUARANTINE_NAME_BYTES],
@@ -177,7 +182,7 @@ disk_name_quarantine(struct disk *d,
     return ST_OK;
 }
 
-/* Steps 3 and 4. */
+/* Performs steps 3 and 4. */
 static enum status
 move_away(struct disk *d,
           char ret_name[DISK_QUARANTINE_NAME_BYTES],
@@ -185,14 +190,14 @@ move_away(struct disk *d,
 {
     int fd = openat(d->dir_fd, "quarantine", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0 && errno == ENOENT)
-        return ST_OK; /* it has its name already */
+        return ST_OK; /* The directory was already renamed. */
     if (fd < 0)
         return fail(d, e, "quarantine");
     int rv = 0;
     for (size_t i = 0; rv == 0 && i < sizeof moved / sizeof moved[0]; i++) {
         rv = d->sys.renameat(d->dir_fd, moved[i], fd, moved[i]);
         if (rv != 0 && errno == ENOENT)
-            rv = 0; /* moved already */
+            rv = 0; /* The directory was already moved. */
     }
     if (rv == 0)
         rv = d->sys.fsync(fd);
@@ -224,9 +229,10 @@ disk_finish_quarantine(struct disk *d,
     return ST_OK;
 }
 
-/* Step 1. An "quarantine" that holds a log already is not ours to fill. */
+/* Performs step 1. An existing "quarantine" directory that contains a log is renamed
+ * first and is not reused. */
 enum status
-disk_make_quarantine(struct disk *d, const char *reason, struct disk_error *e)
+disk_create_quarantine(struct disk *d, const char *reason, struct disk_error *e)
 {
     char name[DISK_QUARANTINE_NAME_BYTES];
     enum status st = ST_OK;
@@ -266,7 +272,7 @@ quarantine(struct disk *d,
     if (st == ST_OK && d->meta.rejoin != DISK_REJOIN_MOVING) {
         st = disk_check_quarantines(d, true, e);
         if (st == ST_OK)
-            st = disk_make_quarantine(d, reason, e);
+            st = disk_create_quarantine(d, reason, e);
         d->meta.rejoin = DISK_REJOIN_MOVING;
         if (st == ST_OK && disk_write_meta(d) != ST_OK)
             st = fail(d, e, "meta");

@@ -1,5 +1,4 @@
-/* Reading entries and snapshot images, on the core thread: one record or one chunk at a
- * time, checked. */
+/* Reads and verifies one record or one snapshot chunk at a time, on the core thread. */
 #include "raft/disk/internal.h"
 
 #include "base/crc32c.h"
@@ -21,7 +20,7 @@ disk_forget_fds(struct disk *d)
     d->read_segment = 0;
 }
 
-/* Remembers where, for whoever stops because of it. */
+/* Records the location of the corruption for disk_damage(), and returns ST_CORRUPT. */
 static enum status
 damaged(struct disk *d,
         const char *dir,
@@ -60,39 +59,40 @@ disk_read_entry(void *ctx, uint64_t index, struct rlog_entry *ret_entry)
     struct record_header h;
     if (index < d->first || index > d->last)
         return ST_CORRUPT;
-    const struct disk_location *place = &d->locations[index & d->locations_mask];
-    const struct disk_segment *segment = find_segment(d, place->segment);
-    disk_segment_name(place->segment, name);
-    if (d->read_fd < 0 || d->read_segment != place->segment) {
+    const struct disk_location *location = &d->locations[index & d->locations_mask];
+    const struct disk_segment *segment = find_segment(d, location->segment);
+    disk_segment_name(location->segment, name);
+    if (d->read_fd < 0 || d->read_segment != location->segment) {
         disk_forget_fds(d);
         d->read_fd = openat(d->log_fd, name, O_RDONLY | O_CLOEXEC);
-        d->read_segment = place->segment;
+        d->read_segment = location->segment;
         if (d->read_fd < 0)
             return ST_IO;
     }
-    int rv = disk_read_at(d->read_fd, header, sizeof header, place->offset);
+    int rv = disk_read_at(d->read_fd, header, sizeof header, location->offset);
     if (rv < 0)
         return ST_IO;
     if (rv > 0 || !record_header_get(header, segment->salt, &h) || h.index != index ||
-        h.size != place->size)
-        return damaged(d, "log", name, place->offset, "damaged head of a record");
+        h.size != location->size)
+        return damaged(d, "log", name, location->offset, "damaged record header");
     struct blob *blob = h.size == 0 ? NULL : blob_new(h.size);
     if (blob != NULL)
         rv = disk_read_at(d->read_fd, blob->data, h.size,
-                          place->offset + DISK_RECORD_HEADER_BYTES);
+                          location->offset + DISK_RECORD_HEADER_BYTES);
     uint32_t crc = rv != 0 || blob == NULL ? 0 : crc32c(0, blob->data, h.size);
     if (rv != 0 ||
-        (crc != h.crc && !disk_is_salvaged(d, place->segment, place->offset))) {
+        (crc != h.crc && !disk_is_salvaged(d, location->segment, location->offset))) {
         blob_put(blob);
         return rv < 0 ? ST_IO
-                      : damaged(d, "log", name, place->offset, "damaged record");
+                      : damaged(d, "log", name, location->offset, "damaged record");
     }
     *ret_entry = (struct rlog_entry){
         .index = index,
         .term = h.term,
         .type = (enum rlog_type)h.type,
         .is_sync = h.is_sync,
-        .crc = crc, /* of what is there, when it was salvaged */
+        /* For a salvaged record, this is the checksum of the corrupt payload. */
+        .crc = crc,
         .blob = blob,
         .size = h.size,
     };
@@ -121,7 +121,7 @@ disk_add_snapshot(struct disk *d, const struct rlog_snapshot_meta *meta)
     struct disk_snapshot *snapshot = disk_snapshot_find(d, meta->index);
     if (snapshot == NULL)
         snapshot = disk_snapshot_find(d, 0);
-    /* As many as there are peers can be held, and the newest: there is room. */
+    /* The array is large enough for one snapshot per peer plus the newest. */
     assert(snapshot != NULL);
     if (snapshot->meta.index != 0 && snapshot->fd >= 0)
         close(snapshot->fd);
@@ -150,7 +150,7 @@ disk_reap_snapshots(struct disk *d)
     }
 }
 
-/* The chunk with its checksum, kept until another is read. */
+/* Loads and verifies a chunk, which stays cached until another chunk is read. */
 static enum status
 load_chunk(struct disk *d, struct disk_snapshot *snapshot, uint64_t chunk)
 {

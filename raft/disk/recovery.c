@@ -1,5 +1,6 @@
-/* Opening: the snapshots that are there, and what is changed once everything is known
- * to be good: the torn tail cut, everything found synced, leftovers removed, R9. */
+/* Finds the snapshots at startup and checks that the log continues the newest (R9).
+ * After all checks have passed, it truncates a torn tail, fsyncs the log and deletes
+ * leftover files. */
 #include "raft/disk/internal.h"
 
 #include "base/crc32c.h"
@@ -50,7 +51,6 @@ disk_check_snapshot(struct disk *d, const char *name, struct rlog_snapshot_meta 
     return ST_OK;
 }
 
-/* Every chunk, and the whole. ST_CORRUPT with the offset. */
 enum status
 disk_verify_snapshot(struct disk *d,
                      const char *name,
@@ -85,7 +85,6 @@ disk_verify_snapshot(struct disk *d,
     return st == ST_OK && crc != meta->crc ? ST_CORRUPT : st;
 }
 
-/* Their names, the newest first. */
 unsigned
 disk_list_snapshots(struct disk *d, char names[DISK_SNAPSHOTS_MAX][DISK_NAME_MAX])
 {
@@ -114,7 +113,8 @@ disk_list_snapshots(struct disk *d, char names[DISK_SNAPSHOTS_MAX][DISK_NAME_MAX
     return count;
 }
 
-/* The newest must be good; older ones only wait to be removed. */
+/* Only the newest snapshot must be valid. Older snapshots are only waiting for
+ * deletion. */
 enum status
 disk_find_snapshots(struct disk *d, struct disk_error *e)
 {
@@ -134,7 +134,7 @@ disk_find_snapshots(struct disk *d, struct disk_error *e)
         struct rlog_snapshot_meta meta;
         if (!disk_snapshot_parse(entry->d_name, &index, &term))
             continue;
-        /* Names in hexadecimal of one length: text order is index order. */
+        /* The names have fixed-width hexadecimal numbers, so they sort by index. */
         if (strcmp(entry->d_name, newest) > 0)
             memcpy(newest, entry->d_name, 39);
         if (count < DISK_SNAPSHOTS_MAX / 2 &&
@@ -151,7 +151,7 @@ disk_find_snapshots(struct disk *d, struct disk_error *e)
     if (st != ST_OK) {
         disk_error_set(e, "%s/snapshots/%s: %s", d->dir, newest,
                        st == ST_VERSION ? "written by a newer version"
-                                        : "at 0: damaged head, or not its size");
+                                        : "at 0: damaged header or wrong file size");
         disk_error_set_location(e, "snapshots", newest, 0);
         return st;
     }
@@ -176,18 +176,19 @@ hole(struct disk *d, struct disk_error *e, const char *what)
     return ST_CORRUPT;
 }
 
-/* R9: the log must hold the snapshot's last entry or begin right after it. A log that
- * ends before it, or has another entry there, is what an install left. One that
- * begins later has a hole: a snapshot is missing. */
+/* R9: the log must contain the snapshot's last entry or start directly after it. A log
+ * that ends earlier, or has a different entry at that index, is left over from a
+ * snapshot installation. A log that starts later has a gap, because a snapshot is
+ * missing. */
 enum status
-disk_check_joined(struct disk *d,
-                  const struct disk_scan *s,
-                  bool *ret_discard,
-                  struct disk_error *e)
+disk_check_continuity(struct disk *d,
+                      const struct disk_scan *s,
+                      bool *ret_discard,
+                      struct disk_error *e)
 {
     *ret_discard = false;
     if (s->has_record && s->entries[s->count - 1].term > d->meta.term) {
-        (void)hole(d, e, "an entry's term is above that of the meta files");
+        (void)hole(d, e, "an entry has a newer term than the meta files");
         disk_error_set_location(e, "", "meta-1", 0);
         return ST_CORRUPT;
     }
@@ -196,9 +197,10 @@ disk_check_joined(struct disk *d,
         if (!s->has_record && d->meta.rejoin != DISK_REJOIN_NONE)
             return ST_OK;
         if (!s->has_record)
-            return hole(d, e, "it is empty, and there is no snapshot");
+            return hole(d, e, "the log is empty, and there is no snapshot");
         if (s->first != 1 || s->entries[0].type != RLOG_CHANGE)
-            return hole(d, e, "it does not begin at entry 1, and there is no snapshot");
+            return hole(d, e,
+                        "the log does not begin at entry 1, and there is no snapshot");
         return ST_OK;
     }
     if (!s->has_record)
@@ -220,7 +222,8 @@ remove_segment(struct disk *d, uint64_t number)
     return fsync(d->log_fd);
 }
 
-/* The last segment with records: cut after the last whole one, and synced. */
+/* Truncates the last segment that has records after its last intact record, and fsyncs
+ * it. */
 static int
 settle_tail(struct disk *d, struct disk_scan *s)
 {
@@ -261,7 +264,7 @@ settle_segments(struct disk *d, struct disk_scan *s, bool is_discarded)
 }
 
 static void
-take_entries(struct disk *d, const struct disk_scan *s, bool is_discarded)
+fill_found(struct disk *d, const struct disk_scan *s, bool is_discarded)
 {
     struct rlog_found *f = &d->rlog.found;
     f->first_index = f->snapshot.index + 1;
@@ -285,10 +288,13 @@ take_entries(struct disk *d, const struct disk_scan *s, bool is_discarded)
     f->vote = d->meta.vote;
 }
 
-/* What a killed process was about to write was cut off, or damaged: it may have been
- * acknowledged. As after a crash of the machine, the gate makes that good. */
+/* After a process crash, an apparently torn tail may be a corrupt record that was
+ * acknowledged. The node therefore starts in the recovering state, as after a machine
+ * crash. */
 static enum status
-note_torn(struct disk *d, const struct disk_scan *s, struct disk_error *e)
+require_recovery_if_torn(struct disk *d,
+                         const struct disk_scan *s,
+                         struct disk_error *e)
 {
     if (!s->is_torn || d->boot.is_clean || d->boot.is_crashed)
         return ST_OK;
@@ -297,17 +303,17 @@ note_torn(struct disk *d, const struct disk_scan *s, struct disk_error *e)
 }
 
 enum status
-disk_settle_found(struct disk *d, struct disk_scan *s, struct disk_error *e)
+disk_finish_recovery(struct disk *d, struct disk_scan *s, struct disk_error *e)
 {
     bool is_discarded = false;
-    enum status st = disk_check_joined(d, s, &is_discarded, e);
+    enum status st = disk_check_continuity(d, s, &is_discarded, e);
     if (st == ST_CORRUPT)
         e->members = s->members.count > 0 ? s->members : d->rlog.found.snapshot.members;
     if (st == ST_OK)
-        st = note_torn(d, s, e);
+        st = require_recovery_if_torn(d, s, e);
     if (st != ST_OK)
         return st;
-    /* From here on it is known to be good, and changes. */
+    /* All checks have passed, so the directory may now be modified. */
     unlinkat(d->log_fd, "next.tmp", 0);
     unlinkat(d->snap_fd, disk_temporary_name(false), 0);
     unlinkat(d->snap_fd, disk_temporary_name(true), 0);
@@ -318,7 +324,7 @@ disk_settle_found(struct disk *d, struct disk_scan *s, struct disk_error *e)
                   s->first, s->first + s->count - 1, d->rlog.found.snapshot.index);
     if (settle_segments(d, s, is_discarded) != 0)
         return fail(d, e, "log");
-    take_entries(d, s, is_discarded);
+    fill_found(d, s, is_discarded);
     d->number_base = s->number;
     d->next_segment =
         s->segment_count == 0 ? 1 : s->segments[s->segment_count - 1].number + 1;

@@ -1,15 +1,19 @@
-/* The reserve: files of a segment's size that are allocated while there is room, so
- * that the log goes on for a while when there is none: acks, deletes, elections, and
- * the snapshot that lets go of old segments. And the watch over the room there is.
+/* Maintains the disk reserve and monitors the free space.
  *
- * A segment that cannot be made becomes one of these files by renaming it: nobody else
- * can take the room in between. A snapshot gets the room of one that is removed.
+ * The reserve consists of segment-sized files that are allocated while space is
+ * available. When the disk is full, they let the log continue with acks, deletes and
+ * elections. They also provide space for the snapshot that releases old segments.
  *
- * The disk counts as full when the segment after the next one would have to come out of
- * the reserve, or something came out of it already. That is over when the reserve is
- * whole again and there is room for two segments, so that it does not flap.
+ * If a segment cannot be created, a reserve file is renamed to become that segment, so
+ * no other process can claim the space in between. For a snapshot, a reserve file is
+ * deleted.
  *
- * Open uses it before the threads run; from then on it is the helper thread's. */
+ * The disk counts as full if the reserve has been used, or if the segment after the
+ * next would need it. To avoid flapping, that state ends only when the reserve is
+ * complete and there is space for two segments.
+ *
+ * disk_open() uses the reserve before the threads start. Afterwards, only the
+ * background thread uses it. */
 #include "raft/disk/internal.h"
 
 #include <errno.h>
@@ -19,11 +23,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define SMALL_DISK_BYTES  (UINT64_C(1) << 30)
-#define SEGMENT_MIN_BYTES (1u << 20)
-#define PART_OF_DISK      8 /* a segment is at most such a part of the file system */
-#define MANY              4
-#define FEW               1 /* on a small file system */
+#define SMALL_DISK_BYTES      (UINT64_C(1) << 30)
+#define SEGMENT_MIN_BYTES     (1u << 20)
+/* At least this many segments must fit in the file system. */
+#define SEGMENTS_PER_DISK_MIN 8
+#define RESERVE_FILES_MAX     4
+#define RESERVE_FILES_MIN     1 /* The number of reserve files on a small file system. */
 
 static void
 name_of(uint32_t i, char out[DISK_NAME_MAX])
@@ -31,7 +36,7 @@ name_of(uint32_t i, char out[DISK_NAME_MAX])
     snprintf(out, DISK_NAME_MAX, "reserve-%u", i + 1);
 }
 
-/* UINT64_MAX when it cannot be told. */
+/* Returns the free disk space in bytes, or UINT64_MAX if it is unknown. */
 static uint64_t
 free_bytes(const struct disk *d)
 {
@@ -42,7 +47,7 @@ free_bytes(const struct disk *d)
 }
 
 static void
-note_reserve(struct disk *d)
+update_reserve_bytes(struct disk *d)
 {
     uint64_t count = (uint64_t)__builtin_popcount(d->reserve);
     atomic_store(&d->reserve_bytes, count * d->segment_bytes);
@@ -54,18 +59,18 @@ disk_reserve_open(struct disk *d, bool is_size_free)
     struct statvfs s;
     struct stat stat;
     char name[DISK_NAME_MAX];
-    d->reserve_want = MANY;
+    d->reserve_want = RESERVE_FILES_MAX;
     if (d->sys.fstatvfs(d->dir_fd, &s) == 0) {
         uint64_t total = (uint64_t)s.f_blocks * s.f_frsize;
         if (total < SMALL_DISK_BYTES)
-            d->reserve_want = FEW;
+            d->reserve_want = RESERVE_FILES_MIN;
         while (is_size_free && d->segment_bytes > SEGMENT_MIN_BYTES &&
-               d->segment_bytes > total / PART_OF_DISK)
+               d->segment_bytes > total / SEGMENTS_PER_DISK_MIN)
             d->segment_bytes /= 2;
         d->capacity_bytes = total;
     }
     d->reserve = 0;
-    for (uint32_t i = 0; i < MANY; i++) {
+    for (uint32_t i = 0; i < RESERVE_FILES_MAX; i++) {
         name_of(i, name);
         if (fstatat(d->dir_fd, name, &stat, AT_SYMLINK_NOFOLLOW) != 0)
             continue;
@@ -75,17 +80,18 @@ disk_reserve_open(struct disk *d, bool is_size_free)
         else
             unlinkat(d->dir_fd, name, 0);
     }
-    note_reserve(d);
+    update_reserve_bytes(d);
 }
 
-/* Takes one out of the count; false: none is left. */
+/* Removes one file from the reserve's bitmap and returns its name. Returns false if
+ * none is left. */
 static bool
-take(struct disk *d, char name[DISK_NAME_MAX])
+pop_reserve_file(struct disk *d, char name[DISK_NAME_MAX])
 {
-    for (uint32_t i = 0; i < MANY; i++)
+    for (uint32_t i = 0; i < RESERVE_FILES_MAX; i++)
         if ((d->reserve & 1u << i) != 0) {
             d->reserve &= ~(1u << i);
-            note_reserve(d);
+            update_reserve_bytes(d);
             name_of(i, name);
             return true;
         }
@@ -96,7 +102,7 @@ int
 disk_reserve_segment(struct disk *d, const struct segment_header *header)
 {
     char name[DISK_NAME_MAX];
-    if (!take(d, name)) {
+    if (!pop_reserve_file(d, name)) {
         errno = ENOSPC;
         return -1;
     }
@@ -110,14 +116,14 @@ bool
 disk_reserve_release(struct disk *d)
 {
     char name[DISK_NAME_MAX];
-    if (!take(d, name))
+    if (!pop_reserve_file(d, name))
         return false;
     atomic_store(&d->is_full, true);
     unlinkat(d->dir_fd, name, 0);
-    return fsync(d->dir_fd) == 0; /* the room is there from now on */
+    return fsync(d->dir_fd) == 0; /* The fsync makes the space available. */
 }
 
-/* For a file system that cannot allocate. */
+/* Allocates space by writing zeros, for file systems without fallocate. */
 static int
 write_zeros(int fd, uint64_t bytes)
 {
@@ -133,7 +139,7 @@ write_zeros(int fd, uint64_t bytes)
 }
 
 static int
-make_one(struct disk *d, uint32_t i)
+create_reserve_file(struct disk *d, uint32_t i)
 {
     char name[DISK_NAME_MAX];
     name_of(i, name);
@@ -156,7 +162,8 @@ make_one(struct disk *d, uint32_t i)
     return rv;
 }
 
-/* False: it is not whole. */
+/* Creates the missing reserve files. Returns false if the reserve is still
+ * incomplete. */
 static bool
 refill(struct disk *d)
 {
@@ -165,13 +172,13 @@ refill(struct disk *d)
             continue;
         if (free_bytes(d) < d->segment_bytes)
             return false;
-        if (make_one(d, i) != 0) {
+        if (create_reserve_file(d, i) != 0) {
             if (disk_errno_status(errno) != ST_FULL)
-                disk_report_failure(d, "making the reserve", errno);
+                disk_report_failure(d, "creating the disk reserve", errno);
             return false;
         }
         d->reserve |= 1u << i;
-        note_reserve(d);
+        update_reserve_bytes(d);
     }
     return true;
 }
@@ -179,13 +186,14 @@ refill(struct disk *d)
 void
 disk_reserve_refill(struct disk *d, bool is_log_waiting)
 {
-    bool is_starved = atomic_load(&d->is_starved); /* the writer, in a write */
+    /* True if a write of the log is waiting for space. */
+    bool is_starved = atomic_load(&d->is_starved);
     if (is_starved && free_bytes(d) < d->segment_bytes)
         (void)disk_reserve_release(d);
-    /* What room there is belongs to the log first. */
+    /* The log has priority over the reserve for free space. */
     bool is_complete = !is_starved && !is_log_waiting && refill(d);
     uint64_t min = d->segment_bytes * (atomic_load(&d->is_full) ? 2 : 1);
-    uint64_t room = free_bytes(d);
-    atomic_store(&d->free_bytes, room);
-    atomic_store(&d->is_full, !is_complete || room < min);
+    uint64_t available = free_bytes(d);
+    atomic_store(&d->free_bytes, available);
+    atomic_store(&d->is_full, !is_complete || available < min);
 }

@@ -1,23 +1,23 @@
-/* What is in the segments at open. Changes nothing.
+/* Scans the log segments at startup without changing them.
  *
- * The records of all segments are one numbered stream. Reading stops at the first bad
- * one. It is a torn tail, to be cut there, when nothing says that it had been synced;
- * else it is damage, and the node refuses. What can say so:
+ * The records of all segments form one numbered stream, and the scan stops at the first
+ * invalid record. If there is evidence that the record was synced, it is corrupt and
+ * the node refuses to open the log. Otherwise it is a torn tail, which will be
+ * truncated. The evidence can be any of these:
+ * - An earlier or later record or sync marker whose synced number includes the record.
+ * - A later segment with records, because a segment is synced before the next is used.
+ * - The record number of a clean stop in the boot file.
+ * - If the machine has not crashed, an intact later record or the last byte of the
+ *   record's payload. A killed process leaves only a prefix of its writes.
  *
- *   - a record or mark, before or after it, whose synced number reaches it
- *   - a later segment with records (a segment is synced before the next is begun)
- *   - the clean-stop mark of the boot file
- *   - without a crash of the machine: any whole record after it, or the last byte of
- *     its own payload (a killed process leaves a beginning of what it wrote)
+ * Record numbers have no gaps. Invalid bytes after the last record of a segment are
+ * therefore harmless if the next segment continues with the next number.
  *
- * Numbers have no gaps: something bad after the last record of a segment is nothing
- * when the next segment goes on with the next number.
+ * A segment file is complete and synced before it is renamed, so an invalid segment
+ * header is corruption. The exception is an empty, preallocated segment at the end.
  *
- * A segment's file is made whole and synced before it gets its name, so a bad segment
- * head is damage; but not that of an empty segment at the end, made ahead.
- *
- * Where there is no other member, a record whose payload is damaged counts all the same
- * when salvage_cb says that only bodies of messages are. */
+ * In a cluster with only one member, a record with a corrupt payload is accepted if
+ * salvage_cb finds that only message bodies are affected. */
 #include "raft/disk/internal.h"
 
 #include "base/crc32c.h"
@@ -34,7 +34,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* No file of ours is larger; more is not ours to read into memory. */
+/* Holdfast never writes a larger segment, so a larger file is not loaded into
+ * memory. */
 #define SEGMENT_BYTES_MAX (1u << 30)
 
 void
@@ -59,7 +60,7 @@ corrupt(struct disk *d,
     return ST_CORRUPT;
 }
 
-/* The same, of a record. */
+/* Reports corruption like corrupt(), and stores the record's location for salvage(). */
 static enum status
 bad_record(struct disk *d,
            struct disk_scan *s,
@@ -83,7 +84,7 @@ compare_segments(const void *a, const void *b)
 }
 
 static bool
-is_passed_over(const struct disk *d, uint64_t number)
+is_skipped(const struct disk *d, uint64_t number)
 {
     if (number < d->scan_from)
         return true;
@@ -106,7 +107,7 @@ disk_list_segments(struct disk *d, struct disk_scan *s, struct disk_error *e)
     const struct dirent *entry;
     while ((entry = readdir(dir)) != NULL) {
         uint64_t number;
-        if (!disk_segment_parse(entry->d_name, &number) || is_passed_over(d, number))
+        if (!disk_segment_parse(entry->d_name, &number) || is_skipped(d, number))
             continue;
         if (s->segment_count == capacity) {
             capacity = capacity == 0 ? 16 : capacity * 2;
@@ -120,7 +121,6 @@ disk_list_segments(struct disk *d, struct disk_scan *s, struct disk_error *e)
     return ST_OK;
 }
 
-/* The whole file; the caller frees. */
 enum status
 disk_load_segment(struct disk *d,
                   struct disk_segment *segment,
@@ -139,7 +139,7 @@ disk_load_segment(struct disk *d,
     }
     if (stat.st_size < SEGMENT_HEADER_BYTES || stat.st_size > SEGMENT_BYTES_MAX) {
         close(fd);
-        return corrupt(d, e, segment->number, 0, "not the size of a segment");
+        return corrupt(d, e, segment->number, 0, "invalid segment size");
     }
     size_t size = (size_t)stat.st_size;
     uint8_t *bytes = mem_try_alloc(size);
@@ -153,7 +153,8 @@ disk_load_segment(struct disk *d,
     close(fd);
     if (rv != 0) {
         disk_error_set(e, "%s/log/%s: %s", d->dir, name,
-                       rv < 0 ? strerror(errno) : "became shorter");
+                       rv < 0 ? strerror(errno)
+                              : "the file was truncated while it was being read");
         mem_free(bytes);
         return ST_IO;
     }
@@ -177,7 +178,7 @@ disk_check_segment(struct disk *d,
         return st;
     }
     if (st != ST_OK || header.number != segment->number)
-        return corrupt(d, e, segment->number, 0, "damaged segment head");
+        return corrupt(d, e, segment->number, 0, "damaged segment header");
     if (header.cluster != d->cluster || header.node_id != d->node_id) {
         corrupt(d, e, segment->number, 0, "belongs to another node or cluster");
         return ST_DENIED;
@@ -239,56 +240,59 @@ add_entry(struct disk_scan *s,
     };
 }
 
-/* The newest, committed or not: for whoever must know whether others can help. */
+/* Stores the newest configuration, committed or not. Callers use it to decide whether
+ * other nodes can restore the data. */
 static void
-note_members(struct disk_scan *s, const uint8_t *payload, uint32_t size)
+record_members(struct disk_scan *s, const uint8_t *payload, uint32_t size)
 {
     struct rlog_members members;
     if (rlog_members_decode(slice_of(payload, size), &members) == ST_OK)
         s->members = members;
 }
 
-/* A whole record of the stream: its entry. NULL, or what is wrong with it. */
+/* Adds the entry of an intact record to the scan. Returns NULL, or an error message if
+ * the record is inconsistent. */
 static const char *
-take_record(struct disk_scan *s,
-            const struct record_header *h,
-            const struct disk_segment *segment,
-            uint64_t offset,
-            const uint8_t *payload)
+accept_record(struct disk_scan *s,
+              const struct record_header *h,
+              const struct disk_segment *segment,
+              uint64_t offset,
+              const uint8_t *payload)
 {
     if (s->has_record && h->number != s->number + 1)
         return "record out of sequence";
     if (h->number == 0 || h->index == 0 || h->term == 0 || h->synced >= h->number)
-        return "impossible record";
+        return "invalid record header";
     if (!s->has_record)
         s->first = h->index;
     if (h->index < s->first || h->index > s->first + s->count)
         return "entry out of sequence";
-    s->count = h->index - s->first; /* what it replaces */
+    s->count = h->index - s->first; /* Drop the entries that this record replaces. */
     if (s->count > 0 && s->entries[s->count - 1].term > h->term)
         return "term out of sequence";
     s->has_record = true;
     s->number = h->number;
     add_entry(s, h, segment, offset);
     if (h->type == RLOG_CHANGE)
-        note_members(s, payload, h->size);
+        record_members(s, payload, h->size);
     return NULL;
 }
 
-/* After the end of what is whole: does a record there say that next was synced, or
- * does its being there say so? */
+/* Returns true if there is evidence that the record after the last intact one was
+ * completely written or synced. offset is the end of the intact records. */
 static bool
-has_witness(struct disk *d,
-            const struct disk_scan *s,
-            const struct disk_segment *segment,
-            const uint8_t *bytes,
-            uint64_t offset)
+is_known_durable(struct disk *d,
+                 const struct disk_scan *s,
+                 const struct disk_segment *segment,
+                 const uint8_t *bytes,
+                 uint64_t offset)
 {
     uint64_t next = s->number + 1;
     struct record_header h;
     if (s->marked >= next)
         return true;
-    /* Written to its end, and that by a process that did not lose anything. */
+    /* The record was written to its last byte, and no machine crash could have torn
+     * it. */
     if (!d->boot.is_crashed && get_header(segment, bytes, offset, &h) && h.size > 0 &&
         h.type != RECORD_SYNC_MARKER && h.number == next &&
         bytes[offset + DISK_RECORD_HEADER_BYTES + h.size - 1] != 0)
@@ -315,7 +319,8 @@ is_zero(const uint8_t *bytes, uint64_t size)
     return true;
 }
 
-/* All records from the first on. False: one is damaged, or does not fit. */
+/* Scans the consecutive intact records of a segment and returns their end in ret_end.
+ * Returns ST_CORRUPT if a record does not continue the stream. */
 static enum status
 scan_records(struct disk *d,
              struct disk_scan *s,
@@ -331,13 +336,15 @@ scan_records(struct disk *d,
         if (h.synced > s->marked)
             s->marked = h.synced;
         if (h.type == RECORD_SYNC_MARKER)
-            break; /* always at the end; the next record would be over it */
+            /* A sync marker is always last, because the next record would overwrite
+             * it. */
+            break;
         if (s->is_torn && h.number != s->number + 1)
             return bad_record(d, s, e, s->segments[s->tail].number, s->tail_offset,
-                              "damaged record; there are later ones");
+                              "damaged record, followed by intact records");
         s->is_torn = false;
-        const char *wrong = take_record(s, &h, segment, offset,
-                                        bytes + offset + DISK_RECORD_HEADER_BYTES);
+        const char *wrong = accept_record(s, &h, segment, offset,
+                                          bytes + offset + DISK_RECORD_HEADER_BYTES);
         if (wrong != NULL)
             return corrupt(d, e, segment->number, offset, wrong);
         offset += record_bytes(h.size);
@@ -362,16 +369,16 @@ scan_segment(struct disk *d, struct disk_scan *s, size_t i, struct disk_error *e
     if (st == ST_CORRUPT && i + 1 == s->segment_count &&
         is_zero(bytes + SEGMENT_HEADER_BYTES, segment->bytes - SEGMENT_HEADER_BYTES)) {
         mem_free(bytes);
-        return ST_OK; /* made ahead, and not yet used */
+        return ST_OK; /* The segment is preallocated and unused. */
     }
     if (st == ST_OK)
         st = scan_records(d, s, i, bytes, &end, e);
-    if (st == ST_OK && has_witness(d, s, segment, bytes, end)) {
+    if (st == ST_OK && is_known_durable(d, s, segment, bytes, end)) {
         uint64_t number = s->is_torn ? s->segments[s->tail].number : segment->number;
         st = bad_record(d, s, e, number, s->is_torn ? s->tail_offset : end,
                         "damaged record");
     }
-    /* Nothing at all, or something that is no whole record? */
+    /* The tail is torn if the remaining bytes are neither zeros nor a valid record. */
     if (st == ST_OK && end < segment->bytes &&
         !is_zero(bytes + end, segment->bytes - end) &&
         !disk_get_record(d, segment, bytes, end, &h) && !s->is_torn) {
@@ -384,7 +391,7 @@ scan_segment(struct disk *d, struct disk_scan *s, size_t i, struct disk_error *e
 }
 
 static void
-tell_progress(const struct disk *d, size_t done, const struct disk_scan *s)
+report_progress(const struct disk *d, size_t done, const struct disk_scan *s)
 {
     if (d->progress_cb != NULL)
         d->progress_cb(d->progress_ctx, done, s->segment_count);
@@ -395,30 +402,31 @@ scan_all(struct disk *d, struct disk_scan *s, struct disk_error *e)
 {
     memset(s, 0, sizeof *s);
     enum status st = disk_list_segments(d, s, e);
-    tell_progress(d, 0, s);
+    report_progress(d, 0, s);
     for (size_t i = 0; st == ST_OK && i < s->segment_count; i++) {
         st = scan_segment(d, s, i, e);
-        tell_progress(d, i + 1, s);
+        report_progress(d, i + 1, s);
     }
     if (st != ST_OK || !d->boot.is_clean || s->number >= d->boot.number)
         return st;
     if (s->is_torn)
         (void)bad_record(d, s, e, s->segments[s->tail].number, s->tail_offset, "");
-    disk_error_set(
-        e, "%s/log: ends at record %" PRIu64 ", but the last stop had synced %" PRIu64,
-        d->dir, s->number, d->boot.number);
+    disk_error_set(e,
+                   "%s/log: ends at record %" PRIu64
+                   ", but the last clean stop was at record %" PRIu64,
+                   d->dir, s->number, d->boot.number);
     return ST_CORRUPT;
 }
 
-/* As far as was read. */
+/* Returns the newest configuration in the scanned records or the snapshot. */
 static const struct rlog_members *
 known_members(const struct disk *d, const struct disk_scan *s)
 {
     return s->members.count > 0 ? &s->members : &d->rlog.found.snapshot.members;
 }
 
-/* Only bodies of messages are damaged in it, and nobody else has them? Then it counts.
- */
+/* Accepts the corrupt record if only its message bodies are affected and no other
+ * member has a copy. Returns true if it was accepted. */
 static bool
 salvage(struct disk *d, const struct disk_scan *s)
 {
@@ -447,7 +455,7 @@ disk_scan_log(struct disk *d, struct disk_scan *s, struct disk_error *e)
 {
     enum status st;
     mem_load_begin();
-    for (;;) { /* bound: DISK_SALVAGED_MAX */
+    for (;;) { /* DISK_SALVAGED_MAX bounds this loop. */
         st = scan_all(d, s, e);
         if (st != ST_CORRUPT || !s->has_bad || !salvage(d, s))
             break;

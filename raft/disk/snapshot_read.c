@@ -1,4 +1,5 @@
-/* Reading a snapshot that may be removed meanwhile: it stays open. */
+/* Reads a snapshot through a descriptor that stays open, so the file can be deleted in
+ * the meantime. */
 #include "raft/disk/snapshot_read.h"
 
 #include "base/crc32c.h"
@@ -13,13 +14,14 @@
 struct disk_snapshot_reader {
     int fd;
     struct rlog_snapshot_meta meta;
-    uint64_t chunk; /* number of the next */
+    uint64_t chunk; /* The number of the next chunk. */
     uint64_t left;
     uint32_t crc;
-    uint8_t *buffer; /* SNAPSHOT_CHUNK_HEADER + SNAPSHOT_CHUNK_BYTES */
+    uint8_t *buffer; /* A buffer of SNAPSHOT_CHUNK_HEADER + SNAPSHOT_CHUNK_BYTES. */
 };
 
-/* The file of that index in an open folder; -1 with errno. */
+/* Opens the snapshot with this index in the directory snap_fd. Returns -1 with errno
+ * set on failure. */
 static int
 open_index(int snap_fd, uint64_t index)
 {

@@ -1,5 +1,7 @@
-/* Writing a snapshot file, on the helper thread: chunks as they fill, a sync every few
- * MiB so that the last one is short, the head at the end, then the name. */
+/* Writes a snapshot file on the background thread.
+ *
+ * Each chunk is written when it is full. An fsync every few MiB limits the duration of
+ * the final fsync. The header is written last, and the file is then renamed. */
 #include "raft/disk/internal.h"
 
 #include "base/crc32c.h"
@@ -17,10 +19,10 @@
 struct disk_snapshot_writer {
     struct disk *d;
     bool is_incoming;
-    int fd; /* -1: none under way */
+    int fd; /* The temporary file, or -1 if no snapshot is in progress. */
     uint64_t generation;
     struct rlog_snapshot_meta meta;
-    uint8_t *chunk; /* SNAPSHOT_CHUNK_HEADER + SNAPSHOT_CHUNK_BYTES */
+    uint8_t *chunk; /* A buffer of SNAPSHOT_CHUNK_HEADER + SNAPSHOT_CHUNK_BYTES. */
     uint32_t chunk_size;
     uint64_t chunk_number;
     uint64_t size;
@@ -70,7 +72,8 @@ report(struct disk_snapshot_writer *w, enum rlog_snapshot_event event, uint64_t 
     disk_report(w->d, done);
 }
 
-/* No room is no disaster for a snapshot; anything else is. */
+/* Discards the snapshot after an error. A full disk fails only the snapshot, and any
+ * other error is fatal. */
 static void
 fail(struct disk_snapshot_writer *w)
 {
@@ -99,13 +102,14 @@ disk_snapshot_writer_begin(struct disk_snapshot_writer *w, struct disk_job *job)
         fail(w);
 }
 
-/* When there is no room the reserve makes some: a snapshot is what lets go of the log.
- */
+/* Writes data, and releases reserve files if the disk is full. A snapshot may use the
+ * reserve because it lets the log be trimmed. */
 static bool
 write_at(struct disk_snapshot_writer *w, const void *data, size_t size, uint64_t offset)
 {
     int rv = disk_write_at(&w->d->sys, w->fd, data, size, offset);
-    while (rv != 0 && disk_errno_status(errno) == ST_FULL) { /* bound: its files */
+    /* The number of reserve files bounds this loop. */
+    while (rv != 0 && disk_errno_status(errno) == ST_FULL) {
         if (!disk_reserve_release(w->d)) {
             errno = ENOSPC;
             return false;
@@ -145,12 +149,12 @@ disk_snapshot_writer_write(struct disk_snapshot_writer *w, struct disk_job *job)
     w->crc = crc32c(w->crc, data, left);
     w->size += left;
     while (left > 0) {
-        uint32_t room = SNAPSHOT_CHUNK_BYTES - w->chunk_size;
-        uint32_t take = left < room ? left : room;
-        memcpy(w->chunk + SNAPSHOT_CHUNK_HEADER + w->chunk_size, data, take);
-        w->chunk_size += take;
-        data += take;
-        left -= take;
+        uint32_t available = SNAPSHOT_CHUNK_BYTES - w->chunk_size;
+        uint32_t count = left < available ? left : available;
+        memcpy(w->chunk + SNAPSHOT_CHUNK_HEADER + w->chunk_size, data, count);
+        w->chunk_size += count;
+        data += count;
+        left -= count;
         if (w->chunk_size == SNAPSHOT_CHUNK_BYTES && !flush_chunk(w)) {
             fail(w);
             return;
@@ -160,7 +164,7 @@ disk_snapshot_writer_write(struct disk_snapshot_writer *w, struct disk_job *job)
         report(w, RLOG_SNAPSHOT_CHUNK, w->size);
 }
 
-/* Reads all of it again: what the old snapshot is given up for must be good. */
+/* Reads back and verifies all chunks, because the previous snapshot will be deleted. */
 static bool
 is_readable(struct disk_snapshot_writer *w)
 {
@@ -234,7 +238,7 @@ disk_snapshot_writer_finish(struct disk_snapshot_writer *w, struct disk_job *job
         fail(w);
         return;
     }
-    close(w->fd); /* the writer thread gives it its name */
+    close(w->fd); /* The writer thread renames the file during the installation. */
     w->fd = -1;
     report(w, RLOG_SNAPSHOT_COMPLETE, 0);
 }

@@ -1,5 +1,5 @@
-/* The syncer thread: one fdatasync at a time, so that the log can be written meanwhile.
- */
+/* Runs the sync thread, which performs one fdatasync at a time while the writer
+ * continues to write. Also measures the duration of disk operations. */
 #include "raft/disk/internal.h"
 
 #include <assert.h>
@@ -26,7 +26,7 @@ disk_end_busy(struct disk *d, enum disk_busy who)
     uint64_t took = disk_micros_now() - atomic_load(&d->busy_since_us[who]);
     uint64_t max = atomic_load(&d->busy_max_us);
     while (took > max && !atomic_compare_exchange_weak(&d->busy_max_us, &max, took))
-        ; /* bound: two threads and the looks of the core */
+        ; /* Only the other disk thread and the health check can cause a retry. */
     atomic_store(&d->busy_since_us[who], 0);
     return took;
 }

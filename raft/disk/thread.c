@@ -1,4 +1,5 @@
-/* Mail between the threads of a disk, and their starting and stopping. */
+/* Passes jobs and completions between threads, and starts and stops the disk
+ * threads. */
 #include "raft/disk/internal.h"
 
 #include "base/mem.h"
@@ -38,9 +39,9 @@ disk_job_free(struct disk_job *job)
 void
 disk_post(struct disk_thread *t, struct disk_job *job)
 {
-    struct mail_list applied_hash = {0};
-    mail_list_add(&applied_hash, &job->mail);
-    if (mailbox_put(&t->box, &applied_hash))
+    struct mail_list list = {0};
+    mail_list_add(&list, &job->mail);
+    if (mailbox_put(&t->box, &list))
         sem_post(&t->wakeup);
 }
 
@@ -77,9 +78,9 @@ disk_done_new(enum disk_done_kind kind)
 void
 disk_report(struct disk *d, struct disk_done *done)
 {
-    struct mail_list applied_hash = {0};
-    mail_list_add(&applied_hash, &done->mail);
-    if (mailbox_put(&d->done, &applied_hash) && d->wakeup != NULL)
+    struct mail_list list = {0};
+    mail_list_add(&list, &done->mail);
+    if (mailbox_put(&d->done, &list) && d->wakeup != NULL)
         d->wakeup(d->wakeup_ctx);
 }
 
@@ -87,7 +88,7 @@ void
 disk_report_failure(struct disk *d, const char *what, int error)
 {
     if (atomic_exchange(&d->is_broken, true))
-        return; /* the first one is told */
+        return; /* Only the first failure is reported. */
     struct disk_done *done = disk_done_new(DONE_FAILED);
     done->status = disk_errno_status(error);
     snprintf(done->text, sizeof done->text, "%s: %s", what, strerror(error));
@@ -102,7 +103,7 @@ start_thread(struct disk *d, struct disk_thread *t, void *(*run)(void *))
     mailbox_init(&t->box);
     if (sem_init(&t->wakeup, 0, 0) != 0)
         return false;
-    /* Signals are the main thread's. */
+    /* Block all signals in the new thread, so that the main thread receives them. */
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &old);
     t->is_running = pthread_create(&t->thread, NULL, run, d) == 0;
@@ -141,7 +142,7 @@ disk_stop_threads(struct disk *d)
     for (int i = 0; i < 3; i++)
         if (threads[i]->is_running)
             pthread_join(threads[i]->thread, NULL);
-    /* One may have sent to another that was gone already. */
+    /* A thread may have posted jobs to another that had already exited. */
     for (int i = 0; i < 3; i++)
         if (threads[i]->is_running)
             free_mail(threads[i]);

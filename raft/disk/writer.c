@@ -1,13 +1,15 @@
-/* The writer thread: writes records, goes from segment to segment, has them synced.
+/* Runs the writer thread, which writes records, switches segments and requests fsyncs.
  *
- * Whatever waits is gathered: one writev for all appends that follow each other in a
- * segment. What arrives meanwhile is gathered next. A sync is done by a thread of its
- * own, one at a time, so that what only needs to be written goes on during it; the next
- * one covers all that was written meanwhile. When entries come one by one and all are
- * to be synced, this thread does it itself: two threads less to wake for each. After
- * the first failure nothing is written any more. Only when there is no room does a
- * write wait where it is until there is: a segment has its room from the start, unless
- * the file system cannot allocate or a record is larger than a segment. */
+ * Consecutive appends to a segment are gathered into one writev, and appends that
+ * arrive in the meantime form the next write. The sync thread performs one fsync at a
+ * time, so entries that need no fsync are not delayed. Each fsync covers all records
+ * written before it. If entries arrive singly and all need an fsync, the writer calls
+ * fsync itself, which saves two thread wakeups per entry.
+ *
+ * Nothing is written after the first failure. A write that fails because the disk is
+ * full waits and resumes when space is available. Segments are preallocated, so this
+ * happens only if the file system cannot preallocate or a record is larger than a
+ * segment. */
 #include "raft/disk/internal.h"
 
 #include "base/mem.h"
@@ -20,43 +22,46 @@
 #include <string.h>
 #include <unistd.h>
 
-#define GATHER_MAX     1024 /* IOV_MAX */
-#define GATHER_BYTES   (4u << 20)
-#define STUCK_RETRY_MS 100
-#define MARK_AFTER_MS  20 /* of idleness */
-/* Syncs are done here while none took longer, and nothing came for a while that need
- * only be written and would wait for one. */
-#define OWN_SYNC_US    2000
-#define ALL_SYNCED_US  100000
+#define GATHER_MAX      1024 /* The value of IOV_MAX. */
+#define GATHER_BYTES    (4u << 20)
+#define STUCK_RETRY_MS  100
+#define MARKER_AFTER_MS 20 /* The idle time after which a sync marker is written. */
+/* The writer calls fsync itself only if the last fsync took at most OWN_SYNC_US. In
+ * addition, all entries of the last ALL_SYNCED_US must have needed an fsync, because
+ * other entries would wait behind it. */
+#define OWN_SYNC_US     2000
+#define ALL_SYNCED_US   100000
 
 struct writer {
     struct disk *d;
-    struct disk_job *first; /* waiting, oldest first */
+    struct disk_job *first; /* The waiting jobs, oldest first. */
     struct disk_job **last;
-    struct disk_job *ready; /* segments made ahead, linked by mail.next */
+    struct disk_job *ready; /* The preallocated segments, linked by mail.next. */
     int fd;
     uint64_t segment;
     uint64_t salt;
-    /* Gathered and not yet written. */
+    /* The records that are gathered but not yet written. */
     struct iovec iov[GATHER_MAX];
     int iov_count;
     uint64_t gather_offset;
     uint64_t gather_bytes;
-    struct disk_pending_write left; /* stuck: what is still to be written of it */
+    struct disk_pending_write left; /* The unwritten remainder while is_stuck is set. */
     bool is_stuck;
-    struct disk_job *gathered; /* whose blobs the iov points into */
-    uint64_t offset;           /* end of what is planned in the segment */
-    uint64_t position;         /* of the last record gathered */
+    struct disk_job *gathered; /* The jobs that own the memory to which iov points. */
+    uint64_t offset;   /* The end offset of the gathered records in the segment. */
+    uint64_t position; /* The stream position of the last gathered record. */
     uint64_t number;
     uint64_t written;
     uint64_t synced;
-    uint64_t wanted;         /* a sync up to here was asked for */
-    uint64_t sync_us;        /* how long the last one took */
-    uint64_t unsynced_at_us; /* when an entry came that need only be written */
-    uint32_t appends;        /* jobs since the last sync was begun */
-    bool is_awaited;         /* gathered: such an entry */
-    bool is_syncing;         /* the syncer has one */
-    bool is_mark_due;
+    uint64_t wanted;  /* The position up to which an fsync was requested. */
+    uint64_t sync_us; /* The duration of the last fsync. */
+    /* The arrival time of the last entry that needed no fsync. */
+    uint64_t unsynced_at_us;
+    uint32_t appends; /* The number of append jobs since the last fsync started. */
+    /* True if a gathered entry needs no fsync, so that its write must be reported. */
+    bool is_awaited;
+    bool is_syncing; /* True while the sync thread has a job. */
+    bool is_marker_due;
     bool is_quitting;
 };
 
@@ -83,7 +88,7 @@ report(struct writer *w, enum disk_done_kind kind, uint64_t position, uint64_t m
     disk_report(w->d, done);
 }
 
-/* False: there is no room. */
+/* Writes the gathered records. Returns false if the disk is full. */
 static bool
 write_gathered(struct writer *w)
 {
@@ -106,7 +111,8 @@ write_gathered(struct writer *w)
     return true;
 }
 
-/* False: it must wait for room. */
+/* Writes the gathered records, frees their jobs and reports the completion. Returns
+ * false if the write must wait for disk space. */
 static bool
 flush(struct writer *w)
 {
@@ -138,7 +144,8 @@ add(struct writer *w, const void *data, size_t size)
     w->gather_bytes += size;
 }
 
-/* Takes the job unless it must wait (false). */
+/* Gathers the records of a job and takes ownership of it. Returns false, without taking
+ * ownership, if the job must wait for disk space. */
 static bool
 append(struct writer *w, struct disk_job *job)
 {
@@ -177,7 +184,7 @@ append(struct writer *w, struct disk_job *job)
     return true;
 }
 
-/* Here and now. */
+/* Fsyncs the current segment on this thread. */
 static void
 sync_segment(struct writer *w)
 {
@@ -189,7 +196,7 @@ sync_segment(struct writer *w)
         return;
     }
     w->synced = w->written;
-    w->is_mark_due = true;
+    w->is_marker_due = true;
     report(w, DONE_SYNCED, w->synced, w->sync_us);
 }
 
@@ -207,14 +214,14 @@ is_own_sync_best(const struct writer *w)
 }
 
 static void
-ask_syncer(struct writer *w)
+request_sync(struct writer *w)
 {
     if (is_failed(w) || w->fd < 0 || w->is_syncing || w->synced >= w->written)
         return;
     struct disk_job *job = disk_job_new(JOB_SYNC, 0);
     job->fd = fcntl(w->fd, F_DUPFD_CLOEXEC, 0);
     job->position = w->written;
-    if (job->fd < 0) { /* no descriptors left: it takes its time here */
+    if (job->fd < 0) { /* No descriptor is available, so fsync on this thread. */
         disk_job_free(job);
         sync_segment(w);
         return;
@@ -224,11 +231,12 @@ ask_syncer(struct writer *w)
     disk_post(&w->d->syncer, job);
 }
 
-/* After the last record, when nothing waits: up to where everything is synced. The
- * next record goes over it. It is what tells a damaged last record from a torn one.
- * Without room it is left out, as if the node had died just before. */
+/* Writes a sync marker after the last record when the writer is idle. The next record
+ * overwrites it. The marker lets the startup scan distinguish a corrupt last record
+ * from a torn one. On a full disk it is omitted, which is equivalent to a crash just
+ * before the write. */
 static void
-write_mark(struct writer *w)
+write_sync_marker(struct writer *w)
 {
     uint8_t header[DISK_RECORD_HEADER_BYTES];
     if (is_failed(w) || w->fd < 0 || w->synced != w->position || w->number == 0 ||
@@ -242,7 +250,8 @@ write_mark(struct writer *w)
         fail(w, "writing the log");
 }
 
-/* Made for a log that is gone. */
+/* Deletes the preallocated segments below this number, which belong to a discarded
+ * log. */
 static void
 drop_ready(struct writer *w, uint64_t below)
 {
@@ -259,20 +268,21 @@ drop_ready(struct writer *w, uint64_t below)
         disk_job_free(job);
         if ((unlinkat(w->d->log_fd, name, 0) != 0 && errno != ENOENT) ||
             fsync(w->d->log_fd) != 0)
-            fail(w, "removing a segment of the log");
+            fail(w, "deleting a log segment");
     }
 }
 
-/* False: the segment is not made yet, or the one before is not written. */
+/* Switches to the next segment. Returns false if that segment is not ready or the
+ * current segment is not completely written. */
 static bool
 rotate(struct writer *w, struct disk_job *job)
 {
     struct disk_job **at = &w->ready;
     if (!flush(w))
         return false;
-    /* The old segment is whole before the new one is used: so a bad record in it is
-     * damage as soon as there is one in a later segment. And before it is waited for,
-     * which on a full disk may be long. */
+    /* Fsync the old segment before using the new one, so that a record in a later
+     * segment proves that an invalid earlier record is corrupt. Do this before waiting
+     * for the new segment, which can take long on a full disk. */
     sync_segment(w);
     while (*at != NULL && (*at)->segment != job->segment)
         at = (struct disk_job **)&(*at)->mail.next;
@@ -292,7 +302,7 @@ rotate(struct writer *w, struct disk_job *job)
     return true;
 }
 
-/* What could not be written belongs to a log that goes. */
+/* Discards the unwritten records of a log that a snapshot replaces. */
 static void
 forget_gathered(struct writer *w)
 {
@@ -303,8 +313,8 @@ forget_gathered(struct writer *w)
     (void)flush(w);
 }
 
-/* The incoming snapshot in force, then the old log away, the newest segment first: what
- * is left at any moment is a beginning of the old log, which R9 recognises. */
+/* Activates the incoming snapshot and then deletes the old segments, newest first. A
+ * crash therefore leaves a prefix of the old log, which R9 recognizes. */
 static void
 install(struct writer *w, struct disk_job *job)
 {
@@ -328,13 +338,14 @@ install(struct writer *w, struct disk_job *job)
         disk_segment_name(get_u64(job->records[i].header), name);
         if ((unlinkat(d->log_fd, name, 0) != 0 && errno != ENOENT) ||
             fsync(d->log_fd) != 0) {
-            fail(w, "removing the log before a snapshot");
+            fail(w, "deleting the log that a snapshot replaces");
             return;
         }
     }
 }
 
-/* False: it must wait. Otherwise the job is done with. */
+/* Runs a job and takes ownership of it. Returns false, without taking ownership, if the
+ * job must wait. */
 static bool
 run_job(struct writer *w, struct disk_job *job)
 {
@@ -376,7 +387,7 @@ run_job(struct writer *w, struct disk_job *job)
     case JOB_SNAPSHOT_FINISH:
     case JOB_SNAPSHOT_CANCEL:
     case JOB_SNAPSHOT_REMOVE:
-        abort(); /* jobs of the helper */
+        abort(); /* These jobs are never queued here. */
         break;
     }
     disk_job_free(job);
@@ -384,7 +395,7 @@ run_job(struct writer *w, struct disk_job *job)
 }
 
 static void
-take_mail(struct writer *w)
+receive_jobs(struct writer *w)
 {
     struct mail *next;
     for (struct mail *m = mailbox_take(&w->d->writer.box); m != NULL; m = next) {
@@ -393,7 +404,7 @@ take_mail(struct writer *w)
         m->next = NULL;
         if (job->kind == JOB_SYNCED) {
             w->is_syncing = false;
-            w->is_mark_due = true;
+            w->is_marker_due = true;
             w->sync_us = job->micros;
             if (job->position > w->synced)
                 w->synced = job->position;
@@ -403,15 +414,16 @@ take_mail(struct writer *w)
             w->ready = job;
         } else {
             if (job->kind == JOB_QUIT)
-                w->is_quitting = true; /* also when something before it must wait */
+                w->is_quitting = true; /* Quit even if an earlier job is blocked. */
             *w->last = job;
             w->last = (struct disk_job **)&m->next;
         }
     }
 }
 
-/* Before an install nothing needs to be written any more: what it waits for in vain
- * may be the room that the install makes. False: there is none. */
+/* Discards the jobs before a waiting JOB_INSTALL, and returns false if there is none.
+ * Those jobs are obsolete, and they may be waiting for space that only the installation
+ * can free. */
 static bool
 skip_to_install(struct writer *w)
 {
@@ -445,17 +457,18 @@ run_waiting(struct writer *w, bool is_idle)
         if (next == NULL)
             w->last = &w->first;
     }
-    /* No second try for a job that waits: were there room now, nothing would wake it. */
+    /* Do not retry the flush while a job is blocked. If the retry succeeded, nothing
+     * would wake the thread for that job. */
     if ((w->first != NULL && w->is_stuck) || !flush(w))
         return;
     if (w->wanted > w->synced && (w->is_quitting || is_own_sync_best(w)))
         sync_segment(w);
     else if (w->wanted > w->synced)
-        ask_syncer(w);
-    if (w->is_mark_due && (is_idle || w->is_quitting) && w->first == NULL &&
+        request_sync(w);
+    if (w->is_marker_due && (is_idle || w->is_quitting) && w->first == NULL &&
         !has_mail(w)) {
-        w->is_mark_due = false;
-        write_mark(w);
+        w->is_marker_due = false;
+        write_sync_marker(w);
     }
 }
 
@@ -468,11 +481,11 @@ disk_writer_run(void *ctx)
     w->fd = -1;
     while (!w->is_quitting) {
         uint64_t wait_ms = w->is_stuck ? STUCK_RETRY_MS : 0;
-        if (w->is_mark_due && !w->is_stuck)
-            wait_ms = MARK_AFTER_MS;
-        bool is_rung = disk_wait_wakeup(&w->d->writer, wait_ms);
-        take_mail(w);
-        run_waiting(w, !is_rung);
+        if (w->is_marker_due && !w->is_stuck)
+            wait_ms = MARKER_AFTER_MS;
+        bool was_woken = disk_wait_wakeup(&w->d->writer, wait_ms);
+        receive_jobs(w);
+        run_waiting(w, !was_woken);
         assert(w->synced <= w->written && w->written <= w->position);
     }
     struct disk_job *next;
@@ -486,7 +499,7 @@ disk_writer_run(void *ctx)
     }
     for (struct disk_job *job = w->gathered; job != NULL; job = next) {
         next = (struct disk_job *)job->mail.next;
-        disk_job_free(job); /* stuck to the end */
+        disk_job_free(job); /* These records never got disk space. */
     }
     if (w->fd >= 0)
         close(w->fd);

@@ -1,5 +1,6 @@
-/* Examining a data directory. The verdict is that of the scan that a start does, on the
- * same code; then each file is looked at by itself, also after the first damage. */
+/* Checks a data directory. The verdict comes from the same scan that a start runs. Each
+ * file is then checked individually, so that corruption after the first fault is also
+ * reported. */
 #include "raft/offline/check.h"
 
 #include "base/crc32c.h"
@@ -32,7 +33,7 @@ finding_of(enum disk_file_kind kind, const char *dir, const char *name)
 }
 
 static void
-tell(struct check *c, const struct disk_finding *f)
+report_finding(struct check *c, const struct disk_finding *f)
 {
     c->v->damaged_files += f->is_damaged;
     c->found_cb(c->ctx, f);
@@ -43,14 +44,14 @@ lock_shared(struct disk *d, struct disk_error *e)
 {
     d->lock_fd = openat(d->dir_fd, "lock", O_RDONLY | O_CLOEXEC);
     if (d->lock_fd < 0)
-        return ST_OK; /* nobody ever had it open */
+        return ST_OK; /* The directory has never been opened. */
     if (flock(d->lock_fd, LOCK_SH | LOCK_NB) == 0)
         return ST_OK;
     disk_error_set(e, "%s: in use by a running node", d->dir);
     return ST_EXISTS;
 }
 
-/* --- the small files --- */
+/* --- Meta and boot files --- */
 
 static enum status
 read_small(struct disk *d, const char *name, uint8_t *bytes, size_t size)
@@ -64,14 +65,14 @@ read_small(struct disk *d, const char *name, uint8_t *bytes, size_t size)
 }
 
 static void
-say_bad(struct disk_finding *f, enum status st)
+mark_damaged(struct disk_finding *f, enum status st)
 {
     f->is_damaged = true;
     snprintf(f->detail, sizeof f->detail, "%s",
              st == ST_NOTFOUND  ? "missing"
              : st == ST_VERSION ? "written by a newer version"
              : st == ST_IO      ? strerror(errno)
-                                : "damaged: the checksum is not that of the bytes");
+                                : "damaged: checksum mismatch");
 }
 
 static void
@@ -93,12 +94,12 @@ check_meta(struct check *c)
                      ", sequence %" PRIu64 "%s",
                      m.node_id, m.term, m.vote, m.sequence,
                      m.rejoin == DISK_REJOIN_NONE      ? ""
-                     : m.rejoin == DISK_REJOIN_JOINING ? ", to join"
+                     : m.rejoin == DISK_REJOIN_JOINING ? ", joining"
                                                        : ", rejoining");
         } else {
-            say_bad(&f, st);
+            mark_damaged(&f, st);
         }
-        tell(c, &f);
+        report_finding(c, &f);
     }
 }
 
@@ -114,15 +115,15 @@ check_boot(struct check *c)
     if (st == ST_OK)
         snprintf(f.detail, sizeof f.detail, "%s%s",
                  b.is_clean ? "clean stop" : "running, or killed",
-                 b.is_crashed ? ", restart gate not opened since" : "");
+                 b.is_crashed ? ", recovery not completed" : "");
     else
-        say_bad(&f, st);
-    tell(c, &f);
+        mark_damaged(&f, st);
+    report_finding(c, &f);
 }
 
-/* --- segments --- */
+/* --- Segments --- */
 
-/* Whole records after a place where there is none. */
+/* Counts the intact records after an invalid region. */
 static uint64_t
 count_later(const struct disk *d,
             const struct disk_segment *segment,
@@ -146,7 +147,7 @@ count_later(const struct disk *d,
 }
 
 static bool
-is_blank(const uint8_t *bytes, uint64_t size)
+is_all_zeros(const uint8_t *bytes, uint64_t size)
 {
     for (uint64_t i = 0; i < size; i++)
         if (bytes[i] != 0)
@@ -180,22 +181,23 @@ disk_walk_segment(const struct disk *d,
                  f->first_index, f->last_index);
     else
         snprintf(f->detail, sizeof f->detail, "no records");
-    f->has_offset = later > 0 || !is_blank(bytes + rest, segment->bytes - rest);
+    f->has_offset = later > 0 || !is_all_zeros(bytes + rest, segment->bytes - rest);
     f->offset = offset;
     size_t size = strlen(f->detail);
     if (later > 0) {
         f->is_damaged = true;
         snprintf(f->detail + size, sizeof f->detail - size,
-                 "; damage at %" PRIu64 ", %" PRIu64 " whole records after it", offset,
+                 "; damage at %" PRIu64 ", %" PRIu64 " intact records after it", offset,
                  later);
     } else if (f->has_offset) {
         snprintf(f->detail + size, sizeof f->detail - size,
-                 "; from %" PRIu64 " on something that is no record", offset);
+                 "; invalid data from offset %" PRIu64, offset);
     }
     return last;
 }
 
-/* The verdict names one place; it is damage there whatever the file by itself says. */
+/* Marks the file as corrupt if the verdict names it or a record in it was salvaged,
+ * even if the file alone appears valid. */
 static void
 apply_verdict(const struct check *c, struct disk_finding *f)
 {
@@ -238,16 +240,18 @@ check_segments(struct check *c, struct disk_error *e)
         if (st == ST_OK)
             (void)disk_walk_segment(c->d, &s.segments[i], bytes, &f);
         if (c->v->status == ST_OK)
-            f.is_damaged = false; /* what a start cuts off was not acknowledged */
-        else if (bytes != NULL && is_blank(bytes + SEGMENT_HEADER_BYTES,
-                                           s.segments[i].bytes - SEGMENT_HEADER_BYTES))
-            snprintf(f.detail, sizeof f.detail, "no records; damaged head");
+            /* A tail that a start truncates was never acknowledged. */
+            f.is_damaged = false;
+        else if (bytes != NULL &&
+                 is_all_zeros(bytes + SEGMENT_HEADER_BYTES,
+                              s.segments[i].bytes - SEGMENT_HEADER_BYTES))
+            snprintf(f.detail, sizeof f.detail, "no records; damaged header");
         if (st != ST_OK)
             f.is_damaged = true;
         if (st != ST_OK && f.detail[0] == 0)
             snprintf(f.detail, sizeof f.detail, "%.190s", reason.text);
         apply_verdict(c, &f);
-        tell(c, &f);
+        report_finding(c, &f);
         mem_free(bytes);
         st = st == ST_NOMEM ? st : ST_OK;
     }
@@ -255,7 +259,7 @@ check_segments(struct check *c, struct disk_error *e)
     return st;
 }
 
-/* --- snapshots --- */
+/* --- Snapshots --- */
 
 static enum status
 check_snapshot(struct check *c, const char *name, uint64_t newest)
@@ -271,13 +275,13 @@ check_snapshot(struct check *c, const char *name, uint64_t newest)
         snprintf(f.detail, sizeof f.detail,
                  "up to entry %" PRIu64 ", term %" PRIu64 ", %" PRIu64 " bytes%s",
                  meta.index, meta.term, meta.size_bytes,
-                 meta.index != newest ? "; an older one, to be removed" : "");
+                 meta.index != newest ? "; obsolete, will be deleted" : "");
     } else {
         f.is_damaged = f.has_offset = true;
         snprintf(f.detail, sizeof f.detail, "damaged at %" PRIu64 ": %s", f.offset,
-                 f.offset == 0 ? "its head, or not its size" : "a chunk");
+                 f.offset == 0 ? "invalid header or wrong file size" : "invalid chunk");
     }
-    tell(c, &f);
+    report_finding(c, &f);
     return st;
 }
 
@@ -291,7 +295,8 @@ check_snapshots(struct check *c)
         uint64_t term;
         (void)disk_snapshot_parse(names[0], &index, &term);
         enum status st = check_snapshot(c, names[i], index);
-        /* A start reads the newest one's chunks only when it restores it. */
+        /* The startup scan does not read the newest snapshot's chunks, but restoring it
+         * would fail. */
         if (i == 0 && st != ST_OK && c->v->status == ST_OK) {
             c->v->status = st;
             disk_error_set(&c->v->error, "%s/snapshots/%s: damaged chunk", c->d->dir,
@@ -315,16 +320,17 @@ check_quarantines(struct check *c)
             continue;
         struct disk_finding f = finding_of(DISK_FILE_QUARANTINE, "", "");
         snprintf(f.file, sizeof f.file, "%.60s", entry->d_name);
-        snprintf(f.detail, sizeof f.detail, "set aside; not needed by the node");
-        tell(c, &f);
+        snprintf(f.detail, sizeof f.detail, "quarantined; not needed by the node");
+        report_finding(c, &f);
     }
     if (dir != NULL)
         closedir(dir);
 }
 
-/* --- the verdict --- */
+/* --- Verdict --- */
 
-/* Without meta: what the first good segment says. */
+/* Reads the node id and cluster id from the first valid segment header, for use when
+ * both meta files are corrupt. */
 static void
 guess_owner(struct disk *d)
 {
@@ -395,7 +401,7 @@ fill_verdict(struct check *c, const struct disk_scan *s)
 }
 
 static enum status
-look(struct check *c, const struct disk_options *o)
+check_directory(struct check *c, const struct disk_options *o)
 {
     struct disk_verdict *v = c->v;
     struct disk_error meta_error;
@@ -408,7 +414,7 @@ look(struct check *c, const struct disk_options *o)
     if (v->status == ST_OK)
         v->status = disk_scan_log(c->d, &s, &v->error);
     if (v->status == ST_OK)
-        v->status = disk_check_joined(c->d, &s, &is_discarded, &v->error);
+        v->status = disk_check_continuity(c->d, &s, &is_discarded, &v->error);
     if (meta_error.text[0] != 0) {
         v->status = ST_CORRUPT;
         v->error = meta_error;
@@ -435,7 +441,7 @@ disk_check(const struct disk_options *options,
     memset(ret_verdict, 0, sizeof *ret_verdict);
     struct disk *d = disk_new(options);
     struct check c = {d, found_cb, ctx, ret_verdict};
-    enum status st = look(&c, options);
+    enum status st = check_directory(&c, options);
     disk_free(d);
     return st;
 }

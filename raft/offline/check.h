@@ -1,5 +1,6 @@
-/* Examining a stopped node's data directory, and mending that of a node that no other
- * can help: holdfastctl data check and data repair. */
+/* Checks the data directory of a stopped node, and repairs it if no other node can
+ * restore the data. This is the storage side of `holdfastctl data check` and `data
+ * repair`. */
 #ifndef HF_RAFT_OFFLINE_CHECK_H
 #define HF_RAFT_OFFLINE_CHECK_H
 
@@ -10,75 +11,97 @@ enum disk_file_kind {
     DISK_FILE_BOOT,
     DISK_FILE_SEGMENT,
     DISK_FILE_SNAPSHOT,
-    DISK_FILE_QUARANTINE, /* a directory that was set aside: not looked into */
-    DISK_FILE_ARCHIVE,    /* for the caller to examine */
+    DISK_FILE_QUARANTINE, /* A quarantine directory, whose contents are not checked. */
+    DISK_FILE_ARCHIVE,    /* An archive file, which the caller checks. */
 };
 
 struct disk_finding {
     enum disk_file_kind kind;
-    char file[64]; /* below the directory */
+    char file[64]; /* The path relative to the data directory. */
     bool is_damaged;
-    char detail[200]; /* for people */
+    char detail[200]; /* A description for the operator. */
     uint64_t size_bytes;
-    uint64_t records;     /* segment: whole ones, from the first on */
-    uint64_t first_index; /* segment: of their entries; 0 = there are none */
-    uint64_t last_index;  /* the same; snapshot: its index */
-    uint64_t term;        /* of last_index; meta: the node's */
+    /* For a segment: the number of consecutive intact records from its start. */
+    uint64_t records;
+    /* For a segment: the first index in those records, or 0 if there are none. */
+    uint64_t first_index;
+    /* The last index in those records, or the index of a snapshot. */
+    uint64_t last_index;
+    uint64_t term; /* The term of last_index, or the node's term for a meta file. */
     bool has_offset;
-    uint64_t offset; /* damage, or the torn tail, begins here */
+    uint64_t offset; /* The start of the corruption or the torn tail. */
 };
 
-/* What a start would say, and what is known of the node. */
+/* The result that starting the node would have, and the node's stored state. */
 struct disk_verdict {
-    enum status status; /* ST_OK: it would start */
+    enum status status; /* ST_OK if the node would start. */
     struct disk_error error;
-    uint64_t node_id; /* 0: unknown */
+    uint64_t node_id; /* The node id, or 0 if it is unknown. */
     uint64_t term;
     uint64_t vote;
-    struct rlog_members members; /* newest in log or snapshot; count 0: unknown */
-    uint64_t first_index;        /* of the log as far as it is whole; 0: empty */
+    /* The newest configuration in the log or snapshot. Its count is 0 if it is
+     * unknown. */
+    struct rlog_members members;
+    /* The first index of the log, or 0 if the log is empty or corrupt. */
+    uint64_t first_index;
     uint64_t last_index;
-    uint64_t last_term;      /* of that entry, or of the snapshot when there is none */
-    uint64_t snapshot_index; /* of the newest good one */
-    uint32_t damaged_bodies; /* entries that count although bodies are damaged */
-    bool is_torn;            /* a start would cut something off */
-    bool is_crashed;         /* it would be gated */
+    /* The term of the last entry, or of the snapshot if there is no entry. */
+    uint64_t last_term;
+    uint64_t snapshot_index; /* The index of the newest intact snapshot. */
+    /* The number of entries that are accepted despite corrupt message bodies. */
+    uint32_t damaged_bodies;
+    bool is_torn;    /* True if a start would truncate a torn tail. */
+    bool is_crashed; /* True if the node would start in the recovering state. */
     bool is_rejoining;
-    uint32_t damaged_files; /* also of those that a start does not need */
+    /* The number of corrupt files, including files that a start does not need. */
+    uint32_t damaged_files;
 };
 
-/* Looks at everything and changes nothing. Of options: dir, boot_id, salvage_cb. Tells
- * each file once. ST_OK: it was examined, whatever was found. ST_NOTFOUND: no data
- * there; ST_EXISTS: a process has it open; ST_IO, ST_NOMEM: ret_verdict->error. */
+/* Checks all files without changing them, and calls found_cb once for each. Uses dir,
+ * boot_id and salvage_cb from options.
+ *
+ * Returns ST_OK if the check ran, even if it found corruption. Returns ST_NOTFOUND if
+ * there is no data, ST_EXISTS if a process has the directory open, ST_IO or ST_NOMEM.
+ * ret_verdict->error then has the details. */
 enum status disk_check(const struct disk_options *options,
                        void (*found_cb)(void *ctx, const struct disk_finding *finding),
                        void *ctx,
                        struct disk_verdict *ret_verdict) MUST_USE;
 
-/* What mending would do. Nothing of it when none is set and is_possible. */
+/* A repair plan. If is_possible is set and no action is selected, no repair is
+ * needed. */
 struct disk_repair {
     bool is_possible;
-    bool by_others; /* the other members have it all: the node needs only to start */
-    bool is_meta;   /* both copies are damaged: a new term */
+    /* True if the other members can restore the data, so the node only needs to be
+     * started. */
+    bool by_others;
+    /* True if both meta files are corrupt and will be recreated with a new term. */
+    bool is_meta;
     uint64_t term;
-    bool drops_snapshots;   /* damaged snapshots, those above keep_snapshot */
-    uint64_t keep_snapshot; /* index of the one that is used then; 0: the log has all */
-    uint64_t drop_below;    /* segments below are not needed; 0 none */
-    uint64_t cut_segment; /* the log ends there, at cut_offset (0: before it); 0 none */
-    uint64_t cut_offset;
-    bool is_boot;        /* only the mark of the last stop is wrong */
-    uint64_t lost_first; /* entries that are lost; 0: none */
-    uint64_t lost_last;  /* as far as can be seen */
-    char reason[320];    /* what is wrong, or why it is not possible */
+    /* True if the corrupt snapshots above keep_snapshot will be deleted. */
+    bool drops_snapshots;
+    /* The index of the snapshot to use, or 0 if the log alone is used. */
+    uint64_t keep_snapshot;
+    uint64_t drop_below; /* Segments below this number will be deleted. 0 means none. */
+    /* The segment to truncate at truncate_offset, or 0 for none. An offset of 0 deletes
+     * it. */
+    uint64_t truncate_segment;
+    uint64_t truncate_offset;
+    bool is_boot; /* True if only the boot file's record of the last stop is wrong. */
+    uint64_t lost_first; /* The first entry that will be lost, or 0 for none. */
+    uint64_t lost_last;  /* The last entry that is known to be lost. */
+    char reason[320];    /* The fault, or the reason why a repair is impossible. */
 };
 
-/* Works it out. Of options: dir, boot_id, salvage_cb, and node_id and cluster_id when
- * they are known (needed for is_meta). Statuses as disk_check(). */
+/* Computes a repair plan without changing any file. Uses dir, boot_id and salvage_cb
+ * from options, and also node_id and cluster_id to recreate the meta files. Returns the
+ * same errors as disk_check(). */
 enum status disk_repair_plan(const struct disk_options *options,
                              struct disk_repair *ret_repair,
                              struct disk_error *ret_error) MUST_USE;
-/* Does it, after everything it changes was put into ret_quarantine. A failure leaves what
- * can be planned anew. */
+/* Preserves the current files in a quarantine directory, whose name ret_quarantine
+ * receives, and then executes the plan. After a failure, a new plan can be computed and
+ * applied. */
 enum status disk_repair_apply(const struct disk_options *options,
                               const struct disk_repair *repair,
                               char ret_quarantine[DISK_QUARANTINE_NAME_BYTES],

@@ -61,7 +61,7 @@ scan(struct disk_entries *entries, struct disk_error *e)
     if (st == ST_OK)
         st = disk_scan_log(d, &s, e);
     if (st == ST_OK)
-        st = disk_check_joined(d, &s, &is_discarded, e);
+        st = disk_check_continuity(d, &s, &is_discarded, e);
     d->first = snapshot->index + 1;
     d->last = snapshot->index;
     if (st == ST_OK && s.has_record && !is_discarded)
@@ -122,7 +122,7 @@ disk_entries_read(struct disk_entries *entries,
 }
 
 static const struct disk_location *
-place_of(const struct disk *d, const struct rlog_entry *entry)
+location_of(const struct disk *d, const struct rlog_entry *entry)
 {
     assert(entry->index >= d->first && entry->index <= d->last);
     return &d->locations[entry->index & d->locations_mask];
@@ -154,21 +154,21 @@ write_segment(struct disk *d,
     if (st == ST_OK)
         st = disk_check_segment(d, &segment, bytes, e);
     for (size_t i = 0; st == ST_OK && i < count; i++) {
-        const struct disk_location *place = place_of(d, &replacements[i]);
+        const struct disk_location *location = location_of(d, &replacements[i]);
         struct slice payload = rlog_payload(&replacements[i]);
         struct record_header h;
-        if (place->segment != number)
+        if (location->segment != number)
             continue;
-        assert(payload.size == place->size);
-        if (!disk_get_record(d, &segment, bytes, place->offset, &h)) {
+        assert(payload.size == location->size);
+        if (!disk_get_record(d, &segment, bytes, location->offset, &h)) {
             disk_error_set(e, "%s/log/%s changed while it was being read", d->dir,
                            name);
             st = ST_IO;
             break;
         }
         h.crc = crc32c(0, payload.data, payload.size);
-        record_header_put(bytes + place->offset, &h, segment.salt);
-        memcpy(bytes + place->offset + DISK_RECORD_HEADER_BYTES, payload.data,
+        record_header_put(bytes + location->offset, &h, segment.salt);
+        memcpy(bytes + location->offset + DISK_RECORD_HEADER_BYTES, payload.data,
                payload.size);
     }
     if (st == ST_OK &&
@@ -190,7 +190,7 @@ write_segments(struct disk *d,
     enum status st = ST_OK;
     uint64_t written = 0;
     for (size_t i = count; st == ST_OK && i-- > 0;) {
-        uint64_t number = place_of(d, &replacements[i])->segment;
+        uint64_t number = location_of(d, &replacements[i])->segment;
         if (number != written)
             st = write_segment(d, number, replacements, keeps_originals ? 0 : count,
                                to_fd, e);
@@ -227,7 +227,7 @@ disk_entries_replace(struct disk_entries *entries,
     struct disk *d = entries->disk;
     enum status st = disk_check_quarantines(d, false, ret_error);
     if (st == ST_OK)
-        st = disk_make_quarantine(d, reason, ret_error);
+        st = disk_create_quarantine(d, reason, ret_error);
     if (st != ST_OK)
         return st;
     int copy_fd = create_copy_directory(d);

@@ -9,12 +9,14 @@
 
 struct disk_entries;
 
-/* What the node would find at its next start. */
+/* The log that the node would find at its next start. */
 struct disk_entries_info {
-    uint64_t snapshot_index;     /* 0 if there is no snapshot */
-    uint64_t first_index;        /* may be at or below snapshot_index */
-    uint64_t last_index;         /* first_index - 1 if the log is empty */
-    struct rlog_members members; /* the newest in the log or the snapshot */
+    uint64_t snapshot_index; /* The snapshot's index, or 0 if there is no snapshot. */
+    /* The first index, which may be at or below snapshot_index. */
+    uint64_t first_index;
+    uint64_t last_index; /* The last index, or first_index - 1 if the log is empty. */
+    /* The newest configuration in the log or the snapshot. */
+    struct rlog_members members;
 };
 
 /* Locks the data directory and scans its log without changing it.
@@ -28,7 +30,8 @@ enum status disk_entries_open(const struct disk_options *options,
                               struct disk_error *ret_error) MUST_USE;
 /* Releases the lock and frees entries, which may be NULL. */
 void disk_entries_close(struct disk_entries *entries);
-/* Returns a pointer that is valid until entries is closed. */
+/* Returns the extent and configuration of the log. The pointer is valid until entries
+ * is closed. */
 const struct disk_entries_info *disk_entries_info(const struct disk_entries *entries);
 
 /* Reads the entry at index, which is from first_index to last_index.

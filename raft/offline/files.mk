@@ -1,4 +1,4 @@
-# The data directory of a node that is stopped.
+# The data directory of a stopped node.
 noinst_LIBRARIES += raft/offline/libraft_offline.a
 raft_offline_libraft_offline_a_SOURCES = \
 	raft/offline/check.c raft/offline/check.h \

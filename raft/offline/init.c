@@ -1,5 +1,6 @@
-/* Making a new data directory. A file "initialising" is there from the first change to
- * the last; while it is, the directory counts as none and making it can be repeated. */
+/* Creates a new data directory. The file "initialising" exists from the first change to
+ * the last. While it exists, the directory counts as having no data, and the
+ * initialization can be repeated. */
 #include "raft/offline/init.h"
 
 #include "raft/offline/internal.h"
@@ -26,18 +27,20 @@ fail(const char *dir, struct disk_error *e)
     return st;
 }
 
-/* A node's data, or what else is there. */
+/* Describes a directory that is not empty, and mentions if it contains a node's
+ * data. */
 static void
-say_not_empty(const char *dir, int dir_fd, const char *name, struct disk_error *e)
+set_not_empty_error(const char *dir, int dir_fd, const char *name, struct disk_error *e)
 {
     struct stat stat;
     bool is_node = fstatat(dir_fd, "meta-1", &stat, 0) == 0 ||
                    fstatat(dir_fd, "meta-2", &stat, 0) == 0;
-    disk_error_set(e, "%s: not empty (%.100s)%s; nothing changed", dir, name,
-                   is_node ? ": a node's data are there already" : "");
+    disk_error_set(e, "%s: not empty (%.100s)%s; nothing was changed", dir, name,
+                   is_node ? ": it already contains a node's data" : "");
 }
 
-/* ST_EXISTS when there is anything but what a broken attempt left. */
+/* Returns ST_EXISTS unless the directory is empty or left over from an interrupted
+ * initialization. */
 static enum status
 check_empty(const char *dir, int dir_fd, struct disk_error *e)
 {
@@ -56,7 +59,7 @@ check_empty(const char *dir, int dir_fd, struct disk_error *e)
     while ((entry = readdir(listing)) != NULL && st == ST_OK)
         if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0 &&
             strcmp(entry->d_name, "lost+found") != 0) {
-            say_not_empty(dir, dir_fd, entry->d_name, e);
+            set_not_empty_error(dir, dir_fd, entry->d_name, e);
             st = ST_EXISTS;
         }
     closedir(listing);
@@ -77,7 +80,7 @@ sync_parent(const char *dir)
     mem_free(copy);
 }
 
-/* Segment 1 with entry 1: the first members, in term 1. */
+/* Writes segment 1 with entry 1, which is the initial configuration in term 1. */
 static int
 write_first_entry(const struct disk_sys *sys,
                   int log_fd,
@@ -106,7 +109,7 @@ write_first_entry(const struct disk_sys *sys,
     while (record.size % 8 != 0)
         bytes_put_u8(&record, 0);
     int fd =
-        disk_make_segment(sys, log_fd, &header, SEGMENT_HEADER_BYTES + record.size);
+        disk_create_segment(sys, log_fd, &header, SEGMENT_HEADER_BYTES + record.size);
     int rv =
         fd < 0 ? -1
                : disk_write_at(sys, fd, record.data, record.size, SEGMENT_HEADER_BYTES);
@@ -121,9 +124,10 @@ write_first_entry(const struct disk_sys *sys,
     return rv;
 }
 
-/* A folder with nothing in it: what a broken attempt left there goes. */
+/* Creates a directory, or empties it if an interrupted initialization left it
+ * behind. */
 static int
-make_dir(int dir_fd, const char *name)
+create_empty_dir(int dir_fd, const char *name)
 {
     if (mkdirat(dir_fd, name, 0700) != 0 && errno != EEXIST)
         return -1;
@@ -144,9 +148,10 @@ make_dir(int dir_fd, const char *name)
 }
 
 int
-disk_make_dirs(int dir_fd)
+disk_create_dirs(int dir_fd)
 {
-    return make_dir(dir_fd, "log") != 0 ? -1 : make_dir(dir_fd, "snapshots");
+    return create_empty_dir(dir_fd, "log") != 0 ? -1
+                                                : create_empty_dir(dir_fd, "snapshots");
 }
 
 enum status
@@ -210,10 +215,10 @@ disk_finish_directory(const char *dir,
 }
 
 static int
-make_log(int dir_fd,
-         uint64_t node_id,
-         const uint8_t *cluster_id,
-         const struct rlog_members *members)
+create_log(int dir_fd,
+           uint64_t node_id,
+           const uint8_t *cluster_id,
+           const struct rlog_members *members)
 {
     struct disk_sys sys;
     disk_fill_system(&sys, NULL);
@@ -227,13 +232,13 @@ make_log(int dir_fd,
     return rv;
 }
 
-/* members NULL: of a node that is to join. */
+/* Creates a data directory. members is NULL for a node that will join a cluster. */
 static enum status
-make(const char *dir,
-     uint64_t node_id,
-     const uint8_t *cluster_id,
-     const struct rlog_members *members,
-     struct disk_error *e)
+create_directory(const char *dir,
+                 uint64_t node_id,
+                 const uint8_t *cluster_id,
+                 const struct rlog_members *members,
+                 struct disk_error *e)
 {
     int dir_fd = -1;
     struct disk_meta meta = {.sequence = 1, .node_id = node_id, .term = 1};
@@ -243,8 +248,8 @@ make(const char *dir,
     enum status st = disk_begin_directory(dir, &dir_fd, e);
     if (st != ST_OK)
         return st;
-    if (disk_make_dirs(dir_fd) != 0 ||
-        (members != NULL && make_log(dir_fd, node_id, cluster_id, members) != 0))
+    if (disk_create_dirs(dir_fd) != 0 ||
+        (members != NULL && create_log(dir_fd, node_id, cluster_id, members) != 0))
         st = fail(dir, e);
     else
         st = disk_finish_directory(dir, dir_fd, &meta, &boot, e);
@@ -261,7 +266,8 @@ disk_sort_first_members(struct rlog_members *members,
     const struct rlog_member *self = rlog_members_find(members, node_id);
     if (rlog_members_check(members) == ST_OK && self != NULL && self->is_voter)
         return ST_OK;
-    disk_error_set(e, "the members are not right, or this node is not one");
+    disk_error_set(e, "invalid member list: ids and addresses must be unique, and this "
+                      "node must be a voter");
     return ST_INVALID;
 }
 
@@ -276,7 +282,7 @@ disk_init(const char *dir,
     memset(ret_error, 0, sizeof *ret_error);
     if (disk_sort_first_members(&sorted, node_id, ret_error) != ST_OK)
         return ST_INVALID;
-    return make(dir, node_id, cluster_id, &sorted, ret_error);
+    return create_directory(dir, node_id, cluster_id, &sorted, ret_error);
 }
 
 enum status
@@ -286,5 +292,5 @@ disk_join(const char *dir,
           struct disk_error *ret_error)
 {
     memset(ret_error, 0, sizeof *ret_error);
-    return make(dir, node_id, cluster_id, NULL, ret_error);
+    return create_directory(dir, node_id, cluster_id, NULL, ret_error);
 }

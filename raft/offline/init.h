@@ -1,27 +1,30 @@
-/* Making a new data directory. */
+/* Creates new data directories. */
 #ifndef HF_RAFT_OFFLINE_INIT_H
 #define HF_RAFT_OFFLINE_INIT_H
 
 #include "raft/disk/disk.h"
 
-/* Makes a new data directory of a cluster's first members (all voters; sorted by id
- * here): term 1 and entry 1, the same bytes on every node. ST_EXISTS: dir holds
- * something. ST_INVALID: the members are not right, or node_id is not one of them.
- * ST_FULL, ST_IO. After a failure it can be repeated. */
+/* Creates the data directory of a founding member of a cluster. It contains term 1 and
+ * entry 1, which lists the members in id order and is identical on every node.
+ *
+ * Returns ST_EXISTS if dir is not empty, ST_INVALID if the members are invalid or
+ * node_id is not a voter among them, ST_FULL or ST_IO. A failed attempt can be
+ * repeated. */
 enum status disk_init(const char *dir,
                       uint64_t node_id,
                       const uint8_t cluster_id[DISK_CLUSTER_ID_BYTES],
                       const struct rlog_members *members,
                       struct disk_error *ret_error) MUST_USE;
 
-/* The same for a node that is to join: with nothing in it (disk_is_joining). */
+/* Creates a data directory with an empty log for a node that will join an existing
+ * cluster (disk_is_joining). Returns ST_EXISTS, ST_FULL or ST_IO like disk_init(). */
 enum status disk_join(const char *dir,
                       uint64_t node_id,
                       const uint8_t cluster_id[DISK_CLUSTER_ID_BYTES],
                       struct disk_error *ret_error) MUST_USE;
 
-/* May a data directory be made there? It is not there, is empty, or has what an attempt
- * left that was broken off. ST_EXISTS, ST_IO. */
+/* Returns ST_OK if dir is absent, empty or left over from an interrupted
+ * initialization. Otherwise returns ST_EXISTS, or ST_IO if it cannot be read. */
 enum status disk_check_unused(const char *dir, struct disk_error *ret_error) MUST_USE;
 
 #endif

@@ -1,35 +1,41 @@
-/* Between the files of raft/offline. */
+/* Declares the functions that the files of raft/offline share. */
 #ifndef HF_RAFT_OFFLINE_INTERNAL_H
 #define HF_RAFT_OFFLINE_INTERNAL_H
 
 #include "raft/disk/internal.h"
 
-/* init.c: from here on the directory is there and counts as none... ST_EXISTS: it holds
- * something that no broken attempt left. ret_dir_fd is the caller's. */
+/* Creates and opens a directory, and marks it as incomplete until
+ * disk_finish_directory(). The caller closes ret_dir_fd. Returns ST_EXISTS if it has
+ * contents that are not from an interrupted initialization, ST_FULL or ST_IO. */
 enum status
 disk_begin_directory(const char *dir, int *ret_dir_fd, struct disk_error *e) MUST_USE;
-/* Log and snapshots, both empty. -1 with errno. */
-int disk_make_dirs(int dir_fd);
-/* ...until here, when all of it is durable. */
+/* Creates empty log and snapshots directories. Returns 0, or -1 with errno set. */
+int disk_create_dirs(int dir_fd);
+/* Durably writes the boot and meta files and marks the directory as complete. Returns
+ * ST_FULL or ST_IO on failure. */
 enum status disk_finish_directory(const char *dir,
                                   int dir_fd,
                                   const struct disk_meta *meta,
                                   const struct disk_boot *boot,
                                   struct disk_error *e) MUST_USE;
 
-/* Sorts the members of a new cluster. ST_INVALID: they are not right, or node_id is no
- * voter among them. */
+/* Sorts the members of a new cluster. Returns ST_INVALID if they are invalid or node_id
+ * is not a voter among them. */
 enum status disk_sort_first_members(struct rlog_members *members,
                                     uint64_t node_id,
                                     struct disk_error *e) MUST_USE;
 
-/* check.c */
 struct disk_finding;
+
+/* Opens a data directory with a shared lock and reads its meta and boot files. If both
+ * meta files are corrupt, it describes that in ret_meta_error and continues. Other
+ * errors are those of disk_open(). */
 enum status disk_open_read_only(struct disk *d,
                                 const struct disk_options *o,
                                 struct disk_error *ret_meta_error,
                                 struct disk_error *e) MUST_USE;
-/* The index of the last whole record after the first place that has none; 0. */
+/* Describes the records of a loaded segment in f. Returns the highest index among the
+ * intact records after the first invalid one, or 0 if there are none. */
 uint64_t disk_walk_segment(const struct disk *d,
                            const struct disk_segment *segment,
                            const uint8_t *bytes,

@@ -1,9 +1,9 @@
-/* Mending the directory of a node that no other can help.
+/* Repairs the data directory of a node whose data no other node can restore.
  *
- * What is planned is what a start would make of the log if it were so: the scan runs
- * again with the change in mind, on the same code. Everything that will change is put
- * aside first, by link where that will do (a segment is never written again once it is
- * not the last one), so nothing is lost that is there now. */
+ * A plan is validated by running the startup scan as if the change had been made.
+ * Before a plan is executed, the current files are preserved in a quarantine directory,
+ * so the repair destroys no data. Hard links suffice for most files, because only the
+ * last segment is ever modified. */
 #include "raft/offline/check.h"
 
 #include "base/mem.h"
@@ -25,13 +25,13 @@ static enum status
 fail(struct disk *d, struct disk_error *e, const char *what)
 {
     enum status st = disk_errno_status(errno);
-    disk_error_set(e, "%s: mending: %s: %s", d->dir, what, strerror(errno));
+    disk_error_set(e, "%s: repair failed: %s: %s", d->dir, what, strerror(errno));
     return st;
 }
 
-/* --- the plan --- */
+/* --- Planning --- */
 
-/* The newest snapshot that is whole; those above it are given up. */
+/* Selects the newest intact snapshot. Newer snapshots will be deleted. */
 static void
 choose_snapshot(struct disk *d, struct disk_repair *m)
 {
@@ -53,9 +53,9 @@ choose_snapshot(struct disk *d, struct disk_repair *m)
     }
 }
 
-/* The highest index and term that any whole record has. */
+/* Finds the highest index and term among all intact records. */
 static void
-see_all(struct disk *d, uint64_t *ret_index, uint64_t *ret_term)
+find_highest(struct disk *d, uint64_t *ret_index, uint64_t *ret_term)
 {
     struct disk_error e;
     struct disk_scan s = {0};
@@ -79,7 +79,7 @@ see_all(struct disk *d, uint64_t *ret_index, uint64_t *ret_term)
     disk_scan_fini(&s);
 }
 
-/* What a start would find: the last index that is left. */
+/* Runs the startup scan and returns the last remaining index in ret_last. */
 static enum status
 try_scan(struct disk *d, uint64_t *ret_last, bool *ret_discard, struct disk_error *e)
 {
@@ -87,7 +87,7 @@ try_scan(struct disk *d, uint64_t *ret_last, bool *ret_discard, struct disk_erro
     memset(e, 0, sizeof *e);
     enum status st = disk_scan_log(d, &s, e);
     if (st == ST_OK)
-        st = disk_check_joined(d, &s, ret_discard, e);
+        st = disk_check_continuity(d, &s, ret_discard, e);
     if (st == ST_CORRUPT && e->members.count == 0)
         e->members = s.members;
     *ret_last = d->rlog.found.snapshot.index;
@@ -99,7 +99,8 @@ try_scan(struct disk *d, uint64_t *ret_last, bool *ret_discard, struct disk_erro
     return st;
 }
 
-/* Damage below the snapshot: what is left out is not needed. */
+/* Plans to delete old segments if the snapshot covers all the corrupt entries. Returns
+ * false if it does not. */
 static bool
 plan_drop(struct disk *d, struct disk_repair *m)
 {
@@ -109,7 +110,7 @@ plan_drop(struct disk *d, struct disk_repair *m)
     uint64_t seen = 0;
     uint64_t term = 0;
     bool is_discarded;
-    see_all(d, &seen, &term);
+    find_highest(d, &seen, &term);
     if (m->keep_snapshot == 0 || disk_list_segments(d, &s, &e) != ST_OK)
         return false;
     for (size_t i = 1; i < s.segment_count && m->drop_below == 0; i++) {
@@ -123,36 +124,37 @@ plan_drop(struct disk *d, struct disk_repair *m)
     return m->drop_below != 0;
 }
 
-/* Where the scan stopped; false when there is no such place. */
+/* Selects the location at which the scan failed as the truncation point. Returns false
+ * if the error has no such location. */
 static bool
-find_cut(struct disk *d, const struct disk_error *e, struct disk_repair *m)
+find_truncation_point(struct disk *d, const struct disk_error *e, struct disk_repair *m)
 {
     struct disk_error other;
     struct disk_scan s = {0};
     if (strncmp(e->file, "log/", 4) == 0 &&
-        disk_segment_parse(e->file + 4, &m->cut_segment)) {
-        m->cut_offset = e->offset < SEGMENT_HEADER_BYTES ? 0 : e->offset;
+        disk_segment_parse(e->file + 4, &m->truncate_segment)) {
+        m->truncate_offset = e->offset < SEGMENT_HEADER_BYTES ? 0 : e->offset;
         return true;
     }
-    /* A hole between snapshot and log: the log goes. */
+    /* If there is a gap between the snapshot and the log, delete the entire log. */
     if (strcmp(e->file, "log") == 0 && m->keep_snapshot != 0 &&
         disk_list_segments(d, &s, &other) == ST_OK && s.segment_count > 0)
-        m->cut_segment = s.segments[0].number;
-    m->cut_offset = 0;
+        m->truncate_segment = s.segments[0].number;
+    m->truncate_offset = 0;
     disk_scan_fini(&s);
-    return m->cut_segment != 0;
+    return m->truncate_segment != 0;
 }
 
 static void
-plan_cut(struct disk *d, const struct disk_error *reason, struct disk_repair *m)
+plan_truncation(struct disk *d, const struct disk_error *reason, struct disk_repair *m)
 {
     struct disk_error e;
     uint64_t last = 0;
     uint64_t seen = 0;
     uint64_t term = 0;
     bool is_discarded;
-    see_all(d, &seen, &term);
-    /* As it will be then. */
+    find_highest(d, &seen, &term);
+    /* Scan with the boot state that the repair will write. */
     d->boot = (struct disk_boot){.is_crashed = true};
     m->is_boot = reason->file[0] == 0 &&
                  try_scan(d, &last, &is_discarded, &e) == ST_OK && !is_discarded;
@@ -161,10 +163,10 @@ plan_cut(struct disk *d, const struct disk_error *reason, struct disk_repair *m)
         m->lost_first = last + 1;
         return;
     }
-    if (!find_cut(d, reason, m))
+    if (!find_truncation_point(d, reason, m))
         return;
-    d->scan_until = m->cut_segment;
-    d->scan_offset = m->cut_offset;
+    d->scan_until = m->truncate_segment;
+    d->scan_offset = m->truncate_offset;
     m->is_possible = try_scan(d, &last, &is_discarded, &e) == ST_OK;
     d->scan_until = d->scan_offset = 0;
     if (!m->is_possible)
@@ -188,15 +190,16 @@ plan_log(struct disk *d, struct disk_repair *m, struct rlog_members *ret_members
     if (st == ST_CORRUPT && plan_drop(d, m))
         m->is_possible = true;
     else if (st == ST_CORRUPT)
-        plan_cut(d, &e, m);
+        plan_truncation(d, &e, m);
 }
 
-/* A term that this node cannot have voted in: only where it alone votes. */
+/* Plans new meta files with a term above all stored terms. This is safe only for a sole
+ * member, which cannot have voted in that term. */
 static void
 plan_meta(struct disk *d, const struct disk_options *o, struct disk_repair *m)
 {
     uint64_t index = 0;
-    see_all(d, &index, &m->term);
+    find_highest(d, &index, &m->term);
     if (d->rlog.found.snapshot.term > m->term)
         m->term = d->rlog.found.snapshot.term;
     m->term++;
@@ -205,8 +208,8 @@ plan_meta(struct disk *d, const struct disk_options *o, struct disk_repair *m)
         (d->node_id != 0 && get_u64(o->cluster_id) != d->cluster)) {
         m->is_possible = false;
         snprintf(m->reason, sizeof m->reason,
-                 "both copies of meta are damaged: name the node's configuration with "
-                 "--config, so that they can be made anew");
+                 "both meta files are damaged: pass the node's configuration with "
+                 "--config so that they can be recreated");
     }
 }
 
@@ -232,9 +235,9 @@ plan(struct disk *d,
         m->is_possible = false;
         snprintf(m->reason, sizeof m->reason, "%s",
                  members.count == 0
-                     ? "who the members are cannot be read from log or snapshot"
-                     : "both copies of meta are damaged: in which term this node voted "
-                       "is not known, and it is not the only voter");
+                     ? "the cluster's members cannot be read from the log or a snapshot"
+                     : "both meta files are damaged: this node's last vote is unknown, "
+                       "and it is not the only voter");
     }
     return ST_OK;
 }
@@ -252,7 +255,7 @@ disk_repair_plan(const struct disk_options *options,
     return st;
 }
 
-/* --- doing it --- */
+/* --- Execution --- */
 
 static int
 copy_file(int from_fd, const char *name, int to_fd)
@@ -262,7 +265,7 @@ copy_file(int from_fd, const char *name, int to_fd)
     int out = openat(to_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     ssize_t n = in < 0 || out < 0 ? -1 : 1;
     off_t at = 0;
-    while (n > 0) { /* bound: the file */
+    while (n > 0) { /* The file size bounds this loop. */
         n = pread(in, buffer, COPY_BYTES, at);
         if (n > 0 && pwrite(out, buffer, (size_t)n, at) != n)
             n = -1;
@@ -280,9 +283,10 @@ copy_file(int from_fd, const char *name, int to_fd)
     return (int)n;
 }
 
-/* All files of a folder, as links but for the one that will be written to. */
+/* Hard-links all files of a directory into path. Copies the file named written, which
+ * will be modified, and any file that cannot be linked. */
 static int
-keep_dir(struct disk *d, int from_fd, const char *path, const char *written)
+preserve_dir(struct disk *d, int from_fd, const char *path, const char *written)
 {
     int rv = -1;
     int to_fd = -1;
@@ -312,26 +316,27 @@ keep_dir(struct disk *d, int from_fd, const char *path, const char *written)
 }
 
 static enum status
-keep_all(struct disk *d,
-         const struct disk_repair *m,
-         char ret_quarantine[DISK_QUARANTINE_NAME_BYTES],
-         struct disk_error *e)
+preserve_all(struct disk *d,
+             const struct disk_repair *m,
+             char ret_quarantine[DISK_QUARANTINE_NAME_BYTES],
+             struct disk_error *e)
 {
     char written[DISK_NAME_MAX] = "";
-    if (m->cut_segment != 0)
-        disk_segment_name(m->cut_segment, written);
+    if (m->truncate_segment != 0)
+        disk_segment_name(m->truncate_segment, written);
     enum status st = disk_check_quarantines(d, false, e);
     if (st == ST_OK)
-        st = disk_make_quarantine(d, m->reason, e);
-    if (st == ST_OK && (keep_dir(d, d->log_fd, "quarantine/log", written) != 0 ||
-                        keep_dir(d, d->snap_fd, "quarantine/snapshots", "") != 0))
+        st = disk_create_quarantine(d, m->reason, e);
+    if (st == ST_OK && (preserve_dir(d, d->log_fd, "quarantine/log", written) != 0 ||
+                        preserve_dir(d, d->snap_fd, "quarantine/snapshots", "") != 0))
         st = fail(d, e, "copying");
     return st == ST_OK ? disk_name_quarantine(d, ret_quarantine, e) : st;
 }
 
-/* The newest first: what is left at any moment is a beginning, and damaged still. */
+/* Deletes and truncates segments, newest first. A crash therefore leaves a prefix of
+ * the log that is still detected as corrupt. */
 static int
-cut_log(struct disk *d, const struct disk_repair *m)
+truncate_log(struct disk *d, const struct disk_repair *m)
 {
     struct disk_error e;
     struct disk_scan s = {0};
@@ -340,19 +345,19 @@ cut_log(struct disk *d, const struct disk_repair *m)
     for (size_t i = s.segment_count; rv == 0 && i-- > 0;) {
         uint64_t number = s.segments[i].number;
         bool is_dropped = number < m->drop_below;
-        if (m->cut_segment != 0)
-            is_dropped = number > m->cut_segment ||
-                         (number == m->cut_segment && m->cut_offset == 0);
+        if (m->truncate_segment != 0)
+            is_dropped = number > m->truncate_segment ||
+                         (number == m->truncate_segment && m->truncate_offset == 0);
         disk_segment_name(number, name);
         if (is_dropped)
             rv = unlinkat(d->log_fd, name, 0) == 0 ? fsync(d->log_fd) : -1;
     }
     disk_scan_fini(&s);
-    if (rv != 0 || m->cut_segment == 0 || m->cut_offset == 0)
+    if (rv != 0 || m->truncate_segment == 0 || m->truncate_offset == 0)
         return rv;
-    disk_segment_name(m->cut_segment, name);
+    disk_segment_name(m->truncate_segment, name);
     int fd = openat(d->log_fd, name, O_RDWR | O_CLOEXEC);
-    rv = fd < 0 ? -1 : ftruncate(fd, (off_t)m->cut_offset);
+    rv = fd < 0 ? -1 : ftruncate(fd, (off_t)m->truncate_offset);
     if (rv == 0)
         rv = fsync(fd);
     if (fd >= 0)
@@ -393,31 +398,32 @@ repair(struct disk *d,
         st = ST_CORRUPT;
     }
     if (st == ST_OK)
-        st = keep_all(d, m, ret_quarantine, e);
+        st = preserve_all(d, m, ret_quarantine, e);
     if (st != ST_OK)
         return st;
     if (m->is_meta) {
         d->meta = (struct disk_meta){.node_id = o->node_id, .term = m->term};
         memcpy(d->meta.cluster_id, o->cluster_id, DISK_CLUSTER_ID_BYTES);
     }
-    /* Gated, and in a new term: what was acknowledged may be gone. */
+    /* Acknowledged entries may be lost, so the node must start in the recovering
+     * state. */
     d->boot = (struct disk_boot){.is_crashed = true};
     if (disk_write_boot(d) != ST_OK || disk_write_meta(d) != ST_OK ||
-        drop_snapshots(d, m) != 0 || cut_log(d, m) != 0)
+        drop_snapshots(d, m) != 0 || truncate_log(d, m) != 0)
         return fail(d, e, "writing");
     return ST_OK;
 }
 
 enum status
 disk_repair_apply(const struct disk_options *options,
-                  const struct disk_repair *to_mend,
+                  const struct disk_repair *repair_plan,
                   char ret_quarantine[DISK_QUARANTINE_NAME_BYTES],
                   struct disk_error *ret_error)
 {
     memset(ret_error, 0, sizeof *ret_error);
     ret_quarantine[0] = 0;
     struct disk *d = disk_new(options);
-    enum status st = repair(d, options, to_mend, ret_quarantine, ret_error);
+    enum status st = repair(d, options, repair_plan, ret_quarantine, ret_error);
     disk_free(d);
     return st;
 }

@@ -1,5 +1,5 @@
-/* A data directory that begins with a snapshot: its image is written as it comes, and
- * named when it is whole. */
+/* Creates a data directory from a snapshot. The chunks are written to a temporary file,
+ * which is renamed when it is complete. */
 #include "raft/offline/restore.h"
 
 #include "raft/offline/internal.h"
@@ -24,7 +24,7 @@ struct disk_restore {
     struct disk_restore_options options;
     struct rlog_snapshot_meta meta;
     char *dir;
-    uint64_t chunk; /* number of the next */
+    uint64_t chunk; /* The number of the next chunk. */
     int dir_fd;
     int snap_fd;
     int fd;
@@ -68,7 +68,7 @@ begin(struct disk_restore *s, struct disk_error *e)
     enum status st = disk_begin_directory(s->dir, &s->dir_fd, e);
     if (st != ST_OK)
         return st;
-    if (disk_make_dirs(s->dir_fd) != 0)
+    if (disk_create_dirs(s->dir_fd) != 0)
         return fail(s, "log or snapshots", e);
     s->snap_fd = openat(s->dir_fd, "snapshots", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (s->snap_fd < 0)

@@ -1,8 +1,8 @@
-/* Seed: a data directory that begins with a snapshot (restore).
+/* Creates a data directory from a snapshot, to restore a backup.
  *
- * A directory that was made so has a file "origin": a digest of what it was made from.
- * Nodes that were not made from the same must not form a cluster; whoever connects them
- * compares it. */
+ * The file "origin" in such a directory contains the backup id, which is a digest of
+ * the backup. Nodes that were restored from different backups must not form a cluster,
+ * so the peer links compare that id. */
 #ifndef HF_RAFT_OFFLINE_RESTORE_H
 #define HF_RAFT_OFFLINE_RESTORE_H
 
@@ -16,29 +16,35 @@ struct disk_restore_options {
     const char *dir;
     uint64_t node_id;
     uint8_t cluster_id[DISK_CLUSTER_ID_BYTES];
-    struct rlog_members members; /* all voters, node_id among them */
-    uint64_t index;              /* of the snapshot, as are term and chain */
+    struct rlog_members members; /* The voters, which include node_id. */
+    /* The snapshot's index. term and applied_hash also describe the snapshot. */
+    uint64_t index;
     uint64_t term;
     uint64_t applied_hash;
 };
 
-/* As disk_init(): ST_EXISTS: dir holds something; ST_INVALID: the members are not
- * right; ST_FULL, ST_IO. Until disk_restore_finish() the directory counts as none, and
- * making it can be repeated. */
+/* Starts to create the directory. Until disk_restore_finish(), it counts as having no
+ * data and the restore can be repeated. Returns ST_EXISTS if dir is not empty,
+ * ST_INVALID if the members are invalid, ST_FULL or ST_IO. */
 enum status disk_restore_begin(const struct disk_restore_options *options,
                                struct disk_restore **ret_restore,
                                struct disk_error *ret_error) MUST_USE;
-/* The image in order; pieces of exactly LIMIT_SNAPSHOT_CHUNK but for the last. */
+/* Appends a chunk of the snapshot. Every chunk except the last must have exactly
+ * LIMIT_SNAPSHOT_CHUNK bytes. Returns ST_FULL or ST_IO on failure. */
 enum status disk_restore_write(struct disk_restore *s,
                                struct slice chunk,
                                struct disk_error *ret_error) MUST_USE;
-/* All of it is durable, and the directory is one. s is freed in every case. */
+/* Makes the directory durable and marks it as complete. Frees s, also when it fails
+ * with ST_FULL or ST_IO. */
 enum status disk_restore_finish(struct disk_restore *s,
                                 const uint8_t backup_id[DISK_BACKUP_ID_BYTES],
                                 struct disk_error *ret_error) MUST_USE;
-void disk_restore_abandon(struct disk_restore *s); /* NULL is fine */
 
-/* ST_NOTFOUND: it was not made from a snapshot. ST_CORRUPT, ST_IO. */
+/* Frees s, which may be NULL, without completing the directory. */
+void disk_restore_abandon(struct disk_restore *s);
+
+/* Reads the backup id of a data directory. Returns ST_NOTFOUND if it was not restored
+ * from a backup, ST_CORRUPT or ST_IO. */
 enum status disk_read_backup_id(const char *dir,
                                 uint8_t ret_backup_id[DISK_BACKUP_ID_BYTES]) MUST_USE;
 

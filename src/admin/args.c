@@ -1,4 +1,5 @@
-/* Arguments: one table of options; each command says which of them it takes. */
+/* Argument parsing and reply helpers for admin commands. All options are defined in one
+ * table, and each command specifies the subset that it accepts. */
 #include "admin/args.h"
 
 #include "admin/authz.h"
@@ -78,7 +79,7 @@ read_count(const char *text, uint32_t *ret_count)
     return true;
 }
 
-/* False: the value is wrong. */
+/* Stores an option's value. Returns false if the value is invalid. */
 static bool
 set_option(struct command_args *args, enum command_option option, const char *value)
 {
@@ -150,7 +151,9 @@ set_option(struct command_args *args, enum command_option option, const char *va
     return false;
 }
 
-/* An option at argv[*at], which moves to its value. False: none of ours. */
+/* Parses the option at argv[*at] and advances *at to its value, if it has one.
+ * Returns false if the command does not accept the option or the value is missing or
+ * invalid. */
 static bool
 read_option(const struct command *command,
             unsigned options,
@@ -184,8 +187,8 @@ command_read_args(struct command *command,
         if (is_option || (options & COMMAND_NO_POSITIONAL) != 0 ||
             (args.positional != NULL && !has_settings)) {
             command_fail(command, EXIT_USAGE,
-                         i > begin ? "the value of %s is missing or wrong"
-                                   : "'%s' cannot stand here",
+                         i > begin ? "the value of %s is missing or invalid"
+                                   : "unexpected argument '%s'",
                          word);
             return false;
         }
@@ -195,7 +198,7 @@ command_read_args(struct command *command,
             args.settings[args.setting_count++] = word;
     }
     if (has_settings && args.positional == NULL) {
-        command_fail(command, EXIT_USAGE, "which %s? its name is wanted",
+        command_fail(command, EXIT_USAGE, "the name of the %s is required",
                      command->argv[0]);
         return false;
     }
@@ -240,11 +243,11 @@ command_find(struct command *command, enum queue_kind kind, const char *name)
     const struct queue *q = state_queue_by_name(replica_state(command->node->replica),
                                                 slice_from_text(name));
     if (command->queue_permissions != 0 &&
-        !caller_needs(command, command->queue_permissions, name))
+        !caller_require(command, command->queue_permissions, name))
         return NULL;
     bool is_seen =
-        command->queue_permissions != 0 || (q != NULL && caller_sees(command, q));
-    if (!is_seen && !caller_needs(command, ACCESS_TO_SEE, name))
+        command->queue_permissions != 0 || (q != NULL && caller_may_see(command, q));
+    if (!is_seen && !caller_require(command, ACCESS_TO_SEE, name))
         return NULL;
     if (q != NULL && (kind == KIND_QUEUE || kind == command_kind_of(command, q)))
         return q;
@@ -252,7 +255,7 @@ command_find(struct command *command, enum queue_kind kind, const char *name)
                     : kind == KIND_SUBSCRIPTION ? FAILURE_NO_SUBSCRIPTION
                                                 : FAILURE_NO_QUEUE;
     command_refuse(command, code, "there is no %s '%s'%s%s", command_kind_name(kind),
-                   name, q != NULL ? ": that is a " : "",
+                   name, q != NULL ? ": that name belongs to a " : "",
                    q != NULL ? command_kind_name(command_kind_of(command, q)) : "");
     return NULL;
 }
@@ -271,12 +274,13 @@ command_find_queue(struct command *command, const struct command_args *args)
     const struct queue *q = NULL;
     if (name != NULL) {
         q = command_find(command, KIND_QUEUE, name);
-    } else if (s->queue_count == 1 && caller_sees(command, first_queue(s))) {
+    } else if (s->queue_count == 1 && caller_may_see(command, first_queue(s))) {
         q = command_find(command, KIND_QUEUE, first_queue(s)->name);
     } else {
         command_fail(command, s->queue_count == 0 ? EXIT_NOT_FOUND : EXIT_USAGE,
-                     s->queue_count == 0 ? "there is no queue"
-                                         : "which queue? name it with --queue");
+                     s->queue_count == 0
+                         ? "there is no queue"
+                         : "a queue is required: specify it with --queue");
     }
     return q;
 }
@@ -289,11 +293,11 @@ command_fail_status(struct command *command, enum status st, const char *not_fou
         command_fail(command, EXIT_NOT_FOUND, "%s", not_found);
     else if (st == ST_FULL)
         command_fail(command, EXIT_REFUSED,
-                     "there is no room on the disks of a majority: what makes the log "
-                     "grow has to wait");
+                     "not enough disk space on a quorum of nodes: commands that grow "
+                     "the log are rejected until space is freed");
     else if (st == ST_EXISTS)
         command_fail(command, EXIT_REFUSED,
-                     "key-mode changes only while the queue is empty");
+                     "key-mode can be changed only while the queue is empty");
     else if (st == ST_CORRUPT)
         command_fail(
             command, EXIT_FAILED,
@@ -303,7 +307,7 @@ command_fail_status(struct command *command, enum status st, const char *not_fou
             command->argv[0], command->argv[1]);
     else
         command_fail(command, st == ST_NOTLEADER ? EXIT_NO_LEADER : EXIT_FAILED,
-                     "not done: %s", status_name(st));
+                     "the command failed: %s", status_name(st));
 }
 
 void
@@ -351,13 +355,14 @@ bool
 command_read_time(struct command *command, const char *text, uint64_t *ret_ms)
 {
     const struct broker *b = replica_broker(command->node->replica);
-    /* A follower's cluster time stands still between two entries. */
+    /* A follower's cluster time advances only with log entries, so a follower uses its
+     * wall clock. */
     uint64_t now_ms = broker_is_leading(b) ? broker_cluster_time_ms(b) : node_wall_ms();
     uint64_t ms = 0;
     if (text != NULL && calendar_parse(text, now_ms, &ms) != ST_OK) {
         command_fail(command, EXIT_USAGE,
-                     "'%.64s' is no time: write it like 2026-11-09T10:00Z, with its "
-                     "zone, or like '2h ago'",
+                     "invalid time '%.64s': use a time with a zone, such as "
+                     "2026-11-09T10:00Z, or a relative time, such as '2h ago'",
                      text);
         return false;
     }
@@ -408,7 +413,7 @@ command_list(struct command *command,
         if ((only == NULL || only == q || is_fed) &&
             (command->queue_permissions != 0
                  ? caller_has(command, command->queue_permissions, q->name)
-                 : caller_sees(command, q)))
+                 : caller_may_see(command, q)))
             put_cb(command, &w, q);
     }
     json_array_end(&w);

@@ -1,6 +1,7 @@
-/* Arguments: what stands after noun and verb of a command that is about a queue. Words
- * and options in any order, as holdfastctl passes them on. For src/admin/commands
- * alone. */
+/* Parses the arguments that follow the noun and verb of an admin command, looks up the
+ * queues that they name, and provides helpers for replies. Positional arguments and
+ * options may appear in any order. Only for use in src/admin/commands. Core thread
+ * only. */
 #ifndef HF_ADMIN_ARGS_H
 #define HF_ADMIN_ARGS_H
 
@@ -26,23 +27,23 @@ enum command_option {
     COMMAND_PREFIX = 1 << 15,        /* --prefix PATH */
     COMMAND_FROM = 1 << 16,          /* --from TIME */
     COMMAND_KEY = 1 << 17,           /* --key KEY */
-    COMMAND_SETTINGS = 1 << 18,      /* no option: a name, then SETTING=VALUE... */
-    COMMAND_NO_POSITIONAL = 1 << 19, /* no option: there are options alone */
+    COMMAND_SETTINGS = 1 << 18,      /* Accepts a name, then SETTING=VALUE... */
+    COMMAND_NO_POSITIONAL = 1 << 19, /* Accepts no positional argument. */
     COMMAND_STATE = 1 << 20,         /* --state STATE */
     COMMAND_MATCH = 1 << 21,         /* --match TEXT */
     COMMAND_AFTER = 1 << 22,         /* --after ID or NUMBER */
 };
 
-/* What has a name among the queues. */
+/* The kinds of object that share the namespace of queues. */
 enum queue_kind {
     KIND_QUEUE,
     KIND_TOPIC,
     KIND_SUBSCRIPTION,
-    KIND_DLQ, /* a subscription's NAME.dlq */
+    KIND_DLQ, /* A subscription's dead-letter queue, NAME.dlq. */
 };
 
 struct command_args {
-    const char *positional; /* the only word, or NULL */
+    const char *positional; /* The positional argument, or NULL. */
     const char *queue;
     const char *filter;
     const char *allow;
@@ -59,7 +60,7 @@ struct command_args {
     const char *settings[CONTROL_ARGS_MAX];
     size_t setting_count;
     enum queue_tier tier;
-    uint32_t count; /* 0: not given */
+    uint32_t count; /* The value of --count, or 0 if it is absent. */
     uint32_t keep_secs;
     uint32_t rate;
     bool is_all;
@@ -68,60 +69,81 @@ struct command_args {
     bool has_no_wait;
 };
 
-/* Whether any command has the option --NAME, with a value or without. */
+/* Returns true if any command has the option --NAME and has_value matches whether that
+ * option takes a value. */
 bool command_is_option(struct slice name, bool has_value);
-/* options: of enum command_option, those that the command has. Pointers are into argv.
- * False: the command has failed (EXIT_USAGE) and is gone. */
+/* Parses the command's arguments into ret_args, whose strings point into command->argv.
+ * options is the set of enum command_option bits that the command accepts. On failure,
+ * sends an error reply, frees the command and returns false. */
 bool command_read_args(struct command *command,
                        unsigned options,
                        struct command_args *ret_args) MUST_USE;
-/* The queue that is named, or the caller's own, or the only one there is. NULL: the command has failed and
- * is gone. */
+/* Returns the queue named by --queue. Without that option, returns the queue that the
+ * caller is logged in to, or else the cluster's only queue. On failure, sends an error
+ * reply, frees the command and returns NULL. */
 const struct queue *command_find_queue(struct command *command,
                                        const struct command_args *args) MUST_USE;
+
+/* Returns whether q is a plain queue, a topic, a subscription or a subscription's
+ * dead-letter queue. */
 enum queue_kind command_kind_of(const struct command *command, const struct queue *q);
+
+/* Returns the user-visible name of a kind as a static string. */
 const char *command_kind_name(enum queue_kind kind);
-/* The kind that the command's noun names. */
+/* Returns the kind that the command's noun names. Any noun other than "topic" and
+ * "subscription" gives KIND_QUEUE. */
 enum queue_kind command_noun_kind(const struct command *command);
-/* What has this name and kind, if the caller may see it; KIND_QUEUE stands for all
- * kinds. NULL: the command has failed and is gone. */
+/* Looks up an object by name and kind, and checks that the caller has
+ * command->queue_permissions on it or, if that is 0, may see it. KIND_QUEUE matches
+ * every kind. On failure, sends an error reply, frees the command and returns NULL. */
 const struct queue *
 command_find(struct command *command, enum queue_kind kind, const char *name) MUST_USE;
-/* Answers when all that was decided so far is committed: no answer is stale. */
+/* Sends the reply once all changes proposed so far are committed, so that the reply is
+ * never stale. Takes ownership of the command. */
 void command_reply(struct command *command);
-/* The same for a command that only looks. The operator is answered at once, and so can
- * look at a cluster that commits nothing. */
+/* Sends the reply to a read-only command. A caller with credentials waits as in
+ * command_reply(). The operator on the control socket gets the reply immediately, and
+ * can therefore inspect a cluster that is unable to commit. */
 void command_reply_query(struct command *command);
-/* Answers with a list named so: what put_cb adds to it for each queue that the caller
- * may see; --queue or --subscription names one, --topic its subscriptions. */
+/* Appends the JSON and text for one queue to a reply. */
 typedef void
 command_put_cb(struct command *command, struct json_writer *w, const struct queue *q);
+
+/* Parses the options and replies with a JSON array called name. Calls put_cb for each
+ * queue that the caller may see. --queue and --subscription select a single queue, and
+ * --topic selects a topic and its subscriptions. Takes ownership of the command. */
 void command_list(struct command *command,
                   unsigned options,
                   const char *name,
                   command_put_cb *put_cb);
-/* Fails for a status that the broker gave. */
+/* Fails and frees the command with the error that corresponds to a broker status.
+ * not_found is the message for ST_NOTFOUND. */
 void
 command_fail_status(struct command *command, enum status st, const char *not_found);
-/* The same for a failure's code. */
+/* Fails and frees the command with an error code from rpc/error.h. */
 void command_fail_code(struct command *command, unsigned code);
 
+/* Returns "publisher", "subscriber" or "admin". */
 const char *command_role_name(enum login_role role);
-/* What a queue's login is called unless it is given another name: its queue and role. */
+/* Writes the default username for a role on a queue, which is QUEUE-ROLE. The queue
+ * name is truncated if necessary. */
 void command_login_name(const char *queue,
                         enum login_role role,
                         char ret_name[LIMIT_USERNAME_BYTES + 1]);
 
-/* False: it is no UUID. */
+/* Parses a UUID. Returns false if text is not a UUID. */
 bool command_read_id(const char *text, struct uuid *ret_id);
-/* The digits of a number that is not 0. */
+/* Parses a positive decimal integer. Returns false if text is malformed, zero or not
+ * below RECORD_NUMBER_LIMIT. */
 bool command_read_number(const char *text, uint64_t *ret_number);
-/* A time of base/calendar.h, by the cluster's clock; 0 only when text is NULL. False: the
- * command has failed and is gone. */
+/* Parses a time in a format of base/calendar.h into milliseconds since 1970. On the
+ * leader, relative times use cluster time. The result is 0 only if text is NULL. On
+ * failure, sends an error reply, frees the command and returns false. */
 bool
 command_read_time(struct command *command, const char *text, uint64_t *ret_ms) MUST_USE;
-/* Milliseconds since 1970 as "2026-11-30T12:00:00.123Z". */
 #define COMMAND_TIME_BYTES 32
+
+/* Formats milliseconds since 1970 as "2026-11-30T12:00:00.123Z". */
 void command_time(uint64_t ms, char ret_text[COMMAND_TIME_BYTES]);
 
 #endif

@@ -1,4 +1,5 @@
-/* Caller: a command without one is the operator's. */
+/* Authorization of admin commands. A command without a caller comes from the operator
+ * on the control socket, and has all permissions. */
 #include "admin/authz.h"
 
 #include "broker/access.h"
@@ -6,9 +7,10 @@
 
 #include <string.h>
 
-/* What a key needs for a command that is not COMMAND_BY_PERMISSION: one of the rights on the queue
- * that it is about, and one on all names; 0: none, or the command asks for them itself. Whatever
- * is not here needs admin on all names. */
+/* The permissions for commands that are not COMMAND_BY_PERMISSION. An access key needs
+ * one of on_queue on the command's queue and one of on_all on all names. 0 means that
+ * no permission is needed or that the handler checks it. A command that is not listed
+ * needs the admin permission on all names. */
 static const struct need {
     const char *noun;
     const char *verb;
@@ -42,7 +44,8 @@ static const struct need {
     {"session", "list", ACCESS_TO_SEE, 0},
 };
 
-/* By what this node knows now: the node that the key was shown to may be behind. */
+/* Authenticates the access key against this node's current keys, because the node that
+ * received the request may be behind. */
 static bool
 log_in(struct command *command)
 {
@@ -69,7 +72,7 @@ caller_admit(struct command *command, bool is_by_permission)
             strcmp(NEEDS[i].verb, command->argv[1]) == 0)
             need = NEEDS[i];
     command->queue_permissions = need.on_queue;
-    return need.on_all == 0 || caller_needs(command, need.on_all, ALL_NAMES);
+    return need.on_all == 0 || caller_require(command, need.on_all, ALL_NAMES);
 }
 
 bool
@@ -86,7 +89,7 @@ caller_has(const struct command *command, uint8_t permissions, const char *name)
 }
 
 bool
-caller_sees(const struct command *command, const struct queue *q)
+caller_may_see(const struct command *command, const struct queue *q)
 {
     return caller_has(command, ACCESS_TO_SEE, q->name) ||
            (q->subscription != NULL &&
@@ -94,7 +97,7 @@ caller_sees(const struct command *command, const struct queue *q)
 }
 
 bool
-caller_needs(struct command *command, uint8_t permissions, const char *name)
+caller_require(struct command *command, uint8_t permissions, const char *name)
 {
     if (caller_has(command, permissions, name))
         return true;
@@ -102,7 +105,7 @@ caller_needs(struct command *command, uint8_t permissions, const char *name)
                       : (permissions & ACCESS_INSPECT) != 0 ? "inspect"
                       : (permissions & ACCESS_MANAGE) != 0  ? "manage"
                                                             : "admin";
-    command_refuse(command, FAILURE_DENIED, "this needs the right %s on '%s'", min,
-                   name);
+    command_refuse(command, FAILURE_DENIED,
+                   "this command requires the %s permission on '%s'", min, name);
     return false;
 }

@@ -1,26 +1,32 @@
-/* Caller: the rights of whoever gives a command. holdfast-admin(7) and holdfast-topics(7)
- * have the tables.
+/* Authorizes admin commands. holdfast-admin(7) and holdfast-topics(7) list the required
+ * permissions.
  *
- * A caller is an access key, whichever way the command came. Rights
- * are on names, so they are asked for before a name is looked up: a refusal does not
- * tell a stranger whether the name is in use. For src/admin/commands alone. */
+ * A caller is represented as an access key, regardless of the transport. Permissions
+ * apply to names and are checked before a name is looked up, so an error does not
+ * reveal to an unauthorized caller whether the name exists. Only for use in
+ * src/admin/commands. */
 #ifndef HF_ADMIN_AUTHZ_H
 #define HF_ADMIN_AUTHZ_H
 
 #include "admin/socket.h"
 #include "rpc/access.h"
 
-#define ALL_NAMES "*" /* no queue is called so, and no pattern but * fits it */
+/* This is not a valid queue name, and only the pattern "*" matches it. */
+#define ALL_NAMES "*"
 
-/* Before a command runs: is its login good, and may its caller give such a command at all?
- * False: the command has failed and is gone. */
+/* Authenticates the command's access key, if it has one, and checks the cluster-wide
+ * permissions that the command requires. Sets command->queue_permissions.
+ * is_by_permission is true for a command that checks its own permissions. On failure,
+ * sends an error reply, frees the command and returns false. */
 bool caller_admit(struct command *command, bool is_by_permission) MUST_USE;
-/* Whether the caller has one of these rights on the name. */
+/* Returns true if the caller has at least one of the permissions on the name. */
 bool caller_has(const struct command *command, uint8_t permissions, const char *name);
-/* Whether it may see q: a subscription is seen from its topic too. */
-bool caller_sees(const struct command *command, const struct queue *q);
-/* As caller_has(). False: the command has failed (FAILURE_DENIED) and is gone. */
+/* Returns true if the caller may see q. Permission to see a topic includes its
+ * subscriptions. */
+bool caller_may_see(const struct command *command, const struct queue *q);
+/* Checks permissions like caller_has(). If the check fails, replies with
+ * FAILURE_DENIED, frees the command and returns false. */
 bool
-caller_needs(struct command *command, uint8_t permissions, const char *name) MUST_USE;
+caller_require(struct command *command, uint8_t permissions, const char *name) MUST_USE;
 
 #endif

@@ -1,4 +1,5 @@
-/* Command: one question to a node, from its words to its answer. */
+/* The life cycle of an admin command, from parsing its arguments to encoding its
+ * reply. */
 #include "admin/command.h"
 
 #include "admin/stream.h"
@@ -83,7 +84,7 @@ fail(struct command *command, enum control_exit exit, const char *format, va_lis
     char text[512];
     (void)vsnprintf(text, sizeof text, format, args);
     for (size_t size = strlen(text); !utf8_is_valid(slice_of(text, size));)
-        text[--size] = '\0'; /* it was cut inside a character */
+        text[--size] = '\0'; /* Remove a partial UTF-8 character. */
     set_failure(command, exit, text);
     command_done(command);
 }
@@ -147,13 +148,13 @@ command_find_failure(struct command *command)
     json_object_fini(&o);
 }
 
-/* Reads the strings of a JSON array, already known to be well formed. */
+/* Copies the strings of a well-formed JSON array into command->argv. */
 static enum status
 read_argv(struct command *command, struct slice array)
 {
     const uint8_t *at = array.data;
     const uint8_t *end = at + array.size;
-    while (at < end) { /* bound: the text */
+    while (at < end) {
         if (*at++ != '"')
             continue;
         const uint8_t *begin = at;
@@ -167,20 +168,22 @@ read_argv(struct command *command, struct slice array)
         }
         at++;
         bytes_put_u8(&text, 0);
-        command->argv[command->argc++] = (char *)text.data; /* takes it */
+        /* The command now owns the buffer. */
+        command->argv[command->argc++] = (char *)text.data;
     }
     return command->argc > 0 ? ST_OK : ST_INVALID;
 }
 
-/* Between nodes. One that knows nothing of "key" must not run a key's command as the
- * operator's. */
+/* Returns the name of the argument array in a forwarded command. Commands with an
+ * access key use a different name, so that a node that ignores "key" cannot run them
+ * with the operator's permissions. */
 static const char *
 argv_name(const struct command *command)
 {
     return command->login != NULL ? "key_argv" : "argv";
 }
 
-/* Who gave a command that comes from another node. */
+/* Reads the access key or user name from a forwarded command. */
 static void
 read_actor(struct command *command, const struct json_object *o)
 {
@@ -224,7 +227,7 @@ command_write(const struct command *command, struct bytes *out)
     for (size_t i = 0; i < command->argc; i++)
         json_put_string(&w, NULL, command->argv[i]);
     json_array_end(&w);
-    if (command->login != NULL) /* nothing in it needs an escape */
+    if (command->login != NULL) /* Ids and secrets need no JSON escaping. */
         bytes_printf(out, ",\"key\":\"%s:%s\"", command->login->given.id,
                      command->login->given.secret);
     if (command->actor.kind == ACTOR_USER)

@@ -1,26 +1,36 @@
-/* Command: its life, for the ways it comes by. Who runs one needs socket.h only. */
+/* Creates, parses and serializes admin commands for the transports. Command handlers
+ * need only socket.h. Core thread only. */
 #ifndef HF_ADMIN_COMMAND_H
 #define HF_ADMIN_COMMAND_H
 
 #include "admin/socket.h"
 
+/* Allocates an empty command with a deadline of CONTROL_DEADLINE_MS from now.
+ * command_done() calls done_cb once and then frees the command. */
 struct command *command_new(struct node *n,
                             void (*done_cb)(void *ctx, struct command *command),
                             void *done_ctx);
-/* It is given by whoever has this access key, and has that key's rights on any node. */
+/* Attaches a copy of an access key's id and secret. The command then runs with that
+ * key's permissions on whichever node executes it. */
 void command_set_login(struct command *command, const struct access_login *login);
-/* Of one that is done: sets its code, which another node tells only in the JSON, and makes a
- * failure of "admin ask" whose reply is a refusal. */
+/* Sets the error code of a completed command from its JSON, which is the only place
+ * where a forwarded command carries it. Also marks "admin ask" as failed if its
+ * embedded reply is an error. */
 void command_find_failure(struct command *command);
-/* Its words out of {"argv":["noun","verb",...]}. ST_INVALID.
- * One that has no actor yet, as it comes from another node, takes that from "user" or "key". */
+/* Parses {"argv":["noun","verb",...]} into the command's arguments. A command from
+ * another node has no actor yet, and gets it from the "user" or "key" field. Returns
+ * ST_INVALID if the line is malformed. */
 enum status command_read(struct command *command, struct slice line) MUST_USE;
-/* Appends such a line, without its end. */
+/* Appends the command in the format of command_read(), without a newline. The output
+ * includes the access key's secret. */
 void command_write(const struct command *command, struct bytes *out);
-/* Append the lines that a client of the control socket gets (socket.h), with their ends. */
+/* Appends a progress line of the control protocol (socket.h), including the newline. */
 void command_write_progress(struct slice json, struct bytes *out);
+
+/* Appends the command's reply line (socket.h), including the newline. */
 void command_write_reply(const struct command *command, struct bytes *out);
-/* The object that it answers with; borrowed. */
+/* Returns the reply's JSON object, or "{}" if there is none. The result is borrowed
+ * from the command. */
 struct slice command_json(const struct command *command);
 
 #endif

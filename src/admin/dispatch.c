@@ -1,5 +1,5 @@
-/* Errands: three lists: held until leadership is settled, waiting for their batch or
- * reply, forwarded to the leader. */
+/* Routes admin commands. A pending command is in one of three lists: deferred until
+ * leadership is settled, waiting for a batch or reply, or forwarded to another node. */
 #include "admin/dispatch.h"
 
 #include "admin/command.h"
@@ -11,9 +11,11 @@
 
 #define REPLY_MAX_BYTES (LIMIT_FRAME_BYTES - 64)
 
-/* For a forwarded command that another node asked for. */
-struct asked {
-    struct node *node; /* outlives control and cluster, which may be NULL by then */
+/* The return address of a command that another node has forwarded here. */
+struct command_sender {
+    /* The node outlives its control and cluster members, which may be NULL when the
+     * command completes. */
+    struct node *node;
     uint64_t peer;
     uint64_t id;
 };
@@ -27,7 +29,7 @@ dispatcher_init(struct dispatcher *e, struct node *n)
     list_init(&e->forwarded);
 }
 
-/* --- to the leader and back --- */
+/* --- forwarding --- */
 
 static void
 forward(struct dispatcher *e, struct command *command, uint64_t leader)
@@ -54,16 +56,17 @@ control_request_peer(struct node *n,
     if (command_read(command, slice_from_text(line)) == ST_OK)
         forward(control_dispatcher(n->control), command, peer);
     else
-        command_fail(command, EXIT_USAGE, "that is no command");
+        command_fail(command, EXIT_USAGE, "malformed command");
 }
 
 static void
-asked_done_cb(void *ctx, struct command *command)
+forwarded_done_cb(void *ctx, struct command *command)
 {
-    struct asked *asked = ctx;
+    struct command_sender *sender = ctx;
     struct bytes body = {.is_secret = true};
-    if (asked->node->cluster == NULL) { /* stopping: its caller's deadline answers */
-        mem_free(asked);
+    /* The node is stopping. The sender will time out. */
+    if (sender->node->cluster == NULL) {
+        mem_free(sender);
         return;
     }
     if (command->json.size + command->text.size > REPLY_MAX_BYTES) {
@@ -71,21 +74,22 @@ asked_done_cb(void *ctx, struct command *command)
         bytes_clear(&command->text);
         command->exit = EXIT_REFUSED;
         bytes_printf(&command->text,
-                     "the answer is too long to be passed on: ask node %llu, which "
-                     "leads",
-                     (unsigned long long)asked->node->config->node_id);
+                     "the reply is too large to forward: run the command on the "
+                     "leader, node %llu",
+                     (unsigned long long)sender->node->config->node_id);
     }
-    bytes_put_u64(&body, asked->id);
+    bytes_put_u64(&body, sender->id);
     bytes_put_u8(&body, (uint8_t)command->exit);
     bytes_put_block(&body, slice_of(command->json.data, command->json.size));
     bytes_put_block(&body, slice_of(command->text.data, command->text.size));
-    cluster_send_user(asked->node->cluster, asked->peer, CONTROL_REPLY,
+    cluster_send_user(sender->node->cluster, sender->peer, CONTROL_REPLY,
                       slice_of(body.data, body.size));
     bytes_fini(&body);
-    mem_free(asked);
+    mem_free(sender);
 }
 
-/* Leadership begins here, or is being handed over: who leads is known in a moment. */
+/* Returns true if this node is starting to lead or is transferring leadership. In both
+ * cases a leader will be available shortly. */
 static bool
 is_between_leaders(const struct node *n, const struct replica_status *status)
 {
@@ -94,7 +98,8 @@ is_between_leaders(const struct node *n, const struct replica_status *status)
             !status->is_fenced);
 }
 
-/* One step of a command, which may be gone afterwards. */
+/* Runs one step of a command with its actor set for the audit log. The step may free
+ * the command. */
 static void
 act(struct command *command, void (*step_cb)(struct command *command))
 {
@@ -109,27 +114,29 @@ dispatcher_run(struct dispatcher *e, struct command *command)
 {
     struct node *n = e->node;
     struct replica_status status;
-    enum command_routing place = command_routing(command);
-    bool was_forwarded = command->done_cb == asked_done_cb; /* never twice */
+    enum command_routing routing = command_routing(command);
+    bool was_forwarded =
+        command->done_cb == forwarded_done_cb; /* Forward at most once. */
     replica_get_status(n->replica, &status);
-    if ((place == COMMAND_AT_LEADER || place == COMMAND_BY_PERMISSION) &&
+    if ((routing == COMMAND_AT_LEADER || routing == COMMAND_BY_PERMISSION) &&
         is_between_leaders(n, &status))
         list_push_back(&e->deferred, &command->link);
-    else if (place == COMMAND_HERE || status.is_serving)
+    else if (routing == COMMAND_HERE || status.is_serving)
         act(command, command_run);
-    else if (was_forwarded ||
-             command->own_queue != NULL) /* no frame has a client of wss */
+    /* A frame cannot carry the identity of a WebSocket client. */
+    else if (was_forwarded || command->own_queue != NULL)
         command_fail(command, EXIT_NO_LEADER, "the leader has just changed: try again");
-    else if (n->is_removed && place != COMMAND_AT_LEADER_IF_ANY)
+    else if (n->is_removed && routing != COMMAND_AT_LEADER_IF_ANY)
         command_reply_removed(command);
     else if (!n->is_removed && status.log.leader != 0 &&
              status.log.leader != n->config->node_id)
         forward(e, command, status.log.leader);
-    else if (place == COMMAND_AT_LEADER_IF_ANY)
+    else if (routing == COMMAND_AT_LEADER_IF_ANY)
         command_run(command);
     else
-        command_fail(command, EXIT_NO_LEADER,
-                     "there is no leader now: a majority of nodes must be up");
+        command_fail(
+            command, EXIT_NO_LEADER,
+            "there is no leader: a quorum of nodes must be running and connected");
 }
 
 void
@@ -139,11 +146,11 @@ dispatcher_begin(struct dispatcher *e, struct command *command, struct slice lin
         dispatcher_run(e, command);
     else
         command_fail(command, EXIT_USAGE,
-                     "a line {\"argv\":[\"noun\",\"verb\"]} is wanted");
+                     "malformed request: expected {\"argv\":[\"noun\",\"verb\"]}");
 }
 
 static enum status
-take_reply(struct dispatcher *e, struct slice body)
+handle_peer_reply(struct dispatcher *e, struct slice body)
 {
     struct reader r = reader_of(body);
     uint64_t id = read_u64(&r);
@@ -162,19 +169,20 @@ take_reply(struct dispatcher *e, struct slice body)
         command_done(command);
         break;
     }
-    return ST_OK; /* one that came after its deadline is no offence */
+    return ST_OK; /* A reply that arrives after its deadline is not an error. */
 }
 
 enum status
 dispatcher_frame(struct dispatcher *e, uint64_t peer, uint8_t kind, struct slice body)
 {
     if (kind == CONTROL_REPLY)
-        return take_reply(e, body);
+        return handle_peer_reply(e, body);
     if (kind != CONTROL_REQUEST || body.size < 8)
         return ST_INVALID;
-    struct asked *asked = mem_calloc(1, sizeof *asked);
-    *asked = (struct asked){.node = e->node, .peer = peer, .id = get_u64(body.data)};
-    dispatcher_begin(e, command_new(e->node, asked_done_cb, asked),
+    struct command_sender *sender = mem_calloc(1, sizeof *sender);
+    *sender = (struct command_sender){
+        .node = e->node, .peer = peer, .id = get_u64(body.data)};
+    dispatcher_begin(e, command_new(e->node, forwarded_done_cb, sender),
                      slice_of(body.data + 8, body.size - 8));
     return ST_OK;
 }
@@ -191,7 +199,7 @@ command_wait_batch(struct command *command, uint64_t batch)
 }
 
 bool
-command_may_decide(struct command *command)
+command_may_propose(struct command *command)
 {
     struct node *n = command->node;
     if (broker_is_leading(replica_broker(n->replica)) &&
@@ -207,7 +215,9 @@ uint64_t
 command_wait_reply(struct command *command)
 {
     command->id = CONTROL_CONN | ++control_dispatcher(command->node->control)->next_id;
-    command_wait_batch(command, UINT64_MAX); /* the reply comes, or the term ends */
+    /* This batch never commits, so the wait ends with the reply, the deadline or the
+     * loss of leadership. */
+    command_wait_batch(command, UINT64_MAX);
     return command->id;
 }
 
@@ -216,13 +226,13 @@ is_late(struct command *command, uint64_t now_ms)
 {
     if (now_ms < command->deadline_ms)
         return false;
-    command_fail(command, EXIT_NO_LEADER, "no answer from a majority within %d s",
+    command_fail(command, EXIT_NO_LEADER, "no reply from a quorum within %d s",
                  CONTROL_DEADLINE_MS / 1000);
     return true;
 }
 
 static void
-tick_held(struct dispatcher *e, uint64_t now_ms)
+tick_deferred(struct dispatcher *e, uint64_t now_ms)
 {
     LIST_FOREACH_SAFE (node, &e->deferred) {
         struct command *command = CONTAINER_OF(node, struct command, link);
@@ -236,9 +246,9 @@ tick_held(struct dispatcher *e, uint64_t now_ms)
     }
 }
 
-/* Answers, or goes on with the next step. */
+/* Completes a command whose batch has committed, or runs its next step. */
 static void
-batch_is_there(struct command *command)
+on_batch_committed(struct command *command)
 {
     if (command->then_cb == NULL) {
         command_done(command);
@@ -272,28 +282,31 @@ tick_waiting(struct dispatcher *e, uint64_t now_ms)
         enum status st =
             replica_batch_status(e->node->replica, command->lead_count, command->batch);
         if (st == ST_OK && command->then_cb != NULL && is_moving)
-            (void)is_late(command, now_ms); /* its next step may not begin now */
+            /* The next step cannot start during a leadership transfer. */
+            (void)is_late(command, now_ms);
         else if (st == ST_OK)
-            batch_is_there(command);
+            on_batch_committed(command);
         else if (st == ST_CLOSED)
             command_fail(command, EXIT_NO_LEADER,
-                         "leadership was lost meanwhile: whether it happened is not "
-                         "known; look and try again");
+                         "leadership was lost during the command, so its outcome is "
+                         "unknown: check the result before retrying");
         else
             (void)is_late(command, now_ms);
     }
 }
 
-/* It only looks, and so need not wait for a node that no longer leads, and may be frozen. */
+/* Dispatches a read-only command again, which is safe. It then does not wait for a
+ * former leader that may be fenced. */
 static void
-ask_again(struct dispatcher *e, struct command *command)
+redispatch(struct dispatcher *e, struct command *command)
 {
     list_remove(&command->link);
     dispatcher_run(e, command);
 }
 
-/* Whose node is cut off gets no answer any more. A removal does that to the node it is
- * about, before the answer can leave. */
+/* Checks forwarded commands. A command fails if its peer disconnects, because no reply
+ * can arrive. Removing this node from the cluster disconnects it before the leader can
+ * reply, so that case is handled separately. */
 static void
 tick_forwarded(struct dispatcher *e, uint64_t now_ms)
 {
@@ -303,27 +316,28 @@ tick_forwarded(struct dispatcher *e, uint64_t now_ms)
         struct cluster_peer_info info;
         struct replica_status status;
         replica_get_status(n->replica, &status);
-        bool is_reached = cluster_peer(n->cluster, command->peer, &info) == ST_OK &&
-                          info.is_connected;
+        bool is_connected = cluster_peer(n->cluster, command->peer, &info) == ST_OK &&
+                            info.is_connected;
         if (command->peer != status.log.leader &&
             command_routing(command) == COMMAND_AT_LEADER_IF_ANY)
-            ask_again(e, command);
-        else if (is_reached)
+            redispatch(e, command);
+        else if (is_connected)
             (void)is_late(command, now_ms);
         else if (n->is_removed)
             command_reply_removed(command);
         else
-            command_fail(command, EXIT_NO_LEADER,
-                         "the leader, node %llu, is no longer reached: whether it "
-                         "happened is not known; look and try again",
-                         (unsigned long long)command->peer);
+            command_fail(
+                command, EXIT_NO_LEADER,
+                "the connection to the leader, node %llu, was lost, so the command's "
+                "outcome is unknown: check the result before retrying",
+                (unsigned long long)command->peer);
     }
 }
 
 void
 dispatcher_tick(struct dispatcher *e, uint64_t now_ms)
 {
-    tick_held(e, now_ms);
+    tick_deferred(e, now_ms);
     tick_waiting(e, now_ms);
     tick_forwarded(e, now_ms);
 }

@@ -1,6 +1,7 @@
-/* Errands: commands that are not answered in the turn they come in: they wait for a
- * batch, for the node that leads, or until leadership was handed over. Each is answered
- * by its deadline. Part of control (socket.h). */
+/* Routes admin commands to the node that must run them, and tracks pending commands. A
+ * command may wait for a batch to commit, for the leader's reply, or for a leadership
+ * change to finish. Each command gets a reply by its deadline. The dispatcher belongs
+ * to struct control (socket.h). Core thread only. */
 #ifndef HF_ADMIN_DISPATCH_H
 #define HF_ADMIN_DISPATCH_H
 
@@ -8,28 +9,38 @@
 
 struct dispatcher {
     struct node *node;
-    struct list deferred;  /* not yet begun: leadership begins, or is handed over */
-    struct list waiting;   /* for a batch, or for the broker's reply */
-    struct list forwarded; /* another node runs them */
+    /* Commands that cannot start until a leadership change ends. */
+    struct list deferred;
+    struct list waiting;   /* Commands that wait for a batch or a broker reply. */
+    struct list forwarded; /* Commands that another node is running. */
     uint64_t next_id;
 };
 
+/* Initializes a dispatcher with no pending commands. */
 void dispatcher_init(struct dispatcher *e, struct node *n);
-/* Runs it here or on the leader, wherever its table says. */
+/* Runs the command locally or forwards it to the leader, according to its routing.
+ * Takes ownership of the command. */
 void dispatcher_run(struct dispatcher *e, struct command *command);
-/* The same with the words of a line {"argv":[...]}. */
+/* Parses a {"argv":[...]} line into the command and calls dispatcher_run(). Fails the
+ * command if the line is malformed. */
 void dispatcher_begin(struct dispatcher *e, struct command *command, struct slice line);
-/* See control_frame(). */
+/* Handles a forwarded command or its reply from a peer. Returns ST_INVALID if the frame
+ * is malformed. */
 enum status dispatcher_frame(struct dispatcher *e,
                              uint64_t peer,
                              uint8_t kind,
                              struct slice body) MUST_USE;
-/* See control_handle_rpc(). */
+/* Completes the command that is waiting for this broker reply, if there is one. Does
+ * not take ownership of r. */
 void dispatcher_handle_reply(struct dispatcher *e, const struct request *r);
+
+/* Advances pending commands and fails those that are past their deadline. Call it once
+ * per event loop iteration. */
 void dispatcher_tick(struct dispatcher *e, uint64_t now_ms);
-/* All of them fail: the node is stopping. */
+/* Fails all pending commands because the node is stopping. */
 void dispatcher_end(struct dispatcher *e);
 
-struct dispatcher *control_dispatcher(struct control *c); /* socket.c */
+/* Returns the dispatcher of c. Defined in socket.c. */
+struct dispatcher *control_dispatcher(struct control *c);
 
 #endif

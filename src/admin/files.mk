@@ -1,4 +1,4 @@
-# The admin port: the commands of the control socket over HTTPS, and the console's files.
+# Dispatch and authorization of admin commands, the control socket, and the HTTPS admin API with the console's files.
 noinst_LIBRARIES += src/admin/libadmin.a
 src_admin_libadmin_a_SOURCES = \
 	src/admin/args.c src/admin/args.h \

@@ -1,15 +1,15 @@
-/* Door: an inquiry goes round between three steps.
+/* Handles HTTP requests on the admin port. An admin request cycles through these steps:
  *
- *   ask() ──► admit() ──► the core ──► answer() ──► end
- *              ▲   │                      │
- *              └───┴─────── rest ◄────────┘
+ *   parse_request() --> admit() --> core thread --> reply() --> end
+ *                        ^   |                        |
+ *                        +---+-------- delay <--------+
  *
- * It rests before the next piece of a response that goes on, so the key is checked again for
- * each. It also rests when its key is not known: a follower hears of a new key a moment after
- * its owner does.
+ * A streamed response returns to admit() before each chunk, so the access key is
+ * checked again each time. A request with an unknown key is also delayed and retried,
+ * because a follower may learn of a new key shortly after the client does.
  *
- * There are no cookies, so a page of another site has nothing to ride on. Its requests are
- * refused all the same: a browser remembers a key that was once typed into its address line. */
+ * The API uses no cookies. Cross-site requests are rejected nevertheless, because a
+ * browser remembers credentials that were once entered in its address bar. */
 #include "admin/http_api.h"
 
 #include "admin/embedded.h"
@@ -22,11 +22,11 @@
 
 #include <string.h>
 
-#define API           "/v1/"
-#define WATCH_MS      1000
-#define LOGIN_TRIES   10
-#define LOGIN_REST_MS 50
-#define OVERVIEW      "overview"
+#define API            "/v1/"
+#define WATCH_MS       1000
+#define LOGIN_TRIES    10
+#define LOGIN_RETRY_MS 50
+#define OVERVIEW       "overview"
 
 static bool
 is(struct slice s, const char *text)
@@ -34,7 +34,7 @@ is(struct slice s, const char *text)
     return slice_equal(s, slice_from_text(text));
 }
 
-/* Takes the prefix off, if it is there. */
+/* Removes the prefix from s. Returns false if s does not start with it. */
 static bool
 skip(struct slice *s, const char *prefix)
 {
@@ -62,13 +62,13 @@ put_header(struct http_response *r, unsigned status, const char *media_type)
         "Cross-Origin-Resource-Policy: same-origin\r\n"
         "Referrer-Policy: no-referrer\r\n"
         "X-Content-Type-Options: nosniff\r\n");
-    if (status == 401) /* for Basic a browser would open a dialog of its own */
+    if (status == 401) /* A Basic challenge would open the browser's login dialog. */
         bytes_put_text(&r->headers, "WWW-Authenticate: Bearer realm=\"holdfast\"\r\n");
     if (status == 429 || status == 503)
         bytes_put_text(&r->headers, "Retry-After: 1\r\n");
 }
 
-/* Always NULL: the exchange is over. */
+/* Writes an error response. Always returns NULL, which ends the exchange. */
 static struct admin_request *
 fail(struct http_exchange *x, unsigned status, const char *reason)
 {
@@ -90,8 +90,9 @@ static struct admin_request *
 fail_method(struct http_exchange *x, const char *allowed)
 {
     bytes_printf(&x->response.headers, "Allow: %s\r\n", allowed);
-    return fail(x, 405,
-                "commands are given with POST; files and streams are read with GET");
+    return fail(
+        x, 405,
+        "method not allowed: use POST for commands, and GET for files and streams");
 }
 
 static void
@@ -100,10 +101,10 @@ refuse(struct http_exchange *x)
     unsigned status = x->response.status;
     (void)fail(x, status,
                status == 503
-                   ? "this node is stopping or short of memory: ask another one"
-               : status == 413 ? "the request is longer than 1 MiB"
-               : status == 408 ? "the request did not come whole in time"
-                               : "the request is not HTTP that this node understands");
+                   ? "this node is stopping or low on memory: try another node"
+               : status == 413 ? "the request is larger than 1 MiB"
+               : status == 408 ? "timed out waiting for the complete request"
+                               : "the HTTP request is malformed or unsupported");
 }
 
 static struct admin_request *
@@ -114,7 +115,7 @@ serve_file(struct http_exchange *x, struct slice name)
         file++;
     if (file->name == NULL)
         return fail(x, 404,
-                    "there is nothing here: the console is at /, and " API
+                    "not found: the console is at /, and " API
                     "openapi.json describes the API");
     if (!is(x->request->method, "GET") && !is(x->request->method, "HEAD"))
         return fail_method(x, "GET, HEAD");
@@ -123,9 +124,10 @@ serve_file(struct http_exchange *x, struct slice name)
     return NULL;
 }
 
-/* --- Who asks --- */
+/* --- Authentication --- */
 
-/* What a browser says itself goes first: behind a proxy, Host may be another than it knows. */
+/* Returns true for a cross-site request. Sec-Fetch-Site takes precedence over Origin,
+ * because a proxy may have changed the Host header. */
 static bool
 is_cross_site(const struct http_request *r)
 {
@@ -141,11 +143,11 @@ static bool
 read_login(const struct http_request *r, struct access_login *ret_login)
 {
     struct slice value = http_header(r, "authorization");
-    const uint8_t *blank = value.size == 0 ? NULL : memchr(value.data, ' ', value.size);
-    if (blank == NULL)
+    const uint8_t *space = value.size == 0 ? NULL : memchr(value.data, ' ', value.size);
+    if (space == NULL)
         return false;
-    struct slice scheme = slice_of(value.data, (size_t)(blank - value.data));
-    struct slice token = header_trim(slice_of(blank, value.size - scheme.size));
+    struct slice scheme = slice_of(value.data, (size_t)(space - value.data));
+    struct slice token = header_trim(slice_of(space, value.size - scheme.size));
     if (header_token_equal(scheme, "bearer"))
         return access_login_read(token, ret_login);
     struct bytes pair = {.is_secret = true};
@@ -156,7 +158,8 @@ read_login(const struct http_request *r, struct access_login *ret_login)
     return is_valid;
 }
 
-/* To the core, if its key is good. Takes it. */
+/* Authenticates a request and takes ownership of it. Returns q to pass it to the core
+ * thread or to retry after a delay. Returns NULL if the request is rejected. */
 static struct admin_request *
 admit(struct http_exchange *x, struct admin_request *q)
 {
@@ -167,12 +170,12 @@ admit(struct http_exchange *x, struct admin_request *q)
     } else if (q->text.size <= LIMIT_HTTP_SMALL_BYTES &&
                q->login_tries++ < LOGIN_TRIES) {
         x->is_delayed = true;
-        x->delay_ms = LOGIN_REST_MS;
+        x->delay_ms = LOGIN_RETRY_MS;
         return q;
     } else if (x->keys->may_be_old) {
         (void)fail(x, 503,
-                   "this node does not know the access key, and has no leader to learn "
-                   "it from");
+                   "this node does not know the access key, and its keys may be out of "
+                   "date because it has no leader");
     } else {
         (void)fail(x, 401, ACCESS_LOGIN_REFUSAL);
     }
@@ -180,10 +183,10 @@ admit(struct http_exchange *x, struct admin_request *q)
     return NULL;
 }
 
-/* --- What is asked --- */
+/* --- Requests --- */
 
 static void
-ask_for_events(struct admin_request *q, int64_t after)
+request_events(struct admin_request *q, int64_t after)
 {
     bytes_clear(&q->text);
     bytes_printf(&q->text, "{\"request\":{\"cmd\":\"%s\",\"after\":%lld}}", q->stream,
@@ -196,7 +199,8 @@ set_name(struct admin_request *q, struct slice name)
     memcpy(q->name, name.data, name.size);
 }
 
-/* False: the response is there. */
+/* Parses a request for an event stream. Returns false if it has written an error
+ * response. */
 static bool
 read_watch(struct http_exchange *x, struct slice rest, struct admin_request *q)
 {
@@ -211,18 +215,19 @@ read_watch(struct http_exchange *x, struct slice rest, struct admin_request *q)
         bytes_put_text(&q->text, "{}");
     } else if (strcmp(q->stream, OVERVIEW) == 0) {
         (void)fail(x, 404,
-                   "the streams are watch, watch/audit and watch/notifications");
+                   "unknown stream: use watch, watch/audit or watch/notifications");
     } else if (last.size > 0 &&
                (json_plain_integer(last, &after) != ST_OK || after < 0)) {
-        (void)fail(x, 400, "Last-Event-ID is the number of an event");
+        (void)fail(x, 400, "Last-Event-ID must be an event number");
     } else {
         set_name(q, slice_from_text("admin events"));
-        ask_for_events(q, after);
+        request_events(q, after);
     }
     return x->response.status == 0;
 }
 
-/* "queue/list" is the command "queue list". */
+/* Converts a path such as "queue/list" to the command name "queue list". Returns false
+ * if the path is malformed. */
 static bool
 read_name(struct slice path, struct admin_request *q)
 {
@@ -237,7 +242,7 @@ read_name(struct slice path, struct admin_request *q)
     return noun + 1 + strspn(q->name + noun + 1, letters) == path.size;
 }
 
-/* False: the response is there. */
+/* Parses a command request. Returns false if it has written an error response. */
 static bool
 read_command(struct http_exchange *x, struct slice path, struct admin_request *q)
 {
@@ -245,8 +250,8 @@ read_command(struct http_exchange *x, struct slice path, struct admin_request *q
     q->form = is(path, "control") ? ADMIN_REQUEST_LINE : ADMIN_REQUEST_FIELDS;
     if (q->form == ADMIN_REQUEST_FIELDS && !read_name(path, q))
         (void)fail(x, 404,
-                   "a command is at " API "NOUN/VERB: " API
-                   "openapi.json has them all");
+                   "invalid command path: use " API "NOUN/VERB: " API
+                   "openapi.json lists all commands");
     else if (!utf8_is_valid(body))
         (void)fail(x, 400, "the request is not UTF-8");
     else
@@ -255,7 +260,7 @@ read_command(struct http_exchange *x, struct slice path, struct admin_request *q
 }
 
 static struct admin_request *
-ask(struct http_exchange *x)
+parse_request(struct http_exchange *x)
 {
     const struct http_request *r = x->request;
     struct slice path = r->path;
@@ -264,27 +269,29 @@ ask(struct http_exchange *x)
         return serve_file(x, path.size > 0 ? path : slice_from_text("index.html"));
     }
     if (is_cross_site(r))
-        return fail(x, 403, "pages of other sites may not use this port");
+        return fail(x, 403, "cross-site requests are not allowed");
     bool is_watch = skip(&path, "watch");
     const char *method = is_watch ? "GET" : "POST";
     struct admin_request *q = mem_calloc(1, sizeof *q);
     q->rpc = (struct rpc_msg){.kind = RPC_ADMIN_REQUEST, .conn = x->conn};
     q->reply.is_secret = true;
     if (!read_login(r, &q->login))
-        (void)fail(x, 401, "an access key is wanted, as in: curl --user ID:SECRET");
+        (void)fail(x, 401,
+                   "an access key is required, for example: curl --user ID:SECRET");
     else if (!is(r->method, method))
         (void)fail_method(x, method);
-    else if (r->query.size > 0) /* a ?dry-run that was ignored would be no dry run */
+    /* Ignoring a parameter such as ?dry-run would be dangerous. */
+    else if (r->query.size > 0)
         (void)fail(x, 400,
-                   "there are no query parameters: a command's fields are its body, a "
-                   "JSON object");
+                   "query parameters are not supported: send the command's fields as a "
+                   "JSON object in the body");
     else if (is_watch ? read_watch(x, path, q) : read_command(x, path, q))
         return admit(x, q);
     rpc_free(&q->rpc);
     return NULL;
 }
 
-/* --- What is answered --- */
+/* --- Replies --- */
 
 static void
 put_event(struct bytes *out, const char *name, const struct bytes *json)
@@ -294,7 +301,8 @@ put_event(struct bytes *out, const char *name, const struct bytes *json)
     bytes_put_text(out, "\n\n");
 }
 
-/* A page of the audit log or the notices; the next one is asked for after it. */
+/* Writes a page of audit events or notifications, and prepares the request for the next
+ * page. */
 static void
 put_page(struct http_exchange *x, struct admin_request *q)
 {
@@ -306,11 +314,12 @@ put_page(struct http_exchange *x, struct admin_request *q)
     const struct json_member *last = json_find(&page, "last");
     const struct json_member *more = json_find(&page, "more");
     if (last != NULL && json_plain_integer(last->value, &after) == ST_OK)
-        ask_for_events(q, after);
+        request_events(q, after);
     if (more != NULL && more->type == JSON_TRUE)
         x->delay_ms = 0;
     if (events == NULL || is(events->value, "[]")) {
-        bytes_put_text(&x->response.body, ":\n\n"); /* a sign of life */
+        /* A comment line serves as a keepalive. */
+        bytes_put_text(&x->response.body, ":\n\n");
     } else {
         bytes_printf(&x->response.body, "id: %lld\n", (long long)after);
         put_event(&x->response.body, q->stream, &q->reply);
@@ -318,7 +327,8 @@ put_page(struct http_exchange *x, struct admin_request *q)
     json_object_fini(&page);
 }
 
-/* Takes it. */
+/* Writes the core thread's reply to the response. Takes ownership of q. Returns q if
+ * more data follows, and NULL otherwise. */
 static struct admin_request *
 reply(struct http_exchange *x, struct admin_request *q)
 {
@@ -355,7 +365,7 @@ static struct admin_request *
 step(struct http_exchange *x, struct admin_request *q)
 {
     if (q == NULL)
-        return ask(x);
+        return parse_request(x);
     return q->status == 0 ? admit(x, q) : reply(x, q);
 }
 

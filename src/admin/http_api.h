@@ -1,17 +1,18 @@
-/* Door: what requests to the admin port mean, holdfast-admin(7). Pure; on the network
- * threads.
+/* The HTTP handler of the admin port. See holdfast-admin(7). It runs on the network
+ * threads and performs no I/O.
  *
- *   request ──► door ──inquiry──► http_dispatch.h ──command──► admin/dispatch.h ──► the leader
- *                │
- *                └──► a file of the console, or a refusal
+ *   HTTP request --> handler --> http_dispatch.h --> dispatch.h --> leader
+ *                       |
+ *                       +--> a console file or an error response
  *
- * Every node serves this port itself, so that there is something to look at when there is no
- * leader. Without a good access key nothing reaches the core. */
+ * Every node serves this port itself, so the console is available even without a
+ * leader. Only requests with a valid access key reach the core thread. */
 #ifndef HF_ADMIN_HTTP_API_H
 #define HF_ADMIN_HTTP_API_H
 
 #include "protocol/http/exchange.h"
 
+/* Returns the admin port's handler, which is a static object. */
 const struct http_handler *admin_http_handler(void);
 
 #endif

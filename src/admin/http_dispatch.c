@@ -1,12 +1,13 @@
-/* Desk: a visit for each request that is not answered whole.
+/* Tracks each admin HTTP request as a job until its response is complete.
  *
- *   inquiry ──► WAITS ──► RUNS ──► DONE ──► all is sent: gone
- *                 ▲                  │
- *                 └── a watch asks ──┘
+ *   request --> JOB_WAITING --> JOB_RUNNING --> JOB_DONE --> all sent: freed
+ *                    ^                             |
+ *                    +----- a watch polls again ---+
  *
- * What a command says is kept in the visit, and leaves whenever its inquiry is here to carry
- * it. A visit whose client has left stays, and counts against its key, until its command is
- * done: hanging up makes no room for more work. */
+ * A job buffers its command's output. The struct admin_request travels between the
+ * network thread and the core thread, and carries output back each time. If the client
+ * disconnects, the job counts against its access key's limit until the command ends, so
+ * disconnecting does not allow a client to start more work. */
 #include "admin/http_dispatch.h"
 
 #include "admin/command.h"
@@ -18,51 +19,53 @@
 
 #include <string.h>
 
-#define CHUNK_BYTES (256u << 10) /* of ADMIN_REQUEST_LINE, at a time */
+/* The maximum chunk of an ADMIN_REQUEST_LINE response. */
+#define CHUNK_BYTES (256u << 10)
 
 struct http_dispatcher {
     struct node *node;
     struct mailbox box;
-    struct list visits; /* oldest first */
+    struct list jobs; /* Ordered oldest first. */
 };
 
-enum visit_state {
-    VISIT_WAITS,
-    VISIT_RUNS,
-    VISIT_DONE,
+enum job_state {
+    JOB_WAITING,
+    JOB_RUNNING,
+    JOB_DONE,
 };
 
-struct visit {
+struct http_job {
     struct list_node link;
     struct http_dispatcher *http_dispatcher;
-    uint64_t conn; /* 0: its client has left */
+    uint64_t conn; /* The connection id, or 0 if the client has disconnected. */
     char key[ACCESS_ID_BYTES + 1];
     enum admin_request_form form;
-    enum visit_state state;
-    struct admin_request *admin_request; /* NULL: it is with the door */
+    enum job_state state;
+    /* NULL while the network thread has the request. */
+    struct admin_request *admin_request;
     unsigned status;
     struct bytes out;
-    size_t sent_bytes;             /* of out */
-    struct control_stream *stream; /* follows out; or NULL */
+    size_t sent_bytes;             /* The number of bytes of out already sent. */
+    struct control_stream *stream; /* The data that follows out, or NULL. */
 };
 
 static void
-visit_free(struct visit *v)
+job_free(struct http_job *job)
 {
-    list_remove(&v->link);
-    if (v->admin_request != NULL)
-        rpc_free(&v->admin_request->rpc);
-    control_stream_free(v->stream);
-    bytes_fini(&v->out);
-    mem_free(v);
+    list_remove(&job->link);
+    if (job->admin_request != NULL)
+        rpc_free(&job->admin_request->rpc);
+    control_stream_free(job->stream);
+    bytes_fini(&job->out);
+    mem_free(job);
 }
 
-/* --- Answers --- */
+/* --- Replies --- */
 
 static void
-give_back(struct http_dispatcher *d, struct admin_request *q)
+return_request(struct http_dispatcher *d, struct admin_request *q)
 {
-    if (d->node->net == NULL) { /* stopping */
+    if (d->node->net == NULL) { /* The node is stopping. */
         rpc_free(&q->rpc);
         return;
     }
@@ -70,68 +73,70 @@ give_back(struct http_dispatcher *d, struct admin_request *q)
     net_flush(d->node->net);
 }
 
-/* A watch outlasts the time without a leader, but not a refusal. */
+/* Returns true if the response continues. A watch continues while there is no leader
+ * (503), but ends on any other error. */
 static bool
-has_more(const struct visit *v)
+has_more(const struct http_job *job)
 {
-    if (v->form == ADMIN_REQUEST_WATCH)
-        return v->status == 200 || v->status == 503;
-    return v->state != VISIT_DONE || v->stream != NULL || v->out.size > 0;
+    if (job->form == ADMIN_REQUEST_WATCH)
+        return job->status == 200 || job->status == 503;
+    return job->state != JOB_DONE || job->stream != NULL || job->out.size > 0;
 }
 
 static control_chunk_cb chunk_cb;
 
-/* Sends what there is, if the inquiry is here. The visit may be gone afterwards. */
+/* Sends buffered output if the core thread has the request. May free the job. */
 static void
-send_next(struct visit *v)
+send_next(struct http_job *job)
 {
-    struct admin_request *q = v->admin_request;
-    size_t size = v->out.size - v->sent_bytes;
-    if (q == NULL || (size == 0 && v->state != VISIT_DONE))
+    struct admin_request *q = job->admin_request;
+    size_t size = job->out.size - job->sent_bytes;
+    if (q == NULL || (size == 0 && job->state != JOB_DONE))
         return;
-    if (size == 0 && v->stream != NULL) {
-        control_stream_next(v->stream, chunk_cb, v);
+    if (size == 0 && job->stream != NULL) {
+        control_stream_next(job->stream, chunk_cb, job);
         return;
     }
-    if (v->form == ADMIN_REQUEST_LINE && size > CHUNK_BYTES)
+    if (job->form == ADMIN_REQUEST_LINE && size > CHUNK_BYTES)
         size = CHUNK_BYTES;
     if (size > 0)
-        bytes_put(&q->reply, v->out.data + v->sent_bytes, size);
-    v->sent_bytes += size;
-    if (v->sent_bytes == v->out.size) {
-        bytes_fini(&v->out);
-        v->sent_bytes = 0;
+        bytes_put(&q->reply, job->out.data + job->sent_bytes, size);
+    job->sent_bytes += size;
+    if (job->sent_bytes == job->out.size) {
+        bytes_fini(&job->out);
+        job->sent_bytes = 0;
     }
-    q->status = v->status;
-    q->has_more = has_more(v);
-    v->admin_request = NULL;
-    give_back(v->http_dispatcher, q);
-    if (!has_more(v))
-        visit_free(v);
+    q->status = job->status;
+    q->has_more = has_more(job);
+    job->admin_request = NULL;
+    return_request(job->http_dispatcher, q);
+    if (!has_more(job))
+        job_free(job);
 }
 
-/* One that has failed just ends: its last line is missing. */
+/* Receives the next chunk of a stream. A failed stream ends without its final line,
+ * which lets the client detect the failure. */
 static void
 chunk_cb(void *ctx, enum status st, struct bytes *chunk)
 {
-    struct visit *v = ctx;
-    v->out = *chunk;
+    struct http_job *job = ctx;
+    job->out = *chunk;
     if (st != ST_AGAIN) {
-        control_stream_free(v->stream);
-        v->stream = NULL;
+        control_stream_free(job->stream);
+        job->stream = NULL;
     }
-    send_next(v);
+    send_next(job);
 }
 
 static bool
 progress_cb(void *ctx, struct slice json)
 {
-    struct visit *v = ctx;
-    if (v->conn != 0 && v->form == ADMIN_REQUEST_LINE && v->out.size == 0) {
-        command_write_progress(json, &v->out);
-        send_next(v);
+    struct http_job *job = ctx;
+    if (job->conn != 0 && job->form == ADMIN_REQUEST_LINE && job->out.size == 0) {
+        command_write_progress(json, &job->out);
+        send_next(job);
     }
-    return v->conn != 0;
+    return job->conn != 0;
 }
 
 static unsigned
@@ -160,112 +165,114 @@ status_of(const struct command *command)
 static void
 done_cb(void *ctx, struct command *command)
 {
-    struct visit *v = ctx;
-    if (v->conn == 0) {
-        visit_free(v);
+    struct http_job *job = ctx;
+    if (job->conn == 0) {
+        job_free(job);
         return;
     }
-    v->state = VISIT_DONE;
-    v->out.is_secret = true;
-    if (v->form == ADMIN_REQUEST_LINE) {
-        command_write_reply(command, &v->out);
-        v->stream = command->stream;
+    job->state = JOB_DONE;
+    job->out.is_secret = true;
+    if (job->form == ADMIN_REQUEST_LINE) {
+        command_write_reply(command, &job->out);
+        job->stream = command->stream;
         command->stream = NULL;
     } else {
         command_find_failure(command);
-        v->status = status_of(command);
-        bytes_put_slice(&v->out, command_json(command));
+        job->status = status_of(command);
+        bytes_put_slice(&job->out, command_json(command));
     }
-    send_next(v);
+    send_next(job);
 }
 
-/* --- Whose turn it is --- */
+/* --- Scheduling --- */
 
 static bool
-is_watch(const struct visit *v)
+is_watch(const struct http_job *job)
 {
-    return v->form == ADMIN_REQUEST_WATCH;
+    return job->form == ADMIN_REQUEST_WATCH;
 }
 
 static bool
-is_request(const struct visit *v)
+is_request(const struct http_job *job)
 {
-    return !is_watch(v);
+    return !is_watch(job);
 }
 
-/* A backup that is being read holds a file and a piece. */
+/* A completed command still counts as running while its output is sent, because a
+ * backup keeps a file open and a chunk in memory. */
 static bool
-is_running(const struct visit *v)
+is_running(const struct http_job *job)
 {
-    return is_request(v) && v->state != VISIT_WAITS;
+    return is_request(job) && job->state != JOB_WAITING;
 }
 
-/* Whether the key may have one more visit of a kind. */
+/* Returns true if both the access key's limit and the node's limit allow another job of
+ * this kind. */
 static bool
 has_capacity(const struct http_dispatcher *d,
              const char *key,
-             bool (*is_kind)(const struct visit *),
+             bool (*is_kind)(const struct http_job *),
              unsigned max)
 {
     unsigned all = 0;
     unsigned own = 0;
-    LIST_FOREACH (node, &d->visits) {
-        const struct visit *v = CONTAINER_OF(node, struct visit, link);
-        all += is_kind(v);
-        own += is_kind(v) && strcmp(v->key, key) == 0;
+    LIST_FOREACH (node, &d->jobs) {
+        const struct http_job *job = CONTAINER_OF(node, struct http_job, link);
+        all += is_kind(job);
+        own += is_kind(job) && strcmp(job->key, key) == 0;
     }
     return own < max && all < LIMIT_ADMIN_SHARES * max;
 }
 
-/* The oldest visit that may run, or NULL. */
-static struct visit *
+/* Returns the oldest waiting job that the concurrency limits allow to run, or NULL. */
+static struct http_job *
 next_to_run(const struct http_dispatcher *d)
 {
     const char *running[LIMIT_ADMIN_SHARES * LIMIT_ADMIN_RUNNING];
     const unsigned max = sizeof running / sizeof running[0];
     unsigned count = 0;
-    LIST_FOREACH (node, &d->visits) {
-        const struct visit *v = CONTAINER_OF(node, struct visit, link);
-        if (is_running(v) && count < max)
-            running[count++] = v->key;
+    LIST_FOREACH (node, &d->jobs) {
+        const struct http_job *job = CONTAINER_OF(node, struct http_job, link);
+        if (is_running(job) && count < max)
+            running[count++] = job->key;
     }
-    LIST_FOREACH (node, &d->visits) {
-        struct visit *v = CONTAINER_OF(node, struct visit, link);
+    LIST_FOREACH (node, &d->jobs) {
+        struct http_job *job = CONTAINER_OF(node, struct http_job, link);
         unsigned own = 0;
-        if (v->state != VISIT_WAITS)
+        if (job->state != JOB_WAITING)
             continue;
         for (unsigned i = 0; i < count; i++)
-            own += strcmp(running[i], v->key) == 0;
-        if (is_watch(v) || (own < LIMIT_ADMIN_RUNNING && count < max))
-            return v;
+            own += strcmp(running[i], job->key) == 0;
+        if (is_watch(job) || (own < LIMIT_ADMIN_RUNNING && count < max))
+            return job;
     }
     return NULL;
 }
 
 static void
-run(struct visit *v)
+run(struct http_job *job)
 {
-    struct node *n = v->http_dispatcher->node;
-    const struct admin_request *q = v->admin_request;
+    struct node *n = job->http_dispatcher->node;
+    const struct admin_request *q = job->admin_request;
     struct slice text = slice_of(q->text.data, q->text.size);
-    struct command *command = command_new(n, done_cb, v);
-    v->state = VISIT_RUNS;
+    struct command *command = command_new(n, done_cb, job);
+    job->state = JOB_RUNNING;
     command->progress_cb = progress_cb;
     command_set_login(command, &q->login);
-    if (v->form == ADMIN_REQUEST_LINE)
+    if (job->form == ADMIN_REQUEST_LINE)
         dispatcher_begin(control_dispatcher(n->control), command, text);
     else if (json_request_read_fields(command, q->name, text))
         dispatcher_run(control_dispatcher(n->control), command);
 }
 
-/* --- Mail --- */
+/* --- Mailbox --- */
 
-static struct visit *
+static struct http_job *
 find(const struct http_dispatcher *d, uint64_t conn)
 {
-    LIST_FOREACH (node, &d->visits)
-        if (CONTAINER_OF(node, struct visit, link)->conn == conn)
-            return CONTAINER_OF(node, struct visit, link);
+    LIST_FOREACH (node, &d->jobs)
+        if (CONTAINER_OF(node, struct http_job, link)->conn == conn)
+            return CONTAINER_OF(node, struct http_job, link);
     return NULL;
 }
 
@@ -277,43 +284,43 @@ begin(struct http_dispatcher *d, struct admin_request *q)
     if (!has_capacity(d, q->login.id, watches ? is_watch : is_request, max)) {
         q->status = 429;
         bytes_printf(&q->reply,
-                     "{\"error\":\"too many %s at once: a node takes %u of one key, "
-                     "and %u in all\",\"exit\":%d}",
+                     "{\"error\":\"too many %s at once: a node accepts %u per access "
+                     "key and %u in total\",\"exit\":%d}",
                      watches ? "streams" : "requests", max, LIMIT_ADMIN_SHARES * max,
                      EXIT_REFUSED);
-        give_back(d, q);
+        return_request(d, q);
         return;
     }
-    struct visit *v = mem_alloc(sizeof *v);
-    *v = (struct visit){.http_dispatcher = d,
-                        .conn = q->rpc.conn,
-                        .form = q->form,
-                        .admin_request = q,
-                        .status = 200};
-    memcpy(v->key, q->login.id, sizeof v->key);
-    list_push_back(&d->visits, &v->link);
+    struct http_job *job = mem_alloc(sizeof *job);
+    *job = (struct http_job){.http_dispatcher = d,
+                             .conn = q->rpc.conn,
+                             .form = q->form,
+                             .admin_request = q,
+                             .status = 200};
+    memcpy(job->key, q->login.id, sizeof job->key);
+    list_push_back(&d->jobs, &job->link);
 }
 
 static void
-take(struct http_dispatcher *d, struct rpc_msg *rpc)
+handle_rpc(struct http_dispatcher *d, struct rpc_msg *rpc)
 {
-    struct visit *v = find(d, rpc->conn);
+    struct http_job *job = find(d, rpc->conn);
     if (rpc->kind == RPC_CLOSED) {
         rpc_free(rpc);
-        if (v != NULL && v->state == VISIT_RUNS)
-            v->conn = 0;
-        else if (v != NULL)
-            visit_free(v);
-    } else if (v == NULL) {
+        if (job != NULL && job->state == JOB_RUNNING)
+            job->conn = 0;
+        else if (job != NULL)
+            job_free(job);
+    } else if (job == NULL) {
         begin(d, CONTAINER_OF(rpc, struct admin_request, rpc));
-    } else if (is_watch(v)) {
-        v->admin_request = CONTAINER_OF(rpc, struct admin_request, rpc);
-        v->state = VISIT_WAITS;
-        list_remove(&v->link);
-        list_push_back(&d->visits, &v->link);
+    } else if (is_watch(job)) {
+        job->admin_request = CONTAINER_OF(rpc, struct admin_request, rpc);
+        job->state = JOB_WAITING;
+        list_remove(&job->link);
+        list_push_back(&d->jobs, &job->link);
     } else {
-        v->admin_request = CONTAINER_OF(rpc, struct admin_request, rpc);
-        send_next(v);
+        job->admin_request = CONTAINER_OF(rpc, struct admin_request, rpc);
+        send_next(job);
     }
 }
 
@@ -323,12 +330,12 @@ http_dispatcher_tick(struct http_dispatcher *d)
     for (struct mail *mail = mailbox_take(&d->box); mail != NULL;) {
         struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         mail = mail->next;
-        take(d, rpc);
+        handle_rpc(d, rpc);
     }
-    struct visit *v = next_to_run(d);
-    if (v == NULL)
+    struct http_job *job = next_to_run(d);
+    if (job == NULL)
         return false;
-    run(v);
+    run(job);
     return true;
 }
 
@@ -346,7 +353,7 @@ http_dispatcher_new(struct node *n)
     struct http_dispatcher *d = mem_calloc(1, sizeof *d);
     d->node = n;
     mailbox_init(&d->box);
-    list_init(&d->visits);
+    list_init(&d->jobs);
     return d;
 }
 
@@ -356,8 +363,8 @@ http_dispatcher_free(struct http_dispatcher *d)
     if (d == NULL)
         return;
     rpc_list_free(&(struct mail_list){.first = mailbox_take(&d->box)});
-    LIST_FOREACH_SAFE (node, &d->visits) {
-        visit_free(CONTAINER_OF(node, struct visit, link));
+    LIST_FOREACH_SAFE (node, &d->jobs) {
+        job_free(CONTAINER_OF(node, struct http_job, link));
     }
     mem_free(d);
 }

@@ -1,21 +1,26 @@
-/* Desk: where the inquiries of the admin port (http_api.h) become commands. Core thread, but for
- * http_dispatcher_post().
+/* Converts requests from the admin port (http_api.h) into admin commands. All functions
+ * except http_dispatcher_post() run on the core thread.
  *
- * It has a mailbox of its own: when a node cannot take its clients' requests, those who want
- * to know why do not wait for them. */
+ * The dispatcher has its own mailbox, so operators can still diagnose a node that has
+ * stopped accepting client requests. */
 #ifndef HF_ADMIN_HTTP_DISPATCH_H
 #define HF_ADMIN_HTTP_DISPATCH_H
 
 #include "node/node.h"
 
+/* Allocates a dispatcher. Never returns NULL. */
 struct http_dispatcher *http_dispatcher_new(struct node *n)
     __attribute__((returns_nonnull));
-/* When the network threads have ended, and every command is done. NULL is fine. */
+/* Frees the dispatcher. The network threads must have ended and all commands must be
+ * complete. Accepts NULL. */
 void http_dispatcher_free(struct http_dispatcher *d);
-/* Any thread. Takes inquiries, and the RPC_CLOSED of connections that have sent one. desk:
- * a struct http_dispatcher, as a callback of protocols wants it. */
+/* Queues admin requests, and the RPC_CLOSED messages of connections that have sent one.
+ * Takes ownership of the messages. http_dispatcher is a struct http_dispatcher, passed
+ * as void * to match the protocol callback. Any thread may call it. */
 void http_dispatcher_post(void *http_dispatcher, struct mail_list *rpcs);
-/* Once a turn; begins at most one command. True: it did, and the next turn must not wait. */
+/* Reads the mailbox and starts at most one command. Call it once per event loop
+ * iteration. Returns true if it started a command, in which case the next iteration
+ * must not block. */
 bool http_dispatcher_tick(struct http_dispatcher *d) MUST_USE;
 
 #endif

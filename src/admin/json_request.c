@@ -1,5 +1,5 @@
-/* Remote: a field that is not understood is refused, never ignored: a replay whose "to" or
- * "dry-run" is misspelt must not start. */
+/* Converts JSON requests into command arguments. Unknown fields are rejected, never
+ * ignored. For example, a replay with a misspelled "to" or "dry-run" must not start. */
 #include "admin/json_request.h"
 
 #include "admin/args.h"
@@ -12,35 +12,36 @@
 
 #define NAME_SHOWN_BYTES 40
 
-/* --- From a request to words --- */
+/* --- Converting a request to arguments --- */
 
-/* Takes the bytes. False: they can be no word, or there are too many. */
+/* Appends an argument and takes ownership of its buffer. Returns false if it contains
+ * NUL or invalid UTF-8, or if there are too many arguments. */
 static bool
-add_word(struct command *command, struct bytes *word)
+add_argument(struct command *command, struct bytes *arg)
 {
-    bytes_put_u8(word, 0);
+    bytes_put_u8(arg, 0);
     if (command->argc == CONTROL_ARGS_MAX ||
-        strlen((const char *)word->data) != word->size - 1 ||
-        !utf8_is_valid(slice_of(word->data, word->size))) {
-        bytes_fini(word);
+        strlen((const char *)arg->data) != arg->size - 1 ||
+        !utf8_is_valid(slice_of(arg->data, arg->size))) {
+        bytes_fini(arg);
         return false;
     }
-    command->argv[command->argc++] = (char *)word->data;
+    command->argv[command->argc++] = (char *)arg->data;
     return true;
 }
 
 static bool
 add_value(struct command *command, const struct json_member *m, bool is_setting)
 {
-    struct bytes word = {0};
+    struct bytes arg = {0};
     if (m->type != JSON_STRING && m->type != JSON_NUMBER)
         return false;
     if (is_setting) {
-        bytes_put_slice(&word, m->key);
-        bytes_put_u8(&word, '=');
+        bytes_put_slice(&arg, m->key);
+        bytes_put_u8(&arg, '=');
     }
-    json_unescape_loosely(m->value, &word);
-    return add_word(command, &word);
+    json_unescape_loosely(m->value, &arg);
+    return add_argument(command, &arg);
 }
 
 static bool
@@ -52,16 +53,16 @@ is_named(const struct json_member *m, const char *name)
 static bool
 add_option(struct command *command, const struct json_member *m)
 {
-    struct bytes word = {0};
+    struct bytes arg = {0};
     bool is_flag = m->type == JSON_TRUE || m->type == JSON_FALSE;
-    /* cluster add reads that one itself. */
+    /* "cluster add" parses --stand-by itself, so the option table lacks it. */
     if (!command_is_option(m->key, !is_flag) && !(is_flag && is_named(m, "stand-by")))
         return false;
     if (m->type == JSON_FALSE)
         return true;
-    bytes_put_text(&word, "--");
-    bytes_put_slice(&word, m->key);
-    return add_word(command, &word) && (is_flag || add_value(command, m, false));
+    bytes_put_text(&arg, "--");
+    bytes_put_slice(&arg, m->key);
+    return add_argument(command, &arg) && (is_flag || add_value(command, m, false));
 }
 
 static bool
@@ -81,55 +82,58 @@ static bool
 add_noun_and_verb(struct command *command, const struct json_member *cmd)
 {
     struct bytes verb = {0};
-    char *blank = cmd != NULL && add_value(command, cmd, false)
+    char *space = cmd != NULL && add_value(command, cmd, false)
                       ? strchr(command->argv[0], ' ')
                       : NULL;
-    if (blank == NULL)
+    if (space == NULL)
         return false;
-    *blank = '\0';
-    bytes_put_text(&verb, blank + 1);
-    return add_word(command, &verb);
+    *space = '\0';
+    bytes_put_text(&verb, space + 1);
+    return add_argument(command, &verb);
 }
 
-/* The fields that are words of a command, in the order in which these stand. */
-static const char *const WORDS[] = {"name", "id",      "role",   "format_version",
-                                    "file", "request", "address"};
+/* The fields that become positional arguments, in argument order. */
+static const char *const POSITIONAL_FIELDS[] = {
+    "name", "id", "role", "format_version", "file", "request", "address"};
 
 static bool
-is_word(const struct json_member *m)
+is_positional(const struct json_member *m)
 {
-    for (size_t i = 0; i < sizeof WORDS / sizeof WORDS[0]; i++)
-        if (is_named(m, WORDS[i]))
+    for (size_t i = 0; i < sizeof POSITIONAL_FIELDS / sizeof POSITIONAL_FIELDS[0]; i++)
+        if (is_named(m, POSITIONAL_FIELDS[i]))
             return true;
     return false;
 }
 
-/* A word must not pass for an option. */
+/* Appends a positional argument. Rejects a value that would be parsed as an option. */
 static bool
-add_word_field(struct command *command, const struct json_member *m)
+add_positional(struct command *command, const struct json_member *m)
 {
     if (command->argc != (is_named(m, "address") ? 3 : 2))
         return false;
     if (is_named(m, "request") && m->type == JSON_OBJECT) {
-        struct bytes word = {0};
-        bytes_put_slice(&word, m->value);
-        return add_word(command, &word);
+        struct bytes arg = {0};
+        bytes_put_slice(&arg, m->value);
+        return add_argument(command, &arg);
     }
     return add_value(command, m, false) &&
            strncmp(command->argv[command->argc - 1], "--", 2) != 0;
 }
 
-/* The first field that is wrong, or NULL. is_wss: it has those of a request there too. */
+/* Converts all fields. Returns the first invalid field, or NULL. If is_wss is set, the
+ * fields "cmd", "context" and "text" of a WebSocket request are allowed too. */
 static const struct json_member *
 add_fields(struct command *command, const struct json_object *o, bool is_wss)
 {
-    for (size_t i = 0; i < sizeof WORDS / sizeof WORDS[0]; i++) {
-        const struct json_member *word = json_find(o, WORDS[i]);
-        if (word != NULL && !add_word_field(command, word))
-            return word;
+    for (size_t i = 0; i < sizeof POSITIONAL_FIELDS / sizeof POSITIONAL_FIELDS[0];
+         i++) {
+        const struct json_member *arg = json_find(o, POSITIONAL_FIELDS[i]);
+        if (arg != NULL && !add_positional(command, arg))
+            return arg;
     }
     for (const struct json_member *m = o->members; m < o->members + o->count; m++) {
-        if (is_word(m) || (is_wss && (is_named(m, "cmd") || is_named(m, "context"))))
+        if (is_positional(m) ||
+            (is_wss && (is_named(m, "cmd") || is_named(m, "context"))))
             continue;
         if (is_wss && is_named(m, "text") &&
             (m->type == JSON_TRUE || m->type == JSON_FALSE))
@@ -140,14 +144,15 @@ add_fields(struct command *command, const struct json_object *o, bool is_wss)
     return NULL;
 }
 
-/* False: the command has failed and is gone. */
+/* Converts all fields to arguments. On failure, sends an error reply, frees the command
+ * and returns false. */
 static bool
 read_fields(struct command *command, const struct json_object *o, bool is_wss)
 {
     const struct json_member *wrong = add_fields(command, o, is_wss);
     if (wrong != NULL)
         command_fail(command, EXIT_USAGE,
-                     "the field '%.*s' is unknown, or cannot have this value",
+                     "the field '%.*s' is unknown or has an invalid value",
                      wrong->key.size < NAME_SHOWN_BYTES ? (int)wrong->key.size
                                                         : NAME_SHOWN_BYTES,
                      (const char *)wrong->key.data);
@@ -180,19 +185,19 @@ json_request_read_fields(struct command *command, const char *name, struct slice
     if (!add_noun_and_verb(command, &cmd) || !command_exists(command))
         command_fail(command, EXIT_NOT_FOUND, "there is no command '%s'", name);
     else if (strcmp(command->argv[0], "backup") == 0)
-        command_fail(
-            command, EXIT_USAGE,
-            "a backup is no JSON: take it with holdfastctl --url, or at /v1/control");
+        command_fail(command, EXIT_USAGE,
+                     "a backup cannot be returned as JSON: use holdfastctl --url or "
+                     "/v1/control");
     else if (json_parse(&o, fields) != JSON_IS_OBJECT)
         command_fail(command, EXIT_USAGE,
-                     "a JSON object is wanted, with each field once");
+                     "the body must be a JSON object without duplicate fields");
     else
         is_valid = read_fields(command, &o, false);
     json_object_fini(&o);
     return is_valid;
 }
 
-/* --- The answer --- */
+/* --- The reply --- */
 
 unsigned
 json_request_code(const struct command *command)
@@ -210,18 +215,19 @@ json_request_code(const struct command *command)
     return command->code != 0 ? command->code : codes[command->exit];
 }
 
-struct asked {
+struct pending_request {
     struct request *request;
     json_request_send_cb *send_cb;
 };
 
-/* A refusal has changed nothing. Where that is not known, the connection ends without a
- * reply, as it does for every request that a failover cuts short. */
+/* Sends the result to the WebSocket client. An error reply guarantees that nothing
+ * changed. If the outcome is unknown, the connection is closed without a reply, as for
+ * any request that a failover interrupts. */
 static void
 done_cb(void *ctx, struct command *command)
 {
-    struct asked *asked = ctx;
-    struct request *r = asked->request;
+    struct pending_request *pending = ctx;
+    struct request *r = pending->request;
     struct admin_remote *json_request = &r->admin->remote;
     struct rpc_msg *rpc = &r->rpc;
     r->reply.code = (uint16_t)json_request_code(command);
@@ -237,20 +243,22 @@ done_cb(void *ctx, struct command *command)
         rpc->kind = RPC_CLOSE;
         rpc_free(&r->rpc);
     }
-    asked->send_cb(command->node, rpc);
-    mem_free(asked);
+    pending->send_cb(command->node, rpc);
+    mem_free(pending);
 }
 
 bool
-json_request_take(struct node *n, struct rpc_msg *rpc, json_request_send_cb *send_cb)
+json_request_intercept(struct node *n,
+                       struct rpc_msg *rpc,
+                       json_request_send_cb *send_cb)
 {
     struct request *r = CONTAINER_OF(rpc, struct request, rpc);
     if (rpc->kind != RPC_ADMIN || r->admin->remote.caller == NULL ||
         r->admin->remote.result != NULL)
         return false;
-    struct asked *asked = mem_alloc(sizeof *asked);
-    *asked = (struct asked){r, send_cb};
-    struct command *command = command_new(n, done_cb, asked);
+    struct pending_request *pending = mem_alloc(sizeof *pending);
+    *pending = (struct pending_request){r, send_cb};
+    struct command *command = command_new(n, done_cb, pending);
     command->caller = r->admin->remote.caller;
     command->actor = r->admin->remote.actor;
     command->own_queue = r->admin->remote.queue;

@@ -1,31 +1,37 @@
-/* Remote: the commands of holdfastctl for those who are not on a node. A request is the
- * command line as a JSON object,
+/* Converts JSON requests from remote clients into admin commands. A request is a
+ * holdfastctl command line in the form of a JSON object:
  *
  *   {"cmd":"subscription set","name":"cms","kinds":"a,b","settings":{"lease-secs":90}}
  *
- * and runs as the same struct command, with a caller. Over wss only commands that ask for their
- * caller's rights (COMMAND_BY_PERMISSION) can be reached. Core thread only. */
+ * It runs as an ordinary struct command with a caller. WebSocket clients can run only
+ * COMMAND_BY_PERMISSION commands, which check the caller's permissions themselves. Core
+ * thread only. */
 #ifndef HF_ADMIN_JSON_REQUEST_H
 #define HF_ADMIN_JSON_REQUEST_H
 
 #include "admin/socket.h"
 
-/* Makes the words of a new command out of a request, which is UTF-8. False: the command
- * has failed and is gone. */
+/* Fills in the arguments of a new command from a WebSocket request, which must be valid
+ * UTF-8. On failure, sends an error reply, frees the command and returns false. */
 bool json_request_read(struct command *command, struct slice request) MUST_USE;
-/* The same for the admin port, which has every command: name is what "cmd" would be. */
+/* Fills in the arguments of a new command from the body of an admin port request. name
+ * is "NOUN VERB", and may be any command except a backup. On failure, sends an error
+ * reply, frees the command and returns false. */
 bool json_request_read_fields(struct command *command,
                               const char *name,
                               struct slice fields) MUST_USE;
-/* Of a command that is done: 0, or its failure. FAILURE_UNKNOWN: it may have happened. */
+/* Returns the error code of a completed command, or 0 on success. FAILURE_UNKNOWN means
+ * that the command may or may not have taken effect. */
 unsigned json_request_code(const struct command *command);
 
 typedef void json_request_send_cb(struct node *n, struct rpc_msg *rpc);
 
-/* Takes a parcel that leaves the broker, if it is an administrator's command that is still
- * to be run. send_cb takes what its client gets, at once or later. */
-bool json_request_take(struct node *n,
-                       struct rpc_msg *rpc,
-                       json_request_send_cb *send_cb) MUST_USE;
+/* Intercepts an RPC message from the broker if it contains an admin command that has
+ * not run yet. In that case, takes ownership of it, runs the command and returns true.
+ * send_cb receives ownership of the message for the client, either immediately or
+ * later. */
+bool json_request_intercept(struct node *n,
+                            struct rpc_msg *rpc,
+                            json_request_send_cb *send_cb) MUST_USE;
 
 #endif

@@ -1,4 +1,4 @@
-/* Commands: finding one in the tables by noun and verb, and running it. */
+/* Finds admin commands by noun and verb, and runs them. */
 #include "admin/registry.h"
 
 #include "admin/args.h"
@@ -37,7 +37,7 @@ void
 command_run(struct command *command)
 {
     const struct command_info *info = find(command);
-    if (info == NULL) { /* by these words holdfastctl knows an older node */
+    if (info == NULL) { /* holdfastctl matches this message to detect an older node. */
         command_fail(command, EXIT_USAGE, "there is no command '%s %s'",
                      command->argc > 0 ? command->argv[0] : "",
                      command->argc > 1 ? command->argv[1] : "");
@@ -65,8 +65,8 @@ command_reply_removed(struct command *command)
         if (g->reply_removed_cb != NULL && g->reply_removed_cb(command))
             return;
     command_fail(command, EXIT_REFUSED,
-                 "the other nodes say that this one, node %llu, is not a member: "
-                 "ask one of them",
+                 "this node, node %llu, has been removed from the cluster: run the "
+                 "command on a member",
                  (unsigned long long)command->node->config->node_id);
 }
 

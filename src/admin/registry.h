@@ -1,26 +1,27 @@
-/* Commands: what holdfastctl can ask of a node. Each file has those of some nouns, as
- * one table; registry.c knows the tables, finds a command in them and runs it. */
+/* Describes admin commands and looks them up by noun and verb. Each file in
+ * src/admin/commands defines a table of related commands. */
 #ifndef HF_ADMIN_REGISTRY_H
 #define HF_ADMIN_REGISTRY_H
 
 #include "admin/socket.h"
 
-/* Who runs it. */
+/* Determines which node runs a command. */
 enum command_routing {
     COMMAND_HERE = 0,
     COMMAND_AT_LEADER = 1,
-    COMMAND_AT_LEADER_IF_ANY = 2, /* here when there is none */
-    COMMAND_ABOUT_LEADER = 3,     /* at the leader, also while it hands over */
-    /* At the leader, and also for administrators over wss: it asks for its caller's
-     * rights itself (authz.h). */
+    COMMAND_AT_LEADER_IF_ANY = 2, /* Runs locally if there is no leader. */
+    /* Runs on the leader, even during a leadership transfer. */
+    COMMAND_ABOUT_LEADER = 3,
+    /* Runs on the leader and is also available to WebSocket administrators. The handler
+     * checks the caller's permissions itself (authz.h). */
     COMMAND_BY_PERMISSION = 4,
 };
 
 struct command_info {
-    const char *noun; /* NULL ends a table */
+    const char *noun; /* NULL ends a table. */
     const char *verb;
     enum command_routing routing;
-    size_t min_args; /* after the verb */
+    size_t min_args; /* The minimum number of arguments after the verb. */
     size_t max_args;
     void (*run_cb)(struct command *command);
     const char *usage;
@@ -47,9 +48,12 @@ void command_groups_stop(struct node *n);
  * cluster and can no longer reach the leader. The command is freed. Core thread only. */
 void command_reply_removed(struct command *command);
 
+/* Returns true if the command's noun and verb name a known command. */
 bool command_exists(const struct command *command);
+/* Returns the command's routing, or COMMAND_HERE if the command is unknown. */
 enum command_routing command_routing(const struct command *command);
-/* A node's id, 1 to 1000000 (node-id). False: it is none. */
+
+/* Parses a node id from 1 to NODE_ID_MAX. Returns false if text is not one. */
 bool command_parse_id(const char *text, uint64_t *ret_id);
 
 #endif

@@ -1,4 +1,5 @@
-/* Control: one libuv pipe per client, one command at a time on each. */
+/* The server side of the control socket. Each client has one libuv pipe and runs one
+ * command at a time. */
 #include "admin/socket.h"
 
 #include "admin/command.h"
@@ -28,18 +29,19 @@ struct control_connection {
     struct control *control;
     uv_pipe_t pipe;
     struct actor actor;
-    struct bytes line; /* what has come of the request */
+    struct bytes line; /* The request bytes received so far. */
     struct bytes reply;
-    struct bytes next;             /* waits until reply is written */
-    struct control_stream *stream; /* follows the reply, or is on its way */
+    struct bytes next;             /* Output that waits until reply has been written. */
+    struct control_stream *stream; /* The stream that follows the reply, or NULL. */
     uv_write_t write;
     uint64_t sent_bytes;
-    uint64_t moved_ms; /* when the socket last took some of the stream; 0: just now */
-    size_t waiting_bytes; /* what it had not taken then */
+    /* The last time the socket accepted stream data, or 0 if it has just done so. */
+    uint64_t moved_ms;
+    size_t waiting_bytes; /* The size of the write queue at moved_ms. */
     char buffer[4096];
-    bool is_busy;    /* a command runs: it still points here */
-    bool is_writing; /* reply and write are libuv's until written_cb() */
-    bool is_closing; /* freed when closed and not busy */
+    bool is_busy;    /* True while a running command refers to this connection. */
+    bool is_writing; /* True while libuv owns reply and write, until written_cb(). */
+    bool is_closing; /* The connection is freed once it is closed and not busy. */
     bool is_closed;
 };
 
@@ -70,7 +72,7 @@ control_request_leader(struct node *n,
 enum status
 control_frame(struct control *c, uint64_t peer, uint8_t kind, struct slice body)
 {
-    return c == NULL ? ST_OK /* not yet open */
+    return c == NULL ? ST_OK /* The control socket is not open. */
                      : dispatcher_frame(&c->dispatcher, peer, kind, body);
 }
 
@@ -111,7 +113,8 @@ client_close(struct control_connection *client)
 static void try_next(struct control_connection *client);
 static void written_cb(uv_write_t *write, int status);
 
-/* Writes line, which it takes, as soon as it can. */
+/* Writes line, or buffers it if a write is in progress. Takes ownership of its
+ * contents. */
 static void
 client_write(struct control_connection *client, struct bytes *line)
 {
@@ -167,14 +170,15 @@ written_cb(uv_write_t *write, int status)
     }
 }
 
-/* How far a long command has come. */
+/* Sends a progress line. Returns false if the client has disconnected. */
 static bool
 client_progress_cb(void *ctx, struct slice json)
 {
     struct control_connection *client = ctx;
     struct bytes line = {0};
     if (client->is_closing || client->is_writing)
-        return !client->is_closing; /* a client that does not read needs none */
+        /* Skip progress lines while the client is not reading. */
+        return !client->is_closing;
     command_write_progress(json, &line);
     client_write(client, &line);
     return true;
@@ -184,7 +188,7 @@ static void
 client_done_cb(void *ctx, struct command *command)
 {
     struct control_connection *client = ctx;
-    struct bytes line = {.is_secret = true}; /* new logins are shown this once */
+    struct bytes line = {.is_secret = true}; /* The reply may contain new passwords. */
     client->is_busy = false;
     if (client->is_closing) {
         client_free_when_done(client);
@@ -207,7 +211,7 @@ run_line(struct control_connection *client, struct slice line)
     dispatcher_begin(&c->dispatcher, command, line);
 }
 
-/* The next whole line, once the reply to the one before is written. */
+/* Runs the next complete request line, once the previous reply has been written. */
 static void
 try_next(struct control_connection *client)
 {
@@ -250,8 +254,8 @@ read_cb(uv_stream_t *stream, ssize_t size, const uv_buf_t *buf)
         try_next(client);
 }
 
-/* Its name in /etc/passwd, else its number. getpwuid() might wait for a directory server,
- * and the whole node with it. */
+/* Appends the user's name from /etc/passwd, or else the numeric uid. getpwuid() is
+ * avoided because it could block the core thread on a directory server. */
 static void
 put_user(struct bytes *out, uid_t uid)
 {
@@ -271,7 +275,8 @@ put_user(struct bytes *out, uid_t uid)
         (void)fclose(file);
 }
 
-/* "root@node2": the kernel says who has connected. */
+/* Sets the client's actor, such as "root@node2", from the socket's peer credentials.
+ * Returns false if they are unavailable. */
 static bool
 identify(struct control_connection *client)
 {
@@ -309,7 +314,7 @@ accept_cb(uv_stream_t *listener, int status)
         client_close(client);
 }
 
-/* --- life --- */
+/* --- opening, closing and timers --- */
 
 enum status
 control_open(struct node *n, struct control **ret_control)
@@ -321,7 +326,8 @@ control_open(struct node *n, struct control **ret_control)
     dispatcher_init(&c->dispatcher, n);
     (void)uv_pipe_init(&n->loop, &c->listener, 0);
     c->listener.data = c;
-    (void)unlink(path); /* the data directory's lock says that nobody else has it */
+    /* The data directory lock guarantees that no other node is using the socket. */
+    (void)unlink(path);
     mode_t old = umask(0117);
     int error = uv_pipe_bind(&c->listener, path);
     umask(old);

@@ -1,18 +1,19 @@
-/* Control: the socket that holdfastctl talks to. A line of JSON in, a line out:
+/* The control socket that holdfastctl uses, and the interface for command handlers.
+ * Each request and each reply is one line of JSON:
  *
  *   {"argv":["queue","list"]}
  *   {"exit":0,"json":{...},"text":"..."}
  *
- * A command that only the leader can do is passed to it over the link between the nodes
- * (frames CONTROL_REQUEST and CONTROL_REPLY) and answered by a deadline.
+ * A command that needs the leader is forwarded over the peer link in a CONTROL_REQUEST
+ * frame, and the result returns in a CONTROL_REPLY frame. Every command has a deadline.
  *
- * One that takes long sends lines {"progress":{...}} before its answer. An answer with
- * "stream":BYTES is followed by so many bytes and a last line like an answer, with
- * {"complete":true}: without it, the stream was not whole (stream.h).
+ * A long command sends {"progress":{...}} lines before its reply. A reply with
+ * "stream":BYTES is followed by that many bytes and a final reply line that contains
+ * {"complete":true}. If that line is missing, the stream is incomplete (stream.h).
  *
- * What a queue's administrator can ask over wss (holdfast-protocol(7)) is asked with
- * {"argv":["admin","ask",REQUEST,"--queue",NAME]}; the reply is in "json". Core thread
- * only. */
+ * The admin requests of holdfast-protocol(7) are available as
+ * {"argv":["admin","ask",REQUEST,"--queue",NAME]}, with the reply in "json". Core
+ * thread only. */
 #ifndef HF_ADMIN_SOCKET_H
 #define HF_ADMIN_SOCKET_H
 
@@ -24,95 +25,121 @@ struct control_stream;
 #define CONTROL_REQUEST (CLUSTER_FRAME_USER + 0)
 #define CONTROL_REPLY   (CLUSTER_FRAME_USER + 1)
 
-/* A bit of the connection's number of requests that are not a client's. */
+/* This bit is set in the connection id of broker requests that come from admin commands
+ * instead of clients. */
 #define CONTROL_CONN (UINT64_C(1) << 63)
 
 #define CONTROL_DEADLINE_MS 10000
 #define CONTROL_ARGS_MAX    64
 
-/* Of a command that came to the admin port. */
+/* The credentials of a command that arrived on the admin port. */
 struct command_login {
     struct access_login given;
-    struct access_key key; /* without rights until caller_admit() */
+    struct access_key key; /* Has no permissions until caller_admit() succeeds. */
 };
 
-/* A command on its way. Who runs it fills json (an object) and text, sets exit, and
- * calls command_done() once. */
+/* An admin command in progress. Its handler writes a JSON object to json and the
+ * human-readable reply to text, sets exit, and calls command_done() once. */
 struct command {
-    struct list_node link; /* commands that wait (dispatch.h) */
+    struct list_node link; /* Links pending commands (dispatch.h). */
     struct node *node;
-    struct actor actor; /* who asks, for the audit log */
+    struct actor actor; /* The requester, for the audit log. */
     size_t argc;
-    char *argv[CONTROL_ARGS_MAX]; /* owned */
-    /* Who asks (authz.h); NULL: the operator, who may do everything. And the queue that
-     * is meant where none is named, or NULL. Both are borrowed until it is done. */
+    char *argv[CONTROL_ARGS_MAX]; /* The command owns the strings. */
+    /* caller has the requester's permissions (authz.h), or is NULL for the operator,
+     * which has all permissions. own_queue is the default queue, or NULL. Both are
+     * borrowed until the command completes. */
     const struct access_key *caller;
     const char *own_queue;
-    struct command_login *login; /* owned, and caller points into it; or NULL */
-    uint8_t queue_permissions;   /* command_find() asks for one of these; 0: none */
-    bool wants_text;             /* a caller gets the JSON alone, unless it asks */
+    /* Owned, or NULL. If it is set, caller points into it. */
+    struct command_login *login;
+    /* command_find() requires one of these permissions, unless the mask is 0. */
+    uint8_t queue_permissions;
+    /* True if a WebSocket caller requested text in addition to JSON. */
+    bool wants_text;
     struct bytes json;
     struct bytes text;
     enum control_exit exit;
-    uint16_t code; /* of rpc/error.h; 0: exit says all */
+    /* An error code from rpc/error.h, or 0 if there is only an exit code. */
+    uint16_t code;
     uint64_t deadline_ms;
-    uint64_t id;         /* of a forwarded one, or of its request to the broker */
-    uint64_t peer;       /* and the node that runs it */
-    uint64_t lead_count; /* waits for this batch of this leadership */
+    uint64_t id;   /* The id of the forwarded command or of its broker request. */
+    uint64_t peer; /* The node to which the command was forwarded. */
+    /* The replica_lead_count() value to which the awaited batch belongs. */
+    uint64_t lead_count;
     uint64_t batch;
-    void (*then_cb)(struct command *command); /* when it is committed; NULL: done */
-    void *job;                     /* of who runs it; freed with the command */
-    struct control_stream *stream; /* what follows the answer; owned; NULL: nothing */
+    /* Called when the batch commits. If it is NULL, the command completes then. */
+    void (*then_cb)(struct command *command);
+    void *job; /* The handler's private data, which is freed with the command. */
+    /* The data that follows the reply, or NULL. The command owns it. */
+    struct control_stream *stream;
     void (*done_cb)(void *ctx, struct command *command);
-    /* Or NULL. False: nobody waits for the answer any more. */
+    /* Reports progress, and may be NULL. Returns false if the client has
+     * disconnected. */
     bool (*progress_cb)(void *ctx, struct slice json);
     void *done_ctx;
 };
 
+/* Creates the control socket with mode 0660 and starts listening. Logs the cause and
+ * returns ST_IO on failure. */
 enum status control_open(struct node *n, struct control **ret_control) MUST_USE;
-void control_close(struct control *c); /* the loop must run once more */
-/* Commands that wait; once a turn. */
+
+/* Fails all pending commands, disconnects the clients and removes the socket. The event
+ * loop must run once more to free c. */
+void control_close(struct control *c);
+/* Advances pending commands and closes stalled streams. Call it once per event loop
+ * iteration. */
 void control_tick(struct control *c, uint64_t now_ms);
-/* A frame of another node's control. */
+/* Handles a CONTROL_REQUEST or CONTROL_REPLY frame from a peer. Ignores it if c is
+ * NULL. Returns ST_INVALID if the frame is malformed. */
 enum status control_frame(struct control *c,
                           uint64_t peer,
                           uint8_t kind,
                           struct slice body) MUST_USE;
 
-/* The broker's reply to a request of number CONTROL_CONN and above; takes it. */
+/* Handles a broker reply whose connection id has CONTROL_CONN set. Takes ownership of
+ * rpc. */
 void control_handle_rpc(struct control *c, struct rpc_msg *rpc);
 
-/* For src/admin/commands */
+/* Passes the reply to done_cb and frees the command. */
 void command_done(struct command *command);
+
+/* Replaces the reply with an error, sends it and frees the command. The message is
+ * truncated to 511 bytes. */
 void
 command_fail(struct command *command, enum control_exit exit, const char *format, ...)
     PRINTF_LIKE(3, 4);
-/* The same with a failure's code, from which the exit follows. */
+/* Fails the command like command_fail(), but takes an error code from rpc/error.h and
+ * derives the exit code from it. */
 void command_refuse(struct command *command, unsigned code, const char *format, ...)
     PRINTF_LIKE(3, 4);
-/* Asks the leader, this node or another: done_cb gets what it answered, by the
- * deadline. line: {"argv":[...]}. */
+/* Runs a {"argv":[...]} line on the leader, which may be this node. Calls done_cb with
+ * the result or an error by the deadline, possibly before returning. */
 void control_request_leader(struct node *n,
                             const char *line,
                             void (*done_cb)(void *ctx, struct command *command),
                             void *done_ctx);
-/* The same of that other node, for a command of COMMAND_HERE. */
+/* Runs a COMMAND_HERE command on a peer, and otherwise works like
+ * control_request_leader(). */
 void control_request_peer(struct node *n,
                           uint64_t peer,
                           const char *line,
                           void (*done_cb)(void *ctx, struct command *command),
                           void *done_ctx);
-/* For one that was prepared on another thread: does this node still lead, and stay so?
- * False: leadership moves, and the command will begin anew where it is then. True: what
- * the broker decides next is done in the name of its actor. */
-bool command_may_decide(struct command *command) MUST_USE;
-/* Answers when the batch is committed, or says that leadership was lost. */
+/* Checks whether a command that was prepared on another thread may still propose
+ * changes. If this node is the leader and is not transferring leadership, sets the
+ * broker's actor and returns true. Otherwise takes ownership of the command, restarts
+ * it once leadership is settled, and returns false. */
+bool command_may_propose(struct command *command) MUST_USE;
+/* Takes ownership of the command. When the batch commits, calls then_cb or sends the
+ * reply. Fails the command if leadership is lost or the deadline passes first. */
 void command_wait_batch(struct command *command, uint64_t batch);
-/* Answers with the reply to the request that the broker gets next, whose connection's
- * number is returned. */
+/* Takes ownership of the command and makes it wait for a broker reply. Returns the
+ * connection id that the caller must set in the request to the broker. */
 uint64_t command_wait_reply(struct command *command);
 
-/* Runs a command on this node (registry.c). */
+/* Checks the argument count and permissions, and runs the command on this node. Takes
+ * ownership of the command. Defined in registry.c. */
 void command_run(struct command *command);
 
 #endif

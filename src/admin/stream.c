@@ -1,4 +1,5 @@
-/* Control stream: a piece is made on a thread of the pool while the core goes on. */
+/* Produces stream chunks on the libuv thread pool, so that the core thread does not
+ * block. */
 #include "admin/stream.h"
 
 #include "base/mem.h"
@@ -14,10 +15,10 @@ struct control_stream {
     control_chunk_cb *chunk_cb;
     void *ctx;
     struct bytes chunk;
-    enum status filled; /* by the pool's thread */
+    enum status filled; /* The result of fill_cb, set by the pool thread. */
     uint64_t made_bytes;
     bool is_working;
-    bool is_freed; /* as soon as it is not working */
+    bool is_freed; /* True if the stream must be freed when its pending work ends. */
 };
 
 struct control_stream *

@@ -1,7 +1,7 @@
-/* Control stream: many bytes that follow the answer to a command.
+/* Streams bulk data after the reply to an admin command.
  *
- * One piece is made at a time, on a thread of libuv's pool, and only when it is asked for:
- * so a reader that is slow costs no memory. */
+ * Chunks are produced on demand, one at a time, on the libuv thread pool. A slow reader
+ * therefore causes no buffering. Call all functions on the event loop's thread. */
 #ifndef HF_ADMIN_STREAM_H
 #define HF_ADMIN_STREAM_H
 
@@ -13,25 +13,33 @@ struct control_stream;
 
 struct control_stream_source {
     uint64_t total_bytes;
-    /* Appends the next bytes, none at the end. On a thread of the pool, one call at a
-     * time. */
+    /* Appends the next bytes to out, or nothing at the end of the stream. Runs on a
+     * pool thread, never concurrently with itself. */
     enum status (*fill_cb)(void *ctx, struct bytes *out);
-    void (*free_cb)(void *ctx); /* once, on the loop's thread */
+    void (*free_cb)(void *ctx); /* Called once, on the event loop's thread. */
     void *ctx;
-    /* After each fill, on the loop's thread: may change the bytes. Or NULL. */
+    /* Called on the event loop's thread after each fill_cb, and may modify the chunk.
+     * May be NULL. */
     void (*amend_cb)(void *ctx, struct bytes *chunk);
 };
 
-/* Takes the piece. ST_AGAIN: more will follow. ST_OK: it is the last one, the line that says
- * that the stream was whole. Else the stream has failed, and the piece is empty. */
+/* Receives a chunk and takes ownership of it. st is ST_AGAIN if more chunks follow, or
+ * ST_OK if the chunk is the final line that marks the stream as complete. Any other
+ * status means that the stream has failed and the chunk is empty. */
 typedef void control_chunk_cb(void *ctx, enum status st, struct bytes *chunk);
 
+/* Allocates a stream with a copy of source. The stream releases source->ctx with
+ * free_cb. */
 struct control_stream *control_stream_new(uv_loop_t *loop,
                                           const struct control_stream_source *source);
-/* At any time: chunk_cb is not called any more. NULL is fine. */
+/* Frees the stream, even while a chunk is being produced. chunk_cb is not called
+ * afterwards. Accepts NULL. */
 void control_stream_free(struct control_stream *s);
+
+/* Returns the stream's total size in bytes, excluding the final line. */
 uint64_t control_stream_bytes(const struct control_stream *s);
-/* Makes the next piece. chunk_cb is called once, later, and may free the stream. */
+/* Starts producing the next chunk. chunk_cb is called once, asynchronously, and may
+ * free the stream. Only one chunk may be pending. */
 void
 control_stream_next(struct control_stream *s, control_chunk_cb *chunk_cb, void *ctx);
 

@@ -1,11 +1,13 @@
-/* Keeper: comparing files with the catalogue. Suspects are checked at once, and so is a
- * segment before its first read. The scrub reads all files slowly, the newest of a topic
- * first: after the start, and again a day after each round. */
+/* Verifies archive files against the manifest.
+ *
+ * A suspect segment is verified immediately, and any other unverified segment before
+ * its first read. The scrub slowly reads all files, starting with the newest of each
+ * topic. It runs after startup and again one day after each pass. */
 #include "archive/internal.h"
 #include "base/crc32c.h"
 
 #define SCRUB_BYTES_PER_MS 4096
-#define SCRUB_FILE_MS      10 /* for each file, however small */
+#define SCRUB_FILE_MS      10 /* The minimum time per file. */
 #define SCRUB_PAUSE_MS     86400000
 #define WANTED_MS          10000
 
@@ -31,7 +33,7 @@ check_segment(struct archive_store *k,
               const struct listed_segment *listed)
 {
     if (s->verified_from > listed->size_bytes)
-        return false; /* the next listing will cover what is in doubt */
+        return false; /* The next listing will cover the suspect bytes. */
     segment_measure(k, s);
     bool is_short = s->file_bytes < s->end;
     if (!is_short && check_file(k, listed)) {
@@ -46,13 +48,15 @@ check_segment(struct archive_store *k,
     if (s->state < SEGMENT_MISSING) {
         s->verified_from = is_short ? s->end : listed->size_bytes;
         k->status.damaged_total++;
-        segment_event(k, s, "archive.damaged", "it is fetched from another node");
+        segment_event(k, s, "archive.damaged",
+                      "the segment will be fetched from another node");
         segment_enter(k, s, SEGMENT_MISSING);
     }
     return false;
 }
 
-/* K1. */
+/* K1: returns true if the requested range may be read, and verifies the segment first
+ * if necessary. */
 static bool
 may_read(struct archive_store *k,
          struct stored_segment *s,
@@ -67,7 +71,8 @@ may_read(struct archive_store *k,
         return check_segment(k, s, &s->listed);
     if (s->state == SEGMENT_LOST)
         return !read->is_suspect;
-    segment_enter(k, s, SEGMENT_MISSING); /* it is fetched next */
+    /* This moves the segment to the front of the fetch queue. */
+    segment_enter(k, s, SEGMENT_MISSING);
     return false;
 }
 

@@ -1,25 +1,33 @@
-/* Keeper: fetching segments from the other nodes, and giving them theirs.
+/* Fetches missing archive segments from peers, and serves segments to them.
  *
- * A node asks for one piece at a time, so a frame of Raft waits for one piece at most.
- * The question names size and checksum, and the peer compares its file with them before
- * it gives the first piece. Pieces go straight into a new file, whose end the log may be
- * writing meanwhile. Over what a node has they go only when all are there and checked: a
- * damaged copy never overwrites another.
+ * A node requests one chunk at a time, so a Raft frame waits behind at most one chunk.
+ * The request includes the segment's size and checksum, and the peer verifies its file
+ * before it sends the first chunk.
  *
- * If nobody gives it whole, all are asked again for their copies as they are (merge.c). */
+ * If there is no local file, chunks are written directly to a new file, to which the
+ * log may be appending at the same time. An existing file is overwritten only after the
+ * entire copy has been received and verified, so a corrupt copy never replaces another.
+ *
+ * If no peer has an intact copy, the node requests the partial copies of all peers and
+ * merges them (merge.c). */
 #include "archive/internal.h"
 #include "base/crc32c.h"
 
 #define REPLY_MS      1000
-#define ASKS          3       /* without an answer; then the next peer */
-#define SILENT_MS     60000   /* for so long the silent one is then asked last */
-#define CHUNK_MS      3       /* between two pieces that nobody waits for */
-#define ROUND_MS      1000    /* between two rounds through what is missing */
-#define LOST_ROUND_MS 10000   /* when all of that is lost */
-#define LOST_MS       2000    /* a peer may lack it because one of the two lags */
-#define MERGE_MAX_MS  3600000 /* the pause between two merges doubles up to this */
+/* After this many unanswered requests, the next peer is tried. */
+#define REQUESTS_MAX  3
+#define SILENT_MS     60000 /* An unresponsive peer is tried last for this long. */
+#define CHUNK_MS      3     /* The pause between chunks if no reader is waiting. */
+#define ROUND_MS      1000  /* The pause between passes over the missing segments. */
+/* The pause between passes if all those segments are lost. */
+#define LOST_ROUND_MS 10000
+/* The delay before a segment counts as lost, because one of the nodes may only be
+ * lagging. */
+#define LOST_MS       2000
+#define MERGE_MAX_MS  3600000 /* The pause between merges doubles up to this limit. */
 
-_Static_assert(ARCHIVE_CHUNK_BYTES <= STORE_BUFFER_BYTES, "a piece is read at once");
+_Static_assert(ARCHIVE_CHUNK_BYTES <= STORE_BUFFER_BYTES,
+               "a chunk must fit in the read buffer");
 
 static void
 send_frame(struct archive_store *k, uint64_t peer, const struct archive_frame *frame)
@@ -30,10 +38,10 @@ send_frame(struct archive_store *k, uint64_t peer, const struct archive_frame *f
     k->callbacks.return_cb(k->callbacks.ctx, job);
 }
 
-/* --- giving --- */
+/* --- Serving --- */
 
 static bool
-can_give(struct archive_store *k, const struct archive_frame *want)
+can_serve(struct archive_store *k, const struct archive_frame *want)
 {
     struct stored_segment *s = segment_find(k, want->segment.name);
     if (s == NULL || s->file_bytes < want->segment.size_bytes)
@@ -45,12 +53,12 @@ can_give(struct archive_store *k, const struct archive_frame *want)
     return false;
 }
 
-/* Into the keeper's buffer. */
+/* Reads the requested chunk into k->buffer. Returns false if it is unavailable. */
 static bool
 read_chunk(struct archive_store *k, const struct archive_frame *want, uint32_t size)
 {
     if (want->type == ARCHIVE_FRAME_WANT)
-        return can_give(k, want) &&
+        return can_serve(k, want) &&
                k->files.read(k->files.ctx, want->segment.name, want->offset, size,
                              k->buffer) == ST_OK;
     const struct stored_segment *s = segment_find(k, want->segment.name);
@@ -75,7 +83,7 @@ reply(struct archive_store *k, uint64_t peer, const struct archive_frame *want)
     send_frame(k, peer, &reply);
 }
 
-/* --- fetching --- */
+/* --- Fetching --- */
 
 void
 fetch_stop(struct archive_store *k, const struct stored_segment *s)
@@ -97,31 +105,35 @@ fetch_later(struct archive_store *k, struct stored_segment *s)
     fetch_stop(k, s);
 }
 
-/* No peer is left to ask. What is owed is not lost: the log has it. */
+/* Ends a fetch after all peers have been tried. A segment with is_owed set is not lost,
+ * because the log still has its bytes. */
 static void
-give_up(struct archive_store *k)
+abort_fetch(struct archive_store *k)
 {
     struct stored_segment *s = k->fetch.segment;
-    if (k->fetch.may_exist || s->is_owed) {
+    if (k->fetch.may_exist || s->has_failed_write) {
         s->refused_ms = 0;
     } else if (s->refused_ms == 0) {
         s->refused_ms = k->now_ms;
     } else if (k->now_ms >= s->refused_ms + LOST_MS && s->state != SEGMENT_LOST) {
         segment_enter(k, s, SEGMENT_LOST);
         segment_event(k, s, "archive.lost",
-                      "no node has it whole, and replays stop there; run: holdfastctl "
-                      "archive status");
+                      "no node has an intact copy, so replays stop at this segment; "
+                      "run: holdfastctl archive status");
     }
     fetch_later(k, s);
 }
 
-/* It moves whole files, so it is tried ever more seldom; but always before a segment is lost. */
+/* Switches the fetch to merging and returns true if a merge is due. Merging transfers
+ * entire files, so it backs off exponentially. It is always tried before a segment is
+ * declared lost. */
 static bool
 begin_merging(struct archive_store *k)
 {
     struct fetch *f = &k->fetch;
     struct stored_segment *s = f->segment;
-    bool is_last_chance = !f->may_exist && !s->is_owed && s->state != SEGMENT_LOST;
+    bool is_last_chance =
+        !f->may_exist && !s->has_failed_write && s->state != SEGMENT_LOST;
     if (f->is_merging ||
         (k->now_ms < s->merged_ms + s->merge_pause_ms && !is_last_chance))
         return false;
@@ -142,7 +154,7 @@ next_peer(struct archive_store *k, bool may_exist)
     f->request_at_ms = k->now_ms;
     bytes_clear(&f->copy);
     if (--f->peers_left == 0 && !begin_merging(k))
-        give_up(k);
+        abort_fetch(k);
 }
 
 static enum status
@@ -158,18 +170,20 @@ store_chunk(struct archive_store *k, struct slice chunk)
     if (f->is_merging)
         return merge_copy(k, f->segment, &f->copy);
     if (crc32c(0, f->copy.data, f->copy.size) != f->listed.crc)
-        return ST_OK; /* and the next peer is asked, for the file is as it was */
+        /* The file is unchanged, so its check fails and the next peer is tried. */
+        return ST_OK;
     return write_bytes(k, f->segment, 0, slice_of(f->copy.data, f->copy.size),
                        total_bytes);
 }
 
 static void
-take_chunk(struct archive_store *k, struct slice chunk)
+receive_chunk(struct archive_store *k, struct slice chunk)
 {
     struct fetch *f = &k->fetch;
     struct stored_segment *s = f->segment;
     uint32_t end = f->offset + (uint32_t)chunk.size;
-    segment_mark_suspect(k, s, end); /* K1: a peer's bytes count when all are checked */
+    /* K1: bytes from a peer are readable only after the segment is verified. */
+    segment_mark_suspect(k, s, end);
     if (store_chunk(k, chunk) != ST_OK) {
         fetch_later(k, s);
         return;
@@ -180,7 +194,7 @@ take_chunk(struct archive_store *k, struct slice chunk)
     if (end < f->listed.size_bytes)
         return;
     if (check_segment(k, s, &f->listed))
-        segment_event(k, s, "archive.fetched", "it is whole");
+        segment_event(k, s, "archive.fetched", "the segment is intact");
     else
         next_peer(k, !f->is_merging);
 }
@@ -203,13 +217,13 @@ fetch_receive(struct archive_store *k, uint64_t peer, struct slice body)
     if (frame.type == ARCHIVE_FRAME_WANT || frame.type == ARCHIVE_FRAME_WANT_ANY)
         reply(k, peer, &frame);
     else if (frame.type == ARCHIVE_FRAME_CHUNK && is_awaited(&k->fetch, peer, &frame))
-        take_chunk(k, frame.chunk);
+        receive_chunk(k, frame.chunk);
     else if (frame.type == ARCHIVE_FRAME_NONE && is_awaited(&k->fetch, peer, &frame))
         next_peer(k, false);
 }
 
 static void
-ask_last(struct archive_view *view, uint64_t peer)
+deprioritize_peer(struct archive_view *view, uint64_t peer)
 {
     for (uint32_t i = view->peer_count; i-- > 1;)
         if (view->peers[i] == peer) {
@@ -222,14 +236,14 @@ static void
 begin(struct archive_store *k, struct stored_segment *s)
 {
     uint64_t needed_bytes = s->end > s->file_bytes ? s->end - s->file_bytes : 0;
-    bool may_take_space =
+    bool may_use_space =
         k->now_ms < s->wanted_until_ms || space_is_available(k, needed_bytes);
-    if (s->verified_from > s->listed.size_bytes || !may_take_space) {
+    if (s->verified_from > s->listed.size_bytes || !may_use_space) {
         fetch_later(k, s);
         return;
     }
     if (check_segment(k, s, &s->listed))
-        return; /* an operator has put it back */
+        return; /* An operator has restored the file. */
     k->fetch = (struct fetch){.segment = s,
                               .listed = s->listed,
                               .view = k->view,
@@ -237,18 +251,18 @@ begin(struct archive_store *k, struct stored_segment *s)
                               .had_file = s->file_bytes > 0,
                               .may_exist = !k->view.has_all_peers};
     if (k->now_ms < k->silent_until_ms)
-        ask_last(&k->fetch.view, k->silent_peer);
+        deprioritize_peer(&k->fetch.view, k->silent_peer);
     if (k->view.peer_count == 0)
-        give_up(k);
+        abort_fetch(k);
 }
 
 static uint64_t
-ask(struct archive_store *k)
+request_chunk(struct archive_store *k)
 {
     struct fetch *f = &k->fetch;
     if (k->now_ms < f->request_at_ms)
         return f->request_at_ms;
-    if (f->requests++ == ASKS) {
+    if (f->requests++ == REQUESTS_MAX) {
         k->silent_peer = f->view.peers[f->peers_left - 1];
         k->silent_until_ms = k->now_ms + SILENT_MS;
         next_peer(k, true);
@@ -267,7 +281,7 @@ uint64_t
 fetch_step(struct archive_store *k)
 {
     if (k->fetch.segment != NULL)
-        return ask(k);
+        return request_chunk(k);
     if (!k->view.is_current ||
         k->counts[SEGMENT_MISSING] + k->counts[SEGMENT_LOST] == 0)
         return STORE_NEVER;

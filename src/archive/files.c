@@ -1,4 +1,5 @@
-/* Files: their names. They sort by topic, then by age. */
+/* Formats and parses the names of archive files, which sort by topic and then by
+ * age. */
 #include "archive/files.h"
 
 #include <inttypes.h>

@@ -1,19 +1,20 @@
-/* Files: what the keeper of the archives asks of a disk. The real one is in
- * archive/disk; the tests and the simulator have one in memory.
+/* Defines the file operations that the archive store needs. archive/disk implements
+ * them on disk, and the tests and the simulator implement them in memory.
  *
- * A segment is one file, which holds its bytes and nothing else. An empty file is the
- * same as none. Every operation blocks until it is done. One that fails gives ST_FULL or
- * ST_IO, and has told the operator why. */
+ * Each segment is one file that contains only the segment's bytes. An empty file is
+ * equivalent to a missing file. All operations block. A failed operation logs the cause
+ * and returns ST_FULL or ST_IO. */
 #ifndef HF_ARCHIVE_FILES_H
 #define HF_ARCHIVE_FILES_H
 
 #include "base/bytes.h"
 
 struct segment_name {
-    uint32_t topic;    /* its number */
-    uint64_t position; /* of the segment's start */
+    uint32_t topic;    /* The topic's queue number. */
+    uint64_t position; /* The archive position at which the segment starts. */
 };
 
+/* Orders segments by topic and then by position. Returns -1, 0 or 1. */
 static inline int
 segment_name_compare(struct segment_name a, struct segment_name b)
 {
@@ -22,18 +23,23 @@ segment_name_compare(struct segment_name a, struct segment_name b)
     return (a.position > b.position) - (a.position < b.position);
 }
 
-/* The name of its file: "0000000007-00000000000016777301.seg". */
+/* The size of a file name such as "0000000007-00000000000016777301.seg", including the
+ * NUL. */
 #define SEGMENT_FILE_BYTES 36
+
+/* Writes the file name of a segment to ret_text. */
 void segment_name_format(struct segment_name name, char ret_text[SEGMENT_FILE_BYTES]);
+
+/* Parses the file name of a segment. Returns false for any other name. */
 bool segment_name_parse(const char *text, struct segment_name *ret_name) MUST_USE;
 
 struct archive_space {
-    uint64_t total_bytes; /* of the file system; 0: not known */
+    uint64_t total_bytes; /* The size of the file system, or 0 if it is unknown. */
     uint64_t free_bytes;
 };
 
-/* A long write costs least when each byte lies at the same place of a page in memory as in the
- * file. */
+/* A large write is cheapest if its buffer has the same page alignment as its file
+ * offset. */
 #define ARCHIVE_PAGE_BYTES 4096
 
 struct archive_files {
@@ -41,20 +47,23 @@ struct archive_files {
                  void (*found_cb)(void *ctx, struct segment_name name),
                  void *found_ctx);
     uint64_t (*size)(void *ctx, struct segment_name name);
-    /* All that is asked for, or ST_NOTFOUND. */
+    /* Reads exactly size_bytes. Returns ST_NOTFOUND if the file is missing or too
+     * short. */
     enum status (*read)(void *ctx,
                         struct segment_name name,
                         uint32_t offset,
                         uint32_t size_bytes,
                         uint8_t *out);
-    /* Makes the file if there is none. A gap before offset reads as zeros. */
+    /* Writes bytes and creates the file if necessary. A gap before offset reads as
+     * zeros. */
     enum status (*write)(void *ctx,
                          struct segment_name name,
                          uint32_t offset,
                          struct slice bytes);
-    /* Shortens the file; to 0: removes it. */
+    /* Truncates the file, or deletes it if size_bytes is 0. */
     enum status (*truncate)(void *ctx, struct segment_name name, uint32_t size_bytes);
-    /* A new file outlasts a power cut after both. */
+    /* sync fsyncs a file, and sync_names fsyncs the directory. A new file is durable
+     * only after both. */
     enum status (*sync)(void *ctx, struct segment_name name);
     enum status (*sync_names)(void *ctx);
     struct archive_space (*space)(void *ctx);

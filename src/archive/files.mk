@@ -1,4 +1,4 @@
-# The keeper of the topics' archives. The simulator compiles it a second time.
+# The archive store for topics. The simulator compiles these files again.
 noinst_LIBRARIES += src/archive/libarchive.a
 src_archive_libarchive_a_SOURCES = \
 	src/archive/check.c \

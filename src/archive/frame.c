@@ -1,4 +1,4 @@
-/* Frames about archives: to bytes and back. */
+/* Encodes and decodes archive frames. */
 #include "archive/frame.h"
 
 struct blob *

@@ -1,31 +1,38 @@
-/* Frames about archives between nodes. The bytes are in man/holdfast-files.5. Pure; every
- * byte may come from an enemy. */
+/* Encodes and decodes the archive frames between nodes, without side effects. All input
+ * is untrusted. man/holdfast-files.5 has the byte tables. */
 #ifndef HF_ARCHIVE_FRAME_H
 #define HF_ARCHIVE_FRAME_H
 
 #include "archive/job.h"
 
-#define ARCHIVE_FRAME       69 /* one of the cluster's user kinds */
+/* The cluster frame kind, which is above CLUSTER_FRAME_USER. */
+#define ARCHIVE_FRAME       69
 #define ARCHIVE_CHUNK_BYTES LIMIT_SNAPSHOT_CHUNK
 
 enum archive_frame_type {
     ARCHIVE_FRAME_REPORT = 1,
-    ARCHIVE_FRAME_WANT = 2,  /* a piece of the segment of that size and checksum */
-    ARCHIVE_FRAME_CHUNK = 3, /* the answers to it */
+    /* Requests a chunk of the segment with this size and checksum. */
+    ARCHIVE_FRAME_WANT = 2,
+    ARCHIVE_FRAME_CHUNK = 3, /* CHUNK and NONE are the replies to a request. */
     ARCHIVE_FRAME_NONE = 4,
-    ARCHIVE_FRAME_WANT_ANY = 5, /* as WANT, of a copy that need not be whole */
+    /* Requests a chunk of a copy that may be incomplete or corrupt. */
+    ARCHIVE_FRAME_WANT_ANY = 5,
 };
 
 struct archive_frame {
     enum archive_frame_type type;
-    struct archive_report report;  /* REPORT has this alone */
-    struct listed_segment segment; /* without its time */
-    uint32_t offset;               /* below its size */
-    struct slice chunk;            /* PIECE: borrowed; not empty, within the segment */
+    struct archive_report report;  /* The only field of ARCHIVE_FRAME_REPORT. */
+    struct listed_segment segment; /* The segment. Its last_ms is not transmitted. */
+    uint32_t offset; /* The chunk's offset, which is below the segment's size. */
+    /* For ARCHIVE_FRAME_CHUNK: the borrowed data, which is nonempty and within the
+     * segment. */
+    struct slice chunk;
 };
 
+/* Returns the encoded frame body, which the caller owns. */
 struct blob *archive_frame_encode(const struct archive_frame *frame);
-/* ST_INVALID: it is not exactly one frame. */
+/* Decodes a frame, whose chunk borrows body. Returns ST_INVALID unless body is exactly
+ * one valid frame. */
 enum status archive_frame_decode(struct slice body,
                                  struct archive_frame *ret_frame) MUST_USE;
 

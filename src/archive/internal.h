@@ -1,4 +1,7 @@
-/* Keeper: what its files share. For src/archive alone. */
+/* Declares the structures and functions that the files of src/archive share.
+ *
+ * Each *_step() function performs a bounded amount of work and returns the time at
+ * which it must next run, or STORE_NEVER. */
 #ifndef HF_ARCHIVE_INTERNAL_H
 #define HF_ARCHIVE_INTERNAL_H
 
@@ -10,7 +13,7 @@
 #define STORE_BUFFER_BYTES (256u << 10)
 #define STORE_NEVER        UINT64_MAX
 
-/* store.h has the picture. */
+/* store.h has the state diagram. */
 enum segment_state {
     SEGMENT_INTACT,
     SEGMENT_SUSPECT,
@@ -21,158 +24,230 @@ enum segment_state {
 
 struct stored_segment {
     struct tree_node in_segments;
-    struct list_node in_work;     /* suspects, to_fetch or tried; WHOLE: in none */
-    struct list_node in_sync;     /* unsynced or syncing, or in none */
-    struct listed_segment listed; /* size 0: no listing has had it yet */
-    struct gather *gather;        /* write.c, during one job */
+    /* The node in suspects, to_fetch or tried. An intact segment is in none of them. */
+    struct list_node in_work;
+    /* The node in unsynced or syncing, if the segment needs an fsync. */
+    struct list_node in_sync;
+    /* The manifest entry. Its size is 0 until a listing includes the segment. */
+    struct listed_segment listed;
+    struct gather *gather; /* The pending write during one job (write.c). */
     uint64_t file_bytes;
-    uint64_t wanted_until_ms; /* the broker has asked for it lately */
-    uint64_t refused_ms;      /* since when all peers say that they lack it; or 0 */
-    uint64_t merged_ms; /* when the peers' copies were last asked for as they are */
-    uint64_t merge_pause_ms; /* until the next time */
-    uint32_t end; /* of what listings and entries say; 0: only a file was found */
-    uint32_t verified_from; /* the bytes from here to the end may be read (K1) */
+    /* The segment has priority until this time, because the broker has requested it. */
+    uint64_t wanted_until_ms;
+    /* The time since which all peers have reported that they lack it, or 0. */
+    uint64_t refused_ms;
+    uint64_t merged_ms;      /* The start of the last merge. */
+    uint64_t merge_pause_ms; /* The backoff until the next merge. */
+    /* The size according to listings and log entries, or 0 if only a file was found. */
+    uint32_t end;
+    uint32_t verified_from; /* The bytes from this offset to end may be read (K1). */
     enum segment_state state;
-    bool is_owed; /* bytes of the log could not be stored (K2) */
+    bool has_failed_write; /* True if bytes from the log could not be stored (K2). */
 };
 
-/* The one segment that is being fetched, one piece at a time. */
+/* The state of the fetch in progress. Only one segment is fetched at a time. */
 struct fetch {
-    struct stored_segment *segment; /* or NULL */
-    struct listed_segment listed;   /* as it was when the fetch began */
-    struct archive_view view;       /* the same */
-    uint32_t peers_left;            /* the last of so many in it is being asked */
+    /* The segment, or NULL if no fetch is in progress. */
+    struct stored_segment *segment;
+    struct listed_segment listed; /* The manifest entry at the start of the fetch. */
+    struct archive_view view;     /* The cluster view at the start of the fetch. */
+    /* The number of remaining peers. The current peer is view.peers[peers_left - 1]. */
+    uint32_t peers_left;
     uint32_t offset;
-    uint32_t requests; /* for this piece, without an answer */
+    uint32_t requests; /* The number of unanswered requests for this chunk. */
     uint64_t request_at_ms;
-    bool may_exist;  /* some member has not said that it lacks it */
-    bool is_merging; /* nobody gave it whole: all are asked again, for what they have */
+    /* True if some member has not confirmed that it lacks the segment. */
+    bool may_exist;
+    /* True if no peer had an intact copy and partial copies are being requested. */
+    bool is_merging;
     bool had_file;
-    struct bytes copy; /* with either: the peer's, so far */
+    /* The received part of the peer's copy, if is_merging or had_file is set. */
+    struct bytes copy;
 };
 
 struct archive_store {
     struct archive_files files;
     struct archive_store_callbacks callbacks;
     struct archive_view view;
-    struct archive_status status; /* the totals and file_bytes are kept up to date */
+    /* Only the totals and file_bytes are maintained here. */
+    struct archive_status status;
     uint64_t now_ms;
-    struct tree segments; /* by name */
+    struct tree segments; /* The segments, ordered by name. */
     uint64_t counts[SEGMENT_STATES];
-    uint8_t buffer[STORE_BUFFER_BYTES]; /* for reading */
-    /* write.c */
+    uint8_t buffer[STORE_BUFFER_BYTES]; /* A scratch buffer for reads. */
+    /* The state of write.c. */
     struct bytes gathered;
     struct list unsynced;
     struct list syncing;
-    struct archive_job *sync; /* that waits for those, or NULL */
-    uint64_t owed_count;
-    struct list retries; /* writes that have failed */
-    size_t retry_bytes;  /* of memory */
+    /* The sync job that waits for the syncing list, or NULL. */
+    struct archive_job *sync;
+    uint64_t failed_write_count;
+    struct list retries; /* The failed writes. */
+    size_t retry_bytes;  /* The memory that retries uses. */
     uint64_t retry_at_ms;
-    /* check.c */
+    /* The state of check.c. */
     struct list suspects;
-    struct segment_name scrubbed; /* the last one of this round */
+    /* The last segment that this scrub pass has visited. */
+    struct segment_name scrubbed;
     bool is_scrubbing;
     uint64_t scrub_at_ms;
-    /* fetch.c */
+    /* The state of fetch.c. */
     struct fetch fetch;
-    struct list to_fetch; /* in this round */
-    struct list tried;    /* for the next */
-    uint64_t tried_ms;    /* when the last one came to those */
-    uint64_t silent_peer; /* is asked last, for a while */
+    struct list to_fetch; /* The segments to fetch in this pass. */
+    struct list tried;    /* The segments to fetch in the next pass. */
+    uint64_t tried_ms;    /* The time of the last addition to tried. */
+    /* An unresponsive peer, which is tried last until silent_until_ms. */
+    uint64_t silent_peer;
     uint64_t silent_until_ms;
-    /* space.c */
-    struct archive_space space; /* as it was seen, and what the keeper has done since */
-    uint64_t space_at_ms;       /* when it is looked at next */
-    bool has_removed;           /* a file, since it was */
+    /* The state of space.c. */
+    /* The last measurement, adjusted for the store's later changes. */
+    struct archive_space space;
+    uint64_t space_at_ms; /* The time of the next measurement. */
+    /* True if a file was deleted or truncated since the last measurement. */
+    bool has_removed;
 };
 
+/* Returns the segment of a tree node, or NULL if node is NULL. */
 static inline struct stored_segment *
 segment_of(const struct tree_node *node)
 {
     return node == NULL ? NULL : CONTAINER_OF(node, struct stored_segment, in_segments);
 }
 
-/* segments.c. Look-ups give NULL when there is none; get makes one. */
+/* Initializes the segment tree from the existing files. */
 void segments_init(struct archive_store *k);
+
+/* Returns the first segment whose name is at least name, or NULL. */
 struct stored_segment *segment_from(const struct archive_store *k,
                                     struct segment_name name);
+
+/* Returns the segment with this name, or NULL. */
 struct stored_segment *segment_find(const struct archive_store *k,
                                     struct segment_name name);
+
+/* Returns the segment with this name, and creates it if necessary. */
 struct stored_segment *segment_get(struct archive_store *k, struct segment_name name);
+
+/* Removes a segment from the store and frees it, without deleting its file. */
 void segment_free(struct archive_store *k, struct stored_segment *s);
-/* Also makes it the next one to be checked or fetched. */
+/* Sets the state of a segment. Unless it is intact, it becomes the next to be verified
+ * or fetched. */
 void segment_enter(struct archive_store *k,
                    struct stored_segment *s,
                    enum segment_state state);
-/* Its first so many bytes may be wrong. */
+/* Marks the first size_bytes of a segment as unverified. */
 void segment_mark_suspect(struct archive_store *k,
                           struct stored_segment *s,
                           uint32_t size_bytes);
-void segment_measure(struct archive_store *k,
-                     struct stored_segment *s); /* sets file_bytes */
+
+/* Updates s->file_bytes and the space accounting from the file's size. */
+void segment_measure(struct archive_store *k, struct stored_segment *s);
+
+/* Truncates the file of a segment, or deletes it if size_bytes is 0. */
 void segment_truncate(struct archive_store *k,
                       struct stored_segment *s,
                       uint32_t size_bytes);
+
+/* Reports a log event about a segment. */
 void segment_event(struct archive_store *k,
                    const struct stored_segment *s,
                    const char *event,
                    const char *consequence);
+
+/* Applies a listing. Deletes the segments that the manifest has dropped, and records
+ * new sizes and checksums. */
 void segments_list(struct archive_store *k, const struct archive_listing *listing);
+
+/* Deletes the files and file tails that no listing or log entry accounts for. */
 void segments_prune(struct archive_store *k);
 
-/* write.c. A step, here and below, gives the time of the next one. */
+/* Writes the topic messages in committed entries to their segments. */
 void write_entries(struct archive_store *k,
                    const struct archive_entry *entries,
                    size_t count);
-/* Adds what it had to write to *total_bytes. */
+/* Writes the part of bytes that the file lacks (K3), and adds its size to *total_bytes.
+ * Returns ST_FULL or ST_IO on failure. */
 enum status write_bytes(struct archive_store *k,
                         struct stored_segment *s,
                         uint32_t offset,
                         struct slice bytes,
                         uint64_t *total_bytes) MUST_USE;
+
+/* Queues a segment for an fsync without waiting for a sync job. */
 void write_sync_soon(struct archive_store *k, struct stored_segment *s);
-void write_set_owed(struct archive_store *k, struct stored_segment *s, bool is_owed);
+
+/* Sets s->is_owed and updates the store's count of such segments. */
+void write_set_failed(struct archive_store *k, struct stored_segment *s, bool is_owed);
+
+/* Starts to fsync all modified segments. Takes ownership of job and frees any sync job
+ * that is still pending. */
 void write_begin_sync(struct archive_store *k, struct archive_job *job);
+
+/* Fsyncs one segment, or completes the sync job if none is left (K2). */
 uint64_t write_sync_step(struct archive_store *k);
+
+/* Retries one failed write. */
 uint64_t write_retry_step(struct archive_store *k);
+
+/* Frees the failed writes, the pending sync job and the write buffer. */
 void write_fini(struct archive_store *k);
 
-/* check.c */
+/* Returns true if the first listed->size_bytes of the file match the listed
+ * checksum. */
 bool check_file(struct archive_store *k, const struct listed_segment *listed);
-/* Compares it with what a listing said, and sets its state. True: it is WHOLE. */
+/* Verifies a segment against a manifest entry and updates its state. Returns true if it
+ * is intact. */
 bool check_segment(struct archive_store *k,
                    struct stored_segment *s,
                    const struct listed_segment *listed);
+
+/* Reads a range for the broker, subject to K1. Returns a blob that the caller owns, or
+ * NULL if the range is unavailable. */
 struct blob *check_and_read(struct archive_store *k, const struct archive_read *read);
+
+/* Verifies one suspect segment, or otherwise advances the scrub. */
 uint64_t check_step(struct archive_store *k);
 
-/* fetch.c */
+/* Handles a request or reply from a peer, and ignores a malformed frame. */
 void fetch_receive(struct archive_store *k, uint64_t peer, struct slice body);
-void fetch_later(struct archive_store *k,
-                 struct stored_segment *s); /* in the next round */
-void fetch_stop(struct archive_store *k,
-                const struct stored_segment *s); /* if it is being fetched */
+
+/* Stops any fetch of a segment and queues it for the next pass. */
+void fetch_later(struct archive_store *k, struct stored_segment *s);
+
+/* Cancels the current fetch if it is for this segment. */
+void fetch_stop(struct archive_store *k, const struct stored_segment *s);
+
+/* Requests the next chunk, or starts to fetch the next missing segment. */
 uint64_t fetch_step(struct archive_store *k);
 
-/* merge.c */
-/* The file as it is, with zeros for what it lacks or cannot be read. */
+/* Reads a range without verifying it, and fills missing or unreadable parts with
+ * zeros. */
 void merge_read(struct archive_store *k,
                 const struct stored_segment *s,
                 uint32_t offset,
                 uint32_t size_bytes,
                 uint8_t *out);
-/* Writes the whole messages of a peer's copy that the file lacks. Changes the copy. */
+/* Writes the intact messages of a peer's copy that the file lacks. Modifies copy.
+ * Returns ST_FULL or ST_IO on failure. */
 enum status merge_copy(struct archive_store *k,
                        struct stored_segment *s,
                        struct bytes *copy) MUST_USE;
 
-/* space.c */
+/* Measures the free disk space if the last measurement has expired. */
 void space_refresh(struct archive_store *k);
+
+/* Returns true if the archives may grow by size_bytes. With 0, returns true if they may
+ * stay at their current size. */
 bool space_is_available(const struct archive_store *k, uint64_t size_bytes);
+
+/* Returns the total bytes that the archives may use, or UINT64_MAX if that is
+ * unknown. */
 uint64_t space_for_archives(const struct archive_store *k);
-/* Removes the oldest file but that of spared, which may be NULL. Gives its size. */
+/* Deletes the oldest file other than that of spared, which may be NULL. Returns its
+ * size, or 0 if no file was deleted. */
 uint64_t space_evict(struct archive_store *k, const struct stored_segment *spared);
+
+/* Evicts one file if the disk is nearly full. */
 uint64_t space_step(struct archive_store *k);
 
 #endif

@@ -1,4 +1,4 @@
-/* Jobs: what each kind owns. */
+/* Allocates and frees archive jobs and the data that each kind owns. */
 #include "archive/job.h"
 
 #include "base/list.h"

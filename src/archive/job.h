@@ -1,6 +1,6 @@
-/* Jobs: all that passes between the core thread (replica/archiving.h) and the keeper of
- * the archives (archive/store.h). The keeper takes them in order, and gives each one
- * back when it is done. */
+/* Defines the jobs through which the core thread (replica/archiving.h) communicates
+ * with the archive store (archive/store.h). The store handles jobs in order and returns
+ * each one when it is done. */
 #ifndef HF_ARCHIVE_JOB_H
 #define HF_ARCHIVE_JOB_H
 
@@ -12,12 +12,12 @@
 
 /* A committed entry. */
 struct archive_entry {
-    struct blob *blob;    /* a reference */
-    struct slice payload; /* inside it */
+    struct blob *blob;    /* An owned reference. */
+    struct slice payload; /* A range of blob. */
 };
 
-/* What the catalogue says of a segment. It stays true of the file's first bytes while
- * the segment grows. */
+/* The manifest entry of a segment. When the segment grows, the entry remains valid for
+ * the first size_bytes of the file. */
 struct listed_segment {
     struct segment_name name;
     uint32_t size_bytes;
@@ -27,36 +27,39 @@ struct listed_segment {
 
 struct listed_topic {
     uint32_t number;
-    uint64_t start; /* the positions that its archive has */
+    uint64_t start; /* The topic's archive covers the positions from start to end. */
     uint64_t end;
 };
 
-/* The committed catalogue. The keeper has been given all entries up to it, and maybe
- * later ones. */
+/* A copy of the committed manifest. The store has received all entries up to this
+ * state, and possibly later entries. */
 struct archive_listing {
-    struct listed_topic *topics; /* all of them, by number */
+    struct listed_topic *topics; /* All topics in ascending order of number. */
     size_t topic_count;
-    struct listed_segment *segments; /* those that are new or have grown */
+    struct listed_segment *segments; /* The segments that are new or have grown. */
     size_t segment_count;
-    uint32_t next_queue; /* a topic of this number or above is newer than the listing */
-    bool is_of_start;    /* of the snapshot that the node has started with */
+    /* Topics with this number or above are newer than the listing. */
+    uint32_t next_queue;
+    /* True if the listing is from the snapshot with which the node started. */
+    bool is_from_startup;
 };
 
-/* What the core knows of the cluster. */
+/* The core thread's view of the cluster. */
 struct archive_view {
-    uint64_t peers[LIMIT_PEERS]; /* that are connected */
+    uint64_t peers[LIMIT_PEERS]; /* The connected peers. */
     uint32_t peer_count;
     bool has_all_peers;
-    /* The log is replayed. Until then a file may be ahead
-     * of the catalogue, and a segment that is missing may have been dropped. */
+    /* True after log recovery. Until then, a file may be ahead of the manifest, and a
+     * missing segment may have been dropped. */
     bool is_current;
 };
 
-/* What a node tells the others of its archives. */
+/* The archive status that a node reports to its peers. */
 struct archive_report {
     uint64_t file_bytes;
-    uint64_t capacity_bytes; /* how much it could keep, with what it has */
-    uint64_t suspect;        /* segments, by the states of archive/store.h */
+    /* The total bytes that the node could store, including file_bytes. */
+    uint64_t capacity_bytes;
+    uint64_t suspect; /* The numbers of segments in each state (archive/store.h). */
     uint64_t missing;
     uint64_t lost;
 };
@@ -65,36 +68,42 @@ struct archive_report {
 
 struct archive_status {
     struct archive_report report;
-    struct segment_name lost[ARCHIVE_LOST_NAMES]; /* the first of report.lost */
-    uint64_t written_bytes_total;                 /* out of the log */
+    /* The names of the first lost segments. */
+    struct segment_name lost[ARCHIVE_LOST_NAMES];
+    uint64_t written_bytes_total; /* The bytes written from log entries. */
     uint64_t fetched_bytes_total;
-    uint64_t damaged_total; /* files with a wrong checksum */
-    uint64_t evicted_total; /* files removed for room */
-    bool
-        is_failing; /* the log has bytes that could not be stored, though there was room */
+    uint64_t damaged_total; /* The number of files that failed verification. */
+    uint64_t evicted_total; /* The number of files deleted to free disk space. */
+    /* True if bytes from the log could not be stored for a reason other than a full
+     * disk. */
+    bool is_failing;
 };
 
 enum archive_job_kind {
-    ARCHIVE_WRITE, /* the topics' messages in these entries */
+    ARCHIVE_WRITE, /* Writes the topic messages in these entries. */
     ARCHIVE_LIST,
-    ARCHIVE_SYNC,    /* all before it; a later one takes the place of one that waits */
-    ARCHIVE_READ,    /* comes back with bytes, or without */
-    ARCHIVE_SUSPECT, /* somebody else has found this file wrong */
-    ARCHIVE_STATUS,  /* brings a view, and comes back with the status */
-    ARCHIVE_RECEIVE, /* bytes: a frame of a peer */
-    ARCHIVE_SEND,    /* the same for a peer; the keeper makes these */
+    /* Makes all earlier writes durable. It replaces a pending sync job. */
+    ARCHIVE_SYNC,
+    /* Reads a range into bytes, which is NULL if the range is unavailable. */
+    ARCHIVE_READ,
+    /* Reports that another component has found this file to be corrupt. */
+    ARCHIVE_SUSPECT,
+    ARCHIVE_STATUS,  /* Supplies a cluster view and returns the status. */
+    ARCHIVE_RECEIVE, /* Delivers a frame from a peer in bytes. */
+    ARCHIVE_SEND,    /* Created by the store to send the frame in bytes to a peer. */
 };
 
 struct archive_job {
     struct mail mail;
     enum archive_job_kind kind;
-    uint64_t seq;       /* SYNC, LOOK: the core's count of them */
-    struct blob *bytes; /* owned, or NULL */
+    /* For ARCHIVE_SYNC and ARCHIVE_STATUS: the core thread's sequence number. */
+    uint64_t seq;
+    struct blob *bytes; /* An owned reference, or NULL. */
     union {
         struct {
             struct archive_entry *entries;
             size_t count;
-            size_t size_bytes; /* of memory that they hold */
+            size_t size_bytes; /* The memory that the entries retain. */
         } write;
         struct archive_listing listing;
         struct archive_read read;
@@ -107,19 +116,28 @@ struct archive_job {
     };
 };
 
+/* Frees the arrays of a listing. */
 void archive_listing_fini(struct archive_listing *listing);
+
+/* Allocates a zeroed job of the given kind. */
 struct archive_job *archive_job_new(enum archive_job_kind kind);
-void archive_job_free(struct archive_job *job); /* NULL is fine */
+
+/* Frees a job with the data that it owns. job may be NULL. */
+void archive_job_free(struct archive_job *job);
+
+/* Frees a linked list of jobs. */
 void archive_jobs_free(struct mail *first);
 
-/* Whoever runs a keeper, as the core thread sees it. */
+/* The core thread's interface to the thread or simulation that runs an archive
+ * store. */
 struct archive_worker {
-    void (*post)(void *ctx, struct archive_job *job); /* takes it */
-    /* The jobs that have come back, in order. With is_waiting it blocks until there may
-     * be one. */
+    /* Submits a job and takes ownership of it. */
+    void (*post)(void *ctx, struct archive_job *job);
+    /* Returns the completed jobs in order. If is_waiting is set, it first blocks until
+     * a job may have completed. */
     struct mail *(*take)(void *ctx, bool is_waiting);
     void *ctx;
-    bool has_files; /* there were some when the node started */
+    bool has_files; /* True if archive files existed when the node started. */
 };
 
 #endif

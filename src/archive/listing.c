@@ -1,4 +1,5 @@
-/* Listings. Queues and the topics of a listing both ascend by number. */
+/* Builds listings of the manifest. Both the queues and the topics of a listing are in
+ * ascending order of number. */
 #include "archive/listing.h"
 
 #include "base/mem.h"

@@ -1,19 +1,25 @@
-/* Listings: the catalogues of a state, copied for whoever works on the files. On the
- * thread of the state; each walks through all queues. */
+/* Copies the archive manifests out of the replicated state for code that works on the
+ * files. Call these functions on the thread that owns the state. Building a listing or
+ * a total visits every queue. */
 #ifndef HF_ARCHIVE_LISTING_H
 #define HF_ARCHIVE_LISTING_H
 
 #include "archive/job.h"
 #include "queue/topic.h"
 
-/* told: the topics of the listing before, whose segments are left out unless they have
- * grown. False: nothing has changed since then. */
+/* Builds a listing, which the caller releases with archive_listing_fini(). previous
+ * contains the topics of the last listing, whose segments are omitted unless they have
+ * grown. Returns false if nothing has changed since then. */
 bool archive_listing_make(const struct state *s,
                           const struct listed_topic *previous,
                           size_t previous_count,
                           struct archive_listing *ret_listing);
+
+/* Converts a manifest segment of the topic q to its listing form. */
 struct listed_segment archive_listed(const struct queue *q,
                                      const struct archive_segment *segment);
-uint64_t archive_manifest_bytes(const struct state *s); /* of all topics */
+
+/* Returns the total size of the archives of all topics. */
+uint64_t archive_manifest_bytes(const struct state *s);
 
 #endif

@@ -1,6 +1,8 @@
-/* Keeper: making one segment of copies of which none is whole, as when each node was away for
- * another part of it. A message says where it belongs and has checksums of its own, so it can be
- * found after a gap. Whether the result is right, the catalogue says. */
+/* Reconstructs a segment from several incomplete copies, for example if each node
+ * missed a different range.
+ *
+ * Each message contains its own location and checksums, so it can be found after a gap.
+ * The result is then verified against the manifest. */
 #include "archive/internal.h"
 #include "base/mem.h"
 #include "queue/topic.h"
@@ -26,7 +28,7 @@ merge_read(struct archive_store *k,
     }
 }
 
-/* Of the whole messages that follow each other in a copy from this offset on. */
+/* Returns the total size of the consecutive intact messages at offset in a copy. */
 static uint32_t
 count_valid_bytes(const struct stored_segment *s, struct slice copy, uint32_t offset)
 {
@@ -40,7 +42,8 @@ count_valid_bytes(const struct stored_segment *s, struct slice copy, uint32_t of
     return end - offset;
 }
 
-/* Moves *offset on to the next whole message. Gives count_valid_bytes(); 0: there is none. */
+/* Advances *offset to the next intact message and returns count_valid_bytes() for it.
+ * Returns 0 if there is none. */
 static uint32_t
 find_valid(const struct stored_segment *s, struct slice copy, uint32_t *offset)
 {
@@ -56,8 +59,9 @@ find_valid(const struct stored_segment *s, struct slice copy, uint32_t *offset)
     return 0;
 }
 
-/* Where both have a message, that of the file stays: the peer's may be of an entry that the
- * cluster has lost, and then this is the only good one. */
+/* Overwrites copy with the intact messages of the local file. The peer's message at the
+ * same offset may be from an entry that the cluster has lost, and the local message
+ * would then be the only correct one. */
 static void
 prefer_own(struct archive_store *k, const struct stored_segment *s, struct bytes *copy)
 {

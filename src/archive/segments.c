@@ -1,4 +1,5 @@
-/* Keeper: the segments that it knows of, from files, entries and listings. */
+/* Tracks the segments that the archive store knows from files, log entries and
+ * listings. */
 #include "archive/internal.h"
 #include "base/mem.h"
 
@@ -83,7 +84,7 @@ segment_enter(struct archive_store *k,
         return;
     }
     s->refused_ms = s->merge_pause_ms = 0;
-    write_set_owed(k, s, false);
+    write_set_failed(k, s, false);
     fetch_stop(k, s);
 }
 
@@ -144,7 +145,8 @@ drop_between(struct archive_store *k,
     }
 }
 
-/* is_trusted: a file that is long enough counts as whole until it is read or scrubbed. */
+/* Records one manifest entry. If is_trusted is set, a file of sufficient length counts
+ * as intact until it is read or scrubbed. */
 static void
 list_one(struct archive_store *k, const struct listed_segment *listed, bool is_trusted)
 {
@@ -152,7 +154,7 @@ list_one(struct archive_store *k, const struct listed_segment *listed, bool is_t
     s->listed = *listed;
     if (listed->size_bytes <= s->end)
         return;
-    /* These bytes are of a snapshot, and no entry will bring them. */
+    /* A snapshot covers these bytes, so no log entry will supply them. */
     s->end = s->verified_from = listed->size_bytes;
     if (!is_trusted || s->file_bytes < s->end)
         segment_mark_suspect(k, s, s->end);
@@ -170,15 +172,15 @@ segments_list(struct archive_store *k, const struct archive_listing *listing)
     drop_between(k, from, (struct segment_name){listing->next_queue, 0});
     for (size_t i = 0; i < listing->segment_count; i++) {
         const struct listed_segment *s = &listing->segments[i];
-        /* A node that stopped while it fetched may have a gap in the open segment. */
+        /* If the node stopped during a fetch, the open segment may have a gap. */
         bool is_open =
             i + 1 == listing->segment_count || s[1].name.topic != s->name.topic;
-        list_one(k, s, listing->is_of_start && !is_open);
+        list_one(k, s, listing->is_from_startup && !is_open);
     }
 }
 
-/* Files and their ends that nothing has accounted for are of entries that the cluster
- * has lost: in a power cut, a repair or a recovery. */
+/* Bytes that are not accounted for come from entries that the cluster has lost in a
+ * power failure, a repair or a recovery. */
 void
 segments_prune(struct archive_store *k)
 {

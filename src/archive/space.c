@@ -1,20 +1,21 @@
-/* Keeper: leaving room for the log.
+/* Limits the disk usage of the archives, so that space remains for the log.
  *
- * The archives may use the disk but for a margin. Each node reports how much that is, and
- * the leader drops from the catalogue what no majority can keep. A node that has used a
- * quarter of its margin all the same removes its own oldest files, and fetches them again
- * when it has room. So one full disk costs neither that node its log nor the cluster its
- * archive. */
+ * The archives may use the entire disk except for a margin. Each node reports that
+ * capacity, and the leader trims the manifest to a size that a majority can store. If a
+ * node still uses up a quarter of its margin, it evicts its oldest files and fetches
+ * them again when it has space. One full disk therefore neither stops that node's log
+ * nor shortens the cluster's archive. */
 #include "archive/internal.h"
 
-#define MARGIN_BYTES (UINT64_C(1) << 30)
-#define MARGIN_PART  3 /* of a small file system; raft/disk/reserve.c needs a quarter */
-#define LOOK_MS      100
+#define MARGIN_BYTES   (UINT64_C(1) << 30)
+/* The margin is a third of a small file system. raft/disk/reserve.c needs a quarter. */
+#define MARGIN_DIVISOR 3
+#define REFRESH_MS     100
 
 static uint64_t
 margin_bytes(const struct archive_store *k)
 {
-    uint64_t part = k->space.total_bytes / MARGIN_PART;
+    uint64_t part = k->space.total_bytes / MARGIN_DIVISOR;
     return part < MARGIN_BYTES ? part : MARGIN_BYTES;
 }
 
@@ -23,16 +24,17 @@ space_refresh(struct archive_store *k)
 {
     if (k->now_ms < k->space_at_ms)
         return;
-    k->space_at_ms = k->now_ms + LOOK_MS;
-    /* Some file systems count a file's room as free only when its removal is durable. */
+    k->space_at_ms = k->now_ms + REFRESH_MS;
+    /* Some file systems count a file's space as free only after its deletion is
+     * durable. */
     if (k->has_removed)
         (void)k->files.sync_names(k->files.ctx);
     k->has_removed = false;
     k->space = k->files.space(k->files.ctx);
 }
 
-/* To grow it needs an eighth of the margin more than to stay: else a file would come and go
- * with every snapshot. */
+/* Growing requires an additional eighth of the margin. Without that hysteresis, every
+ * snapshot would cause a file to be evicted and fetched again. */
 bool
 space_is_available(const struct archive_store *k, uint64_t size_bytes)
 {
@@ -49,18 +51,20 @@ space_for_archives(const struct archive_store *k)
     return all > margin_bytes(k) ? all - margin_bytes(k) : 0;
 }
 
-/* What the broker reads goes last, in the order of its reads. */
+/* Returns the key for eviction, where the lowest goes first. Segments that the broker
+ * is reading go last, in the order of their reads. */
 static uint64_t
-worth(const struct archive_store *k, const struct stored_segment *s)
+retention_priority(const struct archive_store *k, const struct stored_segment *s)
 {
     return k->now_ms < s->wanted_until_ms ? s->wanted_until_ms | UINT64_C(1) << 63
                                           : s->listed.last_ms;
 }
 
-/* An eighth of the margin is lent to what the broker reads: else a leader without room would
- * remove each piece as it is fetched, and no subscription would catch up. */
+/* Segments that the broker is reading may use an eighth of the margin. Otherwise a
+ * leader with a full disk would evict each chunk as it is fetched, and no subscription
+ * could catch up. */
 static bool
-may_stay(const struct archive_store *k, const struct stored_segment *s)
+is_exempt_from_eviction(const struct archive_store *k, const struct stored_segment *s)
 {
     return k->now_ms < s->wanted_until_ms &&
            k->status.report.file_bytes <= margin_bytes(k) / 8;
@@ -73,10 +77,11 @@ space_evict(struct archive_store *k, const struct stored_segment *spared)
     for (struct tree_node *n = tree_first(&k->segments); n != NULL; n = tree_next(n)) {
         struct stored_segment *s = segment_of(n);
         if (s->file_bytes > 0 && s != spared &&
-            (oldest == NULL || worth(k, s) < worth(k, oldest)))
+            (oldest == NULL ||
+             retention_priority(k, s) < retention_priority(k, oldest)))
             oldest = s;
     }
-    if (oldest == NULL || may_stay(k, oldest))
+    if (oldest == NULL || is_exempt_from_eviction(k, oldest))
         return 0;
     uint64_t size = oldest->file_bytes;
     segment_truncate(k, oldest, 0);
@@ -84,7 +89,8 @@ space_evict(struct archive_store *k, const struct stored_segment *spared)
         return 0;
     k->status.evicted_total++;
     segment_event(k, oldest, "archive.evicted",
-                  "the disk is nearly full; it is fetched again when there is room");
+                  "the disk is nearly full; the segment will be fetched again when "
+                  "space is available");
     if (oldest->end > 0) {
         segment_mark_suspect(k, oldest, oldest->end);
         fetch_later(k, oldest);

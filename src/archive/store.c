@@ -1,4 +1,4 @@
-/* Keeper: its jobs and its steps. */
+/* Dispatches the jobs and background steps of the archive store. */
 #include "archive/store.h"
 
 #include "archive/internal.h"
@@ -43,9 +43,9 @@ name_lost(const struct archive_store *k, struct archive_status *status)
 }
 
 static void
-look(struct archive_store *k,
-     const struct archive_view *view,
-     struct archive_status *status)
+update_status(struct archive_store *k,
+              const struct archive_view *view,
+              struct archive_status *status)
 {
     if (view->is_current && !k->view.is_current)
         segments_prune(k);
@@ -56,12 +56,12 @@ look(struct archive_store *k,
     status->report.suspect = k->counts[SEGMENT_SUSPECT];
     status->report.missing = k->counts[SEGMENT_MISSING];
     status->report.lost = k->counts[SEGMENT_LOST];
-    status->is_failing = k->owed_count > 0;
+    status->is_failing = k->failed_write_count > 0;
     name_lost(k, status);
 }
 
 static void
-doubt(struct archive_store *k, struct segment_name name)
+mark_suspect(struct archive_store *k, struct segment_name name)
 {
     struct stored_segment *s = segment_find(k, name);
     if (s != NULL && s->end > 0)
@@ -86,10 +86,10 @@ archive_store_handle(struct archive_store *k, struct archive_job *job, uint64_t 
         job->bytes = check_and_read(k, &job->read);
         break;
     case ARCHIVE_SUSPECT:
-        doubt(k, job->suspect);
+        mark_suspect(k, job->suspect);
         break;
     case ARCHIVE_STATUS:
-        look(k, &job->poll.view, &job->poll.status);
+        update_status(k, &job->poll.view, &job->poll.status);
         break;
     case ARCHIVE_RECEIVE:
         fetch_receive(k, job->peer, blob_slice(job->bytes));
@@ -107,7 +107,8 @@ archive_store_step(struct archive_store *k, uint64_t now_ms)
         space_step, write_retry_step, write_sync_step, fetch_step, check_step};
     uint64_t next_ms = STORE_NEVER;
     k->now_ms = now_ms;
-    /* The most urgent first: one that has more to do now keeps the others waiting. */
+    /* The steps are ordered by urgency. A step that has more immediate work postpones
+     * the later steps. */
     for (size_t i = 0; i < sizeof steps / sizeof steps[0] && next_ms > now_ms; i++) {
         uint64_t at_ms = steps[i](k);
         if (at_ms < next_ms)

@@ -1,5 +1,5 @@
-/* Keeper: from entries to files, and making them durable. The messages that one job has
- * for one segment are one write. */
+/* Writes the topic messages of log entries to archive files and makes them durable. The
+ * consecutive messages of one job for one segment form a single write. */
 #include "archive/internal.h"
 #include "base/mem.h"
 #include "queue/topic.h"
@@ -11,19 +11,20 @@
 #define RETRY_MAX_BYTES     (32u << 20)
 #define GATHERED_KEEP_BYTES (2u << 20)
 
-/* What a job has for a segment: bytes that follow each other there. */
+/* The consecutive bytes that one job writes to a segment. */
 struct gather {
     struct gather *next;
     struct stored_segment *segment;
     uint32_t offset;
     uint32_t size_bytes;
-    struct slice *parts; /* borrowed from the entries */
+    struct slice *parts; /* Slices that are borrowed from the entries. */
     size_t count;
     size_t capacity;
 };
 
-/* A write that has failed. The cause may pass, as a lack of descriptors does, and may have
- * struck all nodes: then there is nobody to fetch these bytes from. */
+/* A failed write that will be retried. The cause may be temporary, such as a lack of
+ * descriptors. It may also have affected all nodes, in which case no peer could supply
+ * these bytes. */
 struct retry {
     struct list_node in_retries;
     struct segment_name name;
@@ -50,13 +51,15 @@ write_sync_soon(struct archive_store *k, struct stored_segment *s)
 }
 
 void
-write_set_owed(struct archive_store *k, struct stored_segment *s, bool is_owed)
+write_set_failed(struct archive_store *k, struct stored_segment *s, bool is_owed)
 {
-    k->owed_count = k->owed_count - s->is_owed + is_owed;
-    s->is_owed = is_owed;
+    k->failed_write_count = k->failed_write_count - s->has_failed_write + is_owed;
+    s->has_failed_write = is_owed;
 }
 
-/* K3. The file's size proves nothing: a power cut may have left anything in it. */
+/* K3: returns the length of the prefix of bytes that the file already contains. The
+ * contents must be compared, because a power failure can leave arbitrary data within
+ * the file's size. */
 static uint32_t
 count_present(struct archive_store *k,
               const struct stored_segment *s,
@@ -88,7 +91,8 @@ write_bytes(struct archive_store *k,
 {
     uint32_t present = count_present(k, s, offset, bytes);
     struct slice rest = slice_of(bytes.data + present, bytes.size - present);
-    /* What is present may be of a process that was killed before it synced. */
+    /* Existing bytes also need an fsync, because a killed process may have left them
+     * unsynced. */
     if (!list_is_linked(&s->in_sync))
         list_push_back(&k->unsynced, &s->in_sync);
     if (rest.size == 0)
@@ -101,14 +105,15 @@ write_bytes(struct archive_store *k,
     return st;
 }
 
-/* A full disk needs the snapshot that lets go of the log. After any other failure the
- * log is kept: what neither a retry nor a fetch brings, the next start writes again. */
+/* Records a failed write or fsync. A full disk must not block the snapshot that trims
+ * the log. After any other failure the log is retained, so the next start can write the
+ * bytes if neither a retry nor a fetch succeeds. */
 static void
-note_failure(struct archive_store *k, struct stored_segment *s, enum status reason)
+record_failure(struct archive_store *k, struct stored_segment *s, enum status reason)
 {
     segment_mark_suspect(k, s, s->end);
     if (reason != ST_FULL)
-        write_set_owed(k, s, true);
+        write_set_failed(k, s, true);
 }
 
 static void
@@ -127,7 +132,7 @@ retry_later(struct archive_store *k,
     k->retry_bytes += size;
 }
 
-/* The segment stays owed until the next check finds it whole. */
+/* is_owed stays set until the next verification finds the segment intact. */
 uint64_t
 write_retry_step(struct archive_store *k)
 {
@@ -138,7 +143,7 @@ write_retry_step(struct archive_store *k)
     struct list_node *node = list_pop_front(&k->retries);
     struct retry *retry = CONTAINER_OF(node, struct retry, in_retries);
     struct stored_segment *s = segment_find(k, retry->name);
-    if (s != NULL && s->is_owed &&
+    if (s != NULL && s->has_failed_write &&
         write_bytes(k, s, retry->offset, slice_of(retry->data, retry->size_bytes),
                     &k->status.written_bytes_total) != ST_OK) {
         list_push_back(&k->retries, node);
@@ -170,7 +175,7 @@ append(struct archive_store *k,
         st = write_bytes(k, s, offset, bytes, &k->status.written_bytes_total);
     }
     if (st != ST_OK)
-        note_failure(k, s, st);
+        record_failure(k, s, st);
     if (st == ST_IO)
         retry_later(k, s->listed.name, offset, bytes);
 }
@@ -223,9 +228,10 @@ gather_for(struct archive_store *k, struct gather **all, struct segment_name nam
     return s->gather;
 }
 
-/* A body may be damaged in a log that was salvaged (queue/salvage.h), and good in the file. */
+/* Returns true if the record is corrupt and would overwrite existing bytes. A salvaged
+ * log (queue/salvage.h) can have a corrupt body while the file has the intact one. */
 static bool
-would_spoil(const struct stored_segment *s, const struct archived_record *record)
+would_corrupt(const struct stored_segment *s, const struct archived_record *record)
 {
     struct slice bytes = record->encoded;
     struct record_publish publish;
@@ -241,14 +247,15 @@ gather_entry(struct archive_store *k, struct gather **all, struct slice entry)
     struct archived_record record;
     if (entry_open(&reader, entry) != ST_OK)
         return;
-    /* Another thread has written it, a while ago; and each record says where the next one is. */
+    /* Prefetch the entry. Another thread wrote it some time ago, and the location of
+     * each record depends on the previous record. */
     for (size_t at = 0; at < entry.size; at += CACHE_LINE_BYTES)
         __builtin_prefetch(entry.data + at);
     while (entry_next_archived(&reader, &record)) {
         struct gather *g = gather_for(
             k, all, (struct segment_name){record.topic, record.location.segment});
         g->segment->listed.last_ms = reader.timestamp_ms;
-        if (!would_spoil(g->segment, &record))
+        if (!would_corrupt(g->segment, &record))
             add(k, g, record.location.offset, record.encoded);
     }
 }
@@ -281,7 +288,8 @@ write_begin_sync(struct archive_store *k, struct archive_job *job)
         write_sync_soon(k, CONTAINER_OF(node, struct stored_segment, in_sync));
 }
 
-/* One file a step: with many topics, writes go on in between. */
+/* Each step fsyncs only one file, so that writes continue in between when there are
+ * many topics. */
 uint64_t
 write_sync_step(struct archive_store *k)
 {
@@ -291,14 +299,15 @@ write_sync_step(struct archive_store *k)
         enum status st =
             s->file_bytes == 0 ? ST_OK : k->files.sync(k->files.ctx, s->listed.name);
         if (st != ST_OK) {
-            note_failure(k, s, st);
-            fetch_later(k, s); /* a disk that fails is not tried again at once */
+            record_failure(k, s, st);
+            fetch_later(k, s); /* Do not retry a failing disk immediately. */
         }
         return k->now_ms;
     }
     if (k->sync == NULL)
         return STORE_NEVER;
-    bool is_durable = k->owed_count == 0 && k->files.sync_names(k->files.ctx) == ST_OK;
+    bool is_durable =
+        k->failed_write_count == 0 && k->files.sync_names(k->files.ctx) == ST_OK;
     if (!is_durable && space_is_available(k, 0))
         return k->now_ms + RETRY_MS;
     k->callbacks.return_cb(k->callbacks.ctx, k->sync);

@@ -1,6 +1,9 @@
-/* Attempts: a source is there while attempts of it wait, in one of the two lists of
- * turns: the one that the last attempt or failure said. Joined connections count once
- * for the turn and each for the bound. */
+/* Implements the fair queue of login attempts.
+ *
+ * A source exists while it has queued attempts. It is in either the calm or the noisy
+ * list, as determined by its latest attempt or failure. An attempt with several
+ * connections counts once for the round-robin order, but each connection counts towards
+ * the limit. */
 #include "auth/attempts.h"
 
 #include "base/mem.h"
@@ -10,7 +13,7 @@
 
 struct source {
     struct map_node node;
-    struct list_node in_turns;
+    struct list_node in_rotation;
     struct list_node in_newcomers;
     struct list waiting;
     size_t conn_count;
@@ -129,10 +132,10 @@ leave_newcomers(struct source *s)
 }
 
 static void
-put_in_turns(struct attempts *a, struct source *s, bool is_noisy)
+add_to_rotation(struct attempts *a, struct source *s, bool is_noisy)
 {
     s->is_noisy = is_noisy;
-    list_push_back(is_noisy ? &a->noisy : &a->calm, &s->in_turns);
+    list_push_back(is_noisy ? &a->noisy : &a->calm, &s->in_rotation);
 }
 
 static void
@@ -141,12 +144,12 @@ move_to(struct attempts *a, struct source *s, bool is_noisy)
     if (s->is_noisy == is_noisy)
         return;
     leave_newcomers(s);
-    list_remove(&s->in_turns);
-    put_in_turns(a, s, is_noisy);
+    list_remove(&s->in_rotation);
+    add_to_rotation(a, s, is_noisy);
 }
 
 void
-attempts_fingerprint_noisy(struct attempts *a, const uint8_t source[LOGIN_SOURCE_BYTES])
+attempts_mark_noisy(struct attempts *a, const uint8_t source[LOGIN_SOURCE_BYTES])
 {
     struct source *s = find_source(a, source);
     if (s != NULL)
@@ -162,7 +165,7 @@ attempts_put(struct attempts *a, struct attempt *t, bool is_noisy)
         memcpy(s->key, t->source, LOGIN_SOURCE_BYTES);
         list_init(&s->waiting);
         map_insert(&a->sources, &s->node, map_hash(s->key, LOGIN_SOURCE_BYTES));
-        put_in_turns(a, s, is_noisy);
+        add_to_rotation(a, s, is_noisy);
         if (!is_noisy)
             list_push_back(&a->newcomers, &s->in_newcomers);
     }
@@ -172,7 +175,8 @@ attempts_put(struct attempts *a, struct attempt *t, bool is_noisy)
     a->count += t->conn_count;
 }
 
-/* Takes an attempt out of its source's line; a source with none left is freed. */
+/* Removes an attempt from its source, and frees the source if it has no more
+ * attempts. */
 static void
 leave(struct attempts *a, struct source *s, struct attempt *t)
 {
@@ -181,13 +185,13 @@ leave(struct attempts *a, struct source *s, struct attempt *t)
     a->count -= t->conn_count;
     if (!list_is_empty(&s->waiting))
         return;
-    list_remove(&s->in_turns);
+    list_remove(&s->in_rotation);
     leave_newcomers(s);
     map_remove(&a->sources, &s->node);
     mem_free(s);
 }
 
-/* Whose turn it is; NULL: nobody's. */
+/* Returns the next source to serve, or NULL. */
 static struct source *
 next_source(struct attempts *a, bool is_noisy)
 {
@@ -196,7 +200,7 @@ next_source(struct attempts *a, bool is_noisy)
         a->is_newest = !a->is_newest;
     if (!is_noisy && a->is_newest && !list_is_empty(&a->newcomers))
         return CONTAINER_OF(a->newcomers.head.prev, struct source, in_newcomers);
-    return node == NULL ? NULL : CONTAINER_OF(node, struct source, in_turns);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct source, in_rotation);
 }
 
 struct attempt *
@@ -207,18 +211,18 @@ attempts_pop(struct attempts *a, bool is_noisy)
         return NULL;
     leave_newcomers(s);
     struct attempt *t = CONTAINER_OF(list_first(&s->waiting), struct attempt, link);
-    list_remove(&s->in_turns);
-    put_in_turns(a, s, is_noisy); /* the others have their turn first */
+    list_remove(&s->in_rotation);
+    add_to_rotation(a, s, is_noisy); /* Move the source to the back. */
     leave(a, s, t);
     return t;
 }
 
 static struct source *
-largest_in(const struct list *turns)
+largest_in(const struct list *sources)
 {
     struct source *largest = NULL;
-    LIST_FOREACH (node, turns) {
-        struct source *s = CONTAINER_OF(node, struct source, in_turns);
+    LIST_FOREACH (node, sources) {
+        struct source *s = CONTAINER_OF(node, struct source, in_rotation);
         if (largest == NULL || s->conn_count > largest->conn_count)
             largest = s;
     }

@@ -1,11 +1,14 @@
-/* Attempts: passwords that wait for a worker, fairly.
+/* A fair queue of login attempts that wait for a password worker.
  *
- * Those of one source (an address) wait in line; the sources take turns. Calm sources,
- * which have not failed lately, do not wait for noisy ones: the caller asks for one or
- * the other kind. Half the turns go to who came last, so that a newcomer is served soon
- * though hundreds of other newcomers wait. When there are too many, the newest of the
- * noisy source that has the most goes, so that no source can fill the place of others.
- * Core thread only. */
+ * The attempts of one source address are served in order, and the sources are served
+ * round-robin. A source is "noisy" if it has failed to log in recently, and "calm"
+ * otherwise. The caller pops the two kinds separately, so calm sources do not wait
+ * behind noisy sources. Every second pop of a calm source serves the newest source, so
+ * a new client is served quickly even if hundreds of other new sources are waiting.
+ *
+ * If the queue is full, the newest attempt of the noisy source with the most waiting
+ * connections is evicted. A single source therefore cannot crowd out the others. Core
+ * thread only. */
 #ifndef HF_AUTH_ATTEMPTS_H
 #define HF_AUTH_ATTEMPTS_H
 
@@ -14,7 +17,7 @@
 #include "base/map.h"
 #include "broker/broker.h"
 
-/* One computation and the connections that wait for it. */
+/* One password verification and the connections that wait for its result. */
 struct attempt {
     struct list_node link;
     struct login_attempt_key attempt_key;
@@ -24,50 +27,59 @@ struct attempt {
     uint8_t password_size;
     char username[LIMIT_USERNAME_BYTES];
     char password[LIMIT_PASSWORD_BYTES];
-    uint64_t source_key; /* for the throttle */
+    uint64_t source_key; /* The throttle key of the source. */
     uint64_t name_key;
-    uint64_t since_ms; /* it came */
+    uint64_t since_ms; /* The arrival time. */
     uint64_t *conns;
     size_t conn_count;
     size_t conn_capacity;
     bool was_noisy;
-    enum status verdict; /* the worker's: ST_OK, ST_DENIED; ST_NOMEM: not known */
+    /* The worker's result: ST_OK, ST_DENIED, or ST_NOMEM if verification failed. */
+    enum status verdict;
 };
 
-/* Copies what it needs of verify. */
+/* Creates an attempt for verify->conn and copies the credentials from verify. */
 struct attempt *attempt_new(const struct verify *verify,
                             const struct login_attempt_key *attempt_key) MUST_USE;
+
+/* Adds a waiting connection to an attempt that is not in the queue. */
 void attempt_add(struct attempt *t, uint64_t conn);
-/* Wipes the password. NULL is fine. */
+/* Wipes the password and frees the attempt. Accepts NULL. */
 void attempt_free(struct attempt *t);
 
 struct attempts {
     struct map sources;
-    struct list calm; /* sources, in turn */
+    struct list calm; /* The calm sources, in round-robin order. */
     struct list noisy;
-    struct list newcomers; /* calm sources that have had no turn, in order */
-    bool is_newest;        /* whose turn it is */
-    size_t count;          /* connections that wait */
-    size_t max;            /* of them */
+    /* The calm sources that have not been served yet, oldest first. */
+    struct list newcomers;
+    bool is_newest; /* True if the last calm pop preferred the newest source. */
+    size_t count;   /* The number of waiting connections. */
+    size_t max;     /* The limit on count. */
 };
 
+/* Initializes an empty queue for at most max waiting connections. */
 void attempts_init(struct attempts *a, size_t max);
+
+/* Frees the queue and all attempts in it. */
 void attempts_fini(struct attempts *a);
-/* The one of this source with that question, or NULL. */
+/* Returns the queued attempt with this source and key, or NULL. */
 struct attempt *attempts_find(struct attempts *a,
                               const uint8_t source[LOGIN_SOURCE_BYTES],
                               const struct login_attempt_key *attempt_key) MUST_USE;
-/* Another connection for one that waits (attempts_find()). */
+/* Adds a waiting connection to a queued attempt that attempts_find() returned. */
 void attempts_join(struct attempts *a, struct attempt *t, uint64_t conn);
-/* Puts t at the end of its source's line; takes it. */
+/* Appends t to the attempts of its source, and marks the source as noisy or calm. Takes
+ * ownership of t. */
 void attempts_put(struct attempts *a, struct attempt *t, bool is_noisy);
-/* The next of a calm or of a noisy source; the caller owns it. NULL: there is none.
- * Every other turn of the calm ones is that of the newest source. */
+/* Removes and returns the next attempt of a noisy or a calm source, or NULL if there is
+ * none. The caller owns the attempt. */
 struct attempt *attempts_pop(struct attempts *a, bool is_noisy) MUST_USE;
-/* The source has failed: if it waits, it waits among the noisy ones. */
-void attempts_fingerprint_noisy(struct attempts *a,
-                                const uint8_t source[LOGIN_SOURCE_BYTES]);
-/* When more connections wait than may: the one that has to go; the caller owns it. */
+/* Marks a source as noisy after a failed login. Does nothing if the source has no
+ * queued attempts. */
+void attempts_mark_noisy(struct attempts *a, const uint8_t source[LOGIN_SOURCE_BYTES]);
+/* Removes and returns an attempt if more than max connections are waiting. Returns NULL
+ * otherwise. The caller owns the attempt. */
 struct attempt *attempts_evict(struct attempts *a) MUST_USE;
 
 #endif

@@ -1,13 +1,13 @@
-/* Auth: the way of a password.
+/* Moves login attempts between the core thread and the password workers.
  *
- *   check ──► attempts ──feed──► ready ──worker──► done ──collect──► results ──► take
+ *   check ──► attempts ──feed──► ready ──worker──► done ──collect──► results ──► pop
  *                │ busy                                 └─ bad ──► late ──due──┘
  *                └──────────────────────────────────────────────► results
  *
- * Only ready and done are shared with the workers, under one mutex that is held for
- * moments; scrypt runs outside it. No more is handed to the workers than they can do at
- * once, and AHEAD more, so the order is decided as late as possible, and those
- * whose connection is gone by then cost nothing. */
+ * Only the ready and done lists are shared with the workers. One mutex protects them,
+ * and scrypt runs without it. The workers receive at most WORKERS + AHEAD attempts at a
+ * time. The order is therefore decided as late as possible, and attempts whose
+ * connections have closed by then cost nothing. */
 #include "auth/auth.h"
 
 #include "auth/attempts.h"
@@ -25,15 +25,15 @@
 #define WORKERS 2
 #define AHEAD   1
 
-/* An answer for one connection. */
+/* The result for one connection. */
 struct pending_result {
-    struct list_node link; /* in results */
-    struct heap_node late; /* or here, until it is due */
+    struct list_node link; /* In auth.results if the result is due. */
+    struct heap_node late; /* In auth.late until the result is due. */
     struct auth_result result;
 };
 
 struct auth {
-    pthread_mutex_t mutex; /* ready, done, is_closing */
+    pthread_mutex_t mutex; /* Protects ready, done and is_closing. */
     pthread_cond_t wake;
     pthread_t threads[WORKERS];
     size_t thread_count;
@@ -48,7 +48,7 @@ struct auth {
     struct throttle *names;
     struct attempt *handed_out[WORKERS + AHEAD];
     size_t handed_count;
-    size_t noisy_count; /* of these */
+    size_t noisy_count; /* The attempts in handed_out that have noisy sources. */
     struct list results;
     struct heap late;
     struct verified *verified;
@@ -60,11 +60,12 @@ static void
 compute(struct attempt *t)
 {
     uint8_t hash[LOGIN_HASH_BYTES] = {0};
-    if (t->secret.username_size == 0) { /* the queue has no such login yet */
+    /* The queue has no credentials for this role yet. */
+    if (t->secret.username_size == 0) {
         t->verdict = ST_DENIED;
         return;
     }
-    /* A wrong name costs the same work as a wrong password. */
+    /* A wrong username takes as long as a wrong password. */
     bool is_name =
         t->username_size == t->secret.username_size &&
         CRYPTO_memcmp(t->username, t->secret.username, t->username_size) == 0;
@@ -80,7 +81,7 @@ worker(void *ctx)
 {
     struct auth *a = ctx;
     pthread_mutex_lock(&a->mutex);
-    for (;;) { /* ends by is_closing */
+    for (;;) { /* Ends when is_closing is set. */
         struct list_node *node = NULL;
         while (!a->is_closing && (node = list_pop_front(&a->ready)) == NULL)
             pthread_cond_wait(&a->wake, &a->mutex);
@@ -96,7 +97,7 @@ worker(void *ctx)
     return NULL;
 }
 
-/* --- Life --- */
+/* --- Opening and closing --- */
 
 enum status
 auth_open(const struct auth_options *options, struct auth **ret_auth)
@@ -163,7 +164,7 @@ auth_close(struct auth *a)
     mem_free(a);
 }
 
-/* --- Answers --- */
+/* --- Results --- */
 
 static void
 reply(struct auth *a, uint64_t conn, enum auth_outcome outcome, uint64_t late_ms)
@@ -176,7 +177,8 @@ reply(struct auth *a, uint64_t conn, enum auth_outcome outcome, uint64_t late_ms
         heap_insert(&a->late, &to->late, late_ms);
 }
 
-/* late_ms: when, 0 = now. Frees the attempt. */
+/* Schedules the result for all connections of t and frees t. late_ms is the time at
+ * which the result is due, or 0 for now. */
 static void
 reply_all(struct auth *a,
           struct attempt *t,
@@ -188,7 +190,8 @@ reply_all(struct auth *a,
     attempt_free(t);
 }
 
-/* A failure is counted once for each connection, and answered when it is due. */
+/* Counts one failure for each connection of t and schedules the delayed results. Frees
+ * t. */
 static void
 reply_failure(struct auth *a, struct attempt *t, uint64_t now_ms)
 {
@@ -198,7 +201,7 @@ reply_failure(struct auth *a, struct attempt *t, uint64_t now_ms)
         uint64_t name_ms = throttle_failed(a->names, t->name_key, now_ms);
         wait_ms = source_ms > name_ms ? source_ms : name_ms;
     }
-    attempts_fingerprint_noisy(&a->attempts, t->source);
+    attempts_mark_noisy(&a->attempts, t->source);
     reply_all(a, t, AUTH_BAD,
               t->since_ms + wait_ms > now_ms ? t->since_ms + wait_ms : 0);
 }
@@ -231,12 +234,12 @@ collect(struct auth *a, uint64_t now_ms)
         pthread_mutex_unlock(&a->mutex);
         if (node != NULL)
             finish(a, CONTAINER_OF(node, struct attempt, link), now_ms);
-    } while (node != NULL); /* bound: what was handed out */
+    } while (node != NULL); /* Bounded by handed_count. */
 }
 
-/* --- Handing out --- */
+/* --- Dispatching to the workers --- */
 
-/* Forgets the connections that are gone. */
+/* Removes closed connections from t. Returns true if any connection remains. */
 static bool
 is_wanted(const struct auth *a, struct attempt *t)
 {
@@ -261,8 +264,8 @@ hand_out(struct auth *a, struct attempt *t)
     pthread_mutex_unlock(&a->mutex);
 }
 
-/* The next one whose turn it is. Noisy ones have what calm ones leave of the workers,
- * and one of them has a worker in any case. */
+/* Pops the next attempt for the workers. One worker is available to noisy sources in
+ * any case. They get further workers only if no calm source is waiting. */
 static struct attempt *
 next_attempt(struct auth *a)
 {
@@ -277,7 +280,8 @@ next_attempt(struct auth *a)
     return t;
 }
 
-/* What has become known while an attempt waited needs no worker. */
+/* Passes queued attempts to the workers. An attempt whose result has entered the cache
+ * in the meantime is completed without a worker. */
 static void
 feed(struct auth *a, uint64_t now_ms)
 {
@@ -298,9 +302,9 @@ feed(struct auth *a, uint64_t now_ms)
     }
 }
 
-/* --- Calls --- */
+/* --- Public functions --- */
 
-/* One that a worker has, or will have soon. */
+/* Returns the attempt with key q that has been passed to the workers, or NULL. */
 static struct attempt *
 find_handed_out(const struct auth *a, const struct login_attempt_key *q)
 {
@@ -320,7 +324,7 @@ name_key(const struct verify *v)
     return map_hash(text, sizeof v->queue + v->username.size);
 }
 
-/* Joins an equal attempt, or waits in its source's line. Takes t. */
+/* Merges t into an identical attempt, or queues it. Takes ownership of t. */
 static void
 put(struct auth *a, struct attempt *t, uint64_t now_ms)
 {
@@ -343,21 +347,22 @@ put(struct auth *a, struct attempt *t, uint64_t now_ms)
         reply_all(a, other, AUTH_BUSY, 0);
 }
 
-/* Of a login that is being replaced both are good: the mark tells whose password it is
- * (a new login always has one). */
+/* Selects the secret to verify against. While credentials are being rotated, both the
+ * old and the new password are valid. The new secret always has a fingerprint, which
+ * distinguishes the two. */
 static struct verify
-choose_secret(const struct verify *asked)
+choose_secret(const struct verify *request)
 {
-    struct verify v = *asked;
+    struct verify v = *request;
     if (v.previous != NULL && !auth_matches_fingerprint(v.secret, v.password))
         v.secret = v.previous;
     return v;
 }
 
 enum auth_outcome
-auth_check(struct auth *a, const struct verify *asked, uint64_t now_ms)
+auth_check(struct auth *a, const struct verify *request, uint64_t now_ms)
 {
-    const struct verify chosen = choose_secret(asked);
+    const struct verify chosen = choose_secret(request);
     const struct verify *v = &chosen;
     struct login_attempt_key attempt_key;
     enum verified_result known = verified_lookup(a->verified, v, &attempt_key);

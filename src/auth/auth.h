@@ -1,84 +1,105 @@
-/* Auth: passwords, verified off the core thread.
+/* Verifies passwords on worker threads, so that scrypt never blocks the core thread.
  *
- * The password of a login goes to one of two workers, which compute scrypt, ten or
- * twenty a second. What was found right is remembered (auth/verified.h): a thousand
- * clients that come back cost one scrypt a role, and none after a failover.
+ * Two workers compute scrypt, together about 10 to 20 times per second. Verified
+ * credentials are cached and shared with the other nodes (auth/verified.h). A thousand
+ * reconnecting clients therefore cost one scrypt computation per role, and none after a
+ * failover.
  *
- * Guesses must not get to the workers. The stored salt ends with a mark of the password
- * (auth_matches_fingerprint()), and who guesses does not meet it; nor does a password get there
- * when another one is known to be right. The name is judged last, so unknown names cost
- * the same.
+ * Password guesses must not reach the workers. The stored salt ends with a fingerprint
+ * of the password, which rejects almost all guesses cheaply
+ * (auth_matches_fingerprint()). A password is also rejected without scrypt if a
+ * different password is known to be correct. The username is checked last, so an
+ * unknown username costs the same as a known one.
  *
- * The salts of version 1 have no mark. Their attempts wait fairly (auth/attempts.h):
- * addresses take turns, those that did not fail lately come first, and equal attempts
- * wait for one computation.
+ * Salts from version 1 have no fingerprint. Attempts against them wait in a fair queue
+ * (auth/attempts.h), and identical attempts share one computation.
  *
- * The answer to a failure is kept back the longer the more its address or its name
- * failed (auth/throttle.h); nobody is locked out, and a right password is answered at
- * once. */
+ * The reply to a failed login is delayed, and the delay grows with the failures of the
+ * address or the username (auth/throttle.h). There is no lockout, and the reply to a
+ * correct password is never delayed.
+ *
+ * All functions run on the core thread unless stated otherwise. */
 #ifndef HF_AUTH_AUTH_H
 #define HF_AUTH_AUTH_H
 
 #include "broker/broker.h"
 
-#define AUTH_WAITING_MAX LIMIT_PENDING_LOGINS /* more, and some are told AUTH_BUSY */
+/* Further attempts cause AUTH_BUSY results. */
+#define AUTH_WAITING_MAX LIMIT_PENDING_LOGINS
 
 struct auth;
 
 struct auth_options {
-    void (*wakeup_cb)(void *ctx); /* from a worker: results are there to take */
-    /* Core thread, from the calls below: a connection still wants its answer. NULL: all
-     * do. */
+    /* Called on a worker thread when a result is ready. */
+    void (*wakeup_cb)(void *ctx);
+    /* Returns true if the connection still needs its result. Called on the core thread.
+     * If the callback is NULL, all results are needed. */
     bool (*is_wanted_cb)(void *ctx, uint64_t conn);
     void *ctx;
 };
 
+/* Starts the workers. Returns ST_NOMEM if a thread or the random key cannot be
+ * created. */
 enum status auth_open(const struct auth_options *options,
                       struct auth **ret_auth) MUST_USE;
+
+/* Stops the workers and frees a, including all pending results. Accepts NULL. */
 void auth_close(struct auth *a);
 
 enum auth_outcome {
     AUTH_OK,
     AUTH_BAD,
-    AUTH_BUSY, /* not checked: too many wait, or memory is out */
-    AUTH_WAIT, /* the result comes by auth_pop_result() */
+    AUTH_BUSY, /* Not verified, because the queue is full or memory ran out. */
+    AUTH_WAIT, /* auth_pop_result() returns the result later. */
 };
 
-/* Core thread. AUTH_OK: remembered, known at once; else AUTH_WAIT. Copies what it
- * needs. now_ms: monotonic, above 0. */
+/* Starts the verification of a login. Returns AUTH_OK if the credentials are in the
+ * cache, and AUTH_WAIT otherwise. Copies the data that it needs from verify. now_ms is
+ * monotonic and greater than 0. */
 enum auth_outcome
 auth_check(struct auth *a, const struct verify *verify, uint64_t now_ms);
 
 struct auth_result {
     uint64_t conn;
-    enum auth_outcome outcome; /* not AUTH_WAIT */
+    enum auth_outcome outcome; /* Never AUTH_WAIT. */
 };
 
-/* Core thread: one result that is due; false when there is none. Also keeps the workers
- * busy: call it when the bell rang and at auth_deadline(). */
+/* Removes one result that is due, or returns false if there is none. Also passes queued
+ * attempts to the workers, so call it after each wakeup_cb and at auth_deadline(). */
 bool auth_pop_result(struct auth *a, uint64_t now_ms, struct auth_result *ret_result);
-/* When the next answer is due; UINT64_MAX: none is known of. */
+/* Returns the monotonic time in ms at which the next result is due, or UINT64_MAX if no
+ * result is scheduled. */
 uint64_t auth_deadline(const struct auth *a);
 
-/* What this node has verified, for the others: see auth/verified.h. */
+/* Appends a known-logins frame with the logins that were verified since the last call.
+ * Returns false if there are none. */
 bool auth_put_updates(struct auth *a, struct bytes *out);
+
+/* Appends a known-logins frame with up to KNOWN_LOGINS_MAX verified logins. */
 void auth_put_known(const struct auth *a, struct bytes *out);
+
+/* Stores a peer's known-logins frame. Returns ST_INVALID if the frame is malformed. */
 enum status auth_learn(struct auth *a, uint64_t peer, struct slice body) MUST_USE;
 
-/* Fills salt, hash and costs for a new password (about 0.1 s; any thread). Only for
- * passwords of auth_make_password(): the mark tells 32 of their 160 bits to who has the
- * salt, and would spare him the scrypt of most guesses. Returns ST_NOMEM or ST_OK. */
+/* Computes the salt, hash and scrypt costs to store for a new password. Takes about 0.1
+ * s and may run on any thread. Returns ST_NOMEM on failure.
+ *
+ * Use it only for passwords from auth_make_password(). The fingerprint reveals 32 of
+ * their 160 bits to an attacker who has the salt, and it lets that attacker discard
+ * most guesses without scrypt. */
 enum status auth_make_secret(struct slice username,
                              struct slice password,
                              struct login_secret *ret_secret) MUST_USE;
-/* False: the password is not the one, and scrypt need not be asked. Costs a
- * microsecond. True also for every password when the salt has no mark. */
+/* Returns false if the salt's fingerprint proves that the password is wrong. Always
+ * returns true if the salt has no fingerprint. Takes about a microsecond. */
 bool auth_matches_fingerprint(const struct login_secret *secret, struct slice password);
-/* scrypt of a password with a secret's salt and costs. ST_NOMEM. Any thread. */
+/* Computes the scrypt hash of a password with the salt and costs of secret. Returns
+ * ST_NOMEM on failure. Any thread. */
 enum status auth_derive(const struct login_secret *secret,
                         struct slice password,
                         uint8_t out[LOGIN_HASH_BYTES]) MUST_USE;
-/* A generated password: 32 characters, 160 random bits. */
+/* Generates a NUL-terminated password of 32 characters (160 random bits). Aborts if no
+ * random bytes are available. */
 void auth_make_password(char out[33]);
 
 #endif

@@ -1,4 +1,4 @@
-# Who may log in.
+# Password verification and login throttling.
 noinst_LIBRARIES += src/auth/libauth.a
 src_auth_libauth_a_SOURCES = \
 	src/auth/attempts.c src/auth/attempts.h \

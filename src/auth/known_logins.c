@@ -1,6 +1,5 @@
-/* Known logins: a table without upkeep for each peer: what shares a slot with something
- * newer is forgotten. Another key of the peer (its process is new) empties its
- * table. */
+/* Implements the store as one direct-mapped table per peer. A new HMAC overwrites the
+ * older HMAC in its slot, so the tables need no maintenance. */
 #include "auth/known_logins.h"
 
 #include "base/mem.h"
@@ -13,7 +12,7 @@
 #define HEADER_BYTES 36
 
 struct peer_logins {
-    uint64_t peer; /* 0: free */
+    uint64_t peer; /* The node id, or 0 if unused. */
     uint8_t key[KNOWN_LOGIN_BYTES];
     uint8_t slots[KNOWN_LOGINS_MAX][KNOWN_LOGIN_BYTES];
 };
@@ -49,7 +48,8 @@ known_logins_put(struct bytes *out,
     bytes_put(out, hmacs, (size_t)count * KNOWN_LOGIN_BYTES);
 }
 
-/* NULL: there are too many (nodes that are long gone). */
+/* Returns the table of a peer, and creates it if necessary. Returns NULL if all
+ * LIMIT_PEERS tables are in use, for example by former members. */
 static struct peer_logins *
 find_or_add(struct known_logins *k, uint64_t peer)
 {

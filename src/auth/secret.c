@@ -1,4 +1,4 @@
-/* Auth: making passwords and what is stored of them. */
+/* Generates passwords and the hashes that are stored for them. */
 #include "auth/auth.h"
 
 #include <assert.h>
@@ -8,17 +8,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The same work and memory (32 MiB) as N = 32768 and r = 8, by which salts without a
- * mark are known. */
-#define SCRYPT_N        16384
-#define SCRYPT_R_MARKED 16
-#define SCRYPT_P        1
-#define SCRYPT_MEMORY   (64u << 20)
+/* These costs need the same time and memory (32 MiB) as N = 32768 and r = 8, which
+ * salts without a fingerprint use. The value of r therefore identifies the kind of
+ * salt. */
+#define SCRYPT_N               16384
+#define SCRYPT_R_FINGERPRINTED 16
+#define SCRYPT_P               1
+#define SCRYPT_MEMORY          (64u << 20)
 
 #define FINGERPRINT_BYTES 4
 #define FINGERPRINT_AT    (LOGIN_SALT_BYTES - FINGERPRINT_BYTES)
 
-/* SHA-256 of what is random in the salt and of the password, the first bytes. */
+/* Computes the first bytes of the SHA-256 of the random part of the salt followed by
+ * the password. */
 static enum status
 make_fingerprint(const uint8_t salt[LOGIN_SALT_BYTES],
                  struct slice password,
@@ -41,9 +43,9 @@ bool
 auth_matches_fingerprint(const struct login_secret *secret, struct slice password)
 {
     uint8_t fingerprint[FINGERPRINT_BYTES];
-    return secret->r != SCRYPT_R_MARKED ||
+    return secret->r != SCRYPT_R_FINGERPRINTED ||
            make_fingerprint(secret->salt, password, fingerprint) !=
-               ST_OK || /* scrypt will tell */
+               ST_OK || /* On failure, scrypt decides. */
            CRYPTO_memcmp(fingerprint, secret->salt + FINGERPRINT_AT,
                          FINGERPRINT_BYTES) == 0;
 }
@@ -65,7 +67,7 @@ auth_make_secret(struct slice username,
                  struct slice password,
                  struct login_secret *ret_secret)
 {
-    struct login_secret s = {.n = SCRYPT_N, .r = SCRYPT_R_MARKED, .p = SCRYPT_P};
+    struct login_secret s = {.n = SCRYPT_N, .r = SCRYPT_R_FINGERPRINTED, .p = SCRYPT_P};
     assert(username.size <= sizeof s.username);
     s.username_size = (uint8_t)username.size;
     memcpy(s.username, username.data, username.size);
@@ -80,12 +82,13 @@ auth_make_secret(struct slice username,
 void
 auth_make_password(char out[33])
 {
-    static const char alphabet[] = "abcdefghijkmnpqrstuvwxyz23456789"; /* 32 of them */
+    /* 32 characters. */
+    static const char alphabet[] = "abcdefghijkmnpqrstuvwxyz23456789";
     uint8_t random[32];
     if (RAND_bytes(random, sizeof random) != 1)
-        abort(); /* no randomness: no passwords */
+        abort(); /* A password must never be predictable. */
     for (size_t i = 0; i < 32; i++)
         out[i] = alphabet[random[i] & 31];
     out[32] = '\0';
-    OPENSSL_cleanse(random, sizeof random); /* it is the password */
+    OPENSSL_cleanse(random, sizeof random); /* These bytes reveal the password. */
 }

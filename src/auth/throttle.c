@@ -1,5 +1,5 @@
-/* Throttle: a bucket is kept as the time when it will be empty, so that nothing has to
- * be done while it leaks (the generic cell rate algorithm). */
+/* Implements the leaky buckets with the generic cell rate algorithm. Each bucket is
+ * stored as the time at which it will be empty, so draining needs no work. */
 #include "auth/throttle.h"
 
 #include "base/mem.h"
@@ -24,7 +24,7 @@ throttle_failed(struct throttle *t, uint64_t key, uint64_t now_ms)
     uint64_t *empty = &t->empty_ms[key & (THROTTLE_SLOTS - 1)];
     uint64_t max = now_ms + FREE_MS + THROTTLE_MAX_MS;
     *empty = (*empty > now_ms ? *empty : now_ms) + THROTTLE_LEAK_MS;
-    if (*empty > max) /* so that it is forgotten soon */
+    if (*empty > max) /* The cap lets the bucket drain quickly. */
         *empty = max;
     t->last_ms[key & (THROTTLE_SLOTS - 1)] = now_ms;
     return *empty > now_ms + FREE_MS ? *empty - now_ms - FREE_MS : 0;

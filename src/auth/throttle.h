@@ -1,9 +1,10 @@
-/* Throttle: failed logins, counted by where they come from and by whose name they use.
+/* Counts failed logins by key (a source address or a username) and computes how long to
+ * delay the reply. It never locks a client out.
  *
- * It says how long the answer to a failure is kept back, never that somebody may not
- * try: there is no lock-out. Each count is a bucket that leaks one failure each
- * THROTTLE_LEAK_MS; up to THROTTLE_FREE are free, then the answers come at the pace of
- * the leak, at most THROTTLE_MAX_MS late. Pure; one thread. */
+ * Each counter is a leaky bucket that drains one failure every THROTTLE_LEAK_MS. The
+ * first THROTTLE_FREE failures cause no delay. Further replies are paced at the drain
+ * rate, with a delay of at most THROTTLE_MAX_MS. The module is deterministic and not
+ * thread-safe. */
 #ifndef HF_AUTH_THROTTLE_H
 #define HF_AUTH_THROTTLE_H
 
@@ -14,21 +15,23 @@
 #define THROTTLE_FREE     50
 #define THROTTLE_MAX_MS   2000
 #define THROTTLE_NOISY_MS 30000
-#define THROTTLE_SLOTS    4096 /* a power of two */
+#define THROTTLE_SLOTS    4096 /* Must be a power of two. */
 
-/* Two that share a slot are counted together: it makes their failures a little slower,
- * and the table needs no upkeep. */
+/* Keys that share a slot are counted together. This only delays their failures slightly
+ * more, and the table needs no maintenance. */
 struct throttle {
-    uint64_t empty_ms[THROTTLE_SLOTS]; /* when the bucket has leaked all */
-    uint64_t last_ms[THROTTLE_SLOTS];  /* of the last failure; 0 = none */
+    uint64_t empty_ms[THROTTLE_SLOTS]; /* The time at which the bucket is empty. */
+    uint64_t last_ms[THROTTLE_SLOTS];  /* The time of the last failure, or 0. */
 };
 
+/* Creates a throttle with no recorded failures. */
 struct throttle *throttle_new(void);
-void throttle_free(struct throttle *t); /* NULL is fine */
-/* A login failed at now_ms (above 0, never going back); key is a keyed hash of what is
- * counted. Returns for how long after it came the answer is to be kept back. */
+void throttle_free(struct throttle *t); /* Frees the throttle. Accepts NULL. */
+/* Records a failed login and returns the delay of its reply in ms, measured from the
+ * arrival of the request. key is a keyed hash of the address or username. now_ms is
+ * monotonic and greater than 0. */
 uint64_t throttle_failed(struct throttle *t, uint64_t key, uint64_t now_ms);
-/* It has failed within the last THROTTLE_NOISY_MS. */
+/* Returns true if key had a failure within the last THROTTLE_NOISY_MS. */
 bool throttle_is_noisy(const struct throttle *t, uint64_t key, uint64_t now_ms);
 
 #endif

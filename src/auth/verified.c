@@ -1,5 +1,6 @@
-/* Verified: two tables without upkeep: what shares a slot with something newer is
- * forgotten, and computed again. */
+/* Implements the cache as two direct-mapped tables. A new entry overwrites the older
+ * entry in its slot, and the overwritten password is verified again when it is next
+ * used. */
 #include "auth/verified.h"
 
 #include "auth/known_logins.h"
@@ -13,16 +14,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SLOTS        4096 /* powers of two */
+#define SLOTS        4096 /* Both sizes must be powers of two. */
 #define LOGINS       1024
-#define UPDATES_MAX  64 /* between two turns */
+#define UPDATES_MAX  64 /* Per event loop iteration. */
 #define DIGEST_BYTES VERIFIED_DIGEST_BYTES
 
 struct verified {
     uint8_t key[DIGEST_BYTES];
     uint8_t slots[SLOTS][DIGEST_BYTES];
-    struct login_attempt_key logins[LOGINS]; /* the right one of each */
-    struct known_logins *known;              /* to the other nodes */
+    /* The correct attempt for each stored secret. */
+    struct login_attempt_key logins[LOGINS];
+    struct known_logins *known; /* The entries of the other nodes. */
     uint8_t updates[UPDATES_MAX][DIGEST_BYTES];
     uint32_t updates_count;
 };
@@ -86,7 +88,8 @@ verified_lookup_local(const struct verified *v, const struct login_attempt_key *
     return right->login == q->login ? VERIFIED_MISMATCH : VERIFIED_UNKNOWN;
 }
 
-/* queue, role and stored secret, then what the client said. */
+/* Builds the HMAC input: the queue, role and stored secret, followed by the client's
+ * username and password. */
 static void
 text_of(const struct verify *verify, struct bytes *out, uint64_t *ret_login)
 {
@@ -109,7 +112,7 @@ verified_lookup(struct verified *v,
     text_of(verify, &text, &ret_q->login);
     if (HMAC(EVP_sha256(), v->key, (int)sizeof v->key, text.data, text.size,
              ret_q->digest, &size) == NULL)
-        abort(); /* only for want of memory */
+        abort(); /* HMAC() fails only if memory runs out. */
     if (!has(v, ret_q) && known_logins_have(v->known, slice_of(text.data, text.size)))
         verified_add(v, ret_q);
     bytes_fini(&text);

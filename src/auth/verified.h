@@ -1,10 +1,10 @@
-/* Verified: logins whose password was found right, so that it is computed once.
+/* Caches verified credentials, so that scrypt runs only once for each password.
  *
- * A verified login is kept as an HMAC-SHA-256 under a key of this process, never as the
- * password; the nodes tell each other (auth/known_logins.h). The stored hash is part
- * of what is signed, so a login that was changed is forgotten. And a login has one
- * password: who comes with another than the verified one is wrong, at no cost. Core
- * thread. */
+ * The cache stores an HMAC-SHA-256 under a per-process key and never the password.
+ * Nodes share their entries (auth/known_logins.h). The HMAC covers the stored hash, so
+ * changing the credentials invalidates the entry. A stored secret has exactly one
+ * password. Once that password is verified, any other password is rejected without
+ * scrypt. Core thread only. */
 #ifndef HF_AUTH_VERIFIED_H
 #define HF_AUTH_VERIFIED_H
 
@@ -14,31 +14,42 @@
 
 struct verified;
 
-/* NULL: there is no randomness. */
+/* Creates an empty cache. Returns NULL if no random key can be generated. */
 struct verified *verified_new(void);
-void verified_free(struct verified *v); /* NULL is fine */
+void verified_free(struct verified *v); /* Wipes and frees the cache. Accepts NULL. */
 
 enum verified_result { VERIFIED_MATCH, VERIFIED_MISMATCH, VERIFIED_UNKNOWN };
 
-/* Who says what: the same digest is the same question. */
+/* Identifies a login attempt. Attempts with the same digest have the same result. */
 struct login_attempt_key {
     uint8_t digest[VERIFIED_DIGEST_BYTES];
-    uint64_t login; /* a keyed hash of queue, role and stored secret */
+    uint64_t login; /* A keyed hash of the queue, role and stored secret. */
 };
+
+/* Compares the digests of two attempts in constant time. */
 bool login_attempt_key_equal(const struct login_attempt_key *a,
                              const struct login_attempt_key *b);
+
+/* Computes the key of an attempt and looks it up in the local cache and in the peers'
+ * entries. Always stores the key in ret_key. */
 enum verified_result verified_lookup(struct verified *v,
                                      const struct verify *verify,
-                                     struct login_attempt_key *ret_question);
-/* The same without what the other nodes know. */
+                                     struct login_attempt_key *ret_key);
+/* Looks up a key in the local cache only. */
 enum verified_result verified_lookup_local(const struct verified *v,
                                            const struct login_attempt_key *attempt_key);
+
+/* Records that the credentials of an attempt are correct. */
 void verified_add(struct verified *v, const struct login_attempt_key *attempt_key);
 
-/* For the other nodes: what is new since the last call (false: nothing), all of it, and
- * what another one says. */
+/* Appends a known-logins frame with the entries that were added since the last call.
+ * Returns false if there are none. */
 bool verified_put_updates(struct verified *v, struct bytes *out);
+
+/* Appends a known-logins frame with up to KNOWN_LOGINS_MAX entries. */
 void verified_put_all(const struct verified *v, struct bytes *out);
+
+/* Stores a peer's known-logins frame. Returns ST_INVALID if the frame is malformed. */
 enum status
 verified_learn(struct verified *v, uint64_t peer, struct slice body) MUST_USE;
 

@@ -9,7 +9,8 @@
 #define MAGIC       "HFARCHIV"
 #define MAGIC_BYTES 8
 
-/* A head ends with the checksum of what stands before it. */
+/* Stores the checksum of the preceding header bytes in the last four bytes of the
+ * header. */
 static void
 seal(uint8_t *header, size_t size)
 {

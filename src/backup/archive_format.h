@@ -1,5 +1,8 @@
-/* The archives in a backup: a part of its own after the backup's end, with the segments
- * as the node had them a moment after its snapshot (bytes: man/holdfast-files.5). */
+/* Defines the optional archive section of a backup file.
+ *
+ * The section follows the backup's end record. It contains the topic archive segments
+ * as the node had them shortly after it took the snapshot. holdfast-files(5) gives the
+ * byte layout. */
 #ifndef HF_BACKUP_ARCHIVE_FORMAT_H
 #define HF_BACKUP_ARCHIVE_FORMAT_H
 
@@ -15,10 +18,16 @@ void backup_archive_header_put(uint8_t out[BACKUP_ARCHIVE_HEADER_BYTES],
 void backup_segment_header_put(uint8_t out[BACKUP_SEGMENT_HEADER_BYTES],
                                const struct listed_segment *s);
 
-/* False: it is none, or damaged. A segment of topic 0 was dropped while the backup was
- * taken, and its bytes mean nothing. */
+/* Decodes the header of the archive section and returns its number of segments in
+ * ret_count. Returns false if the magic string or the checksum is wrong. */
 bool backup_archive_header_get(const uint8_t in[BACKUP_ARCHIVE_HEADER_BYTES],
                                uint32_t *ret_count) MUST_USE;
+
+/* Decodes a segment header. Returns false if the checksum is wrong or the size is out
+ * of range.
+ *
+ * If the topic number is 0, the segment was deleted while the backup was being taken,
+ * and the caller must skip its data. */
 bool backup_segment_header_get(const uint8_t in[BACKUP_SEGMENT_HEADER_BYTES],
                                struct listed_segment *ret_segment) MUST_USE;
 

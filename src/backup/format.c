@@ -1,5 +1,5 @@
-/* Backup file: one part after the other, each with what it must be; the first failure
- * stays. */
+/* Writes and parses backup files. The reader is a state machine that buffers one part
+ * of the file at a time, validates it, and stops at the first error. */
 #include "backup/format.h"
 
 #include "base/crc32c.h"
@@ -11,10 +11,11 @@
 #include <string.h>
 
 #define HEADER_MAGIC       "HFBACKUP"
-#define NAME_BEGIN         64 /* of a queue's name; the rest stands after the version */
+/* The queue name's bytes that precede the version. The rest follow it. */
+#define NAME_BEGIN         64
 #define END_MAGIC          "HFBACKND"
 #define MAGIC_BYTES        8
-#define FILE_VERSION       2 /* 1 was used only before the first release */
+#define FILE_VERSION       2 /* Version 1 predates the first release. */
 #define SNAPSHOT_BYTES_MAX (UINT64_C(1) << 50)
 
 enum part {
@@ -22,22 +23,22 @@ enum part {
     PART_CHUNK_HEADER,
     PART_CHUNK,
     PART_END,
-    PART_NOTHING, /* nothing may follow */
+    PART_NOTHING, /* After the end record. */
 };
 
 struct backup_reader {
     enum status (*snapshot_cb)(void *ctx, struct slice snapshot);
     void *ctx;
-    enum status status; /* the first failure, which stays */
+    enum status status; /* The first error, or ST_OK. */
     enum part part;
-    uint64_t offset; /* in the file, where the present part begins */
-    uint64_t chunk;  /* its number */
-    uint64_t left;   /* bytes of the image still to come */
-    uint32_t crc;    /* of the file so far */
+    uint64_t offset; /* The file offset of the current part. */
+    uint64_t chunk;  /* The number of the current chunk. */
+    uint64_t left;   /* The snapshot bytes that remain to be read. */
+    uint32_t crc;    /* The checksum of the file so far. */
     uint32_t snapshot_crc;
     uint32_t chunk_bytes;
     uint8_t chunk_header[SNAPSHOT_CHUNK_HEADER];
-    struct bytes pending; /* of the present part */
+    struct bytes pending; /* The buffered bytes of the current part. */
     struct backup_info info;
     struct backup_counts counts;
     char reason[BACKUP_REASON_BYTES];
@@ -89,7 +90,8 @@ backup_put_header(struct backup_writer *w,
     count_bytes(w, out, from);
 }
 
-/* Keeps the last bytes of the image: its end, with the counts. */
+/* Remembers the last bytes of the snapshot, which contain the counts for the end
+ * record. */
 static void
 keep_tail(struct backup_writer *w, struct slice snapshot)
 {
@@ -173,15 +175,15 @@ is_text(const char *field, size_t size)
 }
 
 static enum status
-take_header(struct backup_reader *r, struct slice s)
+parse_header(struct backup_reader *r, struct slice s)
 {
     struct reader in = reader_of(s);
     struct backup_info *i = &r->info;
     if (memcmp(s.data, HEADER_MAGIC, MAGIC_BYTES) != 0)
-        return fail(r, ST_CORRUPT, "this is no backup of Holdfast");
+        return fail(r, ST_CORRUPT, "the file is not a Holdfast backup");
     if (get_u32(s.data + BACKUP_HEADER_BYTES - 4) !=
         crc32c(0, s.data, BACKUP_HEADER_BYTES - 4))
-        return fail(r, ST_CORRUPT, "the head is damaged");
+        return fail(r, ST_CORRUPT, "the file header is corrupt");
     (void)read_slice(&in, MAGIC_BYTES);
     uint32_t version = read_u32(&in);
     if (version < FILE_VERSION)
@@ -208,33 +210,33 @@ take_header(struct backup_reader *r, struct slice s)
         !is_text(i->version, sizeof i->version) || i->index == 0 || i->term == 0 ||
         i->index >= UINT64_C(1) << 62 || i->term >= UINT64_C(1) << 62 ||
         i->snapshot_bytes < sizeof r->counts || i->snapshot_bytes > SNAPSHOT_BYTES_MAX)
-        return fail(r, ST_CORRUPT, "the head says what cannot be");
+        return fail(r, ST_CORRUPT, "the file header contains invalid values");
     r->left = i->snapshot_bytes;
     r->part = PART_CHUNK_HEADER;
     return ST_OK;
 }
 
 static enum status
-take_chunk_header(struct backup_reader *r, struct slice s)
+parse_chunk_header(struct backup_reader *r, struct slice s)
 {
     uint64_t want = r->left < SNAPSHOT_CHUNK_BYTES ? r->left : SNAPSHOT_CHUNK_BYTES;
     memcpy(r->chunk_header, s.data, sizeof r->chunk_header);
     r->chunk_bytes = get_u32(s.data);
     if (r->chunk_bytes != want)
-        return fail(r, ST_CORRUPT, "damaged: a piece of another size is due here");
+        return fail(r, ST_CORRUPT, "corrupt chunk: its size is wrong");
     r->part = PART_CHUNK;
     return ST_OK;
 }
 
 static enum status
-take_chunk(struct backup_reader *r, struct slice s)
+parse_chunk(struct backup_reader *r, struct slice s)
 {
     if (!snapshot_chunk_check(r->chunk_header, r->chunk, s.data, r->chunk_bytes))
-        return fail(r, ST_CORRUPT, "damaged: not what its checksum says");
+        return fail(r, ST_CORRUPT, "corrupt chunk: checksum mismatch");
     r->snapshot_crc = crc32c(r->snapshot_crc, s.data, s.size);
     enum status st = r->snapshot_cb(r->ctx, s);
     if (st != ST_OK)
-        return fail(r, st, "the image in it cannot be read from here on");
+        return fail(r, st, "the snapshot in this chunk cannot be loaded");
     r->chunk++;
     r->left -= s.size;
     r->part = r->left > 0 ? PART_CHUNK_HEADER : PART_END;
@@ -242,14 +244,14 @@ take_chunk(struct backup_reader *r, struct slice s)
 }
 
 static enum status
-take_end(struct backup_reader *r, struct slice s)
+parse_end(struct backup_reader *r, struct slice s)
 {
     struct reader in = reader_of(s);
     struct backup_counts *c = &r->counts;
     if (memcmp(s.data, END_MAGIC, MAGIC_BYTES) != 0 ||
         get_u32(s.data + BACKUP_END_BYTES - 4) !=
             crc32c(0, s.data, BACKUP_END_BYTES - 4))
-        return fail(r, ST_CORRUPT, "the end is damaged");
+        return fail(r, ST_CORRUPT, "the end record is corrupt");
     (void)read_slice(&in, MAGIC_BYTES);
     uint64_t size = read_u64(&in);
     c->queues = read_u64(&in);
@@ -259,7 +261,8 @@ take_end(struct backup_reader *r, struct slice s)
     c->digest = read_u64(&in);
     if (size != r->offset + BACKUP_END_BYTES || read_u32(&in) != r->crc ||
         r->snapshot_crc != r->info.snapshot_crc)
-        return fail(r, ST_CORRUPT, "the end is not that of this file");
+        return fail(r, ST_CORRUPT,
+                    "the end record does not match the file's size or checksum");
     r->part = PART_NOTHING;
     return ST_OK;
 }
@@ -283,21 +286,21 @@ part_size(const struct backup_reader *r)
 }
 
 static enum status
-take_part(struct backup_reader *r, struct slice s)
+parse_part(struct backup_reader *r, struct slice s)
 {
     enum status st = ST_CORRUPT;
     switch (r->part) {
     case PART_HEADER:
-        st = take_header(r, s);
+        st = parse_header(r, s);
         break;
     case PART_CHUNK_HEADER:
-        st = take_chunk_header(r, s);
+        st = parse_chunk_header(r, s);
         break;
     case PART_CHUNK:
-        st = take_chunk(r, s);
+        st = parse_chunk(r, s);
         break;
     case PART_END:
-        st = take_end(r, s);
+        st = parse_end(r, s);
         break;
     case PART_NOTHING:
         break;
@@ -310,18 +313,18 @@ take_part(struct backup_reader *r, struct slice s)
 enum status
 backup_reader_feed(struct backup_reader *r, struct slice chunk)
 {
-    while (r->status == ST_OK && chunk.size > 0) { /* bound: the piece */
+    while (r->status == ST_OK && chunk.size > 0) {
         size_t size = part_size(r);
         if (size == 0)
-            return fail(r, ST_CORRUPT, "something follows the end");
-        size_t lacks = size - r->pending.size;
-        size_t part = chunk.size < lacks ? chunk.size : lacks;
+            return fail(r, ST_CORRUPT, "unexpected data follows the end record");
+        size_t missing = size - r->pending.size;
+        size_t part = chunk.size < missing ? chunk.size : missing;
         if (r->pending.size == 0 && part == size) {
-            (void)take_part(r, slice_of(chunk.data, size));
+            (void)parse_part(r, slice_of(chunk.data, size));
         } else {
             bytes_put(&r->pending, chunk.data, part);
             if (r->pending.size == size) {
-                (void)take_part(r, slice_of(r->pending.data, size));
+                (void)parse_part(r, slice_of(r->pending.data, size));
                 bytes_clear(&r->pending);
             }
         }
@@ -336,7 +339,7 @@ backup_reader_finish(struct backup_reader *r)
     if (r->status != ST_OK || r->part == PART_NOTHING)
         return r->status;
     r->offset += r->pending.size;
-    return fail(r, ST_CORRUPT, "the file ends here: it is incomplete");
+    return fail(r, ST_CORRUPT, "unexpected end of file: the backup is incomplete");
 }
 
 const struct backup_info *

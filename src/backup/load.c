@@ -1,5 +1,5 @@
-/* Backup: reading one into a state, piece by piece, with the state's own checks at the
- * end. */
+/* Streams a backup file into the snapshot loader, and then checks the invariants of the
+ * resulting state. */
 #include "backup/load.h"
 
 #include "base/json.h"
@@ -48,7 +48,8 @@ feed_cb(void *ctx, struct slice snapshot)
     return st;
 }
 
-/* Up to the backup's end. 0, or what to exit with: it was said. */
+/* Reads the file up to and including its end record. Prints any error and returns an
+ * exit code. */
 static int
 read_file(const struct backup_options *o,
           FILE *file,
@@ -58,7 +59,7 @@ read_file(const struct backup_options *o,
     uint8_t *buffer = mem_alloc(READ_BYTES);
     enum status st = ST_OK;
     size_t n = 1;
-    for (uint64_t at = 0; st == ST_OK && n > 0; at += n) { /* bound: the file */
+    for (uint64_t at = 0; st == ST_OK && n > 0; at += n) {
         const struct backup_info *info = backup_reader_info(r);
         uint64_t end = info == NULL ? BACKUP_HEADER_BYTES
                                     : backup_file_bytes(info->snapshot_bytes);
@@ -74,7 +75,7 @@ read_file(const struct backup_options *o,
         st = backup_reader_finish(r);
     if (st == ST_VERSION && backup_reader_info(r) != NULL)
         return backup_fail(o, EXIT_FAILED, "%s: %s", backup_name(o),
-                           snapshot_loader_needs(loader));
+                           snapshot_loader_version_error(loader));
     if (st != ST_OK)
         return backup_fail(o, EXIT_FAILED, "%s: %s", backup_name(o),
                            backup_reader_error(r));
@@ -88,15 +89,15 @@ check_state(const struct backup_options *o, const struct loaded_backup *l)
     bool is_valid = state_check(l->state, fault) && state_check_ranges(l->state, fault);
     const char *wrong = is_valid ? NULL : fault;
     if (wrong == NULL && l->state->applied > l->info.index)
-        wrong = "its index is below that of its state";
+        wrong = "the header's log index is lower than the state's applied index";
     if (wrong == NULL && l->counts.digest != state_digest(l->state))
-        wrong = "its end is not that of its state";
+        wrong = "the digest in the end record does not match the state";
     if (wrong == NULL && l->counts.queues != l->state->queue_count)
-        wrong = "its end counts other queues";
-    return wrong == NULL
-               ? EXIT_DONE
-               : backup_fail(o, EXIT_FAILED, "%s: the state in it is wrong: %s",
-                             backup_name(o), wrong);
+        wrong = "the queue count in the end record does not match the state";
+    return wrong == NULL ? EXIT_DONE
+                         : backup_fail(o, EXIT_FAILED,
+                                       "%s: the backup contains an invalid state: %s",
+                                       backup_name(o), wrong);
 }
 
 int
@@ -115,7 +116,8 @@ backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded)
         l.counts = *backup_reader_counts(r);
         l.file_bytes = backup_file_bytes(l.info.snapshot_bytes);
         if (snapshot_loader_finish(loader, &l.state) != ST_OK)
-            code = backup_fail(o, EXIT_FAILED, "%s: the image in it is not whole",
+            code = backup_fail(o, EXIT_FAILED,
+                               "%s: the snapshot in the backup is incomplete",
                                backup_name(o));
     } else {
         snapshot_loader_free(loader);
@@ -137,7 +139,7 @@ void
 backup_unload(struct loaded_backup *l)
 {
     state_free(l->state);
-    bytes_fini(&l->carried);
+    bytes_fini(&l->segment_offsets);
     (void)fclose(l->file);
 }
 
@@ -157,9 +159,10 @@ backup_keep_queue(const struct backup_options *o, struct loaded_backup *l)
         return EXIT_DONE;
     const struct queue *kept = state_queue_by_name(s, slice_from_text(o->queue));
     if (kept == NULL)
-        return backup_fail(o, EXIT_NOT_FOUND, "%s: there is no queue '%s' in it",
+        return backup_fail(o, EXIT_NOT_FOUND, "%s: the backup has no queue '%s'",
                            backup_name(o), o->queue);
-    /* The newest first: a subscription goes before its topic. */
+    /* Delete the newest queue first, so that a subscription is deleted before its
+     * topic. */
     for (struct list_node *node = s->queues.head.prev; node != &s->queues.head;) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         node = node->prev;
@@ -184,7 +187,7 @@ backup_each_chunk(struct state *s, int (*put)(void *ctx, struct slice chunk), vo
 {
     struct snapshot *snapshot = snapshot_begin(s);
     int code = 0;
-    while (code == 0 && !snapshot_is_done(snapshot)) { /* bound: the state */
+    while (code == 0 && !snapshot_is_done(snapshot)) {
         struct blob *chunk;
         snapshot_step(snapshot, STEP_OBJECTS);
         while ((chunk = snapshot_next(snapshot)) != NULL) {
@@ -197,7 +200,7 @@ backup_each_chunk(struct state *s, int (*put)(void *ctx, struct slice chunk), vo
     return code;
 }
 
-/* --- saying what is in it --- */
+/* --- summary --- */
 
 struct backup_totals
 backup_count(const struct state *s)
@@ -206,7 +209,7 @@ backup_count(const struct state *s)
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         t.messages += q->counts.messages;
-        t.held += q->counts.in_flight;
+        t.in_flight += q->counts.in_flight;
         t.dead += q->counts.dead;
         t.saved_sessions += q->counts.saved_sessions;
     }
@@ -262,7 +265,7 @@ backup_print_json(const struct backup_options *o,
     json_put_string(&w, "version", l->info.version);
     json_put_bool(&w, "all_queues", l->info.queue[0] == '\0');
     json_put_u64(&w, "messages", t.messages);
-    json_put_u64(&w, "held", t.held);
+    json_put_u64(&w, "held", t.in_flight);
     json_put_u64(&w, "dead_letter", t.dead);
     json_put_u64(&w, "saved_sessions", t.saved_sessions);
     put_queues(&w, l);

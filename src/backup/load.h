@@ -1,4 +1,8 @@
-/* Backup: what its files share: a backup as a state. For src/backup/verify*.c alone. */
+/* Loads a backup file into memory as a replicated state. Verification, extraction and
+ * restore share these functions.
+ *
+ * Unless stated otherwise, a function that returns int returns an exit code. It returns
+ * EXIT_DONE on success and has already printed the error otherwise. */
 #ifndef HF_BACKUP_LOAD_H
 #define HF_BACKUP_LOAD_H
 
@@ -14,50 +18,70 @@ struct loaded_backup {
     struct backup_counts counts;
     struct state *state;
     uint64_t file_bytes;
-    FILE *file; /* stays open: a restore gives up root before it copies segments */
-    struct bytes carried; /* where in it they are (segments.c) */
+    /* The file stays open because a restore drops root privileges before it copies the
+     * segments. */
+    FILE *file;
+    /* The names and file offsets of the usable archive segments (segments.c). */
+    struct bytes segment_offsets;
 };
 
-/* Over all queues. */
+/* Totals over all queues. */
 struct backup_totals {
     uint64_t messages;
-    uint64_t held;
+    uint64_t in_flight;
     uint64_t dead;
     uint64_t saved_sessions;
 };
 
+/* Returns the name under which the backup appears in messages. */
 static inline const char *
 backup_name(const struct backup_options *o)
 {
     return o->name != NULL ? o->name : o->file;
 }
 
-/* Says why on stderr and, with --json, as the document; returns code. */
+/* Prints an error to stderr and, with --json, also as a JSON object to stdout. Returns
+ * code. */
 int backup_fail(const struct backup_options *o, int code, const char *format, ...)
     PRINTF_LIKE(3, 4);
-/* 0 with a checked state in ret_loaded, which is the caller's to unload; or what to exit
- * with: it was said. */
+/* Reads the backup file and validates its state and its archive segments. On success,
+ * the caller must release ret_loaded with backup_unload(). Returns EXIT_NOT_FOUND if
+ * the file does not exist, and EXIT_FAILED for any other error. */
 int backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded);
+
+/* Frees the state of a loaded backup and closes its file. */
 void backup_unload(struct loaded_backup *l);
-/* Takes out all queues but the one that was asked for, and the access keys, which are the
- * cluster's. A subscription keeps its topic and its dead letters. As above. */
+/* Deletes all access keys and all queues except o->queue from the loaded state. If
+ * o->queue is a subscription, its topic and its dead-letter queue also remain. Does
+ * nothing if o->queue is NULL. Returns EXIT_NOT_FOUND if the backup has no such
+ * queue. */
 int backup_keep_queue(const struct backup_options *o, struct loaded_backup *l);
-/* The state's image, piece by piece, until put says something else than 0. */
+/* Serializes the state and passes each snapshot chunk to put. Stops at the first
+ * nonzero result of put and returns it. Returns 0 otherwise. */
 int backup_each_chunk(struct state *s,
                       int (*put)(void *ctx, struct slice chunk),
                       void *ctx);
-/* What is in it, as the document. origin may be NULL. */
+/* Prints a summary of the backup to stdout as JSON. origin is the backup id that a
+ * restore reports, or NULL. */
 void backup_print_json(const struct backup_options *o,
                        const struct loaded_backup *l,
                        const char *origin);
+
+/* Returns the message and session totals of a state. */
 struct backup_totals backup_count(const struct state *s);
+
+/* Formats size bytes as lowercase hexadecimal. out must hold 2 * size + 1 bytes. */
 void backup_hex(const uint8_t *bytes, size_t size, char *out);
 
-/* segments.c. Reads what follows the backup's end; 0, or as above. */
+/* Reads and verifies the archive section that follows the end record, and records the
+ * offsets of its segments. Returns EXIT_FAILED if the section is corrupt, or if it is
+ * required and missing. */
 int backup_read_segments(const struct backup_options *o, struct loaded_backup *l);
-/* How much of a topic's archive a restore would have. */
+/* Returns the number of bytes of topic q's archive that a restore would recover. */
 uint64_t backup_archive_bytes(const struct loaded_backup *l, const struct queue *q);
-/* Writes those files into the data directory, and takes the rest out of the catalogues. */
+/* Copies the backup's archive segments into the data directory. Trims each topic's
+ * manifest to the segments that were copied. Returns EXIT_FAILED if reading or writing
+ * fails. */
 int backup_restore_segments(const struct backup_options *o, struct loaded_backup *l);
 
 #endif

@@ -1,5 +1,5 @@
-/* Backup: the segments of archives in it (admin/commands/backup_archive.h), checked against the
- * catalogue of its state, and copied into a new data directory. */
+/* Verifies the archive segments in a backup (archive_format.h) against the manifests in
+ * its state, and copies them into a new data directory. */
 #include "archive/disk/dir.h"
 #include "archive/listing.h"
 #include "backup/archive_format.h"
@@ -11,14 +11,14 @@
 #include <string.h>
 
 struct carried {
-    struct segment_name name; /* first, to be searched by */
-    uint64_t offset;          /* of its bytes in the backup */
+    struct segment_name name; /* Must be first, because it is the bsearch() key. */
+    uint64_t offset;          /* The offset of the segment's data in the backup. */
 };
 
 struct reading {
     struct loaded_backup *loaded;
     FILE *file;
-    struct bytes bytes; /* what was read last */
+    struct bytes bytes; /* The bytes of the last read. */
     struct segment_name last;
     char reason[BACKUP_REASON_BYTES];
 };
@@ -31,12 +31,17 @@ read_next(struct reading *r, size_t size)
     r->bytes.size = fread(bytes_extend(&r->bytes, size), 1, size, r->file);
     if (r->bytes.size == size)
         return NULL;
-    return ferror(r->file) ? strerror(errno) : "the file ends here: it is incomplete";
+    return ferror(r->file) ? strerror(errno)
+                           : "unexpected end of file: the backup is incomplete";
 }
 
-/* The file may have grown between the snapshot and its copy, or be newer altogether. */
+/* Verifies the segment that was just read and records its offset. Returns an error text
+ * or NULL.
+ *
+ * Segments are copied after the snapshot is taken. A segment can therefore be longer
+ * than the manifest states, or be absent from the manifest. */
 static const char *
-take_segment(struct reading *r, const struct listed_segment *s)
+check_segment(struct reading *r, const struct listed_segment *s)
 {
     struct loaded_backup *l = r->loaded;
     const struct queue *q = state_queue(l->state, s->name.topic);
@@ -49,9 +54,10 @@ take_segment(struct reading *r, const struct listed_segment *s)
     r->last = s->name;
     if (crc32c(0, r->bytes.data, s->size_bytes) != s->crc) {
         segment_name_format(s->name, file);
-        (void)snprintf(
-            r->reason, sizeof r->reason,
-            "the segment %s is damaged, here or on the node (archive verify)", file);
+        (void)snprintf(r->reason, sizeof r->reason,
+                       "segment %s is corrupt in the backup or on the node; run "
+                       "'holdfastctl archive verify'",
+                       file);
         return r->reason;
     }
     if (wanted == NULL)
@@ -59,13 +65,14 @@ take_segment(struct reading *r, const struct listed_segment *s)
     if (wanted->start.position != s->name.position ||
         wanted->size_bytes > s->size_bytes ||
         crc32c(0, r->bytes.data, wanted->size_bytes) != wanted->crc)
-        return "this segment is not of the state before it";
-    bytes_put(&l->carried, &(struct carried){s->name, l->file_bytes},
+        return "this segment does not match the backup's manifest";
+    bytes_put(&l->segment_offsets, &(struct carried){s->name, l->file_bytes},
               sizeof(struct carried));
     return NULL;
 }
 
-/* What is wrong at loaded->file_bytes, or NULL. */
+/* Reads the archive section. Returns NULL on success, or a text that describes the
+ * error at offset loaded->file_bytes. */
 static const char *
 read_all(struct reading *r, bool is_required)
 {
@@ -74,25 +81,26 @@ read_all(struct reading *r, bool is_required)
     if (r->bytes.size == 0 && feof(r->file))
         return is_required ? reason : NULL;
     if (reason != NULL || !backup_archive_header_get(r->bytes.data, &count))
-        return "something follows the end that is no archive";
+        return "the data after the end record is not an archive section";
     for (; count > 0; count--) {
         struct listed_segment s;
         if ((reason = read_next(r, BACKUP_SEGMENT_HEADER_BYTES)) != NULL)
             return reason;
         if (!backup_segment_header_get(r->bytes.data, &s))
-            return "the head of a segment is damaged";
+            return "a segment header is corrupt";
         if ((reason = read_next(r, s.size_bytes)) != NULL ||
-            (s.name.topic != 0 && (reason = take_segment(r, &s)) != NULL))
+            (s.name.topic != 0 && (reason = check_segment(r, &s)) != NULL))
             return reason;
     }
-    return read_next(r, 1) == NULL ? "something follows the last segment" : NULL;
+    return read_next(r, 1) == NULL ? "unexpected data follows the last segment" : NULL;
 }
 
 int
 backup_read_segments(const struct backup_options *o, struct loaded_backup *l)
 {
     struct reading r = {.loaded = l, .file = l->file};
-    /* holdfastctl has a backup cut before it appends the archives. */
+    /* The section is optional for an extraction, because holdfastctl extracts before it
+     * appends the archives. */
     const char *reason = read_all(&r, l->info.has_archives && o->to == NULL);
     bytes_fini(&r.bytes);
     return reason == NULL
@@ -113,13 +121,14 @@ find(const struct loaded_backup *l, const struct queue *q, uint32_t index)
 {
     const struct segment_name name = {q->number,
                                       q->topic->segments[index].start.position};
-    size_t count = l->carried.size / sizeof(struct carried);
+    size_t count = l->segment_offsets.size / sizeof(struct carried);
     return count == 0 ? NULL
-                      : bsearch(&name, l->carried.data, count, sizeof(struct carried),
-                                compare_cb);
+                      : bsearch(&name, l->segment_offsets.data, count,
+                                sizeof(struct carried), compare_cb);
 }
 
-/* An archive has no gaps: it begins after the newest segment that is not there. */
+/* Returns the index of the first segment to restore. An archive cannot have gaps, so it
+ * starts after the newest segment that the backup lacks. */
 static uint32_t
 first_carried(const struct loaded_backup *l, const struct queue *q)
 {
@@ -163,9 +172,9 @@ backup_restore_segments(const struct backup_options *o, struct loaded_backup *l)
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->topic == NULL)
             continue;
-        uint32_t lacking = first_carried(l, q);
-        if (lacking > 0)
-            topic_trim(l->state, q, lacking);
+        uint32_t missing = first_carried(l, q);
+        if (missing > 0)
+            topic_trim(l->state, q, missing);
         for (uint32_t i = 0; i < q->topic->count && st == ST_OK; i++)
             st = copy(l, q, i, &files);
     }
@@ -173,7 +182,7 @@ backup_restore_segments(const struct backup_options *o, struct loaded_backup *l)
         st = files.sync_names(files.ctx);
     if (st == ST_CORRUPT)
         return backup_fail(o, EXIT_FAILED,
-                           "%s: its archives cannot be read a second time",
+                           "%s: cannot reread the archive segments to copy them",
                            backup_name(o));
     return st == ST_OK ? EXIT_DONE
                        : backup_fail(o, EXIT_FAILED, "%s/archive: %s",

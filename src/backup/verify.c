@@ -1,4 +1,4 @@
-/* Backup: verifying one, and making a smaller one of it: one queue, no secrets. */
+/* Verifies a backup, and extracts a backup that has only one queue or no secrets. */
 #include "backup/verify.h"
 
 #include "backup/load.h"
@@ -24,26 +24,24 @@ print_text(const struct backup_options *o, const struct loaded_backup *l)
     backup_hex(l->info.cluster_id, sizeof l->info.cluster_id, cluster);
     if (gmtime_r(&seconds, &tm) != NULL)
         (void)strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%SZ", &tm);
-    (void)printf("%s: good, %llu bytes\n"
-                 "taken %s at entry %llu, by node %llu (holdfastd %s)\n"
-                 "cluster %s\n"
-                 "queues: %u; messages: %llu, of them held: %llu, dead: %llu; "
-                 "saved sessions: %llu\n",
+    (void)printf("%s: OK, %llu bytes\ntaken %s at entry %llu, by node %llu (holdfastd "
+                 "%s)\ncluster %s\nqueues: %u; messages: %llu (in flight: %llu, dead: "
+                 "%llu); saved sessions: %llu\n",
                  backup_name(o), (unsigned long long)l->file_bytes, when,
                  (unsigned long long)l->info.index, (unsigned long long)l->info.node_id,
                  l->info.version, cluster, l->state->queue_count,
-                 (unsigned long long)t.messages, (unsigned long long)t.held,
+                 (unsigned long long)t.messages, (unsigned long long)t.in_flight,
                  (unsigned long long)t.dead, (unsigned long long)t.saved_sessions);
     LIST_FOREACH (node, &l->state->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->topic != NULL) {
-            (void)printf("topic %-24s %10llu of the %llu bytes of its archive\n",
-                         q->name, (unsigned long long)backup_archive_bytes(l, q),
+            (void)printf("topic %-24s %10llu of %llu archive bytes included\n", q->name,
+                         (unsigned long long)backup_archive_bytes(l, q),
                          (unsigned long long)topic_archive_bytes(q->topic));
             continue;
         }
-        (void)printf("queue %-24s %10llu messages %8llu held %8llu dead\n", q->name,
-                     (unsigned long long)q->counts.messages,
+        (void)printf("queue %-24s %10llu messages %8llu in flight %8llu dead\n",
+                     q->name, (unsigned long long)q->counts.messages,
                      (unsigned long long)q->counts.in_flight,
                      (unsigned long long)q->counts.dead);
     }
@@ -64,9 +62,9 @@ backup_check(const struct backup_options *options)
     return EXIT_DONE;
 }
 
-/* --- a part of it --- */
+/* --- extraction --- */
 
-struct cutter {
+struct extractor {
     const struct backup_options *options;
     struct backup_writer writer;
     struct bytes out;
@@ -74,7 +72,8 @@ struct cutter {
     int fd;
 };
 
-/* The first time over, only its size and checksum are wanted: the head has them. */
+/* Computes the snapshot's size and checksum in a first pass, because the file header
+ * contains them. */
 static int
 measure(void *ctx, struct slice chunk)
 {
@@ -85,11 +84,11 @@ measure(void *ctx, struct slice chunk)
 }
 
 static int
-write_out(struct cutter *c)
+write_out(struct extractor *c)
 {
     const uint8_t *at = c->out.data;
     size_t left = c->out.size;
-    while (left > 0) { /* bound: out */
+    while (left > 0) {
         ssize_t n = write(c->fd, at, left);
         if (n < 0 && errno == EINTR)
             continue;
@@ -106,13 +105,13 @@ write_out(struct cutter *c)
 static int
 put_chunk(void *ctx, struct slice chunk)
 {
-    struct cutter *c = ctx;
+    struct extractor *c = ctx;
     backup_put_chunk(&c->writer, chunk, &c->out);
     return write_out(c);
 }
 
 static int
-write_cut(struct cutter *c, struct state *s)
+write_extract(struct extractor *c, struct state *s)
 {
     backup_put_header(&c->writer, c->info, &c->out);
     int code = write_out(c);
@@ -128,7 +127,8 @@ write_cut(struct cutter *c, struct state *s)
     return code;
 }
 
-/* Keys keep their names and rules: a rotation makes them good again. */
+/* Removes the secret of every access key. The ids and permissions remain, so rotating a
+ * key makes it usable again. */
 static void
 drop_secrets(struct state *s)
 {
@@ -153,11 +153,11 @@ backup_extract(const struct backup_options *options)
         return code;
     code = backup_keep_queue(options, &l);
     if (code == EXIT_DONE) {
-        struct cutter c = {.options = options, .info = &l.info};
+        struct extractor c = {.options = options, .info = &l.info};
         if (options->has_no_secrets)
             drop_secrets(l.state);
         if (l.file_bytes > backup_file_bytes(l.info.snapshot_bytes))
-            l.info.has_archives = false; /* they were there, and are not copied */
+            l.info.has_archives = false; /* The source's archives are not copied. */
         l.info.snapshot_bytes = 0;
         l.info.snapshot_crc = 0;
         (void)backup_each_chunk(l.state, measure, &l.info);
@@ -166,7 +166,7 @@ backup_extract(const struct backup_options *options)
             code = backup_fail(options, errno == EEXIST ? EXIT_EXISTS : EXIT_FAILED,
                                "%s: %s", options->to, strerror(errno));
         else
-            code = write_cut(&c, l.state);
+            code = write_extract(&c, l.state);
         if (c.fd >= 0)
             (void)close(c.fd);
         if (c.fd >= 0 && code != EXIT_DONE)

@@ -1,6 +1,8 @@
-/* Backup: what holdfastd does with a backup file while no node runs, for holdfastctl's
- * backup, backup verify and restore. Whole states are loaded: it takes the memory that
- * a node takes. (The node's part in making one is in admin/commands/backup.c.) */
+/* Declares the offline operations on a backup file that holdfastd performs for the
+ * holdfastctl commands backup, backup verify and restore.
+ *
+ * Each operation loads the entire state, so it needs as much memory as a running node.
+ * A running node creates backups in admin/commands/backup.c. */
 #ifndef HF_BACKUP_VERIFY_H
 #define HF_BACKUP_VERIFY_H
 
@@ -8,22 +10,27 @@
 
 struct backup_options {
     const char *file;
-    const char *name;    /* what it is called where it is shown; NULL: as file */
-    const char *queue;   /* this one alone, or NULL */
-    const char *to;      /* backup_extract */
-    bool has_no_secrets; /* the same: without the secrets of access keys */
-    const struct config *config; /* backup_restore */
+    const char *name;  /* The name to use in messages, or NULL to use file. */
+    const char *queue; /* The only queue to keep, or NULL for all queues. */
+    const char *to;    /* The output file of backup_extract(). */
+    /* If true, backup_extract() omits the secrets of access keys. */
+    bool has_no_secrets;
+    /* The configuration of the node for backup_restore(). */
+    const struct config *config;
     bool is_json;
 };
 
-/* All return what to exit with, as holdfastctl does: 0 good, 1 damaged or failed, 4 no
- * such file or queue, 5 there is something already. */
+/* These functions print their errors and return the exit codes of holdfastctl: 0 for
+ * success, 1 for a corrupt backup or another failure, 4 if the file or queue does not
+ * exist, and 5 if the destination already exists. */
 
-/* Reads all of it and checks the state in it; says what is in it. */
+/* Reads the entire backup, validates its state and prints a summary. */
 int backup_check(const struct backup_options *options);
-/* Writes a backup of the one queue, or without secrets, or both, to a new file. */
+/* Writes a new backup to options->to that contains only one queue, or no access key
+ * secrets, or both. Archive segments are not copied. */
 int backup_extract(const struct backup_options *options);
-/* Makes this node's data directory of it, as the first of a new cluster's. */
+/* Creates this node's data directory from the backup, as the initial state of a new
+ * cluster. */
 int backup_restore(const struct backup_options *options);
 
 #endif

@@ -1,10 +1,9 @@
-/* Blob: making and ending counted bytes.
+/* Allocates and frees blobs. The header and the data share one allocation, because
+ * every message needs a blob.
  *
- * Not a string type: no growing, no slicing of one blob by another. Head and data are
- * one allocation, because a million messages are a million blobs.
- *
- * Invariant: refs is at least 1 while anyone may look; the put that takes it to 0 has
- * seen everything the other holders did (acquire and release on the same counter). */
+ * Invariant: refs is at least 1 while any thread can access the blob. The decrement has
+ * acquire and release semantics, so the thread that frees the blob sees all earlier
+ * accesses. */
 #include "base/blob.h"
 
 #include "base/mem.h"
@@ -50,7 +49,8 @@ blob_put(struct blob *b)
 {
     if (b == NULL)
         return;
-    /* Acquire and release in the one operation: thread sanitizer knows no fences. */
+    /* Use acq_rel instead of a fence, because ThreadSanitizer does not support
+     * fences. */
     uint32_t before = atomic_fetch_sub_explicit(&b->refs, 1, memory_order_acq_rel);
     assert(before != 0);
     if (before == 1)

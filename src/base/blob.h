@@ -1,8 +1,8 @@
-/* Blob: immutable bytes with a reference count, shared between threads.
+/* Immutable, reference-counted byte arrays that threads can share.
  *
- * A message body, a log entry and a received cluster frame are blobs: written once,
- * then only read, until the last holder puts them. The count is atomic, nothing else
- * needs to be: whoever makes a blob fills it before anyone else can see it. */
+ * Message bodies, log entries and received cluster frames are blobs. The creator fills
+ * a blob before any other thread can see it. Afterwards the blob is read-only, so only
+ * the reference count has to be atomic. */
 #ifndef HF_BASE_BLOB_H
 #define HF_BASE_BLOB_H
 
@@ -12,16 +12,20 @@
 
 struct blob {
     _Atomic uint32_t refs;
-    uint32_t size; /* bytes of data in use */
+    uint32_t size; /* The number of bytes used in data. */
     uint8_t data[];
 };
 
-/* A new blob of size bytes, uninitialised, one reference. Aborts when out of memory. */
+/* Allocates an uninitialized blob with one reference. Aborts if memory runs out. */
 struct blob *blob_new(size_t size_bytes) __attribute__((returns_nonnull));
+
+/* Creates a blob with a copy of s and one reference. Aborts if memory runs out. */
 struct blob *blob_copy(struct slice s) __attribute__((returns_nonnull));
-/* NULL when out of memory. */
+/* Allocates an uninitialized blob with one reference. Returns NULL if memory runs out
+ * or the size exceeds UINT32_MAX. */
 struct blob *blob_try_new(size_t size_bytes) MUST_USE;
 
+/* Adds a reference and returns b. */
 static inline struct blob *
 blob_get(struct blob *b)
 {
@@ -29,10 +33,13 @@ blob_get(struct blob *b)
     return b;
 }
 
-void blob_put(struct blob *b); /* NULL is fine */
-/* The same for one that may hold a password: wiped, unless others hold it still. */
+/* Releases a reference, and frees the blob if it was the last. Accepts NULL. */
+void blob_put(struct blob *b);
+/* Releases a reference to a blob that may contain a password. Wipes the data if this is
+ * the last reference. */
 void blob_put_secret(struct blob *b);
 
+/* Returns the data of b without adding a reference. */
 static inline struct slice
 blob_slice(const struct blob *b)
 {

@@ -1,10 +1,7 @@
-/* Bytes: the growing buffer and the cursor that reads it back.
+/* Implements the growable buffer and the reader.
  *
- * Not a string builder with formats of its own and not a parser of any one format: the
- * formats are where their byte tables are.
- *
- * Invariants: size <= capacity; data is NULL exactly when capacity is 0; once a reader
- * is bad through a short read it stands at its end, so nothing after it is read. */
+ * Invariants: size <= capacity. data is NULL exactly when capacity is 0. After a short
+ * read, the reader is positioned at its end. */
 #include "base/bytes.h"
 
 #include "base/mem.h"
@@ -60,7 +57,7 @@ bytes_clear(struct bytes *b)
     b->size = 0;
 }
 
-/* Out of line: the way that is seldom gone. */
+/* Not inlined, because this path is rare. */
 static void __attribute__((noinline)) grow(struct bytes *b, size_t more)
 {
     assert(more <= SIZE_MAX / 2 - b->size);
@@ -89,7 +86,8 @@ bytes_reserve(struct bytes *b, size_t more)
 uint8_t *
 bytes_extend(struct bytes *b, size_t count)
 {
-    bytes_reserve(b, count == 0 ? 1 : count); /* never NULL, even for nothing */
+    /* Never return NULL, even if count is 0. */
+    bytes_reserve(b, count == 0 ? 1 : count);
     uint8_t *at = b->data + b->size;
     b->size += count;
     return at;
@@ -122,11 +120,11 @@ bytes_printf(struct bytes *b, const char *format, ...)
     va_list again;
     va_copy(again, args);
     bytes_reserve(b, CAPACITY_FIRST);
-    size_t room = b->capacity - b->size;
-    int length = vsnprintf((char *)b->data + b->size, room, format, args);
+    size_t available = b->capacity - b->size;
+    int length = vsnprintf((char *)b->data + b->size, available, format, args);
     va_end(args);
     assert(length >= 0);
-    if ((size_t)length >= room) {
+    if ((size_t)length >= available) {
         bytes_reserve(b, (size_t)length + 1);
         length =
             vsnprintf((char *)b->data + b->size, (size_t)length + 1, format, again);
@@ -211,7 +209,7 @@ bytes_put_decimal(struct bytes *b, uint64_t v)
 struct reader
 reader_of(struct slice s)
 {
-    /* An end that is no NULL arithmetic, also for an empty slice. */
+    /* Avoid pointer arithmetic on NULL for an empty slice. */
     static const uint8_t nothing;
     const uint8_t *data = s.data == NULL ? &nothing : s.data;
     return (struct reader){data, data + s.size, false};
@@ -223,7 +221,8 @@ reader_left(const struct reader *r)
     return (size_t)(r->end - r->at);
 }
 
-/* The next size bytes, or NULL, and then bad. */
+/* Consumes size bytes and returns their address. Sets bad and returns NULL if too few
+ * remain. */
 static const uint8_t *
 advance(struct reader *r, size_t size)
 {
@@ -276,7 +275,8 @@ read_varint(struct reader *r)
         value |= (uint64_t)(*at & 127) << (7 * i);
         if (*at >= 128)
             continue;
-        /* A last byte of zero says nothing; the tenth has room for one bit. */
+        /* A final zero byte is redundant, and the tenth byte can contribute only one
+         * bit. */
         if ((*at == 0 && i > 0) || (i == VARINT_MAX - 1 && *at > 1))
             break;
         return value;
@@ -298,7 +298,7 @@ read_block(struct reader *r, size_t max)
 {
     size_t size = read_u32(r);
     if (size > max)
-        r->bad = true; /* and read_slice() goes to the end */
+        r->bad = true; /* read_slice() then moves to the end. */
     return read_slice(r, size);
 }
 

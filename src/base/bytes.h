@@ -1,8 +1,8 @@
-/* Bytes: a growing buffer to write formats into, and a cursor to read them.
+/* Byte slices, a growable buffer for encoding, and a reader for decoding.
  *
- * All integers are little-endian unless the name says be (network order). The reader
- * never reads past its end: the first short read sets bad, and every read after that
- * gives zero, so a decoder checks once, at the end. */
+ * Integers are little-endian unless the function name ends in "be". The reader never
+ * reads past its end. The first short read sets reader.bad, and all later reads return
+ * zero, so a decoder needs only one check at the end. */
 #ifndef HF_BASE_BYTES_H
 #define HF_BASE_BYTES_H
 
@@ -12,64 +12,98 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* A borrowed run of bytes; who lends it says for how long. */
+/* A borrowed range of bytes. The function that returns a slice defines its lifetime. */
 struct slice {
     const uint8_t *data;
     size_t size;
 };
 
+/* Returns a slice that refers to data. */
 static inline struct slice
 slice_of(const void *data, size_t size)
 {
     return (struct slice){(const uint8_t *)data, size};
 }
 
-/* After the last byte. An empty slice may be {NULL, 0}, and NULL + 0 is undefined. */
+/* Returns the address after the last byte. Handles the empty slice {NULL, 0}, for which
+ * NULL + 0 would be undefined. */
 static inline const uint8_t *
 slice_end(struct slice s)
 {
     return s.size == 0 ? s.data : s.data + s.size;
 }
 
-struct slice slice_from_text(const char *text); /* without the final NUL */
+/* Returns a slice of text without the terminating NUL. */
+struct slice slice_from_text(const char *text);
+
+/* Returns true if a and b have the same bytes. */
 bool slice_equal(struct slice a, struct slice b);
-/* By bytes, as memcmp(); what goes on is greater than its beginning. */
+/* Compares a and b like memcmp(). A prefix sorts before the longer slice. */
 int slice_compare(struct slice a, struct slice b);
+
+/* Returns true if text is a prefix of s. */
 bool slice_begins_with(struct slice s, const char *text);
 
-/* A growing buffer. All zero is a valid empty one. Growing aborts when memory is out
- * (mem_alloc); callers bound what they append. */
+/* A growable buffer. A zeroed struct is an empty buffer. Growing aborts if memory runs
+ * out, so callers must limit the amount that they append. */
 struct bytes {
     uint8_t *data;
     size_t size;
     size_t capacity;
-    bool
-        is_secret; /* for passwords: no byte is left in memory that it has given back */
+    /* If true, memory is wiped before it is freed. Use this for passwords. */
+    bool is_secret;
 };
 
-void bytes_fini(struct bytes *b);                 /* frees, and leaves an empty one */
-void bytes_clear(struct bytes *b);                /* size 0, keeps the memory */
-void bytes_reserve(struct bytes *b, size_t more); /* room for more bytes after size */
-uint8_t *bytes_extend(struct bytes *b, size_t count); /* count uninitialised bytes */
+void bytes_fini(struct bytes *b);  /* Frees the memory and zeroes the struct. */
+void bytes_clear(struct bytes *b); /* Sets the size to 0 and retains the memory. */
+
+/* Ensures capacity for `more` additional bytes. */
+void bytes_reserve(struct bytes *b, size_t more);
+
+/* Appends count uninitialized bytes and returns their address. */
+uint8_t *bytes_extend(struct bytes *b, size_t count);
+
+/* Appends size bytes. */
 void bytes_put(struct bytes *b, const void *data, size_t size);
+
+/* Appends the bytes of s. */
 void bytes_put_slice(struct bytes *b, struct slice s);
+
+/* Appends text without its NUL. */
 void bytes_put_text(struct bytes *b, const char *text);
+
+/* Appends formatted text. The size does not include the NUL. */
 void bytes_printf(struct bytes *b, const char *format, ...) PRINTF_LIKE(2, 3);
+
+/* Appends one byte. */
 void bytes_put_u8(struct bytes *b, uint8_t v);
+
+/* Appends a little-endian 16-bit integer. */
 void bytes_put_u16(struct bytes *b, uint16_t v);
+
+/* Appends a little-endian 32-bit integer. */
 void bytes_put_u32(struct bytes *b, uint32_t v);
+
+/* Appends a little-endian 64-bit integer. */
 void bytes_put_u64(struct bytes *b, uint64_t v);
+
+/* Appends a big-endian 16-bit integer. */
 void bytes_put_u16be(struct bytes *b, uint16_t v);
+
+/* Appends a big-endian 32-bit integer. */
 void bytes_put_u32be(struct bytes *b, uint32_t v);
+
+/* Appends a big-endian 64-bit integer. */
 void bytes_put_u64be(struct bytes *b, uint64_t v);
-/* LEB128, at most ten bytes. */
+/* Appends v in LEB128 encoding, which needs at most ten bytes. */
 void bytes_put_varint(struct bytes *b, uint64_t v);
-/* u32 length, then the bytes. */
+/* Appends the size of s as a u32, followed by its bytes. */
 void bytes_put_block(struct bytes *b, struct slice s);
-/* Decimal digits, no sign, no padding. */
+/* Appends v as decimal digits without padding. */
 void bytes_put_decimal(struct bytes *b, uint64_t v);
 
-/* Fixed places inside a buffer; compilers make one load or store of each. */
+/* The put_uN() and get_uN() functions store and load a little-endian integer at any
+ * alignment. Compilers reduce each of them to one instruction. */
 static inline void
 put_u16(uint8_t *at, uint16_t v)
 {
@@ -115,24 +149,36 @@ get_u64(const uint8_t *at)
 struct reader {
     const uint8_t *at;
     const uint8_t *end;
-    bool bad; /* something was read that was not there, or was out of range */
+    bool bad; /* True after a read past the end or a read of an invalid value. */
 };
 
+/* Returns a reader at the start of s. The reader borrows s. */
 struct reader reader_of(struct slice s);
+
+/* Returns the number of unread bytes. */
 size_t reader_left(const struct reader *r);
+
+/* Reads one byte. */
 uint8_t read_u8(struct reader *r);
+
+/* Reads a little-endian 16-bit integer. */
 uint16_t read_u16(struct reader *r);
+
+/* Reads a little-endian 32-bit integer. */
 uint32_t read_u32(struct reader *r);
+
+/* Reads a little-endian 64-bit integer. */
 uint64_t read_u64(struct reader *r);
-/* Bad too when it is longer than it need be: a value has one encoding. */
+/* Reads a LEB128 integer. Sets bad if the encoding is not the shortest possible. */
 uint64_t read_varint(struct reader *r);
-/* The next size bytes, borrowed from what the reader reads; empty when bad. */
+/* Returns the next size bytes without copying them, or an empty slice on failure. */
 struct slice read_slice(struct reader *r, size_t size);
-/* u32 length and the bytes; bad when the length is above max. */
+/* Reads a u32 length and returns that many bytes. Sets bad if the length exceeds
+ * max. */
 struct slice read_block(struct reader *r, size_t max);
-/* Exactly size bytes into out (zeroed when bad). */
+/* Copies the next size bytes to out. Zeroes out on failure. */
 void read_copy(struct reader *r, void *out, size_t size);
-/* True when nothing was bad and everything was read. */
+/* Returns true if all input has been read without an error. */
 bool reader_done(const struct reader *r);
 
 #endif

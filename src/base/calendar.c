@@ -1,4 +1,5 @@
-/* Calendar: a time is read from left to right, and a mistake spoils the whole scan. */
+/* Parses times from left to right. Any error sets scan.is_bad, which is checked once at
+ * the end. */
 #include "base/calendar.h"
 
 #include <string.h>
@@ -8,7 +9,7 @@
 #define HOUR_MS    (60 * MINUTE_MS)
 #define DAY_MS     (24 * HOUR_MS)
 #define DIGITS     "0123456789"
-#define DIGITS_MAX 9 /* of one number */
+#define DIGITS_MAX 9 /* The digits of one number. */
 
 static bool
 is_leap(uint32_t year)
@@ -39,7 +40,7 @@ struct scan {
 };
 
 static bool
-take(struct scan *s, char c)
+accept_char(struct scan *s, char c)
 {
     bool is_there = *s->at == c;
     s->at += is_there;
@@ -49,12 +50,13 @@ take(struct scan *s, char c)
 static void
 expect(struct scan *s, char c)
 {
-    s->is_bad |= !take(s, c);
+    s->is_bad |= !accept_char(s, c);
 }
 
-/* Of exactly so many digits. The result is in the range, also after a mistake. */
+/* Parses a number with exactly the given count of digits. The result is within min to
+ * max even after an error. */
 static uint32_t
-take_number(struct scan *s, size_t digits, uint32_t min, uint32_t max)
+parse_number(struct scan *s, size_t digits, uint32_t min, uint32_t max)
 {
     uint32_t number = 0;
     s->is_bad |= digits == 0 || digits > DIGITS_MAX || strspn(s->at, DIGITS) != digits;
@@ -65,51 +67,51 @@ take_number(struct scan *s, size_t digits, uint32_t min, uint32_t max)
 }
 
 static int64_t
-take_hour_and_minute(struct scan *s)
+parse_hour_and_minute(struct scan *s)
 {
-    int64_t ms = take_number(s, 2, 0, 23) * HOUR_MS;
+    int64_t ms = parse_number(s, 2, 0, 23) * HOUR_MS;
     expect(s, ':');
-    return ms + take_number(s, 2, 0, 59) * MINUTE_MS;
+    return ms + parse_number(s, 2, 0, 59) * MINUTE_MS;
 }
 
 static int64_t
-take_seconds(struct scan *s)
+parse_seconds(struct scan *s)
 {
-    int64_t ms = take_number(s, 2, 0, 59) * SECOND_MS;
-    if (!take(s, '.'))
+    int64_t ms = parse_number(s, 2, 0, 59) * SECOND_MS;
+    if (!accept_char(s, '.'))
         return ms;
     size_t digits = strspn(s->at, DIGITS);
-    int64_t fraction = take_number(s, digits, 0, UINT32_MAX) * SECOND_MS;
+    int64_t fraction = parse_number(s, digits, 0, UINT32_MAX) * SECOND_MS;
     for (size_t i = 0; i < digits; i++)
         fraction /= 10;
     return ms + fraction;
 }
 
 static int64_t
-take_date(struct scan *s)
+parse_date(struct scan *s)
 {
-    uint32_t year = take_number(s, 4, 1970, 9999);
+    uint32_t year = parse_number(s, 4, 1970, 9999);
     expect(s, '-');
-    uint32_t month = take_number(s, 2, 1, 12);
+    uint32_t month = parse_number(s, 2, 1, 12);
     expect(s, '-');
-    uint32_t day = take_number(s, 2, 1, calendar_month_days(year, month));
+    uint32_t day = parse_number(s, 2, 1, calendar_month_days(year, month));
     int64_t ms = (int64_t)calendar_day(year, month, day) * DAY_MS;
-    if (!take(s, 'T'))
+    if (!accept_char(s, 'T'))
         return ms;
-    ms += take_hour_and_minute(s);
-    if (take(s, ':'))
-        ms += take_seconds(s);
-    if (take(s, '+'))
-        return ms - take_hour_and_minute(s);
-    if (take(s, '-'))
-        return ms + take_hour_and_minute(s);
+    ms += parse_hour_and_minute(s);
+    if (accept_char(s, ':'))
+        ms += parse_seconds(s);
+    if (accept_char(s, '+'))
+        return ms - parse_hour_and_minute(s);
+    if (accept_char(s, '-'))
+        return ms + parse_hour_and_minute(s);
     expect(s, 'Z');
     return ms;
 }
 
-/* Each unit once at most, the larger ones first. */
+/* Parses a duration in which each unit appears at most once, in descending order. */
 static int64_t
-take_duration(struct scan *s)
+parse_duration(struct scan *s)
 {
     static const int64_t units_ms[] = {DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS};
     int64_t ms = 0;
@@ -117,7 +119,7 @@ take_duration(struct scan *s)
         size_t digits = strspn(s->at, DIGITS);
         if (s->at[digits] != "dhms"[i])
             continue;
-        ms += take_number(s, digits, 0, UINT32_MAX) * units_ms[i];
+        ms += parse_number(s, digits, 0, UINT32_MAX) * units_ms[i];
         s->at++;
     }
     return ms;
@@ -127,10 +129,10 @@ enum status
 calendar_parse(const char *text, uint64_t now_ms, uint64_t *ret_ms)
 {
     struct scan s = {.at = text};
-    int64_t ms = (int64_t)now_ms - take_duration(&s);
+    int64_t ms = (int64_t)now_ms - parse_duration(&s);
     const char *end = s.at == text ? "now" : " ago";
     if (s.at == text && strcmp(text, end) != 0) {
-        ms = take_date(&s);
+        ms = parse_date(&s);
         end = "";
     }
     if (s.is_bad || strcmp(s.at, end) != 0 || ms < 0)

@@ -1,19 +1,20 @@
-/* CRC-32C: by instruction where the processor has it, by table elsewhere.
+/* Computes CRC-32C with the processor's instruction or with tables. The checksum
+ * detects corruption but does not protect against attackers.
  *
- * Not a defence against an attacker: that is TLS. The polynomial is 0x1edc6f41, bits
- * reflected (0x82f63b78), with the value inverted before and after.
+ * The polynomial is 0x1edc6f41 (0x82f63b78 reflected), and the value is inverted before
+ * and after.
  *
- * The crc32 instruction takes three cycles but can begin one each cycle, so three
- * stretches of the data run side by side and are joined by carry-less multiplication:
- * moving a value over n zero bytes is multiplying it by x^(8n), and the constants are
- * x^(8n - 33), because the reflected product and the instruction add the missing 33
+ * The crc32 instruction has a latency of three cycles but can start every cycle. Three
+ * blocks are therefore processed in parallel and combined by carry-less multiplication.
+ * Advancing a value over n zero bytes multiplies it by x^(8n). The constants are x^(8n
+ * - 33), because the reflected product and the instruction contribute the other 33
  * (Gopal and others, "Fast CRC Computation for iSCSI Polynomial", Intel 2011). */
 #include "base/crc32c.h"
 
 #include "base/bytes.h"
 
-/* Tables without a table in the source: every entry is the exclusive or of the entries
- * of its bits. */
+/* These macros generate the tables. Each entry is the XOR of the entries for the bits
+ * of its index. */
 #define BIT(n, i, b) ((((n) >> (i)) & 1u) * (b))
 #define ENTRY(n, b0, b1, b2, b3, b4, b5, b6, b7)                                       \
     (BIT(n, 0, b0) ^ BIT(n, 1, b1) ^ BIT(n, 2, b2) ^ BIT(n, 3, b3) ^ BIT(n, 4, b4) ^   \
@@ -34,7 +35,7 @@
     }
 
 /* clang-format off */
-/* tables[k][n]: the value of byte n with k zero bytes after it. */
+/* tables[k][n] is the CRC of byte n followed by k zero bytes. */
 static const uint32_t tables[8][256] = {
     TABLE(0xf26b8303u, 0xe13b70f7u, 0xc79a971fu, 0x8ad958cfu, 0x105ec76fu, 0x20bd8edeu,
           0x417b1dbcu, 0x82f63b78u),
@@ -55,7 +56,7 @@ static const uint32_t tables[8][256] = {
 };
 /* clang-format on */
 
-/* crc is inverted already, here and in all below. */
+/* The extend functions take and return an inverted crc. */
 static uint32_t
 extend_by_tables(uint32_t crc, const uint8_t *p, size_t size)
 {
@@ -83,7 +84,7 @@ crc32c_portable(uint32_t crc, const void *data, size_t size)
 #define HAVE_INSTRUCTION 1
 #define BY_INSTRUCTION   __attribute__((target("sse4.2,pclmul")))
 
-/* Stretches of one size, and what moves a value over one and over two of them. */
+/* A block size and the constants that advance a CRC over one and two such blocks. */
 struct stretch {
     size_t size;
     uint32_t over_one;
@@ -101,7 +102,7 @@ multiply(uint64_t crc, uint32_t constant)
     return (uint64_t)_mm_cvtsi128_si64(product);
 }
 
-/* Three stretches at p. */
+/* Extends crc over three consecutive blocks at p. */
 BY_INSTRUCTION static uint32_t
 extend_three(uint32_t crc, const uint8_t *p, const struct stretch *s)
 {
@@ -151,7 +152,7 @@ crc32c(uint32_t crc, const void *data, size_t size)
     return crc32c_portable(crc, data, size);
 }
 
-/* A value as a polynomial, reflected: bit 31 is x^0. */
+/* Polynomials are stored reflected, so bit 31 is x^0. */
 #define POLYNOMIAL 0x82f63b78u
 #define ONE        0x80000000u
 
@@ -161,7 +162,7 @@ times_x(uint32_t a)
     return a >> 1 ^ (POLYNOMIAL & (0u - (a & 1u)));
 }
 
-/* a times b modulo the polynomial. */
+/* Returns a times b modulo the CRC polynomial. */
 static uint32_t
 product(uint32_t a, uint32_t b)
 {
@@ -177,8 +178,8 @@ product(uint32_t a, uint32_t b)
 uint32_t
 crc32c_join(uint32_t first, uint32_t second, size_t second_size)
 {
-    /* Moving a value over a byte is multiplying it by x^8. The inversions before and
-     * after cancel out: those of first's end and of second's begin are the same. */
+    /* Advancing a value over one byte multiplies it by x^8. The final inversion of the
+     * first checksum and the initial inversion of the second cancel out. */
     uint32_t over = ONE;
     uint32_t power = ONE >> 8;
     for (size_t n = second_size; n > 0; n >>= 1) {

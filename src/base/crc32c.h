@@ -1,18 +1,18 @@
-/* CRC-32C (Castagnoli, RFC 3720 B.4): of log records, entries, frames and images.
- * Uses the processor's instruction where there is one, tables elsewhere; both give the
- * same value. "123456789" is 0xe3069283. Any thread. */
+/* CRC-32C (Castagnoli, RFC 3720 B.4) for log records, entries, frames and snapshots.
+ * Uses the processor's CRC instruction if it is available, and lookup tables otherwise.
+ * The checksum of "123456789" is 0xe3069283. Thread-safe. */
 #ifndef HF_BASE_CRC32C_H
 #define HF_BASE_CRC32C_H
 
 #include <stddef.h>
 #include <stdint.h>
 
-/* Extends crc (0 to begin) over size bytes. */
+/* Extends crc over size bytes. Pass 0 to start a new checksum. */
 uint32_t crc32c(uint32_t crc, const void *data, size_t size);
-/* The value of two stretches, one after the other, from the value of each (begun with
- * 0) and the size of the second: without their bytes. */
+/* Returns the checksum of two concatenated blocks, given the checksum of each block and
+ * the size of the second. */
 uint32_t crc32c_join(uint32_t first, uint32_t second, size_t second_size);
-/* crc32c() by tables on any processor: tests compare the two. */
+/* Computes crc32c() with lookup tables only. Tests compare the two implementations. */
 uint32_t crc32c_portable(uint32_t crc, const void *data, size_t size);
 
 #endif

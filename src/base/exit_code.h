@@ -1,17 +1,17 @@
-/* Exit codes of holdfastctl by kind of failure: what a command of the control socket
- * ends with, and holdfastd when it works on a stopped node's files for holdfastctl. */
+/* The exit codes of holdfastctl. Control socket commands and the offline commands of
+ * holdfastd return the same codes. */
 #ifndef HF_BASE_EXIT_CODE_H
 #define HF_BASE_EXIT_CODE_H
 
 enum control_exit {
     EXIT_DONE = 0,
     EXIT_FAILED = 1,
-    EXIT_USAGE = 2,     /* or not confirmed: nothing was done */
-    EXIT_NO_LEADER = 3, /* no leader, or no quorum, by the deadline */
+    EXIT_USAGE = 2, /* Wrong usage or a missing confirmation. Nothing was changed. */
+    EXIT_NO_LEADER = 3, /* There was no leader or no quorum before the deadline. */
     EXIT_NOT_FOUND = 4,
-    EXIT_EXISTS = 5,  /* or a node has it open */
-    EXIT_REFUSED = 7, /* understood, and not possible as things are */
-    EXIT_DENIED = 8,  /* its caller does not have the right */
+    EXIT_EXISTS = 5,  /* The object exists, or a running node has it open. */
+    EXIT_REFUSED = 7, /* The request is valid but not possible in the current state. */
+    EXIT_DENIED = 8,  /* The caller lacks the permission. */
 };
 
 #endif

@@ -1,4 +1,4 @@
-/* File: plain system calls; what could not be written whole is removed. */
+/* Reads and creates small files with blocking system calls. */
 #include "base/file.h"
 
 #include <errno.h>
@@ -13,7 +13,7 @@ file_read(const char *path, size_t max_bytes, struct bytes *out)
     size_t begin = out->size;
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     ssize_t n = fd < 0 ? -1 : 1;
-    while (n > 0 && out->size - begin <= max_bytes) { /* bound: max_bytes */
+    while (n > 0 && out->size - begin <= max_bytes) { /* Bounded by max_bytes. */
         bytes_reserve(out, CHUNK_BYTES);
         n = read(fd, out->data + out->size, CHUNK_BYTES);
         if (n > 0)
@@ -32,7 +32,7 @@ static bool
 write_all(int fd, struct slice text)
 {
     size_t done = 0;
-    while (done < text.size) { /* bound: the text */
+    while (done < text.size) { /* Bounded by text.size. */
         ssize_t n = write(fd, text.data + done, text.size - done);
         if (n < 0)
             return false;
@@ -54,7 +54,7 @@ file_create(const char *path, struct slice text)
         error = errno;
     }
     if (!is_valid)
-        (void)unlink(path); /* ours: there was nothing */
+        (void)unlink(path); /* O_EXCL guarantees that this call created the file. */
     errno = error;
     return is_valid ? ST_OK : ST_IO;
 }

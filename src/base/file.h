@@ -1,13 +1,15 @@
-/* File: small files, read and made whole. */
+/* Reads and creates small files in one call. */
 #ifndef HF_BASE_FILE_H
 #define HF_BASE_FILE_H
 
 #include "base/bytes.h"
 
-/* Appends all of it. ST_RANGE: it is longer than max_bytes; ST_IO: errno says why. */
+/* Appends the contents of a file to out. Returns ST_RANGE if the file is longer than
+ * max_bytes, or ST_IO with errno set. */
 enum status file_read(const char *path, size_t max_bytes, struct bytes *out) MUST_USE;
-/* Makes it, for its owner alone (0600), and durable. ST_EXISTS: there is something,
- * which stays; ST_IO: errno says why, and nothing is left behind. */
+/* Creates a file with mode 0600, writes text and calls fsync. Returns ST_EXISTS without
+ * a change if the path exists. Returns ST_IO with errno set on other errors, and
+ * removes the partial file. */
 enum status file_create(const char *path, struct slice text) MUST_USE;
 
 #endif

@@ -1,6 +1,7 @@
-# What everything stands on. List every .c and .h of this folder.
+# Utilities that all other directories use. List every .c and .h file of this directory.
 noinst_LIBRARIES += src/base/libbase.a
 src_base_libbase_a_SOURCES = \
+	src/base/assert_hook.c src/base/assert_hook.h \
 	src/base/blob.c src/base/blob.h \
 	src/base/bytes.c src/base/bytes.h \
 	src/base/calendar.c src/base/calendar.h \
@@ -28,7 +29,8 @@ src_base_libbase_a_SOURCES = \
 	src/base/uuid.c src/base/uuid.h \
 	src/base/version.c src/base/version.h
 
-# Looked at by each make, written only when it is another: then one file is compiled and the programs are linked.
+# built.h is checked on every run of make but rewritten only if the version has changed. A change recompiles one file
+# and relinks the programs.
 CLEANFILES += src/base/built.h
 src/base/version.$(OBJEXT): src/base/built.h
 src/base/built.h: look-at-version

@@ -1,9 +1,8 @@
-/* Heap: a binary-heap array with four children a node.
+/* Implements the heap as an array with four children per node. This halves the depth
+ * of a binary heap, and the children of a node are adjacent in memory.
  *
- * Not a sorted list: only the first is known. Four children instead of two halve the
- * depth, and a step down reads pointers that lie side by side.
- *
- * Invariants: nodes[i]->position == i + 1; no node is earlier than its parent. */
+ * Invariants: nodes[i]->position == i + 1. No node has a smaller key than its
+ * parent. */
 #include "base/heap.h"
 
 #include "base/mem.h"
@@ -27,13 +26,13 @@ heap_fini(struct heap *h)
 }
 
 static void
-place(struct heap *h, size_t index, struct heap_node *node)
+set_slot(struct heap *h, size_t index, struct heap_node *node)
 {
     h->nodes[index] = node;
     node->position = index + 1;
 }
 
-/* Finds node's place from the hole at index upwards. */
+/* Moves the vacant slot at index up until node fits there, and stores node in it. */
 static void
 sift_up(struct heap *h, size_t index, struct heap_node *node)
 {
@@ -41,13 +40,13 @@ sift_up(struct heap *h, size_t index, struct heap_node *node)
         size_t parent = (index - 1) / FAN_OUT;
         if (h->nodes[parent]->at <= node->at)
             break;
-        place(h, index, h->nodes[parent]);
+        set_slot(h, index, h->nodes[parent]);
         index = parent;
     }
-    place(h, index, node);
+    set_slot(h, index, node);
 }
 
-/* Finds node's place from the hole at index downwards. */
+/* Moves the vacant slot at index down until node fits there, and stores node in it. */
 static void
 sift_down(struct heap *h, size_t index, struct heap_node *node)
 {
@@ -62,10 +61,10 @@ sift_down(struct heap *h, size_t index, struct heap_node *node)
                 min = child;
         if (node->at <= h->nodes[min]->at)
             break;
-        place(h, index, h->nodes[min]);
+        set_slot(h, index, h->nodes[min]);
         index = min;
     }
-    place(h, index, node);
+    set_slot(h, index, node);
 }
 
 void
@@ -91,7 +90,7 @@ heap_remove(struct heap *h, struct heap_node *node)
     struct heap_node *last = h->nodes[--h->count];
     if (last == node)
         return;
-    /* The last node may belong above the hole as well as below it. */
+    /* The last node may belong either above or below the vacant slot. */
     if (index > 0 && last->at < h->nodes[(index - 1) / FAN_OUT]->at)
         sift_up(h, index, last);
     else

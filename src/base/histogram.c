@@ -1,5 +1,5 @@
-/* Histogram: the bounds suit a local disk and a local network: 0.1 ms to 10 s, by steps
- * of about two. */
+/* The bucket bounds suit local disk and network latencies. They range from 0.1 ms to 10
+ * s, and each is about twice the previous bound. */
 #include "base/histogram.h"
 
 #include <assert.h>

@@ -1,19 +1,19 @@
-/* JSON: the reader of one flat object.
+/* Parses one JSON object into a flat table of raw values. Only keys with escapes are
+ * decoded.
  *
- * Not a tree builder: what a request needs is the raw text of a handful of members.
- * Nothing is decoded here but keys with escapes. Numbers are json_number.c's, the
- * writer is json_write.c.
+ * This file scans the top level itself, because yajl reports no token offsets and
+ * copies the values for its callbacks. A nested object or array is passed to yajl,
+ * which validates it and finds its end. The callback that closes the outermost level
+ * stops yajl.
  *
- * Who checks what: the top level is scanned here, because yajl gives no offsets of its
- * tokens and copies what it calls back. A nested object or array goes to yajl, which
- * finds where it ends and checks everything inside; it is told when to stop by the
- * callback that closes the first level. yajl 2.1 was compared with RFC 8259 (a table
- * and generated texts in tests/unit/base/test_json_*.c): it takes vertical tab and form
- * feed for white space, and nothing else that it should not. Those two bytes cannot
- * stand raw in a string either, so the nested text must not have them at all.
+ * The JSON tests in tests/unit/base compare yajl 2.1 with RFC 8259. Its only deviation
+ * is that it accepts vertical tab and form feed as white space. These bytes cannot
+ * appear unescaped in a string either, so any nested text that contains them is
+ * rejected.
  *
- * Invariants: no recursion (yajl has none, its stack is on the heap, one byte a level);
- * members' values point into the text, keys into the text or into keys. */
+ * Invariants: there is no recursion (yajl has a heap-allocated stack with one byte per
+ * level). Values point into the text. Keys point into the text or into
+ * json_object.keys. */
 #include "base/json.h"
 
 #include "base/json_lexer.h"
@@ -24,17 +24,18 @@
 #include <string.h>
 #include <yajl/yajl_parse.h>
 
-/* More than this is not kept from one text to the next. */
+/* A larger key buffer is freed before the next parse. */
 #define KEYS_KEPT_BYTES 4096
 
-_Static_assert(JSON_MEMBERS_MAX <= 64, "escaped_keys has a bit for each");
+_Static_assert(JSON_MEMBERS_MAX <= 64, "escaped_keys needs one bit per member");
 
-/* One parse under way. */
+/* The state of one json_parse() call. */
 struct scan {
     struct json_object *object;
     struct json_lexer in;
-    uint64_t escaped_keys; /* members whose key is still to be found in keys */
-    bool is_too_deep;      /* or has too many members */
+    /* One bit for each member whose key is stored in json_object.keys. */
+    uint64_t escaped_keys;
+    bool is_too_deep; /* Also set if there are too many members. */
 };
 
 void
@@ -51,7 +52,7 @@ json_object_fini(struct json_object *o)
     o->count = 0;
 }
 
-/* How deep yajl is, and was at most. */
+/* The current and maximum nesting depth of yajl. */
 struct depth {
     size_t now;
     size_t max;
@@ -67,7 +68,7 @@ open_level_cb(void *context)
     return 1;
 }
 
-/* Stops yajl after the bracket that closes the first level. */
+/* Stops yajl after the bracket that closes the outermost level. */
 static int
 close_level_cb(void *context)
 {
@@ -76,7 +77,7 @@ close_level_cb(void *context)
     return d->now != 0;
 }
 
-/* yajl does not look whether it got memory. */
+/* yajl does not check for allocation failures, so these callbacks abort instead. */
 static void *
 alloc_cb(void *context, size_t size)
 {
@@ -99,9 +100,9 @@ free_cb(void *context, void *p)
 }
 
 static bool
-take_nested(struct scan *s, struct json_value *ret)
+parse_nested(struct scan *s, struct json_value *ret)
 {
-    /* No callbacks for strings and numbers: yajl then decodes and converts none. */
+    /* Without callbacks for strings and numbers, yajl does not decode them. */
     static const yajl_callbacks callbacks = {
         .yajl_start_map = open_level_cb,
         .yajl_end_map = close_level_cb,
@@ -111,12 +112,13 @@ take_nested(struct scan *s, struct json_value *ret)
     yajl_alloc_funcs memory = {alloc_cb, realloc_cb, free_cb, NULL};
     struct depth depth = {0, 0};
     yajl_handle yajl = yajl_alloc(&callbacks, &memory, &depth);
-    yajl_config(yajl, yajl_dont_validate_strings, 1); /* the text is valid UTF-8 */
+    /* The text is known to be valid UTF-8. */
+    yajl_config(yajl, yajl_dont_validate_strings, 1);
     yajl_status status = yajl_parse(yajl, s->in.at, (size_t)(s->in.end - s->in.at));
     size_t size = yajl_get_bytes_consumed(yajl);
     yajl_free(yajl);
     if (status != yajl_status_client_canceled)
-        return false; /* malformed, or it ended before its last bracket */
+        return false; /* Malformed or incomplete. */
     if (memchr(s->in.at, '\v', size) != NULL || memchr(s->in.at, '\f', size) != NULL)
         return false;
     ret->raw = slice_of(s->in.at, size);
@@ -127,17 +129,18 @@ take_nested(struct scan *s, struct json_value *ret)
 }
 
 static bool
-take_value(struct scan *s, struct json_value *ret)
+parse_value(struct scan *s, struct json_value *ret)
 {
     if (s->in.at < s->in.end && (*s->in.at == '{' || *s->in.at == '['))
-        return take_nested(s, ret);
+        return parse_nested(s, ret);
     return json_parse_scalar(&s->in, ret);
 }
 
-/* Keeps a member, while there is room. A key with escapes goes into keys, whose memory
- * may still move: until then key.data is an offset, in nobody's sight. */
+/* Adds a member to the table unless the table is full. A key with escapes is decoded
+ * into o->keys. That buffer can still move, so point_escaped_keys() sets key.data
+ * later. */
 static void
-keep(struct scan *s, const struct json_value *key, const struct json_value *value)
+add_member(struct scan *s, const struct json_value *key, const struct json_value *value)
 {
     struct json_object *o = s->object;
     s->is_too_deep = s->is_too_deep || value->is_too_deep;
@@ -159,7 +162,7 @@ keep(struct scan *s, const struct json_value *key, const struct json_value *valu
 }
 
 static bool
-take_member(struct scan *s)
+parse_member(struct scan *s)
 {
     struct json_value key = {0};
     struct json_value value = {0};
@@ -169,22 +172,22 @@ take_member(struct scan *s)
     if (!json_accept(&s->in, ':'))
         return false;
     json_skip_space(&s->in);
-    if (!take_value(s, &value))
+    if (!parse_value(s, &value))
         return false;
     json_skip_space(&s->in);
-    keep(s, &key, &value);
+    add_member(s, &key, &value);
     return true;
 }
 
-/* The opening bracket is taken. */
+/* Parses the members of an object whose opening brace has been consumed. */
 static bool
-take_members(struct scan *s)
+parse_members(struct scan *s)
 {
     json_skip_space(&s->in);
     if (json_accept(&s->in, '}'))
         return true;
     for (;;) {
-        if (!take_member(s))
+        if (!parse_member(s))
             return false;
         if (json_accept(&s->in, '}'))
             return true;
@@ -194,7 +197,7 @@ take_members(struct scan *s)
     }
 }
 
-/* Now that keys does not move any more. */
+/* Points the unescaped keys into o->keys, which no longer moves. */
 static void
 point_escaped_keys(struct scan *s)
 {
@@ -218,14 +221,15 @@ has_duplicate(const struct json_object *o)
     return false;
 }
 
-/* What the whole text is; the table is complete only for JSON_IS_OBJECT. */
+/* Parses the entire text. The table is complete only if the result is
+ * JSON_IS_OBJECT. */
 static enum json_outcome
 parse(struct scan *s)
 {
     struct json_value other = {0};
     json_skip_space(&s->in);
     bool is_object = json_accept(&s->in, '{');
-    if (is_object ? !take_members(s) : !take_value(s, &other))
+    if (is_object ? !parse_members(s) : !parse_value(s, &other))
         return JSON_NOT_JSON;
     json_skip_space(&s->in);
     if (s->in.at != s->in.end)

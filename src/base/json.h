@@ -1,10 +1,9 @@
-/* JSON: a strict reader, with yajl for what is nested, and a compact writer.
+/* A strict JSON parser for flat objects, and a compact JSON writer.
  *
- * The reader gives the members of one top-level object (or says that the text is some
- * other value) as a flat table: raw text of each value as it was written, so that
- * numbers can be copied character for character and bodies stay in wire form. Nested
- * values are checked and given whole as raw text. No tree is built and nothing
- * recurses. Pure. */
+ * The parser returns the members of the top-level object as a table of raw text.
+ * Numbers can therefore be copied exactly, and message bodies stay in their wire form.
+ * Nested values are validated with yajl and also returned as raw text. The parser
+ * builds no tree, does not recurse and is deterministic. */
 #ifndef HF_BASE_JSON_H
 #define HF_BASE_JSON_H
 
@@ -20,66 +19,91 @@ enum json_type {
     JSON_ARRAY,
 };
 
-#define JSON_MEMBERS_MAX 64 /* members of one object that are kept */
-#define JSON_DEPTH_MAX   32 /* nesting: the object itself is 1 */
+#define JSON_MEMBERS_MAX 64 /* The members of the top-level object. */
+#define JSON_DEPTH_MAX   32 /* Nesting levels. The top-level object is level 1. */
 
 struct json_member {
-    struct slice key;   /* unescaped; borrowed from the text or the table's own buffer;
-                         * a lone surrogate is three bytes that are not UTF-8 */
-    struct slice value; /* raw text: a string without its quotes, still escaped */
+    /* The unescaped key, borrowed from the text or from json_object.keys. A lone
+     * surrogate becomes three bytes that are not valid UTF-8. */
+    struct slice key;
+    struct slice value; /* The raw text. A string has no quotes but is still escaped. */
     enum json_type type;
 };
 
-/* About 3 KiB: keep one per thread and reuse it. */
+/* The members of a parsed object. The struct has about 3 KiB, so reuse one per
+ * thread. */
 struct json_object {
     struct json_member members[JSON_MEMBERS_MAX];
     size_t count;
-    struct bytes keys; /* storage of unescaped keys that had escapes */
+    struct bytes keys; /* Storage for keys that had to be unescaped. */
 };
 
-/* The first that fits, in the order NOT_JSON, IS_OTHER, TOO_DEEP, DUPLICATE, IS_OBJECT:
- * the whole text is always checked, so what is no JSON is never anything else. */
+/* The result of json_parse(). The entire text is always validated. If several outcomes
+ * apply, the precedence is JSON_NOT_JSON, JSON_IS_OTHER, JSON_TOO_DEEP, JSON_DUPLICATE,
+ * JSON_IS_OBJECT. */
 enum json_outcome {
-    JSON_IS_OBJECT, /* the table is filled; it is empty for all others */
-    JSON_IS_OTHER,  /* well formed JSON of any depth, but no object */
-    JSON_NOT_JSON,  /* not RFC 8259 */
-    JSON_DUPLICATE, /* an object in which a key stands twice (at the top level) */
-    JSON_TOO_DEEP,  /* more than JSON_DEPTH_MAX levels, or more than 64 members */
+    JSON_IS_OBJECT, /* Success. The table is empty for all other outcomes. */
+    JSON_IS_OTHER,  /* Valid JSON of any depth that is not an object. */
+    JSON_NOT_JSON,  /* Not valid according to RFC 8259. */
+    JSON_DUPLICATE, /* The top-level object has a duplicate key. */
+    JSON_TOO_DEEP,  /* The object exceeds JSON_DEPTH_MAX or JSON_MEMBERS_MAX. */
 };
 
+/* Initializes an empty table. */
 void json_object_init(struct json_object *o);
+
+/* Frees the key storage of the table. */
 void json_object_fini(struct json_object *o);
-/* text must be valid UTF-8 (utf8_is_valid) and outlive the table. White space around
- * the value is allowed, anything else after it is JSON_NOT_JSON. A lone surrogate
- * escape in a string is well formed here; json_unescape() refuses it. Keys are compared
- * unescaped. */
+/* Parses text into o. text must be valid UTF-8 and must outlive the table. Only white
+ * space may surround the value. A lone surrogate escape is accepted here and rejected
+ * later by json_unescape(). Keys are compared after unescaping. */
 enum json_outcome json_parse(struct json_object *o, struct slice text);
-/* NULL when there is no such member. */
+/* Returns the member with this key, or NULL. */
 const struct json_member *json_find(const struct json_object *o, const char *key);
 
-/* A whole number written in any way (1, 1.0, 1e0, 10e-1, -0): exact, within int64;
- * ST_INVALID for fractions and what is no number, ST_RANGE for what does not fit. */
+/* Converts a JSON number with an integer value in any notation (1, 1.0, 1e0, 10e-1, -0)
+ * exactly. Returns ST_INVALID for a fraction or malformed text, and ST_RANGE if the
+ * value does not fit in an int64_t. */
 enum status json_integer(struct slice number_text, int64_t *ret_value) MUST_USE;
-/* Only plain integers: -?(0|[1-9][0-9]*); else ST_INVALID. */
+/* Converts a number like json_integer(), but returns ST_INVALID unless the text matches
+ * -?(0|[1-9][0-9]*). */
 enum status json_plain_integer(struct slice number_text, int64_t *ret_value) MUST_USE;
 
-/* The writer: commas and quotes are its work. Strings are escaped (json_escape). */
+/* A writer that adds commas and quotes and escapes strings. In all writer functions,
+ * key is the member name, or NULL for an array element or the top-level value. */
 struct json_writer {
-    struct bytes *out; /* borrowed */
+    struct bytes *out; /* Borrowed. */
     bool need_comma;
 };
 
+/* Initializes a writer that appends to out. */
 void json_write_begin(struct json_writer *w, struct bytes *out);
-void json_object_begin(struct json_writer *w, const char *key); /* key NULL in arrays */
+void json_object_begin(struct json_writer *w, const char *key); /* Opens an object. */
+
+/* Closes the current object. */
 void json_object_end(struct json_writer *w);
+
+/* Opens an array. */
 void json_array_begin(struct json_writer *w, const char *key);
+
+/* Closes the current array. */
 void json_array_end(struct json_writer *w);
+
+/* Writes a string from a slice, which must be valid UTF-8. */
 void json_put_text(struct json_writer *w, const char *key, struct slice utf8);
+
+/* Writes a NUL-terminated UTF-8 string. */
 void json_put_string(struct json_writer *w, const char *key, const char *text);
+
+/* Writes an unsigned integer. */
 void json_put_u64(struct json_writer *w, const char *key, uint64_t v);
+
+/* Writes a signed integer. */
 void json_put_i64(struct json_writer *w, const char *key, int64_t v);
+
+/* Writes true or false. */
 void json_put_bool(struct json_writer *w, const char *key, bool v);
-/* raw: JSON text that goes out as it is. */
+/* Writes raw unchanged. raw must be a valid JSON value. */
 void json_put_raw(struct json_writer *w, const char *key, struct slice raw);
 
 #endif

@@ -1,5 +1,6 @@
-/* JSON's words: strings, numbers and the three names, for the readers of src/base alone
- * (json.c, json_walk.c). What they take is checked, and lies where it lay. */
+/* The JSON lexer for strings, numbers, true, false and null. It is private to json.c
+ * and json_walk.c. The parse functions validate a token without copying it, and return
+ * false if it is malformed. */
 #ifndef HF_BASE_JSON_LEXER_H
 #define HF_BASE_JSON_LEXER_H
 
@@ -16,10 +17,11 @@ struct json_lexer {
 struct json_value {
     struct slice raw;
     enum json_type type;
-    bool has_escape;  /* strings */
-    bool is_too_deep; /* what is nested */
+    bool has_escape;  /* True for a string that contains an escape. */
+    bool is_too_deep; /* True for a nested value that exceeds JSON_DEPTH_MAX. */
 };
 
+/* Skips white space. */
 static inline void
 json_skip_space(struct json_lexer *l)
 {
@@ -28,7 +30,7 @@ json_skip_space(struct json_lexer *l)
         l->at++;
 }
 
-/* Takes c when it is next. */
+/* Consumes c and returns true if it is the next byte. */
 static inline bool
 json_accept(struct json_lexer *l, uint8_t c)
 {
@@ -38,12 +40,14 @@ json_accept(struct json_lexer *l, uint8_t c)
     return true;
 }
 
+/* Returns true if c is a hexadecimal digit. */
 static inline bool
 json_is_hex(uint8_t c)
 {
     return (c >= '0' && c <= '9') || ((c | 0x20) >= 'a' && (c | 0x20) <= 'f');
 }
 
+/* Parses four hexadecimal digits. */
 static inline bool
 json_parse_hex4(struct json_lexer *l)
 {
@@ -55,7 +59,7 @@ json_parse_hex4(struct json_lexer *l)
            json_is_hex(p[3]);
 }
 
-/* The backslash is taken. */
+/* Parses an escape whose backslash has been consumed. */
 static inline bool
 json_parse_escape(struct json_lexer *l)
 {
@@ -78,7 +82,7 @@ json_parse_escape(struct json_lexer *l)
     }
 }
 
-/* The opening quote is taken. */
+/* Parses a string whose opening quote has been consumed. */
 static inline bool
 json_parse_string(struct json_lexer *l, struct json_value *ret)
 {
@@ -89,7 +93,8 @@ json_parse_string(struct json_lexer *l, struct json_value *ret)
         if (json_accept(l, '"'))
             break;
         if (!json_accept(l, '\\') || !json_parse_escape(l))
-            return false; /* also the end, or a control character */
+            /* A bad escape, a control character or the end of the text. */
+            return false;
         has_escape = true;
     }
     ret->raw = slice_of(begin, (size_t)(l->at - 1 - begin));
@@ -98,6 +103,7 @@ json_parse_string(struct json_lexer *l, struct json_value *ret)
     return true;
 }
 
+/* Parses a number. */
 static inline bool
 json_parse_number(struct json_lexer *l, struct json_value *ret)
 {
@@ -108,6 +114,7 @@ json_parse_number(struct json_lexer *l, struct json_value *ret)
     return size != 0;
 }
 
+/* Parses the literal word as a value of the given type. */
 static inline bool
 json_parse_keyword(struct json_lexer *l,
                    const char *word,
@@ -123,7 +130,7 @@ json_parse_keyword(struct json_lexer *l,
     return true;
 }
 
-/* Anything but an object or an array. */
+/* Parses any value except an object or an array. */
 static inline bool
 json_parse_scalar(struct json_lexer *l, struct json_value *ret)
 {

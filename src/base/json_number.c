@@ -1,8 +1,8 @@
-/* JSON numbers: where they end, and exactly which whole number they are.
+/* Finds the end of a JSON number and converts it to an exact integer.
  *
- * Not floating point: 9007199254740993 must not become ...992, and 1e0 is as whole
- * as 1. So all is done on the text, in one pass, however long the text or the exponent
- * is. */
+ * Floating point would round 9007199254740993, and 1e0 must be accepted as an integer.
+ * The conversion therefore works on the digits, in linear time regardless of the size
+ * of the exponent. */
 #include "base/json.h"
 
 #include "base/text.h"
@@ -13,7 +13,7 @@ is_digit(uint8_t c)
     return c >= '0' && c <= '9';
 }
 
-/* After the digits at p. */
+/* Returns the address after the digits at p. */
 static const uint8_t *
 skip_digits(const uint8_t *p, const uint8_t *end)
 {
@@ -51,10 +51,12 @@ json_number_size(struct slice s)
     return (size_t)(p - s.data);
 }
 
-/* Beyond any size that a text can have, so that sums with counts of digits are safe. */
+/* Larger than the size of any text, but small enough that adding a digit count cannot
+ * overflow. */
 #define EXPONENT_MAX ((int64_t)1 << 50)
 
-/* The exponent at p (after the e, or the end), held within +-EXPONENT_MAX. */
+/* Parses the exponent at p, which follows the "e" or equals end. Clamps its magnitude
+ * to EXPONENT_MAX. */
 static int64_t
 read_exponent(const uint8_t *p, const uint8_t *end)
 {
@@ -62,7 +64,7 @@ read_exponent(const uint8_t *p, const uint8_t *end)
     int64_t value = 0;
     for (; p < end; p++) {
         if (!is_digit(*p))
-            continue; /* the sign */
+            continue; /* Skip the sign. */
         value = value * 10 + (*p - '0');
         if (value > EXPONENT_MAX)
             value = EXPONENT_MAX;
@@ -70,16 +72,16 @@ read_exponent(const uint8_t *p, const uint8_t *end)
     return is_negative ? -value : value;
 }
 
-/* A number as significant digits, without zeros at either end, times a power of ten:
- * value = digits * 10^exponent. */
+/* A number in the form digits * 10^exponent, where digits has no leading or trailing
+ * zeros. */
 struct decimal {
-    uint64_t digits; /* right only while count <= DIGITS_MAX */
-    int64_t count;   /* of the digits; 0 for zero */
+    uint64_t digits; /* Valid only if count <= DIGITS_MAX. */
+    int64_t count;   /* The number of digits, or 0 for the value zero. */
     int64_t exponent;
     bool is_negative;
 };
 
-#define DIGITS_MAX 19 /* 10^19 - 1 fits in uint64 and is more than int64 has */
+#define DIGITS_MAX 19 /* 10^19 - 1 fits in a uint64_t and exceeds INT64_MAX. */
 
 static struct decimal
 read_decimal(struct slice text)
@@ -87,7 +89,7 @@ read_decimal(struct slice text)
     struct decimal d = {.is_negative = text.data[0] == '-'};
     const uint8_t *end = text.data + text.size;
     const uint8_t *p = text.data + (d.is_negative ? 1 : 0);
-    int64_t zeros = 0; /* after the last digit that is none */
+    int64_t zeros = 0; /* The zeros since the last nonzero digit. */
     int64_t fraction_digits = 0;
     bool is_fraction = false;
     for (; p < end && *p != 'e' && *p != 'E'; p++) {
@@ -100,7 +102,7 @@ read_decimal(struct slice text)
             zeros++;
             continue;
         }
-        /* The zeros before it are significant now, unless they led. */
+        /* The zeros before this digit are significant unless they are leading zeros. */
         int64_t more = d.count > 0 ? zeros + 1 : 1;
         d.count += more;
         zeros = 0;

@@ -1,7 +1,7 @@
-/* JSON walk: a cursor over the text, without a tree.
+/* Implements the JSON pull parser.
  *
- * Invariants: depth levels are open, each with its bit in objects; once bad, at does
- * not move any more. */
+ * Invariants: each of the `depth` open levels has a bit in `objects`. The position does
+ * not change after an error. */
 #include "base/json_walk.h"
 
 #include "base/json_lexer.h"
@@ -13,7 +13,7 @@ _Static_assert(JSON_DEPTH_MAX <= 32, "objects has a bit for each level");
 void
 json_walk_begin(struct json_walk *w, struct slice text)
 {
-    struct reader r = reader_of(text); /* no NULL, also for an empty text */
+    struct reader r = reader_of(text); /* Avoids a NULL pointer for an empty text. */
     *w = (struct json_walk){.at = r.at, .end = r.end, .is_first = true};
 }
 
@@ -36,7 +36,7 @@ open_level(struct json_walk *w, enum json_type type)
 }
 
 static bool
-take_key(struct json_lexer *in, struct json_item *item)
+parse_key(struct json_lexer *in, struct json_item *item)
 {
     struct json_value key = {0};
     if (!json_accept(in, '"') || !json_parse_string(in, &key))
@@ -51,13 +51,13 @@ take_key(struct json_lexer *in, struct json_item *item)
 }
 
 static bool
-take_item(struct json_walk *w, struct json_lexer *in, struct json_item *item)
+parse_item(struct json_walk *w, struct json_lexer *in, struct json_item *item)
 {
     if (w->depth > 0) {
         if (!w->is_first && !json_accept(in, ','))
             return false;
         json_skip_space(in);
-        if (is_in_object(w) && !take_key(in, item))
+        if (is_in_object(w) && !parse_key(in, item))
             return false;
     }
     w->is_first = false;
@@ -90,7 +90,7 @@ json_walk_next(struct json_walk *w, struct json_item *ret_item)
         return false;
     }
     struct json_item item = {.type = JSON_NULL};
-    if (!take_item(w, &in, &item)) {
+    if (!parse_item(w, &in, &item)) {
         w->is_bad = true;
         return false;
     }

@@ -1,12 +1,13 @@
-/* JSON walk: nested JSON, value by value, in one pass over the text.
+/* A pull parser for nested JSON, such as requests that contain lists of objects. Use
+ * json_parse() for a flat object.
  *
- * For requests that have lists of objects in them; one flat object is json_parse()'s.
- * There is no tree and no recursion, and nothing is copied. Everything is checked on
- * the way, so what a walk gave counts only once json_walk_is_done() says so.
+ * The parser makes one pass, builds no tree and copies nothing. It validates the text
+ * as it advances, so the returned values can be trusted only after json_walk_is_done()
+ * has returned true.
  *
- *   while (json_walk_next(&w, &item))        // members of the object that began last
+ *   while (json_walk_next(&w, &item))          // members of the current object
  *       if (item.type == JSON_ARRAY)
- *           while (json_walk_next(&w, &entry)) // its entries
+ *           while (json_walk_next(&w, &entry)) // elements of the array
  *               ...
  *       else if (item.type == JSON_OBJECT)
  *           json_walk_skip(&w); */
@@ -16,30 +17,32 @@
 #include "base/json.h"
 
 struct json_item {
-    struct slice key; /* raw, without its quotes; empty in arrays */
-    struct slice raw; /* as in struct json_member; empty for objects and arrays */
+    struct slice key; /* The raw key without quotes. Empty in an array. */
+    /* The raw value as in struct json_member. Empty for an object or array. */
+    struct slice raw;
     enum json_type type;
-    bool has_escape; /* a string that json_unescape() would change */
+    bool has_escape; /* True if the value is a string that needs json_unescape(). */
     bool has_escaped_key;
 };
 
 struct json_walk {
     const uint8_t *at;
     const uint8_t *end;
-    uint32_t objects; /* a bit for each level: an object, else an array */
-    uint8_t depth;    /* levels that are open; at most JSON_DEPTH_MAX */
-    bool is_first;    /* nothing of this level was given */
-    bool is_bad;      /* no JSON, or too deep: nothing more is given */
+    uint32_t objects; /* One bit per level: 1 for an object, 0 for an array. */
+    uint8_t depth;    /* The number of open levels, at most JSON_DEPTH_MAX. */
+    bool is_first;    /* True until the first value of the current level is returned. */
+    bool is_bad;      /* True if the text is malformed or too deep. */
 };
 
-/* text must be valid UTF-8 and outlive the walk. */
+/* Starts a walk. text must be valid UTF-8 and must outlive the walk. */
 void json_walk_begin(struct json_walk *w, struct slice text);
-/* The next value of the level that is open; an object or array opens one. False: the
- * level ends here, and is closed; or the text is bad. */
+/* Returns the next value of the current level in ret_item. An object or array opens a
+ * new level. Returns false if the text is malformed, or at the end of the level, which
+ * is then closed. */
 bool json_walk_next(struct json_walk *w, struct json_item *ret_item);
-/* Past the end of the object or array that was opened last. */
+/* Skips the rest of the innermost open object or array. */
 void json_walk_skip(struct json_walk *w);
-/* The whole text was walked, and is one value. */
+/* Returns true if the entire text has been walked and is exactly one valid value. */
 bool json_walk_is_done(struct json_walk *w);
 
 #endif

@@ -1,8 +1,8 @@
-/* JSON: the compact writer.
+/* Writes compact JSON.
  *
- * Not a checker: that begins and ends match, and that raw text is JSON, is the caller's
- * business. The one thing it keeps is whether a comma is due, which is all that nesting
- * needs: a value has just ended (due), or a bracket has just opened (not due). */
+ * The caller must balance the begin and end calls and pass valid raw text. The only
+ * state is whether the next value needs a comma, which is true after a value and false
+ * after an opening bracket. */
 #include "base/json.h"
 #include "base/text.h"
 
@@ -22,7 +22,7 @@ put_quoted(struct json_writer *w, struct slice utf8)
     bytes_put_u8(w->out, '"');
 }
 
-/* What stands before a value: the comma and the key. */
+/* Writes the comma and the key that precede a value. */
 static void
 begin_value(struct json_writer *w, const char *key)
 {

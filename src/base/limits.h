@@ -1,34 +1,37 @@
-/* Limits: the bounds that modules share; a module's own stand in its files. Reaching one
- * gives a coded refusal, a closed connection or back-pressure; never a crash. Settings of
- * a queue have their own table (queue/settings.h). */
+/* Limits that several modules share. Reaching a limit causes an error reply, a closed
+ * connection or back-pressure, but never a crash. Queue settings are defined in
+ * queue/settings.h. */
 #ifndef HF_BASE_LIMITS_H
 #define HF_BASE_LIMITS_H
 
-/* What the manual fixes. */
+/* Limits that the base protocol defines. */
 #define LIMIT_USERNAME_BYTES 128
 #define LIMIT_PASSWORD_BYTES 128
-#define LIMIT_CONTEXT_BYTES  256 /* text, after unescaping; number: characters */
-#define LIMIT_KEY_BYTES      128 /* publisherkey */
+/* After unescaping. For a number, the length of its text. */
+#define LIMIT_CONTEXT_BYTES  256
+#define LIMIT_KEY_BYTES      128 /* A message key (publisherkey). */
 #define LIMIT_DELAY_SECS     172800
 #define LIMIT_CAPACITY       1024
 #define LIMIT_LIST_COUNT     1600
 #define LIMIT_MESSAGES       1000000
 
-/* What the pull API adds. */
-#define LIMIT_RETRY_DELAY_SECS 604800 /* delays and retries */
+/* Limits of the SQS and SMQ APIs. */
+#define LIMIT_RETRY_DELAY_SECS 604800 /* Applies to delays and retries. */
 #define LIMIT_LEASE_SECS       43200
-#define LIMIT_WAIT_SECS        30 /* for messages to receive */
-/* An answer whose messages have so many bytes takes no more of them. */
+#define LIMIT_WAIT_SECS        30 /* The longest long poll. */
+/* No further messages are added to a receive reply of this size. */
 #define LIMIT_RECEIVE_BYTES    (1u << 20)
 
-/* What links add. */
-#define LIMIT_SCHEDULE_SECS     3155760000u /* the longest delay: a hundred years */
-#define LIMIT_REASON_BYTES      256 /* what a consumer says of a message that failed */
-#define LIMIT_LINK_UNSENT_BYTES (1u << 20) /* then a link is given no message */
+/* Limits of AMQP links in the broker. */
+#define LIMIT_SCHEDULE_SECS     3155760000u /* The longest delay, 100 years. */
+#define LIMIT_REASON_BYTES      256         /* A consumer's failure reason. */
+/* Deliveries to a link pause at this amount of unsent output. */
+#define LIMIT_LINK_UNSENT_BYTES (1u << 20)
 #define LIMIT_LINK_SHARE_BYTES                                                         \
-    8192                         /* one link for so much of the memory for messages */
-#define LIMIT_LINKS       250000 /* of all connections */
-#define LIMIT_AUTO_QUEUES (LIMIT_QUEUES / 10 * 9) /* then using a name makes no queue */
+    8192                         /* One link is allowed per this much message memory. */
+#define LIMIT_LINKS       250000 /* For all connections together. */
+/* With this many queues, no more are created automatically. */
+#define LIMIT_AUTO_QUEUES (LIMIT_QUEUES / 10 * 9)
 
 /* Access keys (rpc/access.h). */
 #define LIMIT_ACCESS_KEYS         1000
@@ -36,109 +39,129 @@
 #define LIMIT_ACCESS_SECRET_BYTES 64
 #define LIMIT_ACCESS_RULES_BYTES  1024
 
-/* One connection. */
+/* Limits per connection. */
 #define LIMIT_HTTP_HEADER_BYTES   8192
 #define LIMIT_HTTP_HEADERS        64
-#define LIMIT_PENDING_REQUESTS    2048 /* then the connection is not read from */
+#define LIMIT_PENDING_REQUESTS    2048 /* Reading pauses at this number. */
 #define LIMIT_PENDING_BYTES       (4u << 20)
 #define LIMIT_CONTROL_FRAME_BYTES 125
 #define LIMIT_MESSAGE_FRAGMENTS   65536
-#define LIMIT_LEADER_WAIT_MS      5000 /* a new connection waits for a leader */
+/* How long a new connection waits for a leader. */
+#define LIMIT_LEADER_WAIT_MS      5000
 #define LIMIT_STUCK_WRITE_MS      30000
-#define LIMIT_PROBE_MS            1000 /* for a client that is asked for a sign of life */
-#define LIMIT_LOGIN_REPLY_MS      30000 /* for a login that came in time */
+/* How long a client has to respond to a liveness probe. */
+#define LIMIT_PROBE_MS            1000
+/* How long a timely login may wait for its reply. */
+#define LIMIT_LOGIN_REPLY_MS      30000
 
-/* One connection of the pull API. What a request says is checked when it is whole, so
- * these hold for everybody. */
-#define LIMIT_HTTP_BODY_BYTES       (7u << 20)  /* a MiB of messages, six bytes each */
-#define LIMIT_HTTP_UNSENT_BYTES     (64u << 10) /* then no request is begun */
-#define LIMIT_HTTP_HEADER_MS        10000 /* from the first byte of a request on */
-#define LIMIT_HTTP_REQUEST_MS       60000 /* the same, with its body */
+/* Limits per SQS or SMQ connection. A request is authenticated only when it is
+ * complete, so these limits also apply to unauthenticated clients. */
+/* 1 MiB of messages, escaped to six bytes per byte. */
+#define LIMIT_HTTP_BODY_BYTES       (7u << 20)
+/* No new request starts at this amount of unsent output. */
+#define LIMIT_HTTP_UNSENT_BYTES     (64u << 10)
+/* From the first byte to the end of the header. */
+#define LIMIT_HTTP_HEADER_MS        10000
+/* From the first byte to the end of the body. */
+#define LIMIT_HTTP_REQUEST_MS       60000
 #define LIMIT_HTTP_IDLE_MS          120000
-#define LIMIT_HTTP_PREAUTH_REQUESTS 100 /* before the first one that is let in */
-/* Of a network thread, in long calls that are with the core. Above it only requests with
- * a small body are taken. */
+#define LIMIT_HTTP_PREAUTH_REQUESTS 100 /* Before the first authenticated request. */
+/* The bytes of large API requests that one network thread may have pending in the core.
+ * At this limit, only bodies of up to LIMIT_HTTP_SMALL_BYTES are accepted. */
 #define LIMIT_HTTP_PENDING_BYTES    (64u << 20)
 #define LIMIT_HTTP_SMALL_BYTES      (16u << 10)
 
-/* One connection of AMQP. */
-#define LIMIT_AMQP_FIRST_FRAME_BYTES 8192 /* until it is open */
+/* Limits per AMQP connection. */
+/* The frame size until the connection is open. */
+#define LIMIT_AMQP_FIRST_FRAME_BYTES 8192
 #define LIMIT_AMQP_FRAME_BYTES       65536
-#define LIMIT_AMQP_MESSAGE_BYTES     (1u << 20) /* the most that max-message-bytes can be */
-#define LIMIT_AMQP_PARTS_BYTES       (32u << 20) /* of all unfinished messages */
+/* The highest value of max-message-bytes. */
+#define LIMIT_AMQP_MESSAGE_BYTES     (1u << 20)
+/* All partially received messages together. */
+#define LIMIT_AMQP_PARTS_BYTES       (32u << 20)
 #define LIMIT_AMQP_SESSIONS          1024
 #define LIMIT_AMQP_LINKS             4096
-#define LIMIT_AMQP_CREDIT                                                              \
-    1024 /* a producer's, with its messages that have no outcome */
-#define LIMIT_AMQP_UNSENT_BYTES (128u << 10) /* then no transfer is written */
-#define LIMIT_AMQP_HEARTBEAT_MS 50           /* we send them no more often */
+#define LIMIT_AMQP_CREDIT            1024 /* A producer's credit plus its unsettled messages. */
+/* Transfers pause at this amount of unsent output. */
+#define LIMIT_AMQP_UNSENT_BYTES      (128u << 10)
+/* The shortest interval between the server's heartbeats. */
+#define LIMIT_AMQP_HEARTBEAT_MS      50
 
-/* Of the process, kept back from clients: for files, peers, the operator, health. */
+/* File descriptors that clients cannot use. They are reserved for files, peers,
+ * operators and health checks. */
 #define LIMIT_RESERVED_DESCRIPTORS 320
 
-/* All connections of a node that have not logged in; per address. */
+/* Unauthenticated connections per node and per source address. */
 #define LIMIT_PENDING_LOGINS      20000
 #define LIMIT_PENDING_PER_ADDRESS 12000
 
-/* Core. */
-/* An entry takes no more records. RLOG_TRAILING_ENTRIES such entries are kept with each
- * snapshot, so this is part of what bounds the disk. */
-#define LIMIT_BULK_MESSAGES     10000 /* looked at for one record */
+/* Limits of the core thread. */
+/* The messages that one bulk operation record scans. */
+#define LIMIT_BULK_MESSAGES     10000
+/* No more records are added to a log entry of this size. RLOG_TRAILING_ENTRIES entries
+ * are retained after each snapshot, so this limit also bounds disk usage. */
 #define LIMIT_ENTRY_CLOSE_BYTES (256u << 10)
-#define LIMIT_ENTRY_BYTES       (8u << 20) /* hard: one message is at most six MiB */
+/* A hard limit. One message needs at most 6 MiB. */
+#define LIMIT_ENTRY_BYTES       (8u << 20)
 #define LIMIT_QUEUES            10000
-#define LIMIT_SUBSCRIPTIONS     2000 /* of one topic */
-#define LIMIT_KIND_BYTES        64   /* the labels of a topic's message */
+#define LIMIT_SUBSCRIPTIONS     2000 /* Per topic. */
+#define LIMIT_KIND_BYTES        64   /* The kind label of a topic message. */
+/* The subject of a topic message. */
 #define LIMIT_PATH_BYTES        255
-#define LIMIT_KINDS_BYTES       255 /* all kinds of a filter, with their commas */
+#define LIMIT_KINDS_BYTES       255 /* All kinds in a filter, including the commas. */
 #define LIMIT_QUEUE_NAME_BYTES  120
-#define LIMIT_HOST_LABEL_BYTES  63          /* of a queue's name in a host name */
-#define LIMIT_TRANSFER_BYTES    (64u << 20) /* durability 0, at a planned hand-over */
-#define LIMIT_ID_AHEAD_MS       2000        /* ids before the last committed stamp */
+#define LIMIT_HOST_LABEL_BYTES  63 /* A queue name that is part of a host name. */
+/* The durability 0 messages that a leadership transfer forwards. */
+#define LIMIT_TRANSFER_BYTES    (64u << 20)
+/* How far the time in a message id may be ahead of the last committed timestamp. */
+#define LIMIT_ID_AHEAD_MS       2000
 
-/* Cluster (the log's own windows are in raft/internal.h). */
+/* Limits of the cluster. The Raft log's window sizes are in raft/internal.h. */
 #define LIMIT_FAILOVER_WAIT_MS                                                         \
-    10000 /* clients wait so long for a leader, and it for their node */
-#ifndef LIMIT_BODY_REF_BYTES /* the simulator has smaller ones */
+    10000 /* How long clients wait for a leader, and a leader waits for their node. */
+#ifndef LIMIT_BODY_REF_BYTES /* The simulator uses smaller values. */
 #define LIMIT_BODY_REF_BYTES                                                           \
-    128 /* a body from here on is not sent back to where it came from */
-#define LIMIT_CHANNEL_BYTES                                                            \
-    (1u << 20) /* between a node and the leader, not taken yet */
+    128 /* A body of at least this size is not replicated back to the node that supplied it. */
+#define LIMIT_CHANNEL_BYTES       (1u << 20) /* The bytes in flight on a gateway channel. */
 #define LIMIT_CHANNEL_FRAME_BYTES (128u << 10)
 #endif
-/* Of unanswered requests whose connections have ended: then a follower lets new ones wait. */
+/* The bytes of pending requests whose connections have closed. At this limit, a
+ * follower makes new connections wait. */
 #define LIMIT_ORPHANED_BYTES   (16u << 20)
 #define LIMIT_PEERS            9
 #define LIMIT_FRAME_BYTES      (LIMIT_ENTRY_BYTES + (64u << 10))
 #define LIMIT_PEER_QUEUE_BYTES (64u << 20)
-/* The simulator's logs and images are small, and so are its own ones of these. */
+/* The simulator uses smaller values, because its logs and snapshots are small. */
 #ifndef LIMIT_AE_BYTES
-#define LIMIT_AE_BYTES        (1u << 20) /* entries of one AppendEntries */
+#define LIMIT_AE_BYTES        (1u << 20) /* The entries in one AppendEntries message. */
 #define LIMIT_SNAPSHOT_CHUNK  (256u << 10)
 #define LIMIT_LOG_CACHE_BYTES (32u << 20)
 #define LIMIT_TRAILING_BYTES  (16u << 20)
 #endif
-/* Of snapshots to peers, bytes a second: a GiB takes 16 s, and the leader's core thread
- * spends about a tenth of its time on it. */
+/* The rate of snapshot transfers to peers in bytes per second. 1 GiB takes 16 s and
+ * uses about a tenth of the leader's core thread. */
 #define LIMIT_SNAPSHOT_RATE      (64u << 20)
 #define LIMIT_CONTROL_LINE_BYTES (1u << 20)
 #define LIMIT_CONTROL_CLIENTS    64
-#define LIMIT_STREAM_STUCK_MS    30000 /* a backup's reader, or a watcher, takes nothing */
+/* How long a backup or watch client may go without reading. */
+#define LIMIT_STREAM_STUCK_MS    30000
 
-/* The admin port of one node, for one access key; all keys together get LIMIT_ADMIN_SHARES
- * times as much. */
-#define LIMIT_ADMIN_REQUESTS 256 /* that are not answered yet; more are refused */
-#define LIMIT_ADMIN_RUNNING  4   /* of those; the others wait */
+/* Limits of a node's admin port per access key. The limits for all access keys together
+ * are LIMIT_ADMIN_SHARES times as high. */
+#define LIMIT_ADMIN_REQUESTS 256 /* Pending requests. Further requests are rejected. */
+#define LIMIT_ADMIN_RUNNING  4 /* Running requests. The other pending requests wait. */
 #define LIMIT_ADMIN_WATCHES  32
 #define LIMIT_ADMIN_SHARES   4
 
-/* Ops HTTP. */
+/* Limits of the metrics listener. */
 #define LIMIT_METRICS_CONNECTIONS  64
 #define LIMIT_METRICS_HEADER_BYTES 8192
-#define LIMIT_METRICS_BODY_BYTES   1024 /* of a request: none is wanted */
+#define LIMIT_METRICS_BODY_BYTES   1024 /* A request body. No endpoint uses it. */
 #define LIMIT_METRICS_IDLE_SECS    5
-#define LIMIT_METRICS_LIFE_MS      10000 /* of a connection in all */
-#define LIMIT_METRICS_CORE_MS      1000  /* for a snapshot of the core thread */
-#define LIMIT_CORE_SILENT_MS       10000 /* without a turn: the core counts as stuck */
+#define LIMIT_METRICS_LIFE_MS      10000 /* The total lifetime of a connection. */
+/* How long to wait for the core thread's metrics snapshot. */
+#define LIMIT_METRICS_CORE_MS      1000
+/* The core thread counts as stuck after this time without an iteration. */
+#define LIMIT_CORE_SILENT_MS       10000
 
 #endif

@@ -1,7 +1,7 @@
-/* List: an intrusive doubly linked list with a sentinel.
+/* An intrusive doubly linked list with a sentinel.
  *
- * The node lives inside the object; CONTAINER_OF gets the object back. A node that is
- * in no list has next == NULL, so list_is_linked() can be asserted. */
+ * The node is embedded in its object, and CONTAINER_OF returns the object. A node that
+ * is not in a list has next == NULL. */
 #ifndef HF_BASE_LIST_H
 #define HF_BASE_LIST_H
 
@@ -17,35 +17,39 @@ struct list_node {
 };
 
 struct list {
-    struct list_node head; /* the sentinel */
+    struct list_node head; /* The sentinel. */
 };
 
 #define LIST_FOREACH(node, list)                                                       \
     for (struct list_node *node = (list)->head.next; node != &(list)->head;            \
          node = node->next)
-/* The node may be removed in the body. */
+/* Iterates like LIST_FOREACH, but allows the body to remove the current node. */
 #define LIST_FOREACH_SAFE(node, list)                                                  \
     for (struct list_node *node = (list)->head.next, *node##_next = node->next;        \
          node != &(list)->head; node = node##_next, node##_next = node->next)
 
+/* Initializes an empty list. */
 static inline void
 list_init(struct list *l)
 {
     l->head.next = l->head.prev = &l->head;
 }
 
+/* Returns true if the list has no nodes. */
 static inline bool
 list_is_empty(const struct list *l)
 {
     return l->head.next == &l->head;
 }
 
+/* Returns true if n is in a list. */
 static inline bool
 list_is_linked(const struct list_node *n)
 {
     return n->next != NULL;
 }
 
+/* Inserts n in front of the node `before`. */
 static inline void
 list_insert_before(struct list_node *before, struct list_node *n)
 {
@@ -55,18 +59,21 @@ list_insert_before(struct list_node *before, struct list_node *n)
     before->prev = n;
 }
 
+/* Appends n to the list. */
 static inline void
 list_push_back(struct list *l, struct list_node *n)
 {
     list_insert_before(&l->head, n);
 }
 
+/* Prepends n to the list. */
 static inline void
 list_push_front(struct list *l, struct list_node *n)
 {
     list_insert_before(l->head.next, n);
 }
 
+/* Removes n, which must be in a list. */
 static inline void
 list_remove(struct list_node *n)
 {
@@ -75,13 +82,14 @@ list_remove(struct list_node *n)
     n->next = n->prev = NULL;
 }
 
-/* The first node, or NULL. */
+/* Returns the first node, or NULL. */
 static inline struct list_node *
 list_first(const struct list *l)
 {
     return list_is_empty(l) ? NULL : l->head.next;
 }
 
+/* Removes and returns the first node, or returns NULL. */
 static inline struct list_node *
 list_pop_front(struct list *l)
 {

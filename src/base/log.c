@@ -1,13 +1,13 @@
-/* Log: one line an event to one file descriptor.
+/* Writes log lines to one file descriptor.
  *
- * Not buffered, not rotated, no second target: systemd's journal, or whoever holds the
- * other end, does that. A line that cannot be written is lost: there is nobody to tell.
+ * There is no buffering or rotation, which is left to systemd or another reader of the
+ * descriptor. A line that cannot be written is lost.
  *
- * The settings are the one mutable state of the process outside struct node. They are
- * atomics and not exported: every thread logs, and HUP changes the level under way.
+ * The log settings are process-wide. They are atomics, because every thread logs and
+ * SIGHUP can change the log level.
  *
- * Invariants: a line is at most LINE_MAX_BYTES with its newline, has no other control
- * character, and is well formed, whatever the caller's format brought in. */
+ * Invariant: regardless of the caller's input, a line is well formed, has at most
+ * LINE_MAX_BYTES including its newline, and contains no other control character. */
 #include "base/log.h"
 
 #include "base/bytes.h"
@@ -24,12 +24,12 @@
 #include <unistd.h>
 
 #define LINE_MAX_BYTES   4096
-#define RAW_MAX_BYTES    (LINE_MAX_BYTES - 256) /* fields as they were formatted */
-#define TAIL             ",\"cut\":\"true\"}\n"
+#define RAW_MAX_BYTES    (LINE_MAX_BYTES - 256) /* The caller's formatted fields. */
+#define TAIL             ",\"truncated\":\"true\"}\n"
 #define QUOTES           8
 #define QUOTE_BYTES      512
-#define CUT_MARK         "..."
-#define CUT_MARK_BYTES   3
+#define ELLIPSIS         "..."
+#define ELLIPSIS_BYTES   3
 #define ESCAPE_MAX_BYTES 6
 
 static struct {
@@ -122,7 +122,7 @@ static struct {
     struct log_limit of;
 } limit = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
-/* What is formatted here is short and well formed. */
+/* Appends formatted text without escaping. The text must be short and well formed. */
 static void PRINTF_LIKE(2, 3) append(struct log_line *l, const char *format, ...)
 {
     va_list args;
@@ -152,7 +152,8 @@ append_header(struct log_line *l, enum log_level level, const char *event)
     append(l, is_json ? ",\"event\":\"%s\"" : " event=%s", event);
 }
 
-/* Fields as snprintf() left them in raw. suppressed is a field if it is not 0. */
+/* Writes one line. raw and length are the output and result of vsnprintf(). The
+ * suppressed field is omitted if it is 0. */
 static void
 write_line(enum log_level level,
            const char *event,
@@ -222,7 +223,8 @@ must_escape(unsigned char c)
     return c < 0x20 || c == 0x7f || c == '"' || c == '\\';
 }
 
-/* Plain words stay as they are; all else is quoted. */
+/* Returns true if s is empty or has a character that a bare logfmt value cannot
+ * contain. */
 static bool
 needs_quotes(struct slice s)
 {
@@ -233,8 +235,8 @@ needs_quotes(struct slice s)
     return needs;
 }
 
-/* The character at p as it goes between quotes: its size in the text into *ret_taken,
- * its size in out returned. What is not UTF-8 is shown as the replacement character. */
+/* Escapes the first character of s into out and returns the output size. Stores the
+ * input size in ret_taken. Invalid UTF-8 becomes U+FFFD. */
 static size_t
 quote_character(struct slice s, char out[ESCAPE_MAX_BYTES + 1], size_t *ret_taken)
 {
@@ -258,20 +260,21 @@ quote_character(struct slice s, char out[ESCAPE_MAX_BYTES + 1], size_t *ret_take
     return (size_t)snprintf(out, ESCAPE_MAX_BYTES + 1, "\\ufffd");
 }
 
-/* Quoted into out; what does not fit is cut between characters. */
+/* Quotes s into out. Text that does not fit is truncated at a character boundary. */
 static void
 quote(struct slice s, char out[QUOTE_BYTES])
 {
-    const size_t room = QUOTE_BYTES - CUT_MARK_BYTES - 2; /* last quote and NUL */
+    /* The closing quote and the NUL. */
+    const size_t capacity = QUOTE_BYTES - ELLIPSIS_BYTES - 2;
     size_t size = 0;
     out[size++] = '"';
     while (s.size > 0) {
         char chunk[ESCAPE_MAX_BYTES + 1];
         size_t taken;
         size_t chunk_size = quote_character(s, chunk, &taken);
-        if (size + chunk_size > room) {
-            memcpy(out + size, CUT_MARK, CUT_MARK_BYTES);
-            size += CUT_MARK_BYTES;
+        if (size + chunk_size > capacity) {
+            memcpy(out + size, ELLIPSIS, ELLIPSIS_BYTES);
+            size += ELLIPSIS_BYTES;
             break;
         }
         memcpy(out + size, chunk, chunk_size);
@@ -286,8 +289,8 @@ const char *
 log_quote(const char *text)
 {
     static _Thread_local char buffers[QUOTES][QUOTE_BYTES];
-    static _Thread_local unsigned turn;
-    char *out = buffers[turn++ % QUOTES];
+    static _Thread_local unsigned next_buffer;
+    char *out = buffers[next_buffer++ % QUOTES];
     struct slice s = slice_of(text, strnlen(text, 2 * QUOTE_BYTES));
     if (s.size < QUOTE_BYTES && !needs_quotes(s)) {
         memcpy(out, text, s.size);

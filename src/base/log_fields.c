@@ -1,6 +1,5 @@
-/* Log fields: one pass: a key up to '=', then a value: quoted with \" \\ \uXXXX
- * inside (which is how JSON writes it, so it goes over as it is), or bare up to the
- * next blank. */
+/* Parses log fields in one pass. A key ends at '='. A bare value ends at the next
+ * space. A quoted value uses JSON escapes, so it is copied unchanged. */
 #include "base/log_fields.h"
 
 #include "base/text.h"
@@ -8,19 +7,20 @@
 #include <stdio.h>
 #include <string.h>
 
-#define NUMBER_DIGITS_MAX 15 /* what every reader of JSON keeps exactly */
+/* Every JSON parser represents this many digits exactly. */
+#define NUMBER_DIGITS_MAX 15
 #define REPLACEMENT       "\\ufffd"
-#define CUT_MARK          "..."
+#define ELLIPSIS          "..."
 
 struct field {
     struct slice key;
     struct slice value;
     bool is_quoted;
-    bool is_truncated; /* the value has no end */
+    bool is_truncated; /* True if the end of the value is missing. */
 };
 
 static bool
-is_blank(uint8_t c)
+is_space(uint8_t c)
 {
     return c <= ' ' || c == 0x7f;
 }
@@ -42,7 +42,7 @@ put_text(struct log_line *l, const char *text)
     put(l, text, strlen(text));
 }
 
-/* The size of the escape sequence that s begins with; 0: it is none. */
+/* Returns the size of the escape sequence at the start of s, or 0 if there is none. */
 static size_t
 escape_size(struct slice s)
 {
@@ -67,7 +67,8 @@ utf8_size(struct slice s)
     return 0;
 }
 
-/* The character that s begins with, as it stands between quotes; its size. */
+/* Appends the first character of s, escaped for a quoted value. Returns its size in
+ * s. */
 static size_t
 put_character(struct log_line *l, struct slice s, bool is_escaped)
 {
@@ -100,15 +101,15 @@ put_quoted(struct log_line *l, struct slice s, bool is_escaped, bool is_truncate
         size_t size = put_character(l, s, is_escaped);
         s = slice_of(s.data + size, s.size - size);
     }
-    put_text(l, is_truncated ? CUT_MARK "\"" : "\"");
+    put_text(l, is_truncated ? ELLIPSIS "\"" : "\"");
 }
 
-/* As logfmt has it without quotes. */
+/* Returns true if logfmt allows s without quotes. */
 static bool
 is_word(struct slice s)
 {
     for (size_t i = 0; i < s.size; i++)
-        if (is_blank(s.data[i]) || s.data[i] >= 0x80 || strchr("\"\\=", s.data[i]))
+        if (is_space(s.data[i]) || s.data[i] >= 0x80 || strchr("\"\\=", s.data[i]))
             return false;
     return s.size > 0;
 }
@@ -137,12 +138,12 @@ put_key(struct log_line *l, struct slice key)
             put_text(l, "_");
 }
 
-/* Whole, or not at all. is_escaped: the value was read from between quotes. */
+/* Appends a field completely, or omits it if it does not fit. */
 static void
 put_field(struct log_line *l, const struct field *f)
 {
     size_t before = l->size;
-    bool was_cut = l->is_truncated;
+    bool was_truncated = l->is_truncated;
     bool is_plain = !f->is_quoted && !f->is_truncated;
     l->is_truncated = false;
     put_text(l, l->format == LOG_JSON ? ",\"" : " ");
@@ -154,12 +155,12 @@ put_field(struct log_line *l, const struct field *f)
         put_quoted(l, f->value, f->is_quoted, f->is_truncated);
     if (l->is_truncated)
         l->size = before;
-    l->is_truncated = l->is_truncated || was_cut;
+    l->is_truncated = l->is_truncated || was_truncated;
 }
 
-/* Up to the closing quote, which is taken too. */
+/* Consumes a quoted value and its closing quote, and returns the value. */
 static struct slice
-take_quoted(struct slice *rest, bool *ret_is_cut)
+parse_quoted(struct slice *rest, bool *ret_is_truncated)
 {
     size_t i = 0;
     while (i < rest->size && rest->data[i] != '"') {
@@ -167,14 +168,14 @@ take_quoted(struct slice *rest, bool *ret_is_cut)
         i += size > 0 ? size : 1;
     }
     struct slice value = slice_of(rest->data, i);
-    *ret_is_cut = i == rest->size;
+    *ret_is_truncated = i == rest->size;
     i += i < rest->size;
     *rest = slice_of(rest->data + i, rest->size - i);
     return value;
 }
 
 static struct slice
-take_until(struct slice *rest, bool (*is_end)(uint8_t c))
+parse_until(struct slice *rest, bool (*is_end)(uint8_t c))
 {
     size_t i = 0;
     while (i < rest->size && !is_end(rest->data[i]))
@@ -187,7 +188,7 @@ take_until(struct slice *rest, bool (*is_end)(uint8_t c))
 static bool
 ends_key(uint8_t c)
 {
-    return is_blank(c) || c == '=';
+    return is_space(c) || c == '=';
 }
 
 static void
@@ -201,19 +202,19 @@ log_fields_put(struct log_line *l, struct slice raw, bool is_truncated)
 {
     while (raw.size > 0) {
         struct field f = {.key = {NULL, 0}};
-        if (is_blank(raw.data[0])) {
+        if (is_space(raw.data[0])) {
             skip(&raw, 1);
             continue;
         }
-        f.key = take_until(&raw, ends_key);
+        f.key = parse_until(&raw, ends_key);
         if (raw.size > 0 && raw.data[0] == '=') {
             skip(&raw, 1);
             f.is_quoted = raw.size > 0 && raw.data[0] == '"';
             if (f.is_quoted) {
                 skip(&raw, 1);
-                f.value = take_quoted(&raw, &f.is_truncated);
+                f.value = parse_quoted(&raw, &f.is_truncated);
             } else {
-                f.value = take_until(&raw, is_blank);
+                f.value = parse_until(&raw, is_space);
             }
         }
         f.is_truncated = f.is_truncated || (is_truncated && raw.size == 0);

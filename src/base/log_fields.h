@@ -1,9 +1,9 @@
-/* Log fields: what a caller of log_event() formatted, `key=value key="a \"value\""`,
- * taken apart and written whole as logfmt or JSON.
+/* Parses the fields that a caller of log_event() formatted, such as `key=value key="a
+ * \"value\""`, and writes them as logfmt or JSON.
  *
- * Whatever comes in, what goes out is well formed: a value that was cut is closed, a
- * control character is escaped or ends a value, what is not UTF-8 is replaced, a field
- * that does not fit is left out as a whole. Pure. */
+ * The output is well formed for any input. A truncated value gets a closing quote, a
+ * control character is escaped or ends the value, and invalid UTF-8 is replaced. A
+ * field that does not fit is omitted entirely. The module is deterministic. */
 #ifndef HF_BASE_LOG_FIELDS_H
 #define HF_BASE_LOG_FIELDS_H
 
@@ -14,20 +14,20 @@ enum log_format {
     LOG_JSON,
 };
 
-/* A line under way in the caller's memory; no NUL is written. */
+/* A log line that is being built in the caller's buffer. It is not NUL-terminated. */
 struct log_line {
     char *text;
     size_t size;
-    size_t capacity; /* of text */
+    size_t capacity; /* The size of the buffer. */
     enum log_format format;
-    bool is_truncated; /* something was left out */
+    bool is_truncated; /* True if any input was omitted. */
 };
 
-/* All fields of raw, in order, each after a blank (logfmt) or a comma (JSON). A key
- * that the head of a line has (ts, level, node, event) gets a "_" after it. is_cut:
- * raw itself was cut, perhaps inside a value; the last one is marked with "...". */
+/* Appends all fields in raw, each preceded by a space (logfmt) or a comma (JSON). The
+ * reserved keys ts, level, node and event get the suffix "_". If is_truncated is true,
+ * raw is incomplete and its last value is marked with "...". */
 void log_fields_put(struct log_line *l, struct slice raw, bool is_truncated);
-/* One field whose value is text as it is, not yet escaped. */
+/* Appends one field and escapes its value. */
 void log_field_put(struct log_line *l, const char *key, const char *text);
 
 #endif

@@ -1,10 +1,10 @@
-/* Log limit: events and lines are known by their hashes, in a table of fixed size. */
+/* Tracks events and lines by their hashes in a table of fixed size. */
 #include "base/log_limit.h"
 
 #include <stddef.h>
 
-/* FNV-1a: only tells lines apart; whoever finds a collision mutes his own line. Never
- * 0. */
+/* Returns the FNV-1a hash of text, which is never 0. A deliberate collision only
+ * suppresses the attacker's own line. */
 static uint64_t
 hash_text(const char *text)
 {
@@ -14,7 +14,8 @@ hash_text(const char *text)
     return hash | 1;
 }
 
-/* When all places are taken, the last one is shared. */
+/* Returns the slot of an event. If the table is full, further events share the last
+ * slot. */
 static struct log_limit_event *
 find_event(struct log_limit *l, uint64_t event)
 {

@@ -1,12 +1,11 @@
-/* Mailbox: a stack of mail that many threads push and one thread empties.
+/* Implements the mailbox as a stack that many threads push to and one thread empties.
  *
- * Not a queue with single pops: taking all at once is what makes it safe without
- * hazard pointers or counters. The push compares only the top pointer; that a mail with
- * the same address may have left and come back between the load and the swap (ABA) does
- * no harm, because the new chain is linked to that very address, which is again the
- * top.
+ * The receiver always removes all items, so no hazard pointers or counters are needed.
+ * The ABA problem is harmless. If the top item is removed and its address is reused
+ * between a sender's load and swap, the sender links its list to that address, which is
+ * the top again.
  *
- * Invariant: from the top down mail is newest to oldest, also inside one chain. */
+ * Invariant: the items are ordered from newest to oldest, starting at the top. */
 #include "base/mailbox.h"
 
 #include <assert.h>
@@ -22,7 +21,7 @@ mail_list_add(struct mail_list *list, struct mail *mail)
     list->last = mail;
 }
 
-/* Turns the direction of a list; returns its new first. */
+/* Reverses a list and returns its new first item. */
 static struct mail *
 reverse(struct mail *first)
 {
@@ -62,8 +61,8 @@ mailbox_put(struct mailbox *box, struct mail_list *list)
 struct mail *
 mailbox_take(struct mailbox *box)
 {
-    /* A look first: an exchange would take the cache line from the senders each time.
-     */
+    /* Load first, because an exchange would always take the cache line from the
+     * senders. */
     if (atomic_load_explicit(&box->top, memory_order_relaxed) == NULL)
         return NULL;
     return reverse(atomic_exchange_explicit(&box->top, NULL, memory_order_acquire));

@@ -1,10 +1,11 @@
-/* Mailbox: many threads put, one thread takes, without a lock.
+/* A lock-free queue with many senders and one receiver.
  *
- * A stack by compare-and-swap that the taker empties in one exchange and reverses, so
- * mail comes out in the order each sender put it. A sender chains what one turn of its
- * loop made and puts the chain at once. The mailbox does not wake anybody: put tells
- * whether the box was empty, and the sender then rings the taker's bell (eventfd,
- * uv_async) once. */
+ * The mailbox is a compare-and-swap stack that the receiver empties with one exchange
+ * and then reverses. This preserves the order of each sender's items. A sender collects
+ * the items of one event loop iteration in a list and posts them together.
+ *
+ * The mailbox does not wake the receiver. If mailbox_put() returns true, the sender
+ * must do so, for example with an eventfd or uv_async. */
 #ifndef HF_BASE_MAILBOX_H
 #define HF_BASE_MAILBOX_H
 
@@ -16,7 +17,7 @@ struct mail {
     struct mail *next;
 };
 
-/* A sender's own chain, first put first. All zero is empty. */
+/* A sender's private list of items, oldest first. A zeroed struct is an empty list. */
 struct mail_list {
     struct mail *first;
     struct mail *last;
@@ -26,13 +27,17 @@ struct mailbox {
     _Atomic(struct mail *) top;
 };
 
-void mail_list_add(struct mail_list *list, struct mail *mail); /* sender's thread */
+/* Appends an item to the sender's list. */
+void mail_list_add(struct mail_list *list, struct mail *mail);
 
+/* Initializes an empty mailbox. */
 void mailbox_init(struct mailbox *box);
-/* Puts the whole chain and leaves it empty. True: the box was empty, ring the bell.
- * Any thread. An empty chain does nothing and returns false. */
+/* Moves all items from list to the mailbox. Returns true if the mailbox was empty, in
+ * which case the caller must wake the receiver. Returns false if list is empty. Any
+ * thread. */
 bool mailbox_put(struct mailbox *box, struct mail_list *list);
-/* All mail, oldest first, linked by next; NULL when there is none. Taker's thread. */
+/* Removes all items and returns them oldest first, linked by next. Returns NULL if
+ * there are none. Receiver's thread only. */
 struct mail *mailbox_take(struct mailbox *box);
 
 #endif

@@ -1,15 +1,14 @@
-/* Map: chained buckets, a power of two of them, one node a bucket when full.
+/* Implements the map with chained buckets. The number of buckets is a power of two, and
+ * the maximum load factor is 1. The map never shrinks.
  *
- * Not an ordered map and not a cache: it never shrinks and drops nothing. Nodes belong
- * to the caller; only the bucket arrays are the map's.
+ * To grow, the map allocates an array of twice the size, which is cheap because the
+ * system supplies zero pages. Each insert then moves MOVE_STEP old buckets. The next
+ * doubling needs as many inserts as there are old buckets, so the move always finishes
+ * first.
  *
- * Growing: a second array of twice the size is made (zero pages from the system, so a
- * large one costs little), and each insert then moves MOVE_STEP old buckets into it. A
- * doubling needs as many inserts as there are old buckets, so moving always ends first.
- *
- * Invariants: while old is set, a hash whose old bucket is at or above moved lives in
- * old, any other in buckets: every hash has exactly one place, and a search looks at
- * one chain. Buckets below any are empty. */
+ * Invariants: while `old` is set, a hash is in `old` if its old bucket index is at
+ * least `moved`, and in `buckets` otherwise. A lookup therefore searches only one list.
+ * All buckets below `any` are empty. */
 #include "base/map.h"
 
 #include "base/bytes.h"
@@ -21,11 +20,12 @@
 #define BUCKETS_FIRST 16
 #define MOVE_STEP     4
 
-/* The one process-wide variable of this folder beside the log: set before threads are
- * started, read only after that. The first value serves tests. */
+/* The hash key. It is set before threads start and is read-only afterwards. Tests use
+ * the initial value. */
 static uint64_t seed[2] = {0x0706050403020100u, 0x0f0e0d0c0b0a0908u};
 
-/* SipHash-1-3 (Aumasson and Bernstein, 2012): one round a word, three to finish. */
+/* The state of SipHash-1-3 (Aumasson and Bernstein, 2012), which has one round per word
+ * and three final rounds. */
 struct sip {
     uint64_t v0;
     uint64_t v1;
@@ -69,7 +69,8 @@ sip_word(struct sip *s, uint64_t word)
     s->v0 ^= word;
 }
 
-/* last: the bytes after the last whole word, and the size in the top byte. */
+/* Finishes the hash. last contains the remaining input bytes, with the input size in
+ * its top byte. */
 static inline uint64_t
 sip_end(struct sip *s, uint64_t last)
 {
@@ -93,7 +94,7 @@ map_hash(const void *data, size_t size)
 {
     const uint8_t *p = data;
     struct sip s = sip_begin();
-    if (size == 16) { /* ids, by far the most: no loops */
+    if (size == 16) { /* A fast path for ids, the most common keys. */
         sip_word(&s, get_u64(p));
         sip_word(&s, get_u64(p + 8));
         return sip_end(&s, (uint64_t)16 << 56);
@@ -128,9 +129,9 @@ map_fini(struct map *m)
     map_init(m);
 }
 
-/* The one chain in which hash can be. */
+/* Returns the bucket for hash. */
 static inline struct map_node **
-chain_of(const struct map *m, uint64_t hash)
+bucket_of(const struct map *m, uint64_t hash)
 {
     if (m->old != NULL && (hash & m->old_mask) >= m->moved)
         return &m->old[hash & m->old_mask];
@@ -173,7 +174,7 @@ keep_growing(struct map *m)
             break;
         }
     }
-    m->any = 0; /* what came over may be in any of the new buckets */
+    m->any = 0; /* The moved nodes may be in any new bucket. */
 }
 
 void
@@ -184,14 +185,15 @@ map_insert(struct map *m, struct map_node *node, uint64_t hash)
     else if (m->buckets == NULL || m->count > m->mask)
         start_growing(m);
     node->hash = hash;
-    struct map_node **list = chain_of(m, hash);
+    struct map_node **list = bucket_of(m, hash);
     push(list, node);
     if ((hash & m->mask) < m->any)
         m->any = hash & m->mask;
     m->count++;
 }
 
-/* All nodes of one array into the map's present one. */
+/* Moves all nodes from an old bucket array to the current array, and frees the old
+ * array. */
 static void
 move_all(struct map *m, struct map_node **from, size_t size)
 {
@@ -229,9 +231,9 @@ void
 map_remove(struct map *m, struct map_node *node)
 {
     assert(m->count > 0);
-    struct map_node **link = chain_of(m, node->hash);
+    struct map_node **link = bucket_of(m, node->hash);
     while (*link != node) {
-        assert(*link != NULL); /* the node is in this map */
+        assert(*link != NULL); /* The node must be in this map. */
         link = &(*link)->next;
     }
     *link = node->next;
@@ -244,7 +246,7 @@ map_find(const struct map *m, uint64_t hash, const void *key, map_match_cb *cb)
 {
     if (m->count == 0)
         return NULL;
-    for (struct map_node *n = *chain_of(m, hash); n != NULL; n = n->next)
+    for (struct map_node *n = *bucket_of(m, hash); n != NULL; n = n->next)
         if (n->hash == hash && cb(key, n))
             return n;
     return NULL;
@@ -258,8 +260,8 @@ map_any(struct map *m)
     for (; m->any <= m->mask; m->any++)
         if (m->buckets[m->any] != NULL)
             return m->buckets[m->any];
-    /* What is left has not been moved. A growth that stands still with a big old array
-     * is finished here, once, so that the next call need not search it again. */
+    /* All remaining nodes are in the old array. Finish the move now, so that later
+     * calls do not have to search that array. */
     assert(m->old != NULL);
     while (m->old != NULL)
         keep_growing(m);

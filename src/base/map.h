@@ -1,7 +1,8 @@
-/* Map: an intrusive hash map with incremental growth.
+/* An intrusive hash map that grows incrementally.
  *
- * The caller hashes (map_hash) and compares. Growing moves a few buckets at each
- * insert, so that no single insert stalls with a million nodes inside. One thread. */
+ * The caller computes the hashes (map_hash()) and compares the keys. While the map
+ * grows, each insert moves a few buckets, so no insert stalls even with a million
+ * nodes. Not thread-safe. */
 #ifndef HF_BASE_MAP_H
 #define HF_BASE_MAP_H
 
@@ -15,34 +16,46 @@ struct map_node {
 };
 
 struct map {
-    struct map_node **buckets; /* NULL until the first insert */
-    struct map_node **old;     /* being moved from, or NULL */
+    struct map_node **buckets; /* NULL until the first insert. */
+    struct map_node **old;     /* The previous buckets while the map grows, or NULL. */
     size_t mask;
     size_t old_mask;
-    size_t moved; /* old buckets moved so far */
+    size_t moved; /* The number of old buckets that have been moved. */
     size_t count;
-    size_t any; /* no bucket below this one has a node */
+    size_t any; /* All buckets below this index are empty. */
 };
 
-/* True when node is the one looked for. */
+/* Returns true if node has the given key. */
 typedef bool map_match_cb(const void *key, const struct map_node *node);
 
-/* Keyed once per process against chosen keys (SipHash-1-3 or better); map_seed() sets
- * the key (tests and the simulation use a fixed one). */
+/* Sets the process-wide hash key, which protects against hash flooding. Call it before
+ * starting threads. Tests and the simulator use a fixed key. */
 void map_seed(uint64_t k0, uint64_t k1);
+
+/* Returns the SipHash-1-3 of size bytes. */
 uint64_t map_hash(const void *data, size_t size);
+
+/* Returns the SipHash-1-3 of an integer. */
 uint64_t map_hash_u64(uint64_t value);
 
+/* Initializes an empty map. */
 void map_init(struct map *m);
-void map_fini(struct map *m); /* frees the buckets, not the nodes */
+void map_fini(struct map *m); /* Frees the buckets. The caller owns the nodes. */
+
+/* Inserts a node without checking for duplicates. Aborts if memory runs out. */
 void map_insert(struct map *m, struct map_node *node, uint64_t hash);
-/* Room for count nodes before it grows again; all at once, so for loading only. */
+/* Grows the map to fit count nodes. This rehashes all nodes at once, so use it only
+ * while loading. */
 void map_reserve(struct map *m, size_t count);
+
+/* Removes a node, which must be in the map. */
 void map_remove(struct map *m, struct map_node *node);
+
+/* Returns a node with this hash for which cb returns true, or NULL. */
 struct map_node *
 map_find(const struct map *m, uint64_t hash, const void *key, map_match_cb *cb);
-/* Any node, or NULL: for taking a map apart (map_any, map_remove, again), which costs
- * O(1) a node and O(buckets) in all. */
+/* Returns an arbitrary node, or NULL if the map is empty. Emptying a map with map_any()
+ * and map_remove() costs O(nodes + buckets) in total. */
 struct map_node *map_any(struct map *m);
 
 #endif

@@ -1,11 +1,7 @@
-/* Memory: malloc with a policy.
+/* Wraps the C library's allocator with the failure policies of mem.h.
  *
- * Not an allocator of its own: the C library's is used as it is. What is added is who
- * pays for a failure (the process or the caller) and the hook of the failure sweeps.
- *
- * Invariant: the hook counts mem_try_* calls of its own thread only, so a sweep in one
- * test thread never makes another thread's allocation fail, and mem_alloc() never fails
- * because of it: code that may not fail cannot be swept. */
+ * Invariant: the failure hook counts only the mem_try_*() calls of its own thread. It
+ * never affects another thread or mem_alloc(). */
 #include "base/mem.h"
 
 #include "base/log.h"
@@ -18,23 +14,27 @@
 #include <unistd.h>
 
 #define LARGE_PAGE_BYTES (2u << 20)
-/* The heap grows by, while loading. Of addresses only; but what is used of a step
- * before it is asked for in large pages, a large page or two, comes in small ones. */
+/* The heap growth step while loading. It reserves only address space. The first few
+ * MiB of a step may be touched before huge pages are requested, and then use small
+ * pages. */
 #define LOAD_STEP_BYTES  (256 << 20)
 #define STEP_BYTES       (128 << 10)
-#define KEEP_BYTES       (64 << 20) /* free at the heap's end before it is given back */
-#define OWN_MAP_BYTES    (32 << 20) /* larger ones are mapped apart: the most there is */
+/* Free memory that is retained at the end of the heap. */
+#define KEEP_BYTES       (64 << 20)
+/* Larger allocations use mmap. This is glibc's maximum threshold. */
+#define OWN_MAP_BYTES    (32 << 20)
 
-/* Of loading: the main thread's alone. */
-static _Thread_local uintptr_t
-    heap_seen; /* its end when looked at last; 0: not loading */
+/* The heap's end at the last mem_load_step(), or 0 if no load is in progress. Main
+ * thread only. */
+static _Thread_local uintptr_t heap_seen;
 
-static _Thread_local uint64_t try_count; /* since the last mem_fail_at() */
-static _Thread_local uint64_t fail_at;   /* 0: never */
+/* The mem_try_*() calls since mem_fail_at(). */
+static _Thread_local uint64_t try_count;
+static _Thread_local uint64_t fail_at; /* The call that fails, or 0 for none. */
 
 static void __attribute__((noreturn, cold)) die(size_t size_bytes)
 {
-    /* This needs no memory itself. */
+    /* Logging does not allocate. */
     log_event(LOG_ERROR, "memory.exhausted", "bytes=%zu consequence=aborting",
               size_bytes);
     abort();
@@ -47,17 +47,18 @@ must_fail(void)
     return fail_at != 0 && try_count == fail_at;
 }
 
-/* malloc(0) may give NULL, which would read as a failure. */
+/* Avoids malloc(0), which may return NULL. */
 static size_t
-at_min_one(size_t size_bytes)
+nonzero_size(size_t size_bytes)
 {
     return size_bytes == 0 ? 1 : size_bytes;
 }
 
-/* Where there is no room for a large step (RLIMIT_DATA, strict overcommit) there may be
- * for what is asked for: true, try again. */
+/* Ends a bulk load after an allocation has failed, and returns true if the caller
+ * should retry. With RLIMIT_DATA or strict overcommit, the allocation may fit although
+ * a large step does not. */
 static bool
-gives_up_steps(void)
+abandon_bulk_load(void)
 {
     if (heap_seen == 0)
         return false;
@@ -68,26 +69,26 @@ gives_up_steps(void)
 static void *
 allocate(size_t size_bytes)
 {
-    size_t size = at_min_one(size_bytes);
+    size_t size = nonzero_size(size_bytes);
     void *p = malloc(size);
-    return p == NULL && gives_up_steps() ? malloc(size) : p;
+    return p == NULL && abandon_bulk_load() ? malloc(size) : p;
 }
 
 static void *
 allocate_zeros(size_t count, size_t size_bytes)
 {
-    size_t n = at_min_one(count);
-    size_t size = at_min_one(size_bytes);
+    size_t n = nonzero_size(count);
+    size_t size = nonzero_size(size_bytes);
     void *p = calloc(n, size);
-    return p == NULL && gives_up_steps() ? calloc(n, size) : p;
+    return p == NULL && abandon_bulk_load() ? calloc(n, size) : p;
 }
 
 static void *
 reallocate(void *old, size_t size_bytes)
 {
-    size_t size = at_min_one(size_bytes);
+    size_t size = nonzero_size(size_bytes);
     void *p = realloc(old, size);
-    return p == NULL && gives_up_steps() ? realloc(old, size) : p;
+    return p == NULL && abandon_bulk_load() ? realloc(old, size) : p;
 }
 
 void *
@@ -181,8 +182,8 @@ mem_load_step(void)
     heap_seen = to > heap_seen ? to : heap_seen;
 }
 
-/* Of what is allocated from the heap alone, so that it can be asked for in large pages;
- * a state of a million messages keeps what it had once. */
+/* Raises the mmap threshold so that allocations come from the heap, where they can use
+ * huge pages. Raises the trim threshold so that the heap retains freed memory. */
 void
 mem_load_begin(void)
 {
@@ -190,7 +191,8 @@ mem_load_begin(void)
     (void)mallopt(M_TRIM_THRESHOLD, KEEP_BYTES);
     (void)mallopt(M_TOP_PAD, LOAD_STEP_BYTES);
     heap_seen = (uintptr_t)sbrk(0);
-    /* More than an idle heap has left: it grows now, while nothing of it was used. */
+    /* Allocate more than an idle heap has free. The heap then grows before any of the
+     * new step is touched. */
     void *volatile more = mem_alloc(2 * STEP_BYTES);
     mem_free(more);
     mem_load_step();

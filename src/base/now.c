@@ -1,4 +1,4 @@
-/* Now: CLOCK_MONOTONIC. */
+/* Reads CLOCK_MONOTONIC. */
 #include "base/now.h"
 
 #include <time.h>

@@ -1,10 +1,10 @@
-/* Now: the clock that only goes forward. What the wall says is another question. */
+/* The monotonic clock. */
 #ifndef HF_BASE_NOW_H
 #define HF_BASE_NOW_H
 
 #include <stdint.h>
 
-/* Monotonic ms. Any thread. */
+/* Returns the monotonic time in milliseconds. Any thread. */
 uint64_t now_monotonic_ms(void);
 
 #endif

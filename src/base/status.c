@@ -1,7 +1,4 @@
-/* Status codes: their names.
- *
- * Not messages for clients: those are the manual's codes, made in src/broker and
- * src/protocol. The names go into logs and test output only. */
+/* The names of the status codes, for logs and test output. */
 #include "base/status.h"
 
 const char *
@@ -19,7 +16,7 @@ status_name(enum status status)
     case ST_RANGE:
         return "out of range";
     case ST_EXISTS:
-        return "exists already";
+        return "already exists";
     case ST_NOTFOUND:
         return "not found";
     case ST_NOTLEADER:

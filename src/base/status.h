@@ -1,8 +1,8 @@
-/* Status codes: the one vocabulary of failure inside Holdfast.
+/* The status codes of internal functions.
  *
- * A function that can fail returns enum status and leaves its outputs untouched on
- * failure. What a client sees (the manual's codes) is decided in src/broker and
- * src/protocol, never here. */
+ * A function that can fail returns enum status and leaves its outputs unchanged on
+ * failure. The error codes that clients see are separate, and are chosen in src/broker
+ * and src/protocol. */
 #ifndef HF_BASE_STATUS_H
 #define HF_BASE_STATUS_H
 
@@ -11,24 +11,26 @@
 
 enum status {
     ST_OK = 0,
-    ST_AGAIN,     /* not now: would block, busy, queue full for the moment */
-    ST_NOMEM,     /* an allocation failed; nothing changed */
-    ST_INVALID,   /* what came in is malformed */
-    ST_RANGE,     /* well formed, but outside a limit */
-    ST_EXISTS,    /* it is there already */
-    ST_NOTFOUND,  /* it is not there */
-    ST_NOTLEADER, /* only the leader can do this */
-    ST_CLOSED,    /* the other side, or this object, has ended */
-    ST_TIMEOUT,   /* a deadline passed */
-    ST_DENIED,    /* not authenticated, or not allowed */
-    ST_FULL,      /* no space on the disk */
-    ST_CORRUPT,   /* a checksum or an invariant of a stored format failed */
-    ST_CONFLICT,  /* what is committed here contradicts what the cluster has */
-    ST_VERSION,   /* a format or protocol version that we do not speak */
-    ST_IO,        /* the operating system refused; errno was logged */
+    /* The operation would block, or a resource is temporarily busy or full. */
+    ST_AGAIN,
+    ST_NOMEM,     /* An allocation failed, and nothing was changed. */
+    ST_INVALID,   /* The input is malformed. */
+    ST_RANGE,     /* The input is well formed but exceeds a limit. */
+    ST_EXISTS,    /* The object already exists. */
+    ST_NOTFOUND,  /* The object does not exist. */
+    ST_NOTLEADER, /* Only the leader can perform the operation. */
+    ST_CLOSED,    /* The connection or object is closed. */
+    ST_TIMEOUT,   /* A deadline has passed. */
+    ST_DENIED,    /* Authentication or authorization failed. */
+    ST_FULL,      /* The disk is full. */
+    ST_CORRUPT,   /* Stored data violates its checksum or an invariant. */
+    ST_CONFLICT,  /* Locally committed data contradicts the cluster's data. */
+    ST_VERSION,   /* The format or protocol version is not supported. */
+    ST_IO,        /* A system call failed. */
 };
 
-/* A short constant English name ("not found"); never NULL. Any thread. */
+/* Returns a short static description, such as "not found". Never returns NULL. Any
+ * thread. */
 const char *status_name(enum status status);
 
 #endif

@@ -1,58 +1,56 @@
-/* Text: UTF-8, base64 and the insides of JSON strings.
+/* Implements UTF-8 validation, base64 and JSON string escaping.
  *
- * Not a JSON parser (json.c) and not a converter of character sets.
- *
- * Bodies are long and mostly plain, so each function runs over what needs no work 16
- * bytes at a time and looks closely only at the rest. The compiler's vector types do
- * that on every processor without intrinsics. */
+ * Message bodies are long and mostly plain ASCII, so the scanners skip plain text 16
+ * bytes at a time. They use the compiler's vector types, which work on every processor
+ * without intrinsics. */
 #include "base/text.h"
 
 #include <assert.h>
 #include <string.h>
 
-typedef uint8_t subqueue __attribute__((vector_size(16)));
-typedef uint64_t subqueue_words __attribute__((vector_size(16)));
+typedef uint8_t vec16 __attribute__((vector_size(16)));
+typedef uint64_t vec16_words __attribute__((vector_size(16)));
 
-static inline subqueue
-load_subqueue(const uint8_t *p)
+static inline vec16
+load_vec16(const uint8_t *p)
 {
-    subqueue v;
+    vec16 v;
     memcpy(&v, p, sizeof(v));
     return v;
 }
 
 static inline bool
-is_ascii_subqueue(subqueue v)
+is_ascii_vec16(vec16 v)
 {
-    subqueue_words w = (subqueue_words)v;
+    vec16_words w = (vec16_words)v;
     return ((w[0] | w[1]) & 0x8080808080808080u) == 0;
 }
 
-/* Where the ASCII text at p ends, at most end. */
+/* Returns the first non-ASCII byte from p onwards, or end. */
 static const uint8_t *
 skip_ascii(const uint8_t *p, const uint8_t *end)
 {
     for (; end - p >= 64; p += 64)
-        if (!is_ascii_subqueue(load_subqueue(p) | load_subqueue(p + 16) |
-                               load_subqueue(p + 32) | load_subqueue(p + 48)))
+        if (!is_ascii_vec16(load_vec16(p) | load_vec16(p + 16) | load_vec16(p + 32) |
+                            load_vec16(p + 48)))
             break;
-    for (; end - p >= 16 && is_ascii_subqueue(load_subqueue(p)); p += 16)
+    for (; end - p >= 16 && is_ascii_vec16(load_vec16(p)); p += 16)
         ;
     while (p < end && *p < 0x80)
         p++;
     return p;
 }
 
-/* The state between two bytes: 0 between characters, else how many more bytes the
- * character needs, with the range of the next one. Only the first byte after the lead
- * has a range of its own (RFC 3629 section 4). */
+/* Builds the validator state inside a character: the number of remaining bytes and the
+ * allowed range of the next byte. The state is 0 between characters. Only the byte
+ * after the lead byte has a special range (RFC 3629 section 4). */
 static inline uint32_t
 expect(uint32_t count, uint32_t min, uint32_t max)
 {
     return count << 16 | min << 8 | max;
 }
 
-/* 0 for a byte that begins no character; c is not ASCII. */
+/* Returns the state after the non-ASCII byte c, or 0 if c is not a lead byte. */
 static uint32_t
 expect_after_lead(uint8_t c)
 {
@@ -60,7 +58,9 @@ expect_after_lead(uint8_t c)
         return 0;
     if (c < 0xe0)
         return expect(1, 0x80, 0xbf);
-    if (c < 0xf0) /* e0 would be overlong below a0; ed above 9f is a surrogate */
+    /* After e0, a byte below a0 is overlong. After ed, a byte above 9f is a
+     * surrogate. */
+    if (c < 0xf0)
         return expect(2, c == 0xe0 ? 0xa0 : 0x80, c == 0xed ? 0x9f : 0xbf);
     return expect(3, c == 0xf0 ? 0x90 : 0x80, c == 0xf4 ? 0x8f : 0xbf);
 }
@@ -97,7 +97,8 @@ is_tail(uint8_t c)
     return (c & 0xc0) == 0x80;
 }
 
-/* The size of the whole character at p, not ASCII, or 0; four bytes may be read. */
+/* Returns the size of the non-ASCII character at p, or 0 if it is invalid. Four bytes
+ * must be readable. */
 static inline size_t
 complete_character(const uint8_t *p)
 {
@@ -151,7 +152,7 @@ static const char base64_digits[] =
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
 
 /* clang-format off */
-/* Each digit's value plus one; 0 for what is no digit. */
+/* The value of each digit plus one, or 0 for other bytes. */
 static const uint8_t base64_values[256] = {
     ['A'] = 1, ['B'] = 2, ['C'] = 3, ['D'] = 4, ['E'] = 5, ['F'] = 6, ['G'] = 7, ['H'] = 8,
     ['I'] = 9, ['J'] = 10, ['K'] = 11, ['L'] = 12, ['M'] = 13, ['N'] = 14, ['O'] = 15,
@@ -165,14 +166,15 @@ static const uint8_t base64_values[256] = {
 };
 /* clang-format on */
 
-/* 0 to 63, or a number with higher bits for what is no digit. */
+/* Returns the value of a digit (0 to 63), or a larger number if c is not a digit. */
 static inline uint32_t
 base64_value(uint8_t c)
 {
     return base64_values[c] - 1u;
 }
 
-/* How many bytes the text gives, by its padding; false when the size is wrong. */
+/* Computes the decoded size from the length and padding. Returns false if the length is
+ * not a multiple of 4. */
 static bool
 base64_decoded_size(struct slice s, size_t *ret_size)
 {
@@ -243,7 +245,7 @@ base64_decode(struct slice s, struct bytes *out)
         *to++ = (uint8_t)(b << 4 | c >> 2);
         *to++ = (uint8_t)(c << 6 | d);
     }
-    if (size > 0) { /* two or three digits and their padding */
+    if (size > 0) { /* Two or three digits remain, followed by padding. */
         uint32_t a = base64_value(p[0]), b = base64_value(p[1]);
         uint32_t c = size == 2 ? base64_value(p[2]) : 0;
         all |= a | b | c;
@@ -263,27 +265,26 @@ is_special(uint8_t c)
     return c < 0x20 || c == '"' || c == '\\';
 }
 
-/* Comparing lanes sets all bits of each byte that fits. */
-static inline subqueue_words
-special_of(subqueue v)
+/* Returns a mask with all bits set in each byte that needs escaping. */
+static inline vec16_words
+special_of(vec16 v)
 {
-    return (subqueue_words)((v < 0x20) | (v == '"') | (v == '\\'));
+    return (vec16_words)((v < 0x20) | (v == '"') | (v == '\\'));
 }
 
 static inline bool
 is_plain_64(const uint8_t *p)
 {
-    subqueue_words w =
-        special_of(load_subqueue(p)) | special_of(load_subqueue(p + 16)) |
-        special_of(load_subqueue(p + 32)) | special_of(load_subqueue(p + 48));
+    vec16_words w = special_of(load_vec16(p)) | special_of(load_vec16(p + 16)) |
+                    special_of(load_vec16(p + 32)) | special_of(load_vec16(p + 48));
     return (w[0] | w[1]) == 0;
 }
 
-/* The index of the first special byte of 16, or 16. */
+/* Returns the index of the first byte that needs escaping, or 16 if there is none. */
 static inline size_t
-first_special(subqueue v)
+first_special(vec16 v)
 {
-    subqueue_words w = special_of(v);
+    vec16_words w = special_of(v);
 #if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
     if (w[0] != 0)
         return (size_t)__builtin_ctzll(w[0]) / 8;
@@ -300,10 +301,10 @@ json_plain_size(struct slice s)
 {
     const uint8_t *p = s.data;
     const uint8_t *end = slice_end(s);
-    while (end - p >= 64 && is_plain_64(p)) /* most of a body */
+    while (end - p >= 64 && is_plain_64(p)) /* The common case in a message body. */
         p += 64;
     while (end - p >= 16) {
-        size_t plain = first_special(load_subqueue(p));
+        size_t plain = first_special(load_vec16(p));
         p += plain;
         if (plain < 16)
             return (size_t)(p - s.data);
@@ -313,7 +314,7 @@ json_plain_size(struct slice s)
     return (size_t)(p - s.data);
 }
 
-/* The letter after the backslash in the short form, or 0. */
+/* Returns the letter of the short escape for c, or 0 if c has none. */
 static char
 short_escape(uint8_t c)
 {
@@ -373,32 +374,36 @@ json_escaped_size(struct slice s)
     return size;
 }
 
-/* The four hex digits at p, well formed. */
+/* Parses four hexadecimal digits. Other characters give an arbitrary 16-bit value. */
 static uint32_t
 hex4(const uint8_t *p)
 {
     uint32_t v = 0;
     for (int i = 0; i < 4; i++)
         v = v << 4 | (uint32_t)(p[i] <= '9' ? p[i] - '0' : (p[i] | 0x20) - 'a' + 10);
-    return v;
+    return v & 0xffff;
 }
 
-/* One escape at p (a backslash): its code point, surrogates joined, and its size in the
- * text. A lone surrogate comes out as itself. */
+/* Decodes the escape at p and returns its code point. Stores its input size in
+ * ret_size. A surrogate pair is combined, and a lone surrogate is returned
+ * unchanged. The backslash of a truncated escape is returned as a literal, because a
+ * message body from a backup file has not been through the JSON parser. */
 static uint32_t
 read_escape(const uint8_t *p, const uint8_t *end, size_t *ret_size)
 {
     static const uint8_t letters[] = "bfnrt";
     static const uint8_t values[] = "\b\f\n\r\t";
-    assert(end - p >= 2);
+    if (end - p < 2 || (p[1] == 'u' && end - p < 6)) {
+        *ret_size = 1;
+        return '\\';
+    }
     *ret_size = 2;
     if (p[1] != 'u') {
         for (int i = 0; i < 5; i++)
             if (p[1] == letters[i])
                 return values[i];
-        return p[1]; /* quote, backslash, slash */
+        return p[1]; /* A quote, backslash or slash. */
     }
-    assert(end - p >= 6);
     *ret_size = 6;
     uint32_t code = hex4(p + 2);
     if (code < 0xd800 || code > 0xdbff || end - p < 12 || p[6] != '\\' || p[7] != 'u')
@@ -410,7 +415,7 @@ read_escape(const uint8_t *p, const uint8_t *end, size_t *ret_size)
     return 0x10000 + ((code - 0xd800) << 10) + (low - 0xdc00);
 }
 
-/* The code in UTF-8, surrogates too, in 1 to 4 bytes. */
+/* Encodes a code point or surrogate as UTF-8 and returns its size (1 to 4 bytes). */
 static size_t
 put_code(uint8_t *to, uint32_t code)
 {
@@ -444,7 +449,8 @@ plain_until_escape(const uint8_t *p, const uint8_t *end)
     return escape == NULL ? left : (size_t)(escape - p);
 }
 
-/* Unescapes into to (or only counts, to NULL). True when no surrogate was alone. */
+/* Unescapes s into `to`, or only computes the size if `to` is NULL. Returns false if s
+ * has a lone surrogate. */
 static bool
 unescape(struct slice s, uint8_t *to, size_t *ret_size)
 {
@@ -471,7 +477,7 @@ unescape(struct slice s, uint8_t *to, size_t *ret_size)
     return is_sound;
 }
 
-/* No escape gives more bytes than it has, so s.size bytes are room enough. */
+/* Unescaping never lengthens the text, so one reservation is enough. */
 static bool
 append_unescaped(struct slice s, struct bytes *out)
 {

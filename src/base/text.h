@@ -1,44 +1,53 @@
-/* Text: UTF-8, base64 and JSON strings, checked and converted without yajl.
+/* Validates and converts UTF-8, base64 and JSON strings.
  *
- * yajl accepts overlong forms and surrogates and cuts at NUL; so what a client sends is
- * checked here first. Pure; any thread. */
+ * yajl accepts overlong forms and surrogates and truncates at NUL, so client input is
+ * validated here first. All functions are deterministic and thread-safe. */
 #ifndef HF_BASE_TEXT_H
 #define HF_BASE_TEXT_H
 
 #include "base/bytes.h"
 
-/* Strict UTF-8 (RFC 3629: no overlongs, no surrogates, at most U+10FFFF). */
+/* Returns true if s is strict UTF-8 (RFC 3629), without overlong forms, surrogates or
+ * code points above U+10FFFF. */
 bool utf8_is_valid(struct slice s);
-/* Streaming form, for a message in several frames: *state 0 to begin; false as soon as
- * the bytes so far cannot become valid. Valid as a whole when *state ends as 0. */
+/* Validates UTF-8 incrementally, for a message in several frames. Start with *state =
+ * 0. Returns false as soon as the input cannot become valid. The complete input is
+ * valid if *state is 0 at the end. */
 bool utf8_check(uint32_t *state, struct slice s);
-/* The longest beginning of s that is valid and has at most so many bytes. */
+/* Returns the longest prefix of s that is valid UTF-8 and has at most max_bytes. */
 struct slice utf8_prefix(struct slice s, size_t max_bytes);
 
-/* RFC 4648 section 4 with padding, no white space, canonical trailing bits not
- * required. The empty text is valid. */
+/* Returns true if s is padded base64 (RFC 4648 section 4) without white space.
+ * Non-canonical trailing bits and the empty text are accepted. */
 bool base64_is_valid(struct slice s);
-size_t base64_encoded_size(size_t size_bytes);
-/* out has room for base64_encoded_size(s.size) bytes. */
-void base64_encode(struct slice s, uint8_t *out);
-enum status base64_decode(struct slice s, struct bytes *out) MUST_USE; /* appends */
 
-/* Appends s, valid UTF-8, as the inside of a JSON string (no quotes): ", \ and control
- * characters escaped, all else as it is. */
+/* Returns the size of the padded base64 encoding of size_bytes bytes. */
+size_t base64_encoded_size(size_t size_bytes);
+/* Encodes s into out, which must have space for base64_encoded_size(s.size) bytes. */
+void base64_encode(struct slice s, uint8_t *out);
+
+/* Decodes s and appends the result to out. Returns ST_INVALID if s is not base64. */
+enum status base64_decode(struct slice s, struct bytes *out) MUST_USE;
+
+/* Appends s as the content of a JSON string, without the quotes. s must be valid UTF-8.
+ * Only quotes, backslashes and control characters are escaped. */
 void json_escape(struct bytes *out, struct slice s);
-/* How many bytes from the start of s are none of those. */
+/* Returns the length of the longest prefix of s that needs no JSON escaping. */
 size_t json_plain_size(struct slice s);
-/* The size of the JSON number that s begins with (it may go on with anything); 0 when
- * it begins with none. */
+/* Returns the size of the JSON number at the start of s, or 0 if there is none. */
 size_t json_number_size(struct slice s);
+
+/* Returns the number of bytes that json_escape() would append. */
 size_t json_escaped_size(struct slice s);
-/* s is the inside of a JSON string as it came, already known to be well formed JSON.
- * ST_INVALID for a lone surrogate escape (\ud800 without its partner). */
-enum status json_unescape(struct slice s, struct bytes *out) MUST_USE; /* appends */
-/* The same, but a lone surrogate becomes three bytes that are not UTF-8: for comparing
- * keys, never for showing. */
+/* Unescapes s and appends the result to out. s must be the content of a well-formed
+ * JSON string. Returns ST_INVALID for a lone surrogate escape, such as an unpaired
+ * \ud800. */
+enum status json_unescape(struct slice s, struct bytes *out) MUST_USE;
+/* Unescapes like json_unescape(), but converts a lone surrogate to three bytes that are
+ * not valid UTF-8. The result is suitable for comparing keys but not for display. */
 void json_unescape_loosely(struct slice s, struct bytes *out);
-/* The same check without output; also gives the unescaped size in bytes. */
+/* Computes the size that json_unescape() would append. Returns ST_INVALID for a lone
+ * surrogate escape. */
 enum status json_unescaped_size(struct slice s, size_t *ret_size_bytes) MUST_USE;
 
 #endif

@@ -1,9 +1,9 @@
-/* TLS pace: a bucket that leaks, kept as the time when it is empty.
+/* Implements the limit as a leaky bucket.
  *
- * OpenSSL tells the type of each record before it looks into it: that of the record's
- * head, and for an encrypted one of TLS 1.3, whose head always says "data", the one
- * inside. It has no way to refuse from there. But a connection that has received the
- * end of its stream reads no further record, so that is what it is told. */
+ * OpenSSL passes the type of each record to the message callback before processing the
+ * record. For an encrypted TLS 1.3 record, whose header always indicates application
+ * data, it also passes the inner type. The callback cannot reject a record. It sets
+ * SSL_RECEIVED_SHUTDOWN instead, which stops OpenSSL from reading further records. */
 #include "base/tls_pace.h"
 
 #include "base/now.h"

@@ -1,12 +1,12 @@
-/* TLS pace: ends a peer that talks TLS for its own sake.
+/* Limits the rate of TLS records that carry no application data.
  *
- * Some records carry no data: of handshakes, key updates, alerts. OpenSSL answers them
- * inside of SSL_read() and goes on to the next, so one peer that sends nothing else
- * would keep the thread for as long as it likes. Nobody needs many of them: a handshake
- * has a few, a client with a long life changes its keys once in hours. So each
- * connection may send TLS_PACE_AT_ONCE, and one more each TLS_PACE_EVERY_MS; after that
- * SSL_read() and SSL_do_handshake() read no further record and return as at the end of
- * the stream. */
+ * OpenSSL processes handshake, key update and alert records in a loop inside
+ * SSL_read(). A peer that sends only such records could occupy the thread indefinitely.
+ * Legitimate peers need a few for the handshake and an occasional key update.
+ *
+ * Each connection may send a burst of TLS_PACE_AT_ONCE such records, and one more every
+ * TLS_PACE_EVERY_MS. If it exceeds that rate, SSL_read() and SSL_do_handshake() report
+ * the end of the stream. */
 #ifndef HF_BASE_TLS_PACE_H
 #define HF_BASE_TLS_PACE_H
 
@@ -17,14 +17,14 @@
 #define TLS_PACE_AT_ONCE  64
 #define TLS_PACE_EVERY_MS 1000
 
-/* All zeros before its connection begins. */
+/* The limiter of one connection. Initialize it to zero. */
 struct tls_pace {
-    uint64_t paid_ms; /* monotonic: by then all records so far are paid for */
-    bool is_over;     /* it sent too many */
+    uint64_t paid_ms; /* The monotonic time at which the leaky bucket is empty. */
+    bool is_over;     /* True if the peer has exceeded the limit. */
 };
 
-/* Watches what ssl reads from now on; pace must live as long as ssl. Takes the place of
- * the message callback. */
+/* Starts limiting the records that ssl receives. pace must live as long as ssl.
+ * Replaces the message callback of ssl. */
 void tls_pace_watch(struct tls_pace *pace, SSL *ssl);
 
 #endif

@@ -1,14 +1,14 @@
-/* Tree: AVL with parent pointers.
+/* Implements an AVL tree with parent pointers. The caller owns the nodes, and they
+ * never move. Searches outnumber removals, so AVL is preferred to red-black for its
+ * smaller depth (1.44 log2 n).
  *
- * Not a map of copies: nodes belong to the caller and never move. AVL rather than
- * red-black because searches outnumber removals and its depth is smaller (1.44 log2 n).
+ * A node's balance is the height of its right subtree minus the height of its left
+ * subtree. The two low bits of `parent` store the balance plus 2. The field is
+ * therefore nonzero in every linked node, including the root, and a zeroed node is
+ * unlinked.
  *
- * The two low bits of parent hold 2 plus the balance, where balance is the height of
- * the right side less that of the left: 1, 2 or 3. So a linked node, the root too,
- * never has a parent field of zero, and a zeroed node is one that is in no tree.
- *
- * Invariants: in-order is the comparator's order, strictly; every balance is -1, 0 or 1
- * and true; first and last are the ends; count is the number of nodes. */
+ * Invariants: an in-order traversal is strictly ascending. Every balance is accurate
+ * and is -1, 0 or 1. `first`, `last` and `count` are up to date. */
 #include "base/tree.h"
 
 #include <assert.h>
@@ -47,7 +47,8 @@ set_balance(struct tree_node *n, int balance)
     set_parent_balance(n, parent_of(n), balance);
 }
 
-/* Puts with (or nothing) where child hangs under parent (or at the root). */
+/* Replaces child with `with`, which may be NULL. If parent is NULL, child is the
+ * root. */
 static void
 replace_child(struct tree *t,
               struct tree_node *parent,
@@ -64,7 +65,7 @@ replace_child(struct tree *t,
         set_parent(with, parent);
 }
 
-/* Makes n's right child its parent; balances are the caller's to set. */
+/* Makes the right child of n its parent. The caller updates the balances. */
 static struct tree_node *
 rotate_left(struct tree *t, struct tree_node *n)
 {
@@ -91,8 +92,9 @@ rotate_right(struct tree *t, struct tree_node *n)
     return up;
 }
 
-/* n's left side is higher by two. Returns the new top of this part; its balance is not
- * 0 only when the part is as high as before (which happens in removals only). */
+/* Rebalances n, whose left subtree is higher by two, and returns the new subtree root.
+ * Its balance is nonzero only if the subtree's height is unchanged, which happens only
+ * after a removal. */
 static struct tree_node *
 fix_left(struct tree *t, struct tree_node *n)
 {
@@ -133,7 +135,8 @@ fix_right(struct tree *t, struct tree_node *n)
     return top;
 }
 
-/* n is a new leaf: the sides it made higher, upwards until one was the lower before. */
+/* Updates the balances above the new leaf n until it reaches a subtree whose height is
+ * unchanged. */
 static void
 balance_after_insert(struct tree *t, struct tree_node *n)
 {
@@ -153,7 +156,7 @@ balance_after_insert(struct tree *t, struct tree_node *n)
     }
 }
 
-/* The left (or right) side of n has become lower by one. */
+/* Rebalances after the left or right subtree of n has become lower by one. */
 static void
 balance_after_remove(struct tree *t, struct tree_node *n, bool is_left)
 {
@@ -166,7 +169,7 @@ balance_after_remove(struct tree *t, struct tree_node *n, bool is_left)
         else
             set_balance(n, balance);
         if (balance_of(n) != 0)
-            return; /* as high as before */
+            return; /* The height is unchanged. */
         struct tree_node *p = parent_of(n);
         is_left = p != NULL && p->left == n;
         n = p;
@@ -185,11 +188,11 @@ tree_is_linked(const struct tree_node *node)
     return node->parent != NULL;
 }
 
-/* Where node goes: under *ret_parent, whose left (true) or right link is free. */
+/* Finds the parent for a new node. Returns true if the node becomes its left child. */
 static bool
-find_place(const struct tree *t,
-           const struct tree_node *node,
-           struct tree_node **ret_parent)
+find_parent(const struct tree *t,
+            const struct tree_node *node,
+            struct tree_node **ret_parent)
 {
     if (t->last == NULL || t->compare(node, t->last) > 0) {
         *ret_parent = t->last;
@@ -199,7 +202,7 @@ find_place(const struct tree *t,
     int order = 0;
     for (struct tree_node *n = t->root; n != NULL; n = order < 0 ? n->left : n->right) {
         order = t->compare(node, n);
-        assert(order != 0); /* the key is new */
+        assert(order != 0); /* Keys must be unique. */
         parent = n;
     }
     *ret_parent = parent;
@@ -211,7 +214,7 @@ tree_insert(struct tree *t, struct tree_node *node)
 {
     assert(!tree_is_linked(node));
     struct tree_node *parent;
-    bool is_left = find_place(t, node, &parent);
+    bool is_left = find_parent(t, node, &parent);
     node->left = node->right = NULL;
     set_parent_balance(node, parent, 0);
     t->count++;
@@ -247,8 +250,8 @@ rightmost(struct tree_node *n)
     return n;
 }
 
-/* node has both children: its successor takes its place, and the successor's own place
- * becomes the lower one. */
+/* Removes a node with two children. Its successor replaces it, and rebalancing starts
+ * at the successor's former position. */
 static void
 remove_inner(struct tree *t, struct tree_node *node)
 {
@@ -357,7 +360,8 @@ tree_lower(const struct tree *t, const void *key, bool strictly, tree_key_cb *cb
     return best;
 }
 
-/* The height as the balances claim it: down the higher side. */
+/* Returns the height that the stored balances imply, by following the higher
+ * subtrees. */
 static int
 claimed_height(const struct tree_node *n)
 {
@@ -367,8 +371,8 @@ claimed_height(const struct tree_node *n)
     return height;
 }
 
-/* When every claim fits those of the children, all are true, by induction from the
- * leaves; so no stack is needed. */
+/* Checks one node against its children. If all nodes pass, all balances are correct by
+ * induction from the leaves, so no stack is needed. */
 static bool
 is_node_sound(const struct tree_node *n)
 {

@@ -1,10 +1,10 @@
-/* Tree: an intrusive balanced search tree (AVL).
+/* An intrusive balanced search tree (AVL).
  *
- * Keys are inside the objects; a comparator orders them. Insert, remove, search and
- * neighbour steps are O(log n) worst case; inserting at the end next to the cached
- * last node is O(1) comparisons, because ids and orders mostly grow; the first node is
- * cached too, because lines are taken from the front. No recursion, no allocation. One
- * thread. */
+ * The keys are stored in the objects and ordered by a comparator. Insertion, removal,
+ * search and stepping to a neighbour are O(log n) in the worst case. The first and last
+ * nodes are cached, because queues are consumed from the front and ids mostly increase.
+ * Appending a new largest key needs only one comparison. The tree does not recurse or
+ * allocate, and is not thread-safe. */
 #ifndef HF_BASE_TREE_H
 #define HF_BASE_TREE_H
 
@@ -13,38 +13,55 @@
 #include <stdint.h>
 
 struct tree_node {
-    struct tree_node *parent; /* with two balance bits in it: only the .c reads it */
+    struct tree_node *parent; /* Private. The two low bits store the balance. */
     struct tree_node *left;
     struct tree_node *right;
 };
 
-/* Negative, zero, positive: a before, same as, after b. */
+/* Returns a negative number, zero or a positive number if a is less than, equal to or
+ * greater than b. */
 typedef int tree_compare_cb(const struct tree_node *a, const struct tree_node *b);
-/* The same, for a key that is not in a node. */
+/* Compares a search key with a node, with the same results as tree_compare_cb. */
 typedef int tree_key_cb(const void *key, const struct tree_node *node);
 
 struct tree {
     struct tree_node *root;
-    struct tree_node *first; /* the least, or NULL */
-    struct tree_node *last;  /* the greatest, or NULL */
+    struct tree_node *first; /* The smallest node, or NULL. */
+    struct tree_node *last;  /* The largest node, or NULL. */
     size_t count;
     tree_compare_cb *compare;
 };
 
+/* Initializes an empty tree. */
 void tree_init(struct tree *t, tree_compare_cb *compare);
-/* node's key must not be in the tree (asserted). */
+/* Inserts a node. Its key must not be in the tree. */
 void tree_insert(struct tree *t, struct tree_node *node);
+
+/* Removes a node, which must be in the tree. */
 void tree_remove(struct tree *t, struct tree_node *node);
-bool tree_is_linked(const struct tree_node *node);  /* zeroed or removed: false */
-struct tree_node *tree_first(const struct tree *t); /* or NULL */
-struct tree_node *tree_last(const struct tree *t);  /* or NULL */
+
+/* Returns true if the node is in a tree, and false if it is zeroed or was removed. */
+bool tree_is_linked(const struct tree_node *node);
+
+/* Returns the smallest node, or NULL. */
+struct tree_node *tree_first(const struct tree *t);
+
+/* Returns the largest node, or NULL. */
+struct tree_node *tree_last(const struct tree *t);
+
+/* Returns the successor of node, or NULL. */
 struct tree_node *tree_next(const struct tree_node *node);
+
+/* Returns the predecessor of node, or NULL. */
 struct tree_node *tree_prev(const struct tree_node *node);
+
+/* Returns the node that is equal to key, or NULL. */
 struct tree_node *tree_find(const struct tree *t, const void *key, tree_key_cb *cb);
-/* The least node >= key (or > key with strictly), or NULL. */
+/* Returns the smallest node that is >= key, or > key if strictly is true. Returns NULL
+ * if there is none. */
 struct tree_node *
 tree_lower(const struct tree *t, const void *key, bool strictly, tree_key_cb *cb);
-/* Checks order, balance, links and count; false on the first fault. Tests. */
+/* Returns true if the order, balances, links and count are consistent. For tests. */
 bool tree_check(const struct tree *t);
 
 #endif

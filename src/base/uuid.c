@@ -1,7 +1,4 @@
-/* UUID: making, printing and reading ids (RFC 9562 sections 4 and 5.7).
- *
- * Not a source of ids: clock, counter and random bits are the caller's, so that the
- * simulation gives the same ids for the same seed. */
+/* Builds, formats and parses UUIDs (RFC 9562 sections 4 and 5.7). */
 #include "base/uuid.h"
 
 #include <assert.h>
@@ -36,7 +33,7 @@ uuid7_sequence(const struct uuid *id)
     return uuid7_ms(id) << 12 | (uint64_t)(id->b[6] & 0x0f) << 8 | id->b[7];
 }
 
-/* Where byte i's first digit stands: dashes are after bytes 3, 5, 7 and 9. */
+/* The text offset of each byte. Dashes follow bytes 3, 5, 7 and 9. */
 static const uint8_t digit_at[UUID_SIZE] = {0,  2,  4,  6,  9,  11, 14, 16,
                                             19, 21, 24, 26, 28, 30, 32, 34};
 
@@ -52,7 +49,7 @@ uuid_format(const struct uuid *id, char out[UUID_TEXT_SIZE])
 }
 
 /* clang-format off */
-/* Each digit's value plus one; 0 for what is no digit. */
+/* The value of each digit plus one, or 0 for other bytes. */
 static const uint8_t hex_values[256] = {
     ['0'] = 1, ['1'] = 2, ['2'] = 3, ['3'] = 4, ['4'] = 5, ['5'] = 6, ['6'] = 7, ['7'] = 8,
     ['8'] = 9, ['9'] = 10, ['a'] = 11, ['b'] = 12, ['c'] = 13, ['d'] = 14, ['e'] = 15,
@@ -60,7 +57,8 @@ static const uint8_t hex_values[256] = {
 };
 /* clang-format on */
 
-/* 0 to 15, or above that for what is no hex digit. */
+/* Returns the value of a hexadecimal digit, or a number above 15 if c is not a
+ * digit. */
 static inline unsigned
 hex_value(uint8_t c)
 {

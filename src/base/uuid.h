@@ -1,7 +1,7 @@
-/* UUID: the 16-byte ids of messages and sessions (RFC 9562, version 7).
+/* The 16-byte ids of messages and sessions (UUID version 7, RFC 9562).
  *
- * Pure: time, counter and random bits come from the caller. Byte order is network
- * order, so memcmp() order is time order. */
+ * The caller supplies the time, counter and random bits, so the module is
+ * deterministic. Ids are big-endian, so memcmp() orders them by time. */
 #ifndef HF_BASE_UUID_H
 #define HF_BASE_UUID_H
 
@@ -14,17 +14,24 @@ struct uuid {
     uint8_t b[UUID_SIZE];
 };
 
-/* unix_ms: 48 bits used. rand_a: 12 bits (a counter within the millisecond, for
- * messages). rand_b: 62 bits. */
+/* Builds an id from 48 bits of unix_ms, 12 bits of rand_a and 62 bits of rand_b. For
+ * messages, rand_a is a counter within the millisecond. */
 struct uuid uuid7_make(uint64_t unix_ms, uint16_t rand_a, uint64_t rand_b);
-/* What uuid7_make() was told but the random bits: grows as its ids do. */
+/* Returns unix_ms and rand_a as one number, which increases with the id. */
 uint64_t uuid7_sequence(const struct uuid *id);
+
+/* Returns the time of an id in milliseconds since 1970. */
 uint64_t uuid7_ms(const struct uuid *id);
-/* Writes 36 lower-case characters, no NUL. */
+/* Writes the id as 36 lower-case characters without a NUL. */
 void uuid_format(const struct uuid *id, char out[UUID_TEXT_SIZE]);
-/* Exactly 36 characters, lower or upper case hex, any version; else ST_INVALID. */
+/* Parses a UUID of any version from exactly 36 characters in either case. Returns
+ * ST_INVALID if the text is malformed. */
 enum status uuid_parse(struct slice text, struct uuid *ret_id) MUST_USE;
+
+/* Compares two ids like memcmp(). */
 int uuid_compare(const struct uuid *a, const struct uuid *b);
+
+/* Returns true if all bytes of the id are zero. */
 bool uuid_is_zero(const struct uuid *id);
 
 #endif

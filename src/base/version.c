@@ -1,5 +1,5 @@
-/* Version: the only file that is compiled anew after each commit: make writes
- * base/built.h into the folder that it builds in. */
+/* Returns the version from base/built.h, which make generates in the build directory.
+ * Only this file has to be recompiled when the version changes. */
 #include "base/version.h"
 
 #include "base/built.h"

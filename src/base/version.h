@@ -1,9 +1,9 @@
-/* Version: which sources a program was built from, as deploy/version tells it:
- * 0.1.0+20261217084514.5f776ca, its release, its last commit's time and name. */
+/* The build version from deploy/version. It consists of the release and the time and
+ * hash of the last commit, for example 0.1.0+20261217084514.5f776ca. */
 #ifndef HF_BASE_VERSION_H
 #define HF_BASE_VERSION_H
 
-/* For --version, /status, the log; a literal. */
+/* Returns the build version as a static string. */
 const char *version_text(void);
 
 #endif

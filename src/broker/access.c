@@ -1,4 +1,4 @@
-/* Access keys: from the state to what network threads read, and their changes. */
+/* Changes access keys and converts them for the network threads. */
 #include "broker/access.h"
 
 #include "broker/internal.h"
@@ -8,8 +8,8 @@
 
 #include <string.h>
 
-/* The leader has checked the rules: they can be read, unless a newer program knows more
- * of them. A key whose rules cannot be read may do nothing. */
+/* The leader validated the rules, so parsing fails only if a newer version of Holdfast
+ * wrote rules that this version does not know. */
 void
 access_fill_key(struct access_key *key, const struct record_access *fields)
 {
@@ -48,7 +48,7 @@ access_denies(const struct state *s,
 }
 
 static bool
-is_word(struct slice text, size_t max)
+is_valid_token(struct slice text, size_t max)
 {
     for (size_t i = 0; i < text.size; i++) {
         uint8_t c = text.data[i];
@@ -69,8 +69,8 @@ broker_set_access(struct broker *b,
     const char *error = NULL;
     if (!b->is_leading)
         return ST_NOTLEADER;
-    if (!is_word(access->id, LIMIT_ACCESS_ID_BYTES) ||
-        !is_word(access->secrets[0], LIMIT_ACCESS_SECRET_BYTES) ||
+    if (!is_valid_token(access->id, LIMIT_ACCESS_ID_BYTES) ||
+        !is_valid_token(access->secrets[0], LIMIT_ACCESS_SECRET_BYTES) ||
         access_rules_parse(access->rules, &key, &error) != ST_OK)
         return ST_INVALID;
     if (b->state->access.count >= LIMIT_ACCESS_KEYS &&
@@ -82,7 +82,7 @@ broker_set_access(struct broker *b,
     record.access = *access;
     if (!record_decodes(&record))
         return ST_CORRUPT;
-    *ret_batch = operate_decide(b, &record);
+    *ret_batch = operate_apply(b, &record);
     return ST_OK;
 }
 
@@ -97,6 +97,6 @@ broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch)
     record.type = RECORD_ACCESS_DELETE;
     record.queue = 0;
     record.access.id = id;
-    *ret_batch = operate_decide(b, &record);
+    *ret_batch = operate_apply(b, &record);
     return ST_OK;
 }

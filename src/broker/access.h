@@ -1,5 +1,5 @@
-/* Access keys: what an operator decides about them, and the set of them that network
- * threads look requests up in (rpc/access.h). */
+/* Creates, changes and deletes access keys, and copies them into the form in which
+ * network threads check requests (rpc/access.h). Core thread only. */
 #ifndef HF_BROKER_ACCESS_H
 #define HF_BROKER_ACCESS_H
 
@@ -8,24 +8,30 @@
 
 struct broker;
 
-/* Fills a key that is all zero. */
+/* Fills a zeroed key from its stored fields. If the rules cannot be parsed, the key
+ * gets no permissions. */
 void access_fill_key(struct access_key *key, const struct record_access *fields);
-/* All keys of a state, on any node: one reference. */
+/* Returns a new set with all access keys of the state. The caller owns one reference.
+ * Works on any node. */
 struct access_keys *access_keys_of(const struct state *s)
     __attribute__((returns_nonnull));
 
-/* A new key, or other fields of the one with its id. ST_NOTLEADER, ST_INVALID (the id,
- * the secret or the rules), ST_RANGE (as many as there may be), ST_CORRUPT (its record
- * would not decode).
- * ret_batch: committed when broker_committed_batch() reaches it. */
+/* Creates an access key, or replaces the fields of the key with the same id. The change
+ * is committed when broker_committed_batch() reaches ret_batch.
+ *
+ * Returns ST_NOTLEADER, ST_INVALID for an invalid id, secret or rule, ST_RANGE if
+ * LIMIT_ACCESS_KEYS keys exist, or ST_CORRUPT if the record would not decode. */
 enum status broker_set_access(struct broker *b,
                               const struct record_access *access,
                               uint64_t *ret_batch) MUST_USE;
-/* ST_NOTLEADER, ST_NOTFOUND. */
+/* Deletes an access key and sets ret_batch to the batch of that change. Returns
+ * ST_NOTLEADER, or ST_NOTFOUND if no key has that id. */
 enum status
 broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch) MUST_USE;
 
-/* Whether a door's verdict denies it, for the kind of queue that q is. q may be NULL. */
+/* Returns true if the permission check of a network thread denies access to q. The
+ * verdict has separate results for a subscription's dead-letter queue and for other
+ * queues. q may be NULL. */
 bool access_denies(const struct state *s,
                    const struct queue *q,
                    const struct access_verdict *verdict);

@@ -1,5 +1,7 @@
-/* Administrators: whatever an administrator is told, a refusal too, rests on an entry
- * of its own (batch_barrier), so that it is never stale. */
+/* Handles the requests of admin clients.
+ *
+ * Every reply, including a rejection, waits for the commit of a new log entry
+ * (batch_barrier()). A deposed leader therefore cannot return stale data. */
 #include "broker/admin.h"
 
 #include "base/mem.h"
@@ -24,7 +26,8 @@
 #include <assert.h>
 #include <string.h>
 
-/* The parser's code unless the broker's is lower. */
+/* Returns the lower of the parser's error code and the given code, ignoring a code of
+ * 0. */
 static unsigned
 lowest(const struct request *r, unsigned code)
 {
@@ -54,12 +57,13 @@ admin_notify(struct broker *b,
     outbox_post(b, c, &notification->rpc, required_batch);
 }
 
-/* Deletes the message (from the DLQ too) or moves it there. */
+/* Deletes a message, which may be a dead letter, or dead-letters it. Returns the batch
+ * that the reply must wait for. */
 static uint64_t
-take(struct broker *b,
-     struct leader_queue *lq,
-     struct message *m,
-     enum admin_command command)
+remove_message(struct broker *b,
+               struct leader_queue *lq,
+               struct message *m,
+               enum admin_command command)
 {
     struct queue_totals *totals = &lq->queue->totals;
     if (command == ADMIN_MOVETODLQ)
@@ -123,7 +127,7 @@ admin_revoke(struct broker *b,
     delay_message_leaves(lq, m);
     if (consumer != NULL)
         consumer_message_leaves(consumer, m);
-    uint64_t required_batch = take(b, lq, m, command);
+    uint64_t required_batch = remove_message(b, lq, m, command);
     if (knows != NULL)
         admin_notify(b, knows, &id, command == ADMIN_MOVETODLQ, required_batch);
     if (consumer != NULL)
@@ -132,7 +136,7 @@ admin_revoke(struct broker *b,
 }
 
 static void
-take_message(struct broker *b, struct client *c, struct request *r)
+handle_removal(struct broker *b, struct client *c, struct request *r)
 {
     struct leader_queue *lq = c->lq;
     enum admin_command command = r->admin->command;
@@ -147,7 +151,8 @@ take_message(struct broker *b, struct client *c, struct request *r)
     }
     lq = leader_queue_of(m->queue);
     if (command == ADMIN_DELDLQMSG && m->state != MESSAGE_DEAD)
-        command = ADMIN_DELMSG; /* it waits in NAME.dlq */
+        /* The dead letter is an ordinary message of NAME.dlq. */
+        command = ADMIN_DELMSG;
     uint64_t required_batch = admin_revoke(b, lq, m, command);
     reply_ok(b, c, r, REPLY_STATUS,
              required_batch == BATCH_NONE ? batch_barrier(b) : required_batch);
@@ -169,7 +174,8 @@ add_message(struct broker *b, struct client *c, struct request *r)
     publish_accept(b, c, r, fields);
 }
 
-/* Only what the parser could not have let through. */
+/* Validates the settings again, although the parser should have rejected invalid ones.
+ * Returns 0 or an error code. */
 static unsigned
 check_settings(struct request *r)
 {
@@ -258,7 +264,7 @@ admin_push(struct broker *b, struct client *c)
 {
     assert(c->push_ms > 0);
     if (!authz_allow(b, c, ADMIN_GETLIVESTATS))
-        return; /* its key is gone */
+        return; /* The client's access key is no longer valid. */
     struct push *push = mem_calloc(1, sizeof *push);
     push->rpc.conn = c->id;
     push->rpc.kind = RPC_PUSH;
@@ -267,7 +273,8 @@ admin_push(struct broker *b, struct client *c)
     timer_set(b, &c->push, b->clock.time_ms + c->push_ms);
 }
 
-/* Commands that read: the reply is filled in or the code is given. */
+/* Runs a read-only command. Fills in the reply and returns 0, or returns an error
+ * code. */
 static unsigned
 read_command(struct broker *b, struct client *c, struct request *r)
 {
@@ -294,7 +301,9 @@ read_command(struct broker *b, struct client *c, struct request *r)
                                    : admin_read_list(b, lq, r);
 }
 
-/* It leaves like a reply, so after those before it, and the node runs it on its way. */
+/* Passes a command to the node, which runs it outside the broker. The command goes
+ * through the outbox like a reply, so it runs after the client's earlier replies are
+ * released. */
 static void
 pass_to_node(struct broker *b, struct client *c, struct request *r)
 {
@@ -333,7 +342,7 @@ admin_handle(struct broker *b, struct client *c, struct request *r)
     case ADMIN_DELMSG:
     case ADMIN_MOVETODLQ:
     case ADMIN_DELDLQMSG:
-        take_message(b, c, r);
+        handle_removal(b, c, r);
         return;
     case ADMIN_REDRIVE:
     case ADMIN_PURGE:
@@ -358,7 +367,7 @@ admin_handle(struct broker *b, struct client *c, struct request *r)
         reply_ok(b, c, r, r->reply.shape, batch_barrier(b));
 }
 
-/* Administrators: redrive and purge: one request is one record. */
+/* --- Redrive and purge --- */
 
 static unsigned
 code_of(enum status st)
@@ -408,16 +417,16 @@ bulk_of(const struct broker *b, const struct admin_fields *fields)
         .key = slice_of(from->key, from->key_size),
         .max = fields->count,
     };
-    if (older_ms > 0) /* before 1: none died then */
+    if (older_ms > 0) /* No message has a dead-letter time before 1. */
         bulk.before_ms = older_ms < b->clock.time_ms ? b->clock.time_ms - older_ms : 1;
     return bulk;
 }
 
 static enum status
-task(struct broker *b,
-     struct client *c,
-     struct request *r,
-     uint64_t *ret_required_batch)
+run_bulk(struct broker *b,
+         struct client *c,
+         struct request *r,
+         uint64_t *ret_required_batch)
 {
     struct leader_queue *lq = c->lq;
     struct bulk_result result;
@@ -451,7 +460,7 @@ admin_bulk(struct broker *b, struct client *c, struct request *r)
                       c->lq->queue->subscription != NULL;
     unsigned code = r->code != 0 ? r->code
                     : needs_task ? FAILURE_NEEDS_TASK
-                                 : code_of(task(b, c, r, &required_batch));
+                                 : code_of(run_bulk(b, c, r, &required_batch));
     if (code != 0)
         reply_refuse(b, c, r, code, batch_barrier(b));
     else

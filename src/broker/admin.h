@@ -1,5 +1,5 @@
-/* Administrators: commands that change something, and live statistics that are pushed.
- * Commands that only read are in admin_read.h. */
+/* Handles the requests of a queue's admin clients and pushes live statistics to them.
+ * The read-only commands are implemented in admin_read.h. */
 #ifndef HF_BROKER_ADMIN_H
 #define HF_BROKER_ADMIN_H
 
@@ -10,36 +10,43 @@ struct broker;
 struct client;
 struct leader_queue;
 
+/* Checks the client's permissions, runs an admin request and replies to it. Takes
+ * ownership of r. */
 void admin_handle(struct broker *b, struct client *c, struct request *r);
-/* The connection's subscription is due. */
+/* Pushes live statistics to a subscribed client and schedules the next push. The pushes
+ * stop if the client has lost its permission. */
 void admin_push(struct broker *b, struct client *c);
-/* Settings have changed: what depends on them is scheduled anew. */
+/* Reschedules the timers that depend on the queue's settings. Call it after a setting
+ * has changed. */
 void admin_settings_changed(struct broker *b, struct leader_queue *lq);
 
-/* Deletes the message or moves it to the DLQ, as the command says, and tells its holder.
- * Gives what that rests on. The caller dispatches. */
+/* Deletes a message, or dead-letters it if command is ADMIN_MOVETODLQ, and notifies the
+ * consumer that received it. Returns the batch that the reply must wait for. The caller
+ * must call dispatch(). */
 uint64_t admin_revoke(struct broker *b,
                       struct leader_queue *lq,
                       struct message *m,
                       enum admin_command command);
-/* The connection that was handed the message, now or before a resume; or NULL. */
+/* Returns the open client to which an unacked message was sent, including before a
+ * session resume. Returns NULL if there is none. */
 struct client *admin_find_receiver(const struct message *m);
-/* Tells it that the message was taken away. */
+/* Sends a revocation, which informs the client that its unacked message was deleted or,
+ * if is_moved is true, dead-lettered. */
 void admin_notify(struct broker *b,
                   struct client *c,
                   const struct uuid *id,
                   bool is_moved,
                   uint64_t required_batch);
-/* A new leader, before anything else: messages whose bodies are damaged go to the DLQ.
- */
+/* Dead-letters the queue's messages that have corrupt bodies. A new leader calls this
+ * before it handles any request. */
 void admin_dead_letter_damaged(struct broker *b, struct leader_queue *lq);
-/* Live statistics are pushed to it so often; 0: no more. */
+/* Starts pushing live statistics to the client every secs seconds. A value of 0 stops
+ * the pushes. */
 void admin_subscribe(struct broker *b, struct client *c, uint32_t secs);
-
-/* Administrators: redrive and purge. */
 
 struct request;
 
+/* Runs a redrive or purge request and replies to it. Takes ownership of r. */
 void admin_bulk(struct broker *b, struct client *c, struct request *r);
 
 #endif

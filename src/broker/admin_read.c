@@ -1,5 +1,5 @@
-/* What administrators read: pages come from the trees that are ordered by id, so a page
- * costs a search for each of its rows, wherever it begins. */
+/* Implements the read-only admin commands. Pages are read from trees that are ordered
+ * by id, so each row costs one tree search, wherever the page starts. */
 #include "broker/admin_read.h"
 
 #include "base/mem.h"
@@ -75,16 +75,17 @@ admin_read_message_history(const struct broker *b,
     return 0;
 }
 
-/* What a list is of, by id: one tree, or the two of a subscription's dead letters. */
+/* The id trees from which a list is read. Only the dead letters of a subscription need
+ * two. */
 struct listed {
     const struct tree *trees[2];
     size_t count;
 };
 
-/* The nearest message after id, or before it; without an id the first, or the last. NULL:
- * there is none. */
+/* Returns the nearest message after id, or before id if is_before is true. If id is
+ * NULL, returns the first or the last message. Returns NULL if there is none. */
 static const struct message *
-beside(const struct listed *l, const struct uuid *id, bool is_before)
+neighbor(const struct listed *l, const struct uuid *id, bool is_before)
 {
     const struct message *nearest = NULL;
     for (size_t i = 0; i < l->count; i++) {
@@ -103,14 +104,14 @@ beside(const struct listed *l, const struct uuid *id, bool is_before)
     return nearest;
 }
 
-/* The first message of the page. */
+/* Returns the first message of the page, or NULL. */
 static const struct message *
 page_begin(const struct listed *l, const struct admin_fields *fields)
 {
     const struct message *m =
-        beside(l, fields->is_open ? NULL : &fields->id, fields->is_before);
+        neighbor(l, fields->is_open ? NULL : &fields->id, fields->is_before);
     for (uint32_t i = 1; fields->is_before && m != NULL && i < fields->count; i++) {
-        const struct message *before = beside(l, &m->id, true);
+        const struct message *before = neighbor(l, &m->id, true);
         if (before == NULL)
             break;
         m = before;
@@ -118,7 +119,8 @@ page_begin(const struct listed *l, const struct admin_fields *fields)
     return m;
 }
 
-/* A page of before ends in front of its id. */
+/* Returns true if m is within the page. A "before" page ends just before the requested
+ * id. */
 static bool
 is_in_page(const struct message *m, const struct admin_fields *fields)
 {
@@ -126,7 +128,7 @@ is_in_page(const struct message *m, const struct admin_fields *fields)
                          uuid_compare(&m->id, &fields->id) < 0);
 }
 
-/* Which dead letters a detailed list is about. */
+/* Returns the filter that selects the dead letters of a detailed list. */
 static struct record_bulk
 filter_of(const struct admin_bulk *bulk, uint64_t now_ms)
 {
@@ -136,12 +138,13 @@ filter_of(const struct admin_bulk *bulk, uint64_t now_ms)
         .reasons = bulk->reasons,
         .key = slice_of(bulk->key, bulk->key_size),
     };
-    if (older_ms > 0) /* before 1: none died then */
+    if (older_ms > 0) /* No message has a dead-letter time before 1. */
         filter.before_ms = older_ms < now_ms ? now_ms - older_ms : 1;
     return filter;
 }
 
-/* Rows of those that fit; looks at LIMIT_BULK_MESSAGES at most. */
+/* Adds up to max matching messages to the reply. Examines at most LIMIT_BULK_MESSAGES
+ * messages. */
 static void
 fill_page(const struct listed *l, uint64_t now_ms, uint32_t max, struct request *r)
 {
@@ -150,7 +153,7 @@ fill_page(const struct listed *l, uint64_t now_ms, uint32_t max, struct request 
     struct reply *reply = &r->reply;
     for (uint32_t scanned = 0; reply->row_count < max &&
                                scanned < LIMIT_BULK_MESSAGES && is_in_page(m, r->admin);
-         scanned++, m = beside(l, &m->id, false)) {
+         scanned++, m = neighbor(l, &m->id, false)) {
         reply->id = m->id;
         if (!bulk_matches(&filter, m))
             continue;
@@ -166,7 +169,7 @@ fill_page(const struct listed *l, uint64_t now_ms, uint32_t max, struct request 
 }
 
 _Static_assert(LIMIT_LIST_COUNT <= LIMIT_BULK_MESSAGES,
-               "a page without a filter is full");
+               "the scan limit must allow an unfiltered page to be filled");
 
 unsigned
 admin_read_list(const struct broker *b,

@@ -1,5 +1,8 @@
-/* What administrators read: messages, pages of them, settings, history. Each fills in
- * the reply and returns 0, or a failure's code, as for want of memory. */
+/* Implements the read-only admin commands for messages, message lists, settings and
+ * stats history.
+ *
+ * Each admin_read function fills in the request's reply and returns 0, or returns an
+ * error code. FAILURE_NO_MEMORY means that the reply could not be allocated. */
 #ifndef HF_BROKER_ADMIN_READ_H
 #define HF_BROKER_ADMIN_READ_H
 
@@ -9,22 +12,35 @@
 struct broker;
 struct leader_queue;
 
-/* The message of a command: a dead one for the DLQ's commands, else a waiting or held
- * one. NULL when there is none, or no id. */
+/* Returns the message that a command names. Dead-letter commands find only dead
+ * letters, and other commands find only waiting or in-flight messages. Returns NULL if
+ * there is no such message or the command has no id. */
 struct message *admin_find_message(const struct broker *b,
                                    const struct leader_queue *lq,
                                    const struct admin_fields *fields);
+
+/* Fills the reply with m and a reference to its body. */
 unsigned admin_read_message(struct message *m, struct request *r);
-/* Of one in any place. FAILURE_NO_MESSAGE: there is none. */
+/* Fills the reply with the history of a message in any state. Returns
+ * FAILURE_NO_MESSAGE if the message does not exist. */
 unsigned admin_read_message_history(const struct broker *b,
                                     const struct leader_queue *lq,
                                     struct request *r);
+
+/* Fills the reply with one page of the queue's messages or dead letters, in id
+ * order. */
 unsigned admin_read_list(const struct broker *b,
                          const struct leader_queue *lq,
                          struct request *r);
+
+/* Fills the reply with the queue's base protocol settings and its memory use. */
 unsigned admin_read_config(const struct leader_queue *lq, struct request *r);
-/* FAILURE_NO_DATA for a day before the queue's first. */
+/* Returns FAILURE_NO_DATA if the requested day is before the queue was created, and 0
+ * otherwise. */
 unsigned admin_check_day(const struct leader_queue *lq, struct request *r);
+
+/* Fills the reply with the statistics or usage rows of one day, or with their
+ * summary. */
 unsigned admin_read_stats_history(const struct broker *b,
                                   const struct leader_queue *lq,
                                   struct request *r);

@@ -1,4 +1,4 @@
-/* Calls: may the caller, which file does it, and how the answer leaves. */
+/* Authorizes API requests, routes them to their handlers and posts their replies. */
 #include "broker/api.h"
 
 #include "broker/access.h"
@@ -24,8 +24,8 @@ api_refuse(struct broker *b, struct api_request *request, unsigned code)
     api_reply(b, request, batch_barrier(b));
 }
 
-/* A lease of no time ends here. Leases that ended before this millisecond and are still
- * there were more than a turn's share, and are left to their timer. */
+/* Zero-length leases end here. An expired lease from an earlier millisecond exists only
+ * if the limit per iteration was reached, so it is left to the timer. */
 void
 api_catch_up(struct broker *b, struct leader_queue *lq)
 {

@@ -1,8 +1,8 @@
-/* Calls: what programs ask that are not connected to a queue but name it each time
- * (rpc/api_request.h). What each does is in the file of its kind:
+/* Handles API requests (rpc/api_request.h), which name their queue and need no login
+ * session. The SQS and SMQ APIs use them.
  *
  *   api_send.c     SEND
- *   api_receive.c  RECEIVE and PEEK, and those that wait for messages
+ *   api_receive.c  RECEIVE and PEEK, including long polls
  *   api_settle.c   DELETE and EXTEND
  *   api_purge.c    PURGE
  *   api_move.c     START, LIST and CANCEL of moves
@@ -16,52 +16,74 @@ struct broker;
 struct leader_queue;
 struct poll;
 
-/* Takes the call. */
+/* Checks permissions and passes the request to the handler of its operation. Takes
+ * ownership of request. */
 void api_handle(struct broker *b, struct api_request *request);
-/* Requeues the messages of a API_UNDELIVERED request at their old positions, without counting
- * the delivery. Ignores leases that have ended. Takes ownership of call and sends no reply. */
-void request_release(struct broker *b, struct api_request *request);
+/* Requeues the messages of an API_UNDELIVERED request at their old positions, without
+ * counting the delivery. Ignores leases that have ended. Takes ownership of request and
+ * sends no reply. */
+void api_release_leases(struct broker *b, struct api_request *request);
 
-/* --- For the files of its kinds: each takes the call and answers it, now or later --- */
+/* --- Handlers. Each takes ownership of the request and replies now or later. --- */
 
+/* Publishes the request's messages and replies with a result for each. */
 void api_send(struct broker *b, struct leader_queue *lq, struct api_request *request);
+
+/* Leases or peeks at messages. If none is ready, the request may become a long poll. */
 void
 api_receive(struct broker *b, struct leader_queue *lq, struct api_request *request);
+
+/* Deletes messages or changes their leases by receipt handle. */
 void api_settle(struct broker *b, struct leader_queue *lq, struct api_request *request);
+
+/* Starts a purge and replies when it is complete. Rejects the request with
+ * FAILURE_PURGED if a purge is running or started within the last minute. */
 void api_purge(struct broker *b, struct leader_queue *lq, struct api_request *request);
+
+/* Starts, lists or cancels the move tasks of a dead-letter queue. */
 void api_move(struct broker *b, struct leader_queue *lq, struct api_request *request);
+
+/* Creates, changes, describes, deletes or lists queues. */
 void api_queue(struct broker *b, struct api_request *request);
-/* Ahead of a call that looks at messages: does what is due, and that no timer has done
- * yet. */
+/* Expires the leases and messages that are due but whose timers have not fired yet.
+ * Call it before a request reads messages. */
 void api_catch_up(struct broker *b, struct leader_queue *lq);
-/* tag: the last batch that the answer rests on. */
+/* Sends the request back as its reply once required_batch is committed. Takes ownership
+ * of request. */
 void api_reply(struct broker *b, struct api_request *request, uint64_t required_batch);
-/* The whole of it, with a code. What it is about was not there or not possible: that
- * rests on an entry of its own, so that it is never stale. */
+/* Rejects the entire request with an error code, and takes ownership of it. The reply
+ * waits for the commit of a new entry, so it cannot be based on stale state. */
 void api_refuse(struct broker *b, struct api_request *request, unsigned code);
 
-/* --- Waiting: a call that wants messages, and there are none --- */
+/* --- Long polls: receive requests that wait for a message --- */
 
-/* The first one that waits gets what there is: a message is ready. */
+/* Delivers the available messages to the queue's first long poll. A message must be
+ * ready and a poll must exist. */
 void polls_serve(struct broker *b, struct leader_queue *lq);
-/* It has waited long enough. */
+/* Sends an empty reply to a long poll that has timed out, and frees the poll. */
 void poll_end(struct broker *b, struct poll *poll);
-/* Whoever asked has gone. */
+/* Frees the long polls of a connection that has closed, without replying. */
 void poll_forget(struct broker *b, const struct rpc_msg *closed);
+
+/* Frees the queue's long polls that came from an origin, without replying. */
 void polls_forget_origin(struct broker *b, struct leader_queue *lq, uint16_t origin);
 /* Excludes the origin's polls from deliveries, or includes them again. Their timers keep
  * running. The caller dispatches. */
 void polls_pause_origin(struct leader_queue *lq, uint16_t origin, bool is_paused);
-/* The queue goes: answers them all. */
+/* Rejects all long polls of a queue with an error code, before the queue is deleted. */
 void polls_refuse(struct broker *b, struct leader_queue *lq, unsigned code);
-/* The term ends: forgets them all. */
+/* Frees all long polls of a queue without replying, when the leader epoch ends. */
 void polls_drop(struct broker *b, struct leader_queue *lq);
 
-/* --- A purge that goes on --- */
+/* --- Purges in progress --- */
 
+/* Runs the next step of the queue's purge when TIMER_PURGE fires. */
 void purge_step(struct broker *b, struct leader_queue *lq);
-/* As polls_refuse() and polls_drop(). */
+/* Ends the queue's purge, if one is running, and rejects its request with an error
+ * code. */
 void purge_refuse(struct broker *b, struct leader_queue *lq, unsigned code);
+
+/* Ends the queue's purge, if one is running, without replying. */
 void purge_drop(struct leader_queue *lq);
 
 #endif

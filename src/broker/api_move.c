@@ -1,5 +1,5 @@
-/* Calls about moves: the runs that take what waits in a queue of dead letters back to
- * where it died, or to another queue. */
+/* Handles API requests for move tasks. A move task transfers the waiting messages of a
+ * dead-letter queue to their source queues or to another queue. */
 #include "broker/api.h"
 
 #include "base/mem.h"

@@ -1,5 +1,8 @@
-/* Purging: all that is in the queue when it is asked goes, but dead letters; in steps, so
- * that a million messages stop nobody. The next leader makes one that was not finished anew. */
+/* Handles purge requests. A purge deletes all messages that the queue had when the
+ * request arrived, except dead letters.
+ *
+ * It runs in steps, so that a large queue does not block other clients. After a
+ * failover, the new leader restarts an unfinished purge when the request is retried. */
 #include "broker/api.h"
 
 #include "base/mem.h"
@@ -17,12 +20,12 @@
 
 struct purge {
     struct api_request *request;
-    struct uuid last; /* the newest there was when it was asked */
-    struct uuid seen; /* done up to here */
+    struct uuid last; /* The newest id at the time of the request. */
+    struct uuid seen; /* The last id that was processed. */
     bool has_seen;
 };
 
-/* Of what the queue has or remembers. */
+/* Returns the newest id among the queue's messages and deduplication entries. */
 static struct uuid
 newest_id(const struct queue *q)
 {
@@ -36,7 +39,7 @@ newest_id(const struct queue *q)
     return newest;
 }
 
-/* Its call is the caller's again. */
+/* Frees the purge and returns its request, which the caller then owns. */
 static struct api_request *
 end(struct leader_queue *lq)
 {
@@ -46,7 +49,8 @@ end(struct leader_queue *lq)
     return request;
 }
 
-/* Dedupids go first: so what is sent again meanwhile is new, and stays. */
+/* Runs one step. Deduplication ids are removed before messages, so a message that is
+ * sent again during the purge counts as new and survives. */
 static void
 bulk(struct broker *b, struct leader_queue *lq)
 {
@@ -66,7 +70,7 @@ bulk(struct broker *b, struct leader_queue *lq)
     broker_set_actor(b, &purge->request->actor);
     enum status status = bulk_execute(b, lq, &bulk, false, &result);
     broker_set_actor(b, NULL);
-    assert(status == ST_OK); /* a purge needs no disk space */
+    assert(status == ST_OK); /* A purge needs no disk space. */
     (void)status;
     purge->has_seen = true;
     purge->seen = result.seen;
@@ -79,7 +83,7 @@ bulk(struct broker *b, struct leader_queue *lq)
 void
 purge_step(struct broker *b, struct leader_queue *lq)
 {
-    struct deciding outer = reply_log_begin(b, &lq->purge->request->rpc, true);
+    struct current_request outer = reply_log_begin(b, &lq->purge->request->rpc, true);
     bulk(b, lq);
     reply_log_end(b, outer);
 }

@@ -1,7 +1,7 @@
-/* Calls about queues: making, changing, showing, deleting and listing them.
+/* Handles API requests that create, change, describe, delete and list queues.
  *
- * A queue that is made here has no logins: the WebSocket door opens when an operator
- * makes them ('holdfastctl login rotate'). */
+ * A queue that is created here has no credentials. WebSocket clients can use it after
+ * an operator creates credentials with 'holdfastctl login rotate'. */
 #include "broker/api.h"
 
 #include "base/mem.h"
@@ -17,7 +17,7 @@ queue_name(const struct api_request *request)
     return slice_of(request->queue, request->queue_size);
 }
 
-/* What a status of broker/operate.c means to clients. */
+/* Converts a status from broker/operate.c to an error code for clients. */
 static unsigned
 code_of(enum status status)
 {
@@ -57,8 +57,8 @@ finish(struct broker *b, struct api_request *request, unsigned code, uint64_t ba
         api_reply(b, request, batch);
 }
 
-/* Whom the call names for dead letters, among its settings. False: there is no such
- * queue, or it is the queue itself. */
+/* Adds the dead-letter queue that the request names to the request's settings. Returns
+ * false if that queue does not exist, is a topic or is the queue itself. */
 static bool
 add_target(const struct broker *b, struct api_request *request)
 {
@@ -72,7 +72,7 @@ add_target(const struct broker *b, struct api_request *request)
         return false;
     for (unsigned i = 0; i < request->setting_count; i++)
         if (request->settings[i].id == SETTING_DEAD_LETTER_QUEUE)
-            return false; /* that is for numbers, which no client knows */
+            return false; /* The setting is a queue id, which clients cannot know. */
     request->settings[request->setting_count++] = (struct api_setting){
         .id = SETTING_DEAD_LETTER_QUEUE, .value = target == NULL ? 0 : target->number};
     return true;
@@ -188,7 +188,8 @@ begins_with(const char *name, struct slice prefix)
            (prefix.size == 0 || memcmp(name, prefix.data, prefix.size) == 0);
 }
 
-/* source_of: only queues whose dead letters go there; NULL: all. */
+/* Returns true if the requester may see q. If source_of is not NULL, q must also have
+ * source_of as its dead-letter queue. */
 static bool
 is_listed(const struct state *s,
           const struct api_request *request,
@@ -205,7 +206,7 @@ is_listed(const struct state *s,
             !access_denies(s, q, &verdict));
 }
 
-/* In the order of their names. */
+/* Replies with one page of queue names in sorted order. */
 static void
 list(struct broker *b, const struct queue *source_of, struct api_request *request)
 {

@@ -1,7 +1,8 @@
-/* Receiving: messages with a lease each, and seeing them without one. Who finds none may
- * wait: such a call is a poll, and stands in its queue's line until there is a message,
- * its time is up, or whoever asked has gone. While a poll's origin is paused, the poll waits in
- * a second list that dispatch ignores. */
+/* Handles RECEIVE requests, which lease messages, and PEEK requests, which do not.
+ *
+ * A request that finds no message may become a long poll. The poll stays in its queue's
+ * list until a message is ready, the poll times out, or its connection closes. While a
+ * poll's origin is paused, the poll waits in a second list that dispatch ignores. */
 #include "broker/api.h"
 
 #include "base/mem.h"
@@ -20,7 +21,7 @@
 #define PAUSED_WAIT_SECS 1
 
 struct poll {
-    struct map_node in_polls; /* by whose it is */
+    struct map_node in_polls; /* Keyed by origin and connection. */
     struct list_node in_leader_queue;
     struct leader_queue *lq;
     struct api_request *request;
@@ -53,44 +54,47 @@ lease_secs(const struct queue *q, const struct api_request *request)
     return request->has_lease ? request->lease_secs : q->settings[SETTING_LEASE_SECS];
 }
 
-/* A door writes its whole answer at once, and escaping can make it six times as long. */
+/* Returns true if the reply can include another message. Its size is limited because a
+ * protocol encodes the entire reply at once, and escaping can make it six times as
+ * long. */
 static bool
-takes_more(const struct api_request *request)
+has_reply_space(const struct api_request *request)
 {
     return request->message_count < request->entries &&
            api_request_received_bytes(request) < LIMIT_RECEIVE_BYTES;
 }
 
 static uint64_t
-give(struct broker *b, const struct queue *q, struct api_request *request)
+lease_messages(struct broker *b, const struct queue *q, struct api_request *request)
 {
     uint64_t secs = lease_secs(q, request);
     uint64_t required_batch = BATCH_NONE;
     struct message *m = NULL;
-    while (takes_more(request)) {
+    while (has_reply_space(request)) {
         m = expiry_next_ready(b, leader_queue_of(q), m);
         if (m == NULL)
             break;
-        uint64_t rests_on = lease_begin(b, m, secs);
-        required_batch = rests_on > required_batch ? rests_on : required_batch;
+        uint64_t batch = lease_begin(b, m, secs);
+        required_batch = batch > required_batch ? batch : required_batch;
         describe(b, m, &request->messages[request->message_count++]);
     }
     return required_batch;
 }
 
 static uint64_t
-show(struct broker *b, const struct queue *q, struct api_request *request)
+peek_messages(struct broker *b, const struct queue *q, struct api_request *request)
 {
     const struct message *m = NULL;
     unsigned left = LIMIT_BULK_MESSAGES;
-    while (takes_more(request) && left-- > 0 &&
+    while (has_reply_space(request) && left-- > 0 &&
            (m = waiting_due(q, m, b->clock.time_ms)) != NULL)
         if (!message_is_expired(m, b->clock.time_ms))
             describe(b, m, &request->messages[request->message_count++]);
     return batch_barrier(b);
 }
 
-/* SQS has neither a peek nor pages, so each call goes on after the last, in a circle. */
+/* Returns messages without leasing them. SQS has neither a peek nor pagination, so each
+ * request continues after the previous one and wraps around at the end. */
 static uint64_t
 browse(struct broker *b, const struct queue *q, struct api_request *request)
 {
@@ -99,7 +103,7 @@ browse(struct broker *b, const struct queue *q, struct api_request *request)
     if (node == NULL)
         node = tree_first(&q->messages);
     for (unsigned left = LIMIT_BULK_MESSAGES;
-         node != NULL && takes_more(request) && left > 0;
+         node != NULL && has_reply_space(request) && left > 0;
          left--, node = tree_next(node)) {
         const struct message *m = CONTAINER_OF(node, struct message, in_ids);
         *last = m->id;
@@ -111,7 +115,7 @@ browse(struct broker *b, const struct queue *q, struct api_request *request)
     return batch_barrier(b);
 }
 
-/* A message is ready: as many as there are and it wants. */
+/* Replies with as many ready messages as the request allows. */
 static void
 serve(struct broker *b, const struct queue *q, struct api_request *request)
 {
@@ -124,11 +128,11 @@ serve(struct broker *b, const struct queue *q, struct api_request *request)
         api_reply(b, request, browse(b, q, request));
     else
         api_reply(b, request,
-                  request->operation == API_PEEK ? show(b, q, request)
-                                                 : give(b, q, request));
+                  request->operation == API_PEEK ? peek_messages(b, q, request)
+                                                 : lease_messages(b, q, request));
 }
 
-/* --- Waiting --- */
+/* --- Long polls --- */
 
 static struct poll *
 poll_of(struct map_node *node)
@@ -165,7 +169,7 @@ poll_begin(struct broker *b,
     timer_set(b, &poll->timer, b->clock.time_ms + wait_ms);
 }
 
-/* Its call is the caller's again. */
+/* Frees the poll and returns its request, which the caller then owns. */
 static struct api_request *
 poll_take(struct broker *b, struct poll *poll)
 {
@@ -178,7 +182,8 @@ poll_take(struct broker *b, struct poll *poll)
     return request;
 }
 
-/* Returns a paused poll only if there is no other. */
+/* Returns the first poll, or NULL. A paused poll is returned only if all polls are
+ * paused. */
 static struct poll *
 first_poll(const struct leader_queue *lq)
 {
@@ -192,7 +197,7 @@ void
 polls_serve(struct broker *b, struct leader_queue *lq)
 {
     struct api_request *request = poll_take(b, first_poll(lq));
-    struct deciding outer = reply_log_begin(b, &request->rpc, false);
+    struct current_request outer = reply_log_begin(b, &request->rpc, false);
     serve(b, lq->queue, request);
     reply_log_end(b, outer);
 }
@@ -212,7 +217,7 @@ poll_forget(struct broker *b, const struct rpc_msg *closed)
         rpc_free(&poll_take(b, poll_of(node))->rpc);
 }
 
-/* Resumed polls go to the front, because they have missed their turns. */
+/* Resumed polls go to the front, because they were skipped while they were paused. */
 void
 polls_pause_origin(struct leader_queue *lq, uint16_t origin, bool is_paused)
 {
@@ -254,7 +259,8 @@ polls_drop(struct broker *b, struct leader_queue *lq)
         rpc_free(&poll_take(b, poll)->rpc);
 }
 
-/* Also what its key holds back may be seen. */
+/* Returns true if the request would return a message. A peek also sees messages that
+ * are blocked by their message key. */
 static bool
 has_any(struct broker *b, const struct queue *q, const struct api_request *request)
 {

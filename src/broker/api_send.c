@@ -1,4 +1,5 @@
-/* Sending: messages of a call, each as a publish with what the queue's settings add. */
+/* Handles SEND requests. Each message is published with the queue's default
+ * settings. */
 #include "broker/api.h"
 
 #include "broker/dispatch.h"
@@ -6,9 +7,9 @@
 #include "broker/publish.h"
 #include "queue/dedup.h"
 
-/* What the call left to the queue. */
+/* Fills in the fields that the request left to the queue's settings. */
 static void
-complete(const struct queue *q, struct api_send *send)
+apply_defaults(const struct queue *q, struct api_send *send)
 {
     struct message_fields *f = &send->publish.fields;
     f->durability = (uint8_t)q->settings[SETTING_DEFAULT_DURABILITY];
@@ -19,10 +20,11 @@ complete(const struct queue *q, struct api_send *send)
     f->attributes_size = send->attributes_size;
     f->attributes_kind = send->attributes_size > 0 ? send->attributes_kind : 0;
     if (f->durability == 0 && q->topic == NULL)
-        send->dedup_size = 0; /* the next leader would not know it */
+        send->dedup_size = 0; /* A new leader would not know this deduplication id. */
 }
 
-/* 0, or what is wrong with the message by itself. */
+/* Validates one message, regardless of the queue's capacity. Returns 0 or an error
+ * code. */
 static unsigned
 check(const struct queue *q, const struct api_send *send)
 {
@@ -32,10 +34,13 @@ check(const struct queue *q, const struct api_send *send)
     return is_long ? FAILURE_BODY_SIZE : 0;
 }
 
-/* Takes the message, or finds that it was taken before: then the answer is what it was
- * then, also when there is no room now. Gives what the answer rests on. */
+/* Publishes message i and returns the batch that the reply must wait for. A duplicate
+ * gets the result of the original message, even if the queue is now full. */
 static uint64_t
-take(struct broker *b, struct leader_queue *lq, struct api_request *request, unsigned i)
+send_one(struct broker *b,
+         struct leader_queue *lq,
+         struct api_request *request,
+         unsigned i)
 {
     struct api_send *send = &request->send[i];
     struct slice id = slice_of(send->dedup, send->dedup_size);
@@ -66,13 +71,13 @@ api_send(struct broker *b, struct leader_queue *lq, struct api_request *request)
 {
     const struct queue *q = lq->queue;
     uint64_t required_batch = BATCH_NONE;
-    bool is_complete = (request->flags & API_IS_ATOMIC) != 0;
+    bool is_atomic = (request->flags & API_IS_ATOMIC) != 0;
     uint64_t size_bytes = 0;
     for (unsigned i = 0; i < request->entries; i++) {
         unsigned code = check(q, &request->send[i]);
         size_bytes += code == 0 ? request->send[i].publish.body->size : 0;
         request->results[i].code = (uint16_t)code;
-        if (code != 0 && is_complete) {
+        if (code != 0 && is_atomic) {
             api_refuse(b, request, code);
             return;
         }
@@ -84,9 +89,9 @@ api_send(struct broker *b, struct leader_queue *lq, struct api_request *request)
     for (unsigned i = 0; i < request->entries; i++) {
         if (request->results[i].code != 0)
             continue;
-        complete(q, &request->send[i]);
-        uint64_t rests_on = take(b, lq, request, i);
-        required_batch = rests_on > required_batch ? rests_on : required_batch;
+        apply_defaults(q, &request->send[i]);
+        uint64_t batch = send_one(b, lq, request, i);
+        required_batch = batch > required_batch ? batch : required_batch;
     }
     api_reply(b, request,
               required_batch == BATCH_NONE ? batch_required_for_read(b)

@@ -8,7 +8,7 @@
  * 1. Another consumer has the message, and its key holds back other messages. A delete
  *    would let the next message of that key start while that consumer is still working.
  * 2. The message has been dead-lettered, redriven, moved or replayed since the handle
- *    was issued. The handle was valid for its earlier stay in the queue only.
+ *    was issued. The handle was valid for its earlier time in the queue only.
  *
  * FAILURE_GONE means that the message no longer exists, so a protocol may report it as
  * a successful delete. Every other rejected handle gets FAILURE_NO_LEASE. */
@@ -189,23 +189,23 @@ api_settle(struct broker *b, struct leader_queue *lq, struct api_request *reques
     uint64_t required_batch = BATCH_NONE;
     for (unsigned i = 0; i < request->entries; i++) {
         struct message *m = NULL;
-        uint64_t rests_on;
+        uint64_t batch;
         unsigned code = find(b, lq->queue, request, i, &m);
         request->results[i].code = (uint16_t)code;
         if (code != 0)
-            rests_on = batch_barrier(b); /* never stale */
+            batch = batch_barrier(b); /* The barrier prevents a stale error. */
         else if (request->operation == API_EXTEND)
-            rests_on = extend(b, m, request, i);
+            batch = extend(b, m, request, i);
         else
-            rests_on = finish(b, lq, m);
-        required_batch = rests_on > required_batch ? rests_on : required_batch;
+            batch = finish(b, lq, m);
+        required_batch = batch > required_batch ? batch : required_batch;
     }
     api_reply(b, request, required_batch);
     dispatch(b, lq);
 }
 
 void
-request_release(struct broker *b, struct api_request *request)
+api_release_leases(struct broker *b, struct api_request *request)
 {
     const struct queue *q =
         state_queue_by_name(b->state, slice_of(request->queue, request->queue_size));
@@ -213,7 +213,7 @@ request_release(struct broker *b, struct api_request *request)
         struct message *m = queue_message(q, &request->handles[i].id);
         if (m != NULL && m->state == MESSAGE_LEASED &&
             m->delivery.lease == request->handles[i].lease)
-            (void)requeue_in_place(b, m); /* this also schedules a dispatch */
+            (void)requeue_in_place(b, m); /* This also schedules a dispatch. */
     }
     rpc_free(&request->rpc);
 }

@@ -1,5 +1,5 @@
-/* Audit: what each event says. The details are made here and nowhere else, so this file
- * shows that none has a body, a password or a secret. */
+/* Builds audit events and notifications. All event details are written in this file, so
+ * a review of it shows that no event contains a message body, password or secret. */
 #include "broker/audit.h"
 
 #include "base/json.h"
@@ -17,7 +17,7 @@
 #include <assert.h>
 #include <string.h>
 
-/* An event that is being made. */
+/* An event under construction. */
 struct draft {
     struct record_event fields;
     struct bytes details;
@@ -33,7 +33,8 @@ broker_set_actor(struct broker *b, const struct actor *actor)
         actor_set(&b->actor, ACTOR_CLUSTER, VIA_NONE, slice_of(NULL, 0));
 }
 
-/* q may be NULL. What is done to a NAME.dlq is its subscription's, and seen with that. */
+/* Starts an event about q, which may be NULL. An audit event about a NAME.dlq is
+ * attributed to its subscription and has the subscription's visibility. */
 static void
 begin(const struct broker *b,
       struct draft *d,
@@ -70,7 +71,8 @@ finish(struct broker *b, struct draft *d)
     record.event = d->fields;
     record.event.details = slice_of(d->details.data, d->details.size);
     assert(batch_slot(&b->batches, batch_open_number(b))->is_sync);
-    batch_add(b, NULL, &record); /* first: it may borrow from an event that goes */
+    /* Encode first. The record may point into an event that events_add() evicts. */
+    batch_add(b, NULL, &record);
     b->event_totals.dropped += events_add(b->state, &record.event);
     b->event_totals.added[d->fields.action]++;
     events_push(b, events_newest(b->state));
@@ -149,7 +151,8 @@ audit_deletion(struct broker *b, const struct queue *q)
     finish(b, &d);
 }
 
-/* Of a setting that is named twice the last value counts, and only that is told. */
+/* If a setting appears twice, the last value takes effect and only that value is
+ * recorded. */
 static void
 audit_settings(struct broker *b,
                const struct queue *q,
@@ -253,10 +256,11 @@ audit_bulk(struct broker *b,
     finish(b, &d);
 }
 
-/* The details end with the run's id so far, and those of its start begin alike. The
- * cluster stays the actor when that event is gone. */
+/* Sets the event's actor to the actor of the task's start event. The details contain
+ * only the task id at this point, so they are a prefix of the start event's details. If
+ * the start event no longer exists, the actor remains the cluster. */
 static void
-take_starter(const struct state *s, struct draft *d, uint64_t started_ms)
+use_start_actor(const struct state *s, struct draft *d, uint64_t started_ms)
 {
     const struct stored_event *e = events_newest(s);
     for (; e != NULL && e->fields.at_ms >= started_ms; e = events_prev(e)) {
@@ -286,7 +290,7 @@ audit_task(struct broker *b,
     uuid_format(&task->id, id);
     json_put_string(&d.w, "task", id);
     if (has_ended && b->actor.kind == ACTOR_CLUSTER)
-        take_starter(b->state, &d, task->started_ms);
+        use_start_actor(b->state, &d, task->started_ms);
     json_put_string(&d.w, "kind", task_kind_name(task->kind));
     if (has_ended) {
         json_put_string(&d.w, "state", task_state_name(task->state));
@@ -304,7 +308,7 @@ audit_task(struct broker *b,
     finish(b, &d);
 }
 
-/* --- What nobody has asked for --- */
+/* --- Archive trims and notifications --- */
 
 void
 audit_trim(struct broker *b,
@@ -332,13 +336,15 @@ audit_space_trims(struct broker *b)
     }
 }
 
-/* When so many are to be told, after a notice at that time. */
+/* Returns when the next notification is due, given the number of unreported items and
+ * the time of the previous notification. Returns UINT64_MAX if there is nothing to
+ * report. */
 static uint64_t
-due_ms(const struct queue *q, uint64_t untold, uint64_t noticed_ms)
+due_ms(const struct queue *q, uint64_t unreported, uint64_t notified_ms)
 {
-    return untold == 0
+    return unreported == 0
                ? UINT64_MAX
-               : noticed_ms + 1000 * q->settings[SETTING_NOTIFICATION_INTERVAL_SECS];
+               : notified_ms + 1000 * q->settings[SETTING_NOTIFICATION_INTERVAL_SECS];
 }
 
 static uint64_t
@@ -357,18 +363,19 @@ notifications_schedule(struct broker *b, struct leader_queue *lq)
     uint64_t missed_ms = due_ms(q, missed_since(q), q->notified.missed_ms);
     uint64_t at_ms = dead_ms < missed_ms ? dead_ms : missed_ms;
     struct timer *timer = &lq->timers[TIMER_NOTIFICATION];
-    /* One that is due would be put off by a millisecond with each death. */
+    /* Setting a timer that is already due would postpone it by 1 ms for each dead
+     * letter. */
     bool is_due = heap_is_linked(&timer->node) && timer->node.at <= b->clock.time_ms;
     if (at_ms != UINT64_MAX && !is_due)
         timer_set(b, timer, at_ms);
 }
 
 static void
-tell_growth(struct broker *b,
-            const struct queue *q,
-            enum event_action action,
-            uint64_t count,
-            uint64_t total)
+add_notification(struct broker *b,
+                 const struct queue *q,
+                 enum event_action action,
+                 uint64_t count,
+                 uint64_t total)
 {
     struct draft d;
     batch_begin(b, true);
@@ -388,10 +395,10 @@ notifications_send(struct broker *b, struct leader_queue *lq)
         return;
     }
     if (due_ms(q, q->notified.dead_since, q->notified.dead_ms) <= b->clock.time_ms)
-        tell_growth(b, q, EVENT_DEAD_LETTERS, q->notified.dead_since,
-                    queue_dead_letters(b->state, q));
+        add_notification(b, q, EVENT_DEAD_LETTERS, q->notified.dead_since,
+                         queue_dead_letters(b->state, q));
     if (due_ms(q, missed_since(q), q->notified.missed_ms) <= b->clock.time_ms)
-        tell_growth(b, q, EVENT_MISSED, missed_since(q),
-                    q->subscription->fields.missed);
+        add_notification(b, q, EVENT_MISSED, missed_since(q),
+                         q->subscription->fields.missed);
     notifications_schedule(b, lq);
 }

@@ -1,8 +1,8 @@
-/* Audit: the leader says what it decides, and for whom, in events (queue/events.h).
- * broker/events.h has who reads them.
+/* Records the leader's decisions and their initiators as events (queue/events.h).
+ * broker/events.h reads the events.
  *
- * Nobody passes an actor from function to function: the broker has a current one, which
- * is set where a request comes in. */
+ * The broker has a current actor, which is set when a request arrives, so that
+ * functions need not pass the actor to each other. */
 #ifndef HF_BROKER_AUDIT_H
 #define HF_BROKER_AUDIT_H
 
@@ -11,45 +11,54 @@
 struct broker;
 struct leader_queue;
 
-/* Copies it. What is decided from now on is this actor's, until the next call of this or
- * of broker_tick(). NULL: the cluster's. broker_handle() does it for its parcels. */
+/* Sets the current actor to a copy of actor, or to the cluster if actor is NULL.
+ * Decisions are attributed to that actor until the next call of this function or of
+ * broker_tick(). broker_handle() sets the actor itself. */
 void broker_set_actor(struct broker *b, const struct actor *actor);
 
-/* --- For src/broker. Each adds an event to the open batch, which the caller has begun as
- * one that is synced: an event that was read must never be lost. --- */
+/* The audit functions below are private to src/broker. Each adds an event to the open
+ * batch. The caller must have begun that batch as a synced one, because an event that a
+ * client has read must never be lost. */
 
-/* Of a record that changes or deletes something, before it is applied; most have none. */
+/* Adds the event for a record that changes or deletes something. Call it before
+ * applying the record. Most record types have no event. */
 void audit_record(struct broker *b, const struct record *record);
+
+/* Adds the event for a raised format version, after the change is applied. */
 void audit_format_version(struct broker *b);
-/* A new queue, topic or subscription. */
+/* Adds the event for a new queue, topic or subscription. */
 void audit_creation(struct broker *b, const struct queue *q);
-/* EVENT_FILTER, EVENT_PAUSE or EVENT_RESUME, once it is applied. */
+/* Adds EVENT_FILTER, EVENT_PAUSE or EVENT_RESUME, after the change is applied. */
 void
 audit_subscription(struct broker *b, const struct queue *q, enum event_action action);
-/* A purge or redrive of so many messages. is_by_text: they were chosen by a consumer's
- * text, which is not for every reader of the log. */
+/* Adds the event for a purge or redrive of count messages. is_by_text is true if they
+ * were selected by a consumer's reason text. The text is omitted, because not every
+ * reader of the audit log may see it. */
 void audit_bulk(struct broker *b,
                 const struct queue *q,
                 const struct record_bulk *bulk,
                 bool is_by_text,
                 uint32_t count);
-/* A start or an end. A run that ends by itself ends in the name of who started it. */
+/* Adds the event for the start or end of a task. If a task ends by itself, the event is
+ * attributed to the actor that started it. */
 void audit_task(struct broker *b,
                 const struct queue *q,
                 const struct queue_task *task,
                 bool is_by_text);
-/* Archives have made room on the disks: an event for each part with shed_bytes. */
+/* Adds EVENT_TRIMMED for each topic with nonzero trim_bytes, and resets that count.
+ * Call it after archives were trimmed to free disk space. */
 void audit_space_trims(struct broker *b);
-/* EVENT_TRIMMED or EVENT_DROP of one topic, once it is applied. */
+/* Adds EVENT_TRIMMED or EVENT_DROP for one topic, after the change is applied. */
 void audit_trim(struct broker *b,
                 const struct queue *q,
                 enum event_action action,
                 uint64_t size_bytes);
 
-/* Dead letters and missed messages: the first notice at once, then one in notification-interval-secs for
- * all that came meanwhile. Sets the part's timer if there is something to tell. */
+/* Sets the queue's notification timer if there are unreported dead letters or missed
+ * messages. The first notification is due immediately. Later ones are aggregated into
+ * one per notification-interval-secs. */
 void notifications_schedule(struct broker *b, struct leader_queue *lq);
-/* TIMER_NOTIFICATION. */
+/* Adds the notifications that are due when TIMER_NOTIFICATION fires. */
 void notifications_send(struct broker *b, struct leader_queue *lq);
 
 #endif

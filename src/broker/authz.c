@@ -1,5 +1,6 @@
-/* Rights: a login that is no key's goes on to the queue's passwords, so a wrong secret is
- * slowed and answered like a wrong password. */
+/* Checks the permissions of admin clients. A login that matches no access key is
+ * checked against the queue's passwords next, so a wrong secret is throttled and
+ * rejected like a wrong password. */
 #include "broker/authz.h"
 
 #include "base/mem.h"
@@ -8,16 +9,16 @@
 
 #include <string.h>
 
-/* NULL: there is no key of that id and secret. */
+/* Returns the access key with the login's id and secret, or NULL. */
 static const struct record_access *
 find_key(const struct broker *b, const struct login_fields *login)
 {
-    const struct stored_access *kept =
+    const struct stored_access *stored =
         access_find(b->state, slice_of(login->username, login->username_size));
     struct slice secret = slice_of(login->password, login->password_size);
-    if (kept == NULL)
+    if (stored == NULL)
         return NULL;
-    const struct record_access *key = &kept->fields;
+    const struct record_access *key = &stored->fields;
     bool is_valid = access_is_same_secret(key->secrets[0], secret) ||
                     (key->until_ms > b->clock.time_ms &&
                      access_is_same_secret(key->secrets[1], secret));
@@ -84,7 +85,7 @@ authz_needed_for(enum admin_command command)
     case ADMIN_GETCFG:
     case ADMIN_AUDIT:
     case ADMIN_NOTIFICATIONS:
-    case ADMIN_REMOTE: /* each asks for more */
+    case ADMIN_REMOTE: /* Each remote command checks further permissions. */
         return ACCESS_TO_SEE;
     case ADMIN_GETMSGS:
     case ADMIN_GETMSG:

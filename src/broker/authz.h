@@ -1,6 +1,8 @@
-/* Rights of administrators. One who has logged in with an access key has the key's rights,
- * for as long as that secret is good: it is looked at anew for each request. A queue's
- * own login may publish, inspect and manage there, and nowhere else. */
+/* Checks the permissions of admin clients.
+ *
+ * A client that logged in with an access key has that key's permissions while its
+ * secret is valid. The secret is checked again for every request. A client that logged
+ * in with queue credentials may publish to, inspect and manage only that queue. */
 #ifndef HF_BROKER_AUTHZ_H
 #define HF_BROKER_AUTHZ_H
 
@@ -11,23 +13,24 @@ struct broker;
 struct client;
 struct login_secret;
 
-/* Whether a login is an administrator's with the id and a secret of an access key; the
- * client then keeps both. */
+/* Returns true if login is an admin login with the id and a valid secret of an access
+ * key. In that case, stores a copy of the credentials in the client. */
 bool authz_check_key(const struct broker *b,
                      struct client *c,
                      const struct login_fields *login);
-/* What the client may do now, as a key without secrets. That of a queue's login has no
- * id. */
+/* Returns the client's current permissions as an access key without secrets. For queue
+ * credentials, the key has no id. */
 void authz_permissions_of(const struct broker *b,
                           const struct client *c,
                           struct access_key *ret_key);
-/* Tells a login from the one before and after it; never 0. */
+/* Returns a nonzero value that distinguishes queue credentials from their earlier and
+ * later versions. */
 uint64_t authz_login_fingerprint(const struct login_secret *login);
-/* Who it is, for the audit log. */
+/* Returns the client's identity for the audit log. */
 void authz_actor(const struct client *c, struct actor *ret_actor);
-/* One of them is enough. */
+/* Returns a mask of permissions, any one of which allows the command. */
 uint8_t authz_needed_for(enum admin_command command);
-/* Whether it may give this command to its own queue. */
+/* Returns true if the client may run the command on the queue that it logged in to. */
 bool
 authz_allow(const struct broker *b, const struct client *c, enum admin_command command);
 

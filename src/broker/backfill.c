@@ -1,10 +1,13 @@
-/* Feeders. A step asks for the bytes at the cursor; the next one, when they are there, makes
- * one FEED record of the messages that are wanted and have room. Bytes that are left over are
- * read again later, so a feeder that waits holds no memory.
+/* Backfills subscriptions from archives.
  *
- * Files have only what is committed, and a busy topic is always further. So a reading that
- * reaches the topic's end also gathers what is published while it is under way. The step that
- * takes both stands at the very end, and the subscription is live from the next record on. */
+ * One step requests the bytes at the cursor. When they have arrived, the next step
+ * writes one FEED record with the messages that match and fit. Unused bytes are
+ * discarded and read again later, so a stalled backfill uses no memory.
+ *
+ * Archive files contain only committed messages, so they always lag behind a busy
+ * topic. A read that reaches the end of the topic therefore also collects the messages
+ * that are published while it is pending. The step that uses both reaches the very end,
+ * and the subscription receives live messages from the next record on. */
 #include "broker/backfill.h"
 
 #include "broker/audit.h"
@@ -17,18 +20,18 @@
 
 #include <assert.h>
 
-#define READING_BYTES  (1u << 20) /* with its tail, at most */
+#define READING_BYTES  (1u << 20) /* The maximum size of a read including its tail. */
 #define DRY_READINGS   2
 #define AGAIN_MAX_MS   200
-#define CALLER_SKEW_MS 1000 /* the caller's "now" may be this far in the future */
+#define CALLER_SKEW_MS 1000 /* The caller's clock may be this far ahead. */
 #define STALLED_MS     1000
 #define CROWDED_BYTES  (1u << 20)
 
 /* --- Subscriptions --- */
 
-/* How much more a subscription takes. The last message may go beyond the bytes: so none is
- * too long for ever. */
-struct room {
+/* The remaining capacity of a subscription. The last message may exceed the byte limit,
+ * so that a large message cannot block a backfill forever. */
+struct capacity {
     uint64_t messages;
     uint64_t bytes;
 };
@@ -45,45 +48,48 @@ left_of(uint64_t max, uint64_t used)
     return max - min(max, used);
 }
 
-/* Up to so many quarters of its limits. The archive can keep a backlog as well as memory can:
- * so when half of the node's is used, a subscription gets little of the rest. */
-static struct room
-room_of(const struct broker *b, const struct queue *q, unsigned quarters)
+/* Returns the capacity that remains below the given number of quarters of the
+ * subscription's limits. If half of the node's message memory is in use, a subscription
+ * gets only a small part of the rest, because the archive can store its backlog
+ * instead. */
+static struct capacity
+capacity_of(const struct broker *b, const struct queue *q, unsigned quarters)
 {
-    uint64_t kept = broker_stored_bytes(b);
+    uint64_t stored_bytes = broker_stored_bytes(b);
     uint64_t max_bytes = q->settings[SETTING_MAX_MESSAGES_MEMORY];
-    if (kept > b->messages_max / 2) {
-        /* Dead letters always find room: a broken handler would fill the node by them. */
+    if (stored_bytes > b->messages_max / 2) {
+        /* Dead-lettering ignores limits, so a broken consumer could fill the node with
+         * dead letters. */
         const struct queue *dlq = queue_dead_target(b->state, q);
-        bool is_dying = dlq != NULL && dlq->counts.memory_bytes > CROWDED_BYTES;
-        max_bytes = is_dying ? 0 : min(max_bytes, CROWDED_BYTES);
+        bool has_large_dlq = dlq != NULL && dlq->counts.memory_bytes > CROWDED_BYTES;
+        max_bytes = has_large_dlq ? 0 : min(max_bytes, CROWDED_BYTES);
     }
-    return (struct room){
+    return (struct capacity){
         left_of((q->settings[SETTING_MAX_MESSAGES] * quarters + 3) / 4,
                 q->counts.messages),
         min(left_of(max_bytes / 4 * quarters,
                     q->counts.memory_bytes + leader_queue_of(q)->presettled_bytes),
-            left_of(b->messages_max, kept)),
+            left_of(b->messages_max, stored_bytes)),
     };
 }
 
 static bool
-is_room(struct room room)
+has_capacity(struct capacity capacity)
 {
-    return room.messages > 0 && room.bytes > 0;
+    return capacity.messages > 0 && capacity.bytes > 0;
 }
 
 bool
 subscription_has_capacity(const struct broker *b, const struct queue *q)
 {
-    return is_room(room_of(b, q, 4));
+    return has_capacity(capacity_of(b, q, 4));
 }
 
 void
-subscription_decide(struct broker *b,
-                    const struct queue *q,
-                    const struct subscription_fields *fields,
-                    bool is_sync)
+subscription_apply(struct broker *b,
+                   const struct queue *q,
+                   const struct subscription_fields *fields,
+                   bool is_sync)
 {
     struct leader_queue *lq = leader_queue_of(q);
     struct record record;
@@ -99,7 +105,7 @@ subscription_decide(struct broker *b,
 }
 
 void
-subscription_waits_cb(void *ctx, struct message *m)
+subscription_enqueued_cb(void *ctx, struct message *m)
 {
     struct leader_queue *lq = leader_queue_of(m->queue);
     m->queue->totals.received++;
@@ -122,7 +128,7 @@ topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t f
             from_ms + DAY_MS * topic->settings[SETTING_ARCHIVE_DAYS] >= now_ms);
 }
 
-/* --- Readings --- */
+/* --- Reads --- */
 
 void
 backfill_fini(struct backfill *f)
@@ -131,13 +137,13 @@ backfill_fini(struct backfill *f)
         return;
     blob_put(f->reading->bytes);
     bytes_fini(&f->reading->tail);
-    *f->reading = (struct backfill_read){.backfill = NULL};
+    *f->reading = (struct backfill_read_slot){.backfill = NULL};
     f->reading = NULL;
 }
 
-/* Which of the broker's readings a feeder may take. One that reads ahead keeps its reading, so
- * half are left to others. Neither a consumer nor a daily limit holds dry runs back, so all
- * of them share a few. */
+/* The range of read slots that a backfill may use. Read-ahead occupies a slot
+ * continuously, so it may use only half of them. Dry runs share a few slots, because
+ * neither a consumer nor a daily limit slows them down. */
 struct share {
     unsigned first;
     unsigned end;
@@ -151,15 +157,18 @@ share_of(bool is_dry, bool is_ahead)
     return (struct share){first, first + (is_ahead ? count / 2 : count)};
 }
 
-/* Takes a reading, if one is free. */
+/* Requests a read at position if a slot is free. */
 static void
-ask(struct broker *b, struct backfill *f, uint64_t position, struct share share)
+request_read(struct broker *b,
+             struct backfill *f,
+             uint64_t position,
+             struct share share)
 {
     const struct queue *topic = f->lq->queue->subscription->topic;
     const struct archive_segment *segment = topic_segment_at(topic->topic, position);
     for (unsigned i = share.first; i < share.end && f->reading == NULL; i++)
-        if (b->readings[i].backfill == NULL)
-            f->reading = &b->readings[i];
+        if (b->read_slots[i].backfill == NULL)
+            f->reading = &b->read_slots[i];
     if (f->reading == NULL)
         return;
     uint32_t offset = (uint32_t)(position - segment->start.position);
@@ -182,7 +191,8 @@ ask(struct broker *b, struct backfill *f, uint64_t position, struct share share)
 bool
 broker_take_archive_read(struct broker *b, struct archive_read *ret_read)
 {
-    for (struct backfill_read *r = b->readings; r < b->readings + ARCHIVE_READS; r++) {
+    for (struct backfill_read_slot *r = b->read_slots;
+         r < b->read_slots + ARCHIVE_READS; r++) {
         if (r->backfill == NULL || r->is_taken || r->batch >= b->batches.first)
             continue;
         r->is_taken = true;
@@ -195,7 +205,8 @@ broker_take_archive_read(struct broker *b, struct archive_read *ret_read)
 void
 broker_archive_was_read(struct broker *b, uint64_t id, struct blob *bytes)
 {
-    for (struct backfill_read *r = b->readings; r < b->readings + ARCHIVE_READS; r++) {
+    for (struct backfill_read_slot *r = b->read_slots;
+         r < b->read_slots + ARCHIVE_READS; r++) {
         if (r->backfill == NULL || r->read.id != id)
             continue;
         assert(!r->is_replied && (bytes == NULL || bytes->size == r->read.size_bytes));
@@ -212,7 +223,8 @@ backfills_on_publish(struct broker *b,
                      const struct queue *topic,
                      const struct record_publish *publish)
 {
-    for (struct backfill_read *r = b->readings; r < b->readings + ARCHIVE_READS; r++) {
+    for (struct backfill_read_slot *r = b->read_slots;
+         r < b->read_slots + ARCHIVE_READS; r++) {
         size_t size = r->read.size_bytes + r->tail.size;
         if (r->read.topic == topic->number &&
             r->read.segment == publish->location.segment &&
@@ -224,21 +236,22 @@ backfills_on_publish(struct broker *b,
 
 /* --- Steps --- */
 
-/* What a step wants, and what it has found. */
+/* The parameters and results of one step. */
 struct step {
-    const struct queue_task *task; /* NULL: the subscription catches up */
+    const struct queue_task *task; /* NULL for a catch-up. */
     bool is_dry;
-    bool may_read; /* there is room enough to make it worth while */
+    bool may_read; /* There is enough capacity to justify a read. */
     uint64_t from_ms;
-    struct room room;
+    struct capacity capacity;
     struct cursor cursor;
     struct bytes messages;
     uint32_t count;
-    bool is_past; /* it has come to a message beyond the run's range */
+    bool is_past; /* The step reached a message after the task's time range. */
 };
 
-/* An id is in a queue once. To pass over the message would leave a gap in its key, and to
- * replace the other one would take that out of its order: so the feeder waits. */
+/* Returns true if q contains a live message with this id. Ids are unique within a
+ * queue, so the backfill must then wait. Skipping the message would leave a gap in its
+ * message key's sequence, and replacing the existing message would reorder it. */
 static bool
 is_in_queue(const struct queue *q, const struct uuid *id)
 {
@@ -260,29 +273,31 @@ is_wanted(const struct queue *q,
            filter_passes(&q->subscription->fields.filter, &labels);
 }
 
-/* False: not now. */
+/* Adds a message to the step. Returns false if the subscription cannot accept it
+ * now. */
 static bool
-take(struct backfill *f, struct step *step, const struct record_publish *publish)
+add_message(struct backfill *f, struct step *step, const struct record_publish *publish)
 {
     if (!step->is_dry) {
-        if (!is_room(step->room))
+        if (!has_capacity(step->capacity))
             return false;
         if (is_in_queue(f->lq->queue, &publish->id)) {
             f->awaited = publish->id;
             return false;
         }
         bytes_put_slice(&step->messages, publish->encoded);
-        step->room.messages--;
-        step->room.bytes =
-            left_of(step->room.bytes,
+        step->capacity.messages--;
+        step->capacity.bytes =
+            left_of(step->capacity.bytes,
                     message_fields_blob_bytes(&publish->fields) + MESSAGE_COST_BYTES);
     }
     step->count++;
     return true;
 }
 
-/* ST_OK: it has passed all the bytes. ST_AGAIN: they end inside a message. ST_FULL: it has
- * stopped at a message. ST_CORRUPT. */
+/* Adds the matching messages in bytes to the step and advances its cursor. Returns
+ * ST_OK if all bytes were used, ST_AGAIN if they end inside a message, ST_FULL if the
+ * step must stop at a message, or ST_CORRUPT. */
 static enum status
 scan(struct backfill *f, struct step *step, struct slice bytes)
 {
@@ -300,8 +315,8 @@ scan(struct backfill *f, struct step *step, struct slice bytes)
             return ST_CORRUPT;
         step->is_past =
             step->task != NULL && publish.fields.received_ms >= step->task->before_ms;
-        if (step->is_past ||
-            (is_wanted(f->lq->queue, step, &publish) && !take(f, step, &publish)))
+        if (step->is_past || (is_wanted(f->lq->queue, step, &publish) &&
+                              !add_message(f, step, &publish)))
             return ST_FULL;
         step->cursor.position += publish.encoded.size;
         step->cursor.sequence++;
@@ -310,7 +325,8 @@ scan(struct backfill *f, struct step *step, struct slice bytes)
     return ST_OK;
 }
 
-/* Not synced: a power cut takes the messages and the cursor back together. */
+/* Applies and adds the step's FEED record. It needs no fsync, because a power failure
+ * loses the messages and the cursor update together. */
 static void
 decide(struct broker *b, struct backfill *f, const struct step *step)
 {
@@ -325,17 +341,18 @@ decide(struct broker *b, struct backfill *f, const struct step *step)
         .messages = slice_of(step->messages.data, step->messages.size),
     };
     subscription_feed(b->state, &record, batch_begin_now(b, false),
-                      subscription_waits_cb, b);
+                      subscription_enqueued_cb, b);
     batch_add(b, f->lq, &record);
     f->batch = batch_open_number(b);
     f->progress_ms = b->clock.time_ms;
 }
 
-/* Gives the status of the scan; ST_NOTFOUND: the node did not have the bytes. */
+/* Processes a completed read and releases it. Returns the status of scan(), or
+ * ST_NOTFOUND if this node did not have the data. */
 static enum status
 use_reading(struct broker *b, struct backfill *f, struct step *step)
 {
-    const struct backfill_read *r = f->reading;
+    const struct backfill_read_slot *r = f->reading;
     uint64_t position = step->cursor.position;
     bool had_asked_complete =
         f->need_bytes != 0 || r->read.size_bytes < ARCHIVE_READ_BYTES;
@@ -346,14 +363,15 @@ use_reading(struct broker *b, struct backfill *f, struct step *step)
     if (step->cursor.position != position)
         decide(b, f, step);
     else if (status == ST_AGAIN && had_asked_complete)
-        status = ST_CORRUPT; /* the size of the message is wrong */
+        status = ST_CORRUPT; /* The stored size of the message is wrong. */
     bytes_fini(&step->messages);
     backfill_fini(f);
     return status;
 }
 
-/* The cursor is at a message of the archive. Gives the pause: the longer it has not got on, the
- * longer. An answer to its read ends the pause. */
+/* Runs one step from the cursor, which must be at a message in the archive. Returns the
+ * delay before the next step, which grows with the time since the last progress. A
+ * completed read ends the delay early. */
 static uint64_t
 advance(struct broker *b, struct backfill *f, struct step *step)
 {
@@ -361,7 +379,7 @@ advance(struct broker *b, struct backfill *f, struct step *step)
     uint64_t pause_ms = min((now_ms - f->progress_ms) / 2, AGAIN_MAX_MS);
     f->is_full = !step->may_read;
     if (f->is_full || b->is_full || b->has_memory_pressure)
-        f->failing_ms = 0; /* it is not the archive that it waits for */
+        f->failing_ms = 0; /* The archive is not the cause of this stall. */
     if (f->batch >= b->batches.first || b->is_quiet)
         return 0;
     if (b->is_full || b->has_memory_pressure)
@@ -369,7 +387,7 @@ advance(struct broker *b, struct backfill *f, struct step *step)
     if (f->reading == NULL && step->may_read &&
         !is_in_queue(f->lq->queue, &f->awaited)) {
         f->awaited = (struct uuid){{0}};
-        ask(b, f, step->cursor.position, share_of(step->is_dry, false));
+        request_read(b, f, step->cursor.position, share_of(step->is_dry, false));
     }
     if (f->reading == NULL || !f->reading->is_replied)
         return pause_ms;
@@ -381,9 +399,9 @@ advance(struct broker *b, struct backfill *f, struct step *step)
         return AGAIN_MAX_MS;
     }
     f->failing_ms = 0;
-    /* The disk reads while the step is committed. */
+    /* Read ahead while the step is being committed. */
     if (status == ST_AGAIN && (step->task == NULL || step->task->rate == 0))
-        ask(b, f, step->cursor.position, share_of(step->is_dry, true));
+        request_read(b, f, step->cursor.position, share_of(step->is_dry, true));
     return 0;
 }
 
@@ -393,18 +411,19 @@ backfill_waits_for(const struct broker *b, const struct backfill *f)
     if (b->clock.time_ms < f->progress_ms + STALLED_MS)
         return NULL;
     if (b->is_full || b->has_memory_pressure)
-        return b->is_full ? "room on the disks" : "memory";
+        return b->is_full ? "disk space" : "memory";
     if (f->is_full)
-        return "a consumer: the subscription has no room for more";
+        return "a consumer: the subscription is full";
     if (is_in_queue(f->lq->queue, &f->awaited))
         return "a consumer: the next message is still in the subscription";
-    return f->failing_ms != 0 ? "a file of the archive: see 'archive status'" : NULL;
+    return f->failing_ms != 0 ? "an unreadable archive file: see 'archive status'"
+                              : NULL;
 }
 
-/* The cursor itself; or, when the archive no longer has what comes next, the first place
- * after that. */
+/* Returns the cursor, or the start of the remaining archive if the messages at the
+ * cursor were trimmed. */
 static struct cursor
-next_kept(const struct topic *t, struct cursor cursor)
+next_retained(const struct topic *t, struct cursor cursor)
 {
     const struct archive_segment *segment = topic_segment_at(t, cursor.position);
     if (segment == NULL)
@@ -412,7 +431,7 @@ next_kept(const struct topic *t, struct cursor cursor)
     return segment->start.position == cursor.position ? segment->start : cursor;
 }
 
-struct feed_result
+struct backfill_result
 backfill_replay(struct broker *b,
                 struct backfill *f,
                 const struct queue_task *task,
@@ -420,31 +439,34 @@ backfill_replay(struct broker *b,
 {
     const struct queue *q = f->lq->queue;
     const struct topic *t = q->subscription->topic->topic;
-    if (next_kept(t, task->cursor).sequence != task->cursor.sequence)
-        return (struct feed_result){.is_done = true, .failure = FAILURE_ARCHIVE_GONE};
+    if (next_retained(t, task->cursor).sequence != task->cursor.sequence)
+        return (struct backfill_result){.is_done = true,
+                                        .failure = FAILURE_ARCHIVE_GONE};
     const struct archive_segment *segment = topic_segment_at(t, task->cursor.position);
     if (segment == NULL || segment->first_ms >= task->before_ms)
-        return (struct feed_result){.is_done = true};
+        return (struct backfill_result){.is_done = true};
     if (f->failing_ms != 0 && b->clock.time_ms >= f->failing_ms + TASK_STALL_TIMEOUT_MS)
-        return (struct feed_result){.is_done = true, .failure = FAILURE_ARCHIVE_READ};
+        return (struct backfill_result){.is_done = true,
+                                        .failure = FAILURE_ARCHIVE_READ};
 
     uint64_t ready = q->waiting.count - f->lq->delayed;
     struct step step = {
         .task = task,
         .is_dry = task->kind == TASK_DRY_REPLAY,
         .from_ms = task->from_ms,
-        .room = room_of(b, q, 2), /* the other half is for new messages */
+        .capacity =
+            capacity_of(b, q, 2), /* The other half is reserved for new messages. */
         .cursor = task->cursor,
     };
-    step.room.messages =
-        min(min(step.room.messages, max), left_of(REPLAY_WAITING_MESSAGES, ready));
-    /* What consumers hold, or what is delayed, does not stop it for good. */
+    step.capacity.messages =
+        min(min(step.capacity.messages, max), left_of(REPLAY_WAITING_MESSAGES, ready));
+    /* In-flight and delayed messages alone must not block the replay forever. */
     if (ready > 0)
-        step.room.bytes =
-            min(step.room.bytes, left_of(REPLAY_WAITING_BYTES, q->counts.memory_bytes));
-    step.may_read = step.is_dry || is_room(step.room);
+        step.capacity.bytes = min(
+            step.capacity.bytes, left_of(REPLAY_WAITING_BYTES, q->counts.memory_bytes));
+    step.may_read = step.is_dry || has_capacity(step.capacity);
     uint64_t pause_ms = advance(b, f, &step);
-    return (struct feed_result){step.is_past, 0, step.count, pause_ms};
+    return (struct backfill_result){step.is_past, 0, step.count, pause_ms};
 }
 
 void
@@ -459,11 +481,12 @@ backfill_catch_up(struct broker *b, struct leader_queue *lq)
         return;
     }
     struct step step = {
-        /* Else it would be full again at once, and behind. */
-        .may_read = is_room(room_of(b, q, 3)),
+        /* With less free capacity, the subscription would fall behind again
+         * immediately. */
+        .may_read = has_capacity(capacity_of(b, q, 3)),
         .from_ms = fields.from_ms,
-        .room = room_of(b, q, 4),
-        .cursor = next_kept(t, fields.cursor),
+        .capacity = capacity_of(b, q, 4),
+        .cursor = next_retained(t, fields.cursor),
     };
     uint64_t missed = step.cursor.sequence - fields.cursor.sequence;
     if (missed == 0 && step.cursor.position < t->end.position)
@@ -474,5 +497,5 @@ backfill_catch_up(struct broker *b, struct leader_queue *lq)
     backfill_fini(f);
     fields.cursor = step.cursor;
     fields.missed += missed;
-    subscription_decide(b, q, &fields, false);
+    subscription_apply(b, q, &fields, false);
 }

@@ -1,5 +1,5 @@
-/* Batches: the ring's slot of the open batch always exists, so that effects can be hung
- * there before its first record. */
+/* Manages the ring of uncommitted batches. The slot of the open batch always exists, so
+ * output can wait for that batch before it has a record. */
 #include "broker/batch.h"
 
 #include "base/mem.h"
@@ -10,9 +10,10 @@
 #include <string.h>
 
 #define RING_FIRST   16
-#define COPY_BYTES   512 /* so a turn makes about 16,000 copies at most */
+#define COPY_BYTES   512 /* Limits an iteration to about 16,000 topic copies. */
 #define UNDO_LOG_KEY ((uint64_t)1 << 63)
-#define OPEN_MAX_MS  1000 /* ids of a batch stay near its stamp (LIMIT_ID_AHEAD_MS) */
+/* Keeps a batch's ids close to its timestamp (LIMIT_ID_AHEAD_MS). */
+#define OPEN_MAX_MS  1000
 
 void
 batches_init(struct batches *s)
@@ -47,15 +48,16 @@ void
 batches_drop(struct batches *s)
 {
     for (uint64_t number = s->first; number <= s->open; number++) {
-        struct batch_slot *flight = batch_slot(s, number);
-        rpc_list_free(&flight->outbox);
-        blob_put(flight->entry);
-        bytes_fini(&flight->body_refs);
-        *flight = (struct batch_slot){0};
+        struct batch_slot *slot = batch_slot(s, number);
+        rpc_list_free(&slot->outbox);
+        blob_put(slot->entry);
+        bytes_fini(&slot->body_refs);
+        *slot = (struct batch_slot){0};
     }
-    s->open++; /* what was open will not be committed under its number */
+    s->open++; /* The discarded open batch's number must not be reused. */
     s->first = s->to_submit = s->to_take = s->open;
-    *batch_slot(s, s->open) = (struct batch_slot){0}; /* that of an older batch */
+    /* The slot still has an older batch's data. */
+    *batch_slot(s, s->open) = (struct batch_slot){0};
     s->closed_bytes = s->copies = 0;
     bytes_clear(&s->bytes);
 }
@@ -72,7 +74,8 @@ grow(struct batches *s)
     s->capacity = capacity;
 }
 
-/* The journal's mark moves applied, which is a log index and not yet known. */
+/* Marks the end of a batch in the undo log. undo_log_mark() also sets applied, which
+ * must be restored because the log index is not known yet. */
 static void
 mark_undo_log(struct state *s, uint64_t number, uint64_t timestamp_ms)
 {
@@ -86,13 +89,13 @@ close_open(struct broker *b)
 {
     struct batches *s = &b->batches;
     assert(s->bytes.size > 0);
-    struct batch_slot *flight = batch_slot(s, s->open);
+    struct batch_slot *slot = batch_slot(s, s->open);
     reply_log_write(b);
     assert(s->bytes.size <= LIMIT_ENTRY_BYTES); /* See "Entry size" in batch.h. */
-    flight->entry = blob_copy(slice_of(s->bytes.data, s->bytes.size));
+    slot->entry = blob_copy(slice_of(s->bytes.data, s->bytes.size));
     s->closed_bytes += s->bytes.size;
     bytes_clear(&s->bytes);
-    mark_undo_log(b->state, s->open, flight->timestamp_ms);
+    mark_undo_log(b->state, s->open, slot->timestamp_ms);
     s->open++;
     if (s->open - s->first >= s->capacity)
         grow(s);
@@ -103,23 +106,23 @@ static uint64_t
 begin(struct broker *b, bool is_sync, bool must_close)
 {
     struct batches *s = &b->batches;
-    struct batch_slot *flight = batch_slot(s, s->open);
-    if (s->bytes.size > 0 && !s->deciding.is_tied &&
-        ((must_close && s->pins == 0) || (is_sync && !flight->is_sync))) {
+    struct batch_slot *slot = batch_slot(s, s->open);
+    if (s->bytes.size > 0 && !s->current_request.is_tied &&
+        ((must_close && s->pins == 0) || (is_sync && !slot->is_sync))) {
         close_open(b);
-        flight = batch_slot(s, s->open);
+        slot = batch_slot(s, s->open);
     }
     if (s->bytes.size == 0) {
-        bool is_company_near = b->clock.mono_ms - s->last_urgent_ms <= BATCH_HOLD_MS;
-        s->hold_until_ms = is_company_near ? b->clock.mono_ms + BATCH_HOLD_MS : 0;
-        flight->timestamp_ms = b->clock.time_ms;
-        entry_begin(&s->bytes, flight->timestamp_ms);
+        bool expects_more = b->clock.mono_ms - s->last_urgent_ms <= BATCH_HOLD_MS;
+        s->hold_until_ms = expects_more ? b->clock.mono_ms + BATCH_HOLD_MS : 0;
+        slot->timestamp_ms = b->clock.time_ms;
+        entry_begin(&s->bytes, slot->timestamp_ms);
     }
-    if (is_sync && !flight->is_sync) {
-        flight->is_sync = true;
+    if (is_sync && !slot->is_sync) {
+        slot->is_sync = true;
         entry_set_sync(&s->bytes);
     }
-    return flight->timestamp_ms;
+    return slot->timestamp_ms;
 }
 
 static bool
@@ -133,7 +136,7 @@ batch_begin(struct broker *b, bool is_sync)
 {
     const struct batches *s = &b->batches;
     uint64_t timestamp_ms = batch_slot(s, s->open)->timestamp_ms;
-    uint64_t max_ms = s->deciding.needs_now ? 0 : OPEN_MAX_MS;
+    uint64_t max_ms = s->current_request.needs_now ? 0 : OPEN_MAX_MS;
     return begin(b, is_sync, is_large(s) || b->clock.time_ms > timestamp_ms + max_ms);
 }
 
@@ -163,24 +166,25 @@ struct slice
 batch_add(struct broker *b, struct leader_queue *lq, const struct record *record)
 {
     struct batches *s = &b->batches;
-    struct batch_slot *flight = batch_slot(s, s->open);
+    struct batch_slot *slot = batch_slot(s, s->open);
     struct bytes *bytes = &s->bytes;
-    assert(bytes->size >= ENTRY_HEADER_BYTES); /* begun */
+    assert(bytes->size >= ENTRY_HEADER_BYTES); /* batch_begin() was called. */
     size_t before = bytes->size;
     entry_add(bytes, record);
-    if (s->deciding.rpc != NULL && record->type != RECORD_NOOP)
-        s->deciding.is_tied = true;
+    if (s->current_request.rpc != NULL && record->type != RECORD_NOOP)
+        s->current_request.is_tied = true;
     if (lq != NULL)
         lq->written += bytes->size - before;
     if (record->type != RECORD_ACK && record->type != RECORD_NACK) {
-        flight->is_urgent = true;
-        if (flight->is_sync)
+        slot->is_urgent = true;
+        if (slot->is_sync)
             s->last_urgent_ms = b->clock.mono_ms;
     }
     return slice_of(bytes->data + before, bytes->size - before);
 }
 
-/* A whole struct record is large; only what its type reads is set. */
+/* struct record is large, so only the fields that this record type uses are
+ * initialized. */
 void
 batch_add_message(struct broker *b,
                   struct leader_queue *lq,
@@ -244,15 +248,15 @@ uint64_t
 batch_deferred_until(const struct broker *b)
 {
     const struct batches *s = &b->batches;
-    const struct batch_slot *flight = batch_slot(s, s->open);
-    return s->bytes.size > 0 && flight->is_sync && !flight->is_urgent ? s->hold_until_ms
-                                                                      : 0;
+    const struct batch_slot *slot = batch_slot(s, s->open);
+    return s->bytes.size > 0 && slot->is_sync && !slot->is_urgent ? s->hold_until_ms
+                                                                  : 0;
 }
 
 bool
 batch_is_overdue(const struct broker *b)
 {
-    return b->batches.deciding.is_tied && is_large(&b->batches);
+    return b->batches.current_request.is_tied && is_large(&b->batches);
 }
 
 bool
@@ -271,16 +275,16 @@ broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_batch)
         close_open(b);
     if (s->to_take == s->open)
         return false;
-    struct batch_slot *flight = batch_slot(s, s->to_take);
+    struct batch_slot *slot = batch_slot(s, s->to_take);
     *ret_batch = (struct batch){
         .number = s->to_take,
-        .entry = flight->entry,
-        .is_sync = flight->is_sync,
-        .body_refs = {flight->body_refs.data, flight->body_refs.size},
+        .entry = slot->entry,
+        .is_sync = slot->is_sync,
+        .body_refs = {slot->body_refs.data, slot->body_refs.size},
     };
-    s->closed_bytes -= flight->entry->size;
+    s->closed_bytes -= slot->entry->size;
     s->copies = 0;
-    flight->entry = NULL;
+    slot->entry = NULL;
     s->to_take++;
     return true;
 }
@@ -289,12 +293,12 @@ static void
 commit_first(struct broker *b)
 {
     struct batches *s = &b->batches;
-    struct batch_slot *flight = batch_slot(s, s->first);
+    struct batch_slot *slot = batch_slot(s, s->first);
     undo_log_commit(b->state, UNDO_LOG_KEY | s->first);
-    bytes_fini(&flight->body_refs);
-    s->committed_ms = flight->timestamp_ms;
-    b->config_version += flight->is_config;
-    rpc_list_move(&b->out, &flight->outbox);
+    bytes_fini(&slot->body_refs);
+    s->committed_ms = slot->timestamp_ms;
+    b->config_version += slot->is_config;
+    rpc_list_move(&b->out, &slot->outbox);
     s->first++;
 }
 
@@ -315,14 +319,14 @@ broker_submitted(struct broker *b, uint64_t number, uint64_t index)
 {
     struct batches *s = &b->batches;
     if (!b->is_leading || number < s->to_submit)
-        return; /* of a term that has ended */
+        return; /* The batch belongs to an earlier leader epoch. */
     assert(number == s->to_submit && number < s->to_take);
     assert(s->first == s->to_submit || index > batch_slot(s, number - 1)->index);
     batch_slot(s, number)->index = index;
     s->to_submit++;
     if (index > b->state->applied)
         b->state->applied = index;
-    /* A log of one node may have committed it inside the submit. */
+    /* A single-node log may have committed the entry during the submit call. */
     commit_up_to(b, b->committed_index);
 }
 

@@ -1,36 +1,39 @@
-/* Batches: records gather in the open one; a closed one becomes a log entry.
- *
+/* Collects records in batches. Records are added to the open batch, and each closed
+ * batch becomes one log entry.
  *   open ──close──► closed ──take──► taken ──submitted──► in flight ──► committed
  *
- * A decision is three steps, in this order: batch_begin(), the verb on the state, then
- * batch_add() with the record. Beginning closes an open batch that must not take the
- * record, so that the journal's mark stands before the verb.
+ * Every state change takes three steps in this order: batch_begin(), the operation on
+ * the state, and batch_add() with the record. batch_begin() first closes an open batch
+ * that cannot accept the record, so that the undo log's mark precedes the operation.
  *
- * An ack or nack that is to be synced may wait for company: a publisher with one
- * message in flight sends its next one just when the ack of the last comes in, and
- * would wait for the ack's sync before its own. So when a synced record other than an
- * ack was added in the last BATCH_HOLD_MS, a batch of such acks alone stays open for as
- * long at most.
+ * A synced batch that contains only acks and nacks may stay open for up to
+ * BATCH_HOLD_MS. This happens if a synced record of another type was added within the
+ * last BATCH_HOLD_MS. The reason is that a publisher with one message in flight sends
+ * its next message just as the ack of the previous one arrives. That publish would
+ * otherwise wait for the ack's fsync before its own.
  *
- * Entry size. A batch cannot close inside an atomic group: the records of a request up to its
- * logged reply, or the records between batch_pin() and batch_unpin(). It closes between groups
- * once it has LIMIT_ENTRY_CLOSE_BYTES. An entry therefore consists of three bounded portions:
- *
+ * Entry size. A batch cannot close inside an atomic group, which is either the records
+ * of a request up to its logged reply, or the records between batch_pin() and
+ * batch_unpin(). It closes between groups once it has LIMIT_ENTRY_CLOSE_BYTES. An entry
+ * therefore consists of three bounded portions:
  *   earlier groups           less than LIMIT_ENTRY_CLOSE_BYTES
  *   the last group           at most BATCH_GROUP_MAX_BYTES
  *   its logged replies       at most BATCH_REPLIES_MAX_BYTES
  *
  * Each source of records in a group keeps the second bound in one of three ways:
- *  1. If the client determines the size, admission computes an upper bound and rejects the
- *     request before anything changes (publish_fits_entry()). Such a group contains nothing else.
- *  2. If the work can wait, it stops at batch_is_overdue() and continues in a later batch.
- *  3. Otherwise a constant limits the number of records, and BATCH_ASSERT_BOUNDED() checks
- *     that constant at compile time.
+ * 1. If the client determines the size, admission computes an upper bound and rejects
+ *    the request before anything changes (publish_fits_entry()). Such a group contains
+ *    nothing else.
+ * 2. If the work can wait, it stops at batch_is_overdue() and continues in a later
+ *    batch.
+ * 3. Otherwise a constant limits the number of records, and BATCH_ASSERT_BOUNDED()
+ *    checks that constant at compile time.
  *
- * The journal's marks are keyed by batch number (log indexes are not known yet), with
- * the top bit set so that no log index can be taken for one. Invariant:
- * first <= to_submit <= to_take <= open; exactly the batches below first are committed.
- */
+ * Marks in the undo log are keyed by batch number, because the log index is not known
+ * yet. Their top bit is set to distinguish them from log indexes.
+ *
+ * Invariant: first <= to_submit <= to_take <= open, and exactly the batches below first
+ * are committed. */
 #ifndef HF_BROKER_BATCH_H
 #define HF_BROKER_BATCH_H
 
@@ -58,76 +61,93 @@ struct broker;
 struct leader_queue;
 struct batch;
 
+/* Returns the slot of a batch whose number is between first and open. */
 struct batch_slot {
-    struct mail_list outbox; /* parcels that leave when it is committed */
-    struct blob *entry;      /* closed and not taken yet */
-    struct bytes body_refs;  /* as in struct batch */
+    struct mail_list outbox; /* Output that is released when the batch commits. */
+    struct blob *entry;      /* Set while the batch is closed but not yet taken. */
+    struct bytes body_refs;  /* See struct batch. */
     uint64_t timestamp_ms;
-    uint64_t index; /* log index once submitted */
+    uint64_t index; /* The log index, once submitted. */
     bool is_sync;
-    bool is_urgent; /* not acks and nacks alone */
-    bool is_config; /* queues, logins or settings change */
+    bool is_urgent; /* The batch contains more than acks and nacks. */
+    bool is_config; /* The batch changes queues, credentials or settings. */
 };
 
 struct batches {
-    struct batch_slot *ring; /* first to open, by number */
-    size_t capacity;         /* a power of two */
+    struct batch_slot *ring; /* The batches from first to open, indexed by number. */
+    size_t capacity;         /* A power of two. */
     uint64_t first;
     uint64_t to_submit;
     uint64_t to_take;
     uint64_t open;
-    struct bytes bytes;  /* the open batch's entry; empty: it has no record */
-    size_t closed_bytes; /* in entries not taken */
-    size_t copies;       /* that topics have made since the last one was taken */
-    uint32_t pins;       /* batch_pin() */
-    struct deciding deciding;
-    size_t logged_reply_bytes; /* that the open batch will get when it closes */
-    uint64_t committed_ms;     /* stamp of the last committed batch */
-    /* Monotonic. */
-    uint64_t hold_until_ms;  /* the open batch, while it is not urgent */
-    uint64_t last_urgent_ms; /* when the last urgent synced record was added */
+    struct bytes bytes;  /* The open batch's entry. Empty if it has no record. */
+    size_t closed_bytes; /* The size of the closed entries not yet taken. */
+    size_t copies;       /* Topic copies made since a batch was last taken. */
+    uint32_t pins;       /* The nesting depth of batch_pin(). */
+    struct current_request current_request;
+    size_t logged_reply_bytes; /* Added to the open batch when it closes. */
+    uint64_t committed_ms;     /* The timestamp of the last committed batch. */
+    /* These two are monotonic times. */
+    uint64_t hold_until_ms;  /* The deadline of a non-urgent open batch. */
+    uint64_t last_urgent_ms; /* When the last urgent synced record was added. */
 };
 
+/* Initializes the batches with an empty open batch of number 1. */
 void batches_init(struct batches *s);
+
+/* Frees all batches and their pending output. */
 void batches_fini(struct batches *s);
-/* Drops all that is not committed, with its effects. Numbers go on. */
+/* Discards all uncommitted batches and their pending output. Their numbers are not
+ * reused. */
 void batches_drop(struct batches *s);
 
-/* Makes the open batch one that takes a record: begun, small enough, synced if is_sync.
- * Returns its stamp. */
+/* Prepares the open batch for one more record and returns the batch's timestamp. Starts
+ * a new batch first if the open one is too large or too old, or if is_sync is true and
+ * the open one is not synced. */
 uint64_t batch_begin(struct broker *b, bool is_sync);
-/* The same, with a stamp of this turn: for records that take their time from it. */
+/* Works like batch_begin(), but also starts a new batch if the timestamp is not the
+ * current cluster time. Use it for records that take their time from the timestamp. */
 uint64_t batch_begin_now(struct broker *b, bool is_sync);
-/* The few small records between these two are in one entry, synced and of this turn. */
+/* Starts an atomic group. The records up to batch_unpin() go into one synced entry with
+ * the current timestamp, so they must be few and small. Groups may nest. */
 void batch_pin(struct broker *b);
+
+/* Ends the atomic group that batch_pin() started. */
 void batch_unpin(struct broker *b);
-/* part: whose bytes it counts for; NULL = nobody's. Gives those bytes, which are good
- * until the next call here. */
+/* Encodes a record into the open batch and counts its size as usage of lq, which may be
+ * NULL. Returns the encoded bytes, which are valid until the next call of a batch
+ * function. */
 struct slice
 batch_add(struct broker *b, struct leader_queue *lq, const struct record *record);
-/* Records of one message or session. */
+/* Adds a record about one message. */
 void batch_add_message(struct broker *b,
                        struct leader_queue *lq,
                        enum record_type type,
                        const struct record_message *fields);
+
+/* Adds a record about one session. */
 void batch_add_session(struct broker *b,
                        struct leader_queue *lq,
                        enum record_type type,
                        const struct record_session *fields);
-/* Marks the open batch: the configuration version moves when it is committed. */
+/* Marks the open batch so that its commit increments the configuration version. */
 void batch_set_config(struct broker *b);
 
-/* The open batch's number. */
+/* Returns the number of the open batch. */
 uint64_t batch_open_number(const struct broker *b);
-/* What a refusal or a reading rests on: the last batch that has a record. */
+/* Returns the last batch that has a record. A rejection or a read result must wait for
+ * its commit. */
 uint64_t batch_required_for_read(const struct broker *b);
-/* The open batch, which gets a NOOP if it has no record yet. */
+/* Returns the number of the open batch, after adding a NOOP if the batch has no record.
+ * Its commit proves that this node was still the leader. */
 uint64_t batch_barrier(struct broker *b);
-/* When the open batch is to be taken, if it may wait; else 0. */
+/* Returns the monotonic time until which the open batch may stay open, or 0 if it must
+ * not wait. */
 uint64_t batch_deferred_until(const struct broker *b);
-/* The open batch is large enough, and cannot close before a request is answered. */
+/* Returns true if the open batch has reached its closing size but cannot close until
+ * the current request has its reply. */
 bool batch_is_overdue(const struct broker *b);
-/* Nothing is open, waiting or in flight. */
+/* Returns true if every record is committed. */
 bool batch_is_idle(const struct broker *b);
 struct batch_slot *batch_slot(const struct batches *s, uint64_t number);
 

@@ -1,8 +1,9 @@
-/* Broker: its life, its terms, and where events go.
+/* Implements the broker's lifecycle and leader epochs, and routes events to their
+ * handlers.
  *
- * What each request does is in the file of its kind. Here a request of a connection
- * that is not known is freed, one that does not fit the connection's role is refused:
- * the network threads send neither, but nothing rests on that. */
+ * A request from an unknown connection is discarded, and a request that does not match
+ * the connection's role is rejected. The network threads should send neither, but the
+ * broker does not rely on that. */
 #include "broker/broker.h"
 
 #include "base/mem.h"
@@ -31,7 +32,7 @@
 #include <assert.h>
 #include <string.h>
 
-#define LARGE_STEP_MS 100 /* smaller steps of cluster time are measurement noise */
+#define LARGE_STEP_MS 100 /* Smaller steps of cluster time are measurement noise. */
 
 struct broker *
 broker_new(struct state *state, const struct broker_options *options)
@@ -91,7 +92,7 @@ broker_lead(struct broker *b, uint64_t now_ms, uint64_t time_ms)
 {
     struct state *s = b->state;
     assert(!b->is_leading && s->undo_log == NULL);
-    assert(s->epoch_leader != 0); /* the EPOCH entry is applied */
+    assert(s->epoch_leader != 0); /* The EPOCH entry is applied. */
     s->undo_log = undo_log_new();
     b->is_leading = true;
     b->is_output_paused = false;
@@ -114,12 +115,13 @@ drop_clients(struct broker *b, struct leader_queue *lq)
 {
     LIST_FOREACH_SAFE (node, &lq->clients) {
         struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
-        c->consumer = NULL; /* seats go with the part */
+        c->consumer = NULL; /* leader_queue_free() frees the consumers. */
         client_free(b, c);
     }
 }
 
-/* A rollback may have brought back what pointed to freed parts and seats. */
+/* A rollback may restore objects that still point to freed leader queues and
+ * consumers. */
 static void
 clear_leader_pointers(struct state *s)
 {
@@ -265,8 +267,8 @@ broker_deadline(const struct broker *b)
         return b->clock.mono_ms;
     const struct heap_node *first = heap_first(&b->timers);
     uint64_t at = first == NULL ? UINT64_MAX : clock_to_mono(&b->clock, first->at);
-    uint64_t in_flight_until_ms = batch_deferred_until(b);
-    return in_flight_until_ms != 0 && in_flight_until_ms < at ? in_flight_until_ms : at;
+    uint64_t deferred_until_ms = batch_deferred_until(b);
+    return deferred_until_ms != 0 && deferred_until_ms < at ? deferred_until_ms : at;
 }
 
 uint64_t
@@ -293,7 +295,7 @@ broker_config_version(const struct broker *b)
     return b->config_version;
 }
 
-/* c: NULL when it is not known, or has only made calls. */
+/* c is NULL if the connection is unknown or has sent only API requests. */
 static void
 handle_closed(struct broker *b, struct client *c, struct signal *signal)
 {
@@ -310,7 +312,7 @@ handle_closed(struct broker *b, struct client *c, struct signal *signal)
         rpc_free(&signal->rpc);
 }
 
-/* Which requests fit the connection's role. */
+/* Returns true if the client's role allows this kind of request. */
 static bool
 is_for_role(const struct client *c, enum rpc_kind kind)
 {
@@ -324,7 +326,8 @@ is_for_role(const struct client *c, enum rpc_kind kind)
            (kind == RPC_SETTLE || kind == RPC_CAPACITY || kind == RPC_LOGOUT);
 }
 
-/* What the parser found, where no lower code of ours can come before it. */
+/* Returns the error code with which to reject the request before its handler runs, or
+ * 0. */
 static unsigned
 parser_code(const struct client *c, const struct request *r)
 {
@@ -332,7 +335,7 @@ parser_code(const struct client *c, const struct request *r)
     if (!is_for_role(c, kind))
         return FAILURE_INTERNAL;
     if (kind == RPC_SETTLE || kind == RPC_ADMIN)
-        return 0; /* theirs to compare */
+        return 0; /* These handlers compare the parser's code with their own. */
     if (r->code != 0)
         return r->code;
     if (kind == RPC_REFUSED)
@@ -347,7 +350,8 @@ handle_request(struct broker *b, struct client *c, struct request *r)
     if (code != 0) {
         reply_refuse(b, c, r, code, BATCH_NONE);
         if (c->consumer != NULL)
-            consumer_update(b, c->consumer); /* one that ends gets nothing more */
+            /* A closing client gets no more deliveries. */
+            consumer_update(b, c->consumer);
         return;
     }
     switch (r->rpc.kind) {
@@ -384,11 +388,12 @@ handle_request(struct broker *b, struct client *c, struct request *r)
     case RPC_PROBE:
     case RPC_CLOSE:
     case RPC_REATTACH:
-        assert(false); /* parser_code() let none of these through */
+        assert(false); /* parser_code() rejects all of these. */
     }
 }
 
-/* The connection of a link that is gone lives on, and counts its answers. */
+/* Handles a message from an unknown client. A request of a detached AMQP link still
+ * gets a reply, because its connection remains open and counts the replies. */
 static void
 handle_unknown(struct broker *b, struct rpc_msg *rpc)
 {
@@ -425,20 +430,21 @@ handle(struct broker *b, struct rpc_msg *rpc)
     } else if (c->phase == CLIENT_OPEN) {
         handle_request(b, c, (struct request *)(void *)rpc);
     } else {
-        rpc_free(rpc); /* before the login's reply, or after the last one */
+        rpc_free(rpc); /* The client is not logged in yet, or is closing. */
     }
 }
 
-/* What is frequent has one record that decides, or records that take no time from the stamp: it
- * leaves open a batch of acks that waits for company. */
+/* Returns true if the request needs a batch with the current timestamp. Publishes, acks
+ * and deletes do not depend on the timestamp, so they can join a batch of acks that is
+ * still open. */
 static bool
 needs_now(const struct rpc_msg *rpc)
 {
     if (rpc->kind != RPC_API_REQUEST)
         return rpc->kind != RPC_PUBLISH && rpc->kind != RPC_SETTLE;
-    enum api_operation verb =
+    enum api_operation operation =
         CONTAINER_OF(rpc, const struct api_request, rpc)->operation;
-    return verb != API_SEND && verb != API_DELETE;
+    return operation != API_SEND && operation != API_DELETE;
 }
 
 void
@@ -450,7 +456,7 @@ broker_handle(struct broker *b, struct rpc_msg *rpc)
         return;
     }
     if (api_is_release(rpc)) {
-        request_release(b, CONTAINER_OF(rpc, struct api_request, rpc));
+        api_release_leases(b, CONTAINER_OF(rpc, struct api_request, rpc));
         return;
     }
     b->assigns_left++;
@@ -458,7 +464,7 @@ broker_handle(struct broker *b, struct rpc_msg *rpc)
         handle(b, rpc);
         return;
     }
-    struct deciding outer = reply_log_begin(b, rpc, needs_now(rpc));
+    struct current_request outer = reply_log_begin(b, rpc, needs_now(rpc));
     handle(b, rpc);
     reply_log_end(b, outer);
 }

@@ -1,22 +1,22 @@
-/* Broker: what only the leader knows, and all that it decides.
+/* The broker contains the leader-only state and makes all decisions about queues.
  *
- * Events come in with the time, records and parcels go out; no I/O, clock, thread or
- * random source of its own. The broker works on the replicated state of src/queue: it
- * applies each decision at once (verbs, with the journal on) and encodes the same
- * decision as a record into the open batch. A batch becomes one log entry.
+ * It receives events and the current time, and produces records and RPC messages. It
+ * uses no I/O, clock, thread or random source of its own. It applies each decision to
+ * the replicated state (src/queue) immediately, with the undo log enabled, and encodes
+ * the decision as a record in the open batch. A batch becomes one log entry.
  *
- *   open batch ──broker_take_batch()──► submitted ──broker_committed()──► its effects
+ *   open batch ──broker_take_batch()──► submitted ──broker_committed()──► output sent
  *
- * Every effect (reply, delivery, notice) carries the number of the last batch it rests
- * on and leaves when that batch is committed; on one connection effects leave in the
- * order they were made. An effect that rests on nothing uncommitted, on a connection
- * where nothing waits, leaves at once. While held (broker_pause_output) nothing leaves at all.
- *
+ * Every output (reply, delivery or notification) has a required batch and is released
+ * when that batch is committed. The outputs of one connection are released in the order
+ * of their creation. An output that depends on nothing uncommitted is released
+ * immediately if no earlier output of its connection is pending. broker_pause_output()
+ * blocks all output.
  *            broker_lead()                      broker_stop_leading()
  *  FOLLOWING ─────────────► LEADING ─────────────────────────────────► FOLLOWING
  *
- * Following, the broker has no connections and refuses everything by closing. Core
- * thread only. */
+ * While following, the broker has no clients and discards every request. Core thread
+ * only. */
 #ifndef HF_BROKER_BROKER_H
 #define HF_BROKER_BROKER_H
 
@@ -26,39 +26,51 @@
 struct broker;
 
 struct broker_options {
-    uint64_t seed;           /* for ids (74 and 62 random bits): from the OS */
-    uint64_t messages_bytes; /* all queues' together; 0: no limit */
-    uint8_t has_ipv4;        /* usage rows: 1 if the queues have an IPv4 address */
-    /* Random bytes for ids, keyed by the caller; called on the core thread. NULL:
-     * numbers from seed, the same each time (tests, the simulator). */
+    uint64_t seed;           /* Seeds the random bits of ids if random_cb is NULL. */
+    uint64_t messages_bytes; /* The memory limit for all queues, or 0 for none. */
+    uint8_t has_ipv4;        /* For usage rows: 1 if the queues have an IPv4 address. */
+    /* Supplies the random bytes for ids, on the core thread. If it is NULL, a
+     * repeatable sequence is derived from seed, for tests and the simulator. */
     void (*random_cb)(void *ctx, void *out, size_t size);
     void *random_ctx;
 };
 
-/* state is borrowed and must outlive the broker; broker_set_state replaces it while
- * following (a snapshot was installed). */
+/* Creates a broker that is following. state is borrowed and must outlive the broker. */
 struct broker *broker_new(struct state *state, const struct broker_options *options);
+
+/* Stops leading and frees the broker. b may be NULL. */
 void broker_free(struct broker *b);
+
+/* Replaces the borrowed state after a snapshot was installed. The broker must be
+ * following. */
 void broker_set_state(struct broker *b, struct state *state);
 
 /* --- Leadership --- */
 
-/* This term's EPOCH entry is applied. Sets state->journal. Cluster time goes on from
- * time_ms (at least the state's stamp) at monotonic now_ms. */
+/* Starts leading and enables the state's undo log. This term's EPOCH entry must be
+ * applied. Cluster time is time_ms at monotonic time now_ms, and must not be before the
+ * state's timestamp. */
 void broker_lead(struct broker *b, uint64_t now_ms, uint64_t time_ms);
-/* Leadership is lost, or a submit was refused: all connections and effects are dropped
- * without a word (their gateways take them to the next leader), volatile messages go, the journal is
- * rolled back and freed. The state is that of the last committed batch. */
+/* Stops leading after a loss of leadership or a rejected submit, and rolls the state
+ * back to the last committed batch.
+ *
+ * Discards all durability-0 messages, clients and pending output. Clients are not
+ * notified, because their gateways reattach them to the next leader. */
 void broker_stop_leading(struct broker *b);
+
+/* Returns true between broker_lead() and broker_stop_leading(). */
 bool broker_is_leading(const struct broker *b);
 
-/* A planned hand-over: proposes the messages of durability 0, oldest first, as records
- * that the next leader keeps (queue/state.h). From here until broker_stop_leading() or
- * broker_abort_transfer() no event may come in. Gives how many stay behind, because they go
- * beyond LIMIT_TRANSFER_BYTES. */
+/* Prepares a leadership transfer by proposing the durability-0 messages as records that
+ * the next leader retains (queue/state.h). Returns the number of messages that exceed
+ * LIMIT_TRANSFER_BYTES and are not transferred.
+ *
+ * The broker must receive no events until broker_stop_leading() or
+ * broker_abort_transfer(). */
 uint64_t broker_begin_transfer(struct broker *b);
-/* The hand-over did not happen: the messages are this leader's still, and what is said
- * about them from now on rests on a record that makes the others forget them. */
+/* Cancels a leadership transfer. This leader keeps the durability-0 messages.
+ * Further output about them waits for a record that makes the other nodes discard
+ * their copies. */
 void broker_abort_transfer(struct broker *b);
 
 /* --- Events --- */
@@ -67,64 +79,80 @@ void broker_abort_transfer(struct broker *b);
  * due: delays, leases, saved sessions, statistics and so on. Call it at the start of each
  * event-loop iteration, and at broker_deadline(). */
 void broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms);
-/* Tells the broker whether cluster time runs at half speed. A long poll that starts then
+/* Sets whether cluster time runs at half speed. A long poll that starts in that state
  * waits half as long in cluster time, so that it ends before the client's timeout. */
 void broker_set_slowed(struct broker *b, bool is_slowed);
-/* Is there room for what a log grows by? If not, messages of durability 1 and 2 are
- * refused (FAILURE_NO_DISK_SPACE), and queues and redrives; what makes room, and durability
- * 0, go on. */
+/* Sets whether the disks have space for the log to grow. Without space, the broker
+ * rejects new queues, redrives and messages of durability 1 or 2
+ * (FAILURE_NO_DISK_SPACE). It still accepts durability-0 messages and operations that
+ * free space. */
 void broker_set_disk_space(struct broker *b, bool has_capacity);
-/* Is there memory? If not, all messages are refused (FAILURE_NO_MEMORY), those of copy
- * queues too. The same happens to those that would be kept beyond messages_bytes. */
+/* Sets whether the node has free memory. Without it, the broker rejects all messages,
+ * including copy-mode messages, with FAILURE_NO_MEMORY. Messages that would exceed
+ * messages_bytes get the same error. */
 void broker_set_memory(struct broker *b, bool has_capacity);
-/* While it is quiet, runs and subscriptions that catch up make no step: several of them
- * would never leave the moment without an entry in flight that an image needs. */
+/* Suspends or resumes tasks and subscription catch-up. A snapshot needs a moment with
+ * no uncommitted entry, which might never come while several of them are running. */
 void broker_set_quiet(struct broker *b, bool is_quiet);
-/* Monotonic ms of the next thing to do; UINT64_MAX when there is none. */
+/* Returns the monotonic time in ms at which the broker next has work, or UINT64_MAX. */
 uint64_t broker_deadline(const struct broker *b);
-/* A request or signal from a network thread; takes it. The RPC_CLOSED of a gateway comes
- * back, after all else for that client. */
+/* Handles a request or signal from a network thread, and takes ownership of it. An
+ * RPC_CLOSED from a gateway is sent back after all other output for that client. */
 void broker_handle(struct broker *b, struct rpc_msg *rpc);
-/* The answer to broker_take_verify(). */
+/* Completes a password check from broker_take_verify() with its result. Does nothing if
+ * the client has gone. */
 void broker_verified(struct broker *b, uint64_t conn, bool is_valid);
-/* The other answer: too many wait for one. The client may come again (FAILURE_LOGINS).
- */
+/* Rejects a login with FAILURE_LOGINS because too many password checks are pending. The
+ * client may retry. */
 void broker_not_verified(struct broker *b, uint64_t conn);
 
-/* Decisions of the node itself or its operator (control socket). */
+/* The definition of a new queue. */
 struct queue_spec {
     struct slice name;
     enum queue_tier tier;
     struct login_secret logins[ROLE_COUNT];
     uint64_t settings[SETTING_COUNT];
 };
-/* ST_NOTLEADER, ST_EXISTS, ST_INVALID (name: 1 to 120 of A-Z a-z 0-9 - _ .), ST_RANGE
- * (too many queues), ST_FULL (no room). ret_batch: committed when
- * broker_committed reaches it. */
+/* Creates a queue. The change is committed when broker_committed_batch() reaches
+ * ret_batch.
+ *
+ * Returns ST_NOTLEADER, ST_EXISTS, ST_RANGE if there are too many queues, or ST_FULL if
+ * the disks are full. Returns ST_INVALID unless the name has 1 to 120 characters from
+ * A-Z, a-z, 0-9, '-', '_' and '.'. */
 enum status broker_create_queue(struct broker *b,
                                 const struct queue_spec *spec,
                                 uint64_t *ret_batch) MUST_USE;
-/* What queues that clients make (rpc/api_request.h) have, unless they say otherwise. Those
- * of the standard tier on the smallest machine until this is called. */
+/* Sets the default settings for queues that clients create, by copying SETTING_COUNT
+ * values. The initial defaults are those of the standard tier on the smallest
+ * machine. */
 void broker_set_queue_settings(struct broker *b, const uint64_t *settings);
-/* Its connections are closed; a subscription takes its NAME.dlq along. ST_NOTFOUND,
- * ST_NOTLEADER, ST_CONFLICT (it is such a NAME.dlq, or a topic that has subscriptions). */
+/* Deletes a queue and closes its connections. Deleting a subscription also deletes its
+ * NAME.dlq. Returns ST_NOTLEADER, ST_NOTFOUND, or ST_CONFLICT for a subscription's
+ * NAME.dlq or a topic that has subscriptions. */
 enum status
 broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch) MUST_USE;
-/* The same for a login, for settings (read-only ones too; ST_RANGE: a value outside its
- * range; ST_EXISTS: the key mode changes only
- * while the queue is empty; ST_CONFLICT: a subscription's dead-letter-queue never does)
- * and for a dead letter that goes back among the waiting ones
- * with its id (ST_NOTFOUND: no such queue, or no such message in its DLQ; ST_CORRUPT:
- * its body is damaged; ST_FULL: no room). */
+/* Replaces the queue's credentials for one role. A subscription's admin credentials are
+ * also set on its NAME.dlq. Returns ST_NOTLEADER or ST_NOTFOUND. */
 enum status broker_set_login(struct broker *b,
                              struct slice name,
                              const struct record_login_set *set,
                              uint64_t *ret_batch) MUST_USE;
+
+/* Changes a queue's settings, including those that are read-only for clients. The
+ * errors are:
+ * - ST_NOTLEADER or ST_NOTFOUND.
+ * - ST_RANGE if a value is outside its range.
+ * - ST_EXISTS if key-mode would change while the queue has messages.
+ * - ST_CONFLICT if the dead-letter-queue of a subscription or its NAME.dlq would
+ *   change. */
 enum status broker_set_settings(struct broker *b,
                                 struct slice name,
                                 const struct record_settings_set *set,
                                 uint64_t *ret_batch) MUST_USE;
+
+/* Requeues one dead letter with its original id. Returns ST_NOTLEADER, ST_NOTFOUND if
+ * the queue or the dead letter does not exist, ST_CORRUPT if its body is corrupt, or
+ * ST_FULL if the disks are full. */
 enum status broker_redrive(struct broker *b,
                            struct slice name,
                            const struct uuid *id,
@@ -137,95 +165,109 @@ enum status broker_raise_format_version(struct broker *b,
                                         uint64_t *ret_batch) MUST_USE;
 /* Returns the cluster's format version. On the leader it may be uncommitted. */
 uint32_t broker_format_version(const struct broker *b);
-/* Bytes on the sockets of a queue's clients since the last call, for usage rows. */
+/* Adds the bytes that a queue's clients sent and received since the last call to the
+ * queue's next usage row. */
 void
 broker_add_usage(struct broker *b, uint32_t queue, uint64_t sent, uint64_t received);
-/* A batch that is committed only if this node still leads now: for reads and for a
- * leader that was frozen. 0 when not leading. */
+/* Returns a batch that commits only if this node is still the leader now, or 0 if the
+ * broker is following. Consistent reads and a fenced leader wait for it. */
 uint64_t broker_barrier(struct broker *b);
 
 /* --- Batches --- */
 
 struct batch {
-    uint64_t number;    /* grows by one each */
-    struct blob *entry; /* the encoded entry; the caller owns the reference */
+    uint64_t number;    /* Increases by one for each batch. */
+    struct blob *entry; /* The encoded entry. The caller owns the reference. */
     bool is_sync;
-    struct slice
-        body_refs; /* each a struct body_ref (broker/gateways.h); until it is submitted */
+    /* An array of struct body_ref, valid until the batch is submitted. */
+    struct slice body_refs;
 };
 
-/* Closes the open batch and gives it, oldest first: false when there is none. A turn
- * whose records are first written-only and then synced gives two (an entry that must be
- * synced never delays those decided before it). The open batch closes by itself at
- * LIMIT_ENTRY_CLOSE_BYTES; one of acks alone may stay open for a little
+/* Returns the oldest batch that has not been taken, closing the open batch if
+ * necessary. Returns false if there is none.
+ *
+ * An iteration that adds unsynced records and then synced ones produces two batches, so
+ * that an fsync never delays earlier records. The open batch also closes at
+ * LIMIT_ENTRY_CLOSE_BYTES. A batch with only acks may stay open briefly
  * (broker/batch.h). */
 bool broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_batch);
-/* The caller submitted batch number as log entry index. In order. */
+/* Records that a batch was submitted as log entry index. Batches must be submitted in
+ * order. */
 void broker_submitted(struct broker *b, uint64_t number, uint64_t index);
-/* Log entry index is committed, a batch's or not (barriers, membership: the leader
- * calls this, not state_skip()): effects leave, state->applied moves. May come before
- * the broker_submitted() of that index, from inside the submit. */
+/* Records that log entry index is committed, which releases output and advances
+ * state->applied. The leader also calls this, instead of state_skip(), for Raft
+ * barriers and membership entries. It may be called during a submit, before
+ * broker_submitted() for the same index. */
 void broker_committed(struct broker *b, uint64_t index);
-/* All that was decided is submitted: what the state holds is the entry at
- * state->applied, and an image may begin. */
+/* Returns true if all decisions are submitted. The state then corresponds to the entry
+ * at state->applied, and a snapshot may begin. */
 bool broker_is_settled(const struct broker *b);
-/* The highest batch number that is committed. Numbers go on over terms, and those that
- * a lost term dropped are passed over: ask only about batches of the present term. */
+/* Returns the highest committed batch number. Compare it only with batches of the
+ * current leader epoch, because it also passes the batches that an earlier epoch
+ * discarded. */
 uint64_t broker_committed_batch(const struct broker *b);
-/* Bytes in batches that were not yet taken, and some for each copy that a topic has made
- * in them: the caller stops handing in requests above LIMIT_ENTRY_BYTES. */
+/* Returns the size of the batches not yet taken, plus an allowance for each topic copy
+ * in them. The caller stops passing requests to the broker at LIMIT_ENTRY_BYTES. */
 size_t broker_open_bytes(const struct broker *b);
 
-/* --- Effects --- */
+/* --- Output --- */
 
-/* Nothing leaves while held; broker_committed goes on counting. */
-void broker_pause_output(struct broker *b, bool is_in_flight);
-/* All parcels that may leave now, in order; the caller owns them. */
+/* Pauses or resumes all output. Commits are still recorded during a pause. */
+void broker_pause_output(struct broker *b, bool is_paused);
+/* Appends all released RPC messages to out, in order. The caller owns them. */
 void broker_take_rpcs(struct broker *b, struct mail_list *out);
 
-/* A password to verify: scrypt is the caller's work, on another thread. The pointers
- * are valid until broker_verified() or the next broker_handle() of that connection's
- * close. */
+/* A password to verify. The caller runs scrypt on another thread. The pointers are
+ * valid until broker_verified(), or until broker_handle() receives the close of that
+ * connection. */
 struct verify {
-    uint64_t conn; /* names the client, with its origin */
+    uint64_t conn; /* Identifies the client, including its origin. */
     uint32_t queue;
     enum login_role role;
-    const struct login_secret *secret; /* of the queue's role, always there */
+    const struct login_secret *secret; /* The role's current credentials. Never NULL. */
     const struct login_secret
-        *previous;         /* the one before, if it is good still, or NULL */
-    const uint8_t *source; /* LOGIN_SOURCE_BYTES */
+        *previous;         /* The previous credentials if still valid, or NULL. */
+    const uint8_t *source; /* The client's address, LOGIN_SOURCE_BYTES long. */
     struct slice username;
     struct slice password;
 };
+
+/* Returns the next password to verify, or false if there is none. */
 bool broker_take_verify(struct broker *b, struct verify *ret_verify);
-/* That connection still waits for broker_verified(): else its check is worth nothing.
- */
+/* Returns true if the connection still waits for broker_verified(). Otherwise its
+ * password check can be skipped. */
 bool broker_is_verifying(struct broker *b, uint64_t conn);
 
-/* --- To look at --- */
+/* --- Inspection --- */
 
 struct queue_live {
-    uint64_t columns[STATS_COLUMNS]; /* as getlivestats */
+    uint64_t columns[STATS_COLUMNS]; /* The columns of getlivestats. */
     uint64_t copy_publishers;
     uint64_t copy_subscribers;
-    uint64_t tasks;           /* connections that max-tasks counts */
-    uint64_t polls;           /* calls that wait for a message */
-    uint64_t ready_consumers; /* sessions that would take one */
+    uint64_t tasks;           /* The connections that count towards max-tasks. */
+    uint64_t polls;           /* The number of long polls. */
+    uint64_t ready_consumers; /* The consumers that can accept a message. */
 };
+
+/* Returns the live statistics of a queue. On a follower, the leader-only counts are
+ * 0. */
 void broker_queue_live(const struct broker *b,
                        const struct queue *q,
                        struct queue_live *ret_live);
+
+/* Returns the cluster time of the last tick, or the state's timestamp on a follower. */
 uint64_t broker_cluster_time_ms(const struct broker *b);
-/* How many requests were refused with a code (rpc/error.h), since the broker was
- * made. */
+/* Returns how many requests were rejected with an error code (rpc/error.h) since the
+ * broker was created. */
 uint64_t broker_refusals(const struct broker *b, unsigned code);
-/* Moves when queues, logins or settings have changed for good, before the replies that
- * tell so are given by broker_take_rpcs(), and when a term begins or ends: the
- * caller compares, and gives the network threads the new limits first. */
+/* Returns a counter that increases when a change to queues, credentials or settings
+ * commits, and when a leader epoch begins or ends. It increases before
+ * broker_take_rpcs() returns the replies to the change, so the caller can update the
+ * network threads first. */
 uint64_t broker_config_version(const struct broker *b);
 
-/* Walks everything: the broker's own invariants (room tree, line, counts, cursors);
- * NULL when all hold. */
+/* Checks the invariants of internal.h by scanning all leader state. Returns a static
+ * description of the first violation, or NULL. */
 const char *broker_check(const struct broker *b);
 
 #endif

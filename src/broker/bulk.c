@@ -1,12 +1,13 @@
-/* Bulk: redriving and purging many messages with one record.
+/* Redrives or purges many messages with one record.
  *
- * First it looks which ones fit, then the record and the moves: the same iteration over
- * the same messages, as followers will do it. The leader does its own bookkeeping for
- * each (delays, what a connection was sent), which is why it does not simply apply its
- * record.
+ * A first pass finds the matching messages. A second pass changes them, iterating
+ * exactly as followers do when they apply the record. The leader does not simply apply
+ * the record, because it must also update its delay counts and consumer state for each
+ * message.
  *
- * No record can name a consumer's text. Who chooses by it gets one record for each stretch
- * of messages that no other text interrupts, all in one entry. */
+ * A record cannot contain a filter on a consumer's reason text. With such a filter,
+ * each consecutive range of messages with that text gets its own record, and all of
+ * these records are in one entry. */
 #include "broker/operate.h"
 
 #include "broker/admin.h"
@@ -24,10 +25,10 @@
 #include <assert.h>
 #include <string.h>
 
-/* What was found, for the record. */
+/* The result of the first pass. */
 struct found {
-    struct record_bulk fields; /* count is of the durable ones */
-    const struct slice *text;  /* of struct bulk */
+    struct record_bulk fields; /* Its count includes only durable messages. */
+    const struct slice *text;  /* See struct bulk. */
     bool is_sync;
 };
 
@@ -38,7 +39,7 @@ message_of(const struct tree_node *node)
 }
 
 static void
-note_found(const struct message *m, struct found *found, struct bulk_result *result)
+add_match(const struct message *m, struct found *found, struct bulk_result *result)
 {
     if (result->count++ == 0)
         found->fields.first = m->id;
@@ -47,12 +48,12 @@ note_found(const struct message *m, struct found *found, struct bulk_result *res
     found->is_sync = found->is_sync || m->fields.durability == 2;
 }
 
-/* Fills in everything but order. */
+/* Finds the matching messages and fills in all fields of the record except order. */
 static void
-look(const struct queue *q,
-     const struct bulk *bulk,
-     struct found *found,
-     struct bulk_result *result)
+find_matches(const struct queue *q,
+             const struct bulk *bulk,
+             struct found *found,
+             struct bulk_result *result)
 {
     const struct tree *ids = bulk->states == BULK_STATE_DEAD ? &q->dead : &q->messages;
     struct tree_node *node =
@@ -78,11 +79,11 @@ look(const struct queue *q,
         }
         result->seen = m->id;
         if (bulk_matches(&found->fields, m) && msg_history_has_text(m, bulk->text))
-            note_found(m, found, result);
+            add_match(m, found, result);
     }
 }
 
-/* Held ones too: who was handed it is told. */
+/* Removes one message. If it is in flight, notifies the consumer that received it. */
 static void
 purge_one(struct broker *b, struct leader_queue *lq, struct message *m)
 {
@@ -219,7 +220,8 @@ bulk_execute(struct broker *b,
     assert(!bulk->is_redrive || bulk->states == BULK_STATE_DEAD);
     if (bulk->is_redrive && b->is_full && !is_dry)
         return ST_FULL;
-    /* Not for expiry: NAME.dlq has a retention of its own. */
+    /* A subscription's dead letters are in NAME.dlq. Expiry skips that queue, which has
+     * its own retention. */
     const struct queue *dlq = dead_letters_queue(b->state, lq->queue);
     struct bulk there = *bulk;
     if (dlq != NULL && bulk->states == BULK_STATE_DEAD && !bulk->is_expiry &&
@@ -230,7 +232,7 @@ bulk_execute(struct broker *b,
         lq = leader_queue_of(dlq);
     }
     struct queue_totals *totals = &lq->queue->totals;
-    look(lq->queue, bulk, &found, &result);
+    find_matches(lq->queue, bulk, &found, &result);
     if (!is_dry && !bulk_decodes(lq->queue, &found.fields))
         return ST_CORRUPT;
     if (!is_dry && result.count > 0) {

@@ -1,5 +1,5 @@
-/* Check: walks everything the broker keeps and compares it with what it should be. For
- * tests: O(everything). See the invariants in internal.h. */
+/* Checks the invariants of internal.h for tests. The time is proportional to the size
+ * of the entire state. */
 #include "broker/broker.h"
 
 #include "broker/dispatch.h"
@@ -19,21 +19,21 @@ check_delayed(const struct broker *b, const struct leader_queue *lq)
     for (; m != NULL; m = waiting_next(m)) {
         bool is_marked = m->sent_seq == MARK_DELAYED;
         if (!is_marked && m->sent_seq != 0)
-            return "a waiting message has a delivery's mark";
+            return "a waiting message has a delivery sequence number";
         if (m->ready_ms > b->clock.time_ms && !is_marked)
-            return "a delayed message has no mark";
+            return "a delayed message is not marked as delayed";
         if (m->ready_ms <= b->clock.time_ms && is_marked && !lq->is_scanning_due)
-            return "a message whose delay ended is marked";
+            return "a message is still marked as delayed after its delay ended";
         marked += is_marked;
     }
     if (marked != lq->delayed)
         return "the count of delayed messages is wrong";
     if (marked > 0 && !heap_is_linked(&lq->timers[TIMER_DELAY].node))
-        return "messages are delayed and no timer runs";
+        return "messages are delayed but the delay timer is not set";
     return NULL;
 }
 
-/* B3: after next_emit nothing was handed over. */
+/* Checks B3: no message from next_emit onwards has been sent. */
 static const char *
 check_emission(const struct consumer *consumer)
 {
@@ -43,17 +43,19 @@ check_emission(const struct consumer *consumer)
         const struct message *m = CONTAINER_OF(node, struct message, in_unacked);
         is_behind = is_behind || m == consumer->next_emit;
         if (is_behind && m->sent_seq != 0)
-            return "a message was handed over out of its turn";
+            return "a message was emitted out of order";
         if (!is_behind && m->sent_seq == 0 && !m->was_sent && consumer->client != NULL)
-            return "a message was passed over";
+            return "a message before next_emit was never emitted";
         if (m->sent_seq != 0 && m->sent_seq <= last_mark)
-            return "delivery numbers do not grow";
+            return "delivery sequence numbers do not increase";
         if (m->sent_seq != 0)
             last_mark = m->sent_seq;
     }
     if (consumer->client != NULL && last_mark > consumer->client->delivered)
-        return "a delivery number was not given out";
-    return is_behind || consumer->next_emit == NULL ? NULL : "next_emit is not held";
+        return "a delivery sequence number exceeds the client's delivery count";
+    return is_behind || consumer->next_emit == NULL
+               ? NULL
+               : "next_emit is not in the unacked list";
 }
 
 static const char *
@@ -61,15 +63,15 @@ check_consumer(const struct leader_queue *lq, const struct session *x)
 {
     const struct consumer *consumer = consumer_of(x);
     if (consumer == NULL || consumer->session != x || consumer->lq != lq)
-        return "a session has no seat of its own";
+        return "a session has no matching consumer";
     if ((consumer->client == NULL) != x->is_saved)
-        return "a saved session has a connection, or the other way round";
+        return "a session must be either saved or connected";
     if (consumer->client != NULL && consumer->client->consumer != consumer)
-        return "a seat's connection sits elsewhere";
+        return "a consumer's client points to another consumer";
     if (tree_is_linked(&consumer->in_ready) != consumer_is_ready(consumer))
-        return "the line of seats with room is wrong";
+        return "ready_consumers does not match the consumers that are ready";
     if (tree_is_linked(&consumer->in_saved) != (x->is_saved && !consumer->is_awaited))
-        return "the order of saved sessions is wrong";
+        return "the saved tree does not match the saved sessions";
     return check_emission(consumer);
 }
 
@@ -83,15 +85,16 @@ check_clients(const struct leader_queue *lq)
         const struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
         bool is_subscriber = c->role == ROLE_SUBSCRIBER && c->phase != CLIENT_VERIFYING;
         if (c->lq != lq)
-            return "a connection is in another queue's list";
+            return "a client is in another queue's list";
         if ((c->phase == CLIENT_VERIFYING) != (c->login != NULL))
-            return "a login's request is kept too long or not long enough";
+            return "a client must have a login request exactly while it is verifying";
         if ((c->consumer != NULL) != (is_subscriber && c->type == QUEUE_DISTRIBUTE))
-            return "a connection has a seat, or has none, against its role";
+            return "a client must have a consumer exactly if it is a distribute "
+                   "subscriber";
         if (list_is_linked(&c->in_copy) != (is_subscriber && c->type == QUEUE_COPY))
             return "the list of copy subscribers is wrong";
         if (heap_is_linked(&c->push.node) != (c->push_ms > 0))
-            return "a subscription has no timer, or a timer no subscription";
+            return "a client's push timer does not match its statistics subscription";
         copies += list_is_linked(&c->in_copy);
         if (c->phase == CLIENT_VERIFYING)
             continue;
@@ -101,9 +104,9 @@ check_clients(const struct leader_queue *lq)
     LIST_FOREACH (node, &lq->copy_subscribers)
         copies--;
     if (copies != 0)
-        return "the list of copy subscribers has strangers";
+        return "the list of copy subscribers contains another queue's clients";
     if (tasks != lq->tasks || memcmp(logged_in, lq->logged_in, sizeof logged_in) != 0)
-        return "the counts of connections are wrong";
+        return "the connection counts are wrong";
     return NULL;
 }
 
@@ -114,14 +117,15 @@ check_leases(const struct broker *b, const struct leader_queue *lq)
     const struct message *first = leased_first(lq->queue);
     if (first == NULL)
         return NULL;
-    /* One that is over already is the next turn's. */
+    /* A lease that has already expired is handled in the next iteration. */
     uint64_t at_ms =
         first->until_ms > b->clock.time_ms ? first->until_ms : b->clock.time_ms + 1;
-    return heap_is_linked(node) && node->at <= at_ms ? NULL
-                                                     : "leases end and no timer runs";
+    return heap_is_linked(node) && node->at <= at_ms
+               ? NULL
+               : "the lease timer is not set for the first lease to expire";
 }
 
-/* Nobody waits for what is there. */
+/* Checks that no consumer or long poll waits while a message is ready. */
 static const char *
 check_idle(const struct broker *b, const struct leader_queue *lq)
 {
@@ -129,7 +133,7 @@ check_idle(const struct broker *b, const struct leader_queue *lq)
         list_is_linked(&lq->in_dirty) || expiry_is_due(b, lq) ||
         waiting_ready(lq->queue, b->clock.time_ms) == NULL)
         return NULL;
-    return "a message waits although somebody wants it";
+    return "a ready message was not dispatched to a waiting consumer";
 }
 
 static const char *
@@ -144,11 +148,11 @@ check_leader_queue(const struct broker *b, const struct leader_queue *lq)
         fault = check_consumer(lq, x);
     }
     if (fault == NULL && (!tree_check(&lq->ready_consumers) || !tree_check(&lq->saved)))
-        fault = "a tree of seats is damaged";
+        fault = "a consumer tree is corrupt";
     if (fault == NULL && saved != lq->saved.count)
-        fault = "the order of saved sessions has strangers";
+        fault = "the saved tree contains unexpected consumers";
     if (fault == NULL && saved > 0 && !heap_is_linked(&lq->timers[TIMER_SAVED].node))
-        fault = "sessions are saved and no timer runs";
+        fault = "sessions are saved but their timer is not set";
     if (fault == NULL)
         fault = check_leases(b, lq);
     if (fault == NULL)
@@ -166,11 +170,11 @@ broker_check(const struct broker *b)
           s->to_take <= s->open))
         return "the batches are out of order";
     if (b->is_leading != (b->state->undo_log != NULL))
-        return "a journal without a leader, or a leader without";
+        return "the undo log must exist exactly while the broker leads";
     LIST_FOREACH (node, &b->state->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if ((leader_queue_of(q) != NULL) != b->is_leading)
-            return "a queue has a leader's part, or has none, against the role";
+            return "leader queue state must exist exactly while the broker leads";
         if (!b->is_leading)
             continue;
         fault = check_leader_queue(b, leader_queue_of(q));
@@ -179,5 +183,5 @@ broker_check(const struct broker *b)
         LIST_FOREACH (of_lq, &leader_queue_of(q)->clients)
             conns++;
     }
-    return conns == b->clients.count ? NULL : "a connection is in no queue";
+    return conns == b->clients.count ? NULL : "a client belongs to no queue";
 }

@@ -1,5 +1,6 @@
-/* Clients: they are found by a number that a node made, so its bits are mixed and
- * not keyed; requests come in runs, so the last one found is tried first. */
+/* Tracks the broker's clients. Nodes generate the client ids, so the hash needs no
+ * secret key. Requests arrive in bursts from one client, so the last lookup is
+ * cached. */
 #include "broker/client.h"
 
 #include "base/mem.h"
@@ -175,13 +176,14 @@ broker_take_verify(struct broker *b, struct verify *ret_verify)
         return false;
     const struct client *c = CONTAINER_OF(node, struct client, in_verify);
     const struct login_fields *login = c->login->login;
-    const struct previous_login *kept = &c->lq->queue->previous_logins[c->role];
+    const struct previous_login *previous = &c->lq->queue->previous_logins[c->role];
     *ret_verify = (struct verify){
         .conn = client_verify_number(c),
         .queue = c->lq->queue->number,
         .role = c->role,
         .secret = &c->lq->queue->logins[c->role],
-        .previous = kept->until_ms > broker_cluster_time_ms(b) ? &kept->login : NULL,
+        .previous =
+            previous->until_ms > broker_cluster_time_ms(b) ? &previous->login : NULL,
         .source = login->source,
         .username = slice_of(login->username, login->username_size),
         .password = slice_of(login->password, login->password_size),

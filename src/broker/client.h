@@ -1,4 +1,4 @@
-/* Clients: connections that the broker knows, from their LOGIN to their end. */
+/* Tracks the broker's clients from their login request until they close. */
 #ifndef HF_BROKER_CLIENT_H
 #define HF_BROKER_CLIENT_H
 
@@ -8,29 +8,38 @@ struct broker;
 struct client;
 struct leader_queue;
 
-/* NULL when it is not known (or no longer). */
+/* Returns the client with this origin and id, or NULL. */
 struct client *client_find(struct broker *b, uint16_t origin, uint64_t id);
-/* A client whose password is checked has one number for both: it is the first of its
- * connection, so there is room for the origin. */
+/* Returns one number that combines the client's id and origin, for a password check.
+ * Such a client is the first of its connection, so the client bits of its id are free
+ * for the origin. */
 uint64_t client_verify_number(const struct client *c);
+
+/* Returns the client with this client_verify_number() if it still waits for its
+ * password check, or NULL. */
 struct client *client_find_verifying(struct broker *b, uint64_t number);
-/* A new one that is not open yet: the sender of that parcel, where it stands. */
+/* Creates a client in phase CLIENT_VERIFYING for the sender of from, with the role and
+ * counters in reattach_state. */
 struct client *client_new(struct broker *b,
                           struct leader_queue *lq,
                           const struct rpc_msg *from,
                           const struct reattach_state *reattach_state);
-/* The same for a login, which it verifies; takes the request. A link is open at once, and
- * the request stays the caller's. */
+/* Creates a client for a login request, takes ownership of the request and queues the
+ * password check. For an AMQP link, the client is open immediately and the caller keeps
+ * the request. */
 struct client *
 client_log_in(struct broker *b, struct leader_queue *lq, struct request *login);
-/* Logged in: counts. */
+/* Marks the client as logged in and adds it to the queue's counts. */
 void client_open(struct client *c);
-/* Sets its presettled_bytes, and the sums of them. */
+/* Sets the client's presettled_bytes and updates the totals of its queue and the
+ * broker. */
 void client_set_presettled_bytes(struct broker *b, struct client *c, uint64_t bytes);
-/* Its connection has ended, with so many deliveries sent: its session is saved or ends, and it
- * is forgotten. The caller dispatches. */
+/* Saves or ends the session of a client whose connection has closed, and frees the
+ * client. frames_sent is the number of deliveries that were sent. The caller must call
+ * dispatch(). */
 void client_gone(struct broker *b, struct client *c, uint64_t frames_sent);
-/* Forgets it: counts, timers, the login's request. Its seat must be gone. */
+/* Frees the client and its login request, cancels its timer and updates the counts. The
+ * client must have no consumer. */
 void client_free(struct broker *b, struct client *c);
 
 #endif

@@ -1,7 +1,9 @@
-/* Copy queues: nothing is stored, so nothing rests on the log: a delivery waits only
- * for its own connection's login reply. A subscriber that reads too slowly is
- * dropped by its network thread; one whose thread does not keep up itself is closed
- * here, because what waits between the two has no other bound. */
+/* Implements copy mode. Nothing is stored, so a delivery waits for no commit, only for
+ * its connection's login reply.
+ *
+ * A network thread disconnects a subscriber that reads too slowly. If the network
+ * thread itself falls behind, the subscriber is closed here, because nothing else
+ * limits the output that is queued for that thread. */
 #include "broker/copy.h"
 
 #include "broker/dispatch.h"
@@ -10,7 +12,7 @@
 
 #include <assert.h>
 
-#define BEHIND_MAX 16 /* times max-write-queue-bytes */
+#define BEHIND_MAX 16 /* A multiple of max-write-queue-bytes. */
 
 static bool
 is_far_behind(const struct client *c)

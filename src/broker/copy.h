@@ -1,4 +1,5 @@
-/* Copy queues: a message goes to everyone who is connected now, and is forgotten. */
+/* Implements copy mode, which broadcasts a message to the connected copy subscribers
+ * without storing it. */
 #ifndef HF_BROKER_COPY_H
 #define HF_BROKER_COPY_H
 
@@ -7,7 +8,8 @@
 struct broker;
 struct leader_queue;
 
-/* One delivery for each copy subscriber; returns how many. Borrows publish->body. */
+/* Sends one delivery to each copy subscriber and returns their number. Borrows
+ * publish->body. */
 uint64_t
 copy_publish(struct broker *b, struct leader_queue *lq, struct publish_fields *publish);
 

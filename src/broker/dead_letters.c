@@ -1,4 +1,4 @@
-/* Dead letters: look-ups alone. */
+/* Finds and counts dead letters. */
 #include "broker/dead_letters.h"
 
 struct queue *

@@ -1,6 +1,6 @@
-/* Delays: all marked messages that are due lie after the cluster time of the turn
- * before (or after the place where ripening was cut short), so each is passed over
- * once. */
+/* Tracks delayed messages. Every marked message that is due has a ready time after the
+ * previous tick, or after the position where an unfinished scan stopped. Each message
+ * is therefore visited once. */
 #include "broker/delay.h"
 
 #include "broker/internal.h"
@@ -8,7 +8,7 @@
 
 #include <assert.h>
 
-/* When the next delay ends. */
+/* Sets the timer for the end of the next delay. */
 static void
 schedule(struct broker *b, struct leader_queue *lq)
 {
@@ -46,8 +46,8 @@ delay_message_leaves(struct leader_queue *lq, struct message *m)
     lq->delayed--;
 }
 
-/* One walk ends where it was to end when it began; what has become ready since is the
- * next one's. */
+/* The end of a scan is fixed when the scan starts. Messages that become due later
+ * belong to the next scan. */
 void
 delays_expire(struct broker *b, struct leader_queue *lq)
 {
@@ -80,7 +80,7 @@ delays_begin(struct broker *b, struct leader_queue *lq)
     }
 }
 
-/* Messages stay when the term ends; their marks must not. */
+/* The messages outlive the leader epoch, but their marks must not. */
 void
 delays_end(struct broker *b, struct leader_queue *lq)
 {

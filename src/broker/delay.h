@@ -1,8 +1,8 @@
-/* Delays: how many messages are delayed, and when the next delay ends.
+/* Counts delayed messages and schedules the end of the next delay.
  *
- * The count is never found by walking: a message whose delay has not ended is marked
- * and counted when it is published, and loses its mark when it leaves the waiting ones
- * or when time passes it. */
+ * The count is maintained incrementally. A delayed message is marked and counted when
+ * it enters the waiting state. It is unmarked when it leaves that state or its delay
+ * ends. */
 #ifndef HF_BROKER_DELAY_H
 #define HF_BROKER_DELAY_H
 
@@ -11,14 +11,17 @@
 struct broker;
 struct leader_queue;
 
-/* m was published or given back, and waits: counts it as delayed if it is. */
+/* Marks and counts m if it is delayed. Call it after m was published or requeued. */
 void delay_message_waits(struct broker *b, struct leader_queue *lq, struct message *m);
-/* m is about to leave the waiting ones. */
+/* Unmarks m if it is marked as delayed. Call it before m leaves the waiting state. */
 void delay_message_leaves(struct leader_queue *lq, struct message *m);
-/* Delays have ended: takes the marks off, a turn's share. The caller dispatches. */
+/* Unmarks up to TICK_DUE_MAX messages whose delays have ended. The caller must call
+ * dispatch(). */
 void delays_expire(struct broker *b, struct leader_queue *lq);
-/* A term begins and ends: messages stay, their marks are its own. */
+/* Marks and counts the queue's delayed messages at the start of a leader epoch. */
 void delays_begin(struct broker *b, struct leader_queue *lq);
+
+/* Removes all delay marks at the end of a leader epoch. */
 void delays_end(struct broker *b, struct leader_queue *lq);
 
 #endif

@@ -1,6 +1,6 @@
-/* Dispatch: seat->next_emit is where the emission stands: everything after it in the
- * held list is still to be emitted, and a seat that has something to emit has no room
- * for more. */
+/* Assigns and emits messages. consumer->next_emit is the first message of the unacked
+ * list that remains to be emitted. A consumer gets no new assignment until all of its
+ * messages are emitted. */
 #include "broker/dispatch.h"
 
 #include "base/mem.h"
@@ -61,8 +61,9 @@ may_emit(const struct client *c)
     return c->phase == CLIENT_OPEN && (unsent == 0 || unsent < max);
 }
 
-/* Whether more has happened to it than the manual knows of, where only the end of a
- * session brings a message back: its clients get exactly its fields. */
+/* Returns true if the delivery should include the delivery count. In the base protocol,
+ * only the end of a session requeues a message. A message with no other history gets
+ * exactly the fields of the base protocol. */
 static bool
 counts_deliveries(const struct message *m)
 {
@@ -93,7 +94,8 @@ delivery_of(const struct client *c, const struct message *m)
     return &dead->delivery;
 }
 
-/* A durable message rests on its ASSIGN, one of durability 0 on its id alone. */
+/* The delivery of a durable message waits for its ASSIGN record. A durability-0
+ * delivery waits only for volatile_batch. */
 static void
 emit(struct broker *b, struct consumer *consumer, struct message *m)
 {
@@ -127,7 +129,8 @@ emit_all(struct broker *b, struct consumer *consumer)
         consumer->is_replay = false;
 }
 
-/* Of a seat with a connection: it takes another message once its socket does. */
+/* Returns true if a connected consumer has capacity and credit for another message,
+ * regardless of its unsent bytes. */
 static bool
 wants_more(const struct consumer *consumer)
 {
@@ -144,7 +147,7 @@ consumer_is_ready(const struct consumer *consumer)
            may_emit(consumer->client);
 }
 
-/* The rest of its credit is void. */
+/* Completes an AMQP drain and discards the remaining credit. */
 static void
 end_drain(struct broker *b, struct consumer *consumer)
 {
@@ -207,17 +210,18 @@ assign(struct broker *b,
     m->is_unseen = true;
     lq->queue->totals.delivered++;
     lq->queue->totals.redelivered += m->deliveries > 1;
-    assert(consumer->next_emit == NULL); /* it had room */
+    assert(consumer->next_emit == NULL); /* The consumer was ready. */
     consumer->next_emit = m;
     consumer_update(b, consumer);
 }
 
-/* Given and gone in one step: it leaves when no later leader can give it again. */
+/* Delivers and removes a message in one step. The delivery is released only when no
+ * later leader can deliver the message again. */
 static void
-take(struct broker *b,
-     struct leader_queue *lq,
-     struct message *m,
-     struct consumer *consumer)
+deliver_presettled(struct broker *b,
+                   struct leader_queue *lq,
+                   struct message *m,
+                   struct consumer *consumer)
 {
     struct delivery *d = delivery_of(consumer->client, m);
     lq->queue->totals.delivered++;
@@ -225,7 +229,7 @@ take(struct broker *b,
     d->is_presettled = true;
     d->rpc.seq = (uint32_t)(consumer->client->delivered + 1);
     delay_message_leaves(lq, m);
-    struct deciding outer = reply_log_begin(b, &d->rpc, false);
+    struct current_request outer = reply_log_begin(b, &d->rpc, false);
     if (m->fields.durability > 0)
         reply_log_add_presettled(b, consumer->client, d);
     client_deliver(b, consumer->client, d, settle_message(b, lq, m, true));
@@ -234,25 +238,25 @@ take(struct broker *b,
     consumer_update(b, consumer);
 }
 
-/* Sessions and polls take turns. */
+/* Delivers m to a consumer or a long poll, alternating between the two kinds. */
 static void
-give_next(struct broker *b, struct leader_queue *lq, struct message *m)
+deliver_next(struct broker *b, struct leader_queue *lq, struct message *m)
 {
-    struct tree_node *room = tree_first(&lq->ready_consumers);
-    if (room == NULL || (lq->prefers_polls && !list_is_empty(&lq->polls))) {
+    struct tree_node *first = tree_first(&lq->ready_consumers);
+    if (first == NULL || (lq->prefers_polls && !list_is_empty(&lq->polls))) {
         lq->prefers_polls = false;
         polls_serve(b, lq);
         return;
     }
     lq->prefers_polls = true;
-    struct consumer *consumer = CONTAINER_OF(room, struct consumer, in_ready);
+    struct consumer *consumer = CONTAINER_OF(first, struct consumer, in_ready);
     if (consumer->session->is_link && lq->ready_consumers.count > 1) {
         tree_remove(&lq->ready_consumers,
-                    room); /* consumer_update() puts it after the others */
+                    first); /* consumer_update() reinserts it at the end. */
         consumer->round_robin_seq = ++lq->round_robin_seq;
     }
     if (consumer->is_presettled)
-        take(b, lq, m, consumer);
+        deliver_presettled(b, lq, m, consumer);
     else
         assign(b, lq, m, consumer);
 }
@@ -285,7 +289,7 @@ dispatch(struct broker *b, struct leader_queue *lq)
         if (message_is_expired(m, b->clock.time_ms))
             expiry_remove(b, lq, m);
         else
-            give_next(b, lq, m);
+            deliver_next(b, lq, m);
     }
     if (!list_is_empty(&lq->draining) &&
         waiting_ready(lq->queue, b->clock.time_ms) == NULL)

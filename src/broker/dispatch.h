@@ -1,9 +1,10 @@
-/* Dispatch: who gets a message, and when it is handed to the connection.
+/* Assigns messages to consumers and sends them to their connections.
  *
- * Whenever a message waits whose time has come and a subscriber in the line has room,
- * the first goes to the first. A turn's share is bounded; what is left is the next
- * turn's. A message is handed over (emitted) while less than half of the connection's
- * write queue is unsent; an empty queue takes any one message. */
+ * The first ready message goes to the first consumer with capacity. The number of
+ * assignments per iteration is limited, and the remainder waits for the next
+ * iteration. An assigned message is sent (emitted) while the connection's unsent
+ * bytes are below half of its write queue limit. An empty write queue accepts one
+ * message of any size. */
 #ifndef HF_BROKER_DISPATCH_H
 #define HF_BROKER_DISPATCH_H
 
@@ -15,27 +16,33 @@ struct client;
 struct leader_queue;
 struct consumer;
 
-/* Assigns while a message and room are there, at most the turn's share. */
+/* Assigns ready messages to consumers and long polls, up to the limit of this
+ * iteration. */
 void dispatch(struct broker *b, struct leader_queue *lq);
-/* The same in the next turn at the latest. */
+/* Schedules dispatch() for the queue, in the next iteration at the latest. */
 void dispatch_soon(struct broker *b, struct leader_queue *lq);
-/* Goes on where the last turn stopped. */
+/* Dispatches the queues that dispatch_soon() has scheduled. */
 void dispatch_dirty(struct broker *b);
-/* Capacity, what it holds, what is unsent or the connection has changed: emits what may
- * be, and takes the seat into the line of those with room, or out of it. */
+/* Emits the consumer's assigned messages as far as possible, and updates its membership
+ * in ready_consumers. Call it after a change to its capacity, unacked messages, unsent
+ * bytes or connection. */
 void consumer_update(struct broker *b, struct consumer *consumer);
-/* Whether the seat has room now (dispatch's own rule, for broker_check). */
+/* Returns true if the consumer can accept a message now. */
 bool consumer_is_ready(const struct consumer *consumer);
-/* m is about to leave what the seat's session holds. */
+/* Advances next_emit past m if necessary. Call it before m leaves the consumer's
+ * unacked list. */
 void consumer_message_leaves(struct consumer *consumer, struct message *m);
-/* The connection took bytes. Takes nothing. */
+/* Records how much output the connection has sent, and resumes deliveries. signal is
+ * borrowed. */
 void client_progress(struct broker *b, struct client *c, const struct signal *signal);
-/* A delivery of a message, charged to the connection; the copy queue's has no id. */
+/* Posts a delivery and adds its size to the connection's unsent bytes. Takes ownership
+ * of d. */
 void client_deliver(struct broker *b,
                     struct client *c,
                     struct delivery *d,
                     uint64_t required_batch);
-/* body: with all that the fields say; the delivery has a reference of its own. */
+/* Creates a delivery without a message id, which has its own reference to body. body
+ * must also contain the key and attributes that fields describes. */
 struct delivery *delivery_new(const struct client *c,
                               struct blob *body,
                               const struct message_fields *fields);

@@ -1,5 +1,6 @@
-/* Events, as they are read. A listener begins with the page that reaches the newest event,
- * in the same decision: so no notice falls between its pages and its pushes. */
+/* Reads and pushes events. A subscription starts in the same request as the page that
+ * reaches the newest event, so no notification is lost between the pages and the
+ * pushes. */
 #include "broker/events.h"
 
 #include "base/mem.h"
@@ -10,7 +11,7 @@
 
 #include <assert.h>
 
-#define PAGE_SCANNED 4096 /* events that one page passes over at most */
+#define PAGE_SCANNED 4096 /* The maximum number of events examined for one page. */
 
 enum sight {
     SEES_NOTHING,
@@ -23,7 +24,7 @@ may_inspect(const struct viewer *viewer, uint32_t queue, struct slice name)
 {
     if (viewer->key == NULL)
         return queue != 0 && viewer->queue == queue;
-    if (queue == 0) /* only the pattern * fits the empty name */
+    if (queue == 0) /* Only the pattern * matches the empty name. */
         return (access_permissions(viewer->key, slice_of(NULL, 0)) & ACCESS_ADMIN) != 0;
     return (access_permissions(viewer->key, name) & ACCESS_TO_SEE) != 0;
 }
@@ -140,16 +141,19 @@ broker_event_totals(const struct broker *b)
     return &b->event_totals;
 }
 
-/* --- Administrators --- */
+/* --- Admin clients --- */
 
-/* A login goes by the number of its queue: an earlier one of that name was somebody else's. */
+/* Queue credentials are matched by queue id, because an earlier queue with the same
+ * name may have had another owner. */
 static struct viewer
-viewer_of(const struct broker *b, const struct client *c, struct access_key *room)
+viewer_of(const struct broker *b,
+          const struct client *c,
+          struct access_key *key_storage)
 {
     if (c->key_login == NULL)
         return (struct viewer){.queue = c->lq->queue->number};
-    authz_permissions_of(b, c, room);
-    return (struct viewer){.key = room};
+    authz_permissions_of(b, c, key_storage);
+    return (struct viewer){.key = key_storage};
 }
 
 bool
@@ -214,7 +218,8 @@ events_push(struct broker *b, const struct stored_event *e)
         push_to(b, CONTAINER_OF(node, struct client, in_listeners), e);
 }
 
-/* Of those that it has missed, the newest page: the others are older than any failover. */
+/* Scans only the newest PAGE_SCANNED events, because older ones predate any
+ * failover. */
 void
 events_listen_again(struct broker *b, struct client *c, uint64_t last_event)
 {

@@ -1,9 +1,10 @@
-/* Events, as they are read: pages of the audit log and of the notices, and pushes to the
- * administrators who listen. holdfast-audit(7) has the JSON.
+/* Reads pages of the audit log and of notifications, and pushes notifications to
+ * subscribed admin clients. holdfast-audit(7) describes the JSON.
  *
- * Who may inspect a queue sees its events. Who may inspect only a subscription's topic
- * sees the starts and ends of its runs, without the actor. Events of access keys and of
- * the cluster are for who has the right admin on all names. */
+ * A viewer that may inspect a queue sees that queue's events. A viewer that may inspect
+ * only a subscription's topic sees the starts and ends of the subscription's tasks,
+ * without the actor. Events about access keys and the cluster require the admin
+ * permission on all names. */
 #ifndef HF_BROKER_EVENTS_H
 #define HF_BROKER_EVENTS_H
 
@@ -11,51 +12,58 @@
 #include "rpc/access.h"
 #include "rpc/rpc.h"
 
-#define EVENTS_LISTENERS       256 /* a notice is offered to each */
-#define EVENTS_QUEUE_LISTENERS 16  /* so that one login cannot take all places */
+/* The limit on subscribed clients, since each costs work per notification. */
+#define EVENTS_LISTENERS       256
+/* Prevents one queue's clients from using all slots. */
+#define EVENTS_QUEUE_LISTENERS 16
 
 struct broker;
 struct client;
 struct stored_event;
 
-/* All zero: sees nothing. */
+/* The reader of events. A zeroed viewer sees nothing. */
 struct viewer {
-    bool is_operator;             /* sees all */
-    uint32_t queue;               /* it is the administrator of this one */
-    const struct access_key *key; /* or has these rights */
+    bool is_operator;             /* An operator sees all events. */
+    uint32_t queue;               /* The id of the queue that the viewer administers. */
+    const struct access_key *key; /* If not NULL, these permissions apply instead. */
 };
 
-/* Writes the members "events", "last" and "more", and gives the last of these: the next
- * page is after "last". A page may be empty and not the last one. For a broker that leads;
- * it may be told when broker_barrier() is committed. */
+/* Writes the JSON members "events", "last" and "more", and returns the value of "more".
+ * The next page starts after "last". A page may be empty even if more pages follow.
+ * Leader only. Send the result only after broker_barrier() is committed. */
 bool broker_read_events(const struct broker *b,
                         const struct event_query *query,
                         const struct viewer *viewer,
                         struct json_writer *w);
 
-/* Writes the newest lines of the audit log as elements of an array, the newest first. There
- * may be fewer than count where the viewer's lie far back. */
+/* Writes up to count audit events as array elements, newest first. The scan is bounded,
+ * so older events that the viewer may see can be missing. */
 void broker_read_latest_audit(const struct broker *b,
                               uint32_t count,
                               const struct viewer *viewer,
                               struct json_writer *w);
 
-/* What this node decided as the leader, for its metrics. */
+/* Counts of the events that this node added as the leader, for metrics. */
 struct event_totals {
     uint64_t added[EVENT_ACTION_COUNT];
-    uint64_t dropped; /* for want of room */
+    uint64_t dropped; /* Old events evicted to make space. */
 };
+
+/* Returns the event counters, which the broker owns. */
 const struct event_totals *broker_event_totals(const struct broker *b);
 
-/* --- For src/broker --- */
+/* --- Private to src/broker --- */
 
-/* ADMIN_AUDIT and ADMIN_NOTIFICATIONS: fills in the reply, or gives a failure. */
+/* Handles ADMIN_AUDIT and ADMIN_NOTIFICATIONS. Fills in the reply and returns 0, or
+ * returns FAILURE_LISTENERS if too many clients are subscribed. */
 unsigned events_reply(struct broker *b, struct client *c, struct request *r) MUST_USE;
-/* There is room for one more listener. */
+/* Returns true if the limits allow this client to subscribe to notifications. */
 bool events_may_listen(const struct broker *b, const struct client *c);
-/* It listened under the leader before, and has those up to that one. */
+/* Subscribes a reattached client again, and pushes the notifications after
+ * last_event. */
 void events_listen_again(struct broker *b, struct client *c, uint64_t last_event);
-/* A new event of the open batch. */
+/* Pushes a new event of the open batch to the subscribed clients, if it is a
+ * notification. */
 void events_push(struct broker *b, const struct stored_event *e);
 
 #endif

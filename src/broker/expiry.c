@@ -1,4 +1,4 @@
-/* Expiry: in steps, each of which is one small record. */
+/* Removes expired data in bounded steps with small records. */
 #include "broker/expiry.h"
 
 #include "base/limits.h"
@@ -35,7 +35,7 @@ expiry_forget(struct broker *b, struct leader_queue *lq, const struct uuid *last
     return count < LIMIT_BULK_MESSAGES;
 }
 
-/* Not all queues at once. */
+/* The queue id determines an offset, so that the queues do not all run at once. */
 void
 expiry_schedule(struct broker *b, struct leader_queue *lq)
 {
@@ -45,7 +45,8 @@ expiry_schedule(struct broker *b, struct leader_queue *lq)
 
 /* --- Messages --- */
 
-/* What was accepted before is expired; 0: nothing is. */
+/* Returns the time before which data has expired under a retention setting, or 0 if
+ * nothing has. */
 static uint64_t
 before_ms(const struct broker *b, const struct queue *q, enum setting_id retention)
 {
@@ -53,9 +54,10 @@ before_ms(const struct broker *b, const struct queue *q, enum setting_id retenti
     return keep_ms == 0 || keep_ms >= b->clock.time_ms ? 0 : b->clock.time_ms - keep_ms;
 }
 
-/* Ids are in the order in which messages were accepted, so those past the retention are the
- * first ones, and one record sweeps them. One that a redrive has renewed ends that row:
- * it and those after it go one by one. n may be NULL. */
+/* Returns true if the message at n, which may be NULL, can be expired in bulk. Ids
+ * follow the order of acceptance, so the expired messages come first and one record can
+ * remove them. A message whose retention a redrive has renewed ends that range. It and
+ * the later messages expire individually. */
 static bool
 is_for_bulk(const struct tree_node *n, uint64_t accepted_before_ms)
 {
@@ -80,14 +82,14 @@ expiry_hurry(struct broker *b, struct leader_queue *lq)
     timer_set(b, &lq->timers[TIMER_EXPIRY], b->clock.time_ms);
 }
 
-/* True: that was all. */
+/* Runs one bulk expiry step. Returns true if nothing remains. */
 static bool
 expire(struct broker *b, struct leader_queue *lq, struct bulk *bulk)
 {
     struct bulk_result result;
     bulk->is_expiry = true;
     enum status status = bulk_execute(b, lq, bulk, false, &result);
-    assert(status == ST_OK); /* a purge needs no disk space */
+    assert(status == ST_OK); /* A purge needs no disk space. */
     (void)status;
     return !result.has_more;
 }
@@ -106,10 +108,11 @@ expire_alive(struct broker *b, struct leader_queue *lq)
     return !expiry_is_due(b, lq);
 }
 
-/* The first one past part->dead_seen that died before, and dead_seen is where it was
- * looked for. NULL: none of the next ones, and *ret_is_done: none at all. */
+/* Returns the first message after lq->dead_seen that was dead-lettered before the given
+ * time, and advances dead_seen to its predecessor. Returns NULL if the bounded scan
+ * finds none. Sets ret_is_done if no later message can match. */
 static const struct message *
-next_dead(struct leader_queue *lq, uint64_t died_before_ms, bool *ret_is_done)
+next_dead(struct leader_queue *lq, uint64_t dead_before_ms, bool *ret_is_done)
 {
     const struct queue *q = lq->queue;
     struct tree_node *n = message_ids_lower(&q->dead, &lq->dead_seen, true);
@@ -117,11 +120,11 @@ next_dead(struct leader_queue *lq, uint64_t died_before_ms, bool *ret_is_done)
     for (int scanned = 0; scanned < LIMIT_BULK_MESSAGES; scanned++, n = tree_next(n)) {
         const struct message *m =
             n == NULL ? NULL : CONTAINER_OF(n, struct message, in_ids);
-        /* Nobody died before it was accepted. */
-        *ret_is_done = m == NULL || uuid7_ms(&m->id) >= died_before_ms;
+        /* A message cannot be dead-lettered before it was accepted. */
+        *ret_is_done = m == NULL || uuid7_ms(&m->id) >= dead_before_ms;
         if (*ret_is_done)
             return NULL;
-        if (m->dead_ms < died_before_ms)
+        if (m->dead_ms < dead_before_ms)
             return m;
         lq->dead_seen = m->id;
     }
@@ -148,14 +151,14 @@ expire_dead(struct broker *b, struct leader_queue *lq)
     return is_done;
 }
 
-/* --- One by one: a message's own time to live, and retention from a redriven one on --- */
+/* --- Individual expiry: per-message TTLs, and retention after a redrive --- */
 
 void
 expiry_remove(struct broker *b, struct leader_queue *lq, struct message *m)
 {
     b->expired++;
     admin_revoke(b, lq, m, ADMIN_DELMSG);
-    dispatch_soon(b, lq); /* its key or its holder may go on */
+    dispatch_soon(b, lq); /* Its message key or its consumer may be unblocked now. */
 }
 
 /* A receive request can remove this many expired messages before its reply. */
@@ -165,7 +168,7 @@ struct message *
 expiry_next_ready(struct broker *b, struct leader_queue *lq, const struct message *last)
 {
     do {
-        struct message *m = waiting_ready_beside(lq->queue, last, b->clock.time_ms);
+        struct message *m = waiting_ready_in_batch(lq->queue, last, b->clock.time_ms);
         if (m == NULL || !message_is_expired(m, b->clock.time_ms))
             return m;
         expiry_remove(b, lq, m);
@@ -173,7 +176,9 @@ expiry_next_ready(struct broker *b, struct leader_queue *lq, const struct messag
     return NULL;
 }
 
-/* No index knows these times, so that other messages pay nothing: it looks at all. */
+/* Scans a bounded number of messages for expiry, and returns true at the end of the
+ * queue. TTLs have no index, because an index would add a cost to messages without a
+ * TTL. */
 static bool
 expire_one_by_one(struct broker *b, struct leader_queue *lq)
 {
@@ -204,7 +209,7 @@ expiry_delete_unused(struct broker *b, struct leader_queue *lq)
     const struct queue *q = lq->queue;
     uint64_t batch;
     if (q->topic != NULL || q->subscription != NULL)
-        return false; /* they may have the setting from holdfast.conf */
+        return false; /* They may have inherited the setting from holdfast.conf. */
     if (q->counts.messages > 0 || q->session_order.count > 0 ||
         !list_is_empty(&lq->clients) || lq->poll_count > 0)
         lq->used_ms = b->clock.time_ms;
@@ -213,12 +218,13 @@ expiry_delete_unused(struct broker *b, struct leader_queue *lq)
            broker_delete_queue(b, slice_from_text(q->name), &batch) == ST_OK;
 }
 
-/* --- All of it --- */
+/* --- The periodic step --- */
 
 static bool
 expire_dedups(struct broker *b, struct leader_queue *lq)
 {
-    uint32_t count = dedups_over(lq->queue, b->clock.time_ms, LIMIT_BULK_MESSAGES);
+    uint32_t count =
+        dedups_count_expired(lq->queue, b->clock.time_ms, LIMIT_BULK_MESSAGES);
     if (count > 0)
         forget(b, lq, count);
     return count < LIMIT_BULK_MESSAGES;
@@ -231,7 +237,8 @@ expiry_step(struct broker *b, struct leader_queue *lq)
         fanout_trim(b, lq);
     bool is_done = expire_dedups(b, lq);
     is_done = expire_alive(b, lq) && is_done;
-    /* Two walks, one after the other: side by side they might never end together. */
+    /* The two scans run one after the other, because concurrent scans might never
+     * finish in the same step. */
     if (uuid_is_zero(&lq->ttl_seen))
         is_done = expire_dead(b, lq) && is_done;
     if (uuid_is_zero(&lq->dead_seen))

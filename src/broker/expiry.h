@@ -1,4 +1,5 @@
-/* Expiry: what a queue keeps for a time only, and the leader takes out. */
+/* Removes expired messages, dead letters, deduplication ids and unused queues. Leader
+ * only. */
 #ifndef HF_BROKER_EXPIRY_H
 #define HF_BROKER_EXPIRY_H
 
@@ -9,23 +10,31 @@ struct message;
 struct leader_queue;
 struct uuid;
 
-/* Now and then, as long as the queue is there. */
+/* Schedules the queue's first periodic expiry step. */
 void expiry_schedule(struct broker *b, struct leader_queue *lq);
+
+/* Removes a bounded amount of expired data and schedules the next step. */
 void expiry_step(struct broker *b, struct leader_queue *lq);
-/* There are expired messages that are not swept yet: until then nothing is given. */
+/* Returns true if the oldest message is past the retention period and awaits bulk
+ * removal. The queue delivers nothing while that is the case. */
 bool expiry_is_due(const struct broker *b, const struct leader_queue *lq);
-/* The next step comes at once, and what waits is handed out after it. */
+/* Schedules the next expiry step immediately. That step also dispatches the waiting
+ * messages. */
 void expiry_hurry(struct broker *b, struct leader_queue *lq);
-/* Its time is over (message_is_expired()): it goes. */
+/* Removes a message for which message_is_expired() is true, and schedules a
+ * dispatch. */
 void expiry_remove(struct broker *b, struct leader_queue *lq, struct message *m);
-/* As waiting_ready_beside(), but those go whose time is over. NULL also when
- * these are more than a turn's share; the queue dispatches again then. */
+/* Works like waiting_ready_in_batch(), but removes the expired messages that it finds.
+ * Also returns NULL if it reaches TICK_EXPIRED_MAX, in which case another dispatch is
+ * scheduled. */
 struct message *expiry_next_ready(struct broker *b,
                                   struct leader_queue *lq,
                                   const struct message *last);
-/* Deletes the queue if its delete-unused-secs are over: then the part is gone. */
+/* Deletes the queue if it has been unused for delete-unused-secs. Returns true if it
+ * did, in which case lq is freed. */
 bool expiry_delete_unused(struct broker *b, struct leader_queue *lq);
-/* Forgets dedupids up to the one of that message; false: there are more. */
+/* Removes a bounded number of deduplication ids, up to that of the message last.
+ * Returns false if more may remain. */
 bool expiry_forget(struct broker *b, struct leader_queue *lq, const struct uuid *last);
 
 #endif

@@ -1,5 +1,6 @@
-/* Fan-out. The record does not name who gets the message: every node finds that out from
- * the filters. Only the leader can know who has no room, and says so in records before. */
+/* Publishes to topics. The PUBLISH record does not list the receiving subscriptions,
+ * because every node derives them from the filters. Only the leader knows which
+ * subscriptions are full, so it marks them as behind in preceding records. */
 #include "broker/fanout.h"
 
 #include "broker/archive.h"
@@ -18,8 +19,8 @@ subscription_at(const struct list_node *node)
     return CONTAINER_OF(node, struct subscription, in_topic);
 }
 
-/* With an archive a full subscription catches up later. Without one it would lose the
- * message, so the publisher is told. */
+/* If the topic has an archive, a full subscription catches up later. Without an archive
+ * it would lose the message, so the publish is rejected. */
 unsigned
 fanout_check(const struct broker *b,
              const struct leader_queue *lq,
@@ -49,7 +50,8 @@ fanout_max_bytes(const struct queue *topic)
            (BATCH_RECORD_FIXED_BYTES + LIMIT_KINDS_BYTES + LIMIT_PATH_BYTES);
 }
 
-/* Gives an order that none of those who get the message has used. */
+/* Marks the full matching subscriptions as behind. Returns an order number that none of
+ * the receiving subscriptions has used. */
 static uint64_t
 leave_full_ones_behind(struct broker *b,
                        const struct topic *t,
@@ -67,7 +69,7 @@ leave_full_ones_behind(struct broker *b,
         struct subscription_fields fields = sub->fields;
         fields.is_behind = true;
         fields.cursor = t->end;
-        subscription_decide(b, sub->queue, &fields, false);
+        subscription_apply(b, sub->queue, &fields, false);
     }
     return order;
 }
@@ -81,14 +83,14 @@ write_envelope(uint8_t out[ENVELOPE_BYTES],
     out[ENVELOPE_HEADER_BYTES - 1] = (uint8_t)labels->kind.size;
     uint8_t *end =
         mempcpy(out + ENVELOPE_HEADER_BYTES, labels->kind.data, labels->kind.size);
-    end = mempcpy(end, labels->path.data, labels->path.size);
+    end = mempcpy(end, labels->subject.data, labels->subject.size);
     return slice_of(out, (size_t)(end - out));
 }
 
 void
 fanout_publish(struct broker *b,
                struct leader_queue *lq,
-               const struct publish_fields *asked,
+               const struct publish_fields *requested,
                const struct record_publish *publish,
                const struct labels *labels)
 {
@@ -100,9 +102,9 @@ fanout_publish(struct broker *b,
     record.type = RECORD_PUBLISH;
     record.queue = q->number;
     *p = *publish;
-    if (p->fields.durability == 0) /* the archive is made of the log */
+    if (p->fields.durability == 0) /* The archive is built from the log. */
         p->fields.durability = 1;
-    if (p->fields.received_ms < t->last_ms) /* by the clock of the leader before */
+    if (p->fields.received_ms < t->last_ms) /* The previous leader's clock was ahead. */
         p->fields.received_ms = t->last_ms;
     p->order = leave_full_ones_behind(b, t, labels);
     p->envelope = write_envelope(envelope, t->end.sequence, labels);
@@ -111,17 +113,18 @@ fanout_publish(struct broker *b,
 
     batch_begin(b, p->fields.durability == 2);
     p->encoded = batch_add(b, lq, &record);
-    reply_log_add_body_ref(b, asked, p->encoded, p->fields.body_size);
-    topic_publish(b->state, q, p, subscription_waits_cb, b);
+    reply_log_add_body_ref(b, requested, p->encoded, p->fields.body_size);
+    topic_publish(b->state, q, p, subscription_enqueued_cb, b);
     backfills_on_publish(b, q, p);
     b->batches.copies += t->subscription_count;
     if (topic_archive_bytes(t) > q->settings[SETTING_ARCHIVE_MAX_BYTES])
         fanout_trim(b, lq);
 }
 
-/* --- The bounds of the archive --- */
+/* --- Archive limits --- */
 
-/* Synced: nodes delete files when it is committed, and no power cut may take it back. */
+/* The record is synced, because nodes delete files when it commits and a power failure
+ * must not undo it. */
 static void
 drop_segments(struct broker *b, struct queue *q, uint32_t count)
 {
@@ -166,7 +169,7 @@ broker_drop_segments(struct broker *b, uint32_t topic, uint32_t count)
     batch_unpin(b);
 }
 
-/* The topic that has the oldest segment of all, or NULL. */
+/* Returns the topic that has the oldest segment, or NULL. */
 static struct queue *
 find_oldest(const struct state *s)
 {

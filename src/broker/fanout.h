@@ -1,4 +1,4 @@
-/* Fan-out: a publish to a topic, and what keeps its archive within its bounds. */
+/* Publishes messages to topics and enforces the limits of their archives. */
 #ifndef HF_BROKER_FANOUT_H
 #define HF_BROKER_FANOUT_H
 
@@ -11,18 +11,21 @@ struct queue;
 /* Returns the maximum size in bytes of the subscription records that one request to this topic
  * can cause, however many messages it has. */
 uint64_t fanout_max_bytes(const struct queue *topic);
-/* What publish_check() asks of a topic instead of room: 0 or a failure. */
+/* Performs the topic-specific checks of publish_check(). Returns 0, FAILURE_LABELS,
+ * FAILURE_NO_DISK_SPACE, or FAILURE_QUEUE_FULL if the topic has no archive and a
+ * matching subscription is full. */
 unsigned fanout_check(const struct broker *b,
                       const struct leader_queue *lq,
                       const struct publish_fields *publish);
-/* Decides the publish; its order, envelope and place are made here. Subscriptions that have
- * no room fall behind first. Those that have a consumer are left to dispatch_dirty(). */
+/* Publishes a message to a topic and assigns its order, envelope and archive location.
+ * Full subscriptions are first marked as behind. The caller must call dispatch_dirty()
+ * to deliver the copies. */
 void fanout_publish(struct broker *b,
                     struct leader_queue *lq,
                     const struct publish_fields *asked,
                     const struct record_publish *publish,
                     const struct labels *labels);
-/* Drops the segments that archive-days and archive-max-bytes leave no place for. */
+/* Drops the segments that exceed archive-days or archive-max-bytes. */
 void fanout_trim(struct broker *b, struct leader_queue *lq);
 
 #endif

@@ -1,4 +1,4 @@
-# What only the leader knows.
+# Leader-only state and decisions.
 noinst_LIBRARIES += src/broker/libbroker.a
 src_broker_libbroker_a_SOURCES = \
 	src/broker/access.c src/broker/access.h \

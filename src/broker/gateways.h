@@ -1,22 +1,24 @@
-/* Gateways: how the broker serves clients whose sockets are on any node, and that outlive
- * its term (src/gateway has the other end, and the whole picture).
+/* Defines the broker's interface to gateways, whose clients may be on any node and may
+ * outlive a leader epoch. gateway/gateway.h gives an overview.
  *
- * The parcels of one gateway have an origin, and a client is (origin, conn). Origin 0 is
- * nobody's: operators' commands, and tests. The broker writes
- * receipts for all others (broker/reply_log.h). For a broker that leads; core thread only. */
+ * Each gateway has an origin number, and the pair (origin, conn) identifies a client.
+ * Origin 0 is used for operator commands and tests. The broker logs the replies for all
+ * other origins (broker/reply_log.h). Leader only, and core thread only. */
 #ifndef HF_BROKER_GATEWAYS_H
 #define HF_BROKER_GATEWAYS_H
 
 #include "rpc/reattach.h"
 
-#define BROKER_ORIGINS (LIMIT_PEERS + 1) /* open at once */
+#define BROKER_ORIGINS (LIMIT_PEERS + 1) /* The maximum number of open origins. */
 
 struct broker;
 
-/* A number that was not in use for long. gateway: what its receipts are marked with. */
+/* Opens an origin and returns a number that was not used recently. gateway is the id
+ * with which its logged replies are tagged. */
 uint16_t broker_open_origin(struct broker *b, uint64_t gateway);
-/* All its clients have gone, without a word of how much they had got. Effects for them may
- * still come out. The end of a term closes all origins. */
+/* Closes an origin and ends all of its clients, without final counts of what was sent
+ * to them. Output for them may still be released afterwards. The end of a leader epoch
+ * closes all origins. */
 void broker_close_origin(struct broker *b, uint16_t origin);
 /* Stops or resumes new deliveries to the consumers and long polls of an open origin.
  *
@@ -28,23 +30,25 @@ void broker_pause_origin(struct broker *b, uint16_t origin, bool is_paused);
  * an AMQP link, the message is requeued without counting as delivered. d is borrowed. */
 void broker_mark_undelivered(struct broker *b, const struct delivery *d);
 
-/* A client of the term before goes on; takes the parcel. It is sent what it has missed, or
- * RPC_CLOSE when its queue, its login or its session is not what it was. */
+/* Restores a client of the previous leader epoch and takes ownership of attach. The
+ * client is sent the messages that it missed. It is sent RPC_CLOSE instead if its
+ * queue, credentials or session are no longer valid. */
 void broker_reattach(struct broker *b, struct reattach *attach);
-/* While gateways are awaited, the sessions of the term before that are worth nothing without
- * their connection are kept: links, and those that were never given a message. */
+/* Starts or ends the wait for gateways to reattach their clients. During the wait, the
+ * broker retains sessions of the previous epoch that would otherwise end without their
+ * connection. These are AMQP links and sessions that never received a message. */
 void broker_await_gateways(struct broker *b, bool is_awaiting);
-/* The term is about to end: what is committed and has not left, also while it is held. It is
- * not for clients. */
+/* Moves all committed but unsent output to out, even if output is paused. Call it just
+ * before the leader epoch ends. The output must not be sent to clients. */
 void broker_take_unsent(struct broker *b, struct mail_list *out);
 
-/* A body in an entry that a gateway has too, in a request that is not answered yet. */
+/* Describes a body in a log entry that a gateway also has in a pending request. */
 struct body_ref {
     uint64_t conn;
-    uint32_t number; /* of the request */
+    uint32_t number; /* The request's sequence number. */
     uint16_t origin;
-    uint8_t message_index; /* which message of a call */
-    uint32_t offset;       /* in the entry */
+    uint8_t message_index; /* The message's index in an API request. */
+    uint32_t offset;       /* The body's offset in the entry. */
     uint32_t size_bytes;
 };
 

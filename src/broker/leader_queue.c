@@ -1,4 +1,4 @@
-/* Parts: the order of a queue's seats, and how it comes into a term and out of it. */
+/* Creates and frees leader queue state, and defines the order of consumers. */
 #include "broker/leader_queue.h"
 
 #include "base/mem.h"
@@ -16,7 +16,7 @@
 #include <assert.h>
 
 static int
-compare_room(const struct tree_node *a, const struct tree_node *b)
+compare_ready(const struct tree_node *a, const struct tree_node *b)
 {
     const struct consumer *x = CONTAINER_OF(a, struct consumer, in_ready);
     const struct consumer *y = CONTAINER_OF(b, struct consumer, in_ready);
@@ -31,14 +31,14 @@ compare_saved(const struct tree_node *a, const struct tree_node *b)
 {
     const struct session *x = CONTAINER_OF(a, struct consumer, in_saved)->session;
     const struct session *y = CONTAINER_OF(b, struct consumer, in_saved)->session;
-    if (consumer_of(x)->has_no_time != consumer_of(y)->has_no_time)
-        return consumer_of(x)->has_no_time ? -1 : 1;
+    if (consumer_of(x)->expires_at_once != consumer_of(y)->expires_at_once)
+        return consumer_of(x)->expires_at_once ? -1 : 1;
     if (x->saved_ms != y->saved_ms)
         return x->saved_ms < y->saved_ms ? -1 : 1;
     return (x->number > y->number) - (x->number < y->number);
 }
 
-/* Marks of an earlier term are worth nothing. */
+/* Clears the delivery marks of an earlier leader epoch, which are no longer valid. */
 static void
 clear_in_flight_marks(struct session *x)
 {
@@ -62,7 +62,7 @@ leader_queue_new(struct broker *b, struct queue *q)
     list_init(&lq->paused_polls);
     list_init(&lq->draining);
     lq->used_ms = b->clock.time_ms;
-    tree_init(&lq->ready_consumers, compare_room);
+    tree_init(&lq->ready_consumers, compare_ready);
     tree_init(&lq->saved, compare_saved);
     for (unsigned kind = 0; kind < LEADER_QUEUE_TIMERS; kind++) {
         lq->timers[kind].kind = (enum timer_kind)kind;

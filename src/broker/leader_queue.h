@@ -1,5 +1,6 @@
-/* Parts: the leader's part of a queue, from the begin of a term (or the queue's
- * creation) to its end. */
+/* Creates and frees the leader-only state of a queue. That state exists from the start
+ * of a leader epoch, or from the queue's creation, until the epoch ends or the queue is
+ * deleted. */
 #ifndef HF_BROKER_LEADER_QUEUE_H
 #define HF_BROKER_LEADER_QUEUE_H
 
@@ -8,12 +9,14 @@
 struct broker;
 struct leader_queue;
 
-/* Makes the part of a queue, with seats for its sessions, all of which are saved. */
+/* Creates the leader state of a queue and starts its timers and tasks. Also creates a
+ * consumer for each session. All sessions must be saved. */
 struct leader_queue *leader_queue_new(struct broker *b, struct queue *q);
-/* Its connections must be gone. Frees the seats too, and clears the leader pointers. */
+/* Frees the leader state and its consumers, and clears the leader pointers. The queue
+ * must have no clients. */
 void leader_queue_free(struct broker *b, struct leader_queue *lq);
 
-/* The queue of that name, on the leader: ST_NOTLEADER, ST_NOTFOUND. */
+/* Finds a queue by name on the leader. Returns ST_NOTLEADER or ST_NOTFOUND. */
 enum status leader_queue_find(const struct broker *b,
                               struct slice name,
                               struct queue **ret_queue) MUST_USE;

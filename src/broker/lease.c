@@ -1,5 +1,5 @@
-/* Leases: their beginning and their end. A message of durability 0 has no records: only
- * this leader knows of its lease. */
+/* Starts and ends leases. Durability-0 messages have no records, so only this leader
+ * knows their leases. */
 #include "broker/lease.h"
 
 #include "broker/audit.h"
@@ -12,10 +12,10 @@
 
 #include <assert.h>
 
-/* --- Coming back --- */
+/* --- Requeuing --- */
 
 static void
-note_waits(void *ctx, struct message *m)
+on_requeued(void *ctx, struct message *m)
 {
     struct broker *b = ctx;
     struct leader_queue *lq = leader_queue_of(m->queue);
@@ -24,7 +24,7 @@ note_waits(void *ctx, struct message *m)
 }
 
 static void
-note_dies(void *ctx, const struct queue *q)
+on_dead_lettered(void *ctx, const struct queue *q)
 {
     notifications_schedule(ctx, leader_queue_of(q));
 }
@@ -37,8 +37,8 @@ requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms)
         .now_ms = timestamp_ms,
         .order = q->next_order,
         .dead_order = target == NULL ? 0 : target->next_order,
-        .waits_cb = note_waits,
-        .dead_letter_cb = note_dies,
+        .waits_cb = on_requeued,
+        .dead_letter_cb = on_dead_lettered,
         .ctx = b,
     };
 }
@@ -49,7 +49,7 @@ requeue_end(struct queue *q, const struct requeue *how)
     q->totals.dead_for[DEAD_ATTEMPTS] += how->exhausted;
 }
 
-/* One message, with its record. */
+/* Requeues one message, and adds its RETURN record if it is durable. */
 static uint64_t
 return_one(struct broker *b, struct message *m, const struct record_return *back)
 {
@@ -175,7 +175,8 @@ lease_extend(struct broker *b, struct message *m, uint64_t secs, bool is_renewed
     return set_lease(b, m, RECORD_EXTEND, &lease);
 }
 
-/* Of durability 0: no record says so. Their orders are after those of the record. */
+/* Expires count leases of durability-0 messages without a record. Their order numbers
+ * follow those of the durable messages. */
 static void
 expire_volatile(struct broker *b, struct queue *q, uint32_t count, struct requeue *how)
 {

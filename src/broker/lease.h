@@ -1,5 +1,6 @@
-/* Leases: messages that are held until a time, by whoever knows their handle; and what
- * the leader does when messages come back, from a lease or a session. */
+/* Implements leases and requeues messages from leases and sessions. A lease keeps a
+ * message in flight until a deadline, and belongs to any client that has its receipt
+ * handle. */
 #ifndef HF_BROKER_LEASE_H
 #define HF_BROKER_LEASE_H
 
@@ -8,29 +9,36 @@
 struct broker;
 struct leader_queue;
 
-/* The next one of a queue, which waits, is held for so long. Gives what that rests on. */
+/* Leases a waiting message for secs seconds. Returns the batch that the reply must wait
+ * for. */
 uint64_t lease_begin(struct broker *b, struct message *m, uint64_t secs);
-/* Another end for the lease, or for one that is over (m waits again); is_renewed: with a
- * number of its own. Gives the same. */
+/* Sets a lease to end secs seconds from now. The lease may already have expired, with m
+ * waiting again. If is_renewed is true, the lease gets a new number. Returns the batch
+ * that the reply must wait for. */
 uint64_t
 lease_extend(struct broker *b, struct message *m, uint64_t secs, bool is_renewed);
-/* Leases that are over end, a turn's share. The caller dispatches. */
+/* Ends expired leases, up to TICK_LEASES_MAX per iteration. The caller must call
+ * dispatch(). */
 void leases_expire(struct broker *b, struct leader_queue *lq);
-/* Sets the timer of the one that ends first. */
+/* Sets the timer for the lease that expires first. */
 void leases_schedule(struct broker *b, struct leader_queue *lq);
 
-/* For messages of a queue that come back at timestamp_ms. Those that wait then are counted
- * as delayed, if they are, and their queues dispatch in the next turn at the latest. */
+/* Returns the parameters for requeuing messages of q at timestamp_ms. Its callbacks
+ * count delayed messages, and schedule dispatches and dead-letter notifications. */
 struct requeue
 requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms);
-/* Adds them up. */
+/* Adds the messages that reached the delivery limit to the queue's totals. */
 void requeue_end(struct queue *q, const struct requeue *how);
-/* One that is held and was sent to nobody: it does not count as given. */
+/* Requeues an in-flight message that was never sent, with the given order number. The
+ * delivery is not counted. */
 void requeue_unseen(struct broker *b, struct message *m, uint64_t order);
-/* The same, but it waits where it waited before. Gives what that rests on. */
+/* Requeues an in-flight message at its old position, without counting the delivery.
+ * Returns the batch that the reply must wait for. */
 uint64_t requeue_in_place(struct broker *b, struct message *m);
-/* Its holder gives it back: it waits last in the line, from ready_ms on (0: after the
- * queue's retry delay). Gives the same. m may be gone then. The caller dispatches. */
+/* Requeues a message that its consumer released, at the end of the ready queue. It
+ * becomes ready at ready_ms, or after the queue's retry delay if ready_ms is 0. Returns
+ * the batch that the reply must wait for. m may be freed. The caller must call
+ * dispatch(). */
 uint64_t requeue_released(struct broker *b, struct message *m, uint64_t ready_ms);
 
 #endif

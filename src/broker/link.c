@@ -1,4 +1,5 @@
-/* Links: their beginning, their credit and their end. dispatch.c gives them messages. */
+/* Attaches and detaches AMQP links and sets their credit. dispatch.c delivers their
+ * messages. */
 #include "broker/link.h"
 
 #include "broker/access.h"
@@ -11,11 +12,11 @@
 
 #include <string.h>
 
-/* Of queues that come into being by being used, unless the node's own values say more. */
+/* Settings for automatically created queues, used if the node's defaults are 0. */
 #define AUTO_DELIVERIES  5
 #define AUTO_UNUSED_SECS 86400
 
-/* 0, or why there is no such queue. */
+/* Creates a queue on first use. Returns 0 or an error code. */
 static unsigned
 create(struct broker *b, struct slice name)
 {
@@ -39,7 +40,8 @@ create(struct broker *b, struct slice name)
     return status == ST_FULL ? FAILURE_NO_DISK_SPACE : FAILURE_NAME;
 }
 
-/* 0, or why the link is refused. */
+/* Finds or creates the link's queue and checks the limits. Returns 0 or an error
+ * code. */
 static unsigned
 find_lq(struct broker *b, const struct link_fields *link, struct leader_queue **ret_lq)
 {
@@ -59,7 +61,8 @@ find_lq(struct broker *b, const struct link_fields *link, struct leader_queue **
     const struct queue *q = state_queue_by_name(b->state, name);
     if (leader_queue_of(q)->tasks >= q->settings[SETTING_MAX_TASKS])
         return FAILURE_MAX_TASKS;
-    /* A connection has thousands of links, and they may name any queue. */
+    /* A global limit is needed, because one connection can have thousands of links to
+     * different queues. */
     if (b->links >= LIMIT_LINKS || b->links >= b->messages_max / LIMIT_LINK_SHARE_BYTES)
         return FAILURE_NO_MEMORY;
     *ret_lq = leader_queue_of(q);
@@ -88,7 +91,8 @@ link_attach(struct broker *b, struct request *login)
     reply_ok(b, c, login, REPLY_STATUS, batch_required_for_read(b));
 }
 
-/* Credit is in no record: the next leader is told it by the gateway. */
+/* Credit is not replicated. The gateway sends it to the next leader after a
+ * failover. */
 void
 link_credit(struct broker *b, struct client *c, struct request *r)
 {
@@ -106,8 +110,8 @@ link_credit(struct broker *b, struct client *c, struct request *r)
 void
 link_detach(struct broker *b, struct client *c)
 {
-    struct list_node *header = &c->consumer->session->unacked.head;
-    for (struct list_node *node = header->prev; node != header; node = node->prev) {
+    struct list_node *head = &c->consumer->session->unacked.head;
+    for (struct list_node *node = head->prev; node != head; node = node->prev) {
         struct message *m = CONTAINER_OF(node, struct message, in_unacked);
         if (m->sent_seq <= c->frames_sent)
             break;

@@ -1,14 +1,17 @@
-/* Links: clients that name their queue, many of them on one connection (AMQP).
+/* Handles AMQP links. Each link is a client that names its queue, and one connection
+ * can have many links.
  *
- * A link that publishes is a publisher like any other. One that consumes has a session,
- * with these differences:
+ * A publishing link behaves like any other publisher. A consuming link has a
+ * session, with these differences:
  *
- *   - It is given messages while it has credit, and settling gives it none back.
- *   - Links take turns, after the sessions that have room.
- *   - It is never resumed. When it detaches, its connection ends, or it is not attached
- *     to the next leader, all that it holds goes back.
- *   - One that is taking holds nothing: a message is gone before it leaves. Until it is
- *     sent it counts in the memory of its queue all the same. */
+ * - It receives messages while it has credit. Settling a message does not restore
+ *   credit.
+ * - Links are served round-robin, after the WebSocket sessions that have capacity.
+ * - Its session cannot be resumed. Its unacked messages are requeued when it
+ *   detaches, its connection ends, or it is not reattached to the next leader.
+ * - A presettled link has no unacked messages, because each message is removed
+ *   before it is sent. The message still counts towards the queue's memory until it
+ *   is sent. */
 #ifndef HF_BROKER_LINK_H
 #define HF_BROKER_LINK_H
 
@@ -17,10 +20,15 @@
 struct broker;
 struct client;
 
-/* Each takes the request and answers it. */
+/* Attaches a link, and creates its queue if that is allowed and necessary. Takes
+ * ownership of login and replies to it. */
 void link_attach(struct broker *b, struct request *login);
+
+/* Sets the link's credit and drain request, and dispatches. Takes ownership of r and
+ * replies to it. */
 void link_credit(struct broker *b, struct client *c, struct request *r);
-/* A consumer has ended, and c->frames_sent is final. The caller dispatches. */
+/* Ends the session of a consuming link. c->frames_sent must be final, because later
+ * deliveries count as never sent. The caller must call dispatch(). */
 void link_detach(struct broker *b, struct client *c);
 
 #endif

@@ -1,7 +1,9 @@
-/* Logins: checks come in the order of their codes; between a good password and the rest
- * stands max-tasks, which closes without a word (holdfast-protocol(7), CLOSING).
- * Whether a session can be resumed is asked when the password is verified, so of two
- * that resume the same one the first wins. */
+/* Handles logins. The checks run in the order of their error codes. max-tasks is
+ * checked directly after the password, and closes the connection without a reply
+ * (holdfast-protocol(7), CLOSING).
+ *
+ * A session resume is checked after the password is verified. If two clients resume the
+ * same session, the first to be verified succeeds. */
 #include "broker/login.h"
 
 #include "broker/authz.h"
@@ -22,7 +24,7 @@ login_handle(struct broker *b, struct request *r)
     struct client *known = client_find(b, r->rpc.origin, r->rpc.conn);
     const struct queue *q = state_queue(b->state, r->login->queue);
     if (known != NULL) {
-        /* A second login; the network thread never lets one through. */
+        /* This is a second login, which the network thread should have rejected. */
         outbox_close(b, known, BATCH_NONE);
         rpc_free(&r->rpc);
         return;
@@ -46,7 +48,8 @@ login_handle(struct broker *b, struct request *r)
         broker_verified(b, client_verify_number(c), true);
 }
 
-/* The connection is forgotten; its CLOSED will find nobody. */
+/* Rejects the login and frees the client. The connection's later RPC_CLOSED finds no
+ * client. */
 static void
 refuse(struct broker *b, struct client *c, struct request *r, unsigned code)
 {
@@ -69,7 +72,7 @@ check_session(struct broker *b, struct client *c, const struct login_fields *log
     return FAILURE_SESSION;
 }
 
-/* 0, or the lowest code that the login is refused with. */
+/* Returns the lowest error code that applies to the login, or 0. */
 static unsigned
 check(struct broker *b, struct client *c, const struct request *r)
 {
@@ -115,7 +118,7 @@ open_subscriber(struct broker *b, struct client *c, struct request *r)
 static void
 open_client(struct broker *b, struct client *c, struct request *r)
 {
-    struct deciding outer = reply_log_begin(b, &r->rpc, false);
+    struct current_request outer = reply_log_begin(b, &r->rpc, false);
     client_open(c);
     if (c->key_login == NULL)
         r->login->login_token.login_fingerprint =
@@ -124,7 +127,7 @@ open_client(struct broker *b, struct client *c, struct request *r)
         open_subscriber(b, c, r);
     } else if (c->role == ROLE_PUBLISHER && r->login->publish.body != NULL) {
         c->last_required_batch =
-            batch_required_for_read(b); /* the login rests on the state too */
+            batch_required_for_read(b); /* The login also depends on the state. */
         publish_accept(b, c, r, &r->login->publish);
     } else {
         reply_ok(b, c, r, REPLY_STATUS, batch_required_for_read(b));
@@ -132,8 +135,9 @@ open_client(struct broker *b, struct client *c, struct request *r)
     reply_log_end(b, outer);
 }
 
-/* The login of a connection whose password was waited for, now the caller's; NULL when
- * nobody waits. */
+/* Returns the login request of a client that waits for its password check, with the
+ * password erased. The caller owns the request. Returns NULL if there is no such
+ * client. */
 static struct request *
 take_login(struct broker *b, uint64_t conn, struct client **ret_client)
 {

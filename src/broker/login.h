@@ -1,4 +1,4 @@
-/* Logins: the first request of a connection. */
+/* Handles login requests, each of which is the first request of a client. */
 #ifndef HF_BROKER_LOGIN_H
 #define HF_BROKER_LOGIN_H
 
@@ -6,7 +6,7 @@
 
 struct broker;
 
-/* Takes the request: refuses it at once, or has its password verified. */
+/* Rejects a login, completes it, or queues its password check. Takes ownership of r. */
 void login_handle(struct broker *b, struct request *r);
 
 #endif

@@ -1,5 +1,6 @@
-/* Story: when it came and who has it are in the message itself; what is between is its
- * trail, if it has one. */
+/* Builds history reports. The arrival time and the current consumer come from the
+ * message itself. The events between them come from its stored history, if it has
+ * one. */
 #include "broker/message_history.h"
 
 #include "broker/dead_letters.h"
@@ -8,10 +9,10 @@
 #include <assert.h>
 #include <string.h>
 
-#define BY_LEASE "lease" /* why a message is held that no session has */
+#define BY_LEASE "lease" /* The reason shown for a delivery without a session. */
 
 _Static_assert(HISTORY_REPORT_MAX == MSG_HISTORY_MAX + 2,
-               "a story has room for a whole trail");
+               "a history report must fit a complete message history");
 
 static void
 add(struct history_report *history_report,
@@ -26,7 +27,7 @@ add(struct history_report *history_report,
 }
 
 static const char *
-place_name(const struct message *m, uint64_t now_ms)
+state_name(const struct message *m, uint64_t now_ms)
 {
     static const char *const names[] = {
         [MESSAGE_NONE] = "gone",    [MESSAGE_WAITING] = "waiting",
@@ -93,7 +94,7 @@ message_history_report(const struct queue *q,
     const struct msg_history *msg_history = m->history;
     *ret_history_report = (struct history_report){
         .id = m->id,
-        .state = m->queue != q ? "dead" : place_name(m, now_ms),
+        .state = m->queue != q ? "dead" : state_name(m, now_ms),
         .lease_until_ms = m->state == MESSAGE_LEASED ? m->until_ms : 0,
         .deliveries = m->deliveries,
         .dropped = msg_history == NULL ? 0 : msg_history->dropped,
@@ -114,7 +115,7 @@ message_history_report(const struct queue *q,
 }
 
 void
-message_history_put_event(struct json_writer *w, const struct history_report_event *e)
+message_history_write_event(struct json_writer *w, const struct history_report_event *e)
 {
     json_object_begin(w, NULL);
     if (e->at_ms != 0)

@@ -1,4 +1,4 @@
-/* Story: telling what a message went through (rpc/message_history.h). */
+/* Builds the history report of a message (rpc/message_history.h). */
 #ifndef HF_BROKER_MESSAGE_HISTORY_H
 #define HF_BROKER_MESSAGE_HISTORY_H
 
@@ -6,19 +6,21 @@
 #include "queue/state.h"
 #include "rpc/message_history.h"
 
-/* A message of q, or one of its dead letters; NULL: there is none. */
+/* Returns the message or dead letter of q with this id, or NULL. */
 const struct message *message_history_find(const struct state *s,
                                            const struct queue *q,
                                            const struct uuid *id);
-/* Of such a message, at cluster time now_ms. */
+/* Builds the report for a message from message_history_find(), as of cluster time
+ * now_ms. */
 void message_history_report(const struct queue *q,
                             const struct message *m,
                             uint64_t now_ms,
                             struct history_report *ret_history_report);
-/* As an element of an array. */
-void message_history_put_event(struct json_writer *w,
-                               const struct history_report_event *e);
-/* All zero unless it is a message of a topic that waits or is held as a dead letter. */
+/* Writes an event as an element of a JSON array. */
+void message_history_write_event(struct json_writer *w,
+                                 const struct history_report_event *e);
+/* Returns the dead-letter details of a topic message that is in a dead-letter queue.
+ * For other messages, all fields are zero. */
 struct dead_letter_info message_dead_letter_info(const struct message *m);
 
 #endif

@@ -1,6 +1,6 @@
-/* Operating: what the node's operator decides about queues, logins, settings and dead
- * letters (holdfastctl, by the control socket). Each is a record like any other; the
- * caller waits for the batch it was given.
+/* Implements operator commands for queues, credentials, settings, sessions and dead
+ * letters. Each change is an ordinary record, and the caller waits for the commit of
+ * the returned batch.
  *
  * An operation that puts the operator's values into a record first checks it with
  * record_decodes(). If that fails, it returns ST_CORRUPT and changes nothing. */
@@ -56,7 +56,7 @@ check_name(struct slice name)
 }
 
 uint64_t
-operate_decide(struct broker *b, const struct record *record)
+operate_apply(struct broker *b, const struct record *record)
 {
     uint64_t timestamp_ms = batch_begin(b, true);
     audit_record(b, record);
@@ -85,7 +85,7 @@ broker_raise_format_version(struct broker *b, uint32_t version, uint64_t *ret_ba
     record.type = RECORD_FORMAT_VERSION;
     record.queue = 0;
     record.format_version = version;
-    *ret_batch = operate_decide(b, &record);
+    *ret_batch = operate_apply(b, &record);
     audit_format_version(b);
     return ST_OK;
 }
@@ -135,8 +135,8 @@ operate_create_queue(struct broker *b, const struct queue_spec *spec)
     struct state *s = b->state;
     struct record record;
     init_create_record(s, spec, &record);
-    batch_begin_now(b, true); /* created_ms is the stamp */
-    operate_decide(b, &record);
+    batch_begin_now(b, true); /* The timestamp becomes created_ms. */
+    operate_apply(b, &record);
     return leader_queue_new(b, state_queue(s, record.queue))->queue;
 }
 
@@ -153,7 +153,7 @@ broker_create_queue(struct broker *b,
     return ST_OK;
 }
 
-/* The batch is pinned. */
+/* The caller must have pinned the batch. */
 static void
 delete_queue(struct broker *b, struct queue *q)
 {
@@ -171,7 +171,7 @@ delete_queue(struct broker *b, struct queue *q)
         client_free(b, c);
     }
     leader_queue_free(b, lq);
-    operate_decide(b, &record);
+    operate_apply(b, &record);
     assert(batch_open_number(b) == number);
 }
 
@@ -188,7 +188,7 @@ broker_delete_queue(struct broker *b, struct slice name, uint64_t *ret_batch)
     struct queue *dlq = dead_letters_queue(b->state, q);
     batch_pin(b);
     task_runners_cancel(
-        b, leader_queue_of(q)); /* so that each run has its end in the audit log */
+        b, leader_queue_of(q)); /* Records the end of each task in the audit log. */
     if (dlq != NULL)
         task_runners_cancel(b, leader_queue_of(dlq));
     delete_queue(b, q);
@@ -216,11 +216,11 @@ broker_set_login(struct broker *b,
     if (!record_decodes(&record))
         return ST_CORRUPT;
     batch_pin(b);
-    *ret_batch = operate_decide(b, &record);
-    if (set->role == ROLE_ADMIN &&
-        dead_letters_queue(b->state, q) != NULL) { /* the same login is good there */
+    *ret_batch = operate_apply(b, &record);
+    /* These credentials also apply to NAME.dlq. */
+    if (set->role == ROLE_ADMIN && dead_letters_queue(b->state, q) != NULL) {
         record.queue = dead_letters_queue(b->state, q)->number;
-        operate_decide(b, &record);
+        operate_apply(b, &record);
     }
     batch_unpin(b);
     return ST_OK;
@@ -228,7 +228,7 @@ broker_set_login(struct broker *b,
 
 /* A subscription's dlq-retention-secs is the retention of its NAME.dlq. */
 static void
-pass_on_retention(struct broker *b, const struct queue *q)
+copy_retention_to_dlq(struct broker *b, const struct queue *q)
 {
     const struct queue *dlq = dead_letters_queue(b->state, q);
     uint64_t secs = q->settings[SETTING_DLQ_RETENTION_SECS];
@@ -241,7 +241,7 @@ pass_on_retention(struct broker *b, const struct queue *q)
                      {{SETTING_RETENTION_SECS, secs},
                       {SETTING_DLQ_RETENTION_SECS, secs}}},
     };
-    operate_decide(b, &record);
+    operate_apply(b, &record);
 }
 
 enum status
@@ -271,13 +271,13 @@ broker_set_settings(struct broker *b,
             return ST_CONFLICT;
     }
     batch_pin(b);
-    *ret_batch = operate_decide(b, &record);
+    *ret_batch = operate_apply(b, &record);
     for (uint32_t i = 0; i < set->count; i++)
         if (set->items[i].id == SETTING_DLQ_RETENTION_SECS)
-            pass_on_retention(b, q);
+            copy_retention_to_dlq(b, q);
     batch_unpin(b);
     admin_settings_changed(b, leader_queue_of(q));
-    dispatch(b, leader_queue_of(q)); /* a greater key-limit frees messages */
+    dispatch(b, leader_queue_of(q)); /* A higher key-limit can unblock messages. */
     return ST_OK;
 }
 
@@ -290,8 +290,9 @@ broker_admin_request(struct broker *b, struct slice name, struct request *r)
         rpc_free(&r->rpc);
         return st;
     }
-    /* Only a subscription to live statistics would outlive this call. */
-    struct client nobody = {
+    /* A temporary client is sufficient, because only a subscription to pushes would
+     * outlive this call. */
+    struct client temporary = {
         .id = r->rpc.conn,
         .lq = leader_queue_of(q),
         .phase = CLIENT_OPEN,
@@ -299,13 +300,13 @@ broker_admin_request(struct broker *b, struct slice name, struct request *r)
         .role = ROLE_ADMIN,
     };
     if (r->rpc.kind != RPC_ADMIN) {
-        reply_refuse(b, &nobody, r, r->code, BATCH_NONE);
+        reply_refuse(b, &temporary, r, r->code, BATCH_NONE);
         return ST_OK;
     }
     r->admin->has_subscribe = false;
     if (request_is_remote(r))
-        r->code = FAILURE_COMMAND; /* the operator gives it as it is */
-    admin_handle(b, &nobody, r);
+        r->code = FAILURE_COMMAND; /* An operator runs such commands directly. */
+    admin_handle(b, &temporary, r);
     return ST_OK;
 }
 
@@ -348,7 +349,7 @@ broker_close_role(struct broker *b,
         outbox_close(b, c, batch);
         c->phase = CLIENT_ENDING;
         if (c->consumer != NULL)
-            consumer_update(b, c->consumer); /* it gets nothing more */
+            consumer_update(b, c->consumer); /* Stops further deliveries. */
         count++;
     }
     return count;
@@ -387,7 +388,7 @@ broker_redrive(struct broker *b,
     if (b->is_full)
         return ST_FULL;
     struct leader_queue *lq = leader_queue_of(q);
-    uint64_t timestamp_ms = batch_begin_now(b, true); /* audit events are synced */
+    uint64_t timestamp_ms = batch_begin_now(b, true); /* Audit events must be synced. */
     struct record_message fields = {.id = m->id, .order = q->next_order};
     message_release(b->state, m, fields.order, timestamp_ms);
     q->totals.redriven++;

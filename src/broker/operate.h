@@ -1,5 +1,5 @@
-/* Operating: what is decided about many messages, or about somebody else's session, by
- * an operator (holdfastctl) or an administrator. */
+/* Implements bulk operations on messages, and other operations of operators
+ * (holdfastctl) and admin clients. */
 #ifndef HF_BROKER_OPERATE_H
 #define HF_BROKER_OPERATE_H
 
@@ -10,84 +10,94 @@ struct broker;
 struct leader_queue;
 struct queue_spec;
 
-/* Which messages of a queue: of those past after and up to last, by id, the ones that
- * fit. All zero but places: all of them there. */
+/* Selects the messages that match the filters and have ids above after and up to last.
+ * If only states is set, all messages in those states are selected. */
 struct bulk {
-    bool is_redrive; /* places is BULK_STATE_DEAD; else a purge */
-    uint8_t states;  /* queue/bulk.h */
+    bool is_redrive; /* False for a purge. A redrive requires BULK_STATE_DEAD. */
+    uint8_t states;  /* A mask of BULK_STATE values (queue/bulk.h). */
     uint8_t reasons;
-    bool is_expiry; /* nobody asked for it, and the audit log does not have it */
+    bool is_expiry; /* Automatic expiry, which is not audited. */
     bool has_after;
     bool has_last;
     struct uuid after;
     struct uuid last;
-    uint64_t before_ms; /* dead ones: died before */
+    uint64_t before_ms; /* Selects messages dead-lettered before this time. */
     struct slice key;
     const struct slice
-        *text;    /* the last reason that a holder gave (empty: none); or NULL */
-    uint32_t max; /* at most so many; 0: no limit of one's own */
+        *text; /* The last reason from a consumer (empty for none), or NULL for any. */
+    uint32_t max; /* The maximum number of messages, or 0 for no limit. */
 };
 
 struct bulk_result {
-    uint32_t count;   /* done, or that would be done */
-    bool has_more;    /* it ended before last: go on after seen */
-    struct uuid seen; /* the last one that was looked at */
-    struct uuid last; /* where to end: bulk.last, or the greatest id there is now */
-    uint64_t batch;   /* what the result rests on */
+    uint32_t count;   /* The messages affected, or matched in a dry run. */
+    bool has_more;    /* The step stopped early. Continue after seen. */
+    struct uuid seen; /* The last id that was examined. */
+    struct uuid last; /* bulk.last if it was set, or else the greatest current id. */
+    uint64_t batch;   /* The batch that the reply must wait for. */
 };
 
-/* One step, in one entry, so it happens whole or not at all: at most
- * LIMIT_BULK_MESSAGES are looked at. is_dry: only looks. ST_NOTLEADER, ST_NOTFOUND (no
- * such queue), ST_FULL (no
- * room, for a redrive). A subscription's dead letters are counted and purged in its
- * NAME.dlq; only a run redrives them. */
+/* Runs one atomic step of a bulk operation, which examines at most LIMIT_BULK_MESSAGES
+ * messages. If is_dry is true, it only counts them. A subscription's dead letters are
+ * counted and purged in its NAME.dlq, and only a task can redrive them.
+ *
+ * Returns ST_NOTLEADER, ST_NOTFOUND if the queue does not exist, or ST_FULL for a
+ * redrive when the disks are full. */
 enum status broker_bulk(struct broker *b,
                         struct slice name,
                         const struct bulk *bulk,
                         bool is_dry,
                         struct bulk_result *ret_result) MUST_USE;
-/* The same of a part, for administrators. */
+/* Works like broker_bulk() for a queue that the caller has already found. */
 enum status bulk_execute(struct broker *b,
                          struct leader_queue *lq,
                          const struct bulk *bulk,
                          bool is_dry,
                          struct bulk_result *ret_result) MUST_USE;
 
-/* What an administrator of the queue may ask (a request of ROLE_ADMIN, also a refused
- * one), without a connection: takes r, whose parcel.conn no client has, and gives it
- * back with its reply by broker_take_rpcs(), unless the term ends before. Nothing is
- * subscribed to. ST_NOTLEADER, ST_NOTFOUND: r is freed. */
+/* Runs a queue admin request without a connection, and takes ownership of r. The
+ * request may be one that the parser rejected. r->rpc.conn must not be the id of a
+ * client. Subscriptions to pushes are ignored.
+ *
+ * broker_take_rpcs() returns r with its reply, unless the leader epoch ends first.
+ * Returns ST_NOTLEADER or ST_NOTFOUND after freeing r. */
 enum status
 broker_admin_request(struct broker *b, struct slice name, struct request *r) MUST_USE;
 
-/* Applies and adds a record about queues, logins, settings or access keys; returns its
- * batch. For src/broker. */
-uint64_t operate_decide(struct broker *b, const struct record *record);
+/* Audits, applies and adds a record that changes queues, credentials, settings or
+ * access keys. Returns its batch. Private to src/broker. */
+uint64_t operate_apply(struct broker *b, const struct record *record);
 /* Returns true if count more queue ids can be assigned. An id is never reused. */
 bool operate_has_queue_ids(const struct broker *b, uint32_t count);
-/* The two halves of broker_create_queue(). For src/broker. */
+/* Checks whether a queue can be created, with the errors of broker_create_queue().
+ * Private to src/broker. */
 enum status operate_check_queue(const struct broker *b,
                                 const struct queue_spec *spec) MUST_USE;
+
+/* Creates a queue that has passed operate_check_queue(), without an audit event.
+ * Private to src/broker. */
 struct queue *operate_create_queue(struct broker *b, const struct queue_spec *spec);
 
-/* Whether a queue of that name can be reached by a host name. */
+/* Returns true if a queue name is a valid host name label. */
 bool broker_is_host_label(struct slice name);
 
-/* Ends a session, saved or not, with its connection; what it held goes to others.
- * ST_NOTLEADER, ST_NOTFOUND (no such queue or session). */
+/* Ends a connected or saved session, closes its connection and requeues its unacked
+ * messages. Returns ST_NOTLEADER, or ST_NOTFOUND if the queue or session does not
+ * exist. */
 enum status broker_end_session(struct broker *b,
                                struct slice name,
                                uint64_t number,
                                uint64_t *ret_batch) MUST_USE;
-/* Closes the connections that are logged in as a role; sessions are saved by the usual
- * rule. Gives how many. Call after broker_set_login(), with its batch. */
+/* Closes the queue's connections that are logged in with a role, except AMQP links, and
+ * returns their number. Their sessions are saved as after any disconnect. Call it after
+ * broker_set_login(), with the batch from that call. */
 uint32_t broker_close_role(struct broker *b,
                            struct slice name,
                            enum login_role role,
                            uint64_t batch);
-/* Whether the session has a connection, on the leader. */
+/* Returns true if this node leads and the session has a connection. */
 bool broker_session_is_live(const struct session *x);
-/* Connections logged in as a role, of both types. */
+/* Returns the number of distribute and copy clients that are logged in with a role, or
+ * 0 on a follower. */
 uint64_t broker_logged_in(const struct queue *q, enum login_role role);
 
 #endif

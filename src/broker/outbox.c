@@ -1,4 +1,4 @@
-/* Effects: whatever leaves the broker goes through outbox_post(). */
+/* Queues the broker's output. All output passes through outbox_post(). */
 #include "broker/outbox.h"
 
 #include "base/mem.h"
@@ -22,10 +22,10 @@ outbox_post(struct broker *b,
     }
     if (rpc->origin != 0 && rpc_is_request(rpc->kind))
         reply_log_add(b, c, rpc);
-    struct mail_list *chain = &b->out;
+    struct mail_list *list = &b->out;
     if (required_batch >= b->batches.first)
-        chain = &batch_slot(&b->batches, required_batch)->outbox;
-    mail_list_add(chain, &rpc->mail);
+        list = &batch_slot(&b->batches, required_batch)->outbox;
+    mail_list_add(list, &rpc->mail);
 }
 
 static void
@@ -105,9 +105,9 @@ reply_refuse(struct broker *b,
 }
 
 void
-broker_pause_output(struct broker *b, bool is_in_flight)
+broker_pause_output(struct broker *b, bool is_paused)
 {
-    b->is_output_paused = is_in_flight;
+    b->is_output_paused = is_paused;
 }
 
 void

@@ -1,9 +1,9 @@
-/* Effects: parcels on their way out, and when they may leave.
+/* Holds outgoing RPC messages until the batches that they depend on are committed.
  *
- * An effect's tag is the number of the last batch it rests on (BATCH_NONE: nothing). It
- * waits in that batch's chain, and on one connection no effect has a lower tag than the
- * one before: chains leave in the order of their numbers, so effects of a connection
- * leave in the order they were made. All O(1). */
+ * Each message has a required batch, or BATCH_NONE, and waits in that batch's list. On
+ * one connection, the required batch is raised so that it never decreases. The lists
+ * are released in batch order, so the output of a connection keeps its order. All
+ * operations take constant time. */
 #ifndef HF_BROKER_OUTBOX_H
 #define HF_BROKER_OUTBOX_H
 
@@ -12,31 +12,36 @@
 struct broker;
 struct client;
 
-/* Takes the parcel. c NULL: a connection that has no order to keep. */
+/* Queues an RPC message until required_batch is committed, and takes ownership of it.
+ * If c is NULL, the message is not ordered after the connection's earlier output. */
 void outbox_post(struct broker *b,
                  struct client *c,
                  struct rpc_msg *rpc,
                  uint64_t required_batch);
-/* Asks the client for a sign of life; without one its connection ends. */
+/* Requests a keepalive check of the client. Its connection is closed if it does not
+ * respond. */
 void outbox_probe(struct broker *b, struct client *c);
-/* Closes without a word, in the connection's order. */
+/* Closes the client's connection after its earlier output, without an error reply. */
 void outbox_close(struct broker *b, struct client *c, uint64_t required_batch);
-/* The same for the sender of a parcel, who is no client. */
+/* Closes the connection that sent from, which has no client in the broker. */
 void outbox_close_unknown(struct broker *b,
                           const struct rpc_msg *from,
                           uint64_t required_batch);
-/* The request goes back as its reply. */
+/* Posts r as a successful reply of the given shape. Takes ownership of r. */
 void reply_ok(struct broker *b,
               struct client *c,
               struct request *r,
               enum reply_shape shape,
               uint64_t required_batch);
+
+/* Posts r as a successful reply that contains a message id. Takes ownership of r. */
 void reply_id(struct broker *b,
               struct client *c,
               struct request *r,
               const struct uuid *id,
               uint64_t required_batch);
-/* A code and, when the request says so, the end of the connection. */
+/* Posts r as an error reply, and closes the connection afterwards if r->ends is set.
+ * Takes ownership of r. c may be NULL. */
 void reply_refuse(struct broker *b,
                   struct client *c,
                   struct request *r,

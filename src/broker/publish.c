@@ -1,8 +1,11 @@
-/* Publishing: a durable message rests on its own record. One of durability 0 has
- * none; but its id may not be seen while it is further ahead of the last committed
- * stamp than a new leader's floor (LIMIT_ID_AHEAD_MS), so when nothing else moves the
- * log a clock record is put in, early enough that nobody waits for it, and waited for
- * when it is late. */
+/* Publishes messages. The reply for a durable message waits for the commit of its
+ * record.
+ *
+ * A durability-0 message has no record. However, clients must not see an id that is
+ * more than LIMIT_ID_AHEAD_MS ahead of the last committed timestamp, because a new
+ * leader's ids start there. If the log is idle, the broker therefore adds a NOOP to
+ * advance the timestamp. It normally does so early enough that no reply waits, and a
+ * reply waits only if that commit is late. */
 #include "broker/publish.h"
 
 #include "broker/copy.h"
@@ -23,12 +26,13 @@
     (3 * BATCH_RECORD_FIXED_BYTES + DEDUP_BYTES + ENVELOPE_BYTES)
 
 _Static_assert(BATCH_GROUP_MAX_BYTES == 15u << 19,
-               "the text of FAILURE_REQUEST_SIZE and the manual pages say 7.5 MiB");
+               "the text of FAILURE_REQUEST_SIZE and the man pages specify 7.5 MiB");
 
-/* Protocols refuse with a code of their own what clients get wrong; but the state, which
- * asserts the same, is not to rest on that. */
+/* Validates the fields again. The protocols reject invalid messages with their own
+ * errors, but the state asserts these conditions and must not depend on the
+ * protocols. */
 static bool
-is_sound(const struct publish_fields *publish)
+has_valid_fields(const struct publish_fields *publish)
 {
     const struct message_fields *f = &publish->fields;
     return message_fields_are_valid(f) &&
@@ -36,7 +40,8 @@ is_sound(const struct publish_fields *publish)
            publish->body->size >= (uint64_t)f->key_size + f->attributes_size;
 }
 
-/* The publish that this one repeats, or NULL. */
+/* Returns the deduplication entry of the original message if this publish is a
+ * duplicate, or NULL. */
 static const struct dedup *
 find_first(const struct broker *b,
            const struct queue *q,
@@ -67,7 +72,7 @@ publish_check(const struct broker *b,
     if (type == QUEUE_COPY)
         return b->has_memory_pressure ? FAILURE_NO_MEMORY : 0;
     if (find_first(b, q, publish) != NULL)
-        return 0; /* it needs no room */
+        return 0; /* A duplicate needs no capacity. */
     if (!publish_fits_entry(q, 1, publish->body->size))
         return FAILURE_REQUEST_SIZE;
     if (q->counts.messages >= q->settings[SETTING_MAX_MESSAGES])
@@ -76,7 +81,7 @@ publish_check(const struct broker *b,
     if (q->counts.memory_bytes + lq->presettled_bytes + cost >
         q->settings[SETTING_MAX_MESSAGES_MEMORY])
         return FAILURE_QUEUE_MEMORY;
-    if (!is_sound(publish))
+    if (!has_valid_fields(publish))
         return FAILURE_INTERNAL;
     if (b->has_memory_pressure || broker_stored_bytes(b) + cost > b->messages_max)
         return FAILURE_NO_MEMORY;
@@ -97,9 +102,10 @@ add_record(struct broker *b,
     return batch_add(b, lq, &record);
 }
 
-/* What the id of a message of durability 0 rests on. */
+/* Returns the batch that must commit before clients may see the id of a durability-0
+ * message. */
 static uint64_t
-tag_of_id(struct broker *b, const struct uuid *id)
+required_batch_for_id(struct broker *b, const struct uuid *id)
 {
     uint64_t committed_ms = b->batches.committed_ms;
     if (uuid7_ms(id) > committed_ms + LIMIT_ID_AHEAD_MS - ID_MARGIN_MS)
@@ -150,7 +156,7 @@ publish_message(struct broker *b,
         *ret_required_batch = batch_open_number(b);
     } else {
         m = queue_publish(b->state, q, &record, body);
-        *ret_required_batch = tag_of_id(b, &record.id);
+        *ret_required_batch = required_batch_for_id(b, &record.id);
     }
     delay_message_waits(b, lq, m);
     return record.id;

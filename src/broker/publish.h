@@ -1,4 +1,4 @@
-/* Publishing: is there room, and the message's way into the queue. */
+/* Admits published messages and adds them to their queue. */
 #ifndef HF_BROKER_PUBLISH_H
 #define HF_BROKER_PUBLISH_H
 
@@ -13,27 +13,33 @@ struct queue;
  * bodies, keys and attributes. The check includes every record that the messages can cause
  * before the request's reply, so an admitted request always fits in one log entry. */
 bool publish_fits_entry(const struct queue *q, unsigned count, uint64_t total_bytes);
-/* 0, or why the queue does not take it now: it is too large, the queue is full, a
- * field is not as its protocol has to make it, there is no memory, or it
- * would grow the log and the disks have no room. A copy queue minds memory alone. */
+/* Returns 0 if the queue can accept the message now, or else an error code. A
+ * message is rejected if it is too large or has invalid fields, if the queue is
+ * full, if memory is low, or if it needs a record and the disks are full. Copy mode
+ * checks only memory. */
 unsigned publish_check(const struct broker *b,
                        const struct leader_queue *lq,
                        enum queue_type type,
                        const struct publish_fields *publish);
-/* Publishes to the distribute queue; takes publish->body. dedup: its dedupid, or empty;
- * not of durability 0. Gives what the reply rests on. Nothing is dispatched yet. */
+/* Publishes a checked message to a queue or topic and returns its id. Takes ownership
+ * of publish->body. dedup is the deduplication id, which must be empty for durability 0
+ * in a queue. Sets the batch that the reply must wait for. The caller must call
+ * publish_dispatch(). */
 struct uuid publish_message(struct broker *b,
                             struct leader_queue *lq,
                             struct publish_fields *publish,
                             struct slice dedup,
                             uint64_t *ret_required_batch);
-/* Hands out what was published to that queue or topic. */
+/* Dispatches the messages that were published to a queue or topic. */
 void publish_dispatch(struct broker *b, struct leader_queue *lq);
-/* A request whose fields were checked: publishes, replies, hands out. */
+/* Publishes a message that has passed publish_check(), replies and dispatches. A
+ * duplicate gets the id of the original message. Takes ownership of r. */
 void publish_accept(struct broker *b,
                     struct client *c,
                     struct request *r,
                     struct publish_fields *publish);
+
+/* Checks a publish request, and then accepts or rejects it. Takes ownership of r. */
 void publish_handle(struct broker *b, struct client *c, struct request *r);
 
 #endif

@@ -1,9 +1,10 @@
-/* Attaching: clients of the term before go on where they stood; and the end of all clients of
- * a gateway that is gone.
+/* Restores the clients of the previous leader epoch, and pauses or ends the clients of
+ * a gateway.
  *
- * The gateway has given a client all answers that the log has, before it attaches it. So what
- * it names as sent and not settled, and the session does not hold, was taken away; and what
- * the session holds, and it does not name, has never arrived. */
+ * A gateway delivers all logged replies to a client before it reattaches that client.
+ * Its list of sent and unsettled messages is therefore accurate. A listed message that
+ * the session does not have was revoked. An unacked message that is not listed never
+ * reached the client. */
 #include "broker/gateways.h"
 
 #include "base/mem.h"
@@ -25,19 +26,20 @@ has_session(const struct reattach_state *s)
     return s->role == ROLE_SUBSCRIBER && s->type == QUEUE_DISTRIBUTE;
 }
 
-/* Who could not log in again does not stay: the word that it is to go may have been lost. */
+/* Returns true if the client's credentials are still valid. The previous leader may
+ * have closed the client for revoked credentials, and that close may have been lost. */
 static bool
 is_still_valid(const struct broker *b, struct client *c, const struct reattach *a)
 {
     const struct queue *q = c->lq->queue;
-    const struct previous_login *kept = &q->previous_logins[c->role];
+    const struct previous_login *previous = &q->previous_logins[c->role];
     uint64_t mark = a->state.login_token.login_fingerprint;
     if (c->is_link)
         return true;
     if (mark != 0)
         return mark == authz_login_fingerprint(&q->logins[c->role]) ||
-               (kept->until_ms > b->clock.time_ms &&
-                mark == authz_login_fingerprint(&kept->login));
+               (previous->until_ms > b->clock.time_ms &&
+                mark == authz_login_fingerprint(&previous->login));
     struct login_fields login = {.role = c->role,
                                  .username_size = (uint8_t)strlen(a->key.id),
                                  .password_size = (uint8_t)strlen(a->key.secret)};
@@ -48,7 +50,8 @@ is_still_valid(const struct broker *b, struct client *c, const struct reattach *
     return is_valid;
 }
 
-/* NULL: it has ended, or its client has resumed it on another connection. */
+/* Returns the client's saved consumer, or NULL if the session has ended or was resumed
+ * on another connection. */
 static struct consumer *
 find_consumer(const struct queue *q, const struct reattach_state *s)
 {
@@ -58,9 +61,10 @@ find_consumer(const struct queue *q, const struct reattach_state *s)
     return is_there ? consumer_of(x) : NULL;
 }
 
-/* One that an administrator has moved is a dead letter, or was redriven since. */
+/* Sends a revocation. If the message still exists, it was dead-lettered rather than
+ * deleted, and may have been redriven since. */
 static void
-tell_taken_away(struct broker *b, struct client *c, const struct uuid *id)
+send_revocation(struct broker *b, struct client *c, const struct uuid *id)
 {
     const struct queue *q = c->lq->queue;
     const struct queue *target = queue_dead_target(b->state, q);
@@ -76,7 +80,7 @@ mark_sent(struct broker *b, struct client *c, const struct reattach *a)
         struct message *m = queue_message(c->lq->queue, &a->sent[i].id);
         if (m == NULL || m->state != MESSAGE_UNACKED ||
             m->consumer != c->consumer->session) {
-            tell_taken_away(b, c, &a->sent[i].id);
+            send_revocation(b, c, &a->sent[i].id);
             continue;
         }
         m->sent_seq = a->sent[i].number;
@@ -84,8 +88,12 @@ mark_sent(struct broker *b, struct client *c, const struct reattach *a)
     }
 }
 
-/* What a link has not got goes back, for its credit may be another by now. A session is sent
- * it. Marks must grow along what is held (B3), which what a leader has passed on does not. */
+/* Handles the unacked messages that the client never received. A link's messages are
+ * requeued, because its credit may have changed. A WebSocket session's messages are
+ * sent.
+ *
+ * sent_seq must increase along the unacked list (B3). Messages from a leadership
+ * transfer can violate that order, so their marks are cleared. */
 static void
 continue_emitting(struct broker *b, struct consumer *consumer)
 {
@@ -120,15 +128,17 @@ attach_session(struct broker *b,
     mark_sent(b, c, a);
     continue_emitting(b, consumer);
     consumer_update(b, consumer);
-    dispatch_soon(b, c->lq); /* when those before it in the line are back too */
+    /* Consumers with a higher priority may still be reattaching. */
+    dispatch_soon(b, c->lq);
 }
 
 static bool
-take_back(struct broker *b, struct leader_queue *lq, const struct reattach *a)
+restore_client(struct broker *b, struct leader_queue *lq, const struct reattach *a)
 {
     const struct reattach_state *s = &a->state;
     struct consumer *consumer = has_session(s) ? find_consumer(lq->queue, s) : NULL;
-    /* Only the end of its connection tells a subscriber that it has missed copies. */
+    /* Closing the connection is the only way to report missed copy messages to a
+     * subscriber. */
     bool has_missed =
         s->role == ROLE_SUBSCRIBER && s->type == QUEUE_COPY && lq->has_copied;
     if (has_missed || (has_session(s) && consumer == NULL))
@@ -155,7 +165,7 @@ broker_reattach(struct broker *b, struct reattach *attach)
     struct rpc_msg *rpc = &attach->rpc;
     const struct queue *q = state_queue(b->state, attach->state.login_token.queue);
     if (q == NULL || client_find(b, rpc->origin, rpc->conn) != NULL ||
-        !take_back(b, leader_queue_of(q), attach))
+        !restore_client(b, leader_queue_of(q), attach))
         outbox_close_unknown(b, rpc, batch_required_for_read(b));
     rpc_free(rpc);
 }
@@ -168,7 +178,8 @@ broker_await_gateways(struct broker *b, bool is_awaiting)
                        is_awaiting);
 }
 
-/* Nobody is given a message before all of them have gone. What a link holds counts as seen. */
+/* Dispatch is deferred until all of the origin's clients are removed. The unacked
+ * messages of a link count as delivered. */
 void
 broker_close_origin(struct broker *b, uint16_t origin)
 {

@@ -1,4 +1,4 @@
-/* Receipts, and the origins that they are gathered by. */
+/* Collects logged replies by origin, and manages the origins. */
 #include "broker/reply_log.h"
 
 #include "broker/internal.h"
@@ -8,8 +8,8 @@
 #include <assert.h>
 #include <string.h>
 
-#define KEPT_SPARE_BYTES                                                               \
-    256 /* a client's buffer that is larger is freed when it is empty */
+#define SPARE_BUFFER_BYTES                                                             \
+    256 /* A larger client buffer is freed when it becomes empty. */
 
 /* A client's deferred replies are logged as soon as they reach this size, because a later
  * request would add all of them to its own entry. One group logs those of at most two clients:
@@ -27,7 +27,7 @@ find_origin(struct broker *b, uint16_t number)
     return NULL;
 }
 
-/* NULL: its parcels get no receipts. */
+/* Returns the origin of rpc, or NULL if its replies are not logged. */
 static struct origin *
 origin_of(struct broker *b, const struct rpc_msg *rpc)
 {
@@ -95,8 +95,8 @@ free_origin(struct origin *o)
     o->number = 0;
 }
 
-/* Its receipts are written all the same: the gateway may learn of the next leader before it
- * learns of this. */
+/* The replies are still logged, because the gateway may learn of the next leader before
+ * it learns that its origin was closed. */
 void
 reply_log_close_origin(struct broker *b, uint16_t origin)
 {
@@ -113,48 +113,51 @@ reply_log_drop(struct broker *b)
     b->batches.logged_reply_bytes = 0;
 }
 
-/* --- A request --- */
+/* --- Requests --- */
 
-struct deciding
+struct current_request
 reply_log_begin(struct broker *b, const struct rpc_msg *rpc, bool needs_now)
 {
-    struct deciding outer = b->batches.deciding;
+    struct current_request outer = b->batches.current_request;
     if (rpc->origin != 0)
-        b->batches.deciding = (struct deciding){rpc, needs_now, outer.is_tied};
+        b->batches.current_request =
+            (struct current_request){rpc, needs_now, outer.is_tied};
     return outer;
 }
 
 void
-reply_log_end(struct broker *b, struct deciding outer)
+reply_log_end(struct broker *b, struct current_request outer)
 {
-    b->batches.deciding = outer;
+    b->batches.current_request = outer;
 }
 
 static void
 put_logged_reply(struct bytes *out, struct rpc_msg *rpc)
 {
-    struct codec c = {.out = out, .names_bodies = true, .is_for_log = true};
+    struct codec c = {.out = out, .uses_body_refs = true, .is_for_log = true};
     encode_response(&c, rpc);
 }
 
 static void
-forget_kept(struct client *c)
+clear_buffered(struct client *c)
 {
     c->buffered_from = 0;
-    if (c->buffered_replies.capacity > KEPT_SPARE_BYTES)
+    if (c->buffered_replies.capacity > SPARE_BUFFER_BYTES)
         bytes_fini(&c->buffered_replies);
     bytes_clear(&c->buffered_replies);
 }
 
-/* The gateway has the answers to all before the oldest request that it still waits for. */
+/* Discards the buffered replies that the gateway has received. These precede the oldest
+ * request that was pending when the gateway sent r. */
 static void
-trim_kept(struct client *c, const struct request *r)
+trim_buffered(struct client *c, const struct request *r)
 {
-    struct slice kept = {c->buffered_replies.data + c->buffered_from,
-                         c->buffered_replies.size - c->buffered_from};
-    struct encoded_reader reader = {reader_of(kept), c->id};
+    struct slice buffered = {c->buffered_replies.data + c->buffered_from,
+                             c->buffered_replies.size - c->buffered_from};
+    struct encoded_reader reader = {reader_of(buffered), c->id};
     struct encoded_msg item;
-    while (encoded_next(&reader, &item) && r->rpc.seq - encoded_seq(&item) > r->back)
+    while (encoded_next(&reader, &item) &&
+           r->rpc.seq - encoded_seq(&item) > r->oldest_pending_delta)
         c->buffered_from =
             (uint32_t)(c->buffered_replies.size - reader_left(&reader.in));
     if (c->buffered_from <= c->buffered_replies.size / 2)
@@ -172,7 +175,8 @@ is_long(const struct request *r)
            r->reply.shape == REPLY_MEMBERS || request_is_remote(r);
 }
 
-/* Into the open batch: what is kept of that client, then the answer. Either may be NULL. */
+/* Adds the client's buffered replies and then reply to the open batch. Either c or
+ * reply may be NULL. */
 static void
 add_logged_replies(struct broker *b,
                    struct origin *o,
@@ -184,7 +188,7 @@ add_logged_replies(struct broker *b,
     if (c != NULL && c->buffered_replies.size > 0) {
         bytes_put(&o->logged_replies, c->buffered_replies.data + c->buffered_from,
                   c->buffered_replies.size - c->buffered_from);
-        forget_kept(c);
+        clear_buffered(c);
     }
     if (reply != NULL)
         put_logged_reply(&o->logged_replies, reply);
@@ -204,16 +208,16 @@ defer_reply(struct broker *b, struct origin *o, struct client *c, struct rpc_msg
 void
 reply_log_add(struct broker *b, struct client *c, struct rpc_msg *reply)
 {
-    struct deciding *deciding = &b->batches.deciding;
+    struct current_request *deciding = &b->batches.current_request;
     struct origin *o = origin_of(b, reply);
     const struct request *r = (const struct request *)(void *)reply;
     bool has_records = deciding->rpc == reply && deciding->is_tied;
     if (deciding->rpc == reply)
-        *deciding = (struct deciding){.rpc = NULL};
+        *deciding = (struct current_request){.rpc = NULL};
     if (o == NULL)
         return;
     if (c != NULL && c->buffered_replies.size > 0)
-        trim_kept(c, r);
+        trim_buffered(c, r);
     if (has_records)
         add_logged_replies(b, o, c, reply);
     else if (c != NULL && !is_long(r))
@@ -229,10 +233,11 @@ reply_log_add_presettled(struct broker *b, struct client *c, struct delivery *d)
     if (o == NULL)
         return;
     batch_begin(b, d->fields.durability == 2);
-    b->batches.deciding.is_tied = true;
+    b->batches.current_request.is_tied = true;
     if (c->buffered_replies.size > 0)
         add_logged_replies(b, o, c, NULL);
-    write_origin(b, o); /* the answer to its login may be among them */
+    /* The client's login reply may be among these and must come first. */
+    write_origin(b, o);
     encode_client(&items, &last_conn, d->rpc.conn);
     put_logged_reply(&items, &d->rpc);
     add_record(b, o->gateway, &items);
@@ -246,7 +251,7 @@ reply_log_add_body_ref(struct broker *b,
                        uint32_t body_bytes)
 {
     struct batches *s = &b->batches;
-    const struct rpc_msg *rpc = s->deciding.rpc;
+    const struct rpc_msg *rpc = s->current_request.rpc;
     if (rpc == NULL || body_bytes < LIMIT_BODY_REF_BYTES)
         return;
     struct body_ref body_ref = {

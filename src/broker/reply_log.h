@@ -1,18 +1,22 @@
-/* Receipts: the answer to a request, in the same entry as the records that it caused.
+/* Logs the reply to a request in the same entry as the records that the request caused.
  *
- * So whatever becomes of the leader, a gateway that has applied the next one's EPOCH knows of
- * each request that it has kept: either the log has its receipt, and that is its answer; or
- * the log has nothing of it, and it is asked again.
+ * After a gateway has applied the next leader's EPOCH, it can therefore resolve each
+ * pending request. If the log contains a reply, the gateway returns that reply.
+ * Otherwise the request had no effect on the log, and the gateway retries it.
  *
- *   reply_log_begin() ── first record ──► tied ── its answer is posted ──► reply_log_end()
+ *   reply_log_begin() ── first record ──► tied ── reply is posted ──► reply_log_end()
  *
- * While a request is tied its batch does not close. An answer that needed no record (a
- * refusal, durability 0) gets no receipt by itself. But it must not be asked again after a
- * later request of its client that has one, so it is kept with the client, and written
- * before the next receipt unless the gateway has it by then. Long readings are not: their
- * client is closed instead.
+ * A batch cannot close while a request is tied to it.
  *
- * Receipts are items (rpc/encoding.h) without bodies; a batch has one record for each gateway. */
+ * A reply that needed no record, such as a rejection or a durability-0 confirmation, is
+ * not logged immediately. However, its request must not be retried after a later
+ * request of the same client has a logged reply. The reply is therefore buffered with
+ * the client, and is logged before the client's next logged reply unless the gateway
+ * has received it by then. Large read results are not buffered, and their client is
+ * closed instead.
+ *
+ * Logged replies are encoded messages (rpc/encoding.h) without bodies. A batch has one
+ * record for each gateway. */
 #ifndef HF_BROKER_REPLY_LOG_H
 #define HF_BROKER_REPLY_LOG_H
 
@@ -20,46 +24,58 @@
 
 struct client;
 
-/* The request that is being decided. */
-struct deciding {
-    const struct rpc_msg *rpc; /* NULL: none, or one that gets no receipt */
-    bool needs_now; /* a later record of it may take its time from the stamp */
+/* The request that the broker is handling. */
+struct current_request {
+    /* NULL if there is none, or if its reply is not logged. */
+    const struct rpc_msg *rpc;
+    bool needs_now; /* One of its records may take its time from the batch timestamp. */
     bool is_tied;
 };
 
 struct origin {
-    uint16_t number; /* 0: this place is free */
+    uint16_t number; /* 0 if this slot is free. */
     uint64_t gateway;
-    struct bytes logged_replies; /* of the open batch */
-    uint64_t last_conn;          /* in those */
-    bool is_paused;              /* see broker_pause_origin() */
+    struct bytes logged_replies; /* The encoded replies for the open batch. */
+    uint64_t last_conn;          /* The last client in logged_replies. */
+    bool is_paused;              /* See broker_pause_origin(). */
 };
 
 /* Returns true if the origin is open and deliveries to it are paused. */
 bool origin_is_paused(struct broker *b, uint16_t origin);
-/* Sets that flag for an open origin. Its clients and polls are the caller's responsibility. */
+/* Sets the paused flag of an open origin. The caller must update its clients and
+ * polls. */
 void origin_set_paused(struct broker *b, uint16_t origin, bool is_paused);
 
-/* Gives what to pass to reply_log_end(): one request may answer others on its way. */
-struct deciding
+/* Makes rpc the current request, and returns the previous one for reply_log_end().
+ * Calls can nest, because handling one request may complete others. */
+struct current_request
 reply_log_begin(struct broker *b, const struct rpc_msg *rpc, bool needs_now);
-void reply_log_end(struct broker *b, struct deciding outer);
-/* An answer is about to be posted. c may be NULL. */
+
+/* Restores the current request that reply_log_begin() returned. */
+void reply_log_end(struct broker *b, struct current_request outer);
+/* Logs or buffers a reply that is about to be posted. reply is borrowed, and c may be
+ * NULL. */
 void reply_log_add(struct broker *b, struct client *c, struct rpc_msg *reply);
-/* The delivery that is being decided takes its message. This receipt is a record of its own,
- * before that of the removal: so the gateway can still find the message when it applies it. */
+/* Logs a presettled delivery in a separate record. Call it before adding the record
+ * that removes the message, so that the gateway can still find the message when it
+ * applies the logged delivery. */
 void reply_log_add_presettled(struct broker *b, struct client *c, struct delivery *d);
-/* The publish that is being decided has this record, which ends with its body. */
+/* Records the position of the current publish's body in the open batch, if the body is
+ * large enough for a body reference. record is the encoded record, which ends with the
+ * body. */
 void reply_log_add_body_ref(struct broker *b,
                             const struct publish_fields *publish,
                             struct slice record,
                             uint32_t body_bytes);
-/* The open batch closes. */
+/* Writes the collected replies into the open batch, just before it closes. */
 void reply_log_write(struct broker *b);
-/* Leadership is handed over, and durability 0 with it: all answers get a receipt. */
+/* Logs the buffered replies of all clients. A leadership transfer needs this, because
+ * it also transfers the durability-0 messages. */
 void reply_log_write_buffered(struct broker *b);
+
+/* Writes the origin's collected replies into the open batch and frees its slot. */
 void reply_log_close_origin(struct broker *b, uint16_t origin);
-/* The term ends. */
+/* Discards all collected replies and closes all origins, when the leader epoch ends. */
 void reply_log_drop(struct broker *b);
 
 #endif

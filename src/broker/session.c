@@ -1,6 +1,6 @@
-/* Sessions: times in records are stamps, so what takes its time from one begins a batch
- * of this turn (batch_begin_now): messages that are given back go after all that were
- * published before, and a time limit is not shortened. */
+/* Manages consumer sessions. Records that end or save a session take their time from
+ * the batch timestamp, so they use batch_begin_now(). Requeued messages then follow all
+ * earlier publishes, and a session timeout is not shortened. */
 #include "broker/session.h"
 
 #include "base/mem.h"
@@ -25,13 +25,14 @@ consumer_new(struct leader_queue *lq, struct session *x)
 void
 consumer_new_saved(struct leader_queue *lq, struct session *x)
 {
-    assert(x->is_saved); /* the EPOCH record saved or ended every session */
+    assert(x->is_saved); /* The EPOCH record saved or ended every session. */
     struct consumer *consumer = consumer_new(lq, x);
-    consumer->has_no_time = x->is_link || (x->unacked_count == 0 && !x->has_received);
+    consumer->expires_at_once =
+        x->is_link || (x->unacked_count == 0 && !x->has_received);
     tree_insert(&lq->saved, &consumer->in_saved);
 }
 
-/* A start value may be above what a session can hold. */
+/* The configured value may exceed the hard limit of a session. */
 uint64_t
 session_max_capacity(const struct queue *q)
 {
@@ -61,7 +62,7 @@ session_begin(struct broker *b, struct client *c, uint32_t capacity)
 uint64_t
 session_deadline_ms(const struct session *x)
 {
-    if (x->is_link || (consumer_of(x) != NULL && consumer_of(x)->has_no_time))
+    if (x->is_link || (consumer_of(x) != NULL && consumer_of(x)->expires_at_once))
         return x->saved_ms;
     return x->saved_ms + 1000 * x->queue->settings[SETTING_SAVED_SESSION_TIMEOUT_SECS];
 }
@@ -85,14 +86,16 @@ session_find_saved(struct broker *b, struct leader_queue *lq, const struct uuid 
     if (x == NULL || !x->is_saved || session_deadline_ms(x) <= b->clock.time_ms)
         return NULL;
     struct consumer *consumer = consumer_of(x);
-    /* The id before the last resume: only when its new id may have been lost. */
+    /* The id from before the last resume is accepted only if the reply with the new id
+     * may have been lost in a failover. */
     if (uuid_compare(&x->id, id) != 0 && consumer->is_resumed_here)
         return NULL;
     return consumer;
 }
 
-/* Whoever knows the last id is the same subscriber. It comes back because its
- * connection is dead, and a network that failed has told us nothing. */
+/* A client that knows the current session id is the same subscriber. It has probably
+ * reconnected because its old connection failed in a way that the server has not
+ * detected. */
 void
 session_probe(struct broker *b, struct leader_queue *lq, const struct uuid *id)
 {
@@ -144,7 +147,7 @@ session_reattach(struct broker *b, struct client *c, struct consumer *consumer)
     session_connect(b->state, consumer->session);
     batch_add_session(b, consumer->lq, RECORD_SESSION_REATTACH, &fields);
     consumer->assign_batch = batch_open_number(b);
-    consumer->has_no_time = consumer->is_awaited = false;
+    consumer->expires_at_once = consumer->is_awaited = false;
     consumer->client = c;
     c->consumer = consumer;
 }
@@ -156,7 +159,7 @@ sessions_await(struct broker *b, struct leader_queue *lq, bool is_awaiting)
          n = tree_next(n)) {
         struct consumer *consumer =
             consumer_of(CONTAINER_OF(n, struct session, in_session_order));
-        if (!consumer->has_no_time || consumer->is_awaited == is_awaiting)
+        if (!consumer->expires_at_once || consumer->is_awaited == is_awaiting)
             continue;
         consumer->is_awaited = is_awaiting;
         if (is_awaiting)
@@ -167,7 +170,8 @@ sessions_await(struct broker *b, struct leader_queue *lq, bool is_awaiting)
     sessions_schedule(b, lq);
 }
 
-/* Out of the line of those with room, and away from its connection. */
+/* Removes the consumer from the ready and draining sets, and detaches it from its
+ * client. */
 static void
 consumer_leave(struct consumer *consumer)
 {
@@ -195,8 +199,9 @@ holds_volatile(const struct session *x)
 /* The end of a session causes at most one RETURN record for each unacked message. */
 BATCH_ASSERT_BOUNDED(LIMIT_CAPACITY, 0);
 
-/* What was sent to nobody goes back first: a link's to where it was, else with the orders
- * that it would get in its place among the others. */
+/* Requeues the messages that were never sent, without counting their deliveries. A
+ * link's messages return to their old positions. Other messages get new order
+ * numbers. */
 static void
 return_all_unseen(struct broker *b, const struct session *x)
 {
@@ -212,10 +217,11 @@ return_all_unseen(struct broker *b, const struct session *x)
     }
 }
 
-/* Its time among the waiting ones is the stamp, so nothing of it is delayed. Messages
- * of durability 0 rest on nothing, but here a delivery to this session may still be on
- * its way, and nobody else is to acknowledge one before that: they wait for the record.
- */
+/* Ends a session and requeues its messages as of the batch timestamp.
+ *
+ * Durability-0 deliveries normally wait for no commit. Here, an earlier delivery to
+ * this session may still be pending, and no other consumer may ack the message before
+ * that. Their redeliveries therefore wait for this record. */
 static void
 consumer_end(struct broker *b, struct consumer *consumer, enum record_type type)
 {
@@ -264,9 +270,9 @@ session_logout(struct broker *b, struct client *c)
     consumer_end(b, consumer, RECORD_SESSION_END);
 }
 
-/* Which of its messages the subscriber has whole. */
+/* Marks the messages that were completely sent to the subscriber. */
 static void
-note_sent(const struct session *x, uint64_t frames_sent)
+mark_sent(const struct session *x, uint64_t frames_sent)
 {
     LIST_FOREACH (node, &x->unacked) {
         struct message *m = CONTAINER_OF(node, struct message, in_unacked);
@@ -282,7 +288,7 @@ consumer_save(struct broker *b, struct consumer *consumer)
     session_save(b->state, consumer->session, timestamp_ms);
     struct record_session fields = {.session = consumer->session->number};
     batch_add_session(b, consumer->lq, RECORD_SESSION_SAVE, &fields);
-    consumer->has_no_time = consumer->session->is_link;
+    consumer->expires_at_once = consumer->session->is_link;
     tree_insert(&consumer->lq->saved, &consumer->in_saved);
     sessions_schedule(b, consumer->lq);
 }
@@ -304,7 +310,7 @@ session_drop(struct broker *b, struct client *c)
     struct consumer *consumer = c->consumer;
     struct session *x = consumer->session;
     const struct queue *q = x->queue;
-    note_sent(x, c->frames_sent);
+    mark_sent(x, c->frames_sent);
     consumer_leave(consumer);
     bool has_capacity = q->counts.saved_sessions < q->settings[SETTING_MAX_TASKS];
     if (x->unacked_count == 0 && !(x->has_received && has_capacity))

@@ -1,12 +1,12 @@
-/* Sessions: from a subscriber's login to the end, over drops and resumes
+/* Manages consumer sessions from login to their end, including disconnects and resumes
  * (holdfast-protocol(7), SESSIONS).
  *
- *            open                 drop, by the manual's rule
- *   (none) ───────► connected ───────────────────────────────► saved
- *      ▲                │  ▲                resume              │ │
- *      ├────────────────┘  └────────────────────────────────────┘ │ time is up
- *      │  logout, drop                                            │
- *      └──────────────────────────────────────────────────────────┘ */
+ *              open                 disconnect, if it can be saved
+ *     (none) ───────► connected ───────────────────────────────► saved
+ *        ▲                │  ▲                resume              │ │
+ *        ├────────────────┘  └────────────────────────────────────┘ │ timeout
+ *        │  logout, other disconnects                               │
+ *        └──────────────────────────────────────────────────────────┘ */
 #ifndef HF_BROKER_SESSION_H
 #define HF_BROKER_SESSION_H
 
@@ -18,44 +18,54 @@ struct client;
 struct leader_queue;
 struct consumer;
 
-/* A seat for a session that is saved, at the beginning of a term. */
+/* Creates the consumer for a saved session at the start of a leader epoch. */
 void consumer_new_saved(struct leader_queue *lq, struct session *x);
-/* The most that a subscriber may ask for. */
+/* Returns the highest capacity that a subscriber may request. */
 uint64_t session_max_capacity(const struct queue *q);
-/* A new session at the end of the line, seated at the connection. Nothing is dispatched
- * yet: the login's reply goes first. */
+/* Opens a session for the client, last in the consumer order. Does not dispatch,
+ * because the login reply must be posted first. */
 void session_begin(struct broker *b, struct client *c, uint32_t capacity);
-/* The saved session that a login may resume, or NULL: FAILURE_SESSION in all its cases.
- */
+/* Returns the saved consumer that a login with this session id may resume. Returns NULL
+ * if the session is unknown, connected or expired. */
 struct consumer *
 session_find_saved(struct broker *b, struct leader_queue *lq, const struct uuid *id);
-/* A login was told that the session with that id is connected: the client that has it
- * must give a sign of life. */
+/* Starts a keepalive check of the client that has this session, if the session is
+ * connected. Call it after rejecting a resume. */
 void session_probe(struct broker *b, struct leader_queue *lq, const struct uuid *id);
-/* capacity 0: as it was. Messages are not sent yet: the login's reply goes first. */
+/* Resumes a saved session on c with a new session id. A capacity of 0 keeps the
+ * previous capacity. If is_replay is true, messages that were already sent are sent
+ * again. Does not emit, because the login reply must be posted first. */
 void session_continue(struct broker *b,
                       struct client *c,
                       struct consumer *consumer,
                       uint32_t capacity,
                       bool is_replay);
-/* The same for the connection that it had under the leader before; it keeps its id. */
+/* Reconnects a saved session to the client that it had under the previous leader. The
+ * session keeps its id. */
 void session_reattach(struct broker *b, struct client *c, struct consumer *consumer);
-/* broker_await_gateways(), of one queue. */
+/* Implements broker_await_gateways() for one queue. */
 void sessions_await(struct broker *b, struct leader_queue *lq, bool is_awaiting);
-/* The connection's session ends: what it held goes to others. */
+/* Ends the client's session and requeues its unacked messages. */
 void session_logout(struct broker *b, struct client *c);
-/* The same for a link. Thousands may end with one connection: beyond a turn's share they
- * are saved with no time left, for sessions_expire(). */
+/* Ends a link's session. One connection can end thousands of links, so after
+ * TICK_RELEASES_MAX the session is saved with no time left, and sessions_expire() ends
+ * it later. */
 void session_end_link(struct broker *b, struct client *c);
-/* Ended by an operator, saved or not: it leaves its connection, and what it held goes
- * to others. The caller closes the connection and dispatches. */
+/* Ends a connected or saved session at an operator's request, and requeues its unacked
+ * messages. The caller must close the connection and call dispatch(). */
 void session_finish(struct broker *b, struct consumer *consumer);
-/* The connection is gone: saved or ended by the manual's rule. */
+/* Saves or ends the session of a client that has disconnected. The session is saved if
+ * it has unacked messages, or if it has received a message and fewer than max-tasks
+ * sessions are saved. */
 void session_drop(struct broker *b, struct client *c);
-/* Sessions whose time is up end, a turn's share. The caller dispatches. */
+/* Ends expired saved sessions, up to TICK_RELEASES_MAX per iteration. The caller must
+ * call dispatch(). */
 void sessions_expire(struct broker *b, struct leader_queue *lq);
+
+/* Returns the cluster time at which a saved session expires. */
 uint64_t session_deadline_ms(const struct session *x);
-/* Sets the timer of the first one that is saved, by the present setting. */
+/* Sets the timer for the first saved session to expire, using the current timeout
+ * setting. */
 void sessions_schedule(struct broker *b, struct leader_queue *lq);
 
 #endif

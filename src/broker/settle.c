@@ -1,5 +1,6 @@
-/* Settling: an ack is as durable as its message was: synced for durability 2, without a
- * record for durability 0 (which rests on what such a message itself rests on). */
+/* Settles messages. An ack has the durability of its message. It is synced for
+ * durability 2. For durability 0 it has no record, and its reply waits only for
+ * volatile_batch. */
 #include "broker/settle.h"
 
 #include "broker/client.h"
@@ -12,8 +13,8 @@
 
 #include <assert.h>
 
-/* 0, or the lowest code: that there is no such message comes before a bad ack, which
- * the parser may have found. */
+/* Returns the lowest error code that applies, or 0. FAILURE_NO_MESSAGE takes precedence
+ * over an invalid ack value that the parser found. */
 static unsigned
 check(const struct client *c, const struct request *r, struct message **ret_message)
 {
@@ -31,7 +32,8 @@ check(const struct client *c, const struct request *r, struct message **ret_mess
     return 0;
 }
 
-/* Of one that waits an ack is a delete: its lease is over. */
+/* If the lease has expired, the message is back in the ready queue, so the ack is
+ * logged as a DELETE record. */
 static enum record_type
 type_of(const struct message *m, bool is_ack)
 {
@@ -68,9 +70,9 @@ settle_message(struct broker *b,
     return batch_open_number(b);
 }
 
-/* Gives what the outcome rests on. */
+/* Applies the requested outcome and returns the batch that the reply must wait for. */
 static uint64_t
-carry_out(struct broker *b, struct message *m, const struct settle_fields *settle)
+apply_outcome(struct broker *b, struct message *m, const struct settle_fields *settle)
 {
     if (settle->outcome == OUTCOME_UNSEEN)
         return requeue_in_place(b, m);
@@ -81,10 +83,13 @@ carry_out(struct broker *b, struct message *m, const struct settle_fields *settl
                           settle->outcome == OUTCOME_ACK);
 }
 
-/* Keeps the reason with the message, wherever that is now. False: it is not kept,
- * because the message is gone or has no trail. */
+/* Stores the consumer's reason with the message, which may now be in the dead-letter
+ * queue. Returns false if the message is gone or has no history, or if the text is
+ * invalid. */
 static bool
-keep_reason(struct broker *b, const struct queue *q, const struct settle_fields *settle)
+store_reason(struct broker *b,
+             const struct queue *q,
+             const struct settle_fields *settle)
 {
     const struct queue *target = queue_dead_target(b->state, q);
     struct message *m = queue_message(q, &settle->id);
@@ -114,8 +119,8 @@ settle_handle(struct broker *b, struct client *c, struct request *r)
         return;
     }
     consumer_message_leaves(c->consumer, m);
-    uint64_t required_batch = carry_out(b, m, &r->settle);
-    if (r->settle.reason != NULL && keep_reason(b, c->lq->queue, &r->settle))
+    uint64_t required_batch = apply_outcome(b, m, &r->settle);
+    if (r->settle.reason != NULL && store_reason(b, c->lq->queue, &r->settle))
         required_batch = batch_open_number(b);
     reply_id(b, c, r, &r->settle.id, required_batch);
     consumer_update(b, c->consumer);

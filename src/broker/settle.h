@@ -1,4 +1,4 @@
-/* Settling: acks, nacks, capacity and logout of a distribute subscriber. */
+/* Handles the ack, nack, capacity and logout requests of distribute subscribers. */
 #ifndef HF_BROKER_SETTLE_H
 #define HF_BROKER_SETTLE_H
 
@@ -9,13 +9,23 @@ struct client;
 struct message;
 struct leader_queue;
 
-/* m, which is held or was leased, is done, or rejected. Gives what that rests on. */
+/* Acks or rejects a message. Returns the batch that the reply must wait for. m may be
+ * freed. */
 uint64_t settle_message(struct broker *b,
                         struct leader_queue *lq,
                         struct message *m,
                         bool is_ack);
+
+/* Applies an ack, reject or release request to an unacked message, and dispatches.
+ * Takes ownership of r and replies to it. */
 void settle_handle(struct broker *b, struct client *c, struct request *r);
+
+/* Changes the session's capacity, and dispatches. Takes ownership of r and replies to
+ * it. */
 void capacity_handle(struct broker *b, struct client *c, struct request *r);
+
+/* Ends the session, frees the client and dispatches. Takes ownership of r and replies
+ * to it. */
 void logout_handle(struct broker *b, struct client *c, struct request *r);
 
 #endif

@@ -1,5 +1,5 @@
-/* Statistics: the counters of the running period, a row when it is over, and both as
- * administrators see them. */
+/* Writes a statistics or usage row at the end of each period, and reads the rows for
+ * admin commands. */
 #include "broker/stats.h"
 
 #include "base/mem.h"
@@ -11,10 +11,10 @@
 #include <assert.h>
 #include <string.h>
 
-#define USAGE_IN_FLIGHT 4   /* the column that is not a sum */
-#define DAYS_OF_YEAR    366 /* rows are kept rather a little longer */
-#define ROWS_FIRST      64
-#define MISSED_MS       10000 /* a row that should have been made within this is made */
+#define USAGE_STORED_BYTES 4   /* The stored-bytes column, which is averaged. */
+#define DAYS_OF_YEAR       366 /* Rounded up, so that rows are never trimmed early. */
+#define ROWS_FIRST         64
+#define MISSED_MS          10000 /* A missed row is still written within this time. */
 
 void
 leader_queue_live(const struct broker *b,
@@ -84,7 +84,7 @@ stats_begin(struct broker *b, struct leader_queue *lq)
         timer_set(b, &lq->timers[TIMER_USAGE], b->clock.time_ms);
 }
 
-/* The last multiple of the period. */
+/* Returns the latest multiple of the period, in seconds. */
 static uint64_t
 row_time(struct broker *b, const struct leader_queue *lq, enum setting_id id)
 {
@@ -97,10 +97,11 @@ add(struct broker *b, const struct record *record)
 {
     uint64_t timestamp_ms = batch_begin_now(b, false);
     state_apply_record(b->state, record, timestamp_ms);
-    batch_add(b, NULL, record); /* not the queue's usage: else it would never be idle */
+    /* Not counted as usage, or the queue would never be idle. */
+    batch_add(b, NULL, record);
 }
 
-/* Once a day: days that are older than the retention go, if there can be any. */
+/* Removes the days that are older than the retention period, at most once a day. */
 static void
 trim(struct broker *b, struct leader_queue *lq, bool is_usage)
 {
@@ -121,10 +122,11 @@ trim(struct broker *b, struct leader_queue *lq, bool is_usage)
     add(b, &record);
 }
 
-/* Those of all queues are due at the same second: some now, the others in the turns of
- * the next milliseconds. */
+/* Returns true if the row may be written in this iteration, and otherwise postpones it.
+ * The rows of all queues are due in the same second, so they are spread over several
+ * milliseconds. */
 static bool
-has_turn(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
+admit_row(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
 {
     uint32_t ahead = b->rows++ / TICK_ROWS_MAX;
     if (ahead > 0)
@@ -141,8 +143,9 @@ is_zero(const uint64_t *columns, uint32_t count)
     return any == 0;
 }
 
-/* A queue that nobody uses says so once, and then no more: who reads its rows finds the
- * others by that (collect_idle()). So ten thousand such queues do not grow. */
+/* Returns true if this row and the previous row are both all zero. Such a row is not
+ * stored, and collect_idle() reconstructs it for readers. Idle queues therefore do not
+ * grow. */
 static bool
 is_idle(const struct stats_history *rows, const uint64_t *columns, uint32_t count)
 {
@@ -153,7 +156,7 @@ is_idle(const struct stats_history *rows, const uint64_t *columns, uint32_t coun
 void
 stats_row(struct broker *b, struct leader_queue *lq)
 {
-    if (!has_turn(b, lq, TIMER_STATS))
+    if (!admit_row(b, lq, TIMER_STATS))
         return;
     struct record record;
     record.type = RECORD_STATS_ROW;
@@ -169,7 +172,7 @@ stats_row(struct broker *b, struct leader_queue *lq)
 void
 usage_row(struct broker *b, struct leader_queue *lq)
 {
-    if (!has_turn(b, lq, TIMER_USAGE))
+    if (!admit_row(b, lq, TIMER_USAGE))
         return;
     struct record record;
     record.type = RECORD_USAGE_ROW;
@@ -202,8 +205,8 @@ broker_queue_live(const struct broker *b,
                   const struct queue *q,
                   struct queue_live *ret_live)
 {
-    struct leader_queue nobody = {.queue = (struct queue *)(uintptr_t)q};
-    const struct leader_queue *lq = b->is_leading ? leader_queue_of(q) : &nobody;
+    struct leader_queue empty = {.queue = (struct queue *)(uintptr_t)q};
+    const struct leader_queue *lq = b->is_leading ? leader_queue_of(q) : &empty;
     leader_queue_live(b, lq, ret_live->columns);
     ret_live->copy_publishers = lq->logged_in[QUEUE_COPY][ROLE_PUBLISHER];
     ret_live->copy_subscribers = lq->logged_in[QUEUE_COPY][ROLE_SUBSCRIBER];
@@ -225,9 +228,9 @@ struct collector {
     uint32_t capacity;
     uint32_t columns;
     bool is_failed;
-    uint64_t period_secs;          /* interval between rows */
-    uint64_t first_secs;           /* of the day */
-    struct stats_history_row last; /* the row before */
+    uint64_t period_secs;          /* The interval between rows. */
+    uint64_t first_secs;           /* The start of the day. */
+    struct stats_history_row last; /* The previous row. */
 };
 
 static void
@@ -253,7 +256,7 @@ collect(struct collector *to, const struct stats_history_row *row)
         view->has_ipv4 = (uint8_t)row->columns[USAGE_COLUMNS];
 }
 
-/* The rows that were not written because nobody used the queue. */
+/* Reconstructs the all-zero rows that were omitted while the queue was idle. */
 static void
 collect_idle(struct collector *to, uint64_t before_secs)
 {
@@ -317,7 +320,7 @@ stats_summary(const struct stats_row_view *rows, uint32_t count, bool is_usage)
             sum.columns[i] += rows[row].columns[i];
     }
     for (uint32_t i = 0; i < STATS_COLUMNS; i++) {
-        if (!is_usage || i == USAGE_IN_FLIGHT)
+        if (!is_usage || i == USAGE_STORED_BYTES)
             sum.columns[i] = (sum.columns[i] + count / 2) / count;
     }
     return sum;

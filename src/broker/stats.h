@@ -1,9 +1,8 @@
-/* Statistics: live counters, and rows of history by the clock.
+/* Provides live statistics and writes periodic statistics and usage rows.
  *
- * Rows stand on whole multiples of their period since 1970 (UTC), so rows of all nodes
- * and terms fall on the same times. One that was lost with its leader, or whose time
- * passed while another was elected, is made by the next one; a longer time without a
- * leader leaves a gap. */
+ * Row times are multiples of their period since 1970 (UTC), so all leaders use the same
+ * times. A new leader writes a row that was lost with the previous leader or was due
+ * during the election. A longer time without a leader leaves a gap. */
 #ifndef HF_BROKER_STATS_H
 #define HF_BROKER_STATS_H
 
@@ -14,27 +13,32 @@
 struct broker;
 struct leader_queue;
 
-/* The nine columns of getlivestats. */
+/* Fills in the nine columns of getlivestats. */
 void leader_queue_live(const struct broker *b,
                        const struct leader_queue *lq,
                        uint64_t columns[STATS_COLUMNS]);
-/* Sets the timers of the next rows by the present settings. */
+/* Sets the timers for the next statistics and usage rows from the current settings. */
 void stats_schedule(struct broker *b, struct leader_queue *lq);
-/* The same as a term begins; a row that is missing comes first. */
+/* Sets the row timers at the start of a leader epoch. A recently missed row is due
+ * immediately. */
 void stats_begin(struct broker *b, struct leader_queue *lq);
-/* A row is due. */
+/* Writes the statistics row that is due, trims old rows and schedules the next row. */
 void stats_row(struct broker *b, struct leader_queue *lq);
+
+/* Writes the usage row that is due, trims old rows and schedules the next row. */
 void usage_row(struct broker *b, struct leader_queue *lq);
 
-/* All rows of a day, malloc'ed; NULL and 0 when there are none. ST_NOMEM. */
+/* Returns all statistics or usage rows of a day in an array that the caller must free.
+ * Sets NULL and 0 if there are none. Returns ST_NOMEM if the allocation fails. */
 enum status stats_read(const struct broker *b,
                        const struct leader_queue *lq,
                        bool is_usage,
                        uint64_t day,
                        struct stats_row_view **ret_rows,
                        uint32_t *ret_count) MUST_USE;
-/* One row for a day: averages, rounded to the nearest; of usage the sums, but of the
- * bytes held the average. at_secs is the caller's. count > 0. */
+/* Summarizes count rows, where count is at least 1. Statistics are averaged and rounded
+ * to the nearest integer. Usage columns are summed, except that the stored bytes are
+ * averaged. The caller must set at_secs. */
 struct stats_row_view
 stats_summary(const struct stats_row_view *rows, uint32_t count, bool is_usage);
 

@@ -1,9 +1,9 @@
-/* Runners: each goes through its queue's messages by id, the oldest first; that of a
- * replay goes through the archive, with a feeder (broker/backfill.h).
+/* Runs tasks. A redrive or move scans the queue's messages in id order. A replay reads
+ * the archive with a backfill (broker/backfill.h).
  *
- * A step is made when the one before is committed, so a run never fills the log faster
- * than the cluster writes it. With a rate, a step waits for its share of time before it
- * moves anything: a change of leader then cannot make a run faster than it may be. */
+ * A step starts only after the previous step is committed, so a task cannot fill the
+ * log faster than the cluster writes it. A rate-limited task waits before its first
+ * step, so that a leader change cannot make it exceed its rate. */
 #include "broker/task.h"
 
 #include "base/mem.h"
@@ -19,30 +19,30 @@
 #include <assert.h>
 #include <string.h>
 
-#define STEPS_A_SECOND  10 /* of a run with a rate */
-#define COMMIT_AGAIN_MS 2
-#define ROOM_AGAIN_MS   100
+#define STEPS_A_SECOND    10 /* For rate-limited tasks. */
+#define COMMIT_RETRY_MS   2
+#define CAPACITY_RETRY_MS 100
 
 struct task_runner {
     struct timer timer;
     struct leader_queue *lq;
     enum task_kind kind;
-    struct uuid seen;  /* it has looked up to here */
-    uint64_t batch;    /* of its last step */
-    uint64_t going_ms; /* when it got on last */
-    bool has_strays;   /* it passed over messages that have nowhere to go */
+    struct uuid seen;     /* The last id that was examined. */
+    uint64_t batch;       /* The batch of the last step. */
+    uint64_t progress_ms; /* The time of the last progress. */
+    bool has_strays;      /* Messages without a destination were skipped. */
     struct backfill backfill;
 };
 
-/* What a step has done so far. */
+/* The parameters and progress of one step. */
 struct step {
     struct bytes moves;
     uint32_t moved;
     uint32_t max;
-    struct message *only;     /* of struct task_spec */
-    const struct slice *text; /* the same */
+    struct message *only;     /* See struct task_spec. */
+    const struct slice *text; /* See struct task_spec. */
     uint64_t timestamp_ms;
-    unsigned no_room; /* the failure at which it stopped, or 0 */
+    unsigned capacity_error; /* The error code that stopped the step, or 0. */
 };
 
 static uint32_t
@@ -52,7 +52,7 @@ step_messages(const struct queue_task *task)
     return task->rate == 0 || share > TASK_STEP_MESSAGES ? TASK_STEP_MESSAGES : share;
 }
 
-/* The time that so many messages take at the run's rate. */
+/* Returns the time that this number of messages takes at the task's rate. */
 static uint64_t
 share_ms(const struct queue_task *task, uint64_t messages)
 {
@@ -73,7 +73,7 @@ task_runner_new(struct broker *b,
     task_runner->kind = task->kind;
     task_runner->backfill = (struct backfill){
         .lq = lq, .timer = &task_runner->timer, .progress_ms = b->clock.time_ms};
-    task_runner->going_ms = b->clock.time_ms;
+    task_runner->progress_ms = b->clock.time_ms;
     timer_set(b, &task_runner->timer,
               b->clock.time_ms + share_ms(task, step_messages(task)));
 }
@@ -106,7 +106,7 @@ task_runners_drop(struct broker *b, struct leader_queue *lq)
         task_runner_free(b, lq->task_runners[kind]);
 }
 
-/* --- End --- */
+/* --- Ending tasks --- */
 
 static void
 decide(struct broker *b, struct leader_queue *lq, const struct queue_task *task)
@@ -115,7 +115,8 @@ decide(struct broker *b, struct leader_queue *lq, const struct queue_task *task)
     record.type = RECORD_TASK_SET;
     record.queue = lq->queue->number;
     record.task = *task;
-    batch_begin_now(b, true); /* what dies from here on has no earlier stamp */
+    /* Later dead letters must not get an earlier timestamp. */
+    batch_begin_now(b, true);
     task_set(b->state, lq->queue, task);
     batch_add(b, lq, &record);
 }
@@ -161,7 +162,7 @@ task_runners_cancel(struct broker *b, struct leader_queue *lq)
 /* --- Steps --- */
 
 static unsigned
-check_room(const struct broker *b, const struct message *m, const struct queue *to)
+check_capacity(const struct broker *b, const struct message *m, const struct queue *to)
 {
     if (b->is_full)
         return FAILURE_NO_DISK_SPACE;
@@ -171,8 +172,9 @@ check_room(const struct broker *b, const struct message *m, const struct queue *
     return is_full && to != m->queue ? FAILURE_TARGET_FULL : 0;
 }
 
-/* Every step is synced: whether it has a message of durability 2 is not known when its
- * batch is begun. Consumers are served in the next turn, after the step's record. */
+/* Moves one message. Every step is synced, because its batch begins before it is known
+ * whether the step has a durability-2 message. Dispatch is deferred so that assignments
+ * follow the step's record. */
 static void
 move(struct broker *b, struct message *m, struct queue *to, struct step *step)
 {
@@ -184,7 +186,8 @@ move(struct broker *b, struct message *m, struct queue *to, struct step *step)
     dispatch_soon(b, leader_queue_of(to));
 }
 
-/* True: it has seen the last message. */
+/* Examines up to LIMIT_BULK_MESSAGES messages and moves those that match. Returns true
+ * if it reached the last message. */
 static bool
 walk(struct broker *b,
      struct task_runner *task_runner,
@@ -200,21 +203,22 @@ walk(struct broker *b,
                                  : message_ids_lower(ids, &task_runner->seen, true);
     for (int scanned = 0; next != NULL && scanned < LIMIT_BULK_MESSAGES; scanned++) {
         struct message *m = CONTAINER_OF(next, struct message, in_ids);
-        bool is_taken = task_matches(task, m) &&
-                        !message_is_expired(m, b->clock.time_ms) &&
-                        (from == q || m->delivery.source_queue == q->number) &&
-                        msg_history_has_text(m, step->text);
-        struct queue *to = is_taken ? task_destination(b->state, task, m) : NULL;
+        bool is_selected = task_matches(task, m) &&
+                           !message_is_expired(m, b->clock.time_ms) &&
+                           (from == q || m->delivery.source_queue == q->number) &&
+                           msg_history_has_text(m, step->text);
+        struct queue *to = is_selected ? task_destination(b->state, task, m) : NULL;
         next = step->only != NULL ? NULL : tree_next(next);
         if (to != NULL) {
-            step->no_room = check_room(b, m, to);
-            if (step->no_room != 0 || step->moved == step->max)
+            step->capacity_error = check_capacity(b, m, to);
+            if (step->capacity_error != 0 || step->moved == step->max)
                 return false;
             move(b, m, to, step);
         }
-        task_runner->has_strays = task_runner->has_strays || (is_taken && to == NULL);
+        task_runner->has_strays =
+            task_runner->has_strays || (is_selected && to == NULL);
         task_runner->seen = m->id;
-        task_runner->going_ms = b->clock.time_ms;
+        task_runner->progress_ms = b->clock.time_ms;
     }
     return next == NULL;
 }
@@ -235,7 +239,8 @@ add_step(struct broker *b,
     batch_add(b, task_runner->lq, &record);
     task_runner->batch = batch_open_number(b);
     q->totals.redriven += step->moved;
-    dispatch_soon(b, task_runner->lq); /* what left may have held its key back */
+    /* A moved message may have blocked its message key. */
+    dispatch_soon(b, task_runner->lq);
 }
 
 const char *
@@ -254,10 +259,11 @@ replay_step(struct broker *b,
             struct task_runner *task_runner,
             const struct queue_task *running)
 {
-    struct queue_task task = *running; /* the step makes a new list */
-    if (task.kind == TASK_DRY_REPLAY)  /* its rate is for the estimate alone */
+    /* A copy, because the step replaces the task list. */
+    struct queue_task task = *running;
+    if (task.kind == TASK_DRY_REPLAY) /* Its rate is used only for the estimate. */
         task.rate = 0;
-    struct feed_result result =
+    struct backfill_result result =
         backfill_replay(b, &task_runner->backfill, &task,
                         task.rate == 0 ? UINT32_MAX : step_messages(&task));
     if (result.is_done)
@@ -281,7 +287,7 @@ task_runner_step(struct broker *b, struct task_runner *task_runner)
         return;
     }
     if (task_runner->batch >= b->batches.first || b->is_quiet) {
-        timer_set(b, &task_runner->timer, now_ms + COMMIT_AGAIN_MS);
+        timer_set(b, &task_runner->timer, now_ms + COMMIT_RETRY_MS);
         return;
     }
     if (task->target != 0 && state_queue(b->state, task->target) == NULL) {
@@ -290,7 +296,7 @@ task_runner_step(struct broker *b, struct task_runner *task_runner)
     }
     bool is_done = walk(b, task_runner, task, &step);
     uint64_t pause_ms =
-        share_ms(task, step.moved) + (step.no_room != 0 ? ROOM_AGAIN_MS : 0);
+        share_ms(task, step.moved) + (step.capacity_error != 0 ? CAPACITY_RETRY_MS : 0);
     if (step.moved > 0)
         add_step(b, task_runner, task, &step);
     bytes_fini(&step.moves);
@@ -298,16 +304,16 @@ task_runner_step(struct broker *b, struct task_runner *task_runner)
         end(b, task_runner, TASK_FAILED, FAILURE_NO_SOURCE_QUEUE);
     else if (is_done)
         end(b, task_runner, TASK_FINISHED, 0);
-    else if (step.no_room != 0 &&
-             now_ms >= task_runner->going_ms + TASK_STALL_TIMEOUT_MS)
-        end(b, task_runner, TASK_FAILED, step.no_room);
+    else if (step.capacity_error != 0 &&
+             now_ms >= task_runner->progress_ms + TASK_STALL_TIMEOUT_MS)
+        end(b, task_runner, TASK_FAILED, step.capacity_error);
     else
         timer_set(b, &task_runner->timer, now_ms + pause_ms);
 }
 
-/* --- Start --- */
+/* --- Starting tasks --- */
 
-/* A run of one step. */
+/* Runs a single-step task to completion. */
 static void
 move_some(struct broker *b,
           struct task_runner *task_runner,
@@ -318,18 +324,20 @@ move_some(struct broker *b,
         task_running(task_runner->lq->queue, task_runner->kind);
     struct step step = {.max = max, .only = spec->only, .text = spec->text};
     bool is_done = false;
-    for (int scanned = 0; scanned < TASK_SCAN_MAX && !is_done && step.no_room == 0;
+    for (int scanned = 0;
+         scanned < TASK_SCAN_MAX && !is_done && step.capacity_error == 0;
          scanned += LIMIT_BULK_MESSAGES)
         is_done = walk(b, task_runner, task, &step) || step.moved == max;
     if (step.moved > 0)
         add_step(b, task_runner, task, &step);
     bytes_fini(&step.moves);
-    unsigned failure = step.no_room != 0 ? FAILURE_QUEUE_FULL : FAILURE_LONG_SEARCH;
+    unsigned failure =
+        step.capacity_error != 0 ? FAILURE_QUEUE_FULL : FAILURE_LONG_SEARCH;
     end(b, task_runner, is_done ? TASK_FINISHED : TASK_FAILED, is_done ? 0 : failure);
 }
 
-/* Counts the run among those of the subscription's day, or says why it may not start. A move
- * out of NAME.dlq is a redrive by another name. */
+/* Counts the task towards the subscription's daily limit. Returns 0, or an error code
+ * if the task may not start. The caller passes a move out of NAME.dlq as a redrive. */
 static unsigned
 admit(const struct broker *b,
       const struct queue *sub,
@@ -355,7 +363,7 @@ admit(const struct broker *b,
     return ++*count > max && max != 0 ? FAILURE_DAY_LIMIT : 0;
 }
 
-/* Both complete the run, or give a failure. */
+/* Fills in the range, cursor and total of a replay. Returns 0 or an error code. */
 static unsigned
 plan_replay(const struct broker *b,
             const struct queue *q,
@@ -445,7 +453,7 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     task.id = clock_session_id(&b->clock);
     batch_pin(b);
     if (sub != NULL)
-        subscription_decide(b, sub, &fields, true);
+        subscription_apply(b, sub, &fields, true);
     decide(b, leader_queue_of(q), &task);
     audit_task(b, q, &task, spec->text != NULL);
     task_runner_new(b, leader_queue_of(q), &task);

@@ -1,60 +1,73 @@
-/* Runners: the leader's work on runs (queue/task.h). Each running run has one runner, from
- * the run's start or the beginning of the term. */
+/* Runs tasks (queue/task.h) on the leader. Each running task has one runner, which is
+ * created when the task starts or a leader epoch begins. */
 #ifndef HF_BROKER_TASK_H
 #define HF_BROKER_TASK_H
 
 #include "queue/task.h"
 
-#define TASK_STALL_TIMEOUT_MS 300000 /* a run that finds no room for so long fails */
-#define TASK_SCAN_MAX         50000  /* dead letters that a run of one step looks at */
+#define TASK_STALL_TIMEOUT_MS 300000 /* A task that is stalled for this long fails. */
+/* The dead letters that a single-step task examines. */
+#define TASK_SCAN_MAX         50000
 
 struct broker;
 struct leader_queue;
 struct task_runner;
 
-/* What is asked for. All zero but the kind: every message, as fast as it goes. */
+/* The parameters of a task. If only kind is set, the task processes every message with
+ * no rate limit. */
 struct task_spec {
     enum task_kind kind;
-    uint32_t rate;       /* messages a second at most */
-    struct slice target; /* TASK_MOVE: a queue; empty: each to where it died */
-    struct slice key;    /* only those of this key; at most LIMIT_KEY_BYTES */
-    uint8_t reasons;     /* TASK_REDRIVE: as in struct record_bulk */
-    uint64_t before_ms;  /* the same; replays: accepted before, 0: up to now */
-    uint64_t from_ms;    /* replays: accepted then or later */
-    /* TASK_REDRIVE: only so many of the oldest, TASK_STEP_MESSAGES at most; the run has
-     * ended when broker_start_task() returns. 0: all. */
+    uint32_t rate; /* The maximum number of messages per second. */
+    /* TASK_MOVE: the target queue, or empty for each source queue. */
+    struct slice target;
+    struct slice key;   /* A message key filter of at most LIMIT_KEY_BYTES. */
+    uint8_t reasons;    /* TASK_REDRIVE: see struct record_bulk. */
+    uint64_t before_ms; /* The end of the time range, or 0 for now. */
+    uint64_t from_ms;   /* Replays: the earliest acceptance time. */
+    /* TASK_REDRIVE: if not 0, redrives only the oldest max messages, at most
+     * TASK_STEP_MESSAGES. Such a task has ended when broker_start_task() returns. */
     uint32_t max;
-    struct message *only;     /* with most: this dead letter and no other; or NULL */
-    const struct slice *text; /* with most: as in struct bulk. No record keeps it */
+    struct message *only;     /* With max: the only dead letter to redrive, or NULL. */
+    const struct slice *text; /* With max: see struct bulk. Not stored in any record. */
 };
 
-/* Both are for a broker that leads, and give 0 or a failure (rpc/error.h), after
- * which nothing has changed. What they did rests on broker_barrier(). */
+/* The next two functions are for the leader only. They return 0, or an error code
+ * (rpc/error.h) without changing anything. A reply must wait for broker_barrier(). */
 
-/* The new run is the queue's newest. FAILURE_NO_TARGET, FAILURE_TASK_RUNNING,
- * FAILURE_NO_DISK_SPACE. Of a subscription and its NAME.dlq: FAILURE_PAUSED, FAILURE_DAY_LIMIT.
- * Replays: FAILURE_NO_SUBSCRIPTION, FAILURE_RANGE (the topic's since_ms says what there
- * is; a time before the topic was made is fine while its archive has lost nothing). */
+/* Starts a task, which becomes the queue's newest task. The errors are:
+ * - FAILURE_NO_TARGET, FAILURE_TASK_RUNNING or FAILURE_NO_DISK_SPACE.
+ * - FAILURE_PAUSED or FAILURE_DAY_LIMIT for a subscription or its NAME.dlq.
+ * - FAILURE_NO_SUBSCRIPTION for a replay on an ordinary queue.
+ * - FAILURE_RANGE for a replay whose range is empty or starts before the topic's
+ *   since_ms. A start before the topic's creation is allowed while the archive is
+ *   complete. */
 unsigned broker_start_task(struct broker *b,
                            const struct queue *q,
                            const struct task_spec *spec) MUST_USE;
-/* What was moved stays moved. FAILURE_NO_TASK. */
+/* Cancels a running task. Messages that were already moved are not moved back. Returns
+ * FAILURE_NO_TASK if no such task is running. */
 unsigned broker_cancel_task(struct broker *b,
                             const struct queue *q,
                             const struct uuid *id) MUST_USE;
 
-/* What a replay waits for that has not got on for a second, in words for people; static.
- * NULL for every other run. */
+/* Returns a static description of why a replay has made no progress for a second.
+ * Returns NULL for all other tasks. */
 const char *broker_task_waits_for(const struct broker *b,
                                   const struct queue *q,
                                   const struct queue_task *task);
 
-/* --- For src/broker --- */
+/* --- Private to src/broker --- */
 
+/* Creates runners for the queue's running tasks at the start of a leader epoch. */
 void task_runners_begin(struct broker *b, struct leader_queue *lq);
+
+/* Cancels all running tasks of the queue. */
 void task_runners_cancel(struct broker *b, struct leader_queue *lq);
+
+/* Frees the queue's runners without ending their tasks. */
 void task_runners_drop(struct broker *b, struct leader_queue *lq);
-/* Its timer has fired. */
+/* Runs the next step of a task when its timer fires. Frees the runner if the task
+ * ends. */
 void task_runner_step(struct broker *b, struct task_runner *task_runner);
 
 #endif

@@ -1,5 +1,5 @@
-/* Timers: a timer set while timers fire is at least a millisecond ahead, so that a turn
- * ends. */
+/* Implements timers. A timer is always set at least 1 ms ahead, so a handler that sets
+ * its own timer cannot cause an endless loop. */
 #include "broker/timer.h"
 
 #include "broker/internal.h"

@@ -1,4 +1,4 @@
-/* Timers: what happens at a cluster time, in one heap. */
+/* Keeps the broker's timers in one heap that is ordered by cluster time. */
 #ifndef HF_BROKER_TIMER_H
 #define HF_BROKER_TIMER_H
 
@@ -7,31 +7,35 @@
 struct broker;
 
 enum timer_kind {
-    TIMER_DELAY,        /* a part: the next delay ends */
-    TIMER_SAVED,        /* a part: the first saved session's time is up */
-    TIMER_STATS,        /* a part: the next statistics row */
-    TIMER_USAGE,        /* a part: the next usage row */
-    TIMER_LEASES,       /* a part: the first lease ends */
-    TIMER_PURGE,        /* a part: a purge goes on */
-    TIMER_EXPIRY,       /* a part: what is kept for a time is looked at */
-    TIMER_CATCH_UP,     /* a part: a subscription that is behind is fed */
-    TIMER_NOTIFICATION, /* a part: a notice is due */
-    TIMER_PUSH,         /* a connection: live statistics */
-    TIMER_POLL,         /* a poll: it has waited long enough */
-    TIMER_TASK,         /* a runner: its next step */
+    TIMER_DELAY,        /* Queue: the next delay ends. */
+    TIMER_SAVED,        /* Queue: the first saved session expires. */
+    TIMER_STATS,        /* Queue: a statistics row is due. */
+    TIMER_USAGE,        /* Queue: a usage row is due. */
+    TIMER_LEASES,       /* Queue: the first lease expires. */
+    TIMER_PURGE,        /* Queue: the next purge step is due. */
+    TIMER_EXPIRY,       /* Queue: the next expiry step is due. */
+    TIMER_CATCH_UP,     /* Queue: the next catch-up step of a subscription is due. */
+    TIMER_NOTIFICATION, /* Queue: a notification is due. */
+    TIMER_PUSH,         /* Client: live statistics are due. */
+    TIMER_POLL,         /* Long poll: the wait times out. */
+    TIMER_TASK,         /* Task runner: the next step is due. */
 };
-#define LEADER_QUEUE_TIMERS TIMER_PUSH /* the first ones are a part's */
+/* The number of kinds that a leader queue owns. */
+#define LEADER_QUEUE_TIMERS TIMER_PUSH
 
 struct timer {
-    struct heap_node node; /* at: cluster time */
+    struct heap_node node; /* node.at is the cluster time at which it fires. */
     enum timer_kind kind;
     void *owner;
 };
 
-/* Sets or moves it. A time that has come is next turn's. */
+/* Starts or reschedules a timer. If at_ms is not in the future, the timer fires 1 ms
+ * from now. */
 void timer_set(struct broker *b, struct timer *timer, uint64_t at_ms);
+
+/* Stops a timer if it is running. */
 void timer_cancel(struct broker *b, struct timer *timer);
-/* One that is due, taken off; NULL when there is none. */
+/* Removes and returns a timer that is due, or returns NULL. */
 struct timer *timer_pop(struct broker *b);
 
 #endif

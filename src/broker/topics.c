@@ -1,5 +1,5 @@
-/* Topics and subscriptions are queues with one record more. All records of one are in the same
- * entry, so no node ever has half of it. */
+/* Creates topics and subscriptions, which are queues with one additional record. All
+ * records of a creation are in one entry, so the creation is atomic on every node. */
 #include "broker/topics.h"
 
 #include "broker/audit.h"
@@ -13,7 +13,8 @@
 
 #define SUFFIX_BYTES (sizeof SUBSCRIPTION_DLQ_SUFFIX - 1)
 
-/* 0, or why this queue, as the last of so many, cannot be made. */
+/* Checks that count more queues are allowed and that spec is valid. Returns 0 or an
+ * error code. */
 static unsigned
 check(const struct broker *b, const struct queue_spec *spec, uint32_t count)
 {
@@ -46,7 +47,7 @@ broker_create_topic(struct broker *b, const struct queue_spec *spec)
     batch_pin(b);
     record.type = RECORD_TOPIC_CREATE;
     record.queue = operate_create_queue(b, spec)->number;
-    operate_decide(b, &record);
+    operate_apply(b, &record);
     audit_creation(b, state_queue(b->state, record.queue));
     batch_unpin(b);
     return 0;
@@ -61,7 +62,8 @@ subscription_defaults(uint64_t *settings)
     settings[SETTING_KEY_MODE] = KEY_MODE_ORDERED;
 }
 
-/* The subscription's limits, and none of its policies: nothing dies or is held back there. */
+/* Returns the definition of NAME.dlq. It has the subscription's limits but not its
+ * policies, so it neither dead-letters messages nor blocks them by key. */
 static struct queue_spec
 spec_of_dlq(const struct queue_spec *of, char name[LIMIT_QUEUE_NAME_BYTES])
 {
@@ -123,7 +125,7 @@ broker_create_subscription(struct broker *b, const struct subscription_spec *spe
     batch_pin(b);
     queue.settings[SETTING_DEAD_LETTER_QUEUE] = operate_create_queue(b, &dlq)->number;
     const struct queue *q = operate_create_queue(b, &queue);
-    subscription_decide(b, q, &fields, true);
+    subscription_apply(b, q, &fields, true);
     audit_creation(b, q);
     batch_unpin(b);
     return 0;
@@ -140,7 +142,7 @@ broker_set_filter(struct broker *b, const struct queue *q, const struct filter *
     fields.filter = *filter;
     if (!subscription_decodes(q->number, &fields))
         return FAILURE_INTERNAL;
-    subscription_decide(b, q, &fields, true);
+    subscription_apply(b, q, &fields, true);
     audit_subscription(b, q, EVENT_FILTER);
     return 0;
 }
@@ -160,7 +162,7 @@ broker_set_paused(struct broker *b, const struct queue *q, bool is_paused)
     if (!subscription_decodes(q->number, &fields))
         return FAILURE_INTERNAL;
     batch_pin(b);
-    subscription_decide(b, q, &fields, true);
+    subscription_apply(b, q, &fields, true);
     audit_subscription(b, q, is_paused ? EVENT_PAUSE : EVENT_RESUME);
     task_runners_cancel(b, leader_queue_of(q));
     task_runners_cancel(b, leader_queue_of(task_source(b->state, q, TASK_REDRIVE)));

@@ -1,9 +1,9 @@
-/* Topics and subscriptions: what operators decide about them. Replays and redrives are
- * runs (broker/task.h); settings, logins and deletion are those of any queue
+/* Creates and changes topics and subscriptions. Replays and redrives are tasks
+ * (broker/task.h). Settings, credentials and deletion work as for any queue
  * (broker/broker.h).
  *
- * All are for a broker that leads, and give 0 or a failure (rpc/error.h), after
- * which nothing has changed. What they did rests on broker_barrier(). */
+ * The broker functions here are for the leader only. They return 0, or an error code
+ * (rpc/error.h) without changing anything. A reply must wait for broker_barrier(). */
 #ifndef HF_BROKER_TOPICS_H
 #define HF_BROKER_TOPICS_H
 
@@ -11,30 +11,34 @@
 #include "queue/subscription.h"
 #include "queue/topic.h"
 
-/* FAILURE_NAME, FAILURE_NAME_TAKEN, FAILURE_QUEUES, FAILURE_NO_DISK_SPACE. */
+/* Creates a topic. Fails with FAILURE_NAME, FAILURE_NAME_TAKEN, FAILURE_QUEUES or
+ * FAILURE_NO_DISK_SPACE. */
 unsigned broker_create_topic(struct broker *b, const struct queue_spec *spec) MUST_USE;
 
 struct subscription_spec {
-    struct queue_spec queue; /* its dead-letter-queue does not count */
+    struct queue_spec queue; /* Its dead-letter-queue setting is ignored. */
     struct slice topic;
     struct filter filter;
-    /* It begins with what was accepted from that time on; 0: with the next message. */
+    /* The subscription starts with the messages accepted from this time on, or with the
+     * next message if this is 0. */
     uint64_t from_ms;
 };
 
-/* Changes the settings of a new queue to those of a new subscription. */
+/* Overwrites queue defaults with the defaults for a subscription. */
 void subscription_defaults(uint64_t *settings);
-/* Makes NAME and NAME.dlq, which has the administrator's login of NAME and no other. The
- * failures of a topic, FAILURE_NO_TOPIC, FAILURE_TOPIC_FILTER, FAILURE_SUBSCRIPTIONS,
- * FAILURE_RANGE. */
+/* Creates the subscription NAME and the queue NAME.dlq, which gets only NAME's admin
+ * credentials. Fails with the errors of broker_create_topic(), or with
+ * FAILURE_NO_TOPIC, FAILURE_TOPIC_FILTER, FAILURE_SUBSCRIPTIONS or FAILURE_RANGE. */
 unsigned broker_create_subscription(struct broker *b,
                                     const struct subscription_spec *spec) MUST_USE;
-/* For all that it is given from now on. FAILURE_NO_SUBSCRIPTION, FAILURE_TOPIC_FILTER. */
+/* Sets the filter for all messages that enter the subscription from now on. Fails with
+ * FAILURE_NO_SUBSCRIPTION or FAILURE_TOPIC_FILTER. */
 unsigned broker_set_filter(struct broker *b,
                            const struct queue *q,
                            const struct filter *filter) MUST_USE;
-/* A paused subscription gets no messages, and its runs are cancelled; what it has can
- * still be consumed. Resumed, it catches up. FAILURE_NO_SUBSCRIPTION. */
+/* Pauses or resumes a subscription. Pausing stops new messages and cancels its tasks,
+ * but existing messages can still be consumed. A resumed subscription catches up from
+ * the archive. Fails with FAILURE_NO_SUBSCRIPTION. */
 unsigned
 broker_set_paused(struct broker *b, const struct queue *q, bool is_paused) MUST_USE;
 

@@ -1,9 +1,9 @@
-/* Passing on: what a leader that hands over does with its messages of durability 0.
+/* Forwards durability-0 messages to the next leader during a leadership transfer.
  *
- * They are in no record but these, and these are written only when leadership moves on
- * purpose: a death of the leader still loses them (holdfast-protocol(7)). The next
- * leader has them as they are, with their ids, and who holds them; one that was given
- * back waits again where it first was, for its return has no record. */
+ * These messages are written to the log only in a planned transfer, so a leader crash
+ * still loses them (holdfast-protocol(7)). The next leader gets them with their ids and
+ * consumers. A requeued message returns to its original position, because its requeue
+ * has no record. */
 #include "base/limits.h"
 #include "broker/internal.h"
 #include "queue/leased.h"
@@ -11,16 +11,17 @@
 
 #include <assert.h>
 
-struct passing {
+struct forwarding {
     struct broker *b;
-    uint64_t room_bytes;
+    uint64_t remaining_bytes;
     uint64_t dropped;
 };
 
-/* One that is not leased now is passed on as leased until now: so the next leader knows
- * the number from which its leases go on, and gives it to the next one. */
+/* Forwards the lease of a message. An ended lease is forwarded as one that expires
+ * now, so that the next leader continues its lease numbers and delivers the message
+ * again. */
 static void
-pass_lease(struct broker *b, const struct message *m)
+forward_lease(struct broker *b, const struct message *m)
 {
     struct record record;
     record.type = RECORD_LEASE;
@@ -32,17 +33,17 @@ pass_lease(struct broker *b, const struct message *m)
 }
 
 static void
-pass_message(struct passing *p, struct leader_queue *lq, const struct message *m)
+forward_message(struct forwarding *p, struct leader_queue *lq, const struct message *m)
 {
     uint64_t cost = message_cost_bytes(m);
     if (m->fields.durability > 0)
         return;
-    if (cost > p->room_bytes) {
-        p->room_bytes = 0; /* nothing newer goes instead */
+    if (cost > p->remaining_bytes) {
+        p->remaining_bytes = 0; /* Do not forward later messages in its place. */
         p->dropped++;
         return;
     }
-    p->room_bytes -= cost;
+    p->remaining_bytes -= cost;
     batch_begin(p->b, false);
     struct record record;
     record.type = RECORD_PUBLISH;
@@ -50,45 +51,47 @@ pass_message(struct passing *p, struct leader_queue *lq, const struct message *m
     record.publish = message_publish(m);
     batch_add(p->b, lq, &record);
     if (m->delivery.lease > 0) {
-        pass_lease(p->b, m);
+        forward_lease(p->b, m);
     } else if (m->state == MESSAGE_UNACKED) {
         struct record_message fields = {.id = m->id, .session = m->consumer->number};
         batch_add_message(p->b, lq, RECORD_ASSIGN, &fields);
     }
 }
 
-/* What is held comes in the order of each session's list, so that a replay does too. */
+/* Unacked messages are forwarded in the order of each session's list, so that
+ * redelivery after a resume keeps that order. */
 static void
-pass_queue(struct passing *p, struct queue *q)
+forward_queue(struct forwarding *p, struct queue *q)
 {
     struct leader_queue *lq = leader_queue_of(q);
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
          n = tree_next(n)) {
         const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
         LIST_FOREACH (node, &x->unacked)
-            pass_message(p, lq, CONTAINER_OF(node, struct message, in_unacked));
+            forward_message(p, lq, CONTAINER_OF(node, struct message, in_unacked));
     }
     for (const struct message *m = leased_first(q); m != NULL; m = leased_next(m))
-        pass_message(p, lq, m);
+        forward_message(p, lq, m);
     for (const struct message *m = waiting_first(q); m != NULL; m = waiting_next(m))
-        pass_message(p, lq, m);
+        forward_message(p, lq, m);
 }
 
 uint64_t
 broker_begin_transfer(struct broker *b)
 {
-    struct passing passing = {.b = b, .room_bytes = LIMIT_TRANSFER_BYTES};
+    struct forwarding forwarding = {.b = b, .remaining_bytes = LIMIT_TRANSFER_BYTES};
     assert(b->is_leading);
     reply_log_write_buffered(b);
     LIST_FOREACH (node, &b->state->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->counts.messages > q->counts.durable)
-            pass_queue(&passing, q);
+            forward_queue(&forwarding, q);
     }
-    return passing.dropped;
+    return forwarding.dropped;
 }
 
-/* Not a barrier: the record must come after what is passed on, in one batch too. */
+/* batch_barrier() is not sufficient. The NOOP must follow the forwarded messages even
+ * if they are in the same batch. */
 void
 broker_abort_transfer(struct broker *b)
 {

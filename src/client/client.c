@@ -1,4 +1,4 @@
-/* Client: options, their defaults, and the logins. */
+/* Creates a client from its options, applies the defaults and loads the credentials. */
 #include "client/client.h"
 
 #include "base/mem.h"
@@ -88,11 +88,10 @@ read_logins(struct holdfast *c, const char *path, struct holdfast_error *error)
     bool has_publisher = login_of_role(json, "publisher", &c->publisher_login);
     bool has_subscriber = login_of_role(json, "subscriber", &c->subscriber_login);
     if (code == 0 && !has_publisher && !has_subscriber)
-        code =
-            client_fail(error, HOLDFAST_INVALID,
-                        "%s: there is no login of a publisher or a subscriber in it: "
-                        "what 'holdfastctl queue create' printed is wanted",
-                        path);
+        code = client_fail(error, HOLDFAST_INVALID,
+                           "%s: the file contains no publisher or subscriber login: "
+                           "use the output of 'holdfastctl queue create'",
+                           path);
     bytes_fini(&text);
     return code;
 }
@@ -104,7 +103,7 @@ check_options(const struct holdfast_options *o, struct holdfast_error *error)
     const char *fault =
         connect_check_urls(o->urls != NULL ? o->urls : "", reason, sizeof reason);
     if (o->urls != NULL && dial_is_https(o->urls))
-        fault = "an https URL is an admin port: wss://HOST[:PORT]/ is wanted";
+        fault = "an https URL refers to an admin port: use wss://HOST[:PORT]/";
     if (fault != NULL)
         return client_fail(error, HOLDFAST_INVALID, "%s", fault);
     if (o->ca != NULL && eaccess(o->ca, R_OK) != 0)
@@ -113,7 +112,7 @@ check_options(const struct holdfast_options *o, struct holdfast_error *error)
         o->subscriber.username == NULL)
         return client_fail(
             error, HOLDFAST_INVALID,
-            "one of the options login, publisher and subscriber is needed");
+            "no credentials: set the option login, publisher or subscriber");
     return 0;
 }
 
@@ -131,14 +130,15 @@ client_create(const struct holdfast_options *options,
     (void)pthread_mutex_init(&c->lock, NULL);
     c->stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (c->stop_fd < 0 || getentropy(&c->next_address, sizeof c->next_address) != 0)
-        code = client_fail(error, HOLDFAST_SYSTEM, "cannot make a client: %s",
+        code = client_fail(error, HOLDFAST_SYSTEM, "cannot create a client: %s",
                            strerror(errno));
     if (code == 0 && options->login != NULL)
         code = read_logins(c, options->login, error);
     if (code == 0 && (!copy_login(&options->publisher, &c->publisher_login) ||
                       !copy_login(&options->subscriber, &c->subscriber_login)))
-        code = client_fail(error, HOLDFAST_INVALID,
-                           "a username and a password have up to 128 bytes of UTF-8");
+        code = client_fail(
+            error, HOLDFAST_INVALID,
+            "the username and password must each be at most 128 bytes of UTF-8");
     if (code == 0)
         *ret_client = c;
     else

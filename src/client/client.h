@@ -1,9 +1,9 @@
-/* Client: what the parts of libholdfast share. holdfast.c makes it, publisher.c and
- * consumer.c do the work, each over a link (connection.h) that has a thread of its own.
+/* The internal state of a libholdfast client. holdfast.c creates the client.
+ * publisher.c and consumer.c each use a connection (connection.h) with its own thread.
  *
- * There is one lock, the client's. It guards all that changes in the client, its links,
- * its publisher and its consumers. Nobody holds it while waiting, while using a socket,
- * or in a callback of the application. */
+ * One lock protects all mutable state of the client, its connections, its publisher and
+ * its consumers. The lock is released while waiting, during socket I/O and during
+ * application callbacks. */
 #ifndef HF_CLIENT_CLIENT_H
 #define HF_CLIENT_CLIENT_H
 
@@ -19,33 +19,48 @@ struct publisher;
 struct wsclient;
 
 struct holdfast {
-    struct holdfast_options options; /* with defaults; urls, ca and host are copies */
-    struct client_login publisher_login; /* an empty name: there is none */
+    /* The options with defaults applied. urls, ca and host are owned copies. */
+    struct holdfast_options options;
+    /* The username is empty if the role has no credentials. */
+    struct client_login publisher_login;
     struct client_login subscriber_login;
-    bool has_flags; /* as in struct connect_options */
+    bool has_flags; /* See struct connect_options. */
 
-    _Atomic uint64_t close_by_ms; /* CLIENT_NEVER until holdfast_stop() */
-    int stop_fd;                  /* readable from then on */
+    /* The deadline for closing. CLIENT_NEVER until holdfast_stop(). */
+    _Atomic uint64_t close_by_ms;
+    int stop_fd; /* An eventfd that becomes readable at holdfast_stop(). */
 
     pthread_mutex_t lock;
-    struct publisher *publisher; /* NULL until it is needed */
-    bool has_left_undone;        /* close_by_ms came too soon for something */
-    size_t next_address;         /* the address with which a new link begins */
-    struct wsclient *adopted;    /* an open connection for the first link; or NULL */
-    enum status last_status;     /* of the last failure, as connect_any() has them */
+    struct publisher *publisher; /* NULL until the first use. */
+    bool has_left_undone;        /* True if work was still pending at close_by_ms. */
+    /* The index of the address that a new connection tries first. */
+    size_t next_address;
+    /* An open WebSocket for the first connection to use, or NULL. */
+    struct wsclient *adopted;
+    /* The status of the last failure, as defined by connect_any(). */
+    enum status last_status;
     struct holdfast_error last_failure;
 };
 
-/* Fills error, unless it is NULL, and returns code. */
+/* Stores code and the formatted reason in error, unless error is NULL. Returns code. */
 int client_fail(struct holdfast_error *error, int code, const char *format, ...)
     PRINTF_LIKE(3, 4);
-/* Checks and copies the options; connects to nothing. */
+/* Validates and copies the options and creates a client without connecting. Returns 0,
+ * HOLDFAST_INVALID or HOLDFAST_SYSTEM. */
 int client_create(const struct holdfast_options *options,
                   struct holdfast **ret_client,
                   struct holdfast_error *error);
+
+/* Wipes the credentials and frees the client. Its threads must have ended. */
 void client_destroy(struct holdfast *client);
+
+/* Acquires the client's lock. */
 void client_lock(struct holdfast *client);
+
+/* Releases the client's lock. */
 void client_unlock(struct holdfast *client);
+
+/* Returns true after holdfast_stop(). Does not require the lock. */
 bool client_is_stopping(const struct holdfast *client);
 
 #endif

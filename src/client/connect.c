@@ -1,4 +1,4 @@
-/* Connect: all attempts are in one poll(); the first that is open ends the others. */
+/* Runs all connection attempts in one poll() loop until the first succeeds. */
 #include "client/connect.h"
 
 #include "base/mem.h"
@@ -13,26 +13,28 @@
 #include <stdio.h>
 #include <string.h>
 
-#define TRIES_MAX    32
-#define NEXT_MS      250  /* until the next one begins */
-#define SILENT_MS    4000 /* then a node is left (holdfast-protocol(7), "Silence") */
-#define AGAIN_MS     100  /* until one begins again; doubled each time */
-#define AGAIN_MAX_MS 1000
-#define LOOK_MS      100 /* whether it is cancelled */
-#define NEVER        UINT64_MAX
+#define TRIES_MAX      32
+#define NEXT_MS        250 /* The interval between the starts of attempts. */
+/* The timeout for a node that sends nothing (holdfast-protocol(7), "Silence"). */
+#define SILENT_MS      4000
+#define AGAIN_MS       100 /* The first retry delay, which doubles each time. */
+#define AGAIN_MAX_MS   1000
+#define CANCEL_POLL_MS 100 /* The interval for checking cancellation. */
+#define NEVER          UINT64_MAX
 
-/* One address. It is either open, or due at some time, or over (due NEVER). */
+/* The attempt for one address. It is in progress (handshake is set), scheduled
+ * (due_ms), or finished (due_ms is NEVER). */
 struct attempt {
     struct dial_address url;
     struct sockaddr_storage address;
     socklen_t address_size;
-    size_t number;               /* in the order of the URLs */
-    struct handshake *handshake; /* NULL: not now */
+    size_t number;               /* The index in the order of the URLs. */
+    struct handshake *handshake; /* NULL unless the attempt is in progress. */
     uint64_t begun_ms;
     uint64_t due_ms;
     uint64_t pause_ms;
-    enum handshake_stage stage; /* how far it got */
-    enum status status;         /* of the last failure */
+    enum handshake_stage stage; /* The stage that the attempt reached. */
+    enum status status;         /* The status of the last failure. */
     struct bytes reason;
 };
 
@@ -41,7 +43,7 @@ struct race {
     SSL_CTX *tls;
     struct attempt attempts[TRIES_MAX];
     size_t count;
-    size_t next; /* those from here on have not begun */
+    size_t next; /* The index of the first attempt that has not started. */
     uint64_t next_ms;
     struct attempt *winner;
 };
@@ -53,21 +55,22 @@ connect_check_urls(const char *urls, char *ret_reason, size_t size)
     struct slice url;
     size_t count = 0;
     bool is_https = dial_is_https(urls);
-    while (dial_next_url(&urls, &url)) { /* bound: the text */
+    while (dial_next_url(&urls, &url)) { /* Bounded by the length of urls. */
         const char *fault = dial_parse(url, &address);
         count++;
         if (fault == NULL && address.is_https != is_https)
-            fault = "wss:// and https:// do not go together";
-        if (memchr(url.data, '@', url.size) != NULL) /* it may hold a secret */
+            fault = "wss:// and https:// URLs cannot be mixed";
+        /* Do not print a URL that may contain a password. */
+        if (memchr(url.data, '@', url.size) != NULL)
             url = slice_from_text("the URL");
         if (fault == NULL)
             continue;
-        (void)snprintf(ret_reason, size, "%.*s: %s: %s://HOST[:PORT]/ is wanted",
+        (void)snprintf(ret_reason, size, "%.*s: %s: expected %s://HOST[:PORT]/",
                        (int)url.size, (const char *)url.data, fault,
                        is_https ? "https" : "wss");
         return ret_reason;
     }
-    return count > 0 ? NULL : "the URL is empty: wss://HOST[:PORT]/ is wanted";
+    return count > 0 ? NULL : "the URL is empty: expected wss://HOST[:PORT]/";
 }
 
 static struct attempt *
@@ -79,7 +82,8 @@ add_attempt(struct race *r, const struct dial_address *url)
     return a;
 }
 
-/* All addresses of a name. One that is not known is an attempt that is over. */
+/* Adds an attempt for each address of the URL's host. An unknown host becomes one
+ * failed attempt. */
 static void
 resolve(struct race *r, const struct dial_address *url)
 {
@@ -103,39 +107,39 @@ resolve(struct race *r, const struct dial_address *url)
         freeaddrinfo(list);
 }
 
-/* It failed. What may pass by itself, because the cluster is about to have a leader, is
- * tried again. */
+/* Records a failure. Schedules a retry if the failure may be caused by an election in
+ * progress. */
 static void
 end_attempt(struct race *r, struct attempt *a, enum status status, uint64_t now)
 {
-    bool is_passing =
+    bool is_transient =
         status == ST_NOTLEADER || (status == ST_CLOSED && a->stage != HANDSHAKE_DIAL);
     handshake_free(a->handshake);
     a->handshake = NULL;
     a->status = status;
-    a->due_ms = is_passing && !r->options->is_one_try ? now + a->pause_ms : NEVER;
+    a->due_ms = is_transient && !r->options->is_one_try ? now + a->pause_ms : NEVER;
     a->pause_ms = 2 * a->pause_ms < AGAIN_MAX_MS ? 2 * a->pause_ms : AGAIN_MAX_MS;
-    r->next_ms = now; /* no reason to wait with the next one */
-    if (is_passing && r->options->is_one_try)
+    r->next_ms = now; /* Start the next attempt immediately. */
+    if (is_transient && r->options->is_one_try)
         r->count = r->next;
 }
 
-/* It has not answered, and is given up. */
+/* Ends an attempt that has timed out. */
 static void
 end_silent(struct race *r, struct attempt *a, uint64_t now)
 {
     unsigned long long secs = (now - a->begun_ms + 500) / 1000;
-    bool is_dumb = !a->url.is_https && a->stage == HANDSHAKE_TLS &&
-                   !handshake_has_received(a->handshake);
+    bool is_unresponsive = !a->url.is_https && a->stage == HANDSHAKE_TLS &&
+                           !handshake_has_received(a->handshake);
     bytes_clear(&a->reason);
-    if (is_dumb)
+    if (is_unresponsive)
         bytes_printf(&a->reason,
-                     "the node took the connection and said nothing for %llu s: the "
-                     "cluster has no leader now, or the node stands still",
+                     "the node accepted the connection but sent nothing for %llu s: "
+                     "the cluster has no leader, or the node is unresponsive",
                      secs);
     else
-        bytes_printf(&a->reason, "no answer in %llu s", secs);
-    end_attempt(r, a, is_dumb ? ST_NOTLEADER : ST_TIMEOUT, now);
+        bytes_printf(&a->reason, "timed out after %llu s", secs);
+    end_attempt(r, a, is_unresponsive ? ST_NOTLEADER : ST_TIMEOUT, now);
 }
 
 static void
@@ -174,17 +178,18 @@ begin_attempt(struct race *r, struct attempt *a, uint64_t now)
     a->begun_ms = now;
     a->due_ms = NEVER;
     if (handshake_fd(a->handshake) < 0)
-        step_attempt(r, a, now); /* says why */
+        step_attempt(r, a, now); /* Records the error. */
 }
 
-/* Begins the next of those that had no turn yet; returns when the one after it is due.
- */
+/* Starts the next new attempt if it is due. Returns the start time of the following
+ * attempt, or NEVER. */
 static uint64_t
 begin_next(struct race *r, uint64_t now)
 {
-    while (r->next < r->count && now >= r->next_ms) { /* bound: the attempts */
+    /* Bounded by the number of attempts. */
+    while (r->next < r->count && now >= r->next_ms) {
         struct attempt *a = &r->attempts[r->next++];
-        if (a->due_ms == NEVER) /* a name that is not known */
+        if (a->due_ms == NEVER) /* The host name could not be resolved. */
             continue;
         r->next_ms = now + NEXT_MS;
         begin_attempt(r, a, now);
@@ -192,29 +197,29 @@ begin_next(struct race *r, uint64_t now)
     return r->next < r->count ? r->next_ms : NEVER;
 }
 
-/* Begins what is due, and gives up what is dumb. Returns when to look again; NEVER:
- * nothing is open and nothing will be. */
+/* Starts the attempts that are due and ends the unresponsive ones. Returns the time of
+ * the next check, or NEVER if all attempts have finished. */
 static uint64_t
-look_at_all(struct race *r, uint64_t now)
+check_attempts(struct race *r, uint64_t now)
 {
     uint64_t wake_ms = begin_next(r, now);
     for (size_t i = 0; i < r->next; i++) {
         struct attempt *a = &r->attempts[i];
-        bool is_dumb = a->handshake != NULL && a->stage == HANDSHAKE_TLS &&
-                       !handshake_has_received(a->handshake);
-        if (is_dumb && now >= a->begun_ms + SILENT_MS)
+        bool is_unresponsive = a->handshake != NULL && a->stage == HANDSHAKE_TLS &&
+                               !handshake_has_received(a->handshake);
+        if (is_unresponsive && now >= a->begun_ms + SILENT_MS)
             end_silent(r, a, now);
         if (a->handshake == NULL && now >= a->due_ms)
             begin_attempt(r, a, now);
         uint64_t next_ms = a->handshake != NULL ? now + SILENT_MS : a->due_ms;
-        if (is_dumb && a->handshake != NULL)
+        if (is_unresponsive && a->handshake != NULL)
             next_ms = a->begun_ms + SILENT_MS;
         wake_ms = next_ms < wake_ms ? next_ms : wake_ms;
     }
     return wake_ms;
 }
 
-/* Steps those whose sockets are ready. */
+/* Polls the sockets and advances the attempts that are ready. */
 static void
 wait_for_some(struct race *r, uint64_t now, uint64_t wake_ms)
 {
@@ -230,7 +235,7 @@ wait_for_some(struct race *r, uint64_t now, uint64_t wake_ms)
         of[count++] = &r->attempts[i];
     }
     uint64_t wait_ms = wake_ms > now ? wake_ms - now : 0;
-    if (poll(fds, count, wait_ms < LOOK_MS ? (int)wait_ms : LOOK_MS) <= 0)
+    if (poll(fds, count, wait_ms < CANCEL_POLL_MS ? (int)wait_ms : CANCEL_POLL_MS) <= 0)
         return;
     for (nfds_t i = 0; i < count && r->winner == NULL; i++)
         if (fds[i].revents != 0)
@@ -251,7 +256,8 @@ is_same_url(const struct attempt *a, const struct attempt *b)
            strcmp(a->url.port, b->url.port) == 0;
 }
 
-/* "host:port", and which address of it when others of its name failed otherwise. */
+/* Appends "host:port". Adds the IP address if other addresses of that host failed for a
+ * different reason. */
 static void
 put_name(const struct race *r, const struct attempt *a, struct bytes *out)
 {
@@ -268,7 +274,7 @@ put_name(const struct race *r, const struct attempt *a, struct bytes *out)
         bytes_printf(out, " (%s)", numeric);
 }
 
-/* Each cause once, after those that it is of. */
+/* Appends each distinct cause once, preceded by the hosts that it applies to. */
 static void
 explain(const struct race *r, struct bytes *out)
 {
@@ -306,18 +312,18 @@ run_race(struct race *r, uint64_t deadline_ms)
     enum handshake_stage furthest = HANDSHAKE_DIAL;
     enum status status = ST_CLOSED;
     uint64_t now = now_monotonic_ms();
-    uint64_t wake_ms = look_at_all(r, now);
+    uint64_t wake_ms = check_attempts(r, now);
     while (r->winner == NULL && wake_ms != NEVER && now < deadline_ms &&
            !is_cancelled(r->options)) {
         wait_for_some(r, now, wake_ms < deadline_ms ? wake_ms : deadline_ms);
         now = now_monotonic_ms();
-        /* A try that begins too late would hide why the one before has failed. */
+        /* A retry at the deadline would overwrite the cause of the previous failure. */
         if (r->winner == NULL && now < deadline_ms)
-            wake_ms = look_at_all(r, now);
+            wake_ms = check_attempts(r, now);
     }
     if (r->winner != NULL)
         return ST_OK;
-    r->count = r->next; /* of the others there is nothing to tell */
+    r->count = r->next; /* Ignore the attempts that never started. */
     for (size_t i = 0; i < r->count; i++) {
         struct attempt *a = &r->attempts[i];
         if (a->handshake != NULL)
@@ -330,7 +336,7 @@ run_race(struct race *r, uint64_t deadline_ms)
     return status;
 }
 
-/* Puts the address of that number first; the others keep their order after it. */
+/* Rotates the attempts so that the address with index next_address is first. */
 static void
 rotate(struct race *r, size_t next_address)
 {
@@ -351,11 +357,11 @@ find_winner(struct race *r, struct bytes *reason)
     struct slice url;
     r->tls = client_tls_new(options->ca);
     if (r->tls == NULL) {
-        bytes_printf(reason, "%s: there is no certificate in it, in PEM",
-                     options->ca != NULL ? options->ca : "the system's store");
+        bytes_printf(reason, "%s: cannot load a PEM certificate",
+                     options->ca != NULL ? options->ca : "the system trust store");
         return ST_CORRUPT;
     }
-    while (dial_next_url(&at, &url)) /* bound: the text */
+    while (dial_next_url(&at, &url)) /* Bounded by the length of urls. */
         if (dial_parse(url, &address) == NULL)
             resolve(r, &address);
     if (options->next_address != NULL)
@@ -372,7 +378,7 @@ find_winner(struct race *r, struct bytes *reason)
 static void
 race_fini(struct race *r)
 {
-    for (size_t i = 0; i < TRIES_MAX; i++) { /* count may have been cut */
+    for (size_t i = 0; i < TRIES_MAX; i++) { /* r->count may have been reduced. */
         handshake_free(r->attempts[i].handshake);
         bytes_fini(&r->attempts[i].reason);
     }

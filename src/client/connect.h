@@ -1,8 +1,8 @@
-/* Connect: to whichever node answers first, of all addresses of all URLs.
+/* Connects to the first node that responds, among all addresses of all URLs.
  *
- * They are tried in turn, each a short while after the one before, so that a node that
- * is silent costs a moment and not the time-out (RFC 8305 does so with the addresses of
- * one name). The first open WebSocket wins; the others are closed. */
+ * The attempts start one after another at short intervals, as in RFC 8305. An
+ * unresponsive node therefore causes only a short delay instead of a full timeout. The
+ * first attempt that succeeds is used, and the others are closed. */
 #ifndef HF_CLIENT_CONNECT_H
 #define HF_CLIENT_CONNECT_H
 
@@ -13,35 +13,42 @@ struct ssl_st;
 struct wsclient;
 
 struct connect_options {
-    const char *urls; /* as in dial.h, with commas or spaces between */
-    const char *ca;   /* PEM file; NULL: the system's */
-    const char *host; /* of the queue; NULL: that of each URL */
+    const char *urls; /* URLs as in dial.h, separated by commas or spaces. */
+    const char *ca;   /* A PEM file of trusted CAs, or NULL for the system store. */
+    const char *host; /* The queue's host name, or NULL to use the host of each URL. */
     uint64_t timeout_ms;
-    /* The number of the address to begin with, which becomes that of the one that
-     * answered, or else was tried last. One more is the next address.
-     * NULL: the first. */
+    /* On input, the index of the address to try first. On output, the index of the
+     * address that succeeded or was tried last. If NULL, the first address is tried
+     * first. */
     size_t *next_address;
-    /* The caller makes its own pauses: once a node has taken a connection and ended it,
-     * no more are begun. */
+    /* True if the caller handles retries itself. No further attempt starts after a node
+     * has accepted and then closed a connection. */
     bool is_one_try;
-    bool has_flags; /* advice names holdfastctl's options, not the library's */
-    /* Asked at least ten times a second; true ends it like the time. May be NULL. */
+    /* True if error messages should name holdfastctl flags instead of library
+     * options. */
+    bool has_flags;
+    /* Polled at least ten times per second. Returning true ends the attempts like a
+     * timeout. May be NULL. */
     bool (*is_cancelled_cb)(void *context);
     void *context;
 };
 
-/* NULL: all are URLs, and of one scheme; else one line: which is not, and why. */
+/* Checks that all URLs are valid and have the same scheme. Returns NULL if they do, or
+ * else a one-line error message, which may be stored in ret_reason. */
 const char *
 connect_check_urls(const char *urls, char *ret_reason, size_t size) MUST_USE;
-/* While the cluster has no leader it goes round until the time is over. Else it fails
- * as soon as all have; why gets a line for people with the cause of each. ST_NOTLEADER;
- * or of the one that got furthest: a status of handshake_step(), or
- * ST_TIMEOUT. ST_CORRUPT: there is no certificate in the file of ca. */
+/* Opens a WebSocket to any node. Retries until the timeout while the cluster has no
+ * leader, and otherwise fails as soon as all addresses have failed.
+ *
+ * On failure, appends the cause for each address to reason. Returns the status of the
+ * attempt that progressed furthest, which is ST_TIMEOUT or an error of
+ * handshake_step(). Returns ST_CORRUPT if the CA file contains no certificate. */
 enum status connect_any(const struct connect_options *options,
                         struct bytes *reason,
                         struct wsclient **ret_client) MUST_USE;
-/* The same for https URLs: TLS on a socket that does not block, and that SSL_free()
- * closes. ret_address: the URL that answered. */
+/* Connects like connect_any(), but to https URLs and without a WebSocket upgrade. The
+ * socket is non-blocking, and SSL_free() closes it. ret_address receives the URL that
+ * succeeded. */
 enum status connect_any_tls(const struct connect_options *options,
                             struct bytes *reason,
                             struct dial_address *ret_address,

@@ -1,7 +1,8 @@
-/* Link: the rules are those of holdfast-protocol(7), "Silence" and "Failover".
+/* Implements the reconnection rules of holdfast-protocol(7), "Silence" and "Failover".
  *
- * A login alone ends neither an outage nor the growth of the pauses: a node that lets
- * everybody in and serves nobody must not be stormed, and must be given up in time. */
+ * A successful login alone neither ends an outage nor resets the backoff. Otherwise, a
+ * node that accepts logins but serves no requests would be flooded with reconnections,
+ * and the outage timeout would never expire. */
 #include "client/connection.h"
 
 #include "base/now.h"
@@ -21,13 +22,16 @@
 
 #define PAUSE_FIRST_MS  100
 #define PAUSE_MAX_MS    3000
-#define PAUSE_RESUME_MS 500  /* while the server looks after the old connection */
-#define STEADY_MS       5000 /* a connection that lasts so long was a good one */
-#define HEARTBEATS      3    /* of silence, then it is dead */
-#define ATTEMPT_MS      6000 /* for all addresses, or BEATS heartbeats if that is more */
-#define TURN_FRAMES     256  /* read at once, before it is the turn of writing */
+/* The retry delay while the server probes the session's old connection. */
+#define PAUSE_RESUME_MS 500
+#define STEADY_MS       5000 /* A connection that lasts this long ends the outage. */
+/* The connection is dead after this many silent heartbeat intervals. */
+#define HEARTBEATS      3
+/* The timeout for trying all addresses, or HEARTBEATS intervals if that is longer. */
+#define ATTEMPT_MS      6000
+#define FRAMES_PER_READ 256 /* The frames to read before writing again. */
 
-/* holdfast.h stands alone, so it repeats these. */
+/* holdfast.h includes no internal headers, so it duplicates these codes. */
 static_assert((int)HOLDFAST_WRONG_LOGIN == FAILURE_LOGIN &&
                   (int)HOLDFAST_QUEUE_FULL == FAILURE_QUEUE_FULL &&
                   (int)HOLDFAST_QUEUE_MEMORY_FULL == FAILURE_QUEUE_MEMORY &&
@@ -35,7 +39,7 @@ static_assert((int)HOLDFAST_WRONG_LOGIN == FAILURE_LOGIN &&
                   (int)HOLDFAST_TOO_LARGE == FAILURE_BODY_SIZE,
               "the codes of rpc/error.h");
 
-/* --- For the roles --- */
+/* --- Functions for the roles --- */
 
 void
 connection_wake(struct connection *l)
@@ -87,9 +91,10 @@ int
 connection_read_refusal(const struct fields *reply, struct holdfast_error *error)
 {
     int code = (int)MIN(fields_number(reply, "code"), INT_MAX);
-    if (code == 0 || code == FAILURE_NOT_SYNCED) /* which says that it was done */
+    /* FAILURE_NOT_SYNCED means that the operation was performed. */
+    if (code == 0 || code == FAILURE_NOT_SYNCED)
         return 0;
-    (void)client_fail(error, code, "the queue refused");
+    (void)client_fail(error, code, "the queue rejected the request");
     (void)fields_copy(reply, "reason", error->reason, sizeof error->reason);
     return code;
 }
@@ -103,7 +108,8 @@ connection_is_retryable(int code)
 
 /* --- Time --- */
 
-/* Returns when it is due again. */
+/* Runs the role's timers and enforces the close deadline. Returns the time of the next
+ * call. */
 static uint64_t
 tick(struct connection *l)
 {
@@ -120,7 +126,8 @@ tick(struct connection *l)
     return MIN(due_ms, close_by_ms);
 }
 
-/* Until the socket has one of these events, it is woken or stopped, or the time comes. */
+/* Waits without the lock for the given socket events, a wakeup, holdfast_stop() or
+ * due_ms. */
 static void
 sleep_until(struct connection *l, short events, uint64_t due_ms)
 {
@@ -147,10 +154,11 @@ end_outage(struct connection *l)
     l->pause_ms = PAUSE_FIRST_MS;
 }
 
-/* --- One connection. A function that returns false has put the cause into l->why. --- */
+/* --- One socket. A function that returns false has stored the cause in l->reason.
+ * --- */
 
 static bool
-broke(struct connection *l, const char *reason)
+set_failure(struct connection *l, const char *reason)
 {
     (void)client_fail(&l->reason, HOLDFAST_CONNECTION, "%s", reason);
     return false;
@@ -185,20 +193,21 @@ handle_login(struct connection *l, const struct fields *reply)
 }
 
 static bool
-take_frame(struct connection *l, const struct fields *frame)
+handle_frame(struct connection *l, const struct fields *frame)
 {
     bool is_reply = fields_find(frame, "status", JSON_STRING) != NULL;
     if (is_reply ? l->pending == 0 : !l->is_logged_in)
-        return broke(l, "the server sent what nobody had asked for");
+        return set_failure(l, "the server sent an unexpected frame");
     l->pending -= is_reply;
     if (!l->is_logged_in)
         return handle_login(l, frame);
-    if (!l->role->take_cb(l, frame)) {
+    if (!l->role->handle_frame_cb(l, frame)) {
         if (connection_read_refusal(frame, &l->reason) == 0)
-            return broke(l, "what the server sent makes no sense");
+            return set_failure(l, "the server sent an invalid frame");
         return false;
     }
-    /* A request with a context is housekeeping, and proves as little as a login. */
+    /* A request with a context is housekeeping. Like a login, it does not prove that
+     * the node is serving. */
     if (is_reply && fields_find(frame, "context", JSON_STRING) == NULL)
         end_outage(l);
     l->reply_by_ms = now_monotonic_ms() + l->client->options.answer_timeout_ms;
@@ -208,7 +217,7 @@ take_frame(struct connection *l, const struct fields *frame)
 static bool
 receive(struct connection *l)
 {
-    for (int i = 0; i < TURN_FRAMES; i++) {
+    for (int i = 0; i < FRAMES_PER_READ; i++) {
         struct slice text;
         struct fields frame;
         if (l->is_full || l->is_over)
@@ -220,17 +229,19 @@ receive(struct connection *l)
         if (st == ST_AGAIN)
             return true;
         if (st != ST_OK)
-            return broke(l, wsclient_close_text(wsclient_close_code(l->ws)));
+            return set_failure(l, wsclient_close_text(wsclient_close_code(l->ws)));
         if (!is_json)
-            return broke(l, "what the server sent cannot be read");
-        if (!take_frame(l, &frame))
+            return set_failure(l, "the server sent a frame that is not a JSON object");
+        if (!handle_frame(l, &frame))
             return false;
     }
-    connection_wake(l); /* more may be in buffers that poll() does not see */
+    connection_wake(l); /* More input may be in buffers that poll() does not report. */
     return true;
 }
 
-/* Beats are counted, not measured: a process that stood still asks before it judges. */
+/* Sends pings and enforces the heartbeat and reply timeouts. It counts heartbeats
+ * instead of measuring time, so a process that was suspended sends a ping before it
+ * gives up. */
 static bool
 check_keepalive(struct connection *l)
 {
@@ -240,11 +251,12 @@ check_keepalive(struct connection *l)
         l->heartbeat_at_ms = now + l->client->options.heartbeat_ms;
     } else if (now >= l->heartbeat_at_ms) {
         if (++l->silent_heartbeats == HEARTBEATS)
-            return broke(l, "the node does not answer pings");
+            return set_failure(l, "the node did not respond to pings");
         l->heartbeat_at_ms = now + l->client->options.heartbeat_ms;
         wsclient_ping(l->ws);
     }
-    return l->pending == 0 || now < l->reply_by_ms || broke(l, "no answer in time");
+    return l->pending == 0 || now < l->reply_by_ms ||
+           set_failure(l, "timed out waiting for a reply");
 }
 
 static enum status
@@ -256,15 +268,15 @@ flush(struct connection *l)
     return st;
 }
 
-/* Until the connection is lost, or the link is over. */
+/* Logs in and exchanges frames until the socket fails or is_over is set. */
 static void
-converse(struct connection *l)
+run_socket(struct connection *l)
 {
     uint64_t steady_at_ms = now_monotonic_ms() + STEADY_MS;
     l->pending = l->silent_heartbeats = 0;
     l->heartbeat_at_ms = now_monotonic_ms() + l->client->options.heartbeat_ms;
     send_login(l);
-    while (receive(l) && check_keepalive(l)) { /* the event loop */
+    while (receive(l) && check_keepalive(l)) { /* The event loop. */
         uint64_t due_ms = tick(l);
         enum status st = flush(l);
         if (l->is_over)
@@ -274,19 +286,19 @@ converse(struct connection *l)
             st = flush(l);
         }
         if (st == ST_CLOSED && !l->is_full)
-            continue; /* receive() finds out why */
+            continue; /* receive() determines the cause. */
         if (l->pending > 0)
             due_ms = MIN(due_ms, l->reply_by_ms);
         else if (now_monotonic_ms() >= steady_at_ms)
             end_outage(l);
         else
-            l->fail_at_ms = 0; /* nothing waits */
+            l->fail_at_ms = 0; /* No request is pending. */
         int events = (l->is_full ? 0 : POLLIN) | (st == ST_AGAIN ? POLLOUT : 0);
         sleep_until(l, (short)events, MIN(due_ms, l->heartbeat_at_ms));
     }
 }
 
-/* --- One connection after the other --- */
+/* --- Reconnection --- */
 
 static bool
 is_final(const struct connection *l)
@@ -294,14 +306,15 @@ is_final(const struct connection *l)
     int code = l->reason.code;
     if (l->is_adopted)
         return true;
-    /* What was good once is most likely being replaced. */
+    /* If the certificate was valid earlier, it is probably being replaced. */
     if (code == HOLDFAST_CERTIFICATE || code == HOLDFAST_INVALID)
         return l->role->name == NULL;
     return code != HOLDFAST_CONNECTION && code != HOLDFAST_TOO_LARGE &&
            code != FAILURE_SESSION && !connection_is_retryable(code);
 }
 
-/* After a failure: the next address, after half to all of a pause that doubles. */
+/* Handles a failure. Selects the next address and schedules a retry with exponential
+ * backoff and up to 50% jitter. */
 static void
 back_off(struct connection *l, enum status status)
 {
@@ -325,7 +338,7 @@ static void
 use_connection(struct connection *l)
 {
     if (l->role->name != NULL)
-        converse(l);
+        run_socket(l);
     else
         l->is_over = true;
     struct wsclient *ws = l->ws;
@@ -337,7 +350,8 @@ use_connection(struct connection *l)
     client_lock(l->client);
     if (l->is_over)
         return;
-    if (close_code == WSCLIENT_TOO_LONG) { /* the message's fault, not the node's */
+    /* The message caused the failure, and the node is healthy. */
+    if (close_code == WSCLIENT_TOO_LONG) {
         l->reason.code = HOLDFAST_TOO_LARGE;
         end_outage(l);
     }
@@ -393,7 +407,7 @@ try_connecting(struct connection *l)
     enum status st = connect_any(&options, &reason, &ws);
     client_lock(l->client);
     l->ws = ws;
-    /* An attempt that was cut short says less than the failure before it. */
+    /* A cancelled attempt does not overwrite the more informative earlier error. */
     if (st == ST_OK) {
         l->client->next_address = l->next_address;
     } else if (!is_cancelled(l) || l->reason.code == 0) {
@@ -404,7 +418,7 @@ try_connecting(struct connection *l)
     bytes_fini(&reason);
 }
 
-/* One step while there is no connection. */
+/* Performs one step while disconnected: reports a timeout, connects or waits. */
 static void
 step_outage(struct connection *l, uint64_t due_ms)
 {
@@ -432,7 +446,7 @@ run_cb(void *context)
 {
     struct connection *l = context;
     client_lock(l->client);
-    for (;;) { /* the event loop */
+    for (;;) { /* The event loop. */
         if (l->ws != NULL)
             use_connection(l);
         uint64_t due_ms = tick(l);
@@ -456,12 +470,13 @@ connection_start(struct connection *l, struct holdfast_error *error)
     sigset_t all;
     sigset_t before;
     if (l->role->name != NULL && l->login->username[0] == '\0')
-        return client_fail(error, HOLDFAST_INVALID, "there is no login for the role %s",
+        return client_fail(error, HOLDFAST_INVALID,
+                           "no credentials are configured for the role %s",
                            l->role->name);
     l->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     if (l->wake_fd < 0)
         return client_fail(error, HOLDFAST_SYSTEM, "eventfd: %s", strerror(errno));
-    /* The thread inherits the mask, and does nothing before it has the lock. */
+    /* The thread inherits the signal mask. It does nothing until it has the lock. */
     (void)sigfillset(&all);
     (void)pthread_sigmask(SIG_SETMASK, &all, &before);
     int rc = pthread_create(&l->thread, NULL, run_cb, l);

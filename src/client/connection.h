@@ -1,13 +1,17 @@
-/* Link: a logged-in connection that is made again whenever it is lost, on a thread of its
- * own. It knows addresses, pauses, pings and time limits. What is said over it is the
- * business of its role: the publisher, or a consumer.
+/* An authenticated connection that reconnects automatically and runs on its own
+ * thread. It handles addresses, backoff, pings and timeouts. Its role, which is the
+ * publisher or a consumer, handles the requests and replies.
  *
- *     idle ──needed──► connecting ──► logging in ──► logged in
- *       ▲                  │              │              │
- *       └───── a pause ────┴──────────────┴──── lost ────┘
+ *   idle ──needed──► connecting ──► logging in ──► logged in
+ *     ▲                  │              │              │
+ *     └───── backoff ────┴──────────────┴──── lost ────┘
  *
- * Only this thread uses the socket, and it has all signals blocked. So SIGPIPE never
- * reaches the application, and pings are answered however slow its handler is. */
+ * Only the connection's thread uses the socket, and it blocks all signals. SIGPIPE
+ * therefore never reaches the application, and a slow message handler does not delay
+ * pongs.
+ *
+ * Functions that take a connection require the client's lock, except
+ * connection_join(). */
 #ifndef HF_CLIENT_CONNECTION_H
 #define HF_CLIENT_CONNECTION_H
 
@@ -16,24 +20,27 @@
 
 struct connection;
 
-/* All are called on the link's thread, with the lock held. */
+/* The callbacks of a role. They run on the connection's thread with the lock held. */
 struct connection_role {
-    const char *name; /* in the login. NULL: no login, and only fail_cb is called:
-                       * the link ends when it has reached the queue */
-    /* Does what is due, connected or not. Returns when it wants to be called at the
-     * latest; it is also called after frames, connection_wake() and holdfast_stop(). */
+    /* The role name in the login request. If it is NULL, the connection does not log
+     * in, calls only fail_cb, and ends when it has reached the queue. */
+    const char *name;
+    /* Performs scheduled work, even while disconnected. Returns the latest time for the
+     * next call. Also called after incoming frames, connection_wake() and
+     * holdfast_stop(). */
     uint64_t (*tick_cb)(struct connection *l, uint64_t now_ms);
-    /* More members of the login; may be NULL. */
+    /* Adds members to the login request. May be NULL. */
     void (*put_login_cb)(struct connection *l, struct json_writer *w);
-    /* The answer to it, good or bad; may be NULL. */
+    /* Handles the login reply, whether it is a success or an error. May be NULL. */
     void (*handle_login_cb)(struct connection *l, const struct fields *reply);
-    /* Logged in, and the socket has taken all so far: the time for connection_request(). */
+    /* Called when the connection is logged in and all output is written. The role can
+     * then call connection_request(). */
     void (*feed_cb)(struct connection *l);
-    /* A frame after the login. False: it is of no use to go on with this connection. */
-    bool (*take_cb)(struct connection *l, const struct fields *frame);
-    /* The connection is gone, and with it all answers that it owed. */
+    /* Handles a frame after the login. Returns false if the socket must be closed. */
+    bool (*handle_frame_cb)(struct connection *l, const struct fields *frame);
+    /* Called when the socket has closed. Pending requests will receive no replies. */
     void (*lost_cb)(struct connection *l, uint16_t close_code);
-    /* Trying again is of no use, or there is no time left for it. */
+    /* Called after a permanent error or a timeout. */
     void (*fail_cb)(struct connection *l, const struct holdfast_error *reason);
 };
 
@@ -42,52 +49,60 @@ struct connection {
     const struct connection_role *role;
     const struct client_login *login;
 
-    /* Set by the role. */
-    bool is_needed; /* else a connection that is lost is not made again */
-    bool is_full;   /* nothing is read for now */
-    bool is_over;   /* the thread ends */
+    /* The role sets the following fields. */
+    bool is_needed; /* If false, the thread does not reconnect. */
+    bool is_full;   /* If true, reading is paused. */
+    bool is_over;   /* If true, the thread ends. */
 
-    /* For the role to read. */
-    struct wsclient *ws; /* NULL: not connected */
+    /* The role may read the following fields. */
+    struct wsclient *ws; /* NULL while disconnected. */
     bool is_logged_in;
     pthread_t thread;
-    pthread_cond_t changed; /* what the application's threads wait for */
+    pthread_cond_t changed; /* Application threads wait on this condition. */
 
-    /* The link's own. */
+    /* The following fields are private. */
     int wake_fd;
     bool is_woken;
     bool has_seen_stop;
-    bool is_adopted;     /* it began with client->adopted, and is not in yet */
-    size_t next_address; /* struct connect_options */
-    uint64_t pause_ms;   /* after the next failure, before jitter */
+    bool is_adopted;     /* True until the login on client->adopted succeeds. */
+    size_t next_address; /* See struct connect_options. */
+    uint64_t pause_ms;   /* The next backoff delay, before jitter. */
     uint64_t retry_at_ms;
-    uint64_t fail_at_ms;  /* 0: there is no outage */
-    size_t pending;       /* requests on this connection */
-    uint64_t reply_by_ms; /* if there are any */
+    /* The deadline of the current outage, or 0 if there is none. */
+    uint64_t fail_at_ms;
+    size_t pending;       /* The number of requests that wait for a reply. */
+    uint64_t reply_by_ms; /* The deadline for the next reply if pending > 0. */
     uint64_t heartbeat_at_ms;
     unsigned silent_heartbeats;
-    struct holdfast_error reason; /* of the last failure */
+    struct holdfast_error reason; /* The last failure. */
 };
 
-/* Starts the thread; client, role, login and is_needed are set. After a failure there
- * is nothing to join. */
+/* Starts the thread. The caller must set client, role, login and is_needed first.
+ * Returns 0, HOLDFAST_INVALID if the role has no credentials, or HOLDFAST_SYSTEM. Do
+ * not call connection_join() after a failure. */
 int connection_start(struct connection *l, struct holdfast_error *error);
-/* Waits until it is over, and frees what it has. The only one without the lock. */
+/* Waits for the thread to end and frees its resources. Call it without the lock. */
 void connection_join(struct connection *l);
-/* Has the thread call tick_cb and feed_cb soon. */
+/* Wakes the thread, which then calls tick_cb and feed_cb. */
 void connection_wake(struct connection *l);
-/* On a thread of the application: waits for connection_announce(). False at the deadline. */
+/* Waits on an application thread for connection_announce(). Returns false when the
+ * monotonic deadline_ms is reached. */
 bool connection_await(struct connection *l, uint64_t deadline_ms);
+
+/* Wakes all threads that wait in connection_await(). */
 void connection_announce(struct connection *l);
-/* Queues a request, which the server must answer. */
+/* Queues a request. The server must reply within answer_timeout_ms. */
 void connection_request(struct connection *l, struct slice request);
-/* Calls the listener, and lets go of the lock meanwhile. */
+/* Calls the application's listener, if there is one. Releases the lock during the
+ * call. */
 void connection_notify(struct connection *l,
                        enum holdfast_event event,
                        const struct holdfast_error *reason);
-/* The code of an answer; if that is not 0, error is filled. */
+/* Returns 0 if the reply reports success. Otherwise fills error and returns the error
+ * code. */
 int connection_read_refusal(const struct fields *reply, struct holdfast_error *error);
-/* The server's own trouble: nothing is wrong with the request. */
+/* Returns true if code reports a temporary server condition instead of a fault in the
+ * request. */
 bool connection_is_retryable(int code);
 
 #endif

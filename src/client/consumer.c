@@ -1,9 +1,10 @@
-/* Consumer: one call of holdfast_consume(). The caller's thread runs the handler; the
- * link's thread keeps the session (holdfast-protocol(7), "Sessions") and sends the
- * verdicts. unacked.h has the messages in between.
+/* Implements holdfast_consume(). The caller's thread runs the handler. The connection's
+ * thread maintains the session (holdfast-protocol(7), "Sessions") and sends the
+ * verdicts. The threads exchange messages through the set in unacked.h.
  *
- * To finish, it lowers its capacity to 1, so that nothing more comes, handles what it
- * has, and sends the logout right after the last verdict. */
+ * To finish, the consumer lowers its capacity to 1 to stop further deliveries. It
+ * handles the messages that it has received, and sends the logout immediately after the
+ * last verdict. */
 #include "base/now.h"
 #include "client/connection.h"
 #include "client/message.h"
@@ -13,7 +14,8 @@
 #include <stdio.h>
 #include <sys/param.h>
 
-#define RESUME_MS      5000 /* of refusals, then the session is given up */
+/* The session is abandoned if resuming is rejected for this long. */
+#define RESUME_MS      5000
 #define RETRY_MAX_SECS 300
 
 struct client_consumer {
@@ -21,20 +23,22 @@ struct client_consumer {
     struct holdfast_consume_options options;
     struct unacked_set unacked_set;
     uint64_t handled;
-    uint64_t settled; /* those of them that were not kept */
-    uint64_t busy_ms; /* when it last had something to do, or logged in */
+    uint64_t settled; /* The handled messages whose verdict was not HOLDFAST_KEEP. */
+    uint64_t busy_ms; /* The time of the last activity or login. */
     bool is_finishing;
-    bool takes_no_more; /* not even what has come already */
+    /* If true, even messages that have already arrived are not handled. */
+    bool is_handling_stopped;
     struct holdfast_error error;
 
-    /* Of the session. */
-    char session[HOLDFAST_ID_SIZE]; /* empty: none */
+    /* The state of the session. */
+    char session[HOLDFAST_ID_SIZE]; /* The session id, or empty. */
     bool has_received;
-    uint64_t refused_ms; /* since when resuming is; 0: it is not */
+    uint64_t refused_ms; /* The time of the first rejected resume, or 0. */
 
-    /* Of the connection. */
-    uint64_t capacity;   /* as the server was told; 0: tell it again */
-    bool is_catching_up; /* verdicts wait until what the session holds has come again */
+    /* The state of the current socket. */
+    uint64_t capacity; /* The capacity last sent to the server. 0 forces an update. */
+    /* If true, verdicts wait until the session's messages have been redelivered. */
+    bool is_catching_up;
     bool has_logged_out;
 };
 
@@ -72,17 +76,18 @@ begin_finishing(struct client_consumer *c)
     c->is_finishing = true;
 }
 
-/* What waits goes back to the queue with the logout. */
+/* Stops handling messages. The logout requeues the messages that were not handled. */
 static void
-take_no_more(struct client_consumer *c)
+stop_handling(struct client_consumer *c)
 {
-    c->is_finishing = c->takes_no_more = true;
+    c->is_finishing = c->is_handling_stopped = true;
     c->connection.is_full = false;
     unacked_set_forget_all(&c->unacked_set, UNACKED_WAITING);
 }
 
-/* Less as the end nears: a message that is taken and not handled goes back to the end
- * of the line. A session has room for one at least. */
+/* Returns the capacity to request, which is at least 1. It shrinks as max_messages
+ * approaches, because a message that is received but not handled moves to the back of
+ * the queue. */
 static uint64_t
 wanted_capacity(const struct client_consumer *c)
 {
@@ -109,7 +114,8 @@ put_login_cb(struct connection *l, struct json_writer *w)
     }
 }
 
-/* Requests that are no verdicts have a context, by which their answers are known. */
+/* Sends the desired capacity. Requests other than verdicts have a context, which
+ * identifies their replies. */
 static void
 send_capacity(struct client_consumer *c)
 {
@@ -123,17 +129,18 @@ send_capacity(struct client_consumer *c)
 static void
 send_logout(struct client_consumer *c)
 {
-    take_no_more(c);
+    stop_handling(c);
     c->has_logged_out = true;
     connection_request(&c->connection,
                        slice_from_text("{\"logout\":true,\"context\":\"logout\"}"));
 }
 
-/* The refusal passes if the server only took the old connection for open. It stays if
- * the session is over, or if an earlier resume was done and its answer, with the new
- * id, was lost. A session that never brought a message was most likely not saved. */
+/* Handles a rejected resume. The rejection is temporary if the server still considers
+ * the old connection open. It is permanent if the session has expired, or if the reply
+ * to an earlier resume was lost along with the new session id. A session that never
+ * received a message was probably not saved, so it is abandoned immediately. */
 static void
-take_refused_resume(struct client_consumer *c)
+handle_rejected_resume(struct client_consumer *c)
 {
     struct holdfast_error reason;
     uint64_t now = now_monotonic_ms();
@@ -146,9 +153,9 @@ take_refused_resume(struct client_consumer *c)
         return;
     c->has_received = false;
     unacked_set_forget_all(&c->unacked_set, UNACKED_WAITING);
-    (void)client_fail(
-        &reason, FAILURE_SESSION,
-        "the session cannot be resumed: what it held comes later, or to others");
+    (void)client_fail(&reason, FAILURE_SESSION,
+                      "the session cannot be resumed: its in-flight messages will be "
+                      "redelivered, possibly to other consumers");
     connection_notify(&c->connection, HOLDFAST_SESSION_LOST, &reason);
 }
 
@@ -158,7 +165,7 @@ handle_login_cb(struct connection *l, const struct fields *reply)
     struct client_consumer *c = consumer_of(l);
     uint64_t code = fields_number(reply, "code");
     if (code == FAILURE_SESSION)
-        take_refused_resume(c);
+        handle_rejected_resume(c);
     if (code != 0)
         return;
     (void)fields_copy(reply, "sessionid", c->session, sizeof c->session);
@@ -166,7 +173,7 @@ handle_login_cb(struct connection *l, const struct fields *reply)
     c->busy_ms = now_monotonic_ms();
     c->is_catching_up = c->unacked_set.count[UNACKED_SETTLED] > 0;
     if (c->is_catching_up)
-        send_capacity(c); /* its answer comes after the messages */
+        send_capacity(c); /* Its reply follows the redelivered messages. */
 }
 
 static void
@@ -187,8 +194,8 @@ fail_cb(struct connection *l, const struct holdfast_error *reason)
     } else if (!is_all_confirmed(c)) {
         l->client->has_left_undone = true;
         (void)client_fail(&c->error, HOLDFAST_TIMEOUT,
-                          "the time to close ran out: messages without a confirmed ack "
-                          "will come again");
+                          "the close timeout expired: messages without a confirmed ack "
+                          "will be redelivered");
     }
     if (l->is_logged_in && !c->has_logged_out && !is_copy(c))
         send_logout(c);
@@ -204,7 +211,7 @@ tick_cb(struct connection *l, uint64_t now_ms)
         idle_at_ms = c->busy_ms + c->options.idle_timeout_ms;
     if (client_is_stopping(l->client) || now_ms >= idle_at_ms)
         begin_finishing(c);
-    /* No connection is made for the logout alone. */
+    /* Do not reconnect only to log out. */
     if (c->is_finishing && is_all_confirmed(c) && (l->ws == NULL || is_copy(c)))
         l->is_over = true;
     return c->is_finishing ? CLIENT_NEVER : idle_at_ms;
@@ -254,7 +261,7 @@ feed_cb(struct connection *l)
 }
 
 static bool
-take_reply(struct client_consumer *c, const struct fields *reply)
+handle_reply(struct client_consumer *c, const struct fields *reply)
 {
     struct holdfast_error error;
     const struct slice *context = fields_find(reply, "context", JSON_STRING);
@@ -267,25 +274,26 @@ take_reply(struct client_consumer *c, const struct fields *reply)
     int code = connection_read_refusal(reply, &error);
     if (c->unacked_set.count[UNACKED_SENT] == 0 || connection_is_retryable(code))
         return false;
-    unacked_set_take_reply(&c->unacked_set, code);
+    unacked_set_handle_reply(&c->unacked_set, code);
     c->busy_ms = now_monotonic_ms();
-    /* No such message: an earlier verdict has counted, or it was taken away. */
+    /* FAILURE_NO_MESSAGE means that an earlier verdict succeeded or that the message
+     * was removed. */
     if (code != 0 && code != FAILURE_NO_MESSAGE && code != FAILURE_NACK) {
         c->error = error;
-        take_no_more(c);
+        stop_handling(c);
     }
     return true;
 }
 
 static bool
-take_message(struct client_consumer *c, const struct fields *frame)
+handle_delivery(struct client_consumer *c, const struct fields *frame)
 {
     c->has_received = true;
     if (is_copy(c) && c->is_finishing)
         return true;
     unacked_set_add(&c->unacked_set, frame);
     size_t waiting = c->unacked_set.count[UNACKED_WAITING];
-    /* A copy queue knows no capacity: it is slowed by not being read. */
+    /* Copy mode has no capacity, so pause reading for flow control. */
     c->connection.is_full = is_copy(c) && waiting >= c->options.capacity;
     return is_copy(c) || waiting <= 2 * LIMIT_CAPACITY;
 }
@@ -296,16 +304,16 @@ take_cb(struct connection *l, const struct fields *frame)
     struct client_consumer *c = consumer_of(l);
     char id[HOLDFAST_ID_SIZE];
     bool is_valid = true;
-    bool is_notice = fields_find(frame, "deleted", JSON_TRUE) != NULL ||
-                     fields_find(frame, "movedtodlq", JSON_TRUE) != NULL;
+    bool is_revocation = fields_find(frame, "deleted", JSON_TRUE) != NULL ||
+                         fields_find(frame, "movedtodlq", JSON_TRUE) != NULL;
     if (fields_find(frame, "status", JSON_STRING) != NULL)
-        is_valid = take_reply(c, frame);
+        is_valid = handle_reply(c, frame);
     else if (fields_find(frame, "body", JSON_STRING) != NULL)
-        is_valid = take_message(c, frame);
-    else if (is_notice && fields_copy(frame, "id", id, sizeof id))
+        is_valid = handle_delivery(c, frame);
+    else if (is_revocation && fields_copy(frame, "id", id, sizeof id))
         unacked_set_withdraw(&c->unacked_set, id);
-    if (c->takes_no_more)
-        take_no_more(c);
+    if (c->is_handling_stopped)
+        stop_handling(c);
     if (c->unacked_set.count[UNACKED_WAITING] > 0)
         connection_announce(l);
     return is_valid;
@@ -325,11 +333,11 @@ handle(struct client_consumer *c,
     enum holdfast_verdict verdict =
         delivery_init(&d, x->json)
             ? handler(&d.message, context)
-            : holdfast_reject(&d.message, "the body is no base64");
+            : holdfast_reject(&d.message, "the body is not valid base64");
     (void)snprintf(x->reason, sizeof x->reason, "%s", d.reason);
     delivery_fini(&d);
     client_lock(c->connection.client);
-    /* Such as -1, which is how much C says that it failed. */
+    /* Treat an unknown verdict, such as the conventional -1, as a retry. */
     x->verdict = (unsigned)verdict <= HOLDFAST_KEEP ? verdict : HOLDFAST_RETRY;
     if (is_copy(c))
         unacked_set_forget(&c->unacked_set, x);
@@ -338,8 +346,9 @@ handle(struct client_consumer *c,
                          verdict == HOLDFAST_KEEP ? UNACKED_KEPT : UNACKED_SETTLED);
     c->settled += verdict != HOLDFAST_KEEP;
     if (++c->handled == c->options.max_messages)
-        take_no_more(c);
-    /* Now, so that no more comes for the verdict of a handler that has stopped. */
+        stop_handling(c);
+    /* If the handler has stopped the client, lower the capacity before its verdict can
+     * trigger another delivery. */
     if (client_is_stopping(c->connection.client))
         begin_finishing(c);
     c->busy_ms = now_monotonic_ms();
@@ -360,7 +369,7 @@ holdfast_consume(struct holdfast *client,
         .put_login_cb = put_login_cb,
         .handle_login_cb = handle_login_cb,
         .feed_cb = feed_cb,
-        .take_cb = take_cb,
+        .handle_frame_cb = take_cb,
         .lost_cb = lost_cb,
         .fail_cb = fail_cb,
     };
@@ -375,16 +384,16 @@ holdfast_consume(struct holdfast *client,
     if (c.options.retry_delay_secs == 0)
         c.options.retry_delay_secs = 1;
     if (handler == NULL)
-        return client_fail(error, HOLDFAST_INVALID, "a handler is needed");
+        return client_fail(error, HOLDFAST_INVALID, "handler must not be NULL");
     if (c.options.retry_delay_secs < HOLDFAST_ZERO ||
         c.options.retry_delay_secs > LIMIT_RETRY_DELAY_SECS)
         return client_fail(error, HOLDFAST_INVALID,
-                           "retry_delay_secs is from 1 to %d, or HOLDFAST_ZERO",
+                           "retry_delay_secs must be from 1 to %d, or HOLDFAST_ZERO",
                            LIMIT_RETRY_DELAY_SECS);
     unacked_set_init(&c.unacked_set);
     client_lock(client);
     int code = connection_start(&c.connection, error);
-    while (code == 0 && !c.connection.is_over) { /* the event loop */
+    while (code == 0 && !c.connection.is_over) { /* The event loop. */
         struct unacked *x = unacked_set_first(&c.unacked_set, UNACKED_WAITING);
         if (x != NULL)
             handle(&c, x, handler, context);

@@ -1,4 +1,4 @@
-/* Dial: taking URLs apart, and sockets that do not block. */
+/* Parses URLs and opens non-blocking sockets. */
 #include "client/dial.h"
 
 #include "base/now.h"
@@ -16,7 +16,7 @@
 #define HTTPS      "https://"
 #define SEPARATORS ", \t\n"
 
-/* ":PORT" or nothing, up to end. */
+/* Parses an optional ":PORT" that extends to end. Returns NULL or an error message. */
 static const char *
 parse_port(const char *at, const char *end, char *out, size_t out_size)
 {
@@ -27,10 +27,10 @@ parse_port(const char *at, const char *end, char *out, size_t out_size)
     }
     if (*at != ':' || size == 1 || size > out_size ||
         strspn(at + 1, "0123456789") < size - 1)
-        return "the port is no number";
+        return "the port is not a number";
     (void)snprintf(out, out_size, "%.*s", (int)size - 1, at + 1);
     long number = strtol(out, NULL, 10);
-    return number > 0 && number <= 65535 ? NULL : "there is no such port";
+    return number > 0 && number <= 65535 ? NULL : "the port must be from 1 to 65535";
 }
 
 const char *
@@ -38,11 +38,11 @@ dial_parse(struct slice url, struct dial_address *ret_address)
 {
     char text[DIAL_URLS_MAX];
     if (url.size >= sizeof text)
-        return "it is too long";
+        return "the URL is too long";
     (void)snprintf(text, sizeof text, "%.*s", (int)url.size, (const char *)url.data);
     ret_address->is_https = slice_begins_with(url, HTTPS);
     if (!ret_address->is_https && !slice_begins_with(url, WSS))
-        return "it begins with neither wss:// nor https://";
+        return "the scheme must be wss:// or https://";
     const char *host = text + strlen(ret_address->is_https ? HTTPS : WSS);
     const char *end = host + strcspn(host, "/?#");
     const char *bracket = *host == '[' ? memchr(host, ']', (size_t)(end - host)) : NULL;
@@ -51,14 +51,14 @@ dial_parse(struct slice url, struct dial_address *ret_address)
     host += bracket != NULL;
     size_t size = (size_t)((bracket != NULL ? bracket : port) - host);
     if (size == 0 || size >= sizeof ret_address->host || *host == '[')
-        return "it has no host";
+        return "the host is missing or invalid";
     if (memchr(host, '@', (size_t)(end - host)) != NULL)
-        return "a login does not belong in a URL";
+        return "a URL must not contain credentials";
     const char *queue = end + (*end == '/');
     if (ret_address->is_https && queue[0] != '\0')
-        return "it has a path";
+        return "an https URL must not have a path";
     if (strpbrk(queue, "/?#\r\n") != NULL || strlen(queue) > LIMIT_QUEUE_NAME_BYTES)
-        return "its path is not the name of a queue";
+        return "the path is not a queue name";
     memcpy(ret_address->queue, queue, strlen(queue) + 1);
     memcpy(ret_address->host, host, size);
     ret_address->host[size] = '\0';
@@ -86,7 +86,7 @@ bool
 dial_wait(int fd, short events, uint64_t deadline_ms)
 {
     struct pollfd p = {.fd = fd, .events = events};
-    for (;;) { /* bound: the deadline */
+    for (;;) { /* Bounded by the deadline. */
         uint64_t now = now_monotonic_ms();
         if (now >= deadline_ms)
             return false;

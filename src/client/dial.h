@@ -1,4 +1,4 @@
-/* Dial: the URLs of a queue or of an admin port, and sockets. */
+/* Parses the URLs of queues and admin ports, and opens sockets. */
 #ifndef HF_CLIENT_DIAL_H
 #define HF_CLIENT_DIAL_H
 
@@ -7,26 +7,28 @@
 
 #include <sys/socket.h>
 
-#define DIAL_URLS_MAX 512 /* bytes of all URLs of a queue, with commas between */
+#define DIAL_URLS_MAX 512 /* The size limit of a comma-separated URL list. */
 
 struct dial_address {
-    char host[256]; /* without the brackets of an IPv6 address */
+    char host[256]; /* An IPv6 address has no brackets here. */
     char port[8];
-    char queue[LIMIT_QUEUE_NAME_BYTES + 1]; /* empty: the host names it */
-    bool is_https;                          /* an admin port */
+    /* Empty if the host name selects the queue. */
+    char queue[LIMIT_QUEUE_NAME_BYTES + 1];
+    bool is_https; /* True for an admin port. */
 };
 
-/* wss://HOST[:PORT][/[QUEUE]] or https://HOST[:PORT][/]. NULL: it is one; else what is
- * wrong with it, for people. */
+/* Parses wss://HOST[:PORT][/[QUEUE]] or https://HOST[:PORT][/]. Returns NULL on
+ * success, or a static error message. */
 const char *dial_parse(struct slice url, struct dial_address *ret_address) MUST_USE;
-/* The next URL of a list with commas or spaces between; *at is moved past it. False:
- * there is none. */
+/* Finds the next URL in a list that is separated by commas or white space, and advances
+ * *at past it. Returns false at the end of the list. */
 bool dial_next_url(const char **at, struct slice *ret_url);
-/* The first URL of such a list begins with https://. */
+/* Returns true if the first URL in the list begins with https://. */
 bool dial_is_https(const char *urls);
-/* Begins to connect, without blocking. -1: errno says why not. */
+/* Starts a non-blocking connect and returns the socket, or -1 with errno set. */
 int dial_begin(const struct sockaddr *address, socklen_t size);
-/* Waits for poll()'s events; false at the deadline (monotonic). */
+/* Waits for poll() events on fd. Returns false on an error or when the monotonic
+ * deadline_ms is reached. */
 bool dial_wait(int fd, short events, uint64_t deadline_ms);
 
 #endif

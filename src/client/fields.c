@@ -1,4 +1,4 @@
-/* Fields: one walk fills the table; a nested value is kept as its text. */
+/* Fills the member table in one pass. Nested values are stored as raw text. */
 #include "client/fields.h"
 
 #include "base/json_walk.h"
@@ -18,7 +18,7 @@ fields_parse(struct fields *f, struct slice text)
     json_walk_begin(&walk, text);
     if (!json_walk_next(&walk, &item) || item.type != JSON_OBJECT)
         return false;
-    while (json_walk_next(&walk, &item)) { /* bound: the text */
+    while (json_walk_next(&walk, &item)) { /* Bounded by the length of the text. */
         if (item.type == JSON_OBJECT || item.type == JSON_ARRAY) {
             const uint8_t *bracket = walk.at - 1;
             json_walk_skip(&walk);

@@ -1,5 +1,5 @@
-# libholdfast, the client library in C. Read holdfast.h, then client.h and connection.h; connect.h and wsclient.h are the
-# connection layer below them. holdfastctl links libclient.a, in which it can reach that layer too.
+# libholdfast, the C client library. Read holdfast.h first, then client.h and connection.h. connect.h and wsclient.h
+# are the transport layer. holdfastctl links libclient.a, which also exposes that layer.
 noinst_LIBRARIES += src/client/libclient.a
 src_client_libclient_a_SOURCES = \
 	src/client/client.c src/client/client.h \
@@ -17,8 +17,8 @@ src_client_libclient_a_SOURCES = \
 	src/client/tls.c src/client/tls.h \
 	src/client/wsclient.c src/client/wsclient.h
 
-# What is installed: the same with what it needs of src/base, linked into one object in which only holdfast_* stays
-# global. So no name of ours can collide with one of the application, in the static library either.
+# The installed library also contains the required parts of src/base. It is linked into one object in which only the
+# holdfast_* symbols stay global, so internal names cannot collide with the application's names even in a static link.
 noinst_LIBRARIES += src/client/libpic.a
 src_client_libpic_a_SOURCES = $(src_client_libclient_a_SOURCES) src/client/memory.c \
 	src/base/bytes.c src/base/file.c src/base/json_number.c src/base/json_walk.c src/base/json_write.c \
@@ -34,7 +34,7 @@ lib_LIBRARIES = src/client/libholdfast.a
 src_client_libholdfast_a_SOURCES =
 src_client_libholdfast_a_LIBADD = src/client/libholdfast.o
 
-# The number goes up, here and in deploy/debian, when a structure that applications allocate changes.
+# Increase this number, here and in deploy/debian, when a structure that applications allocate changes.
 LIBHOLDFAST_SONAME = libholdfast.so.0
 sharedexecdir = $(libdir)
 sharedexec_DATA = src/client/$(LIBHOLDFAST_SONAME)
@@ -53,7 +53,7 @@ install-exec-hook:
 uninstall-hook:
 	rm -f "$(DESTDIR)$(libdir)/libholdfast.so"
 
-# Without the server and its tool.
+# Installs the library without holdfastd and holdfastctl.
 .PHONY: install-library
 install-library: install-includeHEADERS install-libLIBRARIES install-pkgconfigDATA install-sharedexecDATA
 	$(MAKE) $(AM_MAKEFLAGS) install-exec-hook

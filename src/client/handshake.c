@@ -1,4 +1,4 @@
-/* Opening: RFC 6455, client side, no extensions. */
+/* The client side of the WebSocket opening handshake (RFC 6455), without extensions. */
 #include "client/handshake.h"
 
 #include "base/mem.h"
@@ -15,18 +15,18 @@
 #include <string.h>
 #include <unistd.h>
 
-#define HEADER_MAX 16384 /* of the answer to the upgrade */
+#define HEADER_MAX 16384 /* The size limit of the upgrade response header. */
 
 struct handshake {
     struct handshake_target target;
     enum handshake_stage stage;
     int fd;
-    int dial_error; /* errno of a socket that could not even begin */
+    int dial_error; /* The errno of a failed dial_begin(). */
     short events;
     SSL *ssl;
     struct client_tls_error fault;
-    struct bytes out; /* the request */
-    struct bytes in;  /* the answer, and what came after it */
+    struct bytes out; /* The unsent part of the upgrade request. */
+    struct bytes in;  /* The response and any data after it. */
 };
 
 struct handshake *
@@ -77,7 +77,7 @@ handshake_has_received(const struct handshake *o)
     return o->ssl != NULL && BIO_number_read(SSL_get_rbio(o->ssl)) > 0;
 }
 
-/* The request waits in out until TLS is there. */
+/* Sets up TLS, and stores the upgrade request in o->out until TLS is established. */
 static enum status
 begin_tls(struct handshake *o)
 {
@@ -111,9 +111,10 @@ step_dial(struct handshake *o, struct bytes *reason)
     return ST_CLOSED;
 }
 
-/* After SSL_connect, SSL_write or SSL_read: ST_AGAIN when it waits for the socket. */
+/* Converts a failed SSL_connect(), SSL_write() or SSL_read() into a status and a
+ * reason. Returns ST_AGAIN if the call would block. */
 static enum status
-judge(struct handshake *o, int rc, struct bytes *why)
+check_tls_error(struct handshake *o, int rc, struct bytes *why)
 {
     int what = SSL_get_error(o->ssl, rc);
     int reason = ERR_GET_REASON(ERR_peek_error());
@@ -133,17 +134,16 @@ judge(struct handshake *o, int rc, struct bytes *why)
     }
     bool is_end = what != SSL_ERROR_SSL || reason == SSL_R_UNEXPECTED_EOF_WHILE_READING;
     if (is_end && !handshake_has_received(o) && !o->target.is_https) {
-        bytes_put_text(why,
-                       "the node took the connection and ended it: it knows no leader "
-                       "now, or has no room");
+        bytes_put_text(why, "the node accepted the connection and then closed it: the "
+                            "node has no leader or is overloaded");
         return ST_NOTLEADER;
     }
     if (is_end) {
-        bytes_put_text(why, "the connection broke while it was opened");
+        bytes_put_text(why, "the connection was lost during the handshake");
         return ST_CLOSED;
     }
-    bytes_printf(why, "what answers there is no %s of a node: TLS says '%s'",
-                 wanted.port, ERR_reason_error_string(ERR_peek_error()));
+    bytes_printf(why, "the server is not a Holdfast %s: TLS error '%s'", wanted.port,
+                 ERR_reason_error_string(ERR_peek_error()));
     return ST_INVALID;
 }
 
@@ -153,12 +153,12 @@ step_tls(struct handshake *o, struct bytes *reason)
     ERR_clear_error();
     int rc = SSL_connect(o->ssl);
     if (rc != 1)
-        return judge(o, rc, reason);
+        return check_tls_error(o, rc, reason);
     o->stage = HANDSHAKE_UPGRADE;
     return ST_OK;
 }
 
-/* The head of an answer is whole: is it the one that was wanted? */
+/* Checks the status line of the complete response header. */
 static enum status
 read_reply(const struct handshake *o, struct bytes *reason)
 {
@@ -166,18 +166,19 @@ read_reply(const struct handshake *o, struct bytes *reason)
         return ST_OK;
     bool is_unknown = memcmp(o->in.data, "HTTP/1.1 400", 12) == 0;
     if (is_unknown && o->target.queue[0] != '\0')
-        bytes_printf(reason,
-                     "the server has no queue %s ('queue list' on a node has them)",
-                     o->target.queue);
+        bytes_printf(
+            reason,
+            "the server has no queue %s (run 'holdfastctl queue list' on a node)",
+            o->target.queue);
     else if (is_unknown)
         bytes_printf(reason,
-                     "the server has no queue for the host name %s: it begins with the "
-                     "queue's name ('queue list' on a node has them); %s gives "
-                     "another one than the URL",
+                     "the server has no queue for the host name %s: the host name must "
+                     "begin with a queue name (run 'holdfastctl queue list' on a "
+                     "node); use %s to override the host in the URL",
                      o->target.host,
                      o->target.has_flags ? "--host" : "the option host");
     else
-        bytes_printf(reason, "what answers there is no queue: '%.*s'",
+        bytes_printf(reason, "the server did not accept the WebSocket upgrade: '%.*s'",
                      (int)strcspn((const char *)o->in.data, "\r\n"),
                      (const char *)o->in.data);
     return is_unknown ? ST_NOTFOUND : ST_DENIED;
@@ -188,14 +189,14 @@ step_upgrade(struct handshake *o, struct bytes *reason)
 {
     int n;
     ERR_clear_error();
-    while (o->out.size > 0) { /* bound: the request */
+    while (o->out.size > 0) { /* Bounded by the size of the request. */
         n = SSL_write(o->ssl, o->out.data, (int)o->out.size);
         if (n <= 0)
-            return judge(o, n, reason);
+            return check_tls_error(o, n, reason);
         memmove(o->out.data, o->out.data + n, o->out.size - (size_t)n);
         o->out.size -= (size_t)n;
     }
-    for (;;) { /* bound: HEADER_MAX */
+    for (;;) { /* Bounded by HEADER_MAX. */
         const uint8_t *end =
             o->in.size >= 12 ? memmem(o->in.data, o->in.size, "\r\n\r\n", 4) : NULL;
         if (end != NULL) {
@@ -206,13 +207,15 @@ step_upgrade(struct handshake *o, struct bytes *reason)
             return st;
         }
         if (o->in.size >= HEADER_MAX) {
-            bytes_put_text(reason, "what answers there is no queue");
+            bytes_put_text(
+                reason,
+                "the server's response header is too long for a WebSocket upgrade");
             return ST_DENIED;
         }
         bytes_reserve(&o->in, HEADER_MAX);
         n = SSL_read(o->ssl, o->in.data + o->in.size, HEADER_MAX);
         if (n <= 0)
-            return judge(o, n, reason);
+            return check_tls_error(o, n, reason);
         o->in.size += (size_t)n;
     }
 }
@@ -231,7 +234,8 @@ handshake_step(struct handshake *o, struct bytes *reason)
 struct wsclient *
 handshake_take(struct handshake *o)
 {
-    (void)SSL_set_app_data(o->ssl, NULL); /* the fault ends with o */
+    /* The app data points into o, which will be freed. */
+    (void)SSL_set_app_data(o->ssl, NULL);
     struct wsclient *c = wsclient_new(o->fd, o->ssl, slice_of(o->in.data, o->in.size));
     o->fd = -1;
     o->ssl = NULL;

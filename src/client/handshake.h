@@ -1,8 +1,9 @@
-/* Opening: one try to open a WebSocket at one address, in steps that never block:
+/* One non-blocking attempt to open a WebSocket to one address:
  *
  *     HANDSHAKE_DIAL -> HANDSHAKE_TLS -> HANDSHAKE_UPGRADE -> a wsclient
  *
- * For an admin port it ends after TLS. connect.h has as many of them at a time as it needs. */
+ * For an admin port, the attempt ends after TLS. connect.h runs several attempts
+ * concurrently. */
 #ifndef HF_CLIENT_HANDSHAKE_H
 #define HF_CLIENT_HANDSHAKE_H
 
@@ -10,6 +11,7 @@
 
 #include <sys/socket.h>
 
+/* Returns the current stage. */
 enum handshake_stage {
     HANDSHAKE_DIAL,
     HANDSHAKE_TLS,
@@ -24,31 +26,44 @@ struct wsclient;
 struct handshake_target {
     const struct sockaddr *address;
     socklen_t address_size;
-    const char *host;       /* in the certificate and in the Host header */
-    const char *queue;      /* the path, without its slash */
-    const char *ca;         /* of trust; NULL: the system's */
-    struct ssl_ctx_st *tls; /* client_tls_new() */
-    bool is_https;          /* an admin port: no upgrade */
-    bool has_flags;         /* as in struct client_tls_target */
+    const char *host;  /* The name for certificate verification and the Host header. */
+    const char *queue; /* The URL path without its leading slash. */
+    const char *ca;    /* The CA file, or NULL for the system store. */
+    struct ssl_ctx_st *tls; /* A context from client_tls_new(). */
+    bool is_https;          /* True for an admin port, which needs no upgrade. */
+    bool has_flags;         /* See struct client_tls_target. */
 };
 
-/* Texts are borrowed until the end. */
+/* Starts connecting. The strings in target must outlive the handshake. handshake_step()
+ * reports any error. */
 struct handshake *handshake_new(const struct handshake_target *target);
-void handshake_free(struct handshake *o); /* closes; NULL is fine */
-/* What to poll() for before the next step. */
+
+/* Closes the socket and frees the handshake. Accepts NULL. */
+void handshake_free(struct handshake *o);
+/* Returns the socket to poll before the next step, or -1 if connecting failed
+ * immediately. */
 int handshake_fd(const struct handshake *o);
+
+/* Returns the poll() events that the next step waits for. */
 short handshake_events(const struct handshake *o);
 enum handshake_stage handshake_stage(const struct handshake *o);
-bool handshake_has_received(const struct handshake *o); /* a byte of the server */
-/* ST_AGAIN: it goes on when the socket is ready. ST_OK: it is open, handshake_take() has
- * it. Else it is over, and why gets one line for people. ST_NOTLEADER: taken and ended
- * before a word was said; ST_CLOSED: no connection, or it broke; ST_INVALID: what
- * answers is not what was looked for; ST_NOTFOUND: no such queue;
- * ST_DENIED: another answer that is no upgrade. */
+
+/* Returns true if the server has sent any data. */
+bool handshake_has_received(const struct handshake *o);
+/* Advances the handshake. Returns ST_OK when the connection is open, or ST_AGAIN to
+ * wait for the socket. The following errors end the attempt and append a message to
+ * reason:
+ * - ST_NOTLEADER: the node accepted the connection and closed it without sending data.
+ * - ST_CLOSED: the connection failed or was lost.
+ * - ST_INVALID: the TLS handshake or certificate verification failed.
+ * - ST_NOTFOUND: the queue does not exist.
+ * - ST_DENIED: the server sent another response instead of the upgrade. */
 enum status handshake_step(struct handshake *o, struct bytes *reason) MUST_USE;
-/* The open connection, the caller's from now on; o is still to be freed. */
+/* Returns the open WebSocket, which the caller then owns. The caller must still free
+ * o. */
 struct wsclient *handshake_take(struct handshake *o);
-/* The same of an admin port; SSL_free() closes the socket too. */
+/* Returns the open TLS connection to an admin port, which the caller then owns.
+ * SSL_free() also closes its socket. The caller must still free o. */
 struct ssl_st *handshake_take_tls(struct handshake *o);
 
 #endif

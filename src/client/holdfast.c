@@ -1,4 +1,4 @@
-/* The life of a client: connect, stop, close. */
+/* Implements connecting, stopping and closing a client. */
 #include "client/holdfast.h"
 
 #include "base/list.h"
@@ -9,7 +9,7 @@
 #include <errno.h>
 #include <sys/eventfd.h>
 
-/* A link that only finds out whether the queue can be reached. */
+/* A connection that only checks whether the queue is reachable. */
 struct probe {
     struct connection connection;
     struct holdfast_error *error;
@@ -57,7 +57,8 @@ holdfast_connect(const struct holdfast_options *options,
     return code;
 }
 
-/* Takes no lock, since a signal may have interrupted its holder. */
+/* Does not take the lock, because a signal may have interrupted the thread that has
+ * it. */
 void
 holdfast_stop(struct holdfast *client)
 {
@@ -82,6 +83,6 @@ holdfast_close(struct holdfast *client, struct holdfast_error *error)
     if (has_left_undone)
         return client_fail(
             error, HOLDFAST_TIMEOUT,
-            "the time to close ran out before all publishes and acks were confirmed");
+            "the close timeout expired before all publishes and acks were confirmed");
     return 0;
 }

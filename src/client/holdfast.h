@@ -1,8 +1,9 @@
-/* libholdfast: publish to a Holdfast queue and consume from it, through failovers.
+/* libholdfast publishes to and consumes from a Holdfast queue, and handles failovers
+ * automatically.
  *
- * libholdfast(3) has the whole contract. In short: a field that is zero or NULL has its
- * default. Functions that can fail return 0 or a code, and fill *error unless that is
- * NULL. What is passed in is copied. Any number of threads may share a client. */
+ * libholdfast(3) is the complete reference. A field that is zero or NULL has its
+ * default value. Functions that can fail return 0 or an error code, and fill *error
+ * unless it is NULL. Arguments are copied. Any number of threads may share a client. */
 #ifndef HOLDFAST_H
 #define HOLDFAST_H
 
@@ -16,25 +17,28 @@ extern "C" {
 
 /* --- Errors --- */
 
-/* Below 900 they are the server's; holdfast-protocol(7) has all of those. */
+/* Codes below 900 come from the server. holdfast-protocol(7) lists all of them. */
 enum holdfast_code {
     HOLDFAST_WRONG_LOGIN = 107,
     HOLDFAST_QUEUE_FULL = 210,
     HOLDFAST_QUEUE_MEMORY_FULL = 211,
     HOLDFAST_NO_SUCH_QUEUE = 600,
     HOLDFAST_TOO_LARGE = 605,
-    HOLDFAST_INVALID = 901, /* an address, login file, option or call is wrong */
-    HOLDFAST_CLOSED = 902,  /* the client was closed before it was done */
+    /* An address, login file, option or function call is invalid. */
+    HOLDFAST_INVALID = 901,
+    HOLDFAST_CLOSED = 902, /* The client was closed before the operation completed. */
     HOLDFAST_TIMEOUT = 903,
-    HOLDFAST_CERTIFICATE = 904, /* the server is not trusted */
-    HOLDFAST_UNCERTAIN = 905,   /* perhaps stored, and too old to be repeated safely */
-    HOLDFAST_CONNECTION = 906,  /* told to the listener */
-    HOLDFAST_SYSTEM = 907,      /* no thread, descriptor or random bytes to be had */
+    HOLDFAST_CERTIFICATE = 904, /* The server's certificate is not trusted. */
+    /* The message may have been stored, and it is too old to retry safely. */
+    HOLDFAST_UNCERTAIN = 905,
+    HOLDFAST_CONNECTION = 906, /* A connection failed. Reported to the listener. */
+    /* A thread, a descriptor or random bytes could not be obtained. */
+    HOLDFAST_SYSTEM = 907,
 };
 
 struct holdfast_error {
     int code;
-    char reason[1024]; /* for people */
+    char reason[1024]; /* A human-readable description. */
 };
 
 /* --- The client --- */
@@ -42,12 +46,14 @@ struct holdfast_error {
 struct holdfast;
 
 enum holdfast_event {
-    HOLDFAST_CONNECTED,    /* logged in */
-    HOLDFAST_DISCONNECTED, /* a connection was lost, or an attempt failed */
-    HOLDFAST_SESSION_LOST, /* a new one begins; what the old one held comes again */
+    HOLDFAST_CONNECTED,    /* A connection has logged in. */
+    HOLDFAST_DISCONNECTED, /* A connection was lost, or an attempt to connect failed. */
+    /* A new session starts. The old session's messages are redelivered. */
+    HOLDFAST_SESSION_LOST,
 };
 
-/* Called on a thread of the library. why is NULL with HOLDFAST_CONNECTED. */
+/* Reports a connection event on a library thread. `why` is NULL for
+ * HOLDFAST_CONNECTED. */
 typedef void holdfast_listener_cb(enum holdfast_event event,
                                   const struct holdfast_error *why,
                                   void *context);
@@ -58,42 +64,54 @@ struct holdfast_login {
 };
 
 struct holdfast_options {
-    const char *urls;  /* wss://HOST[:PORT]/[QUEUE]; several with commas between */
-    const char *login; /* a file: what "holdfastctl queue create" printed */
-    struct holdfast_login publisher; /* these two go before the file's */
+    const char *urls; /* One or more wss://HOST[:PORT]/[QUEUE], separated by commas. */
+    /* The path of a file with the output of "holdfastctl queue create". */
+    const char *login;
+    /* publisher and subscriber override the credentials in the file. */
+    struct holdfast_login publisher;
     struct holdfast_login subscriber;
-    const char *ca;   /* a PEM file of authorities to trust; default: the system's */
-    const char *host; /* the queue's host name, if it is not that of the URLs */
-    bool is_copy;     /* the queue type "copy": to all who listen, and not stored */
+    const char *ca; /* A PEM file of trusted CAs. Default: the system store. */
+    /* The queue's host name, if it differs from the host in the URLs. */
+    const char *host;
+    /* Selects copy mode, which broadcasts messages without storing them. */
+    bool is_copy;
 
-    uint32_t connect_timeout_ms; /* of holdfast_connect(); 15 s */
-    uint32_t outage_timeout_ms;  /* then publish and consume fail; default: never */
-    uint32_t answer_timeout_ms;  /* then a node that owes an answer is left; 30 s */
-    uint32_t close_timeout_ms;   /* to finish, after stop or close; 30 s */
-    uint32_t heartbeat_ms;       /* a line is dead after three silent ones; 2 s */
-    uint32_t dedup_window_secs;  /* the queue's setting of that name; 300 */
-    uint32_t max_pending;        /* unconfirmed publishes, then callers wait; 1000 */
+    uint32_t connect_timeout_ms; /* The timeout of holdfast_connect(). Default: 15 s. */
+    /* Publishing and consuming fail after an outage of this length. Default: never. */
+    uint32_t outage_timeout_ms;
+    /* The client reconnects if a reply takes longer than this. Default: 30 s. */
+    uint32_t answer_timeout_ms;
+    /* The time to finish pending work after a stop or close. Default: 30 s. */
+    uint32_t close_timeout_ms;
+    /* The ping interval. Three silent intervals end the connection. Default: 2 s. */
+    uint32_t heartbeat_ms;
+    /* The queue's dedup-window-secs setting. Default: 300. */
+    uint32_t dedup_window_secs;
+    /* Publishing blocks at this many unconfirmed messages. Default: 1000. */
+    uint32_t max_pending;
 
     holdfast_listener_cb *listener;
     void *listener_context;
 };
 
-/* Makes a client once a node has shown a good certificate and knows the queue. The
- * logins are tried by the first publish and by consume. */
+/* Creates a client after verifying that a node has a trusted certificate and knows the
+ * queue. The credentials are not checked until the first publish or consume. Free the
+ * client with holdfast_close(). */
 int holdfast_connect(const struct holdfast_options *options,
                      struct holdfast **ret_client,
                      struct holdfast_error *error);
-/* Makes holdfast_consume() finish and return, and starts close_timeout_ms, after which
- * nothing waits any longer. Safe in a signal handler and in every callback. */
+/* Makes holdfast_consume() finish and return. All blocking calls end within
+ * close_timeout_ms. Safe to call from a signal handler and from any callback. */
 void holdfast_stop(struct holdfast *client);
-/* Waits for pending publishes, and frees the client whatever it returns. All other
- * calls must have returned. NULL is fine. HOLDFAST_TIMEOUT: something was left undone. */
+/* Waits for pending publishes and frees the client, even on failure. All other calls on
+ * the client must have returned. Accepts NULL. Returns HOLDFAST_TIMEOUT if some
+ * publishes or acks were not confirmed. */
 int holdfast_close(struct holdfast *client, struct holdfast_error *error);
 
 /* --- Publishing --- */
 
-#define HOLDFAST_ID_SIZE 37   /* with the final NUL */
-#define HOLDFAST_ZERO    (-1) /* really 0, for durability and retry_delay_secs */
+#define HOLDFAST_ID_SIZE 37   /* Includes the terminating NUL. */
+#define HOLDFAST_ZERO    (-1) /* An explicit 0 for durability and retry_delay_secs. */
 
 struct holdfast_attribute {
     const char *name;
@@ -101,100 +119,119 @@ struct holdfast_attribute {
 };
 
 struct holdfast_publication {
-    const char *text; /* the body as a string; or else: */
+    const char *text; /* The body as a string. Alternatively, set body and size. */
     const void *body;
     size_t size;
-    bool is_binary; /* else the body must be UTF-8 */
+    bool is_binary; /* If false, the body must be UTF-8. */
 
     const char *key;
-    int durability; /* HOLDFAST_ZERO: in memory; 1, the default: replicated; 2: synced */
+    /* HOLDFAST_ZERO (in memory), 1 (replicated, the default) or 2 (fsynced). */
+    int durability;
     uint32_t delay_secs;
     uint32_t ttl_secs;
-    uint32_t priority;   /* 1 goes first, 16 last; 8 */
-    const char *dedupid; /* default: a random one; "": none */
-    const char *kind;    /* these two are labels for the subscriptions of a topic */
+    uint32_t priority; /* 1 (highest) to 16 (lowest). Default: 8. */
+    /* The deduplication id, or "" for none. Default: a random id. */
+    const char *dedupid;
+    /* kind and topic (the subject) are labels that subscriptions can filter on. */
+    const char *kind;
     const char *topic;
-    const char *traceparent; /* W3C Trace Context; travels as an attribute */
+    const char *traceparent; /* A W3C Trace Context header, sent as an attribute. */
     const struct holdfast_attribute *attributes;
     size_t attribute_count;
 
-    uint32_t timeout_ms; /* then this publish is given up; default: never */
+    uint32_t timeout_ms; /* The publish fails after this time. Default: never. */
 };
 
 struct holdfast_publish_result {
     char id[HOLDFAST_ID_SIZE];
-    uint32_t subscribers; /* with is_copy, in place of the id: how many got it */
+    /* In copy mode, the number of recipients. The id is then empty. */
+    uint32_t subscribers;
 };
 
-/* Called on a thread of the library. One of receipt and error is NULL. */
+/* Reports the outcome of a publish on a library thread. Exactly one of result and error
+ * is NULL. */
 typedef void holdfast_confirm_cb(const struct holdfast_publish_result *result,
                                  const struct holdfast_error *error,
                                  void *context);
 
-/* Waits until the queue has confirmed the message. ret_result may be NULL. */
+/* Publishes a message and waits until the queue has confirmed it. ret_result may be
+ * NULL. */
 int holdfast_publish(struct holdfast *client,
                      const struct holdfast_publication *message,
                      struct holdfast_publish_result *ret_result,
                      struct holdfast_error *error);
-/* Waits only for room. If it returns 0, confirm is called exactly once; else never. */
+/* Queues a message for publishing, and blocks only while too many publishes are
+ * pending. If it returns 0, confirm is called exactly once. Otherwise confirm is not
+ * called. */
 int holdfast_publish_async(struct holdfast *client,
                            const struct holdfast_publication *message,
                            holdfast_confirm_cb *confirm,
                            void *context,
                            struct holdfast_error *error);
-/* Waits until no publish is pending. How each has ended is told to its callback. */
+/* Waits until no publish is pending. The outcome of each publish is reported to its
+ * callback. */
 int holdfast_flush(struct holdfast *client, struct holdfast_error *error);
 
 /* --- Consuming --- */
 
-/* The library's own, and valid until the handler returns. What a message does not have
- * is NULL or 0. */
+/* A delivered message. The library owns it, and it is valid until the handler returns.
+ * Absent fields are NULL or 0. */
 struct holdfast_message {
     const char *id;
-    const char *body; /* a NUL follows it, which size does not count */
+    const char *body; /* Followed by a NUL that size does not include. */
     size_t size;
     bool is_binary;
-    uint32_t deliveries;       /* 1 the first time */
-    uint64_t received_at_secs; /* by the queue; since 1970 */
+    uint32_t deliveries; /* 1 for the first delivery. */
+    /* The time at which the queue received the message, since 1970. */
+    uint64_t received_at_secs;
     const char *key;
     const char *traceparent;
     const struct holdfast_attribute *attributes;
     size_t attribute_count;
 
-    const char *kind; /* these five of a message that came through a topic */
+    /* The five fields from kind to is_replayed are set only for topic messages. */
+    const char *kind;
     const char *topic;
     uint64_t sequence_number;
     uint64_t accepted_at_ms;
     bool is_replayed;
 
-    const char *json; /* all of it, as the server sent it */
+    const char *json; /* The complete frame as the server sent it. */
 };
 
 enum holdfast_verdict {
-    HOLDFAST_ACK,    /* done: the queue removes it */
-    HOLDFAST_RETRY,  /* given back, to come again later */
-    HOLDFAST_REJECT, /* it becomes a dead letter */
-    HOLDFAST_KEEP,   /* no answer: it takes up capacity until holdfast_consume() ends */
+    HOLDFAST_ACK,    /* The message was processed, and the queue deletes it. */
+    HOLDFAST_RETRY,  /* The message is requeued and delivered again later. */
+    HOLDFAST_REJECT, /* The message becomes a dead letter. */
+    /* The message stays in flight and uses capacity until holdfast_consume() ends. */
+    HOLDFAST_KEEP,
 };
 
 typedef enum holdfast_verdict holdfast_handler_cb(struct holdfast_message *message,
                                                   void *context);
 
-/* For a handler to return: the verdict, with a reason for the message's history. */
+/* Stores a reason for the message history and returns HOLDFAST_RETRY, which the handler
+ * should return. */
 enum holdfast_verdict holdfast_retry(struct holdfast_message *message,
                                      const char *reason);
+
+/* Stores a reason for the message history and returns HOLDFAST_REJECT, which the
+ * handler should return. */
 enum holdfast_verdict holdfast_reject(struct holdfast_message *message,
                                       const char *reason);
 
 struct holdfast_consume_options {
-    uint32_t capacity;        /* messages held at once; 1 */
-    int retry_delay_secs;     /* doubles with each delivery, up to 300; 1 */
-    uint64_t max_messages;    /* return after so many; default: never */
-    uint32_t idle_timeout_ms; /* return when the queue has none for so long; never */
+    uint32_t capacity; /* The maximum number of in-flight messages. Default: 1. */
+    /* The first retry delay, which doubles per delivery up to 300. Default: 1. */
+    int retry_delay_secs;
+    uint64_t max_messages; /* Return after this many messages. Default: no limit. */
+    /* Return if no message arrives for this long. Default: never. */
+    uint32_t idle_timeout_ms;
 };
 
-/* Calls handler on this thread for one message after the other, until holdfast_stop(),
- * a limit of options (which may be NULL) or an error. Each call has its own session. */
+/* Calls handler on the calling thread for one message at a time. Returns after
+ * holdfast_stop(), when a limit in options is reached, or on an error. options may be
+ * NULL. Each call has its own consumer session. */
 int holdfast_consume(struct holdfast *client,
                      const struct holdfast_consume_options *options,
                      holdfast_handler_cb *handler,

@@ -1,5 +1,4 @@
-/* Logins: whatever form a file has, it becomes the JSON that 'queue create --json'
- * prints. */
+/* Parses credentials files. The text format is first converted to the JSON format. */
 #include "client/logins.h"
 
 #include "base/file.h"
@@ -17,7 +16,8 @@ login_role(size_t i)
     return roles[i];
 }
 
-/* f becomes its member of that name, if that is an object. */
+/* Replaces f with its member `key` if that member is an object. Returns true on
+ * success. */
 static bool
 descend(struct fields *f, const char *key)
 {
@@ -25,8 +25,8 @@ descend(struct fields *f, const char *key)
     return object != NULL && fields_parse(f, *object);
 }
 
-/* One login: it says its role, as login rotate prints it, or has nothing beside name
- * and password. */
+/* Returns true if the credentials in f apply to role. They must either name that role
+ * or contain only a username and a password. */
 static bool
 is_of_role(const struct fields *f, const char *role)
 {
@@ -65,7 +65,8 @@ login_put(struct json_writer *w,
     json_put_string(w, "queuetype", is_copy ? "copy" : "distribute");
 }
 
-/* The next word of a line; *rest is moved past it. Empty at the end. */
+/* Returns the next token of a line and advances *rest. Returns an empty slice at the
+ * end. */
 static struct slice
 next_word(struct slice *rest)
 {
@@ -80,7 +81,8 @@ next_word(struct slice *rest)
     return slice_of(begin, (size_t)(at - begin));
 }
 
-/* "ROLE username NAME password SECRET", as a member. */
+/* Converts a line "ROLE username NAME password SECRET" to a JSON member. Returns false
+ * for any other line. */
 static bool
 put_line(struct json_writer *w, struct slice line)
 {
@@ -101,8 +103,8 @@ put_line(struct json_writer *w, struct slice line)
     return false;
 }
 
-/* What queue create and login rotate print for people becomes what they print with
- * --json. False: there is no login in it. */
+/* Replaces text output with the equivalent JSON. Returns false if it contains no
+ * credentials. */
 static bool
 read_lines(struct bytes *text)
 {
@@ -111,7 +113,7 @@ read_lines(struct bytes *text)
     bool is_found = false;
     json_write_begin(&w, &out);
     json_object_begin(&w, NULL);
-    for (size_t at = 0; at < text->size;) { /* bound: the text */
+    for (size_t at = 0; at < text->size;) { /* Bounded by the length of the text. */
         const uint8_t *end = memchr(text->data + at, '\n', text->size - at);
         size_t size = end != NULL ? (size_t)(end - text->data) - at : text->size - at;
         is_found |= put_line(&w, slice_of(text->data + at, size));

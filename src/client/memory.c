@@ -1,12 +1,13 @@
-/* base/mem.h for the installed library, in place of base/mem.c, which writes to the
- * server's log and tunes the allocator of the whole process. */
+/* Implements base/mem.h for the installed library. It replaces base/mem.c, which writes
+ * to the server log and tunes the allocator of the entire process. */
 #include "base/mem.h"
 
 #include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
 
-/* The buffers of base/bytes.h have no way to tell of a failure; see libholdfast(3). */
+/* Aborts if an allocation failed, because base/bytes.h cannot report failures. See
+ * libholdfast(3). */
 static void *
 or_abort(void *p)
 {

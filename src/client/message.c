@@ -1,5 +1,5 @@
-/* Message: only what differs from the server's defaults is written, so that a copy
- * queue takes all that it can. */
+/* Encodes publish requests and decodes deliveries. Fields that the application did not
+ * set are omitted, because copy mode does not accept all of them. */
 #include "client/message.h"
 
 #include "base/json_walk.h"
@@ -13,12 +13,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#define FRAME_MAX_BYTES (1u << 20) /* the highest max-ws-msg-len */
-#define DEDUPID_BYTES   18         /* random ones, before base64 */
+#define FRAME_MAX_BYTES (1u << 20) /* The highest value of max-ws-msg-len. */
+#define DEDUPID_BYTES   18         /* The random bytes before base64 encoding. */
 #define TYPE_BINARY     2
 #define TRACEPARENT     "traceparent"
 
-/* --- Out --- */
+/* --- Encoding --- */
 
 static struct slice
 body_of(const struct holdfast_publication *m)
@@ -32,13 +32,14 @@ is_text(const char *text)
     return text != NULL && utf8_is_valid(slice_from_text(text));
 }
 
-/* For a frame that is no UTF-8 the server would end the connection, not just refuse. */
+/* Returns an error message if m cannot be sent, or NULL. Invalid UTF-8 must be caught
+ * here, because the server would close the connection. */
 static const char *
 find_fault(const struct holdfast_publication *m)
 {
     const char *labels[] = {m->key, m->dedupid, m->kind, m->topic, m->traceparent};
     if (m->body != NULL ? m->text != NULL : m->size > 0)
-        return "a message has either text, or body and size";
+        return "set either text, or body and size";
     if (!m->is_binary && !utf8_is_valid(body_of(m)))
         return "the body is not UTF-8 text: set is_binary";
     for (size_t i = 0; i < sizeof labels / sizeof labels[0]; i++)
@@ -148,11 +149,11 @@ message_make_request(const struct holdfast_publication *m,
     return out->size > FRAME_MAX_BYTES ? message_fail_too_large(error) : 0;
 }
 
-/* --- In --- */
+/* --- Decoding --- */
 
-/* A string of the frame, unescaped; NULL for NULL. */
+/* Unescapes a string into d->texts and returns it. Returns NULL if raw is NULL. */
 static const char *
-keep_text(struct client_delivery *d, const struct slice *raw)
+store_text(struct client_delivery *d, const struct slice *raw)
 {
     size_t begin = d->texts.size;
     if (raw == NULL)
@@ -162,9 +163,9 @@ keep_text(struct client_delivery *d, const struct slice *raw)
     return (const char *)d->texts.data + begin;
 }
 
-/* It is the first of the texts. */
+/* Decodes the body into d->texts, which must still be empty. */
 static bool
-keep_body(struct client_delivery *d, struct slice raw)
+store_body(struct client_delivery *d, struct slice raw)
 {
     struct bytes encoded = {0};
     json_unescape_loosely(raw, d->message.is_binary ? &encoded : &d->texts);
@@ -179,19 +180,19 @@ keep_body(struct client_delivery *d, struct slice raw)
 }
 
 static void
-keep_attributes(struct client_delivery *d, struct slice object)
+store_attributes(struct client_delivery *d, struct slice object)
 {
     struct json_walk walk;
     struct json_item item;
     json_walk_begin(&walk, object);
-    (void)json_walk_next(&walk, &item);    /* the object itself */
-    while (json_walk_next(&walk, &item)) { /* bound: its members */
+    (void)json_walk_next(&walk, &item);    /* Open the object. */
+    while (json_walk_next(&walk, &item)) { /* Bounded by the number of members. */
         if (item.type == JSON_OBJECT || item.type == JSON_ARRAY)
             json_walk_skip(&walk);
         if (item.type != JSON_STRING)
             continue;
-        struct holdfast_attribute a = {keep_text(d, &item.key),
-                                       keep_text(d, &item.raw)};
+        struct holdfast_attribute a = {store_text(d, &item.key),
+                                       store_text(d, &item.raw)};
         bytes_put(&d->attributes, &a, sizeof a);
         d->message.attribute_count++;
         if (strcmp(a.name, TRACEPARENT) == 0)
@@ -208,19 +209,20 @@ delivery_init(struct client_delivery *d, const char *json)
     *d = (struct client_delivery){.message.json = json};
     if (!fields_parse(&f, slice_from_text(json)))
         return false;
-    /* The texts never move: with its NUL, each is shorter than it was with its quotes. */
+    /* Reserve enough that the buffer never moves. Each decoded string with its NUL is
+     * shorter than its quoted form. */
     bytes_reserve(&d->texts, f.text.size);
     const struct slice *body = fields_find(&f, "body", JSON_STRING);
     const struct slice *attributes = fields_find(&f, "attributes", JSON_OBJECT);
     m->is_binary = fields_number(&f, "type") == TYPE_BINARY;
-    if (body == NULL || !keep_body(d, *body))
+    if (body == NULL || !store_body(d, *body))
         return false;
     if (attributes != NULL)
-        keep_attributes(d, *attributes);
-    m->id = keep_text(d, fields_find(&f, "id", JSON_STRING));
-    m->key = keep_text(d, fields_find(&f, "publisherkey", JSON_STRING));
-    m->kind = keep_text(d, fields_find(&f, "kind", JSON_STRING));
-    m->topic = keep_text(d, fields_find(&f, "topic", JSON_STRING));
+        store_attributes(d, *attributes);
+    m->id = store_text(d, fields_find(&f, "id", JSON_STRING));
+    m->key = store_text(d, fields_find(&f, "publisherkey", JSON_STRING));
+    m->kind = store_text(d, fields_find(&f, "kind", JSON_STRING));
+    m->topic = store_text(d, fields_find(&f, "topic", JSON_STRING));
     m->deliveries = (uint32_t)fields_number(&f, "deliveries");
     if (m->deliveries == 0)
         m->deliveries = 1;
@@ -238,9 +240,10 @@ delivery_fini(struct client_delivery *d)
     bytes_fini(&d->attributes);
 }
 
-/* As one line, and as much of its beginning as is UTF-8 and fits. */
+/* Stores the longest valid UTF-8 prefix of reason that fits, and replaces control
+ * characters with spaces. */
 static void
-keep_reason(struct holdfast_message *message, const char *reason)
+store_reason(struct holdfast_message *message, const char *reason)
 {
     struct client_delivery *d = CONTAINER_OF(message, struct client_delivery, message);
     size_t size = reason != NULL ? strnlen(reason, LIMIT_REASON_BYTES) : 0;
@@ -253,13 +256,13 @@ keep_reason(struct holdfast_message *message, const char *reason)
 enum holdfast_verdict
 holdfast_retry(struct holdfast_message *message, const char *reason)
 {
-    keep_reason(message, reason);
+    store_reason(message, reason);
     return HOLDFAST_RETRY;
 }
 
 enum holdfast_verdict
 holdfast_reject(struct holdfast_message *message, const char *reason)
 {
-    keep_reason(message, reason);
+    store_reason(message, reason);
     return HOLDFAST_REJECT;
 }

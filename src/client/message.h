@@ -1,4 +1,5 @@
-/* Message: between the structures of holdfast.h and the JSON of holdfast-protocol(7). */
+/* Converts between the structures of holdfast.h and the JSON of
+ * holdfast-protocol(7). */
 #ifndef HF_CLIENT_MESSAGE_H
 #define HF_CLIENT_MESSAGE_H
 
@@ -6,29 +7,36 @@
 #include "base/limits.h"
 #include "client/holdfast.h"
 
-/* What a handler is given, and what it points to. */
+/* A message for a handler, and the storage that it points to. */
 struct client_delivery {
     struct holdfast_message message;
     struct bytes texts;
-    struct bytes attributes;             /* an array of struct holdfast_attribute */
-    char reason[LIMIT_REASON_BYTES + 1]; /* of holdfast_retry(), holdfast_reject() */
+    struct bytes attributes; /* An array of struct holdfast_attribute. */
+    /* Set by holdfast_retry() and holdfast_reject(). */
+    char reason[LIMIT_REASON_BYTES + 1];
 };
 
-/* Its members in a request. dedupid is written as it is given. */
+/* Writes the members of a publish request. Does not generate a dedupid. */
 void message_put(struct json_writer *w, const struct holdfast_publication *m);
-/* Its own, or a random one where the queue takes any. */
+/* Returns true if the message is sent with a dedupid. If the application sets none, a
+ * random id is used except in copy mode and with durability 0. */
 bool message_gets_dedupid(const struct holdfast_publication *m, bool is_copy);
-/* A publisher's whole request. It refuses only what is unfit to be sent at all; the
- * server checks the rest. */
+/* Encodes a complete publish request into out. Rejects only messages that cannot be
+ * sent at all, and leaves further validation to the server. Returns 0,
+ * HOLDFAST_INVALID, HOLDFAST_TOO_LARGE or HOLDFAST_SYSTEM. */
 int message_make_request(const struct holdfast_publication *m,
                          bool has_dedupid,
                          struct bytes *out,
                          struct holdfast_error *error);
+
+/* Fills error for an oversized message and returns HOLDFAST_TOO_LARGE. */
 int message_fail_too_large(struct holdfast_error *error);
 
-/* json is borrowed until delivery_fini(), which is due in any case. False: it is no
- * message. */
+/* Decodes a delivery frame, and returns false if it is not a valid message. json is
+ * borrowed until delivery_fini(), which must be called even after a failure. */
 bool delivery_init(struct client_delivery *d, const char *json) MUST_USE;
+
+/* Frees the storage of a delivery. */
 void delivery_fini(struct client_delivery *d);
 
 #endif

@@ -1,9 +1,12 @@
-/* Publisher: a publish waits in `unsent`, then in `sent`, whose first is what the next
- * answer is about. When a connection is lost, all of `sent` goes back to the front of
- * `unsent`: so the order is kept, and the dedupid has the queue store each once.
+/* Implements publishing with confirmations and retries.
  *
- * The application's threads only append to `unsent`; all else is the link's thread. So
- * that may let go of the lock for a callback while it walks a list. */
+ * A publish waits in `unsent` and then in `sent`. Each reply belongs to the first
+ * publish in `sent`. If the connection is lost, all of `sent` moves to the front of
+ * `unsent`. This preserves the order, and the dedupid prevents duplicates.
+ *
+ * Application threads only append to `unsent`, and the connection's thread makes all
+ * other changes. That thread can therefore release the lock for a callback while it
+ * iterates over a list. */
 #include "client/publisher.h"
 
 #include "base/list.h"
@@ -16,21 +19,21 @@
 #include <sys/param.h>
 
 #define PENDING_MAX_BYTES (64u << 20)
-#define FEED_BYTES        (64u << 10) /* handed to the socket at once */
-#define FITS_BYTES        1024        /* the lowest max-ws-msg-len */
+#define FEED_BYTES        (64u << 10) /* The bytes that one feed_cb() call queues. */
+#define FITS_BYTES        1024        /* The lowest value of max-ws-msg-len. */
 
 struct publish {
     struct list_node node;
     struct bytes request;
     bool has_dedupid;
-    uint64_t first_sent_ms; /* 0: never sent */
+    uint64_t first_sent_ms; /* 0 if the publish was never sent. */
     uint64_t deadline_ms;
-    /* NULL: it was given up while in `sent`, and only waits for its answer. */
+    /* NULL if the publish timed out in `sent` and only waits for its reply. */
     holdfast_confirm_cb *confirm_cb;
     void *context;
 };
 
-/* Of a caller who waits. */
+/* The result for a caller that blocks. */
 struct outcome {
     struct holdfast *client;
     bool is_known;
@@ -43,12 +46,12 @@ struct publisher {
     struct connection connection;
     struct list unsent;
     struct list sent;
-    size_t count; /* of both lists */
+    size_t count; /* The publishes in both lists. */
     size_t size_bytes;
-    size_t unreported;     /* those of them whose callbacks have not returned */
-    uint64_t deadline_ms;  /* none of them has an earlier one */
-    struct outcome *login; /* of publisher_log_in(); or NULL */
-    size_t fits_bytes;     /* the longest request that the queue is known to take */
+    size_t unreported;     /* The publishes whose callbacks have not returned yet. */
+    uint64_t deadline_ms;  /* A lower bound on the deadlines of all publishes. */
+    struct outcome *login; /* The caller that waits in publisher_log_in(), or NULL. */
+    size_t fits_bytes; /* The largest request size that the queue is known to accept. */
     bool is_closing;
 };
 
@@ -79,7 +82,7 @@ set_outcome(struct outcome *o, const struct holdfast_error *error)
         o->code = client_fail(o->error, error->code, "%s", error->reason);
 }
 
-/* --- On the link's thread --- */
+/* --- On the connection's thread --- */
 
 static void
 report(struct publisher *p,
@@ -160,7 +163,7 @@ tick_cb(struct connection *l, uint64_t now_ms)
     return p->deadline_ms;
 }
 
-/* The queue may have forgotten its dedupid by the time that it arrives again. */
+/* Returns true if the publish's dedupid may expire before a retry arrives. */
 static bool
 is_too_old(const struct publisher *p, const struct publish *x, uint64_t now_ms)
 {
@@ -169,8 +172,9 @@ is_too_old(const struct publisher *p, const struct publish *x, uint64_t now_ms)
     return x->has_dedupid && now_ms - x->first_sent_ms > window_ms / 10 * 9;
 }
 
-/* Nothing goes after a request that may be too long: then the end of the connection
- * shows the limit, and a run of such messages does not cost a connection each. */
+/* Returns true while the last request that was sent may exceed the queue's size limit.
+ * Nothing is sent after such a request. A close then reveals the limit, so a series of
+ * oversized messages does not need one reconnection each. */
 static bool
 is_trying_size(const struct publisher *p)
 {
@@ -192,11 +196,11 @@ feed_cb(struct connection *l)
         if (x->first_sent_ms == 0)
             x->first_sent_ms = now;
         if (is_too_old(p, x, now)) {
-            report_unconfirmed(
-                p, x, HOLDFAST_UNCERTAIN,
-                "the outage was longer than the queue remembers a dedupid");
+            report_unconfirmed(p, x, HOLDFAST_UNCERTAIN,
+                               "cannot retry safely, because the outage lasted almost "
+                               "as long as the dedup window or longer");
             forget(p, x);
-            connection_wake(l); /* it may have been the last */
+            connection_wake(l); /* This may have been the last pending publish. */
             continue;
         }
         list_remove(&x->node);
@@ -206,15 +210,17 @@ feed_cb(struct connection *l)
     }
 }
 
-/* A publish that is refused is never repeated: later ones have passed it by now. */
+/* Handles a reply. A rejected publish is never retried, because later publishes have
+ * already overtaken it. */
 static bool
 take_cb(struct connection *l, const struct fields *frame)
 {
     struct publisher *p = publisher_of(l);
     struct holdfast_error error;
     if (fields_find(frame, "status", JSON_STRING) == NULL)
-        return true; /* something that a later server tells */
-    struct publish *x = publish_of(list_first(&p->sent)); /* the link counts answers */
+        return true; /* Ignore unknown frames from newer servers. */
+    /* The connection rejects replies without a pending request. */
+    struct publish *x = publish_of(list_first(&p->sent));
     struct holdfast_publish_result result = {
         .subscribers = (uint32_t)fields_number(frame, "subscribers")};
     if (connection_read_refusal(frame, &error) != 0)
@@ -242,8 +248,9 @@ refuse_from_size(struct publisher *p, struct list *list, size_t size_bytes)
     }
 }
 
-/* The server does not say which was too long, nor answer those before it. But if any
- * was, the longest is. */
+/* Fails all publishes that are at least as large as the largest request sent. The
+ * server does not identify the oversized request or reply to the earlier ones, but the
+ * largest request must have exceeded the limit. */
 static void
 refuse_longest(struct publisher *p)
 {
@@ -252,12 +259,12 @@ refuse_longest(struct publisher *p)
         longest = MAX(longest, publish_of(node)->request.size);
     refuse_from_size(p, &p->sent, longest);
     refuse_from_size(p, &p->unsent, longest);
-    if (p->fits_bytes >= longest) /* the limit was lowered */
+    if (p->fits_bytes >= longest) /* The limit has been lowered. */
         p->fits_bytes = FITS_BYTES;
 }
 
 static void
-take_back_sent(struct publisher *p)
+requeue_sent(struct publisher *p)
 {
     struct list_node *first_unsent = p->unsent.head.next;
     LIST_FOREACH_SAFE (node, &p->sent) {
@@ -275,15 +282,15 @@ lost_cb(struct connection *l, uint16_t close_code)
 {
     if (close_code == WSCLIENT_TOO_LONG && !list_is_empty(&publisher_of(l)->sent))
         refuse_longest(publisher_of(l));
-    take_back_sent(publisher_of(l));
+    requeue_sent(publisher_of(l));
 }
 
-/* Of those that are pending now. A later publish has the link try again. */
+/* Fails all pending publishes. A later publish makes the connection try again. */
 static void
 fail_cb(struct connection *l, const struct holdfast_error *reason)
 {
     struct publisher *p = publisher_of(l);
-    take_back_sent(p);
+    requeue_sent(p);
     if (reason->code == HOLDFAST_CLOSED && p->count > 0)
         l->client->has_left_undone = true;
     report_login(p, reason);
@@ -303,7 +310,7 @@ start(struct holdfast *client, struct holdfast_error *error)
         .name = "publisher",
         .tick_cb = tick_cb,
         .feed_cb = feed_cb,
-        .take_cb = take_cb,
+        .handle_frame_cb = take_cb,
         .lost_cb = lost_cb,
         .fail_cb = fail_cb,
     };
@@ -323,7 +330,8 @@ start(struct holdfast *client, struct holdfast_error *error)
     return code;
 }
 
-/* This thread is the one that everything waits for, so it must not wait itself. */
+/* Returns true on the connection's thread, which would deadlock if it waited for a
+ * publish. */
 static bool
 is_in_callback(const struct publisher *p)
 {
@@ -374,7 +382,7 @@ holdfast_publish_async(struct holdfast *client,
                        struct holdfast_error *error)
 {
     if (confirm == NULL)
-        return client_fail(error, HOLDFAST_INVALID, "a callback is needed");
+        return client_fail(error, HOLDFAST_INVALID, "confirm must not be NULL");
     struct publish *x = mem_calloc(1, sizeof *x);
     x->confirm_cb = confirm;
     x->context = context;
@@ -462,7 +470,8 @@ publisher_close(struct publisher *p)
     connection_wake(&p->connection);
     client_unlock(p->connection.client);
     connection_join(&p->connection);
-    LIST_FOREACH_SAFE (node, &p->sent) /* given up, and never answered */
+    /* These publishes timed out and received no reply. */
+    LIST_FOREACH_SAFE (node, &p->sent)
         publish_free(publish_of(node));
     mem_free(p);
 }

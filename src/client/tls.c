@@ -1,5 +1,5 @@
-/* Trust: the certificate is looked at while it is refused: afterwards OpenSSL does not
- * have it any more. */
+/* Verifies server certificates. The verify callback records the details of a rejected
+ * certificate, because OpenSSL discards the certificate afterwards. */
 #include "client/tls.h"
 
 #include <arpa/inet.h>
@@ -8,7 +8,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#define NODE_DOMAIN ".holdfast.internal" /* cluster/tls.h: node-ID and this */
+/* The suffix of node names. See cluster/tls.h. */
+#define NODE_DOMAIN ".holdfast.internal"
 
 struct ssl_ctx_st *
 client_tls_new(const char *ca)
@@ -27,7 +28,7 @@ client_tls_new(const char *ca)
     return NULL;
 }
 
-/* Its host names, with commas between, as many as there is room for. */
+/* Stores as many of the certificate's host names as fit, separated by commas. */
 static void
 read_names(const X509 *cert, struct client_tls_error *fault)
 {
@@ -97,8 +98,8 @@ client_tls_explain(const struct client_tls_error *fault,
     const char *ca_option = wanted->has_flags ? "--ca FILE" : "the option ca";
     if (fault->is_of_a_node) {
         bytes_printf(out,
-                     "this is the cluster port of a node, for other nodes: the URL "
-                     "wants its %s",
+                     "the URL refers to the cluster port of a node, which is only for "
+                     "other nodes: use the node's %s",
                      wanted->port);
         return;
     }
@@ -110,38 +111,38 @@ client_tls_explain(const struct client_tls_error *fault,
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
     case X509_V_ERR_CERT_SIGNATURE_FAILURE:
         if (ca == NULL)
-            bytes_printf(
-                out,
-                "nobody here knows who signed the server's certificate ('%s'): "
-                "pass %s, the certificate of that authority",
-                fault->signer, ca_option);
+            bytes_printf(out,
+                         "the server's certificate was issued by an untrusted CA "
+                         "('%s'): pass %s with the certificate of that CA",
+                         fault->signer, ca_option);
         else
             bytes_printf(out,
-                         "the authority in %s has not signed the server's certificate: "
-                         "that was '%s', maybe a newer one of the same name; %s wants "
-                         "its certificate",
+                         "the CA in %s did not issue the server's certificate: the "
+                         "issuer is '%s', which may be a newer CA with the same name; "
+                         "pass %s with the issuer's certificate",
                          ca, fault->signer, ca_option);
         return;
     case X509_V_ERR_HOSTNAME_MISMATCH:
     case X509_V_ERR_IP_ADDRESS_MISMATCH:
         bytes_printf(out,
-                     "the server's certificate is not for %s, but for %s: use such a "
-                     "name in the URL, or pass %s",
+                     "the server's certificate is not valid for %s, only for %s: use a "
+                     "matching name in the URL, or pass %s",
                      wanted->host,
                      fault->names[0] != '\0' ? fault->names : "no host name",
                      wanted->has_flags ? "--host NAME" : "the option host");
         return;
     case X509_V_ERR_CERT_HAS_EXPIRED:
-        bytes_put_text(out, "the server's certificate has expired: its operator renews "
-                            "it (tls-cert), if the clock of this machine is right");
+        bytes_put_text(
+            out, "the server's certificate has expired: check this machine's clock, or "
+                 "ask the operator to renew the certificate (tls-cert)");
         return;
     case X509_V_ERR_CERT_NOT_YET_VALID:
-        bytes_put_text(out,
-                       "the server's certificate does not hold yet: is the clock of "
-                       "this machine right?");
+        bytes_put_text(
+            out,
+            "the server's certificate is not valid yet: check this machine's clock");
         return;
     default:
-        bytes_printf(out, "the server's certificate is refused: %s",
+        bytes_printf(out, "cannot verify the server's certificate: %s",
                      X509_verify_cert_error_string(fault->error));
     }
 }

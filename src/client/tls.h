@@ -1,4 +1,4 @@
-/* Trust: whose certificate a client believes, and in words why it does not. */
+/* Verifies server certificates and explains verification failures. */
 #ifndef HF_CLIENT_TLS_H
 #define HF_CLIENT_TLS_H
 
@@ -7,31 +7,34 @@
 struct ssl_ctx_st;
 struct ssl_st;
 
-/* What was wrong with a server's certificate. */
+/* The details of a certificate verification failure. */
 struct client_tls_error {
-    long error;        /* X509_V_...; 0: nothing */
-    char signer[128];  /* the name of who signed it */
-    char names[128];   /* whom it is for */
-    bool is_of_a_node; /* it is that of a cluster port */
+    long error;        /* An X509_V_ERR_* code, or 0. */
+    char signer[128];  /* The issuer's common name. */
+    char names[128];   /* The certificate's host names. */
+    bool is_of_a_node; /* True if the certificate belongs to a cluster port. */
 };
 
-/* Whom the client looked for, and how advice is worded. */
+/* The server that the client expected, for error messages. */
 struct client_tls_target {
     const char *host;
-    const char *ca;   /* as in client_tls_new() */
-    const char *port; /* its kind, in words */
-    bool has_flags;   /* advice names holdfastctl's options, not the library's */
+    const char *ca;   /* See client_tls_new(). */
+    const char *port; /* A description of the expected port. */
+    /* True if error messages should name holdfastctl flags instead of library
+     * options. */
+    bool has_flags;
 };
 
-/* TLS as a client, with the authorities of the file ca, or the system's when it is
- * NULL. NULL: there are none in it. */
+/* Creates a client context that trusts the CAs in the file ca, or the system store if
+ * ca is NULL. Returns NULL if the CAs cannot be loaded. */
 struct ssl_ctx_st *client_tls_new(const char *ca) MUST_USE;
-/* Has ssl believe a server of that name only. fault is filled when it is another one,
- * and lives as long as ssl. */
+/* Makes ssl accept only a certificate for the given host name or IP address. A
+ * verification failure is recorded in fault, which must live as long as ssl. Returns
+ * ST_NOMEM on failure. */
 enum status client_tls_expect_name(struct ssl_st *ssl,
                                    const char *name,
                                    struct client_tls_error *fault) MUST_USE;
-/* One line: what is wrong, and what helps. */
+/* Appends a one-line description of the failure and its fix to out. */
 void client_tls_explain(const struct client_tls_error *fault,
                         const struct client_tls_target *wanted,
                         struct bytes *out);

@@ -1,4 +1,5 @@
-/* Held: a list for each state, and a tree of all that have an id. */
+/* Implements the set with one list per state and a tree that is indexed by message
+ * id. */
 #include "client/unacked.h"
 
 #include "base/mem.h"
@@ -116,7 +117,7 @@ unacked_set_withdraw(struct unacked_set *h, const char *id)
         unacked_set_forget(h, x);
 }
 
-/* The message was given back, that has counted, and here it is again. */
+/* Returns true if x is a new delivery that results from the retry verdict on known. */
 static bool
 is_next_attempt(const struct unacked *known, const struct unacked *x)
 {
@@ -131,11 +132,11 @@ unacked_set_add(struct unacked_set *h, const struct fields *frame)
     if (known == NULL) {
         insert(h, x);
     } else if (known->state == UNACKED_SETTLED && is_next_attempt(known, x)) {
-        unacked_set_forget(h,
-                           known); /* repeating the verdict would use this attempt up */
+        /* Resending the old verdict would consume this delivery. */
+        unacked_set_forget(h, known);
         insert(h, x);
     } else if (known->state == UNACKED_SENT) {
-        mem_free(known->again); /* the answer will show what it is */
+        mem_free(known->again); /* The reply shows whether this is a new delivery. */
         known->again = x;
     } else {
         mem_free(x);
@@ -143,17 +144,18 @@ unacked_set_add(struct unacked_set *h, const struct fields *frame)
 }
 
 void
-unacked_set_take_reply(struct unacked_set *h, int code)
+unacked_set_handle_reply(struct unacked_set *h, int code)
 {
     struct unacked *x = unacked_set_first(h, UNACKED_SENT);
     assert(x != NULL);
     if (code == FAILURE_NACK && x->verdict == HOLDFAST_REJECT) {
-        x->verdict = HOLDFAST_ACK; /* of durability 0, which cannot be a dead letter */
+        /* A message with durability 0 cannot become a dead letter. */
+        x->verdict = HOLDFAST_ACK;
         unacked_set_move(h, x, UNACKED_SETTLED);
         return;
     }
-    /* A delivery can overtake an answer. If the verdict was not about that delivery,
-     * the session still holds it. */
+    /* A delivery can overtake a reply. If the verdict did not apply to that delivery,
+     * the message is still in flight. */
     struct unacked *again = x->again;
     bool is_new =
         again != NULL && (code == FAILURE_NO_MESSAGE || is_next_attempt(x, again));
@@ -170,6 +172,7 @@ unacked_set_requeue_sent(struct unacked_set *h)
     size_t later = h->count[UNACKED_SETTLED];
     while (h->count[UNACKED_SENT] > 0)
         unacked_set_move(h, unacked_set_first(h, UNACKED_SENT), UNACKED_SETTLED);
-    for (; later > 0; later--) /* from the front to the end */
+    /* Move the later verdicts behind the requeued verdicts. */
+    for (; later > 0; later--)
         unacked_set_move(h, unacked_set_first(h, UNACKED_SETTLED), UNACKED_SETTLED);
 }

@@ -1,10 +1,10 @@
-/* Held: the messages of one consumer, from their arrival until the queue has confirmed
- * the verdict on them. It tells a message that is sent again after a resume from a new
- * delivery of it. Pure: no clock, lock or socket.
+/* Tracks a consumer's messages from their arrival until the queue confirms their
+ * verdicts. It distinguishes a message that is resent after a resume from a new
+ * delivery of that message. It uses no clock, lock or socket.
  *
- *     WAITING ──► HANDLING ──► JUDGED ──sent──► SENT ──answered──► forgotten
- *                    │           ▲                │
- *                   KEPT         └─── connection lost */
+ *   WAITING ──► HANDLING ──► SETTLED ──sent──► SENT ──reply──► freed
+ *                  │            ▲                │
+ *                 KEPT          └─── connection lost */
 #ifndef HF_CLIENT_UNACKED_H
 #define HF_CLIENT_UNACKED_H
 
@@ -25,38 +25,51 @@ enum unacked_state {
 
 struct unacked {
     struct list_node in_state;
-    struct tree_node by_id; /* not linked if there is no id, as in a copy queue */
+    struct tree_node by_id; /* Unlinked if the message has no id, as in copy mode. */
     enum unacked_state state;
     char id[HOLDFAST_ID_SIZE];
-    char *json; /* the frame */
+    char *json; /* The delivery frame. */
     uint64_t deliveries;
     enum holdfast_verdict verdict;
     char reason[LIMIT_REASON_BYTES + 1];
-    struct unacked *again; /* it came once more while SENT; or NULL */
+    /* Another delivery of this message that arrived in state SENT, or NULL. */
+    struct unacked *again;
 };
 
 struct unacked_set {
-    struct list in[UNACKED_STATES]; /* each in the order of getting there */
+    struct list in[UNACKED_STATES]; /* One list per state, in order of entry. */
     size_t count[UNACKED_STATES];
     struct tree by_id;
 };
 
+/* Initializes an empty set. */
 void unacked_set_init(struct unacked_set *h);
+
+/* Frees all messages in the set. */
 void unacked_set_fini(struct unacked_set *h);
-/* A message has come. It is WAITING afterwards, unless it is known already. */
+/* Copies a delivered message into the set as WAITING, unless it duplicates a known
+ * delivery. */
 void unacked_set_add(struct unacked_set *h, const struct fields *frame);
-/* The oldest in that state, or NULL. */
+/* Returns the oldest message in a state, or NULL. */
 struct unacked *unacked_set_first(const struct unacked_set *h,
                                   enum unacked_state state);
+
+/* Moves a message to the end of the list for a state. */
 void
 unacked_set_move(struct unacked_set *h, struct unacked *x, enum unacked_state state);
+
+/* Removes and frees a message. */
 void unacked_set_forget(struct unacked_set *h, struct unacked *x);
+
+/* Removes and frees all messages in a state. */
 void unacked_set_forget_all(struct unacked_set *h, enum unacked_state state);
-/* An administrator has taken it away: no handler is to begin with it. */
+/* Frees a message that an administrator has removed from the queue, if it is WAITING or
+ * KEPT. */
 void unacked_set_withdraw(struct unacked_set *h, const char *id);
-/* The answer about the oldest that is SENT has come. */
-void unacked_set_take_reply(struct unacked_set *h, int code);
-/* The connection is lost: all that is SENT is JUDGED again, ahead of the others. */
+/* Applies the server's reply code to the oldest SENT message, which must exist. */
+void unacked_set_handle_reply(struct unacked_set *h, int code);
+/* Moves all SENT messages to the front of the SETTLED list after the connection was
+ * lost. */
 void unacked_set_requeue_sent(struct unacked_set *h);
 
 #endif

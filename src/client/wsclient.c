@@ -1,5 +1,5 @@
-/* WebSocket client: RFC 6455, client side, no extensions. handshake.c opens the
- * connection. */
+/* The client side of WebSocket framing (RFC 6455), without extensions. handshake.c
+ * opens the connection. */
 #include "client/wsclient.h"
 
 #include "base/mem.h"
@@ -19,19 +19,19 @@
 
 #define READ_BYTES   65536
 #define RECORD_BYTES 16384
-#define FRAME_MAX    (16u << 20) /* a message of 1 MiB can be six when escaped */
+#define FRAME_MAX    (16u << 20) /* Escaping can expand a 1 MiB message to 6 MiB. */
 
 struct wsclient {
     int fd;
     SSL *ssl;
     struct bytes in;
-    size_t in_used; /* bytes of in that were given out */
+    size_t in_used; /* The bytes of `in` that have been consumed. */
     struct bytes out;
     size_t out_used;
     uint32_t mask;
     uint16_t close_code;
     bool is_closed;
-    bool has_heard;
+    bool has_received;
 };
 
 static const struct {
@@ -39,13 +39,14 @@ static const struct {
     bool is_refusal;
     const char *text;
 } CLOSES[] = {
-    {1002, true, "what it got was no WebSocket"},
-    {1007, true, "the message is no UTF-8 text"},
-    {1008, true, "the message did not come whole in time (message-timeout-secs)"},
+    {1002, true, "the server received an invalid WebSocket frame"},
+    {1007, true, "the message is not valid UTF-8"},
+    {1008, true,
+     "the server did not receive the complete message in time (message-timeout-secs)"},
     {WSCLIENT_TOO_LONG, true, "the message is too long for the queue (max-ws-msg-len)"},
-    {1011, true, "it could not put the message together"},
-    {1000, false, "it ended the session"},
-    {1005, false, "it said nothing"},
+    {1011, true, "the server could not reassemble the message"},
+    {1000, false, "the server ended the session"},
+    {1005, false, "the server sent no close code"},
     {1006, false, "the leader changed, or the node stopped"},
 };
 
@@ -55,7 +56,7 @@ wsclient_close_text(uint16_t code)
     for (size_t i = 0; i < sizeof CLOSES / sizeof CLOSES[0]; i++)
         if (CLOSES[i].code == code)
             return CLOSES[i].text;
-    return "it did not say why";
+    return "the server sent an unknown close code";
 }
 
 bool
@@ -67,7 +68,7 @@ wsclient_is_refusal(uint16_t code)
     return false;
 }
 
-/* Reads what is there. ST_AGAIN: nothing. */
+/* Reads the available input. Returns ST_AGAIN if there is none. */
 static enum status
 read_more(struct wsclient *c)
 {
@@ -81,7 +82,7 @@ read_more(struct wsclient *c)
     int n = SSL_read(c->ssl, c->in.data + c->in.size, READ_BYTES);
     if (n > 0) {
         c->in.size += (size_t)n;
-        c->has_heard = true;
+        c->has_received = true;
         return ST_OK;
     }
     int reason = SSL_get_error(c->ssl, n);
@@ -91,13 +92,13 @@ read_more(struct wsclient *c)
     return ST_CLOSED;
 }
 
-/* Reads meanwhile: a server that refuses what is being sent says why and reads no more.
- */
+/* Flushes until the deadline. It also reads, because a server that rejects a message
+ * sends a close frame and stops reading. */
 static enum status
 flush_until(struct wsclient *c, uint64_t deadline_ms)
 {
     enum status st;
-    while ((st = wsclient_flush(c)) == ST_AGAIN) { /* bound: the deadline */
+    while ((st = wsclient_flush(c)) == ST_AGAIN) { /* Bounded by the deadline. */
         if (!dial_wait(c->fd, POLLOUT | POLLIN, deadline_ms))
             return ST_TIMEOUT;
         st = read_more(c);
@@ -187,7 +188,7 @@ wsclient_send(struct wsclient *c, struct slice payload, bool is_text)
 enum status
 wsclient_flush(struct wsclient *c)
 {
-    while (c->out_used < c->out.size) { /* bound: what waits */
+    while (c->out_used < c->out.size) { /* Bounded by the queued output. */
         size_t size = c->out.size - c->out_used;
         if (size > RECORD_BYTES)
             size = RECORD_BYTES;
@@ -198,7 +199,7 @@ wsclient_flush(struct wsclient *c)
             if (reason == SSL_ERROR_WANT_WRITE || reason == SSL_ERROR_WANT_READ)
                 return ST_AGAIN;
             while (read_more(c) == ST_OK)
-                ; /* bound: what came before it broke, maybe with a close frame */
+                ; /* Read the remaining input, which may include a close frame. */
             c->is_closed = true;
             return ST_CLOSED;
         }
@@ -209,7 +210,7 @@ wsclient_flush(struct wsclient *c)
     return ST_OK;
 }
 
-/* A whole frame at the begin of what is unread; false: not whole yet. */
+/* Consumes the next frame. Returns false if it is incomplete or unsupported. */
 static bool
 next_frame(struct wsclient *c, uint8_t *ret_opcode, struct slice *ret_payload)
 {
@@ -229,7 +230,8 @@ next_frame(struct wsclient *c, uint8_t *ret_opcode, struct slice *ret_payload)
             size = size << 8 | p[2 + i];
     }
     if ((p[1] & 0x80) != 0 || (p[0] & 0xf0) != 0x80 || size > FRAME_MAX) {
-        c->is_closed = true; /* masked, in fragments, compressed or huge: not ours */
+        /* The server never sends masked, fragmented, compressed or oversized frames. */
+        c->is_closed = true;
         return false;
     }
     if (left - header < size)
@@ -245,7 +247,7 @@ wsclient_receive(struct wsclient *c, struct slice *ret_payload)
 {
     uint8_t opcode;
     struct slice payload;
-    for (;;) { /* bound: what was sent */
+    for (;;) { /* Bounded by the available input. */
         if (c->in_used < c->in.size && next_frame(c, &opcode, &payload)) {
             if (opcode == 9)
                 send_frame(c, 10, payload);
@@ -256,7 +258,8 @@ wsclient_receive(struct wsclient *c, struct slice *ret_payload)
                         (uint16_t)((unsigned)payload.data[0] << 8 | payload.data[1]);
                 send_frame(c, 8, payload);
                 if (wsclient_flush(c) != ST_OK)
-                    c->out_used = c->out.size; /* it is over either way */
+                    /* Discard the output, because the connection is closing. */
+                    c->out_used = c->out.size;
                 c->is_closed = true;
             }
             if (opcode == 1 || opcode == 2) {
@@ -282,16 +285,16 @@ wsclient_ping(struct wsclient *c)
 bool
 wsclient_take_activity(struct wsclient *c)
 {
-    bool has_heard = c->has_heard;
-    c->has_heard = false;
-    return has_heard;
+    bool has_received = c->has_received;
+    c->has_received = false;
+    return has_received;
 }
 
 enum status
 wsclient_wait(struct wsclient *c, uint64_t timeout_ms, struct slice *ret_payload)
 {
     uint64_t deadline_ms = now_monotonic_ms() + timeout_ms;
-    for (;;) { /* bound: the deadline */
+    for (;;) { /* Bounded by the deadline. */
         enum status st = flush_until(c, deadline_ms);
         if (st == ST_TIMEOUT)
             return st;

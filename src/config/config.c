@@ -1,4 +1,5 @@
-/* Config: one table of keys drives parsing and checking; inih reads the lines. */
+/* Parses and validates the configuration file. The inih library splits the lines, and
+ * the KEYS table defines the type and range of each key. */
 #include "config/config.h"
 
 #include "base/mem.h"
@@ -15,13 +16,13 @@
 #include <string.h>
 #include <unistd.h>
 
-#define LINE_MAX_BYTES 190 /* inih cuts lines at 200 bytes */
-#define BLANKS         " \t\r\v\f"
+#define LINE_MAX_BYTES 190 /* inih truncates lines at 200 bytes. */
+#define WHITESPACE     " \t\r\v\f"
 
 enum key_type {
     KEY_TEXT,
-    KEY_ADDRESS, /* host:port; empty when it is not required */
-    KEY_QUEUE,   /* a queue's name, or empty */
+    KEY_ADDRESS, /* HOST:PORT. Can be empty if the key is optional. */
+    KEY_QUEUE,   /* A queue name, or empty. */
     KEY_NUMBER,
     KEY_SWITCH,
     KEY_LISTEN,
@@ -103,9 +104,9 @@ static const struct key KEYS[] = {
 struct reading {
     struct config *config;
     FILE *file;
-    int line;       /* the one that was read last */
-    int bad_line;   /* where what happened */
-    char what[200]; /* the first error of a key, a value or a section */
+    int line;       /* The number of the line that was read last. */
+    int bad_line;   /* The number of the line with the first error. */
+    char what[200]; /* The message for the first invalid key, value or section. */
     bool seen[KEY_COUNT];
 };
 
@@ -150,13 +151,13 @@ parse_switch(const char *text, bool *ret_value)
     return *ret_value || strcmp(text, "no") == 0;
 }
 
-/* Without the blanks around it, which the item may have in a list. */
+/* Strips leading and trailing whitespace from a list element in place. */
 static char *
 trim(char *item)
 {
-    item += strspn(item, BLANKS);
+    item += strspn(item, WHITESPACE);
     size_t size = strlen(item);
-    while (size > 0 && strchr(BLANKS, item[size - 1]) != NULL)
+    while (size > 0 && strchr(WHITESPACE, item[size - 1]) != NULL)
         item[--size] = '\0';
     return item;
 }
@@ -168,7 +169,8 @@ config_is_address(const char *text)
     return strlen(text) < ADDRESS_TEXT_MAX && address_parse(text, &address) == ST_OK;
 }
 
-/* As a client's host name would name it. */
+/* Returns true if a client can select this queue name as the first label of a host
+ * name. */
 static bool
 is_queue(const char *text)
 {
@@ -181,13 +183,14 @@ is_queue(const char *text)
            size == strlen(text) && memcmp(name, text, size) == 0;
 }
 
-/* "1=host:port,2=host:port": appends. */
+/* Parses a list such as "1=host:port,2=host:port" and appends its entries to
+ * members. */
 static bool
 parse_members(struct rlog_members *members, char *text)
 {
     char *rest = text;
     char *item;
-    while ((item = strsep(&rest, ",")) != NULL) { /* bound: the line */
+    while ((item = strsep(&rest, ",")) != NULL) {
         char *equals = strchr(item, '=');
         struct rlog_member m = {.is_voter = true};
         if (equals == NULL || members->count == RLOG_MEMBERS_MAX)
@@ -211,7 +214,7 @@ parse_listen(struct config_listen *l, char *text)
 {
     char *rest = text;
     char *item;
-    while ((item = strsep(&rest, ",")) != NULL) { /* bound: the line */
+    while ((item = strsep(&rest, ",")) != NULL) {
         item = trim(item);
         if (!config_is_address(item) || l->count == CONFIG_LISTEN_MAX)
             return false;
@@ -220,14 +223,15 @@ parse_listen(struct config_listen *l, char *text)
     return true;
 }
 
-/* Says what is wanted instead. */
+/* Records an error that names the invalid value and the expected form. Returns
+ * false. */
 static bool
-refuse_value(struct reading *r, const struct key *key, const char *value)
+reject_value(struct reading *r, const struct key *key, const char *value)
 {
     static const char *const wanted[] = {
-        [KEY_TEXT] = "a text",
+        [KEY_TEXT] = "a non-empty string",
         [KEY_ADDRESS] = "HOST:PORT",
-        [KEY_QUEUE] = "the name of a queue",
+        [KEY_QUEUE] = "a queue name",
         [KEY_SWITCH] = "yes or no",
         [KEY_LISTEN] = "IP:PORT or a list of them",
         [KEY_MEMBERS] = "a list of ID=HOST:PORT",
@@ -235,14 +239,14 @@ refuse_value(struct reading *r, const struct key *key, const char *value)
         [KEY_FORMAT] = "logfmt or json",
     };
     bool is_first = r->what[0] == '\0';
-    (void)fail(r, "%s: bad value '%s'", key->name, value);
+    (void)fail(r, "%s: invalid value '%s'", key->name, value);
     size_t used = strlen(r->what);
     if (is_first && key->type == KEY_NUMBER)
         (void)snprintf(r->what + used, sizeof r->what - used,
-                       ": a whole number from %llu to %llu is wanted",
+                       ": expected an integer from %llu to %llu",
                        (unsigned long long)key->min, (unsigned long long)key->max);
     else if (is_first)
-        (void)snprintf(r->what + used, sizeof r->what - used, ": %s is wanted",
+        (void)snprintf(r->what + used, sizeof r->what - used, ": expected %s",
                        wanted[key->type]);
     return false;
 }
@@ -285,7 +289,7 @@ set_key(struct reading *r, const struct key *key, const char *value)
         break;
     }
     mem_free(scratch);
-    return is_valid || refuse_value(r, key, value);
+    return is_valid || reject_value(r, key, value);
 }
 
 static bool
@@ -300,13 +304,13 @@ set_setting(struct reading *r, const char *name, const char *value)
         char range[SETTING_RANGE_BYTES];
         setting_describe(id, range);
         if (setting_parse(id, slice_from_text(value), &number) != ST_OK)
-            return fail(r, "%s: the value is %s", name, range);
+            return fail(r, "%s: the value must be %s", name, range);
     } else {
         const struct key key = {
             .name = name, .type = KEY_NUMBER, .min = 1, .max = setting_hard_max(id)};
         if (!config_parse_number(value, &number) || number < key.min ||
             number > key.max)
-            return refuse_value(r, &key, value);
+            return reject_value(r, &key, value);
     }
     r->config->settings[id] = number;
     r->config->has_setting[id] = true;
@@ -318,14 +322,14 @@ line_cb(void *ctx, const char *section, const char *name, const char *value)
 {
     struct reading *r = ctx;
     if (section[0] != '\0')
-        return fail(r, "section '[%s]': there are no sections%.0s", section, "");
+        return fail(r, "section '[%s]': sections are not supported%.0s", section, "");
     if (value == NULL)
         value = "";
     for (size_t i = 0; i < KEY_COUNT; i++) {
         if (strcmp(KEYS[i].name, name) != 0)
             continue;
         if (r->seen[i] && KEYS[i].type != KEY_LISTEN && KEYS[i].type != KEY_MEMBERS)
-            return fail(r, "%s stands twice%.0s", name, "");
+            return fail(r, "%s is set more than once%.0s", name, "");
         r->seen[i] = true;
         return set_key(r, &KEYS[i], value);
     }
@@ -344,29 +348,31 @@ check_required(const struct reading *r, char *error, size_t error_size)
     return ST_OK;
 }
 
-/* inih cuts long lines, and lines with a NUL, in silence; say it instead. NULL: there
- * is none. */
+/* Finds the first line that inih would silently truncate because it is too long or
+ * contains a NUL. Returns an error text and sets ret_line, or rewinds the file and
+ * returns NULL. */
 static const char *
-find_cut_line(FILE *f, unsigned *ret_line)
+find_truncated_line(FILE *f, unsigned *ret_line)
 {
     unsigned width = 0;
     int ch;
     *ret_line = 1;
-    while ((ch = fgetc(f)) != EOF) { /* bound: the file */
+    while ((ch = fgetc(f)) != EOF) {
         if (ch == '\n') {
             ++*ret_line;
             width = 0;
         } else if (ch == '\0') {
-            return "a NUL byte";
+            return "the line contains a NUL byte";
         } else if (++width > LINE_MAX_BYTES) {
-            return "the line is too long (list keys may be repeated)";
+            return "the line is too long (split a long list by repeating its key)";
         }
     }
     rewind(f);
     return NULL;
 }
 
-/* Lines for inih, counted: it says only where its first error was. */
+/* Reads a line for inih and counts it. inih reports only the line number of its first
+ * error, so the count is needed to match that error with our message. */
 static char *
 next_line(char *line, int size, void *ctx)
 {
@@ -380,7 +386,7 @@ parse_file(FILE *f, struct config *c, char *error, size_t error_size)
 {
     struct reading r = {.config = c, .file = f};
     unsigned line;
-    const char *cut = find_cut_line(f, &line);
+    const char *cut = find_truncated_line(f, &line);
     if (cut != NULL) {
         (void)snprintf(error, error_size, "%s:%u: %s", c->file, line, cut);
         return ST_INVALID;
@@ -388,7 +394,7 @@ parse_file(FILE *f, struct config *c, char *error, size_t error_size)
     int bad_line = ini_parse_stream(next_line, &r, line_cb, &r);
     if (bad_line != 0) {
         (void)snprintf(error, error_size, "%s:%d: %s", c->file, bad_line,
-                       r.bad_line == bad_line ? r.what : "'key = value' is wanted");
+                       r.bad_line == bad_line ? r.what : "expected 'key = value'");
         return ST_INVALID;
     }
     enum status st = check_required(&r, error, error_size);
@@ -471,11 +477,11 @@ config_cluster_id(const struct config *c, uint8_t ret_id[16])
     if (EVP_Digest(c->cluster_token, strlen(c->cluster_token), digest, &size,
                    EVP_sha256(), NULL) != 1 ||
         size < 16)
-        abort(); /* SHA-256 cannot fail but for memory */
+        abort(); /* SHA-256 fails only if memory is exhausted. */
     memcpy(ret_id, digest, 16);
 }
 
-/* Config: the defaults of what was not said, and keys that contradict each other. */
+/* --- Defaults and checks that involve several keys --- */
 
 #define PORT_DIGITS_MAX 5
 
@@ -486,9 +492,9 @@ set_default(char **field, const char *text)
         *field = config_copy_text(text);
 }
 
-/* A port alone is one of this machine. */
+/* Expands a bare port number in metrics-listen to a loopback address. */
 static void
-complete_http_listen(struct config *c)
+complete_metrics_listen(struct config *c)
 {
     uint64_t port;
     char text[32];
@@ -500,7 +506,8 @@ complete_http_listen(struct config *c)
     c->metrics_listen = config_copy_text(text);
 }
 
-/* Two with one address are one node, and the cluster would wait for the other. */
+/* Rejects two members with the same address. Only one of them could run, and the
+ * cluster would wait for the other. */
 static enum status
 check_members(const struct config *c, char *error, size_t error_size)
 {
@@ -531,9 +538,10 @@ is_loopback(const char *text)
                : IN6_IS_ADDR_LOOPBACK(&((const struct sockaddr_in6 *)&at)->sin6_addr);
 }
 
-/* What is said there can be read on the way. */
+/* Rejects a listener without TLS on a non-loopback address unless allow-plaintext is
+ * set, because its traffic can be intercepted. */
 static enum status
-check_plain(const struct config *c, char *error, size_t error_size)
+check_plaintext(const struct config *c, char *error, size_t error_size)
 {
     const struct {
         const struct config_listen *listen;
@@ -550,19 +558,19 @@ check_plain(const struct config *c, char *error, size_t error_size)
             const char *address = plain[k].listen->addresses[i];
             if (is_loopback(address))
                 continue;
-            (void)snprintf(error, error_size,
-                           "%s: %s: %s: without TLS only an address of this "
-                           "machine alone will do, as in 127.0.0.1:%u: use "
-                           "%s, or say allow-plaintext = yes",
-                           c->file, plain[k].key, address, plain[k].port,
-                           plain[k].instead);
+            (void)snprintf(
+                error, error_size,
+                "%s: %s: %s: a listener without TLS must use a loopback address such "
+                "as 127.0.0.1:%u; use %s, or set allow-plaintext = yes",
+                c->file, plain[k].key, address, plain[k].port, plain[k].instead);
             return ST_INVALID;
         }
     }
     return ST_OK;
 }
 
-/* Browsers compare it with the page's own, letter by letter. */
+/* Checks that sqs-cors-origin is "*" or a single origin without a path. Browsers
+ * require an exact match with the page's origin. */
 static enum status
 check_origin(const struct config *c, char *error, size_t error_size)
 {
@@ -573,8 +581,8 @@ check_origin(const struct config *c, char *error, size_t error_size)
     if (host != NULL && host[3] != '\0' && strpbrk(host + 3, "/ \t,*") == NULL)
         return ST_OK;
     (void)snprintf(error, error_size,
-                   "%s: sqs-cors-origin: bad value '%s': one origin is wanted, as in "
-                   "https://app.example.net, or *",
+                   "%s: sqs-cors-origin: invalid value '%s': expected * or a single "
+                   "origin such as https://app.example.net",
                    c->file, origin);
     return ST_INVALID;
 }
@@ -583,13 +591,15 @@ enum status
 config_complete(struct config *c, char *error, size_t error_size)
 {
     if (check_members(c, error, error_size) != ST_OK ||
-        check_plain(c, error, error_size) != ST_OK ||
+        check_plaintext(c, error, error_size) != ST_OK ||
         check_origin(c, error, error_size) != ST_OK)
         return ST_INVALID;
-    complete_http_listen(c);
+    complete_metrics_listen(c);
     if (c->metrics_listen != NULL && !config_is_address(c->metrics_listen)) {
-        (void)snprintf(error, error_size, "%s: metrics-listen: bad value '%s'", c->file,
-                       c->metrics_listen);
+        (void)snprintf(
+            error, error_size,
+            "%s: metrics-listen: invalid value '%s': expected PORT or IP:PORT", c->file,
+            c->metrics_listen);
         return ST_INVALID;
     }
     if (c->control_socket == NULL) {

@@ -1,7 +1,9 @@
-/* Config: holdfast.conf, read once at start (holdfast.conf.5 has every key).
+/* Reads holdfast.conf once at startup. holdfast.conf(5) documents every key.
  *
- * INI without sections: `key = value`, one a line; list keys may be repeated. An
- * unknown key, a bad value and a missing key are errors that name file and line. */
+ * The file is in INI format without sections, with one `key = value` per line. Keys
+ * that take a list can be repeated. An unknown key, an invalid value or a missing
+ * required key is an error. The error message names the file and, if there is one, the
+ * line. */
 #ifndef HF_CONFIG_CONFIG_H
 #define HF_CONFIG_CONFIG_H
 
@@ -20,29 +22,31 @@ struct config_listen {
 };
 
 struct config {
-    char *file; /* its path, for messages */
+    char *file; /* The path of the configuration file, for messages. */
     uint64_t node_id;
     char *cluster_token;
     struct rlog_members initial_cluster;
     char *data_dir;
     struct config_listen websocket_listen;
-    struct config_listen sqs_listen; /* without TLS: of loopback, or allow_plaintext */
+    /* No TLS. Loopback only, unless allow_plaintext is set. */
+    struct config_listen sqs_listen;
     struct config_listen sqs_tls_listen;
     struct config_listen admin_listen;
-    struct config_listen amqp_anonymous_listen; /* without TLS, and without a login */
-    struct config_listen amqp_listen;           /* without TLS */
+    struct config_listen amqp_anonymous_listen; /* No TLS and no authentication. */
+    struct config_listen amqp_listen;           /* No TLS. */
     struct config_listen amqp_tls_listen;
-    char *amqp_client_ca; /* NULL: clients are asked for no certificate */
+    char *amqp_client_ca; /* If NULL, no client certificate is requested. */
     uint64_t amqp_idle_secs;
     bool auto_create;
     bool allow_plaintext;
-    char *sqs_cors_origin; /* empty: off */
+    char *sqs_cors_origin; /* If empty, CORS is disabled. */
     char *cluster_listen;
-    char *metrics_listen; /* NULL: none; a port alone has become one of loopback */
-    char *control_socket; /* default: DATA-DIR/control.sock */
+    /* NULL if disabled. A bare port is expanded to 127.0.0.1:PORT. */
+    char *metrics_listen;
+    char *control_socket; /* The default is DATA-DIR/control.sock. */
     char *tls_cert;
     char *tls_key;
-    char *cluster_ca; /* may be NULL with one node */
+    char *cluster_ca; /* The CA for peer certificates. */
     char *cluster_cert;
     char *cluster_key;
     char *default_queue;
@@ -52,36 +56,51 @@ struct config {
     char *boot_id_file;
     char *instance_type;
     char *region;
-    uint64_t network_threads; /* 0: as many as fit the machine */
+    uint64_t network_threads; /* If 0, the count is derived from the number of CPUs. */
     uint64_t election_ms;
     uint64_t heartbeat_ms;
     uint64_t recovery_grace_secs;
     uint64_t drain_secs;
-    uint64_t snapshot_min_bytes; /* 0: the default of replica_options */
+    uint64_t snapshot_min_bytes; /* If 0, the default of replica_options applies. */
     enum log_level log_level;
     enum log_format log_format;
-    bool has_setting[SETTING_COUNT]; /* start values for queues made on this node */
+    /* Initial settings for queues that are created on this node. */
+    bool has_setting[SETTING_COUNT];
     uint64_t settings[SETTING_COUNT];
 };
 
-/* ST_INVALID and a text in error (file:line: what) when something is wrong. The config
- * is the caller's; config_free() also takes half-read ones. */
+/* Reads and validates the configuration file. The caller frees the result with
+ * config_free().
+ *
+ * Returns ST_NOTFOUND if the file cannot be opened, and ST_INVALID if its content is
+ * invalid. In both cases, error receives a message such as "FILE:LINE: reason". */
 enum status config_read(const char *path,
                         char *error,
                         size_t error_size,
                         struct config **ret_config) MUST_USE;
+
+/* Frees a configuration, even a partially read one. Accepts NULL. */
 void config_free(struct config *c);
-/* 16 bytes that name the cluster: made of cluster-token. */
+/* Computes the cluster id, which is the first 16 bytes of the SHA-256 hash of
+ * cluster-token. */
 void config_cluster_id(const struct config *c, uint8_t ret_id[16]);
-/* The running machine's identity: the first line of boot-id-file. ST_IO with errno. */
+/* Reads the machine's boot id, which is the first line of file, into out. Returns ST_IO
+ * and sets errno if the file is unreadable or empty. */
 enum status config_boot_id(const char *file, char *out, size_t size) MUST_USE;
 
-/* --- Between its files --- */
+/* --- Helpers --- */
 
+/* Returns a copy of text, which the caller frees with mem_free(). */
 char *config_copy_text(const char *text);
+
+/* Parses an unsigned decimal integer. Returns false if text contains anything else or
+ * the value overflows. */
 bool config_parse_number(const char *text, uint64_t *ret_value) MUST_USE;
+
+/* Returns true if text is a valid HOST:PORT address. */
 bool config_is_address(const char *text);
-/* Once all lines are read: ST_INVALID and a text in error, as config_read(). */
+/* Fills in defaults and checks the rules that involve several keys. Call it after all
+ * lines are read. Returns ST_INVALID with a message in error if a check fails. */
 enum status config_complete(struct config *c, char *error, size_t error_size) MUST_USE;
 
 #endif

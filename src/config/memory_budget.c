@@ -1,14 +1,16 @@
-/* Memory: what it is divided into, for a limit of 1 GiB and of 8 GiB or more:
+/* Divides the memory limit into these budgets:
  *
- *   messages        2/5   410 MiB, 2/5   twice while a snapshot takes their place
- *   unread output   1/8   128 MiB, 128   clients that do not read
- *   unanswered      1/32   32 MiB,  32   requests on their way
- *   strangers       1/32   32 MiB,  32   what those send that have not logged in
+ *   Budget            Share  At 1 GiB  At 8 GiB  Purpose
+ *   messages          2/5    410 MiB   3.2 GiB   doubles during a snapshot install
+ *   pending output    1/8    128 MiB   128 MiB   output that clients have not read
+ *   pending requests  1/32   32 MiB    32 MiB    requests that await their reply
+ *   preauth           1/32   32 MiB    32 MiB    input before authentication
  *
- * More than four network threads have more of the second and the third, each as much as
- * one of four. Connections as such may take a quarter, which is many more than there
- * are as a rule. The rest is for the log, the other nodes and what the allocator keeps.
- */
+ * The last three budgets are capped. With more than four network threads, the caps
+ * for pending output and pending requests grow in proportion to the thread count.
+ * The connections themselves may use a quarter of the limit, which is far more than
+ * they normally need. The remainder is for the log, the peer links and allocator
+ * overhead. */
 #include "config/memory_budget.h"
 
 #include <stdio.h>
@@ -22,19 +24,22 @@
 #define PATH_BYTES       4096
 #define LINE_BYTES       8192
 #define NONE             UINT64_MAX
-/* Larger ones are how a cgroup of version 1 says that there is no limit. */
+/* A version 1 cgroup reports "no limit" as a value at or above this threshold. */
 #define LIMIT_MAX        ((uint64_t)1 << 60)
-/* Addresses that never become memory: programs, stacks, what arenas keep free. */
-#define ADDRESSES_IDLE   (384 * MIB)
-#define UNREAD_MAX       (32 * MIB) /* for each thread, or for PARTS_MIN */
+/* The address space that never becomes resident: program text, stacks and free space in
+ * allocator arenas. */
+#define ADDRESS_OVERHEAD (384 * MIB)
+/* Per network thread, counting at least PARTS_MIN threads. */
+#define OUTPUT_MAX       (32 * MIB)
 #define PENDING_MAX      (8 * MIB)
 #define PARTS_MIN        4
-#define CONNECTION_BYTES (20 << 10) /* one with TLS that is idle */
+#define CONNECTION_BYTES (20 << 10) /* The memory of an idle TLS connection. */
 #define PREAUTH_MAX      (32 * MIB)
 
 /* --- cgroups --- */
 
-/* A number alone on the first line; NONE: no such file, or "max". */
+/* Reads the number in the file dir/memory.NAME. Returns NONE if the file is missing or
+ * specifies no limit. */
 static uint64_t
 read_limit(const char *dir, const char *name)
 {
@@ -58,7 +63,8 @@ min(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-/* The least of a group and all that it is in, up to where the hierarchy is mounted. */
+/* Returns the lowest limit of a cgroup and its ancestors, up to the mount point of the
+ * hierarchy. */
 static uint64_t
 walk_up(const char *mount, const char *group)
 {
@@ -68,7 +74,7 @@ walk_up(const char *mount, const char *group)
     int size = snprintf(dir, sizeof dir, "%s%s", mount, group);
     if (size < 0 || (size_t)size >= sizeof dir)
         return NONE;
-    for (;;) { /* bound: the path's parts */
+    for (;;) { /* Each iteration removes one path component. */
         limit = min(limit, read_limit(dir, "max"));
         limit = min(limit, read_limit(dir, "high"));
         limit = min(limit, read_limit(dir, "limit_in_bytes"));
@@ -79,12 +85,12 @@ walk_up(const char *mount, const char *group)
     }
 }
 
-/* Whether a list with commas has this word. */
+/* Returns true if the comma-separated list contains token. */
 static bool
-has_word(const char *list, const char *word)
+has_token(const char *list, const char *token)
 {
-    size_t size = strlen(word);
-    for (const char *at = strstr(list, word); at != NULL; at = strstr(at + 1, word)) {
+    size_t size = strlen(token);
+    for (const char *at = strstr(list, token); at != NULL; at = strstr(at + 1, token)) {
         char after = at[size];
         if ((at == list || at[-1] == ',') &&
             (after == '\0' || after == ',' || after == '\n'))
@@ -93,7 +99,8 @@ has_word(const char *list, const char *word)
     return false;
 }
 
-/* The group that a hierarchy has this process in: "number:controllers:/group". */
+/* Finds the process's cgroup in the unified hierarchy or in the version 1 memory
+ * hierarchy. The lines of the cgroup file have the form "number:controllers:/group". */
 static bool
 find_group(const char *proc, bool is_unified, char group[PATH_BYTES])
 {
@@ -109,7 +116,7 @@ find_group(const char *proc, bool is_unified, char group[PATH_BYTES])
             continue;
         *name++ = '\0';
         name[strcspn(name, "\n")] = '\0';
-        is_found = is_unified ? list[0] == '\0' : has_word(list, "memory");
+        is_found = is_unified ? list[0] == '\0' : has_token(list, "memory");
         if (is_found)
             (void)snprintf(group, PATH_BYTES, "%s", strcmp(name, "/") == 0 ? "" : name);
     }
@@ -118,8 +125,9 @@ find_group(const char *proc, bool is_unified, char group[PATH_BYTES])
     return is_found;
 }
 
-/* A line of mountinfo (proc(5)): "id parent device root point options .. - type source
- * options". Its limit, or NONE when it is no hierarchy with memory. */
+/* Returns the memory limit for one line of mountinfo, or NONE if the mount is not a
+ * cgroup hierarchy with the memory controller. The line has the form "id parent device
+ * root point options .. - type source options" (see proc(5)). */
 static uint64_t
 limit_of_mount(const char *proc, char *line)
 {
@@ -133,11 +141,12 @@ limit_of_mount(const char *proc, char *line)
         sscanf(rest, " - %31s %*s %1023s", type, options) != 2)
         return NONE;
     bool is_unified = strcmp(type, "cgroup2") == 0;
-    if (!is_unified && (strcmp(type, "cgroup") != 0 || !has_word(options, "memory")))
+    if (!is_unified && (strcmp(type, "cgroup") != 0 || !has_token(options, "memory")))
         return NONE;
     if (!find_group(proc, is_unified, group))
         return NONE;
-    /* In a container a part of the tree is mounted, and may be its own group. */
+    /* A container mounts only a subtree of the hierarchy, whose root can be the
+     * process's own cgroup. */
     size_t size = strcmp(root, "/") == 0 ? 0 : strlen(root);
     bool is_below =
         strncmp(group, root, size) == 0 && (group[size] == '/' || group[size] == '\0');
@@ -181,11 +190,12 @@ resource_limit(int resource)
 }
 
 static uint64_t
-without_idle(uint64_t addresses)
+without_overhead(uint64_t addresses)
 {
     if (addresses == NONE)
         return NONE;
-    return addresses > 2 * ADDRESSES_IDLE ? addresses - ADDRESSES_IDLE : addresses / 2;
+    return addresses > 2 * ADDRESS_OVERHEAD ? addresses - ADDRESS_OVERHEAD
+                                            : addresses / 2;
 }
 
 static uint64_t
@@ -198,18 +208,18 @@ machine_bytes(void)
 }
 
 void
-memory_find(const char *proc, uint32_t threads, struct memory *ret_memory)
+memory_budget_compute(const char *proc, uint32_t threads, struct memory *ret_memory)
 {
     uint64_t parts = threads < PARTS_MIN ? PARTS_MIN : threads;
     struct memory m = {.limit_bytes = machine_bytes(), .limited_by = "machine"};
     consider(&m, memory_cgroup_limit(proc), "cgroup");
     m.address_bytes = resource_limit(RLIMIT_AS);
-    consider(&m, without_idle(resource_limit(RLIMIT_DATA)), "data");
-    consider(&m, without_idle(m.address_bytes), "address-space");
+    consider(&m, without_overhead(resource_limit(RLIMIT_DATA)), "data");
+    consider(&m, without_overhead(m.address_bytes), "address-space");
     m.messages_bytes = m.limit_bytes / 5 * 2;
     m.connections = m.limit_bytes / 4 / CONNECTION_BYTES;
     m.net = (struct net_memory){
-        .pending_output_bytes = min(m.limit_bytes / 8, parts * UNREAD_MAX),
+        .pending_output_bytes = min(m.limit_bytes / 8, parts * OUTPUT_MAX),
         .pending_request_bytes = min(m.limit_bytes / 32, parts * PENDING_MAX),
         .preauth_bytes = min(m.limit_bytes / 32, PREAUTH_MAX),
     };

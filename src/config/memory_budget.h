@@ -1,9 +1,9 @@
-/* Memory: how much of it this process may use, and what it is divided into.
+/* Determines how much memory this process may use and divides it into budgets.
  *
- * The limit is the least of what the machine has, the memory cgroups that the process
- * is in (version 1 and 2, up to the root) and the limits on its address space and data.
- * A machine's other processes are not looked at: who wants room for them sets a limit.
- */
+ * The limit is the minimum of the machine's RAM, the limits of the process's memory
+ * cgroups (version 1 or 2, including ancestors), and its resource limits on address
+ * space and data. Other processes on the machine are not considered. An operator who
+ * needs memory for them must set one of these limits. */
 #ifndef HF_CONFIG_MEMORY_BUDGET_H
 #define HF_CONFIG_MEMORY_BUDGET_H
 
@@ -11,27 +11,35 @@
 
 struct memory {
     uint64_t limit_bytes;
-    /* "machine", "cgroup", "address-space" or "data"; a literal. */
+    /* The source of the limit, as a static string: "machine", "cgroup", "address-space"
+     * or "data". */
     const char *limited_by;
-    uint64_t address_bytes;  /* the limit on addresses alone, or UINT64_MAX */
-    uint64_t messages_bytes; /* of all queues, on every node */
-    uint64_t connections;    /* of clients */
+    uint64_t address_bytes;  /* RLIMIT_AS, or UINT64_MAX if it is unlimited. */
+    uint64_t messages_bytes; /* The budget for the messages of all queues. */
+    uint64_t connections;    /* The maximum number of client connections. */
     struct net_memory net;
 };
 
-/* proc: "/proc/self"; threads: for clients. */
-void memory_find(const char *proc, uint32_t threads, struct memory *ret_memory);
-/* Of the cgroups alone; UINT64_MAX: none. */
+/* Computes the memory limit and the budgets. proc is "/proc/self" except in tests.
+ * threads is the number of network threads. */
+void
+memory_budget_compute(const char *proc, uint32_t threads, struct memory *ret_memory);
+/* Returns the lowest cgroup memory limit of the process in bytes, or UINT64_MAX if
+ * there is none. */
 uint64_t memory_cgroup_limit(const char *proc);
 
-/* Of this process now: what is in memory, and its addresses. 0, 0: not known. */
+/* The resident and virtual memory size of this process. */
 struct memory_use {
     uint64_t resident_bytes;
     uint64_t address_bytes;
 };
+
+/* Returns the current memory use of this process. Both values are 0 if they cannot be
+ * read. */
 struct memory_use memory_use_now(void);
-/* Nearly all of it is in use. had_pressure: it was when looked at before, and must have
- * fallen some way. */
+/* Returns true if the resident size exceeds 7/8 of the memory limit, or the virtual
+ * size exceeds 15/16 of the address space limit. had_pressure is the previous result.
+ * If it is true, the thresholds are 6/8 and 14/16, which prevents flapping. */
 bool memory_has_pressure(const struct memory *m,
                          const struct memory_use *use,
                          bool had_pressure);

@@ -1,14 +1,14 @@
-// Access keys: who may do what.
-import { ApiError, call, parseRules, self, storeKey } from "./api.js";
+// The access keys screen, with the dialogs that create, rotate and revoke a key.
+import { ApiError, runCommand, parseRules, self, storeKey } from "./api.js";
 import { h } from "./dom.js";
 import { date } from "./format.js";
 import {
-  answers,
-  askFirst,
+  buttonRow,
+  confirmAction,
   button,
   closeButton,
   copyButton,
-  facts,
+  detailList,
   field,
   form,
   head,
@@ -17,41 +17,43 @@ import {
 } from "./parts.js";
 import { openDialog } from "./screen.js";
 
-const RIGHTS = {
+const PERMISSIONS = {
   publish: "Send messages",
-  consume: "Receive and acknowledge them",
-  inspect: "Look at counters, settings and messages",
-  manage: "Change settings; retry, replay and delete messages",
-  admin: "Create and delete queues; on * also keys and nodes",
+  consume: "Receive and acknowledge messages",
+  inspect: "View counters, settings and messages",
+  manage: "Change settings, and retry, replay and delete messages",
+  admin: "Create and delete queues. On *, also manage access keys and nodes",
 };
 
 export function ruleList(allow) {
-  return parseRules(allow).map(({ pattern, rights }) => h("div", h("code", pattern), ` ${rights.join(", ")}`));
+  return parseRules(allow).map(({ pattern, permissions }) =>
+    h("div", h("code", pattern), ` ${permissions.join(", ")}`),
+  );
 }
 
 function showSecret({ id, secret }) {
   openDialog({
-    title: `The secret of ${id}`,
+    title: `Secret for ${id}`,
     view: () => [
-      h("p", "It is shown only this once."),
-      facts([
+      h("p", "Copy the secret now. It is shown only once."),
+      detailList([
         ["Key id", id],
         ["Secret", h("code", secret)],
       ]),
-      answers(copyButton("Copy the secret", secret, { class: "main", autofocus: true }), closeButton("Close")),
+      buttonRow(copyButton("Copy the secret", secret, { class: "main", autofocus: true }), closeButton("Close")),
     ],
   });
 }
 
-function askNewKey() {
+function openNewKeyDialog() {
   async function create({ name, patterns, ...checked }) {
-    const rights = Object.keys(checked).join(",");
-    if (!rights) throw new ApiError(400, "Choose at least one right.");
+    const permissions = Object.keys(checked).join(",");
+    if (!permissions) throw new ApiError(400, "Select at least one permission.");
     const rules = patterns
       .split(/[\s,]+/)
       .filter(Boolean)
-      .map((pattern) => `${pattern}:${rights}`);
-    showSecret(await call("key/create", { name, allow: rules.join(" ") }));
+      .map((pattern) => `${pattern}:${permissions}`);
+    showSecret(await runCommand("key/create", { name, allow: rules.join(" ") }));
   }
   const checkbox = ([name, meaning]) =>
     h("label.check", h("input", { type: "checkbox", name }), h("span", name, h("small", meaning)));
@@ -61,52 +63,57 @@ function askNewKey() {
       form(
         "Create",
         create,
-        field("Key id", { name: "name", required: true, autofocus: true }, "The name that the audit log will show."),
+        field(
+          "Key id",
+          { name: "name", required: true, autofocus: true },
+          "The name that identifies this key in the audit log.",
+        ),
         field(
           "Queues and topics",
           { name: "patterns", required: true },
-          "Names with spaces between. orders* is all that begin so, * is all.",
+          "Separate names with spaces. orders* matches names that start with orders, and * matches all names.",
         ),
-        h("fieldset", h("legend", "Rights"), Object.entries(RIGHTS).map(checkbox)),
+        h("fieldset", h("legend", "Permissions"), Object.entries(PERMISSIONS).map(checkbox)),
       ),
   });
 }
 
-function askRotate(name) {
-  // Our own key needs a moment with both secrets, or we could be signed out before we have seen the new one.
-  const isOurs = name === self.id;
+function openRotateDialog(name) {
+  // The signed-in key needs a grace period in which both secrets are valid. Otherwise the user could be signed out
+  // before the new secret is displayed.
+  const isOwn = name === self.id;
   async function rotate({ minutes }) {
-    const key = await call("key/rotate", { name, keep: minutes * 60 || undefined });
+    const key = await runCommand("key/rotate", { name, keep: minutes * 60 || undefined });
     showSecret(key);
-    if (isOurs) storeKey(name, key.secret);
+    if (isOwn) storeKey(name, key.secret);
   }
-  const minutes = { name: "minutes", type: "number", min: isOurs ? 1 : 0, value: 60, required: true, autofocus: true };
+  const minutes = { name: "minutes", type: "number", min: isOwn ? 1 : 0, value: 60, required: true, autofocus: true };
   openDialog({
     title: `New secret for ${name}`,
     view: () =>
       form(
-        "Make a new secret",
+        "Rotate the secret",
         rotate,
         field(
-          "Minutes for which the old one stays good",
+          "Grace period in minutes",
           minutes,
-          "Time to give the new one to all programs that use the key.",
+          "The old secret remains valid for this time, so that you can update the programs that use the key.",
         ),
       ),
   });
 }
 
-function askRevoke(name) {
-  askFirst({
+function confirmRevoke(name) {
+  confirmAction({
     title: `Revoke the key ${name}?`,
     text: [
-      "Programs that use it are refused from now on. ",
-      name === self.id && h("b", "You are signed in with it, and will be signed out."),
+      "Programs that use this key lose access immediately. ",
+      name === self.id && h("b", "You are signed in with this key and will be signed out."),
     ],
     verb: "Revoke the key",
     async work() {
-      await call("key/delete", { name });
-      return `${name} is revoked.`;
+      await runCommand("key/delete", { name });
+      return `Revoked ${name}.`;
     },
   });
 }
@@ -114,28 +121,28 @@ function askRevoke(name) {
 export function accessScreen() {
   const name = ({ id, allow, old_secret_until_ms: until }) => [
     id,
-    id === self?.id && h("small", "You are signed in with it"),
-    until && h("small", `Its old secret is good until ${date(until)}`),
+    id === self?.id && h("small", "You are signed in with this key"),
+    until && h("small", `The old secret is valid until ${date(until)}`),
     h("small.narrow", ruleList(allow)),
   ];
   const buttons = ({ id }) => [
-    button("New secret", () => askRotate(id), { "aria-label": `New secret for ${id}` }),
-    button("Revoke", () => askRevoke(id), { "aria-label": `Revoke ${id}` }),
+    button("New secret", () => openRotateDialog(id), { "aria-label": `New secret for ${id}` }),
+    button("Revoke", () => confirmRevoke(id), { "aria-label": `Revoke ${id}` }),
   ];
   const view = ({ keys }) =>
     h(
       "div.column",
-      head(h("h1", "Access keys"), mainButton("New key", askNewKey)),
+      head(h("h1", "Access keys"), mainButton("New key", openNewKeyDialog)),
       table({
         label: "Access keys",
         columns: [
           { title: "Key", kind: "name", cell: name },
-          { title: "Rights", kind: "mid", cell: (key) => ruleList(key.allow) },
+          { title: "Permissions", kind: "mid", cell: (key) => ruleList(key.allow) },
           { kind: "do", cell: buttons },
         ],
         rows: keys,
         key: (key) => key.id,
       }),
     );
-  return { title: "Access keys", load: () => call("key/list"), view };
+  return { title: "Access keys", load: () => runCommand("key/list"), view };
 }

@@ -1,28 +1,29 @@
-// The admin port of the node that served this page (holdfast-admin(7)), and the access key that we use there.
+// The client for the admin API of the node that served this page (see holdfast-admin(7)). This module also stores the
+// signed-in access key and checks its permissions.
 import { SECOND, sentence } from "./format.js";
 
 const STORED_KEY = "holdfast-key";
-const REQUEST_TIMEOUT = 15 * SECOND; // longer than a node waits for its leader
+const REQUEST_TIMEOUT = 15 * SECOND; // longer than a node waits for a reply from the leader
 
 export class ApiError extends Error {
-  /** status: that of HTTP, or 0 if no answer came. */
+  /** status is the HTTP status, or 0 if there was no response. */
   constructor(status, message) {
     super(sentence(message));
     this.status = status;
   }
 
-  /** A refusal has changed nothing. After any other failure the command may have been carried out. */
-  get isRefusal() {
+  /** True if the server rejected the command, which then had no effect. After other errors it may have run. */
+  get isRejection() {
     return this.status >= 400 && this.status < 500;
   }
 }
 
-// --- The key ---
+// --- The access key ---
 
-/** Who is signed in: { id, allow }. */
+/** The signed-in access key as { id, allow }, or null. */
 export let self = null;
 
-// Session storage survives a reload, and ends with the tab.
+// Session storage survives a reload and is cleared when the tab is closed.
 export const storedKey = () => sessionStorage.getItem(STORED_KEY);
 export const storeKey = (id, secret) => sessionStorage.setItem(STORED_KEY, `${id}:${secret}`);
 
@@ -31,33 +32,36 @@ export function forgetKey() {
   self = null;
 }
 
-export async function loadRights(signal) {
-  self = await call("key/self", {}, signal);
+export async function loadPermissions(signal) {
+  self = await runCommand("key/self", {}, signal);
 }
 
-/** Takes "orders*:publish,consume *:inspect" apart. */
+/** Parses rules such as "orders*:publish,consume *:inspect" into a list of { pattern, permissions }. */
 export function parseRules(allow) {
   return allow.split(" ").map((rule) => {
-    const [pattern, rights = ""] = rule.split(":");
-    return { pattern, rights: rights.split(",") };
+    const [pattern, permissions = ""] = rule.split(":");
+    return { pattern, permissions: permissions.split(",") };
   });
 }
 
 function patternsWith(wanted) {
   return parseRules(self?.allow ?? "")
-    .filter(({ rights }) => rights.some((right) => wanted.includes(right)))
+    .filter(({ permissions }) => permissions.some((permission) => wanted.includes(permission)))
     .map(({ pattern }) => pattern);
 }
 
-/** Whether our key has one of these rights on a name. This decides what is offered; the server decides what is done. */
-export function may(name, ...rights) {
-  return patternsWith(rights).some((pattern) =>
+/**
+ * Returns whether the signed-in key has any of these permissions on the named queue or topic. The result only selects
+ * the controls to show. The server enforces the permissions.
+ */
+export function may(name, ...permissions) {
+  return patternsWith(permissions).some((pattern) =>
     pattern.endsWith("*") ? name.startsWith(pattern.slice(0, -1)) : name === pattern,
   );
 }
 
 export const maySee = (name) => may(name, "inspect", "manage", "admin");
-export const maySomewhere = (...rights) => patternsWith(rights).length > 0;
+export const maySomewhere = (...permissions) => patternsWith(permissions).length > 0;
 export const mayAdministerCluster = () => patternsWith(["admin"]).includes("*");
 
 // --- Requests ---
@@ -66,25 +70,25 @@ async function request(path, options) {
   const headers = { Authorization: `Bearer ${storedKey()}`, ...options.headers };
   const response = await fetch(`v1/${path}`, { ...options, headers, cache: "no-store" });
   if (response.ok) return response;
-  const answer = await response.json().catch(() => ({}));
-  throw new ApiError(response.status, answer.error ?? `the node answered with status ${response.status}`);
+  const reply = await response.json().catch(() => ({}));
+  throw new ApiError(response.status, reply.error ?? `the node responded with HTTP status ${response.status}`);
 }
 
-/** Runs a command, such as call("queue/show", { name }). Throws an ApiError. */
-export async function call(command, fields = {}, signal = AbortSignal.timeout(REQUEST_TIMEOUT)) {
+/** Runs an admin command, such as runCommand("queue/show", { name }), and returns its reply. Throws an ApiError. */
+export async function runCommand(command, fields = {}, signal = AbortSignal.timeout(REQUEST_TIMEOUT)) {
   try {
     const headers = { "Content-Type": "application/json" };
     const response = await request(command, { method: "POST", headers, body: JSON.stringify(fields), signal });
     return await response.json();
   } catch (error) {
-    throw error instanceof ApiError ? error : new ApiError(0, "the node did not answer");
+    throw error instanceof ApiError ? error : new ApiError(0, "the node did not respond");
   }
 }
 
-/** What the administrator of a queue may ask: see holdfast-protocol(7). */
-export const askQueue = (queue, request) => call("admin/ask", { queue, request });
+/** Sends a base protocol admin request to a queue. See holdfast-protocol(7). */
+export const sendAdminRequest = (queue, request) => runCommand("admin/ask", { queue, request });
 
-/** Yields the node's events as { name, data }. EventSource is of no use here: it cannot send our key. */
+/** Yields the node's server-sent events as { name, data }. EventSource cannot send an Authorization header. */
 export async function* watch(signal) {
   const response = await request("watch", { signal });
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();

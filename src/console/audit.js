@@ -1,33 +1,34 @@
-// The audit log, newest first: who changed what. holdfast-audit(7) describes the events.
-import { call } from "./api.js";
+// The audit log screen, which lists changes newest first. holdfast-audit(7) describes the events.
+import { runCommand } from "./api.js";
 import { h } from "./dom.js";
 import { count, date } from "./format.js";
-import { answers, button, filterField, head, table } from "./parts.js";
+import { buttonRow, button, filterField, head, table } from "./parts.js";
 import { TASK_KINDS } from "./tasks.js";
 import { refresh } from "./screen.js";
 
 const PAGE_SIZE = 50;
-const FIRST_STRIDE = 200;
-const LEFT_OUT = ["task", "kind", "state", "count", "format_version", "role"]; // details that add nothing to the sentence
+const INITIAL_STRIDE = 200;
+// These details are omitted because the description of the action already includes them or does not need them.
+const OMITTED_DETAILS = ["task", "kind", "state", "count", "format_version", "role"];
 
 const taskKind = ({ kind }) => TASK_KINDS[kind]?.toLowerCase() ?? kind;
-const TASK_ENDS = { finished: "finished", cancelled: "stopped", failed: "could not finish" };
+const TASK_OUTCOMES = { finished: "finished", cancelled: "stopped", failed: "could not finish" };
 
-/** The name of what it was done to follows these words. */
-const DEEDS = {
-  "archive.drop": () => "gave up a part of the archive of",
-  "archive.trimmed": () => "made room on the disks with a part of the archive of",
+/** The description of each action. The name of the affected object is appended to it. */
+const ACTION_TEXTS = {
+  "archive.drop": () => "dropped part of the archive of",
+  "archive.trimmed": () => "freed disk space by trimming the archive of",
   "cluster.format_version": (details) => `raised the format version to ${details.format_version}`,
-  "dlq.purge": (details) => `deleted ${count(details.count, "dead letter")} of`,
-  "dlq.redrive": (details) => `retried ${count(details.count, "dead letter")} of`,
+  "dlq.purge": (details) => `deleted ${count(details.count, "dead letter")} from`,
+  "dlq.redrive": (details) => `retried ${count(details.count, "dead letter")} from`,
   "key.create": () => "created the key",
   "key.delete": () => "revoked the key",
-  "key.rotate": () => "made a new secret for the key",
-  "login.rotate": ({ role }) => `made a new ${role} password for`,
-  "msg.purge": (details) => `deleted ${count(details.count, "message")} of`,
+  "key.rotate": () => "rotated the secret of the key",
+  "login.rotate": ({ role }) => `rotated the ${role} password of`,
+  "msg.purge": (details) => `deleted ${count(details.count, "message")} from`,
   "queue.create": () => "created the queue",
   "queue.delete": () => "deleted the queue",
-  "task.end": (details) => `${TASK_ENDS[details.state]} a ${taskKind(details)} in`,
+  "task.end": (details) => `${TASK_OUTCOMES[details.state]} a ${taskKind(details)} in`,
   "task.start": (details) => `started a ${taskKind(details)} in`,
   "settings.set": () => "changed the settings of",
   "subscription.create": () => "created the subscription",
@@ -39,22 +40,23 @@ const DEEDS = {
   "topic.delete": () => "deleted the topic",
 };
 
-export const actor = ({ who, by }) => who ?? by ?? "somebody";
-export const deed = ({ action, details, name = "" }) => `${DEEDS[action]?.(details) ?? action} ${name}`;
+export const actor = ({ who, by }) => who ?? by ?? "unknown user";
+export const describeAction = ({ action, details, name = "" }) =>
+  `${ACTION_TEXTS[action]?.(details) ?? action} ${name}`;
 
-function particulars({ details, dropped_before: dropped }) {
+function describeDetails({ details, dropped_before: dropped }) {
   const parts = Object.entries(details)
-    .filter(([name, value]) => value !== "" && !LEFT_OUT.includes(name))
+    .filter(([name, value]) => value !== "" && !OMITTED_DETAILS.includes(name))
     .map(([name, value]) =>
       name.endsWith("_ms") ? `${name.replace(/_ms$/, "").replaceAll("_", " ")} ${date(value)}` : `${name} ${value}`,
     );
-  if (dropped) parts.push(`${count(dropped, "earlier event")} like this no longer kept`);
+  if (dropped) parts.push(`${count(dropped, "earlier event")} of this type discarded`);
   return parts.join(" · ");
 }
 
-const readPage = (after) => call("admin/events", { request: { cmd: "audit", after, count: 1000 } });
+const readPage = (after) => runCommand("admin/events", { request: { cmd: "audit", after, count: 1000 } });
 
-/** The events whose numbers are greater than after and at most upTo, as rows, newest first. */
+/** Returns the events with numbers in the range (after, upTo] as table rows, newest first. */
 async function readRange(after, upTo) {
   const events = [];
   let page = { last: after, more: true };
@@ -62,27 +64,28 @@ async function readRange(after, upTo) {
     page = await readPage(page.last);
     events.push(...page.events.filter((event) => event.number <= upTo));
   }
-  return events
-    .reverse()
-    .map((event) => ({ ...event, words: [actor(event), deed(event), particulars(event)].join(" ").toLowerCase() }));
+  return events.reverse().map((event) => ({
+    ...event,
+    searchText: [actor(event), describeAction(event), describeDetails(event)].join(" ").toLowerCase(),
+  }));
 }
 
 export function auditScreen() {
-  let events = []; // all that we may see with numbers greater than oldest, up to newest
+  let events = []; // the visible events with numbers in the range (oldest, newest]
   let oldest, newest;
   let wanted = PAGE_SIZE;
   let match = "";
 
-  const matching = () => events.filter(({ words }) => words.includes(match.toLowerCase()));
+  const matching = () => events.filter(({ searchText }) => searchText.includes(match.toLowerCase()));
 
-  // The server reads only forwards. We go back in strides that double, since most numbers may be of events that are
-  // no longer kept, or that we may not see.
+  // The server reads the log only forwards, so this function steps back through it in ranges. The range doubles each
+  // time, because most event numbers may belong to events that were discarded or that this key cannot view.
   async function load() {
     const { last } = await readPage(Number.MAX_SAFE_INTEGER);
     oldest ??= last;
     events = (await readRange(newest ?? last, last)).concat(events);
     newest = last;
-    for (let stride = FIRST_STRIDE; oldest > 0 && matching().length <= wanted; stride *= 2) {
+    for (let stride = INITIAL_STRIDE; oldest > 0 && matching().length <= wanted; stride *= 2) {
       const after = Math.max(0, oldest - stride);
       events = events.concat(await readRange(after, oldest));
       oldest = after;
@@ -103,27 +106,27 @@ export function auditScreen() {
   const view = (rows) =>
     h(
       "div.column",
-      head(h("h1", "Audit"), filterField("Person, queue or action", match, filter)),
+      head(h("h1", "Audit"), filterField("User, queue or action", match, filter)),
       table({
         label: "Audit",
         columns: [
-          { title: "When", kind: "time mid", cell: (event) => date(event.at_ms) },
+          { title: "Time", kind: "time mid", cell: (event) => date(event.at_ms) },
           {
-            title: "What",
+            title: "Event",
             cell: (event) => [
               h("small.narrow", date(event.at_ms)),
               h("b", actor(event)),
-              ` ${deed(event)}`,
-              h("small", particulars(event)),
+              ` ${describeAction(event)}`,
+              h("small", describeDetails(event)),
             ],
           },
-          { title: "How", kind: "time mid", cell: ({ by, via }) => via && `${by}, by ${via}` },
+          { title: "Source", kind: "time mid", cell: ({ by, via }) => via && `${by} via ${via}` },
         ],
         rows: rows.slice(0, wanted),
         key: (event) => event.number,
-        empty: match ? "Nothing matches." : "Nothing has been changed that this key may see.",
+        empty: match ? "No events match." : "There are no events that this key can view.",
       }),
-      rows.length > wanted && answers(button("Show older ones", showOlder)),
+      rows.length > wanted && buttonRow(button("Show older events", showOlder)),
     );
 
   return { title: "Audit", load, view };

@@ -1,22 +1,25 @@
-// The stream of overviews, one a second, and its repair. The state is one of:
+// Receives the event stream, which carries one overview per second, and reconnects if it fails. The states are:
 //
-//   idle       not signed in, or not heard from yet, or the tab is hidden
-//   live       overviews arrive from a leader
-//   no-leader  the node answers, but no leader does
-//   lost       the stream has ended or is silent; we try again after 1, 2, 4 and then every 5 seconds
-//   refused    the key is not good (any more)
-import { loadRights, watch } from "./api.js";
+//   idle       The user is not signed in, no event has arrived yet, or the tab is hidden.
+//   live       Overviews are arriving from a leader.
+//   no-leader  The node responds but cannot reach a leader.
+//   lost       The stream ended or timed out. Retries follow after 1, 2 and 4 seconds, then every 5 seconds.
+//   refused    The access key is not valid.
+import { loadPermissions, watch } from "./api.js";
 import { SECOND, setClusterTime } from "./format.js";
 
-const SILENCE_LIMIT = 6 * SECOND;
-const LONGEST_PAUSE = 5 * SECOND;
+const IDLE_TIMEOUT = 6 * SECOND;
+const MAX_BACKOFF = 5 * SECOND;
 
-/** refusal: the node's own words, if it has answered but gave no stream. onchange() gets the state before. */
-export const connection = { state: "idle", overview: null, refusal: null, onchange: null };
+/**
+ * The connection's current state. rejection is the node's error message if the node responded with an error instead of
+ * a stream. onchange() receives the previous state.
+ */
+export const connection = { state: "idle", overview: null, rejection: null, onchange: null };
 export const isLive = () => connection.state === "live";
 
 let current = null; // the AbortController of the stream
-let timer; // for the silence while there is a stream, else for the next attempt
+let timer; // the idle timeout while a stream is open, otherwise the reconnect delay
 let failures = 0;
 
 function setState(state) {
@@ -31,16 +34,16 @@ function stop() {
   current = null;
 }
 
-function expectNews(stream) {
+function resetIdleTimer(stream) {
   clearTimeout(timer);
-  timer = setTimeout(() => stream.abort(), SILENCE_LIMIT);
+  timer = setTimeout(() => stream.abort(), IDLE_TIMEOUT);
 }
 
 async function follow(stream) {
-  expectNews(stream);
-  await loadRights(stream.signal);
+  resetIdleTimer(stream);
+  await loadPermissions(stream.signal);
   for await (const { name, data } of watch(stream.signal)) {
-    expectNews(stream);
+    resetIdleTimer(stream);
     failures = 0;
     if (name === "overview") {
       connection.overview = data;
@@ -60,8 +63,8 @@ export async function connect() {
   if (failure?.status === 401) {
     setState("refused");
   } else {
-    timer = setTimeout(connect, Math.min(LONGEST_PAUSE, 2 ** failures++ * SECOND));
-    connection.refusal = failure?.status ? failure.message : null;
+    timer = setTimeout(connect, Math.min(MAX_BACKOFF, 2 ** failures++ * SECOND));
+    connection.rejection = failure?.status ? failure.message : null;
     setState("lost");
   }
 }

@@ -1,8 +1,8 @@
-// Creating and deleting queues, topics and subscriptions.
-import { call } from "./api.js";
+// The dialogs that create and delete queues, topics and subscriptions.
+import { runCommand } from "./api.js";
 import { h } from "./dom.js";
 import { route } from "./format.js";
-import { answers, askFirst, button, closeButton, copyButton, facts, field, form } from "./parts.js";
+import { buttonRow, confirmAction, button, closeButton, copyButton, detailList, field, form } from "./parts.js";
 import { openDialog } from "./screen.js";
 
 function showLogins(created) {
@@ -10,9 +10,9 @@ function showLogins(created) {
   openDialog({
     title: `Created ${name}`,
     view: () => [
-      h("p", "Programs log in with these names and passwords, which are shown only this once."),
-      facts(Object.values(logins).map(({ username, password }) => [username, h("code", password)])),
-      answers(
+      h("p", "Clients log in with these credentials. Copy the passwords now. They are shown only once."),
+      detailList(Object.values(logins).map(({ username, password }) => [username, h("code", password)])),
+      buttonRow(
         copyButton("Copy as a login file", JSON.stringify(created), { class: "main", autofocus: true }),
         closeButton("Close"),
         h("a", { href: route(kind === "topic" ? "topic" : "queue", name) }, `Open the ${kind}`),
@@ -21,8 +21,8 @@ function showLogins(created) {
   });
 }
 
-function askNew(kind, given = {}, moreFields = () => []) {
-  const create = async (values) => showLogins(await call(`${kind}/create`, { ...given, ...values }));
+function openCreateDialog(kind, given = {}, moreFields = () => []) {
+  const create = async (values) => showLogins(await runCommand(`${kind}/create`, { ...given, ...values }));
   const name = { name: "name", required: true, autofocus: true, maxlength: 120 };
   openDialog({
     title: `New ${kind}`,
@@ -31,27 +31,27 @@ function askNew(kind, given = {}, moreFields = () => []) {
   });
 }
 
-export const askNewQueue = () => askNew("queue");
-export const askNewTopic = () => askNew("topic");
+export const openNewQueueDialog = () => openCreateDialog("queue");
+export const openNewTopicDialog = () => openCreateDialog("topic");
 
-export function askNewSubscription(topic) {
-  askNew("subscription", { topic }, () => [
-    field("Only these kinds", { name: "kinds" }, "Such as article,photo. Empty: all kinds."),
-    field("Only paths that begin with", { name: "prefix" }, "Such as news/sport. Empty: all paths."),
+export function openNewSubscriptionDialog(topic) {
+  openCreateDialog("subscription", { topic }, () => [
+    field("Kind filter", { name: "kinds" }, "For example, article,photo. Leave empty to receive all kinds."),
+    field("Subject prefix", { name: "prefix" }, "For example, news/sport. Leave empty to receive all subjects."),
   ]);
 }
 
-/** contents: what is lost with it, in words. */
+/** Returns a delete button that requires confirmation. contents describes the data that will be lost. */
 export function deleteButton(kind, name, contents) {
-  const question = {
+  const confirmation = {
     title: `Delete the ${kind} ${name}?`,
-    text: "Its logins end and its clients are disconnected. Nobody can bring it back.",
+    text: "Its credentials are revoked and its clients are disconnected. This cannot be undone.",
     verb: `Delete it with ${contents}`,
     async work() {
-      await call(`${kind}/delete`, { name });
+      await runCommand(`${kind}/delete`, { name });
       location.hash = route(kind === "topic" ? "topics" : "queues");
       return `Deleted ${name}.`;
     },
   };
-  return answers(button(`Delete this ${kind}`, () => askFirst(question)));
+  return buttonRow(button(`Delete this ${kind}`, () => confirmAction(confirmation)));
 }

@@ -1,67 +1,71 @@
-// Dead letters by reason, and the questions before they are retried or deleted. A group is the dead letters of one
-// reason, as "queue inspect" reports them; no group means all.
-import { call, may } from "./api.js";
+// The table of dead letters by reason, and the dialogs that confirm a retry or a deletion. A group consists of the dead
+// letters with the same reason, as reported by "queue inspect". An undefined group means all dead letters.
+import { runCommand, may } from "./api.js";
 import { bar } from "./charts.js";
 import { h } from "./dom.js";
 import { ago, count, number } from "./format.js";
-import { answers, askFirst, button, closeButton, mainButton, queueLink, section, table } from "./parts.js";
+import { buttonRow, confirmAction, button, closeButton, mainButton, queueLink, section, table } from "./parts.js";
 import { isRecent, isRetrying, taskList } from "./tasks.js";
-import { action, closeDialog, openDialog, say } from "./screen.js";
+import { action, closeDialog, openDialog, showToast } from "./screen.js";
 
-const TRIAL = 10;
-const MOST_AT_ONCE = 1000; // the limit of "dlq redrive --count" for a subscription
+const TRIAL_COUNT = 10;
+const MAX_REDRIVE_COUNT = 1000; // the limit of "dlq redrive --count" for a subscription
 
 const REASONS = {
   nack: "Rejected by a consumer",
-  attempts: "Delivered too many times",
+  attempts: "Delivery limit reached",
   moved: "Moved here by an administrator",
-  damaged: "Damaged on the disk",
+  damaged: "Corrupt on disk",
 };
 
-export const causeOfDeath = (reason) => REASONS[reason] ?? "Reason not known";
+export const describeReason = (reason) => REASONS[reason] ?? "Unknown reason";
 
-/** Of a group or a message: the consumer's own words, if it gave any. */
-export const reasonText = ({ reason, text }) => text || causeOfDeath(reason);
+/** Returns the reason text that the consumer gave for a group or message, or a generic description if it gave none. */
+export const reasonText = ({ reason, text }) => text || describeReason(reason);
 
 const groupKey = ({ reason, text }) => `${reason} ${text ?? ""}`;
 
 function groupNote({ reason, text, retried, retried_ms }) {
-  const retries = retried > 0 ? `${number(retried)} died again after a retry ${ago(retried_ms)}.` : "Not retried yet.";
-  return h("small", text && `${causeOfDeath(reason)}. `, retries);
+  const retries =
+    retried > 0 ? `${number(retried)} failed again after a retry ${ago(retried_ms)}.` : "Not retried yet.";
+  return h("small", text && `${describeReason(reason)}. `, retries);
 }
 
 function retryDialog(queue, group, total) {
-  // Many go back in a task, which can be stopped. But a task cannot choose by the consumer's words.
-  const isTask = total > MOST_AT_ONCE && !group;
-  const offered = queue.kind === "subscription" && !isTask ? Math.min(total, MOST_AT_ONCE) : total;
+  // A large retry runs as a task, which can be stopped. A task cannot filter by reason text, so a group is always
+  // retried directly.
+  const isTask = total > MAX_REDRIVE_COUNT && !group;
+  const offered = queue.kind === "subscription" && !isTask ? Math.min(total, MAX_REDRIVE_COUNT) : total;
   const hasConsumers = queue.consumers + queue.polls + queue.leases.count > 0;
   const retry = (howMany) =>
     action(async () => {
-      const answer = await call("dlq/redrive", { queue: queue.queue, filter: group?.filter, ...howMany });
+      const reply = await runCommand("dlq/redrive", { queue: queue.queue, filter: group?.filter, ...howMany });
       closeDialog();
-      say(
-        answer.state === "running"
+      showToast(
+        reply.state === "running"
           ? "The retry has started. You can stop it at any time."
-          : `${count(answer.redriven, "message is", "messages are")} back in the queue.`,
+          : `${count(reply.redriven, "message is", "messages are")} back in the queue.`,
       );
     });
   const view = () => [
-    h("p", "Nothing has been moved yet. This will happen:"),
+    h("p", "No messages have been moved yet. If you continue:"),
     h(
       "ul",
       h(
         "li",
         `${count(offered, "message goes", "messages go")} back to the queue`,
-        queue.waiting > 0 && `, in line behind the ${number(queue.waiting)} waiting now`,
+        queue.waiting > 0 && `, behind the ${number(queue.waiting)} already waiting`,
         ".",
-        isTask && " So do any that die before you start.",
+        isTask && " Messages that are dead-lettered before you start are included.",
       ),
-      offered < total && h("li", "That is the most at one time for one reason. Do it again for the rest."),
+      offered < total && h("li", "This is the maximum per retry for one reason. Repeat it for the rest."),
       h(
         "li",
-        hasConsumers ? "Its consumers get them as they have room." : "No consumer is connected, so they will wait.",
+        hasConsumers
+          ? "Consumers receive them as capacity becomes available."
+          : "No consumer is connected, so they will wait.",
       ),
-      h("li", "Each has all its deliveries again. What fails again comes back here."),
+      h("li", "Delivery counts are reset. Messages that fail again are dead-lettered again."),
     ),
     table({
       label: "Reasons",
@@ -73,59 +77,59 @@ function retryDialog(queue, group, total) {
       key: groupKey,
     }),
     !group && sampleNote(queue.reasons),
-    answers(
+    buttonRow(
       mainButton(`Retry ${number(offered)}`, retry(isTask ? { all: true } : { count: offered })),
-      total > TRIAL && button(`Try ${TRIAL} first`, retry({ count: TRIAL })),
+      total > TRIAL_COUNT && button(`Try ${TRIAL_COUNT} first`, retry({ count: TRIAL_COUNT })),
       closeButton("Cancel", { autofocus: true }),
     ),
   ];
   return { title: `Retry ${count(total, "dead letter")} of ${queue.queue}?`, view };
 }
 
-/** Returns the handler of a button. The number in the question is that of a dry run. */
-export function askRetry(name, group) {
+/** Returns a click handler that counts the dead letters with a dry run and then opens the retry dialog. */
+export function retryHandler(name, group) {
   return action(async () => {
     const [queue, { redriven }] = await Promise.all([
-      call("queue/inspect", { name }),
-      call("dlq/redrive", { queue: name, filter: group?.filter, all: true, "dry-run": true }),
+      runCommand("queue/inspect", { name }),
+      runCommand("dlq/redrive", { queue: name, filter: group?.filter, all: true, "dry-run": true }),
     ]);
-    if (redriven === 0) say("None are left that can be retried.");
+    if (redriven === 0) showToast("No dead letters can be retried.");
     else openDialog(retryDialog(queue, group, redriven));
   });
 }
 
-function askDelete(queue, group) {
+function deleteHandler(queue, group) {
   return action(async () => {
     const which = { queue, filter: group?.filter };
-    const { purged: total } = await call("dlq/purge", { ...which, "dry-run": true });
-    if (total === 0) return say("None are left.");
-    askFirst({
+    const { purged: total } = await runCommand("dlq/purge", { ...which, "dry-run": true });
+    if (total === 0) return showToast("There are no dead letters left.");
+    confirmAction({
       title: `Delete ${count(total, "dead letter")} of ${queue}?`,
       text: [
-        "They are gone for good: nobody can bring them back. ",
-        group ? `Reason: ${reasonText(group)}` : "This is about all reasons.",
+        "This cannot be undone. ",
+        group ? `Reason: ${reasonText(group)}` : "Dead letters with any reason are deleted.",
       ],
       verb: `Delete ${number(total)}`,
       async work() {
-        // Never more than the button says, however many have died since.
-        const { purged } = await call("dlq/purge", { ...which, count: total });
+        // The count limits the deletion to the number on the button, even if more dead letters have arrived since.
+        const { purged } = await runCommand("dlq/purge", { ...which, count: total });
         return `Deleted ${number(purged)}.`;
       },
     });
   });
 }
 
-function sampleNote({ top, looked, of }) {
-  const others = looked - top.reduce((sum, group) => sum + group.count, 0);
-  if (others === 0 && looked === of) return null;
+function sampleNote({ top, scanned, total }) {
+  const others = scanned - top.reduce((sum, group) => sum + group.count, 0);
+  if (others === 0 && scanned === total) return null;
   return h(
     "p.empty",
-    looked < of && `Counted among the newest ${number(looked)}. `,
-    others > 0 && `${number(others)} more died of other reasons.`,
+    scanned < total && `The counts cover the newest ${number(scanned)} dead letters. `,
+    others > 0 && `${number(others)} more have other reasons.`,
   );
 }
 
-/** showMessages(text) lists the dead letters that have a text. */
+/** Returns the dead letters section. showMessages(text) must list the dead letters that match the text. */
 export function deadLetters({ queue, dead, reasons, tasks }, showMessages) {
   const mayAct = may(queue, "manage") && !isRetrying(tasks, queue);
   const reasonCell = (group) => [
@@ -135,14 +139,14 @@ export function deadLetters({ queue, dead, reasons, tasks }, showMessages) {
   const buttons = (group) =>
     group.filter && [
       group.reason !== "damaged" &&
-        button("Retry", askRetry(queue, group), { "aria-label": `Retry: ${reasonText(group)}` }),
-      button("Delete", askDelete(queue, group), { "aria-label": `Delete: ${reasonText(group)}` }),
+        button("Retry", retryHandler(queue, group), { "aria-label": `Retry: ${reasonText(group)}` }),
+      button("Delete", deleteHandler(queue, group), { "aria-label": `Delete: ${reasonText(group)}` }),
     ];
   return section(
     "Dead letters",
     mayAct && [
-      mainButton(`Retry ${number(dead)}`, askRetry(queue)),
-      button(`Delete ${number(dead)}`, askDelete(queue)),
+      mainButton(`Retry ${number(dead)}`, retryHandler(queue)),
+      button(`Delete ${number(dead)}`, deleteHandler(queue)),
     ],
     table({
       label: "Dead letters by reason",
@@ -160,30 +164,35 @@ export function deadLetters({ queue, dead, reasons, tasks }, showMessages) {
   );
 }
 
-function askMoveBack(target) {
+function confirmMoveBack(target) {
   const start = action(async () => {
-    await call("msg/move", { queue: target.queue });
+    await runCommand("msg/move", { queue: target.queue });
     closeDialog();
   });
   openDialog({
-    title: `Retry what waits in ${target.queue}?`,
+    title: `Retry the waiting messages in ${target.queue}?`,
     view: () => [
-      h("p", "Each message goes back to the queue in which it died, also if that is another one than this."),
-      answers(mainButton(`Retry ${number(target.waiting)}`, start), closeButton("Cancel", { autofocus: true })),
+      h("p", "Each message returns to its own source queue, which may differ from the queue on this page."),
+      buttonRow(mainButton(`Retry ${number(target.waiting)}`, start), closeButton("Cancel", { autofocus: true })),
     ],
   });
 }
 
-/** For a queue with the setting dead-letter-queue. target: the queue of that name, if our key may see it. */
+/**
+ * Returns the section for a queue that has the dead-letter-queue setting. name is the dead-letter queue's name. target
+ * is the "queue inspect" reply for it, and is falsy if the signed-in key cannot view that queue.
+ */
 export function deadLetterQueue(name, target) {
   const mayRetry = target?.waiting > 0 && may(name, "manage") && !isRetrying(target.tasks, name);
   return section(
-    "Queue of dead letters",
-    mayRetry && mainButton(`Retry ${number(target.waiting)}`, () => askMoveBack(target)),
+    "Dead-letter queue",
+    mayRetry && mainButton(`Retry ${number(target.waiting)}`, () => confirmMoveBack(target)),
     h(
       "p.intro",
       "Dead letters go to ",
-      target ? [queueLink(name), `, where ${count(target.waiting, "message waits", "messages wait")}`] : name,
+      target
+        ? [queueLink(name), `, where ${count(target.waiting, "message is waiting", "messages are waiting")}`]
+        : name,
       ".",
     ),
     target && taskList(target.tasks.filter(isRecent)),

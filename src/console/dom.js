@@ -1,25 +1,25 @@
-// Making elements, and bringing the page up to date with them. A string only ever becomes a text node or the value of
-// an attribute, never HTML.
+// Creates elements and updates the page by applying only the differences. Strings become text nodes or attribute values
+// and are never parsed as HTML.
 
 const SVG_TAGS = new Set(["svg", "path", "line", "rect"]);
 const handlers = new WeakMap();
 
 export const byId = (id) => document.getElementById(id);
 
-/** A character that overrides the writing direction would turn our own words around too, so it is spelled out. */
-const defuse = (text) => text.replaceAll("\u202d", "<U+202D>").replaceAll("\u202e", "<U+202E>");
+/** Escapes the Unicode direction overrides, which would otherwise also reverse the surrounding text. */
+const escapeOverrides = (text) => text.replaceAll("\u202d", "<U+202D>").replaceAll("\u202e", "<U+202E>");
 
-/** An absent child leaves an empty text, so that its siblings keep their positions when it comes and goes. */
+/** Appends children. An absent child becomes an empty text node, so that its siblings keep their positions. */
 function append(element, children) {
   for (const child of children.flat(Infinity)) {
     if (child == null || child === false) element.append("");
-    else element.append(typeof child === "string" ? defuse(child) : child);
+    else element.append(typeof child === "string" ? escapeOverrides(child) : child);
   }
 }
 
 /**
- * Makes an element: h("a.row", { href }, "text", child). The attributes are optional; a function among them is an
- * event handler. Attributes and children that are false, null or undefined are left out.
+ * Creates an element, for example h("a.row", { href }, "text", child). The attributes are optional. An attribute whose
+ * value is a function is an event handler. Attributes and children that are false, null or undefined are omitted.
  */
 export function h(selector, ...children) {
   const [tag, ...classes] = selector.split(".");
@@ -57,7 +57,7 @@ function morphAttributes(old, next) {
 
 const keyOf = (node) => node?.dataset?.key;
 
-/** Children with a data-key are matched by it, the others by position. */
+/** Updates the children of old to equal those of next. Children are matched by data-key, or else by position. */
 function morphChildren(old, next) {
   const wantedKeys = new Set([...next.children].map(keyOf));
   const keyed = new Map();
@@ -89,14 +89,16 @@ function morph(old, next) {
   }
 }
 
-/** In a list with data-steady, rows keep their order while somebody points at it. New rows come last. */
+/** Preserves the row order of a data-steady list while it is hovered or focused. New rows are placed last. */
 function keepOrder(old, next) {
-  const places = new Map([...old.children].map((row, place) => [keyOf(row), place]));
-  const placeOf = (row) => places.get(keyOf(row)) ?? places.size;
-  next.append(...[...next.children].sort((a, b) => placeOf(a) - placeOf(b)));
+  const positions = new Map([...old.children].map((row, position) => [keyOf(row), position]));
+  const positionOf = (row) => positions.get(keyOf(row)) ?? positions.size;
+  next.append(...[...next.children].sort((a, b) => positionOf(a) - positionOf(b)));
 }
 
-/** Gives an element these children. Only what differs changes, so focus, selection and half-typed text survive. */
+/**
+ * Sets the children of the element with this id. Unchanged nodes remain, which preserves focus, selection and input.
+ */
 export function fill(id, ...children) {
   morphChildren(byId(id), h("div", children));
 }

@@ -1,4 +1,4 @@
-# The console. These files are compiled into holdfastd (src/admin).
+# The console's files, which are embedded in holdfastd (see src/admin).
 console_files = \
 	src/console/access.js \
 	src/console/api.js \

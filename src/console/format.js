@@ -1,4 +1,4 @@
-// Numbers, times and addresses as people read them. Times and durations are in milliseconds.
+// Formats numbers, times and URLs for display. Times and durations are in milliseconds.
 
 export const SECOND = 1000;
 export const MINUTE = 60 * SECOND;
@@ -10,7 +10,7 @@ const CLOCK = new Intl.DateTimeFormat("en-GB", { timeStyle: "medium" });
 const DATE = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "short" });
 const PERIOD = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
 
-// The browser's clock may be wrong, so ages go by the cluster's.
+// The browser's clock may be wrong, so ages are calculated from cluster time.
 let clockOffset = 0;
 export const now = () => Date.now() + clockOffset;
 export function setClusterTime(time) {
@@ -41,5 +41,5 @@ export function size(bytes) {
   return `${rate(bytes / 1024 ** power)} ${["KiB", "MiB", "GiB", "TiB"][power - 1]}`;
 }
 
-/** The address of a screen: route("queue", "emails") is "#/queue/emails". */
+/** Returns the URL fragment of a screen. For example, route("queue", "emails") returns "#/queue/emails". */
 export const route = (...parts) => `#/${parts.map(encodeURIComponent).join("/")}`;

@@ -1,8 +1,8 @@
-// Shortcuts. They can be turned off, because single letters get in the way of speech input.
+// Keyboard shortcuts. The user can disable them, because single-letter shortcuts interfere with speech input.
 import { storedKey } from "./api.js";
 import { byId, h } from "./dom.js";
 import { route } from "./format.js";
-import { answers, closeButton } from "./parts.js";
+import { buttonRow, closeButton } from "./parts.js";
 import { openDialog } from "./screen.js";
 
 const STORED_CHOICE = "holdfast-shortcuts";
@@ -11,10 +11,10 @@ const areOn = () => localStorage.getItem(STORED_CHOICE) !== "off";
 function showShortcuts(pages) {
   const shortcuts = [
     [["/"], "Find a queue, a page or a message"],
-    [["j", "k"], "Next and previous row or message"],
-    [["Enter"], "Open it"],
+    [["j", "k"], "Go to the next or previous row or message"],
+    [["Enter"], "Open the selected row"],
     ...pages.map(({ shortcut, title }) => [["g", shortcut], title]),
-    [["?"], "This list"],
+    [["?"], "Show this list"],
   ];
   const onchange = (event) => localStorage.setItem(STORED_CHOICE, event.target.checked ? "on" : "off");
   openDialog({
@@ -30,8 +30,8 @@ function showShortcuts(pages) {
           h("dd", meaning),
         ]),
       ),
-      h("label.check", h("input", { type: "checkbox", checked: areOn(), onchange }), "Use these keys in this browser"),
-      answers(closeButton("Close", { autofocus: true })),
+      h("label.check", h("input", { type: "checkbox", checked: areOn(), onchange }), "Use shortcuts in this browser"),
+      buttonRow(closeButton("Close", { autofocus: true })),
     ],
   });
 }
@@ -43,7 +43,7 @@ function step(direction) {
   rows[Math.max(0, rows.indexOf(document.activeElement) + direction)]?.focus();
 }
 
-/** pages() returns those of the navigation. */
+/** Installs the keyboard handler. pages() must return the pages in the navigation bar. */
 export function startKeyboard(pages) {
   const commands = {
     "/": () => byId("search").focus(),

@@ -1,4 +1,4 @@
-// Where the console starts: which screen an address means, and the frame around all screens.
+// The console's entry point. It maps URLs to screens and draws the header and the connection banner.
 import { accessScreen } from "./access.js";
 import { mayAdministerCluster, self, storedKey } from "./api.js";
 import { auditScreen } from "./audit.js";
@@ -12,12 +12,13 @@ import { localButton, mark } from "./parts.js";
 import { queueScreen } from "./queue.js";
 import { queuesScreen } from "./queues.js";
 import { tasksScreen } from "./tasks.js";
-import { refresh, say, showScreen, shownAt } from "./screen.js";
+import { refresh, showToast, showScreen, shownAt } from "./screen.js";
 import { startSearch } from "./search.js";
 import { showAccount, signInScreen, signOut } from "./sign-in.js";
 import { topicScreen, topicsScreen } from "./topics.js";
 
-// "#/queue/emails" is queueScreen("emails"). Those with a title are in the navigation; the others are under one there.
+// "#/queue/emails" maps to queueScreen("emails"). Routes with a title appear in the navigation bar. For the other
+// routes, "under" names the navigation entry to highlight.
 const ROUTES = [
   { path: "", screen: overviewScreen, title: "Overview", shortcut: "o" },
   { path: "queues", screen: queuesScreen, title: "Queues", shortcut: "q" },
@@ -32,25 +33,25 @@ const ROUTES = [
 
 const pages = () => ROUTES.filter((page) => page.title && (page.isOffered?.() ?? true));
 
-/** Names and ids have no characters that an address would escape. An address that means nothing is the overview. */
+/** Returns the route for the current URL, or the overview if none matches. Names and ids never need URL escaping. */
 function currentRoute() {
-  const [, path, ...words] = location.hash.split("/");
-  const found = ROUTES.find((entry) => entry.path === path && (entry.title || words[0]));
-  return { ...(found ?? ROUTES[0]), words };
+  const [, path, ...args] = location.hash.split("/");
+  const found = ROUTES.find((entry) => entry.path === path && (entry.title || args[0]));
+  return { ...(found ?? ROUTES[0]), args };
 }
 
 function banner() {
-  const age = shownAt() && `The numbers are from ${clock(shownAt())}. `;
+  const age = shownAt() && `The data is from ${clock(shownAt())}. `;
   if (connection.state === "lost") {
-    const advice = "Trying again every few seconds. If this node is down, open the console on another one.";
+    const advice = "Retrying every few seconds. If this node is down, open the console on another node.";
     return [
-      h("p", mark("wrong"), h("b", " Connection lost. "), age, connection.refusal ?? advice),
-      localButton("Try now", connect),
+      h("p", mark("wrong"), h("b", " Connection lost. "), age, connection.rejection ?? advice),
+      localButton("Retry now", connect),
     ];
   }
   if (connection.state === "no-leader") {
-    const advice = "The numbers are the last that were known, and nothing can be changed until a leader is elected.";
-    return h("p", mark("wrong"), h("b", " This node reaches no leader. "), advice);
+    const advice = "The last known data is shown. You cannot make changes until a leader is elected.";
+    return h("p", mark("wrong"), h("b", " This node cannot reach a leader. "), advice);
   }
   return [];
 }
@@ -63,13 +64,13 @@ function drawFrame() {
   document.body.classList.toggle("stale", Boolean(storedKey()) && !isLive());
   fill("pages", pages().map(link));
   fill("account", h("span.unseen", "Signed in as "), self?.id ?? "…");
-  fill("pulse", isLive() ? [h("span", "Live"), h("time.wide", clock(connection.overview.at_ms))] : "Not live");
+  fill("live-status", isLive() ? [h("span", "Live"), h("time.wide", clock(connection.overview.at_ms))] : "Not live");
   fill("connection", banner());
 }
 
 function navigate() {
-  const { screen, words } = currentRoute();
-  showScreen(storedKey() ? screen(...words) : signInScreen(start));
+  const { screen, args } = currentRoute();
+  showScreen(storedKey() ? screen(...args) : signInScreen(start));
   drawFrame();
 }
 
@@ -79,10 +80,10 @@ function start() {
 }
 
 connection.onchange = (before) => {
-  if (connection.state === "refused") return signOut("The key was revoked, or has a new secret.");
-  if (!isLive() && before === "live") say("");
-  if (isLive() && before === "lost") say("Connected again.");
-  if (isLive() && before === "no-leader") say(`Node ${connection.overview.leader} leads now.`);
+  if (connection.state === "refused") return signOut("The key was revoked or its secret was rotated.");
+  if (!isLive() && before === "live") showToast("");
+  if (isLive() && before === "lost") showToast("Reconnected.");
+  if (isLive() && before === "no-leader") showToast(`Node ${connection.overview.leader} is now the leader.`);
   if (isLive()) announceProblems(connection.overview);
   drawFrame();
   refresh();
@@ -94,7 +95,8 @@ addEventListener("hashchange", () => {
   byId("main").focus({ preventScroll: true });
 });
 
-// A browser opens six connections to a node at most: with a stream in each of six tabs, no request would get through.
+// Hidden tabs close their stream. A browser opens at most six connections to a node, so streams in six tabs would block
+// all requests.
 document.addEventListener("visibilitychange", () => {
   if (document.hidden) disconnect();
   else if (storedKey()) connect();

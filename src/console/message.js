@@ -1,43 +1,43 @@
-// One message: where it is, what happened to it, and what is in it.
-import { ApiError, askQueue, call, may } from "./api.js";
-import { causeOfDeath, reasonText } from "./dead-letters.js";
+// The message screen, which shows the state, history and content of one message.
+import { ApiError, sendAdminRequest, runCommand, may } from "./api.js";
+import { describeReason, reasonText } from "./dead-letters.js";
 import { h } from "./dom.js";
 import { clock, count, date, duration, route, size } from "./format.js";
 import { lastListed } from "./messages.js";
-import { askFirst, button, copyButton, facts, head, mainButton, mark, queueLink, section } from "./parts.js";
-import { action, say } from "./screen.js";
+import { confirmAction, button, copyButton, detailList, head, mainButton, mark, queueLink, section } from "./parts.js";
+import { action, showToast } from "./screen.js";
 
-const MOST_GROWTH = 8; // of a body by indenting it
+const MAX_INDENT_GROWTH = 8; // the maximum factor by which indenting may enlarge a body
 
 const EVENTS = {
   received: "Published",
   held: "Delivered",
-  returned: "Given back",
-  dead: "Dead",
+  returned: "Requeued",
+  dead: "Dead-lettered",
   redriven: "Retried",
-  gone: "Gone",
+  gone: "Removed",
 };
 
 const EVENT_REASONS = {
-  lease: "By SQS or SMQ",
-  "lease-over": "No answer came in time",
+  lease: "Through SQS or SMQ",
+  "lease-over": "The visibility timeout expired",
   "link-end": "The consumer's AMQP link ended",
-  released: "The consumer asked for another try",
+  released: "The consumer requested a retry",
   "session-end": "The consumer's session ended",
   "session-ended-by-operator": "An operator ended the session",
-  timeout: "The consumer lost its connection and did not come back",
+  timeout: "The consumer disconnected and did not resume its session",
 };
 
 const DURABILITIES = [
   "0: in the leader's memory only",
-  "1: written by a majority of nodes",
-  "2: synced to disk by a majority of nodes",
+  "1: written by a quorum of nodes",
+  "2: fsynced by a quorum of nodes",
 ];
 
-/** Null if it is not there. Without a queue, the server looks in all of them. */
+/** Returns the message, or null if it does not exist. If queue is undefined, the server searches all queues. */
 async function findMessage(id, queue) {
   try {
-    return await call("msg/inspect", { id, queue });
+    return await runCommand("msg/inspect", { id, queue });
   } catch (error) {
     if (error.status === 404) return null;
     throw error;
@@ -45,46 +45,47 @@ async function findMessage(id, queue) {
 }
 
 /**
- * Returns a load() for a message. The server keeps nothing of one that is acknowledged, so what was known of it
- * before then stays, with the state "gone".
+ * Returns a load() function that tracks a message. The server stores nothing about an acknowledged message, so the
+ * function then returns the last known data with the state "gone".
  */
 export function followMessage(id, queue, known) {
   return async () => {
     if (known?.state === "gone") return known;
     let found = await findMessage(id, known?.queue ?? queue);
-    // It may have moved to a queue of dead letters, or back. Of a topic's message we would find another copy instead.
+    // The message may have moved to or from a dead-letter queue, so search all queues. Skip this for a topic message,
+    // because the search would find the copy in another subscription.
     if (!found && known && !known.sequence) found = await findMessage(id);
     if (!found && !known)
-      throw new ApiError(404, "There is no such message. Nothing is kept of one that was acknowledged or deleted.");
+      throw new ApiError(404, "The message was not found. Acknowledged and deleted messages are not stored.");
     known = found ?? { ...known, state: "gone", events: [...known.events, { event: "gone" }] };
     return known;
   };
 }
 
-export function whereabouts(message) {
+export function describeState(message) {
   switch (message.state) {
     case "dead":
       return [
         mark("wrong"),
-        ` Dead after ${count(message.deliveries, "delivery", "deliveries")}: `,
+        ` Dead-lettered after ${count(message.deliveries, "delivery", "deliveries")}: `,
         reasonText(message),
       ];
     case "held":
       return message.session
-        ? `A consumer has it: session ${message.session}.`
-        : `A consumer has it until ${clock(message.lease_until_ms)}.`;
+        ? `The message is in flight to session ${message.session}.`
+        : `The message is in flight until ${clock(message.lease_until_ms)}.`;
     case "delayed":
-      return `It is delayed for ${duration(message.ready_ms - message.at_ms)} more.`;
+      return `The message is delayed for another ${duration(message.ready_ms - message.at_ms)}.`;
     case "gone":
-      return "It has left the queue: acknowledged, unless it expired or was deleted or moved.";
+      return "The message has left the queue. It was acknowledged, deleted or moved, or it expired.";
     default:
       return message.events.at(-1).event === "dead"
-        ? [mark("wrong"), ` It died, and now waits in ${message.queue}.`]
-        : "It waits for a consumer.";
+        ? [mark("wrong"), ` The message was dead-lettered and is waiting in ${message.queue}.`]
+        : "The message is waiting for a consumer.";
   }
 }
 
-export function life({ events, dropped }) {
+export function messageHistory({ events, dropped }) {
   function step({ event, at_ms, reason, session }, index) {
     const before = events[index - 1]?.at_ms;
     return h(
@@ -95,22 +96,22 @@ export function life({ events, dropped }) {
         "div.step",
         h("b", EVENTS[event]),
         session && `, session ${session}`,
-        h("small", event === "dead" ? causeOfDeath(reason) : (EVENT_REASONS[reason] ?? reason)),
+        h("small", event === "dead" ? describeReason(reason) : (EVENT_REASONS[reason] ?? reason)),
       ),
     );
   }
   return [
-    h("ol.life", events.map(step)),
-    dropped > 0 && h("p.soft", `${count(dropped, "event")} in between went unrecorded.`),
+    h("ol.history", events.map(step)),
+    dropped > 0 && h("p.soft", `The history omits ${count(dropped, "intermediate event")}.`),
   ];
 }
 
-/** Indents JSON, but only if nothing else changes by that: parsing rounds long numbers, for one. */
+/** Indents a JSON body, unless that would change its content. For example, parsing rounds long numbers. */
 function indented(body) {
   try {
     const value = JSON.parse(body);
     const text = JSON.stringify(value, null, 2);
-    return JSON.stringify(value) === body && text.length <= MOST_GROWTH * body.length ? text : body;
+    return JSON.stringify(value) === body && text.length <= MAX_INDENT_GROWTH * body.length ? text : body;
   } catch {
     return body;
   }
@@ -125,11 +126,11 @@ function attributes(message) {
     section(
       "Details",
       null,
-      facts([
+      detailList([
         ["Published", date(message.received_ms)],
         ["Key", message.key],
         ["Kind", message.kind],
-        ["Path", message.path],
+        ["Subject", message.path],
         ["Sequence number", message.sequence],
         ["Priority", message.priority],
         ["Durability", DURABILITIES[message.durability]],
@@ -138,21 +139,21 @@ function attributes(message) {
       ]),
     ),
     (own.length > 0 || message.attributes_truncated) &&
-      section("Attributes", message.attributes_truncated && h("span.soft", "Some are left out"), facts(own)),
+      section("Attributes", message.attributes_truncated && h("span.soft", "Some are omitted"), detailList(own)),
   ];
 }
 
 function buttons({ id, queue, state, reason }) {
   const retry = action(async () => {
-    await call("dlq/redrive", { queue, id });
-    say("It is back in the queue.");
+    await runCommand("dlq/redrive", { queue, id });
+    showToast("The message is back in the queue.");
   });
-  const question = {
+  const confirmation = {
     title: "Delete this message?",
-    text: "It is gone for good: nobody can bring it back.",
+    text: "This cannot be undone.",
     verb: "Delete 1",
     async work() {
-      await askQueue(queue, { cmd: state === "dead" ? "deldlqmsg" : "delmsg", id });
+      await sendAdminRequest(queue, { cmd: state === "dead" ? "deldlqmsg" : "delmsg", id });
       location.hash = route("queue", queue);
       return "Deleted 1.";
     },
@@ -160,18 +161,18 @@ function buttons({ id, queue, state, reason }) {
   const mayAct = may(queue, "manage") && state !== "gone";
   return [
     mayAct && state === "dead" && reason !== "damaged" && mainButton("Retry 1", retry),
-    mayAct && button("Delete 1", () => askFirst(question)),
+    mayAct && button("Delete 1", () => confirmAction(confirmation)),
   ];
 }
 
 function crumbs({ id, queue }) {
-  const place = lastListed.findIndex((other) => other.id === id && other.queue === queue);
+  const position = lastListed.findIndex((other) => other.id === id && other.queue === queue);
   const link = (other, rel, text) =>
-    place >= 0 && other && h("a", { href: route("message", other.id, queue), rel }, text);
+    position >= 0 && other && h("a", { href: route("message", other.id, queue), rel }, text);
   return head(
     h("p.soft", queueLink(queue), " / message"),
-    link(lastListed[place - 1], "prev", "Previous"),
-    link(lastListed[place + 1], "next", "Next"),
+    link(lastListed[position - 1], "prev", "Previous"),
+    link(lastListed[position + 1], "next", "Next"),
   );
 }
 
@@ -184,15 +185,20 @@ export function messageScreen(id, queue) {
     return [
       crumbs(message),
       head(h("h1.id", id), buttons(message), copyButton("Copy as JSON", JSON.stringify(message, null, 2))),
-      h("p.lead", whereabouts(message)),
+      h("p.lead", describeState(message)),
       h(
         "div.split.turned",
-        section("Its life", null, life(message)),
+        section("History", null, messageHistory(message)),
         h(
           "div",
           section(
             "Body",
-            h("span.soft", message.body_truncated && "The beginning of ", size(message.body_bytes), !isText && ", in base64"),
+            h(
+              "span.soft",
+              message.body_truncated && "Truncated from ",
+              size(message.body_bytes),
+              !isText && ", in base64",
+            ),
             h("pre", { tabindex: 0, role: "region", "aria-label": "Body" }, body),
           ),
           attributes(message),

@@ -1,22 +1,26 @@
-// The messages of a queue, by state and text, a page at a time.
-import { call } from "./api.js";
+// The paged list of a queue's messages, filtered by state and text.
+import { runCommand } from "./api.js";
 import { reasonText } from "./dead-letters.js";
 import { byId, h } from "./dom.js";
-import { DAY, ago, capitalize, clock, date, now, number, route, size } from "./format.js";
-import { amount, answers, button, filterField, head, table } from "./parts.js";
+import { DAY, ago, clock, date, now, number, route, size } from "./format.js";
+import { amount, buttonRow, button, filterField, head, table } from "./parts.js";
 import { refresh } from "./screen.js";
 
 const PAGE_SIZE = 12;
 
-/** The states, each with the column that says most about its messages. */
+/** The message states. Each has the label of its tab and a column that is specific to that state. */
 const STATES = {
-  waiting: { title: "Key", cell: ({ key }) => key ?? amount(null) },
-  held: { title: "Held by", cell: ({ session }) => (session ? `Session ${session}` : "SQS or SMQ") },
-  delayed: { title: "Due", cell: ({ ready_ms }) => date(ready_ms) },
-  dead: { title: "Reason", cell: reasonText },
+  waiting: { label: "Waiting", title: "Key", cell: ({ key }) => key ?? amount(null) },
+  held: {
+    label: "In flight",
+    title: "Consumer",
+    cell: ({ session }) => (session ? `Session ${session}` : "SQS or SMQ"),
+  },
+  delayed: { label: "Delayed", title: "Due", cell: ({ ready_ms }) => date(ready_ms) },
+  dead: { label: "Dead", title: "Reason", cell: reasonText },
 };
 
-/** The messages that were listed last: the screen of one of them offers its neighbours. */
+/** The most recently listed messages. The message screen uses them for its Previous and Next links. */
 export let lastListed = [];
 
 function preview({ id, queue, body, encoding, body_bytes }) {
@@ -25,10 +29,11 @@ function preview({ id, queue, body, encoding, body_bytes }) {
 }
 
 const published = ({ received_ms: time }) => (now() - time < DAY ? clock(time) : ago(time));
-const isPointedAt = () => document.querySelector("#messages tbody:is(:hover, :focus-within)") !== null;
+const isHoveredOrFocused = () => document.querySelector("#messages tbody:is(:hover, :focus-within)") !== null;
 
 export function messageList(name) {
-  let query = null; // { state, match, starts }: starts has the id after which each page but the first begins
+  // The query is { state, match, starts }. starts holds the "after" cursor of every page except the first.
+  let query = null;
   let page = null;
 
   function change(changes) {
@@ -38,17 +43,17 @@ export function messageList(name) {
 
   async function load(queue) {
     query ??= { state: Object.keys(STATES).find((state) => queue[state] > 0) ?? "waiting", match: "", starts: [] };
-    const asked = query;
-    const { state, match, starts } = asked;
-    const answer = await call("msg/search", {
+    const requested = query;
+    const { state, match, starts } = requested;
+    const reply = await runCommand("msg/search", {
       queue: name,
       state,
       match: match || undefined,
       count: PAGE_SIZE,
       after: starts.at(-1),
     });
-    // In a busy queue no row would stay long enough to be clicked.
-    if (page?.query !== asked || !isPointedAt()) page = { ...answer, query: asked };
+    // Updates pause while the list is hovered or focused. Otherwise the rows of a busy queue change too fast to click.
+    if (page?.query !== requested || !isHoveredOrFocused()) page = { ...reply, query: requested };
     lastListed = page.messages;
     return page;
   }
@@ -58,23 +63,24 @@ export function messageList(name) {
     byId("messages").focus();
   }
 
-  function view(queue, { messages, next, looked, query: { state, match, starts } }) {
+  function view(queue, { messages, next, scanned, query: { state, match, starts } }) {
     const tab = (which) =>
-      button(`${capitalize(which)} ${number(queue[which])}`, () => change({ state: which }), {
+      button(`${STATES[which].label} ${number(queue[which])}`, () => change({ state: which }), {
         class: null,
         "aria-pressed": String(which === state),
       });
-    const none = `${starts.length > 0 ? "No more" : "None"} ${match ? "match" : `are ${state}`}.`;
+    const condition = match ? "match" : `are ${STATES[state].label.toLowerCase()}`;
+    const none = `${starts.length > 0 ? "No more messages" : "No messages"} ${condition}.`;
     return h(
       "section",
       { id: "messages", tabindex: -1 },
       head(
         h("h2", "Messages"),
-        h("span.soft", isPointedAt() ? "Paused while you point" : "Looking does not take them"),
+        h("span.soft", isHoveredOrFocused() ? "Updates paused" : "Viewing does not consume messages"),
       ),
       h(
         "div.tabs",
-        { role: "group", "aria-label": "Which messages" },
+        { role: "group", "aria-label": "Message state" },
         Object.keys(STATES).map(tab),
         filterField("Id, key, reason or text", query.match, (text) => change({ match: text })),
       ),
@@ -84,14 +90,14 @@ export function messageList(name) {
           { title: "Published", kind: "time", cell: published },
           { ...STATES[state], kind: "cut mid" },
           { title: "Body", kind: "cut body", cell: preview },
-          { title: "Tries", kind: "n", cell: (message) => amount(message.deliveries) },
+          { title: "Deliveries", kind: "n", cell: (message) => amount(message.deliveries) },
         ],
         rows: messages,
         key: (message) => message.id,
-        empty: next ? `None among these ${number(looked)}. The next page looks further.` : none,
+        empty: next ? `No match in ${number(scanned)} messages. The next page continues the search.` : none,
       }),
       (next || starts.length > 0) &&
-        answers(
+        buttonRow(
           starts.length > 0 && button("Previous page", () => change({ starts: starts.slice(0, -1) })),
           next && button("Next page", () => change({ starts: [...starts, next] })),
         ),

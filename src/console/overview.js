@@ -1,26 +1,26 @@
-// The overview: what is wrong, since when, and what can be done now.
+// The overview screen, which shows current problems with suggested actions, followed by tasks, queues and nodes.
 import { may } from "./api.js";
-import { actor, deed } from "./audit.js";
+import { actor, describeAction } from "./audit.js";
 import { axis } from "./charts.js";
 import { connection, isLive } from "./connection.js";
-import { askRetry } from "./dead-letters.js";
+import { retryHandler } from "./dead-letters.js";
 import { h } from "./dom.js";
 import { MINUTE, SECOND, ago, count, duration, now, number, rate, route, size } from "./format.js";
 import { mainButton, mark, section } from "./parts.js";
 import { noQueues, queueTable } from "./queues.js";
 import { isRecent, isRetrying, taskList } from "./tasks.js";
-import { say } from "./screen.js";
+import { showToast } from "./screen.js";
 
 const problemKey = ({ kind, queue, node }) => `${kind} ${queue ?? node}`;
 const subjectOf = ({ queue, node }) => queue ?? (node ? `Node ${node}` : "Cluster");
 
 let announced = null;
 
-/** What has just gone wrong is said on every screen, and so to screen readers too. */
+/** Announces a new severe problem in a toast, which appears on every screen and is read by screen readers. */
 export function announceProblems({ problems }) {
   const wrong = problems.filter(({ severity }) => severity === "wrong");
   const fresh = announced && wrong.find((problem) => !announced.includes(problemKey(problem)));
-  if (fresh) say(`${subjectOf(fresh)}: ${fresh.text}`);
+  if (fresh) showToast(`${subjectOf(fresh)}: ${fresh.text}`);
   announced = wrong.map(problemKey);
 }
 
@@ -39,37 +39,41 @@ function problemItem(problem, { problems, queues, tasks }) {
       h("p", subject, ": ", problem.text),
       h("p.soft", `For ${duration(now() - problem.since_ms)}. `, isNewAdvice && `${problem.cause} ${problem.next}`),
     ),
-    canRetry && mainButton(`Retry ${number(dead)}`, askRetry(queue)),
+    canRetry && mainButton(`Retry ${number(dead)}`, retryHandler(queue)),
   );
 }
 
-function verdict(overview) {
+function healthSummary(overview) {
   const { problems, problem_count: all, total } = overview;
   if (all > 0) {
     return h(
       "div",
-      h("h1", `${count(all, "thing needs", "things need")} attention`),
+      h("h1", `${count(all, "problem needs", "problems need")} attention`),
       h(
         "ul.problems",
         { "data-steady": true },
         problems.map((problem) => problemItem(problem, overview)),
       ),
-      all > problems.length && h("p.empty", `These are the worst ${problems.length}.`),
+      all > problems.length && h("p.empty", `Only the ${problems.length} most severe problems are shown.`),
     );
   }
-  const traffic = total.out > 0 ? `${rate(total.out)} messages a second go through` : "There is no traffic in";
-  const summary = `${traffic} ${count(total.queues, "queue")}, and ${count(total.waiting, "message waits", "messages wait")}.`;
-  return h("div", h("h1", isLive() ? "All is well" : "All was well"), total.queues > 0 && h("p.lead", summary));
+  const traffic = total.out > 0 ? `${rate(total.out)} messages per second pass through` : "There is no traffic in";
+  const summary = `${traffic} ${count(total.queues, "queue")}, and ${count(total.waiting, "message is waiting", "messages are waiting")}.`;
+  return h(
+    "div",
+    h("h1", isLive() ? "No problems" : "No problems at the last update"),
+    total.queues > 0 && h("p.lead", summary),
+  );
 }
 
-const isReached = (node) => !["unreachable", "unknown"].includes(node.role);
+const isReachable = (node) => !["unreachable", "unknown"].includes(node.role);
 
-/** The tape is the last minute of the log, filled as far as the node has it. */
+/** Returns a node's status. The bar represents the last minute of the log and is filled as far as the node has it. */
 function nodeItem(node) {
-  const isKnown = isReached(node) && node.lag_ms != null;
+  const isKnown = isReachable(node) && node.lag_ms != null;
   const filled = isKnown ? Math.max(0.02, 1 - node.lag_ms / MINUTE) : 0;
   const tape = (kind, share) => h("line", { class: kind, x1: 0, x2: `${share * 100}%`, y1: 7, y2: 7 });
-  const lag = node.lag_ms >= 2 * SECOND ? `${duration(node.lag_ms)} behind` : "in step";
+  const lag = node.lag_ms >= 2 * SECOND ? `${duration(node.lag_ms)} behind` : "up to date";
   return h(
     "div.node",
     { "data-key": node.id },
@@ -91,9 +95,9 @@ function nodeItem(node) {
 
 function redundancy(nodes) {
   const voters = nodes.filter((node) => node.role !== "learner");
-  const spare = voters.filter(isReached).length - (Math.floor(voters.length / 2) + 1);
-  if (spare <= 0) return "No node can be spared: if one fails, the cluster stops.";
-  return `Any ${spare === 1 ? "one node" : `${spare} nodes`} may fail, and the others go on.`;
+  const spare = voters.filter(isReachable).length - (Math.floor(voters.length / 2) + 1);
+  if (spare <= 0) return "If one more node fails, the cluster becomes unavailable.";
+  return `The cluster tolerates the failure of ${count(spare, "node")}.`;
 }
 
 export function overviewScreen() {
@@ -103,12 +107,13 @@ export function overviewScreen() {
     const { overview } = connection;
     const { nodes, recent, leader, total } = overview;
     const tasks = overview.tasks.filter(isRecent);
-    const eventItem = (event) => h("li", h("b", actor(event)), ` ${deed(event)}`, h("small", ago(event.at_ms)));
+    const eventItem = (event) =>
+      h("li", h("b", actor(event)), ` ${describeAction(event)}`, h("small", ago(event.at_ms)));
     return h(
       "div.split",
       h(
         "div",
-        verdict(overview),
+        healthSummary(overview),
         tasks.length > 0 && section("Tasks", h("a", { href: route("tasks") }, "All tasks"), taskList(tasks)),
         total.queues === 0 ? noQueues() : section("Queues", h("span.soft", queues.order()), queues.view(overview)),
       ),
@@ -123,7 +128,7 @@ export function overviewScreen() {
             leader > 0 && h("p.soft", redundancy(nodes)),
           ),
         recent?.length > 0 &&
-          section("Recently", h("a", { href: route("audit") }, "Audit"), h("ul.recent", recent.map(eventItem))),
+          section("Recent changes", h("a", { href: route("audit") }, "Audit"), h("ul.recent", recent.map(eventItem))),
       ),
     );
   }

@@ -1,16 +1,16 @@
-// The pieces that screens and dialogs are made of.
+// The components that screens and dialogs share.
 import { isLive } from "./connection.js";
 import { h } from "./dom.js";
 import { number, route } from "./format.js";
-import { action, closeDialog, openDialog, say } from "./screen.js";
+import { action, closeDialog, openDialog, showToast } from "./screen.js";
 
 const MARKS = {
-  wrong: { label: "Wrong", shape: "M6 0 12 6 6 12 0 6Z" },
-  warn: { label: "Needs a look", shape: "M6 .8 11.8 11.2H.2Z" },
-  fine: { label: "Fine", shape: "M6 3.2a2.8 2.8 0 1 0 .01 0Z" },
+  wrong: { label: "Error", shape: "M6 0 12 6 6 12 0 6Z" },
+  warn: { label: "Warning", shape: "M6 .8 11.8 11.2H.2Z" },
+  fine: { label: "OK", shape: "M6 3.2a2.8 2.8 0 1 0 .01 0Z" },
 };
 
-/** Shape says it as well as colour: a diamond is wrong, a triangle needs a look, a ring is fine. */
+/** Returns a severity icon. Severities differ in shape as well as colour: a diamond, a triangle or a ring. */
 export function mark(severity = "fine") {
   const { label, shape } = MARKS[severity];
   return h(
@@ -25,17 +25,19 @@ export const section = (title, extra, ...children) => h("section", head(h("h2", 
 export const amount = (n, severity) => h("span", { class: n ? severity : "zero" }, n == null ? "–" : number(n));
 export const queueLink = (name) => h("a", { href: route("queue", name) }, name);
 
-/** Pairs of name and value. Those without a value are left out. */
-export function facts(pairs) {
+/** Returns a description list of [name, value] pairs. Pairs without a value are omitted. */
+export function detailList(pairs) {
   return h(
-    "dl.facts",
+    "dl.details",
     pairs.filter(([, value]) => value != null).map(([name, value]) => [h("dt", name), h("dd", value)]),
   );
 }
 
 /**
- * A column is { title, kind, cell(row), sort }. Its kind is a list of classes: "name" heads the row, "n" is a number,
- * "do" has buttons; "wide" and "mid" go where there is no room. key(row) tells the rows apart.
+ * Returns a table. A column is { title, kind, cell(row), sort }, and key(row) returns a row's unique key.
+ *
+ * kind is a list of CSS classes. "name" marks the row header, "n" a number and "do" a cell with buttons. Columns with
+ * "wide" or "mid" are hidden in narrow windows.
  */
 export function table({ label, columns, rows, key, empty }) {
   if (rows.length === 0) return h("p.empty", empty);
@@ -58,7 +60,7 @@ export function table({ label, columns, rows, key, empty }) {
 
 // --- Buttons ---
 
-/** A button that needs the cluster, and is disabled while that does not answer. */
+/** Returns a button that is disabled while the cluster is unreachable. */
 export function button(text, onclick, attributes) {
   return h("button", { type: "button", class: "plain", onclick, disabled: !isLive(), ...attributes }, text);
 }
@@ -66,9 +68,9 @@ export function button(text, onclick, attributes) {
 export const mainButton = (text, onclick, attributes) => button(text, onclick, { class: "main", ...attributes });
 export const localButton = (text, onclick, attributes) => button(text, onclick, { disabled: false, ...attributes });
 export const closeButton = (text, attributes) => localButton(text, closeDialog, attributes);
-export const answers = (...buttons) => h("div.answers", buttons);
+export const buttonRow = (...buttons) => h("div.button-row", buttons);
 
-/** The button shows the outcome too, until it is drawn again: a dialog covers the notice. */
+/** Returns a button that copies content. The button also shows the result, because a dialog covers the toast. */
 export function copyButton(text, content, attributes) {
   async function copy({ target }) {
     const outcome = await navigator.clipboard.writeText(content).then(
@@ -76,7 +78,7 @@ export function copyButton(text, content, attributes) {
       () => "The browser did not allow copying",
     );
     target.textContent = outcome;
-    say(`${outcome}.`);
+    showToast(`${outcome}.`);
   }
   return localButton(text, copy, attributes);
 }
@@ -93,29 +95,32 @@ export function filterField(label, value, onchange) {
   return h("input.filter", { type: "search", placeholder: label, "aria-label": label, maxlength: 120, value, oninput });
 }
 
-/** The form of a dialog. submit() gets the fields that are filled in, by name. */
+/** Returns the form of a dialog. submit() receives the values of the non-empty fields, by name. */
 export function form(verb, submit, ...fields) {
   const filledIn = (element) => Object.fromEntries([...new FormData(element)].filter(([, value]) => value !== ""));
   return h(
     "form",
     { onsubmit: action((event) => submit(filledIn(event.target))) },
     fields,
-    answers(mainButton(verb, null, { type: "submit" }), closeButton("Cancel")),
+    buttonRow(mainButton(verb, null, { type: "submit" }), closeButton("Cancel")),
   );
 }
 
-/** Asks before what cannot be undone: the harmless answer has the focus. work() returns what to say afterwards. */
-export function askFirst({ title, text, verb, work }) {
+/**
+ * Opens a confirmation dialog for an irreversible action. The cancel button has the focus. work() performs the action
+ * and returns the text of the toast.
+ */
+export function confirmAction({ title, text, verb, work }) {
   const proceed = action(async () => {
     const outcome = await work();
     closeDialog();
-    say(outcome);
+    showToast(outcome);
   });
   openDialog({
     title,
     view: () => [
       h("p", text),
-      answers(closeButton("Keep", { autofocus: true }), button(verb, proceed, { class: "danger" })),
+      buttonRow(closeButton("Cancel", { autofocus: true }), button(verb, proceed, { class: "danger" })),
     ],
   });
 }

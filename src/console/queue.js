@@ -1,44 +1,44 @@
-// One queue or subscription: why is it slow, who holds what, and what has died of what?
-import { call, may, maySee } from "./api.js";
+// The screen for one queue or subscription: problems, rates, dead letters, messages, consumers and settings.
+import { runCommand, may, maySee } from "./api.js";
 import { bar, rateChart } from "./charts.js";
 import { deleteButton } from "./create.js";
 import { deadLetterQueue, deadLetters } from "./dead-letters.js";
 import { h } from "./dom.js";
 import { capitalize, count, duration, now, number, route } from "./format.js";
 import { messageList } from "./messages.js";
-import { amount, askFirst, button, head, mark, section, table } from "./parts.js";
+import { amount, confirmAction, button, head, mark, section, table } from "./parts.js";
 import { oldest } from "./queues.js";
-import { askReplay } from "./replay.js";
+import { openReplayDialog } from "./replay.js";
 import { isRecent, taskList } from "./tasks.js";
 import { settingsList } from "./settings.js";
-import { askTestMessage } from "./test-message.js";
+import { openTestMessageDialog } from "./test-message.js";
 
 const PROTOCOLS = { websocket: "WebSocket", amqp: "AMQP" };
 
-function askEndSession(queue, { session, held }) {
-  askFirst({
+function confirmEndSession(queue, { session, held }) {
+  confirmAction({
     title: `End session ${session}?`,
-    text: "Its connection is closed, and the messages that it holds go to other consumers.",
-    verb: `End it and release ${number(held)}`,
+    text: "The connection is closed, and its in-flight messages are delivered to other consumers.",
+    verb: `End it and requeue ${number(held)}`,
     async work() {
-      await call("session/end", { queue, id: session });
+      await runCommand("session/end", { queue, id: session });
       return `Session ${session} has ended.`;
     },
   });
 }
 
-function sessionName({ session, state, door, since_ms, until_ms }) {
+function sessionName({ session, state, protocol, since_ms, until_ms }) {
   const note =
     state === "saved"
-      ? h("small.warn", `Disconnected, ${duration(until_ms - now())} to return`)
-      : h("small", `${PROTOCOLS[door]}, for ${duration(now() - since_ms)}`);
+      ? h("small.warn", `Disconnected, expires in ${duration(until_ms - now())}`)
+      : h("small", `${PROTOCOLS[protocol]}, for ${duration(now() - since_ms)}`);
   return [`Session ${session}`, note];
 }
 
 function consumers({ queue, sessions, session_count, consumers: connected, leases, polls }) {
   const isPolled = leases.count > 0 || polls > 0;
   const endButton = (row) =>
-    button("End", () => askEndSession(queue, row), { "aria-label": `End session ${row.session}` });
+    button("End", () => confirmEndSession(queue, row), { "aria-label": `End session ${row.session}` });
   return section(
     "Consumers",
     h("span.soft", `${number(connected)} connected`),
@@ -46,9 +46,9 @@ function consumers({ queue, sessions, session_count, consumers: connected, lease
       label: "Consumers",
       columns: [
         { title: "Consumer", kind: "name", cell: sessionName },
-        { title: "Holds", kind: "n", cell: ({ held, capacity }) => `${number(held)} of ${number(capacity)}` },
+        { title: "In flight", kind: "n", cell: ({ held, capacity }) => `${number(held)} of ${number(capacity)}` },
         {
-          title: "Longest",
+          title: "Oldest",
           kind: "n",
           cell: ({ longest_age_ms: age }) => (age == null ? amount(null) : duration(age)),
         },
@@ -56,11 +56,11 @@ function consumers({ queue, sessions, session_count, consumers: connected, lease
       ],
       rows: sessions,
       key: (row) => row.session,
-      empty: "Nobody is connected.",
+      empty: "No consumers are connected.",
     }),
     session_count > sessions.length && h("p.empty", `And ${number(session_count - sessions.length)} more.`),
     isPolled &&
-      h("p.empty", `By SQS or SMQ: ${count(leases.count, "message")} held, ${count(polls, "request")} waiting.`),
+      h("p.empty", `SQS and SMQ: ${count(leases.count, "message")} in flight, ${count(polls, "request")} waiting.`),
   );
 }
 
@@ -69,8 +69,8 @@ function busiestKeys(keys) {
   const item = (entry) =>
     h("li", h("span", entry.key || "(no key)"), h("span.n", number(entry.count)), bar(entry.count / keys.scanned));
   return section(
-    "Keys with most messages",
-    keys.scanned < keys.total && h("span.soft", `Of the oldest ${number(keys.scanned)}`),
+    "Most frequent message keys",
+    keys.scanned < keys.total && h("span.soft", `Among the oldest ${number(keys.scanned)}`),
     h("ul.shares", keys.top.map(item)),
   );
 }
@@ -87,7 +87,7 @@ function summary(queue) {
     h(
       "dl.figures",
       figure("Waiting", amount(queue.waiting)),
-      figure("Held", amount(queue.held)),
+      figure("In flight", amount(queue.held)),
       figure("Delayed", amount(queue.delayed)),
       figure("Dead", amount(queue.dead, queue.severity)),
       figure("Oldest", oldest(queue)),
@@ -101,10 +101,10 @@ export function queueScreen(name) {
   const settings = settingsList(name);
 
   async function load() {
-    const queue = await call("queue/inspect", { name });
+    const queue = await runCommand("queue/inspect", { name });
     const targetName = queue.settings.find((setting) => setting.name === "dead-letter-queue")?.value;
-    const target = targetName && maySee(targetName) && (await call("queue/inspect", { name: targetName }));
-    // The server leaves the keys out for who may not read messages.
+    const target = targetName && maySee(targetName) && (await runCommand("queue/inspect", { name: targetName }));
+    // The server omits the message keys if the access key has no permission to read messages.
     return { queue, targetName, target, page: queue.keys && (await messages.load(queue)) };
   }
 
@@ -112,14 +112,14 @@ export function queueScreen(name) {
     const tasks = queue.tasks.filter(isRecent);
     const all = queue.waiting + queue.held + queue.delayed + queue.dead;
     const maySend = queue.kind === "queue" && may(name, "publish");
-    // Who sees the topic replays there, beside its archive.
+    // A user who can view the topic starts replays from the topic screen, which shows the archive.
     const mayReplay = queue.topic && !maySee(queue.topic) && queue.state !== "paused" && may(name, "manage");
     const mayDelete = queue.kind !== "dlq" && (may(name, "admin") || (queue.topic && may(queue.topic, "admin")));
     return [
       head(
         h("h1", name),
-        maySend && button("Send a test message", () => askTestMessage(name)),
-        mayReplay && button("Replay", () => askReplay(name)),
+        maySend && button("Send a test message", () => openTestMessageDialog(name)),
+        mayReplay && button("Replay", () => openReplayDialog(name)),
       ),
       summary(queue),
       h(
@@ -132,7 +132,7 @@ export function queueScreen(name) {
           targetName && deadLetterQueue(targetName, target),
           page
             ? messages.view(queue, page)
-            : section("Messages", null, h("p.empty", "Reading them needs the right inspect or manage.")),
+            : section("Messages", null, h("p.empty", "You need the inspect or manage permission to view messages.")),
         ),
         h(
           "div.side",

@@ -1,11 +1,12 @@
-// The list of queues. The server sends the worst ones and the sum of the rest; the filter finds any of them.
-import { call, maySomewhere } from "./api.js";
+// The list of queues. The server sends the queues with the most severe problems, and totals for the rest. The filter
+// searches all queues.
+import { runCommand, maySomewhere } from "./api.js";
 import { sparkline } from "./charts.js";
 import { connection } from "./connection.js";
-import { askNewQueue } from "./create.js";
+import { openNewQueueDialog } from "./create.js";
 import { h } from "./dom.js";
 import { count, duration, number, rate, route } from "./format.js";
-import { amount, answers, filterField, head, mainButton, mark, section, table } from "./parts.js";
+import { amount, buttonRow, filterField, head, mainButton, mark, section, table } from "./parts.js";
 import { draw, refresh } from "./screen.js";
 
 export const oldest = (queue) => (queue.waiting > 0 ? duration(queue.oldest_age_ms) : amount(null));
@@ -19,7 +20,7 @@ const COLUMNS = [
     cell: ({ queue, severity }) => h("div.marked", mark(severity), h("a.row", { href: route("queue", queue) }, queue)),
   },
   { title: "Waiting", field: "waiting", kind: "n", cell: (queue) => amount(queue.waiting) },
-  { title: "Held", field: "held", kind: "n mid", cell: (queue) => amount(queue.held) },
+  { title: "In flight", field: "held", kind: "n mid", cell: (queue) => amount(queue.held) },
   { title: "Dead", field: "dead", kind: "n", cell: (queue) => amount(queue.dead, queue.severity) },
   { title: "Oldest", field: "oldest_age_ms", kind: "n", cell: oldest },
   { title: "Last 20 minutes", kind: "flow mid", cell: (queue) => sparkline(queue.history) },
@@ -27,7 +28,10 @@ const COLUMNS = [
   { title: "Out /s", field: "out", kind: "n wide", cell: (queue) => perSecond(queue.out) },
 ];
 
-/** The queues of an overview. A press on a column's title sorts by it; another one goes back to worst first. */
+/**
+ * Returns a table for the queues of an overview. Clicking a column title sorts by that column, and clicking it again
+ * restores the order by severity.
+ */
 export function queueTable() {
   let sortedBy = null;
 
@@ -47,14 +51,14 @@ export function queueTable() {
   }
 
   return {
-    order: () => (sortedBy ? `By ${sortedBy.title.toLowerCase()}` : "Worst first"),
+    order: () => (sortedBy ? `By ${sortedBy.title.toLowerCase()}` : "By severity"),
     view: ({ queues, rest }) => [
       table({
         label: "Queues",
         columns: COLUMNS.map(sortable),
         rows: sortedBy ? [...queues].sort(compare) : queues,
         key: (row) => row.queue,
-        empty: "No queue has this in its name.",
+        empty: "No queue name matches the filter.",
       }),
       rest.queues > 0 &&
         h(
@@ -66,12 +70,12 @@ export function queueTable() {
 }
 
 export function noQueues() {
-  if (!maySomewhere("admin")) return h("p.lead", "There is no queue that this key may see.");
+  if (!maySomewhere("admin")) return h("p.lead", "There are no queues that this key can view.");
   return section(
     "No queues yet",
     null,
-    h("p", "A queue keeps messages until a consumer has acknowledged them. Create one, then send it a test message."),
-    answers(mainButton("New queue", askNewQueue)),
+    h("p", "A queue stores messages until a consumer acknowledges them. Create one, then send it a test message."),
+    buttonRow(mainButton("New queue", openNewQueueDialog)),
   );
 }
 
@@ -90,11 +94,11 @@ export function queuesScreen() {
       head(
         h("h1", "Queues"),
         filterField("Filter by name", match, filter),
-        maySomewhere("admin") && mainButton("New queue", askNewQueue),
+        maySomewhere("admin") && mainButton("New queue", openNewQueueDialog),
       ),
       queues.view(overview),
     ];
   }
 
-  return { title: "Queues", load: () => (match ? call("overview/show", { match }) : connection.overview), view };
+  return { title: "Queues", load: () => (match ? runCommand("overview/show", { match }) : connection.overview), view };
 }

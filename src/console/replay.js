@@ -1,29 +1,29 @@
-// Replaying a range of a topic's archive to one subscription. A dry run counts the messages first. It reads the whole
-// range from the disk, so it is started by a button and not by each change of the form.
-import { call } from "./api.js";
+// The dialogs that replay a time range of a topic's archive to one subscription. A dry run first counts the messages.
+// The dry run reads the entire range from disk, so a button starts it instead of every change to the form.
+import { runCommand } from "./api.js";
 import { axis, drawing } from "./charts.js";
 import { h } from "./dom.js";
 import { HOUR, MINUTE, count, date, duration, now, number, period } from "./format.js";
-import { answers, closeButton, field, form, localButton, mainButton } from "./parts.js";
-import { action, closeDialog, draw, openDialog, say } from "./screen.js";
+import { buttonRow, closeButton, field, form, localButton, mainButton } from "./parts.js";
+import { action, closeDialog, draw, openDialog, showToast } from "./screen.js";
 
-const FEWEST_HOURS = 24;
+const MIN_HOURS = 24;
 const QUICK_RANGES = { hour: HOUR, "6 hours": 6 * HOUR, day: 24 * HOUR, "3 days": 72 * HOUR };
 
-/** Messages by the hour. Those of a range stand out. */
+/** Returns a bar chart of the messages per hour. The hours between from and to are highlighted. */
 export function archiveChart(topic, { from = 0, to = Infinity } = {}) {
-  const hours = topic.hours.slice(-Math.max(FEWEST_HOURS, topic.hours.filter((n) => n !== null).length));
+  const hours = topic.hours.slice(-Math.max(MIN_HOURS, topic.hours.filter((n) => n !== null).length));
   const start = topic.hours_from_ms + (topic.hours.length - hours.length) * HOUR;
-  const most = Math.max(...hours);
+  const max = Math.max(...hours);
   function column(messages, hour) {
-    const height = messages > 0 ? Math.max(0.03, messages / most) : 0;
+    const height = messages > 0 ? Math.max(0.03, messages / max) : 0;
     const isChosen = start + (hour + 1) * HOUR > from && start + hour * HOUR < to;
     return h("rect", { class: isChosen && "chosen", x: hour + 0.15, width: 0.7, y: 1 - height, height });
   }
   return h(
     "div",
     drawing("archive", hours.length, 1, hours.map(column)),
-    axis(date(start), `Busiest hour: ${number(most)}`, "now"),
+    axis(date(start), `Busiest hour: ${number(max)}`, "now"),
   );
 }
 
@@ -31,33 +31,33 @@ const utc = (time) => time && new Date(time).toISOString();
 const localTime = (time) =>
   time && utc(time - new Date(time).getTimezoneOffset() * MINUTE).slice(0, "2000-01-01T00:00".length);
 
-function findings(task) {
+function dryRunResult(task) {
   if (task.state === "running") return `Counting: ${number(task.moved)} so far.`;
   if (task.state !== "finished") return task.failure ?? "The count was stopped.";
-  if (task.moved === 0) return "No message of this range passes the filter.";
+  if (task.moved === 0) return "No message in this range matches the filter.";
   return [
     h("b", count(task.moved, "message")),
-    task.rate && `, which take at least ${duration(task.estimate_ms)}`,
+    task.rate && `, which will take at least ${duration(task.estimate_ms)}`,
     ". Nothing has been sent yet.",
   ];
 }
 
 function confirmReplay(request, dryRun, goBack) {
   const start = action(async () => {
-    // Exactly the range that was counted, though "now" has moved on.
-    await call("replay/start", { ...request, from: utc(dryRun.from_ms), to: utc(dryRun.to_ms) });
+    // Use exactly the range that was counted, although the current time has advanced since.
+    await runCommand("replay/start", { ...request, from: utc(dryRun.from_ms), to: utc(dryRun.to_ms) });
     closeDialog();
-    say(`Replaying ${count(dryRun.moved, "message")} to ${request.subscription}.`);
+    showToast(`Replaying ${count(dryRun.moved, "message")} to ${request.subscription}.`);
   });
   openDialog({
     title: `Replay to ${request.subscription}?`,
     async load() {
-      if (dryRun.state === "running") dryRun = await call("replay/show", { id: dryRun.task });
+      if (dryRun.state === "running") dryRun = await runCommand("replay/show", { id: dryRun.task });
     },
     view: () => [
-      h("p", `Messages of ${period(dryRun.from_ms, dryRun.to_ms)}.`),
-      h("p.lead", { role: "status" }, findings(dryRun)),
-      answers(
+      h("p", `Time range: ${period(dryRun.from_ms, dryRun.to_ms)}.`),
+      h("p.lead", { role: "status" }, dryRunResult(dryRun)),
+      buttonRow(
         dryRun.state === "finished" && dryRun.moved > 0
           ? mainButton(`Replay ${number(dryRun.moved)}`, start)
           : mainButton("Replay", null, { disabled: true }),
@@ -66,14 +66,14 @@ function confirmReplay(request, dryRun, goBack) {
       ),
     ],
     onclose() {
-      // If this fails, the count has ended or will end by itself.
-      if (dryRun.state === "running") call("replay/cancel", { id: dryRun.task }).catch(() => {});
+      // Errors are ignored, because the dry run has already ended or will end by itself.
+      if (dryRun.state === "running") runCommand("replay/cancel", { id: dryRun.task }).catch(() => {});
     },
   });
 }
 
-/** topic: what "topic inspect" says, if our key may see it. */
-export function askReplay(subscription, topic) {
+/** Opens the replay dialog. topic is the "topic inspect" reply, or undefined if the signed-in key cannot view it. */
+export function openReplayDialog(subscription, topic) {
   const last = (time) => ({ from: Math.max(now() - time, topic?.archive_since_ms ?? 0), to: undefined });
   let range = last(HOUR);
   let options = {};
@@ -97,7 +97,7 @@ export function askReplay(subscription, topic) {
   async function countMessages(values) {
     options = values;
     const request = { subscription, from: utc(range.from), to: utc(range.to), ...options };
-    confirmReplay(request, await call("replay/start", { ...request, "dry-run": true }), () => openDialog(dialog));
+    confirmReplay(request, await runCommand("replay/start", { ...request, "dry-run": true }), () => openDialog(dialog));
   }
 
   const dialog = {
@@ -105,7 +105,7 @@ export function askReplay(subscription, topic) {
     view: () => [
       h(
         "p",
-        "Only this subscription gets the messages, through its filter and in their old order. New ones go on arriving.",
+        "Only this subscription receives the replayed messages, filtered and in their original order. It continues to receive new messages.",
       ),
       topic && archiveChart(topic, range),
       form(
@@ -119,9 +119,9 @@ export function askReplay(subscription, topic) {
         h(
           "div.pair",
           timeField("From", "from", true),
-          timeField("To, if not up to now", "to", false),
-          field("Only this key, if any", { name: "key", value: options.key }),
-          field("Most per second, if limited", { name: "rate", type: "number", min: 1, value: options.rate }),
+          timeField("To (default: now)", "to", false),
+          field("Message key (optional)", { name: "key", value: options.key }),
+          field("Maximum per second (optional)", { name: "rate", type: "number", min: 1, value: options.rate }),
         ),
       ),
     ],

@@ -1,25 +1,26 @@
-// What is shown: one screen, perhaps a dialog above it, and a notice. Screens and dialogs are objects with
+// Manages the visible screen, an optional dialog above it, and the toast. A screen or dialog is an object with:
 //
-//   title       a text
-//   load()      optional: asks the server. It is called with each overview, but never while it is still running
-//   view(data)  makes elements of what load() last returned
-//   onclose()   optional, for dialogs
+//   title       The title text.
+//   load()      Optional. Fetches data. Runs after each overview, unless the previous load() is still in progress.
+//   view(data)  Returns the elements for the latest result of load().
+//   onclose()   Optional, for dialogs only. Runs when the dialog closes.
 //
-// They keep their own choices, such as a filter, and call draw() or refresh() when one changes.
+// Screens and dialogs store their own UI state, such as a filter, and run draw() or refresh() when it changes.
 import { ApiError } from "./api.js";
 import { connection, isLive } from "./connection.js";
 import { byId, fill, h } from "./dom.js";
 import { SECOND, clock, now } from "./format.js";
 
-const NOTICE_TIME = 8 * SECOND;
+const TOAST_DURATION = 8 * SECOND;
 
-// To both, this file adds: data, loadedAt, loadError, isLoading, isOutdated, isActing, actionError.
+// This module adds these fields to both objects: data, loadedAt, loadError, isLoading, isOutdated, isActing and
+// actionError.
 let screen = null;
 let dialog = null;
 let screensShown = 0;
-let noticeTimer;
+let toastTimer;
 
-/** When the numbers on the screen were true. */
+/** Returns the cluster time of the data on the screen. */
 export const shownAt = () => (screen?.load ? screen.loadedAt : connection.overview?.at_ms);
 
 async function load(panel) {
@@ -33,7 +34,7 @@ async function load(panel) {
     panel.loadError = null;
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    if (error.isRefusal) panel.data = undefined;
+    if (error.isRejection) panel.data = undefined;
     panel.loadError = error;
   } finally {
     panel.isLoading = false;
@@ -42,18 +43,18 @@ async function load(panel) {
   if (panel.isOutdated && (panel === screen || panel === dialog)) load(panel);
 }
 
-const complaint = (text) => h("p.complaint", { role: "alert" }, text);
+const errorAlert = (text) => h("p.error", { role: "alert" }, text);
 
 function screenContent() {
   const { data, loadError, loadedAt } = screen;
   if (screen.load ? data : screen.isPublic || connection.overview) {
     const isBehind = isLive() && loadError;
-    return [isBehind && complaint(`${loadError.message} The numbers are from ${clock(loadedAt)}.`), screen.view(data)];
+    return [isBehind && errorAlert(`${loadError.message} The data is from ${clock(loadedAt)}.`), screen.view(data)];
   }
   return h(
     "div",
     { "data-key": "nothing" },
-    h("h1", { 403: "Not with this key", 404: "Nothing here" }[loadError?.status] ?? screen.title),
+    h("h1", { 403: "Permission denied", 404: "Not found" }[loadError?.status] ?? screen.title),
     h("p.lead", loadError?.message ?? "Waiting for the cluster."),
     loadError && h("p.lead", h("a", { href: "#/" }, "Go to the overview")),
   );
@@ -61,13 +62,13 @@ function screenContent() {
 
 function drawDialog() {
   const element = byId("dialog");
-  const trouble = dialog.actionError ?? dialog.loadError?.message;
+  const failure = dialog.actionError ?? dialog.loadError?.message;
   fill(
     "dialog",
     h("h2", { id: "dialog-title" }, dialog.title),
     h("div", dialog.view(dialog.data)),
-    trouble && complaint(trouble),
-    !isLive() && complaint("The cluster does not answer just now."),
+    failure && errorAlert(failure),
+    !isLive() && errorAlert("The cluster is not responding."),
   );
   if (!element.open) element.showModal();
   if (!element.contains(document.activeElement)) element.querySelector("[autofocus]")?.focus();
@@ -106,36 +107,37 @@ export function closeDialog() {
   fill("dialog");
 }
 
-// Escape closes it without us. The event comes a little later, when the next dialog may be open already.
+// The browser closes the dialog by itself on Escape. The close event is asynchronous, so the next dialog may already be
+// open when it arrives.
 byId("dialog").onclose = ({ target }) => {
   if (!target.open) closeDialog();
 };
 byId("dialog").oncancel = closeDialog;
 
-export function say(text) {
-  fill("notice", text);
-  clearTimeout(noticeTimer);
-  noticeTimer = setTimeout(() => fill("notice"), NOTICE_TIME);
+export function showToast(text) {
+  fill("toast", text);
+  clearTimeout(toastTimer);
+  toastTimer = setTimeout(() => fill("toast"), TOAST_DURATION);
 }
 
 /**
- * Makes an event handler of a function that asks the server to do something. A second press is ignored while the first
- * is at work, and a failure is shown where the person looks.
+ * Wraps a function that sends a command in an event handler. The handler ignores further clicks while the command is in
+ * progress. It shows an error in the open dialog, or in a toast if there is no dialog.
  */
 export function action(work) {
   return async (event) => {
     event.preventDefault();
     const panel = dialog ?? screen;
-    if (panel.isActing) return say("Still waiting for the answer.");
+    if (panel.isActing) return showToast("The previous action is still in progress.");
     panel.isActing = true;
     panel.actionError = null;
     try {
       await work(event);
     } catch (error) {
       if (!(error instanceof ApiError)) throw error;
-      const warning = error.isRefusal ? "" : " It may have happened all the same: look before you try again.";
+      const warning = error.isRejection ? "" : " The action may still have succeeded. Check before you retry.";
       if (panel === dialog) panel.actionError = error.message + warning;
-      else say(error.message + warning);
+      else showToast(error.message + warning);
     } finally {
       panel.isActing = false;
     }

@@ -1,11 +1,11 @@
-// The search field in the header. It finds queues by a part of their name, pages, and messages by their id.
-import { call } from "./api.js";
+// The search field in the header. It finds queues by part of their name, pages by title, and messages by id.
+import { runCommand } from "./api.js";
 import { byId, fill, h } from "./dom.js";
 import { route } from "./format.js";
-import { say } from "./screen.js";
+import { showToast } from "./screen.js";
 
 const MESSAGE_ID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
-const MOST_QUEUES = 7;
+const MAX_QUEUES = 7;
 
 const input = byId("search");
 let results = [];
@@ -14,10 +14,10 @@ let searching; // the promise of the latest search
 
 async function find(text, pages) {
   if (!text) return [];
-  const { queues } = await call("overview/show", { match: text }).catch(() => ({ queues: [] }));
+  const { queues } = await runCommand("overview/show", { match: text }).catch(() => ({ queues: [] }));
   queues.sort((a, b) => a.queue.length - b.queue.length); // the closest match first
   return [
-    ...queues.slice(0, MOST_QUEUES).map(({ queue, kind }) => ({ name: queue, kind, address: route("queue", queue) })),
+    ...queues.slice(0, MAX_QUEUES).map(({ queue, kind }) => ({ name: queue, kind, address: route("queue", queue) })),
     ...pages
       .filter(({ title }) => title.toLowerCase().startsWith(text.toLowerCase()))
       .map(({ title, path }) => ({ name: title, kind: "page", address: route(path) })),
@@ -65,11 +65,11 @@ async function onKey(event) {
   } else if (event.key === "Enter") {
     await searching;
     if (results.length > 0) visit(results[chosen]);
-    else say("Nothing was found. A message is found by its whole id.");
+    else showToast("Nothing was found. To find a message, enter its complete id.");
   }
 }
 
-/** pages() returns those of the navigation. */
+/** Installs the search field's handlers. pages() must return the pages in the navigation bar. */
 export function startSearch(pages) {
   input.onkeydown = onKey;
   input.oninput = () => {

@@ -1,17 +1,17 @@
-// The settings of a queue: those that matter most with a line of help, the others on request.
-import { call } from "./api.js";
+// The settings of a queue. The most important settings are shown with help text, and the others on request.
+import { runCommand } from "./api.js";
 import { h } from "./dom.js";
 import { number } from "./format.js";
 import { button, field, form, localButton, section } from "./parts.js";
-import { closeDialog, draw, openDialog, say } from "./screen.js";
+import { closeDialog, draw, openDialog, showToast } from "./screen.js";
 
 const HELP = {
-  "max-messages": "Messages that fit into the queue",
-  "max-deliveries": "How often a message is tried. 0: no limit",
-  "retry-delay-secs": "Wait before a returned message comes again",
-  "retention-secs": "How long messages are kept. 0: for ever",
-  "dlq-retention-secs": "How long dead letters are kept. 0: for ever",
-  "key-mode": "What the keys of messages mean",
+  "max-messages": "Maximum number of messages in the queue",
+  "max-deliveries": "Maximum deliveries per message (0: unlimited)",
+  "retry-delay-secs": "Delay before a requeued message is redelivered",
+  "retention-secs": "How long messages are retained (0: forever)",
+  "dlq-retention-secs": "How long dead letters are retained (0: forever)",
+  "key-mode": "How message keys affect delivery",
 };
 
 const shown = (value) => (typeof value === "number" ? number(value) : value || "none");
@@ -36,23 +36,23 @@ function valueField({ value, min, max, words }) {
   );
 }
 
-function askChange(queue, setting) {
+function openSettingDialog(queue, setting) {
   const { name } = setting;
   async function save({ value = "" }) {
-    const { settings, before } = await call("queue/set", { name: queue, settings: { [name]: value } });
+    const { settings, before } = await runCommand("queue/set", { name: queue, settings: { [name]: value } });
     closeDialog();
-    say(`${name} is now ${shown(settings[name])}. It was ${shown(before[name])}.`);
+    showToast(`${name} is now ${shown(settings[name])}. It was ${shown(before[name])}.`);
   }
   openDialog({
     title: `Change ${name} of ${queue}`,
     view: () => [
-      h("p", HELP[name] && `${HELP[name]}. `, "A change takes effect at once."),
+      h("p", HELP[name] && `${HELP[name]}. `, "The change takes effect immediately."),
       form("Save", save, valueField(setting)),
     ],
   });
 }
 
-/** Returns the view of a queue's settings. */
+/** Returns a function that renders a queue's settings. */
 export function settingsList(queue) {
   let showsAll = false;
 
@@ -63,7 +63,7 @@ export function settingsList(queue) {
 
   function item(setting) {
     const { name, value } = setting;
-    const change = () => askChange(queue, setting);
+    const change = () => openSettingDialog(queue, setting);
     return h(
       "li.setting",
       { "data-key": name },

@@ -1,36 +1,36 @@
-// Signing in with an access key, and out again.
-import { forgetKey, loadRights, maySomewhere, self, storeKey } from "./api.js";
+// The sign-in screen, the account dialog and sign-out.
+import { forgetKey, loadPermissions, maySomewhere, self, storeKey } from "./api.js";
 import { ruleList } from "./access.js";
 import { h } from "./dom.js";
-import { answers, closeButton, field, localButton, section } from "./parts.js";
+import { buttonRow, closeButton, field, localButton, section } from "./parts.js";
 import { draw, openDialog } from "./screen.js";
 
 const STORED_REASON = "holdfast-signed-out";
-const WRONG_KEY = "There is no key with this id and secret.";
+const WRONG_KEY = "The key id or secret is incorrect.";
 
-/** Signs in. Returns why that failed, or null. */
+/** Signs in. Returns an error message, or null on success. */
 async function tryKey(id, secret) {
   if (!/^[\w-]+$/.test(id + secret)) return WRONG_KEY;
   storeKey(id, secret);
   try {
-    await loadRights();
+    await loadPermissions();
   } catch (error) {
     return error.status === 401 ? WRONG_KEY : error.message;
   }
   return maySomewhere("inspect", "manage", "admin")
     ? null
-    : "This key may not look at anything: it needs the right inspect, manage or admin.";
+    : "This key cannot use the console. It needs the inspect, manage or admin permission.";
 }
 
 export function signInScreen(onSignedIn) {
-  let complaint = sessionStorage.getItem(STORED_REASON);
+  let failure = sessionStorage.getItem(STORED_REASON);
   sessionStorage.removeItem(STORED_REASON);
 
   async function submit(event) {
     event.preventDefault();
     const { key, secret } = event.target.elements;
-    complaint = await tryKey(key.value.trim(), secret.value.trim());
-    if (!complaint) return onSignedIn();
+    failure = await tryKey(key.value.trim(), secret.value.trim());
+    if (!failure) return onSignedIn();
     forgetKey();
     draw();
   }
@@ -39,30 +39,30 @@ export function signInScreen(onSignedIn) {
     h(
       "div.sign-in",
       h("h1", "Sign in"),
-      h("p.lead", "With an access key. It is kept for this tab only."),
+      h("p.lead", "Enter an access key. It is stored for this tab only."),
       h(
         "form",
         { onsubmit: submit },
         field("Key id", { name: "key", required: true, autofocus: true, autocomplete: "username" }),
         field("Secret", { name: "secret", type: "password", required: true, autocomplete: "current-password" }),
-        complaint && h("p.complaint", { role: "alert" }, complaint),
-        answers(h("button.main", "Sign in")),
+        failure && h("p.error", { role: "alert" }, failure),
+        buttonRow(h("button.main", "Sign in")),
       ),
       section(
         "No key yet?",
         null,
-        h("p", "The quickstart has made one for its local cluster:"),
+        h("p", "The quickstart creates a key for its local cluster:"),
         h("pre", "cat ~/.holdfast-local/access-key.json"),
-        h("p", "For any other cluster ask its operator, or make one on a node:"),
+        h("p", "For any other cluster, contact its operator or create a key on a node:"),
         h("pre", "holdfastctl key create NAME \\\n  --allow '*:publish,manage,admin'"),
-        h("p.soft", "A key with ", h("code", "*:inspect"), " can look, and change nothing."),
+        h("p.soft", "A key with ", h("code", "*:inspect"), " has read-only access."),
       ),
     );
 
   return { title: "Sign in", isPublic: true, view };
 }
 
-/** Loading the page anew leaves nothing behind of what the key has seen. */
+/** Signs out and reloads the page, which discards all data that was loaded with the key. */
 export function signOut(reason) {
   forgetKey();
   if (reason) sessionStorage.setItem(STORED_REASON, reason);
@@ -73,8 +73,11 @@ export function showAccount() {
   openDialog({
     title: self ? `Signed in as ${self.id}` : "Signed in",
     view: () => [
-      self && [h("p", "The console offers only what this key may do:"), h("div.lead", ruleList(self.allow))],
-      answers(
+      self && [
+        h("p", "The console shows only the actions that these permissions allow:"),
+        h("div.lead", ruleList(self.allow)),
+      ],
+      buttonRow(
         closeButton("Close", { autofocus: true }),
         localButton("Sign out", () => signOut()),
       ),

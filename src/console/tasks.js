@@ -1,14 +1,14 @@
-// Tasks: the retries, moves and replays that the cluster works on by itself.
-import { call, may } from "./api.js";
+// The list of tasks. A task is a retry, move or replay that the cluster runs in the background.
+import { runCommand, may } from "./api.js";
 import { h } from "./dom.js";
 import { MINUTE, ago, count, now, number, period, sentence } from "./format.js";
 import { button, head, mark, queueLink } from "./parts.js";
-import { action, say } from "./screen.js";
+import { action, showToast } from "./screen.js";
 
 const RECENT = 2 * MINUTE;
-const MOST_LISTED = 200;
+const MAX_LISTED = 200;
 
-/** Dry runs are not among them: they only count. */
+/** The labels of the task kinds that are listed. Dry runs are omitted because they only count messages. */
 export const TASK_KINDS = { redrive: "Retry", move: "Move", replay: "Replay" };
 
 const isReal = (task) => task.kind in TASK_KINDS;
@@ -18,7 +18,7 @@ export const isRetrying = (tasks, queue) =>
   tasks.some((task) => task.queue === queue && ["redrive", "move"].includes(task.kind) && isRunning(task));
 
 function progress({ state, moved, total }) {
-  // The total includes what a filter leaves out.
+  // The total is an upper bound because it includes messages that a filter excludes.
   if (state === "running") return h("b", `${number(moved)} of at most ${number(total)}`);
   const outcome = { finished: "finished with", cancelled: "stopped after", failed: "failed after" }[state];
   return `${outcome} ${count(moved, "message")}`;
@@ -27,15 +27,15 @@ function progress({ state, moved, total }) {
 function taskItem(task) {
   const label = `${TASK_KINDS[task.kind]} in ${task.queue}`;
   const stop = action(async () => {
-    const { moved } = await call("task/cancel", { id: task.task });
-    say(`Stopped after ${count(moved, "message")}.`);
+    const { moved } = await runCommand("task/cancel", { id: task.task });
+    showToast(`Stopped after ${count(moved, "message")}.`);
   });
   const notes = [
     `started ${ago(task.started_ms)}`,
-    task.from_ms && `messages of ${period(task.from_ms, task.to_ms)}`,
-    task.to && `to the queue ${task.to}`,
-    task.rate && `at most ${number(task.rate)} a second`,
-    task.waits_for && `it waits for ${task.waits_for}`,
+    task.from_ms && `time range: ${period(task.from_ms, task.to_ms)}`,
+    task.to && `destination queue: ${task.to}`,
+    task.rate && `at most ${number(task.rate)} messages per second`,
+    task.waits_for && `waiting for ${task.waits_for}`,
     task.failure,
   ];
   return h(
@@ -58,17 +58,17 @@ function taskItem(task) {
 export const taskList = (tasks) => h("ul", { "data-steady": true }, tasks.map(taskItem));
 
 export function tasksScreen() {
-  function view(answer) {
-    const tasks = answer.tasks.filter(isReal).sort((a, b) => isRunning(b) - isRunning(a) || b.started_ms - a.started_ms);
+  function view(reply) {
+    const tasks = reply.tasks.filter(isReal).sort((a, b) => isRunning(b) - isRunning(a) || b.started_ms - a.started_ms);
     return h(
       "div.column",
       head(h("h1", "Tasks")),
       h(
         "p.intro",
-        "Replays and large retries go on in the cluster, also when this page is closed. These are the latest.",
+        "Replays and large retries run in the cluster and continue if you close this page. The latest tasks are listed.",
       ),
-      tasks.length > 0 ? taskList(tasks.slice(0, MOST_LISTED)) : h("p.empty", "There has been no task yet."),
+      tasks.length > 0 ? taskList(tasks.slice(0, MAX_LISTED)) : h("p.empty", "There are no tasks yet."),
     );
   }
-  return { title: "Tasks", load: () => call("task/list"), view };
+  return { title: "Tasks", load: () => runCommand("task/list"), view };
 }

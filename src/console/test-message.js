@@ -1,21 +1,21 @@
-// Sending a test message, and watching whether it gets through.
-import { askQueue, may } from "./api.js";
+// The dialogs that send a test message and track its delivery.
+import { sendAdminRequest, may } from "./api.js";
 import { h } from "./dom.js";
 import { now, route } from "./format.js";
-import { followMessage, life, whereabouts } from "./message.js";
-import { answers, closeButton, field, form } from "./parts.js";
-import { closeDialog, openDialog, say } from "./screen.js";
+import { followMessage, messageHistory, describeState } from "./message.js";
+import { buttonRow, closeButton, field, form } from "./parts.js";
+import { closeDialog, openDialog, showToast } from "./screen.js";
 
 function watchMessage(id, queue) {
-  // A quick consumer has acknowledged it before our first look.
+  // A fast consumer may acknowledge the message before the first poll, so start with a placeholder.
   const sent = { queue, events: [{ event: "received", at_ms: now() }] };
   openDialog({
     title: `Sent to ${queue}`,
     load: followMessage(id, queue, sent),
     view: (message) => [
-      h("p", { role: "status" }, "Accepted. ", message && whereabouts(message)),
-      life(message ?? sent),
-      answers(
+      h("p", { role: "status" }, "Accepted. ", message && describeState(message)),
+      messageHistory(message ?? sent),
+      buttonRow(
         closeButton("Close", { autofocus: true }),
         message?.state !== "gone" &&
           h("a", { href: route("message", id, message?.queue ?? queue) }, "Open the message"),
@@ -24,17 +24,17 @@ function watchMessage(id, queue) {
   });
 }
 
-export function askTestMessage(name, { isTopic = false } = {}) {
+export function openTestMessageDialog(name, { isTopic = false } = {}) {
   async function send({ body = "", delay, ...labels }) {
-    const { id } = await askQueue(name, { cmd: "addmsg", body, delay: delay && Number(delay), ...labels });
+    const { id } = await sendAdminRequest(name, { cmd: "addmsg", body, delay: delay && Number(delay), ...labels });
     if (!isTopic && may(name, "inspect", "manage")) return watchMessage(id, name);
     closeDialog();
-    say(`Accepted as ${id}.`);
+    showToast(`Accepted as ${id}.`);
   }
   openDialog({
     title: `Send a test message to ${name}`,
     view: () => [
-      h("p", "It is a real message, and real consumers will get it."),
+      h("p", "This is a real message, and the consumers will receive it."),
       form(
         "Send",
         send,
@@ -45,9 +45,9 @@ export function askTestMessage(name, { isTopic = false } = {}) {
         ),
         h(
           "div.pair",
-          field("Key, if any", { name: "publisherkey" }),
-          field("Delay in seconds, if any", { name: "delay", type: "number", min: 0 }),
-          isTopic && [field("Kind, if any", { name: "kind" }), field("Path, if any", { name: "topic" })],
+          field("Message key (optional)", { name: "publisherkey" }),
+          field("Delay in seconds (optional)", { name: "delay", type: "number", min: 0 }),
+          isTopic && [field("Kind (optional)", { name: "kind" }), field("Subject (optional)", { name: "topic" })],
         ),
       ),
     ],

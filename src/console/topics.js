@@ -1,24 +1,21 @@
-// Topics, and one topic with its subscriptions: who gets what, and can they have it again?
-import { call, may, maySomewhere } from "./api.js";
+// The list of topics, and the screen for one topic with its subscriptions and archive.
+import { runCommand, may, maySomewhere } from "./api.js";
 import { connection } from "./connection.js";
-import { askNewSubscription, askNewTopic, deleteButton } from "./create.js";
+import { openNewSubscriptionDialog, openNewTopicDialog, deleteButton } from "./create.js";
 import { h } from "./dom.js";
 import { capitalize, count, number, rate, route, size } from "./format.js";
-import { amount, askFirst, button, head, mainButton, mark, queueLink, section, table } from "./parts.js";
-import { archiveChart, askReplay } from "./replay.js";
+import { amount, confirmAction, button, head, mainButton, mark, queueLink, section, table } from "./parts.js";
+import { archiveChart, openReplayDialog } from "./replay.js";
 import { isRecent, taskList } from "./tasks.js";
-import { action, say } from "./screen.js";
-import { askTestMessage } from "./test-message.js";
+import { action, showToast } from "./screen.js";
+import { openTestMessageDialog } from "./test-message.js";
 
 export function topicsScreen() {
   const view = ({ topics }) =>
     h(
       "div.column",
-      head(h("h1", "Topics"), maySomewhere("admin") && mainButton("New topic", askNewTopic)),
-      h(
-        "p.intro",
-        "A topic gives each message to all its subscriptions, and keeps it in an archive from which it can be replayed.",
-      ),
+      head(h("h1", "Topics"), maySomewhere("admin") && mainButton("New topic", openNewTopicDialog)),
+      h("p.intro", "A topic copies each message to its matching subscriptions and stores it in an archive for replay."),
       table({
         label: "Topics",
         columns: [
@@ -30,14 +27,14 @@ export function topicsScreen() {
         ],
         rows: topics,
         key: (row) => row.topic,
-        empty: "There is no topic that this key may see.",
+        empty: "There are no topics that this key can view.",
       }),
     );
-  return { title: "Topics", load: () => call("topic/list"), view };
+  return { title: "Topics", load: () => runCommand("topic/list"), view };
 }
 
 function subscriptionName({ queue, severity, kinds, prefix, state, lag }) {
-  const filter = [kinds && `kinds ${kinds}`, prefix && `paths that begin with ${prefix}`].filter(Boolean).join("; ");
+  const filter = [kinds && `kinds ${kinds}`, prefix && `subject prefix ${prefix}`].filter(Boolean).join("; ");
   return h(
     "div.marked",
     mark(severity),
@@ -45,27 +42,27 @@ function subscriptionName({ queue, severity, kinds, prefix, state, lag }) {
       "div",
       queueLink(queue),
       h("small", capitalize(filter || "all messages")),
-      state !== "live" && h("small.warn", `${capitalize(state)}, ${number(lag)} to catch up on`),
+      state !== "live" && h("small.warn", `${capitalize(state)}, ${count(lag, "message")} behind`),
     ),
   );
 }
 
 function pauseButton({ queue: name, state }) {
   const resume = action(async () => {
-    await call("subscription/resume", { name });
-    say(`${name} gets messages again.`);
+    await runCommand("subscription/resume", { name });
+    showToast(`Resumed ${name}.`);
   });
-  const question = {
+  const confirmation = {
     title: `Pause ${name}?`,
-    text: "It gets no new messages, and its tasks are stopped. When it is resumed, it catches up on what the archive still has.",
+    text: "The subscription stops receiving messages, and its tasks are stopped. When you resume it, it catches up on the messages that are still in the archive.",
     verb: "Pause",
     async work() {
-      await call("subscription/pause", { name });
+      await runCommand("subscription/pause", { name });
       return `${name} is paused.`;
     },
   };
   if (state === "paused") return button("Resume", resume, { "aria-label": `Resume ${name}` });
-  return button("Pause", () => askFirst(question), { "aria-label": `Pause ${name}` });
+  return button("Pause", () => confirmAction(confirmation), { "aria-label": `Pause ${name}` });
 }
 
 function subscriptions(topic) {
@@ -75,12 +72,12 @@ function subscriptions(topic) {
     topic.archive_since_ms &&
       row.state !== "paused" &&
       may(row.queue, "manage") &&
-      button("Replay", () => askReplay(row.queue, topic), { "aria-label": `Replay to ${row.queue}` }),
+      button("Replay", () => openReplayDialog(row.queue, topic), { "aria-label": `Replay to ${row.queue}` }),
     isOwner && pauseButton(row),
   ];
   return section(
     "Subscriptions",
-    isOwner && maySomewhere("admin") && button("New subscription", () => askNewSubscription(name)),
+    isOwner && maySomewhere("admin") && button("New subscription", () => openNewSubscriptionDialog(name)),
     table({
       label: "Subscriptions",
       columns: [
@@ -92,7 +89,7 @@ function subscriptions(topic) {
       ],
       rows,
       key: (row) => row.queue,
-      empty: "Nobody has subscribed yet.",
+      empty: "This topic has no subscriptions.",
     }),
     all > rows.length && h("p.empty", `And ${number(all - rows.length)} more. Find them by name.`),
   );
@@ -100,20 +97,20 @@ function subscriptions(topic) {
 
 export function topicScreen(name) {
   function view(topic) {
-    const isOurs = (task) => topic.subscriptions.some(({ queue }) => queue === task.queue);
-    const tasks = connection.overview.tasks.filter(isRecent).filter(isOurs);
+    const isOwn = (task) => topic.subscriptions.some(({ queue }) => queue === task.queue);
+    const tasks = connection.overview.tasks.filter(isRecent).filter(isOwn);
     const archive = topic.archive_since_ms
-      ? `The archive keeps them for ${count(topic.archive_days, "day")}.`
-      : "It has no archive.";
+      ? `The archive retains messages for ${count(topic.archive_days, "day")}.`
+      : "The topic has no archive.";
     return h(
       "div.column",
       head(
         h("h1", name),
-        may(name, "publish") && button("Send a test message", () => askTestMessage(name, { isTopic: true })),
+        may(name, "publish") && button("Send a test message", () => openTestMessageDialog(name, { isTopic: true })),
       ),
       h(
         "p.lead",
-        topic.in > 0 ? `${rate(topic.in)} messages a second come in. ` : "No messages come in just now. ",
+        topic.in > 0 ? `${rate(topic.in)} messages are published per second. ` : "No messages are being published. ",
         archive,
       ),
       topic.archive_since_ms && archiveChart(topic),
@@ -122,5 +119,5 @@ export function topicScreen(name) {
       topic.subscription_count === 0 && may(name, "admin") && deleteButton("topic", name, "its archive"),
     );
   }
-  return { title: name, load: () => call("topic/inspect", { name }), view };
+  return { title: name, load: () => runCommand("topic/inspect", { name }), view };
 }

@@ -1,5 +1,5 @@
-/* Completion: what the shells know of the table. What is installed (deploy/completion)
- * asks for it with `holdfastctl completion SHELL`. */
+/* Generates bash, zsh and fish completions from the command table. `holdfastctl
+ * completion SHELL` prints them for the files in deploy/completion. */
 #include "ctl/run.h"
 #include "ctl/table.h"
 
@@ -14,16 +14,16 @@ is_first_of_noun(const struct ctl_command *c)
 static void
 put_options_of(struct bytes *out, uint64_t set)
 {
-    const char *blank = "";
+    const char *space = "";
     for (int i = 0; i < OPTION_IDS; i++) {
         if ((set & UINT64_C(1) << i) == 0)
             continue;
-        bytes_printf(out, "%s--%s", blank, option_info((enum option_id)i)->name);
-        blank = " ";
+        bytes_printf(out, "%s--%s", space, option_info((enum option_id)i)->name);
+        space = " ";
     }
 }
 
-/* "a|b" as "a b". */
+/* Appends "a|b" as "a b". */
 static void
 put_choices(struct bytes *out, const char *value)
 {
@@ -31,7 +31,7 @@ put_choices(struct bytes *out, const char *value)
         bytes_put_u8(out, *value == '|' ? ' ' : (uint8_t)*value);
 }
 
-/* In single quotes; a quote inside becomes '\''. */
+/* Appends text in single quotes. An embedded quote becomes '\''. */
 static void
 put_quoted(struct bytes *out, const char *text)
 {
@@ -109,7 +109,8 @@ bash_options(struct bytes *out)
 {
     bytes_put_text(out, "    if [[ $cur == -* ]]; then\n"
                         "        case \"${words[0]-} ${words[1]-}\" in\n");
-    for (int alone = 0; alone < 2; alone++) /* a verb before the noun alone */
+    /* Patterns with a verb must precede those for a bare noun. */
+    for (int alone = 0; alone < 2; alone++)
         for (const struct ctl_command *c = table_commands(); c->noun != NULL; c++) {
             if ((c->verb == NULL) != (alone == 1))
                 continue;
@@ -135,7 +136,8 @@ takes_file(const struct ctl_command *c)
     return strstr(c->arguments, "DIR") != NULL || strstr(c->arguments, "FILE") != NULL;
 }
 
-/* What stands after a noun: its verbs, and files where it stands alone. */
+/* Completes the word after a noun with its verbs, and with file names if the bare noun
+ * takes a file. */
 static void
 bash_noun(struct bytes *out, const struct ctl_noun *n)
 {
@@ -164,11 +166,11 @@ bash_noun(struct bytes *out, const struct ctl_noun *n)
 static void
 bash_verbs(struct bytes *out)
 {
-    const char *blank = "";
+    const char *space = "";
     bytes_put_text(out, "    case ${#words[@]}:${words[0]-}${words[1]:+ ${words[1]}} "
                         "in\n    0:)\n        mapfile -t COMPREPLY < <(compgen -W '");
-    for (const struct ctl_noun *n = table_nouns(); n->noun != NULL; n++, blank = " ")
-        bytes_printf(out, "%s%s", blank, n->noun);
+    for (const struct ctl_noun *n = table_nouns(); n->noun != NULL; n++, space = " ")
+        bytes_printf(out, "%s%s", space, n->noun);
     bytes_put_text(out, "' -- \"$cur\")\n        ;;\n");
     for (const struct ctl_noun *n = table_nouns(); n->noun != NULL; n++)
         bash_noun(out, n);
@@ -295,8 +297,8 @@ put_zsh(struct bytes *out)
                         "    for word in ${words[2,CURRENT-1]}; do\n"
                         "        [[ $word == -* ]] || plain+=($word)\n"
                         "    done\n"
-                        "    # Values of options stand among them: the first that is a "
-                        "noun, and what is after it.\n");
+                        "    # These include option values, so find the first"
+                        "noun and the word after it.\n");
     bytes_put_text(out, "    for ((i = 1; i <= $#plain; i++)); do\n"
                         "        case $plain[i] in\n        ");
     const char *bar = "";
@@ -325,7 +327,7 @@ put_zsh(struct bytes *out)
 
 /* --- fish --- */
 
-/* The options without a value. */
+/* Returns the set of options that take no value. */
 static uint64_t
 flags(void)
 {
@@ -356,7 +358,7 @@ fish_commands(struct bytes *out)
     }
 }
 
-/* Commands that take a file's name. */
+/* Enables file name completion for the commands that take a file. */
 static void
 fish_files(struct bytes *out)
 {
@@ -373,7 +375,7 @@ fish_option(struct bytes *out, enum option_id id)
 {
     const struct option_info *info = option_info(id);
     bytes_put_text(out, "complete -c holdfastctl");
-    if (info->reach != OPTION_REACH_ALL) {
+    if (info->scope != OPTION_REACH_ALL) {
         bytes_put_text(out, " -n '__holdfastctl_in");
         for (const struct ctl_command *c = table_commands(); c->noun != NULL; c++)
             if ((table_options(c) & UINT64_C(1) << id) != 0)
@@ -423,12 +425,12 @@ put_fish(struct bytes *out)
         "        end\n"
         "    end\n"
         "end\n"
-        "# So many words, and the first is this noun.\n"
+        "# Tests the number of words and the noun.\n"
         "function __holdfastctl_at\n"
         "    set -l words (__holdfastctl_words)\n"
         "    test (count $words) -eq $argv[1]; and test \"$words[1]\" = \"$argv[2]\"\n"
         "end\n"
-        "# One of these nouns, or noun/verb.\n"
+        "# Tests whether the noun or noun/verb is among the arguments.\n"
         "function __holdfastctl_in\n"
         "    set -l words (__holdfastctl_words)\n"
         "    contains -- \"$words[1]\" $argv; or contains -- \"$words[1]/$words[2]\" "

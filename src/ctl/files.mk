@@ -1,5 +1,5 @@
-# holdfastctl: everything but main.c is in libraries, so that tests can link it. Here is what knows all commands; the
-# folders have the commands and what they stand on.
+# Builds holdfastctl. Everything except main.c is in libraries, so that tests can link it. This directory contains the
+# code that uses the entire command table. The subdirectories contain the commands and their supporting code.
 noinst_LIBRARIES += src/ctl/libctl.a
 src_ctl_libctl_a_SOURCES = \
 	src/ctl/completion.c \

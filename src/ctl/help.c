@@ -1,13 +1,13 @@
-/* Help: from the table. */
+/* Generates help from the command table. */
 #include "base/json.h"
 #include "ctl/run.h"
 #include "ctl/table.h"
 
 #include <string.h>
 
-#define COLUMN 36 /* where the second column begins */
+#define COLUMN 36 /* The position at which descriptions start. */
 
-/* "queue create NAME" of a row. */
+/* Appends a command's synopsis, such as "queue create NAME". */
 static void
 put_command(struct bytes *out, const struct ctl_command *c)
 {
@@ -18,7 +18,8 @@ put_command(struct bytes *out, const struct ctl_command *c)
         bytes_printf(out, " %s", c->arguments);
 }
 
-/* Blanks up to the second column, of what was begun at begin. */
+/* Pads the line that starts at offset begin up to COLUMN. Starts a new line if it is
+ * already too long. */
 static void
 put_padding(struct bytes *out, size_t begin)
 {
@@ -27,7 +28,7 @@ put_padding(struct bytes *out, size_t begin)
         bytes_put_u8(out, '\n');
         size = 0;
     }
-    while (size++ < COLUMN) /* bound: COLUMN */
+    while (size++ < COLUMN)
         bytes_put_u8(out, ' ');
 }
 
@@ -56,7 +57,7 @@ static void
 put_options(struct bytes *out, const struct ctl_command *c)
 {
     const char *topic_help =
-        (c->options & OPT(KIND)) != 0 ? "for a topic: the path of the message" : NULL;
+        (c->options & OPT(KIND)) != 0 ? "subject of the message (topics only)" : NULL;
     uint64_t set = table_options(c);
     for (int i = 0; i < OPTION_IDS; i++)
         if ((set & UINT64_C(1) << i) != 0)
@@ -69,43 +70,41 @@ put_options(struct bytes *out, const struct ctl_command *c)
 }
 
 static const char *
-where(const struct ctl_command *c)
+transport_help(const struct ctl_command *c)
 {
     static const char *const transports[8] = {
-        [ON_MACHINE] = "On this machine.",
-        [ON_SOCKET] =
-            "Over the control socket of a node (--socket), or its admin port\n"
-            "(--url https://HOST:PORT or --context).",
-        [ON_MACHINE | ON_SOCKET] = "On this machine and over the control socket of its "
-                                   "node (--socket).",
-        [ON_WSS] = "As a client of a queue (--url wss://HOST:PORT/ or --context).",
+        [ON_MACHINE] = "Runs on this machine.",
+        [ON_SOCKET] = "Uses the control socket of a node (--socket) or its admin "
+                      "port\n(--url https://HOST:PORT or --context).",
+        [ON_MACHINE | ON_SOCKET] =
+            "Runs on this machine and uses its node's control socket (--socket).",
+        [ON_WSS] =
+            "Connects to a queue as a client (--url wss://HOST:PORT/ or --context).",
         [ON_SOCKET | ON_WSS] =
-            "Over the control socket of a node (--socket), its admin port "
-            "(--url https://...),\nor as a client of a queue (--url wss://...); "
-            "--context names either.",
+            "Uses the control socket of a node (--socket), its admin port\n(--url "
+            "https://... or --context) or a queue (--url wss://... or --context).",
     };
     return transports[c->transports & 7] != NULL ? transports[c->transports & 7] : "";
 }
 
 static const char *
-right(const struct ctl_command *c)
+permission_help(const struct ctl_command *c)
 {
     switch (c->permission) {
     case PERMISSION_ANY:
-        return "For whoever may read the files.";
+        return "Requires only access to the files.";
     case PERMISSION_NODE:
-        return "For root and the group of the socket, or with an access key.";
+        return "Requires root, membership of the socket's group, or an access key.";
     case PERMISSION_BY_NAME:
-        return "For root and the group of the socket, or by the rights in "
-               "holdfast-topics(7).";
+        return "Requires root, membership of the socket's group, or the permissions "
+               "listed\nin holdfast-topics(7).";
     case PERMISSION_LOGIN:
-        return "With a login of the queue.";
+        return "Requires a login of the queue.";
     case PERMISSION_ADMIN:
         return (c->transports & ON_SOCKET) != 0
-                   ? "For root and the group of the socket, with an access key, or "
-                     "with the\n"
-                     "administrator's login."
-                   : "With the administrator's login of the queue.";
+                   ? "Requires root, membership of the socket's group, an access key, "
+                     "or the\nqueue's admin login."
+                   : "Requires the queue's admin login.";
     }
     return "";
 }
@@ -115,8 +114,8 @@ put_one(struct bytes *out, const struct ctl_command *c)
 {
     bytes_put_text(out, "usage: holdfastctl ");
     put_command(out, c);
-    bytes_printf(out, " [OPTION...]\n\n  %s\n\n%s\n%s\n\n", c->help, where(c),
-                 right(c));
+    bytes_printf(out, " [OPTION...]\n\n  %s\n\n%s\n%s\n\n", c->help, transport_help(c),
+                 permission_help(c));
     put_options(out, c);
 }
 
@@ -127,7 +126,8 @@ put_noun(struct bytes *out, const struct ctl_noun *n)
     for (const struct ctl_command *c = table_commands(); c->noun != NULL; c++)
         if (strcmp(c->noun, n->noun) == 0)
             put_row(out, c);
-    bytes_printf(out, "\nholdfastctl help %s VERB has the options.\n", n->noun);
+    bytes_printf(out, "\nRun 'holdfastctl help %s VERB' to list a command's options.\n",
+                 n->noun);
 }
 
 static void
@@ -140,11 +140,11 @@ put_all(struct bytes *out)
             if (strcmp(c->noun, n->noun) == 0)
                 put_row(out, c);
     }
-    bytes_put_text(out, "\nEvery command takes --json and --help, which has its other "
-                        "options.\n");
+    bytes_put_text(out, "\nEvery command accepts --json and --help. Use --help to list "
+                        "its other options.\n");
 }
 
-/* A row for programs. */
+/* Writes a command's description as JSON. */
 static void
 put_row_json(struct json_writer *w, const struct ctl_command *c)
 {
@@ -167,7 +167,8 @@ put_row_json(struct json_writer *w, const struct ctl_command *c)
     json_object_end(w);
 }
 
-/* The rows that were asked for: all, those of a noun, or one. */
+/* Writes the JSON help for one command, for the commands of noun n, or for all commands
+ * if both are NULL. */
 static void
 put_json(struct bytes *out,
          struct slice text,
@@ -215,7 +216,7 @@ ctl_help(const struct options *o, int argc, char **argv)
         put_noun(&text, n);
     else
         put_one(&text, c);
-    if (is_alone && used == 1) { /* "backup" has verbs beside itself */
+    if (is_alone && used == 1) { /* "backup" is both a command and a noun with verbs. */
         bytes_put_u8(&text, '\n');
         put_noun(&text, n);
     }

@@ -1,4 +1,4 @@
-/* holdfastctl: the admin tool. */
+/* The entry point of holdfastctl, the administration tool. */
 #include "ctl/run.h"
 
 int

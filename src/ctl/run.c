@@ -1,4 +1,5 @@
-/* Run: a command line from its words to its exit code. */
+/* Runs one holdfastctl command line. It parses and validates the arguments, selects a
+ * transport, requests confirmation if necessary, and calls the command's handler. */
 #include "ctl/run.h"
 #include "base/version.h"
 #include "ctl/cli/nearest.h"
@@ -19,12 +20,13 @@
 #define CLIENT_OPTIONS                                                                 \
     (OPT(URL) | OPT(CONTEXT) | OPT(LOGIN_FILE) | OPT(KEY_FILE) | OPT(CA) | OPT(HOST))
 
-/* Options that the command does not take. */
+/* Rejects options that the command does not accept. */
 static enum ctl_exit
 check_options(const struct options *o, const struct ctl_command *c)
 {
     uint64_t known = table_options(c);
-    if (c->transports == ON_WSS) /* choose_transport() has better words for it */
+    /* choose_transport() gives a more helpful error for this option. */
+    if (c->transports == ON_WSS)
         known |= OPT(KEY_FILE);
     for (int i = 0; i < OPTION_IDS; i++)
         if ((o->given & ~known & UINT64_C(1) << i) != 0)
@@ -44,7 +46,8 @@ check_arguments(const struct options *o, const struct ctl_command *c, int argc)
                     c->arguments[0] != '\0' ? " " : "", c->arguments);
 }
 
-/* Ahead of everything, so that a slip is told in the same words on either way. */
+/* Validates --filter first, so that the error message is the same for every
+ * transport. */
 static enum ctl_exit
 check_filter(const struct options *o, const struct ctl_command *c)
 {
@@ -54,26 +57,27 @@ check_filter(const struct options *o, const struct ctl_command *c)
     return code;
 }
 
-/* As a client where that is the only way, or when the line, the environment or the
- * context in use says where the queue is; else the node here is asked, if it listens to
- * this user. */
+/* Returns true if the command should use WebSocket. That is the case if it supports no
+ * other transport, if the options, environment or current context name a queue, or if
+ * this user cannot access the local control socket. */
 static bool
-is_client(const struct options *o, const struct ctl_command *c, bool has_place)
+is_client(const struct options *o, const struct ctl_command *c, bool has_target)
 {
     if ((c->transports & ON_WSS) == 0 || (c->transports & ON_SOCKET) == 0)
         return (c->transports & ON_WSS) != 0;
     if ((o->given & CLIENT_OPTIONS) != 0)
         return true;
-    if ((o->given & OPT(QUEUE)) != 0) /* a login has one queue */
+    if ((o->given & OPT(QUEUE)) != 0) /* A WebSocket login is bound to one queue. */
         return false;
     if (c->permission ==
-        PERMISSION_BY_NAME) /* it is not about the queue of that place */
-        return has_place && !control_socket_exists(o);
-    return has_place || !control_socket_exists(o);
+        PERMISSION_BY_NAME) /* The command is not specific to the target's queue. */
+        return has_target && !control_socket_exists(o);
+    return has_target || !control_socket_exists(o);
 }
 
-/* The control socket, an admin port (state->https) or a queue (state->is_client). An
- * https URL takes every command of the socket, wherever it was named. */
+/* Selects the control socket, an admin port (state->https) or WebSocket
+ * (state->is_client). An https URL from any source supports all commands of the control
+ * socket. */
 static enum ctl_exit
 choose_transport(const struct options *o,
                  const struct ctl_command *c,
@@ -82,10 +86,9 @@ choose_transport(const struct options *o,
 {
     bool is_named = (o->given & CLIENT_OPTIONS) != 0;
     if (o->socket != NULL && is_named)
-        return ctl_fail(
-            o, CTL_USAGE,
-            "--socket asks a node here, --url and what goes with it a queue "
-            "or an admin port: one of them is wanted");
+        return ctl_fail(o, CTL_USAGE,
+                        "--socket cannot be combined with --url or other options for "
+                        "remote access");
     if (o->socket != NULL || c->transports == ON_MACHINE)
         return CTL_DONE;
     enum ctl_exit code = target_find(o, target);
@@ -95,12 +98,12 @@ choose_transport(const struct options *o,
     if (is_https && (c->transports & ON_SOCKET) == 0)
         return ctl_fail(
             o, CTL_USAGE,
-            "%s is a client of a queue, and an https URL is an admin port: "
-            "give --url wss://HOST:PORT/QUEUE (websocket-listen) and --login-file",
+            "%s connects to a queue, but an https URL refers to an admin port: use "
+            "--url wss://HOST:PORT/QUEUE (websocket-listen) and --login-file",
             c->noun);
     if (!is_https && is_named && (c->transports & ON_WSS) == 0)
         return ctl_fail(o, CTL_USAGE,
-                        "this command asks a node, not a queue: give --url "
+                        "this command connects to a node, not a queue: use --url "
                         "https://HOST:PORT (admin-listen) and --key-file, or --socket");
     code = context_check_secret(o, target->url);
     if (code == CTL_DONE && is_https) {
@@ -112,18 +115,18 @@ choose_transport(const struct options *o,
 }
 
 static enum ctl_exit
-agree(const struct options *o, const struct ctl_command *c, const char *first)
+confirm_command(const struct options *o, const struct ctl_command *c, const char *first)
 {
     char question[QUESTION_BYTES];
     const char *at = c->question != NULL ? strstr(c->question, "%s") : NULL;
     if (c->question == NULL || o->is_dry_run || o->is_sure)
         return CTL_DONE;
     if (c->question_cb != NULL && isatty(STDIN_FILENO) != 0) {
-        struct bytes asked = {0};
-        enum ctl_exit code = c->question_cb(o, o->state->is_client, &asked);
-        (void)snprintf(question, sizeof question, "%.*s", (int)asked.size,
-                       (const char *)asked.data);
-        bytes_fini(&asked);
+        struct bytes prompt = {0};
+        enum ctl_exit code = c->question_cb(o, o->state->is_client, &prompt);
+        (void)snprintf(question, sizeof question, "%.*s", (int)prompt.size,
+                       (const char *)prompt.data);
+        bytes_fini(&prompt);
         if (code != CTL_DONE)
             return code;
     } else if (at != NULL)
@@ -131,8 +134,9 @@ agree(const struct options *o, const struct ctl_command *c, const char *first)
                        c->question, first != NULL ? first : "", at + 2);
     else
         (void)snprintf(question, sizeof question, "%s", c->question);
-    if (o->state->https != NULL) /* a context is easily forgotten */
-        ctl_note(o, "this is about the cluster at %s", o->state->https->urls);
+    /* Name the cluster, because the current context is easy to forget. */
+    if (o->state->https != NULL)
+        ctl_note(o, "this command affects the cluster at %s", o->state->https->urls);
     return ctl_confirm(o, question) ? CTL_DONE : CTL_USAGE;
 }
 
@@ -143,16 +147,17 @@ call(const struct options *o,
      char **argv,
      int used)
 {
-    bool needs_run = (o->given & (OPT(RATE) | OPT(NO_WAIT))) != 0 &&
-                     (c->transports & ON_SOCKET) != 0;
-    if (o->state->is_client && c->wss_cb != NULL && !needs_run) {
+    bool needs_task = (o->given & (OPT(RATE) | OPT(NO_WAIT))) != 0 &&
+                      (c->transports & ON_SOCKET) != 0;
+    if (o->state->is_client && c->wss_cb != NULL && !needs_task) {
         enum ctl_exit code = c->wss_cb(o, argc - used, argv + used);
-        if (o->state->ask_cb ==
-            NULL) /* else it was a subscription: admin_send_request() */
+        /* If request_cb is set, admin_send_request() found that the operation needs a
+         * task. */
+        if (o->state->request_cb == NULL)
             return code;
     }
     if (o->state->is_client)
-        o->state->ask_cb = admin_ask_remote;
+        o->state->request_cb = admin_request_remote;
     if (c->run_cb != NULL)
         return c->run_cb(o, argc - used, argv + used);
     return ctl_control(o, argc, (const char *const *)argv);
@@ -175,7 +180,7 @@ run_command(const struct options *o,
     if (code == CTL_DONE)
         code = choose_transport(o, c, &target, &https);
     if (code == CTL_DONE)
-        code = agree(o, c, argc > used ? argv[used] : NULL);
+        code = confirm_command(o, c, argc > used ? argv[used] : NULL);
     if (code == CTL_DONE)
         code = call(o, c, argc, argv, used);
     o->state->https = NULL;
@@ -184,10 +189,10 @@ run_command(const struct options *o,
     return code;
 }
 
-/* " ('queue list'?)": what may have been meant; or nothing. noun is NULL when it is
- * the noun that was mistyped. */
+/* Writes a suggestion such as " ('queue list'?)" to out if there is a close match. noun
+ * is NULL if the noun itself was mistyped. */
 static void
-put_meant(const char *noun, const char *typed, char *out, size_t size)
+put_suggestion(const char *noun, const char *typed, char *out, size_t size)
 {
     struct nearest n;
     nearest_begin(&n, slice_from_text(typed));
@@ -202,26 +207,26 @@ put_meant(const char *noun, const char *typed, char *out, size_t size)
                        noun != NULL ? " " : "", n.best);
 }
 
-/* What a line without a command means. */
+/* Reports the error for a command line that matches no command. */
 static enum ctl_exit
-run_words(const struct options *o, int argc, char **argv)
+fail_unknown_command(const struct options *o, int argc, char **argv)
 {
-    char meant[80] = "";
+    char suggestion[80] = "";
     if (argc == 0)
-        return ctl_fail(o, CTL_USAGE, "a command is wanted: see holdfastctl help");
+        return ctl_fail(o, CTL_USAGE, "a command is required: see holdfastctl help");
     if (!table_has_noun(argv[0])) {
-        put_meant(NULL, argv[0], meant, sizeof meant);
+        put_suggestion(NULL, argv[0], suggestion, sizeof suggestion);
         return ctl_fail(o, CTL_USAGE,
                         "there is no command '%s%s%s'%s: see holdfastctl help", argv[0],
-                        argc > 1 ? " " : "", argc > 1 ? argv[1] : "", meant);
+                        argc > 1 ? " " : "", argc > 1 ? argv[1] : "", suggestion);
     }
     if (argc == 1)
-        return ctl_fail(o, CTL_USAGE, "'%s' wants a verb: see holdfastctl help %s",
+        return ctl_fail(o, CTL_USAGE, "'%s' requires a verb: see holdfastctl help %s",
                         argv[0], argv[0]);
-    put_meant(argv[0], argv[1], meant, sizeof meant);
+    put_suggestion(argv[0], argv[1], suggestion, sizeof suggestion);
     return ctl_fail(o, CTL_USAGE,
                     "there is no command '%s %s'%s: see holdfastctl help %s", argv[0],
-                    argv[1], meant, argv[0]);
+                    argv[1], suggestion, argv[0]);
 }
 
 static enum ctl_exit
@@ -247,7 +252,7 @@ ctl_run(int argc, char **argv)
     enum ctl_exit code = options_parse(argc, argv, &state, &o, &count);
     if (code == CTL_DONE) {
         c = table_find(count, argv, &used);
-        /* "pub help" publishes the word. */
+        /* "pub help" is a valid command that publishes the text "help". */
         bool is_noun_help = c == NULL && count == 2 && strcmp(argv[1], "help") == 0;
         if (o.is_version)
             code = run_version(&o);
@@ -256,7 +261,7 @@ ctl_run(int argc, char **argv)
         else if (c == NULL && count > 0 && strcmp(argv[0], "completion") == 0)
             code = ctl_completion(&o, count - 1, argv + 1);
         else if (c == NULL)
-            code = run_words(&o, count, argv);
+            code = fail_unknown_command(&o, count, argv);
         else
             code = run_command(&o, c, count, argv, used);
     }

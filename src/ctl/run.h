@@ -1,15 +1,18 @@
-/* Run: holdfastctl as a whole, and its commands about itself. */
+/* The top level of holdfastctl, and its help and completion commands. */
 #ifndef HF_CTL_RUN_H
 #define HF_CTL_RUN_H
 
 #include "ctl/cli/options.h"
 
-/* main's arguments in, exit code out. */
+/* Runs holdfastctl with the arguments of main() and returns the exit code. Reorders
+ * argv. */
 int ctl_run(int argc, char **argv);
 
-/* argv: what follows the noun. */
+/* Prints help for all commands, or for the noun and optional verb in argv. Returns
+ * CTL_USAGE if they are unknown. */
 enum ctl_exit ctl_help(const struct options *o, int argc, char **argv);
-/* Prints a shell's completions; not in help. */
+/* Prints the completion script for the shell named in argv, or returns CTL_USAGE. The
+ * help does not list this command. */
 enum ctl_exit ctl_completion(const struct options *o, int argc, char **argv);
 
 #endif

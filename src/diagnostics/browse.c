@@ -1,4 +1,5 @@
-/* Messages: a body is decoded before it is searched or cut, whichever door it came by. */
+/* Searches and formats messages. A body is decoded before it is searched or truncated,
+ * so the result does not depend on the protocol that published it. */
 #include "diagnostics/browse.h"
 
 #include "base/text.h"
@@ -10,7 +11,8 @@
 
 #include <string.h>
 
-/* Escaping makes six bytes of one at worst, and an answer has LIMIT_CONTROL_LINE_BYTES. */
+/* These limits keep a reply within LIMIT_CONTROL_LINE_BYTES, even if JSON escaping
+ * expands every byte to six. */
 #define PREVIEW_BYTES    200
 #define BODY_BYTES       (64u << 10)
 #define ATTRIBUTES_BYTES (32u << 10)
@@ -18,17 +20,17 @@
 static const char *const STATE_NAMES[BROWSE_STATES] = {"waiting", "delayed", "held",
                                                        "dead"};
 
-struct opened {
+struct decoded {
     const struct message *m;
     char id[UUID_TEXT_SIZE + 1];
     struct content content;
-    struct bytes body; /* decoded; empty if it is damaged */
+    struct bytes body; /* The decoded body, or empty if it is corrupt. */
 };
 
 static void
-opened_init(struct opened *o, const struct message *m)
+decoded_init(struct decoded *o, const struct message *m)
 {
-    *o = (struct opened){.m = m, .content.type = BODY_TEXT};
+    *o = (struct decoded){.m = m, .content.type = BODY_TEXT};
     uuid_format(&m->id, o->id);
     if (m->is_damaged)
         return;
@@ -41,7 +43,7 @@ opened_init(struct opened *o, const struct message *m)
 }
 
 static void
-opened_fini(struct opened *o)
+decoded_fini(struct decoded *o)
 {
     content_fini(&o->content);
     bytes_fini(&o->body);
@@ -77,23 +79,24 @@ put_base64(struct json_writer *w, const char *key, struct slice data)
 }
 
 static void
-put_body(struct json_writer *w, const struct opened *o, size_t max_bytes)
+put_body(struct json_writer *w, const struct decoded *o, size_t max_bytes)
 {
-    bool is_cut = o->body.size > max_bytes;
-    struct slice header = slice_of(o->body.data, is_cut ? max_bytes : o->body.size);
+    bool is_truncated = o->body.size > max_bytes;
+    struct slice prefix =
+        slice_of(o->body.data, is_truncated ? max_bytes : o->body.size);
     if (o->content.type == BODY_TEXT)
-        json_put_text(w, "body", utf8_prefix(header, max_bytes));
+        json_put_text(w, "body", utf8_prefix(prefix, max_bytes));
     else
-        put_base64(w, "body", header);
+        put_base64(w, "body", prefix);
     json_put_string(w, "encoding", o->content.type == BODY_TEXT ? "text" : "base64");
     json_put_u64(w, "body_bytes", o->body.size);
-    json_put_bool(w, "body_truncated", is_cut);
+    json_put_bool(w, "body_truncated", is_truncated);
 }
 
 static void
 put_fields(struct json_writer *w,
            const struct queue *q,
-           const struct opened *o,
+           const struct decoded *o,
            enum browse_state state)
 {
     const struct message *m = o->m;
@@ -131,15 +134,15 @@ contains(struct slice text, struct slice part)
            memmem(text.data, text.size, part.data, part.size) != NULL;
 }
 
-/* False: it does not match. */
+/* Writes the message and returns true if it matches the search text. */
 static bool
 put_if_matching(struct json_writer *w,
                 const struct search *search,
                 const struct message *m)
 {
     struct slice match = search->match;
-    struct opened o;
-    opened_init(&o, m);
+    struct decoded o;
+    decoded_init(&o, m);
     bool is_match = match.size == 0 || contains(slice_from_text(o.id), match) ||
                     contains(message_key(m), match) ||
                     contains(msg_history_text(m), match) ||
@@ -150,7 +153,7 @@ put_if_matching(struct json_writer *w,
         put_body(w, &o, PREVIEW_BYTES);
         json_object_end(w);
     }
-    opened_fini(&o);
+    decoded_fini(&o);
     return is_match;
 }
 
@@ -206,17 +209,17 @@ static void
 put_attributes(struct json_writer *w, const struct content *c)
 {
     struct bytes name = {0};
-    size_t room_bytes = ATTRIBUTES_BYTES;
-    bool is_cut = false;
+    size_t remaining_bytes = ATTRIBUTES_BYTES;
+    bool is_truncated = false;
     json_object_begin(w, "attributes");
     for (size_t i = 0; i < c->attribute_count; i++) {
         const struct attribute *a = &c->attributes[i];
-        if (a->name.size + a->value.size > room_bytes ||
+        if (a->name.size + a->value.size > remaining_bytes ||
             memchr(a->name.data, 0, a->name.size) != NULL) {
-            is_cut = true;
+            is_truncated = true;
             continue;
         }
-        room_bytes -= a->name.size + a->value.size;
+        remaining_bytes -= a->name.size + a->value.size;
         bytes_clear(&name);
         bytes_put_slice(&name, a->name);
         bytes_put_u8(&name, 0);
@@ -226,17 +229,17 @@ put_attributes(struct json_writer *w, const struct content *c)
             json_put_text(w, (const char *)name.data, a->value);
     }
     json_object_end(w);
-    if (is_cut)
+    if (is_truncated)
         json_put_bool(w, "attributes_truncated", true);
     bytes_fini(&name);
 }
 
 static void
-put_life(struct json_writer *w, const struct history_report *history_report)
+put_history(struct json_writer *w, const struct history_report *history_report)
 {
     json_array_begin(w, "events");
     for (uint32_t i = 0; i < history_report->count; i++)
-        message_history_put_event(w, &history_report->events[i]);
+        message_history_write_event(w, &history_report->events[i]);
     json_array_end(w);
     json_put_u64(w, "dropped", history_report->dropped);
     if (history_report->lease_until_ms != 0)
@@ -251,17 +254,17 @@ browse_put_message(struct json_writer *w,
 {
     struct envelope envelope = envelope_of(m->body, &m->fields);
     struct history_report history_report;
-    struct opened o;
-    opened_init(&o, m);
+    struct decoded o;
+    decoded_init(&o, m);
     put_fields(w, q, &o, state_of(q, m, now_ms));
     put_body(w, &o, BODY_BYTES);
     put_attributes(w, &o.content);
-    opened_fini(&o);
+    decoded_fini(&o);
     if (envelope.sequence != 0) {
         json_put_u64(w, "sequence", envelope.sequence);
         json_put_text(w, "kind", envelope.labels.kind);
-        json_put_text(w, "path", envelope.labels.path);
+        json_put_text(w, "path", envelope.labels.subject);
     }
     message_history_report(q, m, now_ms, &history_report);
-    put_life(w, &history_report);
+    put_history(w, &history_report);
 }

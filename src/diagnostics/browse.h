@@ -1,4 +1,5 @@
-/* Messages: finding them by state and text, and showing them, without taking any. */
+/* Searches the messages of a queue by state and text, and formats them as JSON without
+ * consuming them. holdfast-diagnostics(7) documents the output. */
 #ifndef HF_DIAGNOSTICS_BROWSE_H
 #define HF_DIAGNOSTICS_BROWSE_H
 
@@ -6,9 +7,10 @@
 #include "diagnostics/sample.h"
 
 #define SEARCH_COUNT_MAX   100
-#define SEARCH_SCANNED_MAX 5000 /* messages that one page passes over */
+/* The maximum number of messages scanned for one page. */
+#define SEARCH_SCANNED_MAX 5000
 #define SEARCH_BYTES_MAX                                                               \
-    (2u << 20) /* of messages that it reads; the last may go beyond */
+    (2u << 20) /* A page ends after this many body bytes were searched. */
 
 enum browse_state {
     BROWSE_WAITING,
@@ -21,20 +23,25 @@ enum browse_state {
 struct search {
     const struct queue *queue;
     enum browse_state state;
-    struct slice match;       /* in the id, key, body or reason; empty: all */
-    const struct uuid *after; /* NULL: from the oldest on */
-    uint32_t count;           /* 1 to SEARCH_COUNT_MAX */
+    /* The text to find in the id, message key, body or reason. Empty matches all. */
+    struct slice match;
+    /* The id to continue after, or NULL to start at the oldest. */
+    const struct uuid *after;
+    uint32_t count; /* The page size, 1 to SEARCH_COUNT_MAX. */
 };
 
-/* BROWSE_STATES: there is none of that name. */
+/* Returns the state with the given name, or BROWSE_STATES if the name is unknown. */
 enum browse_state browse_find_state(const char *name);
 
-/* Both write members of an object (holdfast-diagnostics(7)), for a broker that leads. */
+/* Writes one page of search results as members of the open JSON object. If more
+ * messages remain, the member "next" gives the id to continue after. The broker must be
+ * leading. */
 void browse_put_page(struct json_writer *w,
                      const struct state *s,
                      const struct broker *b,
                      const struct search *search);
-/* m is a message of q, or one of its dead letters. */
+/* Writes the fields, body, attributes and history of a message as members of the open
+ * JSON object. m must be a message or a dead letter of q. Leader only. */
 void browse_put_message(struct json_writer *w,
                         const struct queue *q,
                         const struct message *m,

@@ -1,4 +1,5 @@
-/* Cache: so few entries are searched one by one. */
+/* Implements the reply cache as an array. A linear search is sufficient for so few
+ * entries. */
 #include "diagnostics/cache.h"
 
 void
@@ -15,8 +16,8 @@ struct slice
 cache_find(const struct cache *c, struct slice cache_key)
 {
     for (uint32_t i = 0; i < c->count; i++) {
-        const struct bytes *asked = &c->entries[i].cache_key;
-        if (slice_equal(cache_key, slice_of(asked->data, asked->size)))
+        const struct bytes *stored = &c->entries[i].cache_key;
+        if (slice_equal(cache_key, slice_of(stored->data, stored->size)))
             return slice_of(c->entries[i].value.data, c->entries[i].value.size);
     }
     return slice_of(NULL, 0);

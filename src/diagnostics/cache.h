@@ -1,5 +1,7 @@
-/* Cache: parts of answers that stay the same until the next round of a survey. An overview
- * walks all queues, and many consoles with the same rights ask for it every second. */
+/* Caches reply fragments until the health monitor's next scan.
+ *
+ * An overview visits every queue, and many consoles with the same permissions can
+ * request it every second. */
 #ifndef HF_DIAGNOSTICS_CACHE_H
 #define HF_DIAGNOSTICS_CACHE_H
 
@@ -7,7 +9,7 @@
 
 #define CACHE_ENTRIES 32
 
-/* All zero: empty. */
+/* A zeroed struct is an empty cache. */
 struct cache {
     uint32_t count;
     struct {
@@ -16,11 +18,12 @@ struct cache {
     } entries[CACHE_ENTRIES];
 };
 
-/* Frees all. */
+/* Frees all entries. The cache remains usable. */
 void cache_clear(struct cache *c);
-/* Borrowed until cache_clear(); empty: it is not there. */
+/* Returns the value for cache_key, or an empty slice if there is none. The slice is
+ * valid until cache_clear(). */
 struct slice cache_find(const struct cache *c, struct slice cache_key);
-/* Copies both, unless the cache is full. */
+/* Stores a copy of the key and the reply. Does nothing if the cache is full. */
 void cache_add(struct cache *c, struct slice cache_key, struct slice reply);
 
 #endif

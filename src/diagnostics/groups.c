@@ -1,4 +1,4 @@
-/* Groups: counted in a hash map that lives for one call. */
+/* Counts message groups in a temporary hash map and ranks them by size. */
 #include "diagnostics/groups.h"
 
 #include "base/mem.h"
@@ -13,7 +13,7 @@ struct counted {
     struct group group;
 };
 
-/* A dead letter as a group of one. */
+/* Returns a group that contains only this dead letter. */
 static struct group
 group_of_dead(const struct message *m)
 {
@@ -99,7 +99,8 @@ groups_by_reason(const struct state *s,
     count_groups(walk_dead_backward(s, q), max, ret_groups);
 }
 
-/* What chooses exactly this group in dlq redrive and dlq purge. */
+/* Writes the filter that selects exactly this group in `dlq redrive` and `dlq
+ * purge`. */
 static void
 put_filter(struct json_writer *w, const struct group *g)
 {

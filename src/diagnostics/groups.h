@@ -1,6 +1,8 @@
-/* Groups: the commonest keys of a queue's messages, and the commonest reasons of its dead
- * letters. Nothing counts them on the way of a message: they are found by looking at a
- * bounded number, and the result says at how many. */
+/* Finds the most common message keys of a queue and the most common reasons of its dead
+ * letters.
+ *
+ * The publish and delivery paths maintain no counters for this. The groups are computed
+ * on demand from a bounded number of messages, and the result includes that number. */
 #ifndef HF_DIAGNOSTICS_GROUPS_H
 #define HF_DIAGNOSTICS_GROUPS_H
 
@@ -10,31 +12,36 @@
 #define GROUPS_MAX 10
 
 struct group {
-    struct slice name; /* the key, or the consumer's text; borrowed from a message */
+    /* The message key or the consumer's reason text. Borrowed from a message. */
+    struct slice name;
     uint32_t count;
-    /* Of dead letters: */
-    uint8_t reason; /* enum dead_reason; 0: not known */
+    /* The remaining fields apply only to dead letters. */
+    uint8_t reason; /* An enum dead_reason, or 0 if unknown. */
     uint64_t first_ms;
     uint64_t last_ms;
-    uint32_t retried;    /* so many were redriven before, and have died again */
-    uint64_t retried_ms; /* the last of those redrives */
+    uint32_t retried;    /* The number that were dead-lettered again after a redrive. */
+    uint64_t retried_ms; /* The time of the latest such redrive. */
 };
 
 struct groups {
     bool is_of_dead;
     uint32_t scanned;
-    uint64_t total; /* more than looked: it is a sample */
+    uint64_t total; /* If this exceeds scanned, the groups describe only a sample. */
     uint32_t count;
-    struct group top[GROUPS_MAX]; /* the largest first */
+    struct group top[GROUPS_MAX]; /* Sorted by descending count. */
 };
 
-/* Of the oldest so many messages that are not dead. */
+/* Groups the oldest max messages of q by message key. Dead letters are excluded. The
+ * result is valid until the state changes. */
 void groups_by_key(const struct queue *q, uint32_t max, struct groups *ret_groups);
-/* Of the newest so many dead letters. */
+/* Groups the newest max dead letters of q by reason and reason text. The result is
+ * valid until the state changes. */
 void groups_by_reason(const struct state *s,
                       const struct queue *q,
                       uint32_t max,
                       struct groups *ret_groups);
+
+/* Writes the groups as a JSON object with the member name key. */
 void groups_put(struct json_writer *w, const char *key, const struct groups *groups);
 
 #endif

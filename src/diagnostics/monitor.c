@@ -1,12 +1,13 @@
-/* Survey: the state's queues and ours are both in the order of their numbers, so a round
- * goes through them side by side. */
+/* Scans the queues for the health monitor. The state and the monitor both order their
+ * queues by number, so a scan merges the two sequences in one pass. */
 #include "diagnostics/monitor.h"
 
 #include "base/mem.h"
 
 #include <string.h>
 
-#define ROUND_SESSIONS 2000 /* looked at in one round, and one more for each queue */
+/* The sessions checked per scan, plus one for each queue. */
+#define ROUND_SESSIONS 2000
 
 static struct monitored_queue *
 monitored(const struct tree_node *node)
@@ -36,7 +37,8 @@ monitor_init(struct monitor *v)
     tree_init(&v->queues, compare_cb);
 }
 
-/* Drops those from sq on whose number is below that; gives the first one that stays. */
+/* Frees the entries from sq onwards whose queue number is below number. Returns the
+ * first remaining entry. */
 static struct monitored_queue *
 drop_below(struct monitor *v, struct monitored_queue *sq, uint64_t number)
 {
@@ -87,8 +89,12 @@ reading_of(const struct queue *q, uint64_t now_ms)
     return r;
 }
 
-/* In the first round the totals may be of an earlier term. A queue that shows up later has
- * been made since the round before. Deaths under other leaders are known by their notices. */
+/* Starts monitoring a queue.
+ *
+ * In the first scan, the queue's totals can include an earlier term, so they become the
+ * baseline. A queue that appears later was created since the previous scan, so its
+ * baseline is zero. The time of the last dead letter under an earlier leader comes from
+ * the queue's notification state. */
 static struct monitored_queue *
 add_queue(struct monitor *v, const struct queue *q, uint64_t now_ms)
 {
@@ -106,7 +112,7 @@ add_queue(struct monitor *v, const struct queue *q, uint64_t now_ms)
 }
 
 static void
-note_consumer(struct queue_sample *f, const struct session *x, uint64_t now_ms)
+update_slowest(struct queue_sample *f, const struct session *x, uint64_t now_ms)
 {
     uint64_t since_ms = x == NULL ? 0 : sample_in_flight_since_ms(x);
     if (since_ms == 0 || sample_age_ms(since_ms, now_ms) <= f->slowest_age_ms)
@@ -123,7 +129,8 @@ session_by_number_cb(const void *key, const struct tree_node *node)
     return (a > b) - (a < b);
 }
 
-/* The slowest one so far, and so many others in turn. */
+/* Updates the session with the oldest in-flight message. Rechecks the previous slowest
+ * session and up to max others, in round-robin order across scans. */
 static void
 find_slowest(struct monitored_queue *sq,
              const struct queue *q,
@@ -133,13 +140,13 @@ find_slowest(struct monitored_queue *sq,
     sq->sample.slowest_age_ms = 0;
     if (q->counts.in_flight == 0)
         return;
-    note_consumer(&sq->sample, queue_session_by_number(q, sq->sample.slowest_session),
-                  now_ms);
+    update_slowest(&sq->sample, queue_session_by_number(q, sq->sample.slowest_session),
+                   now_ms);
     const struct tree_node *node =
         tree_lower(&q->session_order, &sq->last_session, true, session_by_number_cb);
     for (; node != NULL && max > 0; node = tree_next(node), max--) {
         const struct session *x = CONTAINER_OF(node, struct session, in_session_order);
-        note_consumer(&sq->sample, x, now_ms);
+        update_slowest(&sq->sample, x, now_ms);
         sq->last_session = x->number;
     }
     if (node == NULL)
@@ -147,7 +154,7 @@ find_slowest(struct monitored_queue *sq,
 }
 
 static void
-note_changes(struct monitored_queue *sq, const struct queue *q, uint64_t now_ms)
+record_changes(struct monitored_queue *sq, const struct queue *q, uint64_t now_ms)
 {
     struct queue_sample *f = &sq->sample;
     struct rates_reading reading = reading_of(q, now_ms);
@@ -159,11 +166,12 @@ note_changes(struct monitored_queue *sq, const struct queue *q, uint64_t now_ms)
     sq->delivered = q->totals.delivered;
     if (f->lag == 0)
         f->caught_up_ms = now_ms;
-    if (now_ms >= sq->mark_ms + MINUTE_MS) {
-        f->earlier_ms = sq->mark_ms != 0 ? sq->mark_ms : now_ms;
-        f->earlier_waiting = sq->mark_ms != 0 ? sq->mark_waiting : f->waiting;
-        sq->mark_ms = now_ms;
-        sq->mark_waiting = f->waiting;
+    if (now_ms >= sq->checkpoint_ms + MINUTE_MS) {
+        f->earlier_ms = sq->checkpoint_ms != 0 ? sq->checkpoint_ms : now_ms;
+        f->earlier_waiting =
+            sq->checkpoint_ms != 0 ? sq->checkpoint_waiting : f->waiting;
+        sq->checkpoint_ms = now_ms;
+        sq->checkpoint_waiting = f->waiting;
     }
 }
 
@@ -181,7 +189,7 @@ monitor_queues(struct monitor *v,
             sq = add_queue(v, q, now_ms);
         sample_read_queue(&sq->sample, s, b, q, now_ms);
         if (broker_is_leading(b)) {
-            note_changes(sq, q, now_ms);
+            record_changes(sq, q, now_ms);
             find_slowest(sq, q, 1 + ROUND_SESSIONS / s->queue_count, now_ms);
             problems_check_queue(&sq->problems, &sq->sample, now_ms);
         }

@@ -1,8 +1,10 @@
-/* Survey: what a node has found by looking at the cluster and at all queues once a second:
- * facts, trends and problems. Whoever asks is answered from here.
+/* Implements the health monitor, which scans the cluster and all queues once per
+ * second. It stores the resulting samples, rates and problems, and diagnostic commands
+ * read them from here.
  *
- * None of it is replicated. A new leader begins its trends anew, and says since when it
- * has measured. A round costs O(queues), however many messages and sessions they have. */
+ * The monitor's data is not replicated. A new leader starts its rates from scratch and
+ * reports when it began measuring. A scan costs O(queues), regardless of the number of
+ * messages and sessions. Core thread only. */
 #ifndef HF_DIAGNOSTICS_MONITOR_H
 #define HF_DIAGNOSTICS_MONITOR_H
 
@@ -10,51 +12,60 @@
 #include "diagnostics/problems.h"
 #include "diagnostics/rates.h"
 
-#define MONITOR_ROUND_MS 1000
+#define MONITOR_SCAN_MS 1000
 
 struct monitored_queue {
     struct tree_node in_monitor;
-    uint32_t number; /* the queue may have been deleted since the last round */
+    /* The queue's number. The queue may have been deleted since the last scan. */
+    uint32_t number;
     struct queue_sample sample;
     struct rates rates;
     struct problems problems;
-    uint64_t delivered;    /* its total at the last round */
-    uint64_t last_session; /* the number of the last one that was looked at */
-    uint64_t mark_ms;      /* these two become facts.earlier_ms and earlier_waiting */
-    uint64_t mark_waiting;
+    uint64_t delivered;    /* The queue's delivery total at the last scan. */
+    uint64_t last_session; /* The number of the session that was checked last. */
+    /* A checkpoint that is renewed every minute. The previous checkpoint becomes
+     * sample.earlier_ms and sample.earlier_waiting. */
+    uint64_t checkpoint_ms;
+    uint64_t checkpoint_waiting;
 };
 
-/* Others only read it, but for the cache. */
+/* Other modules may modify only the cache. */
 struct monitor {
     struct cluster_sample cluster;
     struct problems cluster_problems;
-    struct problems node_problems[LIMIT_PEERS]; /* as cluster.nodes */
-    struct tree queues;                         /* by number */
-    uint64_t since_ms;  /* the first round of queues; 0: none yet */
-    uint64_t at_ms;     /* the last one */
-    struct cache cache; /* emptied by each round */
+    struct problems node_problems[LIMIT_PEERS]; /* Indexed like cluster.nodes. */
+    struct tree queues;                         /* Ordered by queue number. */
+    uint64_t since_ms;  /* The time of the first queue scan, or 0 if there was none. */
+    uint64_t at_ms;     /* The time of the last queue scan. */
+    struct cache cache; /* Cleared by every scan. */
 };
 
+/* Initializes an empty monitor. */
 void monitor_init(struct monitor *v);
-/* Forgets and frees all; v may be used again. Call it when leadership begins or ends. */
+/* Frees all data and leaves the monitor empty and usable. Call it when leadership
+ * begins or ends. */
 void monitor_clear(struct monitor *v);
 
+/* Stores a copy of the cluster sample and updates the problems of the cluster and its
+ * nodes. */
 void monitor_cluster(struct monitor *v,
                      const struct cluster_sample *sample,
                      uint64_t now_ms);
-/* One round. Unless the broker leads there are counts only: no trends, no problems. */
+/* Scans all queues and clears the cache. If the broker is not leading, the scan updates
+ * only the counts and computes no rates or problems. */
 void monitor_queues(struct monitor *v,
                     const struct state *s,
                     const struct broker *b,
                     uint64_t now_ms);
 
-/* NULL: it is newer than the last round. */
+/* Returns the monitor's entry for q, or NULL if q was created after the last scan. */
 const struct monitored_queue *monitor_find(const struct monitor *v,
                                            const struct queue *q);
-/* The one after that, or with NULL the first. NULL: no more. */
+/* Returns the entry that follows after, or the first entry if after is NULL. Returns
+ * NULL at the end. */
 const struct monitored_queue *monitor_next(const struct monitor *v,
                                            const struct monitored_queue *after);
-/* Adds how many problems there are of each kind and severity. */
+/* Adds the number of current problems of each kind and severity to counts. */
 void monitor_count(const struct monitor *v,
                    uint32_t counts[PROBLEM_KIND_COUNT][SEVERITY_COUNT]);
 

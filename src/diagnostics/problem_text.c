@@ -1,4 +1,4 @@
-/* Sentences: one function for each kind of problem. */
+/* Builds problem texts, with one function for each kind of problem. */
 #include "diagnostics/problem_text.h"
 
 #include "base/text.h"
@@ -9,17 +9,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define SAMPLE_MESSAGES 100 /* looked at to name a key or a reason */
+#define SAMPLE_MESSAGES 100 /* The messages scanned to find a dominant key or reason. */
 #define QUOTE_BYTES     80
 
 /* --- Numbers and quotations --- */
 
-/* Returned by value, so that several can be arguments of one call. */
+/* A short string that is returned by value, so that several can be arguments of one
+ * printf call. */
 struct phrase {
     char text[64];
 };
 
-/* "1,204" */
+/* Formats a number with thousands separators, as in "1,204". */
 static struct phrase
 number(uint64_t n)
 {
@@ -34,7 +35,7 @@ number(uint64_t n)
     return p;
 }
 
-/* "1 message", "2 messages" */
+/* Formats a count with its noun, as in "1 message" or "2 messages". */
 static struct phrase
 counted(uint64_t n, const char *noun)
 {
@@ -67,19 +68,20 @@ size(uint64_t bytes)
     return p;
 }
 
-/* A client's text goes to terminals: control characters, those of C1 too, become blanks. */
+/* Appends client-supplied text in quotes, truncated to QUOTE_BYTES. Control characters,
+ * including C1, become spaces because the output goes to terminals. */
 static void
 put_quoted(struct bytes *out, struct slice text)
 {
-    struct slice header = utf8_prefix(text, QUOTE_BYTES);
+    struct slice prefix = utf8_prefix(text, QUOTE_BYTES);
     bytes_put_u8(out, '"');
-    for (size_t i = 0; i < header.size; i++) {
-        uint8_t c = header.data[i];
-        bool is_c1 = c == 0xc2 && header.data[i + 1] < 0xa0;
+    for (size_t i = 0; i < prefix.size; i++) {
+        uint8_t c = prefix.data[i];
+        bool is_c1 = c == 0xc2 && prefix.data[i + 1] < 0xa0;
         bytes_put_u8(out, c < ' ' || c == 0x7f || is_c1 ? ' ' : c);
         i += is_c1;
     }
-    bytes_put_text(out, header.size < text.size ? "...\"" : "\"");
+    bytes_put_text(out, prefix.size < text.size ? "...\"" : "\"");
 }
 
 /* --- The cluster and its nodes --- */
@@ -95,22 +97,23 @@ no_leader(struct problem_text *s, const struct problem_subject *of)
 {
     const struct cluster_sample *c = of->cluster;
     bytes_printf(&s->text,
-                 "Node %" PRIu64 " knows no leader: it accepts and delivers nothing.",
+                 "Node %" PRIu64
+                 " has no leader, so it cannot accept or deliver messages.",
                  c->node);
-    bytes_printf(
-        &s->cause, "It reaches %u of %s, itself included, and a leader needs %u.",
-        c->voters_connected, counted(c->voters, "voting node").text, majority(c));
-    s->next =
-        c->voters_connected < majority(c)
-            ? "Start the nodes that are down, or repair the network between them."
-            : "An election takes a few seconds. If this lasts, read the nodes' logs.";
+    bytes_printf(&s->cause, "It can reach %u of %s, including itself. A quorum is %u.",
+                 c->voters_connected, counted(c->voters, "voting node").text,
+                 majority(c));
+    s->next = c->voters_connected < majority(c)
+                  ? "Start the nodes that are down, or repair the network between them."
+                  : "An election takes a few seconds. If this persists, check the "
+                    "nodes' logs.";
 }
 
 static void
-no_room(struct problem_text *s, const struct problem_subject *of)
+no_disk_space(struct problem_text *s, const struct problem_subject *of)
 {
-    bytes_put_text(&s->text, "Durable messages are refused.");
-    bytes_printf(&s->cause, "They need room on the disks of %u of %s.",
+    bytes_put_text(&s->text, "Durable messages are being rejected.");
+    bytes_printf(&s->cause, "Storing them requires free disk space on %u of %s.",
                  majority(of->cluster), counted(of->cluster->voters, "node").text);
     s->next = "Free some disk space, or let consumers empty the queues.";
 }
@@ -125,8 +128,8 @@ time_skew(struct problem_text *s, const struct problem_subject *of)
     if (skew_ms > 0)
         bytes_printf(
             &s->cause,
-            "Cluster time cannot go back, so it runs at half speed for about %s. "
-            "Delays and visibility timeouts take twice as long until then.",
+            "Cluster time cannot move backwards, so it runs at half speed for about "
+            "%s. Delays and visibility timeouts take twice as long until then.",
             duration(2 * (uint64_t)skew_ms).text);
     else
         bytes_put_text(&s->cause,
@@ -139,27 +142,29 @@ static void
 node_down(struct problem_text *s, const struct problem_subject *of)
 {
     const struct cluster_sample *c = of->cluster;
-    bytes_printf(&s->text, "Not reachable, which leaves %u of %s.", c->voters_connected,
-                 counted(c->voters, "voting node").text);
-    bytes_printf(&s->cause, "It is stopped, or cut off from node %" PRIu64 ".",
+    bytes_printf(&s->text, "The node is unreachable, which leaves %u of %s.",
+                 c->voters_connected, counted(c->voters, "voting node").text);
+    bytes_printf(&s->cause, "It is stopped or cannot connect to node %" PRIu64 ".",
                  c->node);
     if (c->voters_connected == majority(c))
-        bytes_put_text(&s->cause, " No other node can be spared now.");
-    s->next = "Start it or check its network. If it is gone for good, replace it.";
+        bytes_put_text(&s->cause,
+                       " The cluster will lose its quorum if another voter fails.");
+    s->next =
+        "Start the node or check its network. If it is permanently lost, replace it.";
 }
 
 static void
 node_behind(struct problem_text *s, const struct problem_subject *of)
 {
     const uint64_t *h = of->node->health;
-    bytes_printf(&s->text, "At least %s behind the leader.",
+    bytes_printf(&s->text, "The node is at least %s behind the leader.",
                  duration(of->node->lag_ms).text);
     bytes_put_text(&s->cause,
                    h[HEALTH_DISK_FULL] != 0 ? "Its disk is full."
                    : h[HEALTH_DISK_SLOW] != 0
                        ? "Its disk is slow."
                        : "It is catching up, or its machine or network is slow.");
-    s->next = "Do not stop another node until it has caught up.";
+    s->next = "Do not stop another node until this node has caught up.";
 }
 
 static void
@@ -170,9 +175,8 @@ disk_full(struct problem_text *s, const struct problem_subject *of)
     if (h[HEALTH_DISK_BYTES] != 0)
         bytes_printf(&s->text, ": %s free", size(h[HEALTH_DISK_FREE_BYTES]).text);
     bytes_put_u8(&s->text, '.');
-    bytes_put_text(
-        &s->cause,
-        "The log is using up its reserve. Publishing stops when no majority has room.");
+    bytes_put_text(&s->cause, "The log is using its reserved space. Publishing stops "
+                              "if no quorum has free disk space.");
     s->next = "Free some space on that disk, or enlarge it.";
 }
 
@@ -182,9 +186,8 @@ disk_low(struct problem_text *s, const struct problem_subject *of)
     const uint64_t *h = of->node->health;
     bytes_printf(&s->text, "Only %s of the disk's %s are free.",
                  size(h[HEALTH_DISK_FREE_BYTES]).text, size(h[HEALTH_DISK_BYTES]).text);
-    bytes_put_text(
-        &s->cause,
-        "The log, snapshots and archives share it with all else that is stored there.");
+    bytes_put_text(&s->cause, "The log, snapshots and archives share this space with "
+                              "all other files on the disk.");
     s->next = "Free some space, enlarge the disk, or keep archives for fewer days.";
 }
 
@@ -194,13 +197,13 @@ disk_slow(struct problem_text *s, const struct problem_subject *of)
     uint64_t sync_ms = of->node->health[HEALTH_SYNC_US] / 1000;
     bytes_put_text(&s->text, "The disk is slow");
     if (sync_ms > 0)
-        bytes_printf(&s->text, ": its latest syncs took %s ms each",
+        bytes_printf(&s->text, ": recent fsyncs took %s ms on average",
                      number(sync_ms).text);
     bytes_put_u8(&s->text, '.');
-    bytes_put_text(&s->cause, "A write or sync stalled a short while ago. Another node "
-                              "leads if its disk is better.");
-    s->next =
-        "Look for other programs that use the disk, and for errors of the device.";
+    bytes_put_text(&s->cause,
+                   "A write or fsync stalled recently. A leader with a slow disk "
+                   "transfers leadership to a node with a faster disk.");
+    s->next = "Check for other programs that use the disk, and for device errors.";
 }
 
 static void
@@ -223,13 +226,13 @@ memory(struct problem_text *s, const struct problem_subject *of)
 {
     const uint64_t *h = of->node->health;
     if (h[HEALTH_MEMORY_PRESSURE] != 0)
-        bytes_printf(&s->text, "Nearly all of its %s of memory are in use.",
+        bytes_printf(&s->text, "The node is using nearly all of its %s of memory.",
                      size(h[HEALTH_MEMORY_BYTES]).text);
     else
         bytes_printf(&s->text, "%" PRIu64 "%% of the memory for messages is in use.",
                      h[HEALTH_MEMORY_PERCENT]);
-    bytes_put_text(&s->cause, "Every node keeps all messages in memory. A leader that "
-                              "runs out refuses new ones.");
+    bytes_put_text(&s->cause, "Every node keeps all messages in memory. If the leader "
+                              "runs out of memory, it rejects new messages.");
     s->next = "Empty the longest queues, delete dead letters, or add memory.";
 }
 
@@ -248,7 +251,7 @@ certificate(struct problem_text *s, const struct problem_subject *of)
     bytes_printf(&s->cause,
                  "%s cannot connect to a node whose certificate has expired.",
                  is_client ? "Clients" : "Other nodes");
-    s->next = "Install a new one and send the node SIGHUP.";
+    s->next = "Install a new certificate and send SIGHUP to the node.";
 }
 
 static void
@@ -264,8 +267,9 @@ archive(struct problem_text *s, const struct problem_subject *of)
     bytes_put_text(
         &s->cause,
         is_lost
-            ? "No node has a whole copy, so those messages cannot be replayed."
-            : "It fetches what it lacks from the other nodes, if its disk has room.");
+            ? "No node has an intact copy, so the affected messages cannot be replayed."
+            : "The node fetches missing segments from its peers if it has enough disk "
+              "space.");
     s->next = "See 'holdfastctl archive status'.";
 }
 
@@ -279,22 +283,23 @@ nearly_full(struct problem_text *s, const struct problem_subject *of)
     bytes_printf(&s->text, "%" PRIu64 "%% full.",
                  is_memory ? f->memory_percent : f->messages_percent);
     bytes_printf(
-        &s->cause, "It takes no new messages beyond %s.",
+        &s->cause, "The queue rejects new messages when it reaches %s.",
         setting_info(is_memory ? SETTING_MAX_MESSAGES_MEMORY : SETTING_MAX_MESSAGES)
             ->name);
-    s->next = "Add consumers, delete what is not needed, or raise that limit.";
+    s->next = "Add consumers, delete unneeded messages, or raise that limit.";
 }
 
 static void
 missed(struct problem_text *s, const struct problem_subject *of)
 {
-    bytes_printf(&s->text, "Has missed %s of its topic so far.",
+    bytes_printf(&s->text, "The subscription has missed %s from its topic.",
                  counted(of->queue->missed, "message").text);
-    bytes_put_text(&s->cause, "They left the archive before it had caught up.");
-    s->next = "Have them published again. Add consumers, or keep the archive longer.";
+    bytes_put_text(&s->cause, "The messages were deleted from the archive before the "
+                              "subscription caught up.");
+    s->next = "Publish the messages again. Add consumers, or keep the archive longer.";
 }
 
-/* The group that has more than half of those that were looked at, or NULL. */
+/* Returns the group that contains more than half of the scanned messages, or NULL. */
 static const struct group *
 dominant(const struct groups *groups)
 {
@@ -307,17 +312,18 @@ static void
 dead_letters(struct problem_text *s, const struct problem_subject *of)
 {
     static const char *const causes[DEAD_REASONS] = {
-        [DEAD_NACK] = "Rejected by a consumer. ",
-        [DEAD_MOVED] = "Moved there by an administrator. ",
-        [DEAD_DAMAGED] = "The body was damaged on a disk. ",
-        [DEAD_ATTEMPTS] = "Delivered as often as max-deliveries allows. ",
+        [DEAD_NACK] = "A consumer rejected them. ",
+        [DEAD_MOVED] = "An administrator dead-lettered them. ",
+        [DEAD_DAMAGED] = "Their bodies were corrupted on disk. ",
+        [DEAD_ATTEMPTS] = "They reached the max-deliveries limit. ",
     };
     struct groups groups = {.count = 0};
     if (of->queue->dead == 0) {
-        bytes_put_text(&s->text, "Messages have died within the last hour.");
-        bytes_put_text(&s->cause,
-                       "They went to the queue that dead-letter-queue names.");
-        s->next = "Look at them there, remove the cause, and move them back.";
+        bytes_put_text(&s->text, "Messages were dead-lettered within the last hour.");
+        bytes_put_text(
+            &s->cause,
+            "They were moved to the queue named by the dead-letter-queue setting.");
+        s->next = "Inspect them in that queue, fix the cause, and move them back.";
         return;
     }
     if (of->readable != NULL)
@@ -334,19 +340,21 @@ dead_letters(struct problem_text *s, const struct problem_subject *of)
     bytes_put_u8(&s->text, '.');
     if (g != NULL && g->reason != 0)
         bytes_put_text(&s->cause, causes[g->reason]);
-    bytes_put_text(&s->cause, "Dead letters are kept, and hold no other message up.");
-    s->next = "Remove the cause, then retry a few before you retry all.";
+    bytes_put_text(&s->cause,
+                   "Dead letters are retained and do not block other messages.");
+    s->next = "Fix the cause, then redrive a few messages before you redrive the rest.";
 }
 
 static void
 no_consumer(struct problem_text *s, const struct problem_subject *of)
 {
     const struct queue_sample *f = of->queue;
-    bytes_printf(&s->text, "%s waiting, and no consumer.",
+    bytes_printf(&s->text, "%s waiting with no consumer.",
                  counted(f->waiting, "message").text);
-    bytes_printf(&s->cause,
-                 "None is connected, and nothing was delivered for at least %s.",
-                 duration(sample_age_ms(f->delivered_ms, of->now_ms)).text);
+    bytes_printf(
+        &s->cause,
+        "No consumer is connected, and nothing has been delivered for at least %s.",
+        duration(sample_age_ms(f->delivered_ms, of->now_ms)).text);
     s->next = "Start a consumer, or check why it cannot log in.";
 }
 
@@ -358,15 +366,15 @@ explain_waiting(struct problem_text *s, const struct problem_subject *of)
     bool has_capacity = f->consumers_ready + f->polls > 0;
     s->next = "Add consumers, or raise their capacity.";
     if (has_capacity && f->has_key_limit) {
-        bytes_put_text(&s->cause, "Consumers have room, but key-mode makes messages "
-                                  "wait for others of their key.");
-        s->next = "Spread the messages over more keys, or handle each one faster.";
+        bytes_put_text(&s->cause, "Consumers have spare capacity, but key-mode makes "
+                                  "messages wait for others with the same key.");
+        s->next = "Spread the messages over more keys, or process each message faster.";
     } else if (has_capacity || f->consumers == 0) {
-        bytes_put_text(&s->cause, "Consumers do not take them fast enough.");
+        bytes_put_text(&s->cause, "Consumers are not receiving messages fast enough.");
     } else if (f->consumers == 1) {
-        bytes_put_text(&s->cause, "Its only consumer is full.");
+        bytes_put_text(&s->cause, "The only consumer is at full capacity.");
     } else {
-        bytes_printf(&s->cause, "All %s consumers are full.",
+        bytes_printf(&s->cause, "All %s consumers are at full capacity.",
                      number(f->consumers).text);
     }
     if (of->readable != NULL)
@@ -374,7 +382,7 @@ explain_waiting(struct problem_text *s, const struct problem_subject *of)
     const struct group *g = dominant(&groups);
     if (g == NULL || g->name.size == 0)
         return;
-    bytes_put_text(&s->cause, " Most of the oldest have the key ");
+    bytes_put_text(&s->cause, " Most of the oldest messages have the key ");
     put_quoted(&s->cause, g->name);
     bytes_put_u8(&s->cause, '.');
 }
@@ -402,11 +410,11 @@ backlog(struct problem_text *s, const struct problem_subject *of)
 static void
 stuck_consumer(struct problem_text *s, const struct problem_subject *of)
 {
-    bytes_printf(&s->text, "Session %" PRIu64 " has held a message for %s.",
+    bytes_printf(&s->text, "Session %" PRIu64 " has had a message in flight for %s.",
                  of->queue->slowest_session, duration(of->queue->slowest_age_ms).text);
-    bytes_put_text(&s->cause, "Its consumer has neither acknowledged nor returned it.");
-    s->next =
-        "If that consumer hangs, end the session: its messages then go to others.";
+    bytes_put_text(&s->cause,
+                   "The consumer has neither acknowledged nor returned the message.");
+    s->next = "If the consumer is stuck, end its session to requeue its messages.";
 }
 
 static void
@@ -414,10 +422,9 @@ behind(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "%s behind its topic.",
                  counted(of->queue->lag, "message").text);
-    bytes_put_text(
-        &s->cause,
-        "It catches up from the archive as fast as its consumers make room.");
-    s->next = "Add consumers before those messages leave the archive.";
+    bytes_put_text(&s->cause, "The subscription catches up from the archive as fast as "
+                              "its consumers process messages.");
+    s->next = "Add consumers before those messages expire from the archive.";
 }
 
 static void
@@ -425,17 +432,20 @@ paused(struct problem_text *s, const struct problem_subject *of)
 {
     bytes_printf(&s->text, "Paused, %s behind its topic.",
                  counted(of->queue->lag, "message").text);
-    bytes_put_text(&s->cause, "Somebody paused it: the audit log says who.");
-    s->next = "Resume it before those messages leave the archive, or delete it.";
+    bytes_put_text(
+        &s->cause,
+        "The subscription was paused manually. The audit log shows by whom.");
+    s->next = "Resume it before those messages expire from the archive, or delete it.";
 }
 
 static void
 task_failed(struct problem_text *s, const struct problem_subject *of)
 {
-    bytes_printf(&s->text, "Its last run failed after %s.",
+    bytes_printf(&s->text, "The last task failed after moving %s.",
                  counted(of->queue->task_moved, "message").text);
     bytes_put_text(&s->cause, failure_text(of->queue->task_failure));
-    s->next = "Remove the cause and start it again. What was moved stays moved.";
+    s->next = "Fix the cause and start the task again. Messages that were already "
+              "moved are not moved back.";
 }
 
 void
@@ -446,7 +456,7 @@ problem_text_init(struct problem_text *s,
     static void (*const writers[PROBLEM_KIND_COUNT])(struct problem_text *,
                                                      const struct problem_subject *) = {
         [PROBLEM_NO_LEADER] = no_leader,
-        [PROBLEM_NO_DISK_SPACE] = no_room,
+        [PROBLEM_NO_DISK_SPACE] = no_disk_space,
         [PROBLEM_TIME_SKEW] = time_skew,
         [PROBLEM_NODE_DOWN] = node_down,
         [PROBLEM_NODE_BEHIND] = node_behind,

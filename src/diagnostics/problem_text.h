@@ -1,31 +1,41 @@
-/* Sentences: a problem in words for people. They do not name the queue or node that has
- * it, which stands before them as a label, and never name another queue. */
+/* Describes a problem in human-readable text.
+ *
+ * The text does not name the affected queue or node, because callers display that name
+ * as a label before it. The text never names any other queue. */
 #ifndef HF_DIAGNOSTICS_PROBLEM_TEXT_H
 #define HF_DIAGNOSTICS_PROBLEM_TEXT_H
 
 #include "diagnostics/problems.h"
 
-/* What has a problem: the cluster, or with node or queue one of those. */
+/* The object that has the problem. This is the node or the queue if one of them is set,
+ * and otherwise the cluster. */
 struct problem_subject {
     uint64_t now_ms;
     const struct cluster_sample *cluster;
     const struct node_sample *node;
     const struct queue_sample *queue;
     const struct state *state;
-    const struct queue *readable; /* that queue, if keys and reasons may be told */
+    /* The queue, if the caller may read its message keys and reasons. Otherwise
+     * NULL. */
+    const struct queue *readable;
 };
 
 struct problem_text {
-    struct bytes text;  /* what is wrong, with a number */
-    struct bytes cause; /* why, as far as the server knows, or what it means */
-    const char *next;   /* what to do; static */
+    struct bytes text;  /* The symptom, usually with a measurement. */
+    struct bytes cause; /* The likely cause or the consequence. */
+    const char *next;   /* The recommended action, as a static string. */
 };
 
+/* Builds the text for a problem. The caller releases it with problem_text_fini(). */
 void problem_text_init(struct problem_text *s,
                        enum problem_kind kind,
                        const struct problem_subject *of);
+
+/* Frees the buffers of a problem text. */
 void problem_text_fini(struct problem_text *s);
-/* For a terminal, after the label: for how long it has been so, then a line for each. */
+/* Appends the terminal form of a problem to out, which already ends with the label.
+ * Prints the problem's age, followed by one line each for the symptom, the cause and
+ * the action. */
 void
 problem_text_print(const struct problem_text *s, uint64_t age_ms, struct bytes *out);
 

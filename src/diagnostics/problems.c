@@ -1,5 +1,5 @@
-/* Problems: the thresholds are those of the Prometheus alerts in deploy/, where there is
- * one of the same meaning. */
+/* Evaluates the problem rules. If a Prometheus alert in deploy/ covers the same
+ * condition, both use the same threshold. */
 #include "diagnostics/problems.h"
 
 #include "diagnostics/rates.h"
@@ -12,26 +12,27 @@
 #define CERTIFICATE_WRONG_MS (3 * DAY_MS)
 #define NEARLY_FULL_PERCENT  80
 #define FULL_PERCENT         98
-#define WAIT_MS              MINUTE_MS /* a shorter wait is never a problem */
+#define WAIT_MS              MINUTE_MS /* A shorter wait is never a problem. */
 #define BACKLOG_MS           (5 * MINUTE_MS)
 #define GROWTH_MESSAGES      10
 #define STUCK_MS             (15 * MINUTE_MS)
 #define MANY_DEAD_LETTERS    20
-#define RECENT_MS            HOUR_MS /* what has happened is a problem for so long */
+/* A past event counts as a problem for this long. */
+#define RECENT_MS            HOUR_MS
 
 static enum severity
-warn_if(bool is_so)
+warn_if(bool condition)
 {
-    return is_so ? SEVERITY_WARN : SEVERITY_NONE;
+    return condition ? SEVERITY_WARN : SEVERITY_NONE;
 }
 
 static enum severity
-wrong_if(bool is_so, enum severity otherwise)
+wrong_if(bool condition, enum severity otherwise)
 {
-    return is_so ? SEVERITY_WRONG : otherwise;
+    return condition ? SEVERITY_WRONG : otherwise;
 }
 
-/* since_ms counts only if the problem is new. */
+/* Sets the severity of one problem. since_ms is stored only if the problem is new. */
 static void
 set(struct problems *p,
     enum problem_kind kind,
@@ -46,7 +47,7 @@ set(struct problems *p,
 }
 
 static enum severity
-judge_skew(uint64_t skew_ms)
+skew_severity(uint64_t skew_ms)
 {
     return wrong_if(skew_ms >= MINUTE_MS, warn_if(skew_ms > PROBLEM_SKEW_MS));
 }
@@ -60,7 +61,7 @@ problems_check_cluster(struct problems *p,
     set(p, PROBLEM_NO_LEADER, wrong_if(!f->is_serving, SEVERITY_NONE), now_ms);
     set(p, PROBLEM_NO_DISK_SPACE,
         wrong_if(f->is_serving && !f->has_disk_space, SEVERITY_NONE), now_ms);
-    set(p, PROBLEM_TIME_SKEW, judge_skew((uint64_t)llabs(f->time_skew_ms)), now_ms);
+    set(p, PROBLEM_TIME_SKEW, skew_severity((uint64_t)llabs(f->time_skew_ms)), now_ms);
 }
 
 enum health
@@ -74,7 +75,7 @@ problems_first_certificate(const struct node_sample *f)
 }
 
 static enum severity
-judge_certificate(const struct node_sample *f, uint64_t now_ms)
+certificate_severity(const struct node_sample *f, uint64_t now_ms)
 {
     uint64_t end_ms = f->health[problems_first_certificate(f)];
     if (end_ms == 0 || end_ms >= now_ms + PROBLEM_CERTIFICATE_DAYS * DAY_MS)
@@ -98,13 +99,13 @@ problems_check_node(struct problems *p, const struct node_sample *f, uint64_t no
     set(p, PROBLEM_DISK_LOW, warn_if(is_low && !is_full), now_ms);
     set(p, PROBLEM_DISK_SLOW, warn_if(h[HEALTH_DISK_SLOW] != 0), now_ms);
     set(p, PROBLEM_CLOCK_SKEW,
-        judge_skew(h[HEALTH_CLOCK_AHEAD_MS] + h[HEALTH_CLOCK_BEHIND_MS]), now_ms);
+        skew_severity(h[HEALTH_CLOCK_AHEAD_MS] + h[HEALTH_CLOCK_BEHIND_MS]), now_ms);
     set(p, PROBLEM_MEMORY,
         wrong_if(h[HEALTH_MEMORY_PRESSURE] != 0 ||
                      h[HEALTH_MEMORY_PERCENT] >= FULL_PERCENT,
                  warn_if(h[HEALTH_MEMORY_PERCENT] >= NEARLY_FULL_PERCENT)),
         now_ms);
-    set(p, PROBLEM_CERTIFICATE, judge_certificate(f, now_ms), now_ms);
+    set(p, PROBLEM_CERTIFICATE, certificate_severity(f, now_ms), now_ms);
     set(p, PROBLEM_ARCHIVE,
         wrong_if(h[HEALTH_SEGMENTS_LOST] > 0, warn_if(h[HEALTH_SEGMENTS_MISSING] > 0)),
         now_ms);
@@ -116,26 +117,30 @@ is_recent(uint64_t then_ms, uint64_t now_ms)
     return then_ms != 0 && sample_age_ms(then_ms, now_ms) < RECENT_MS;
 }
 
-/* One of three at most. Dead letters of other queues are expected to lie there, and
- * consumers that poll without waiting show only by what they take. */
+/* Sets at most one of the problems no-consumer, growing and backlog.
+ *
+ * Dead letters from other queues are expected to wait, so they raise none of these
+ * problems. A consumer that uses short polling is visible only through its recent
+ * deliveries. */
 static void
-judge_waiting(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
+check_waiting(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
 {
     uint64_t since_ms = now_ms - f->oldest_age_ms;
     bool is_late = f->oldest_age_ms >= WAIT_MS && !f->has_foreign_dead_letter;
-    bool is_deserted = f->consumers == 0 && f->polls == 0 && f->in_flight == 0 &&
-                       sample_age_ms(f->delivered_ms, now_ms) >= WAIT_MS;
+    bool has_no_consumer = f->consumers == 0 && f->polls == 0 && f->in_flight == 0 &&
+                           sample_age_ms(f->delivered_ms, now_ms) >= WAIT_MS;
     bool is_growing = f->waiting >= f->earlier_waiting + GROWTH_MESSAGES;
-    set(p, PROBLEM_NO_CONSUMER, warn_if(is_late && is_deserted), since_ms);
-    set(p, PROBLEM_GROWING, warn_if(is_late && !is_deserted && is_growing), since_ms);
+    set(p, PROBLEM_NO_CONSUMER, warn_if(is_late && has_no_consumer), since_ms);
+    set(p, PROBLEM_GROWING, warn_if(is_late && !has_no_consumer && is_growing),
+        since_ms);
     set(p, PROBLEM_BACKLOG,
-        warn_if(is_late && !is_deserted && !is_growing &&
+        warn_if(is_late && !has_no_consumer && !is_growing &&
                 f->oldest_age_ms >= BACKLOG_MS),
         since_ms);
 }
 
 static enum severity
-judge_dead_letters(const struct queue_sample *f, uint64_t now_ms)
+dead_letter_severity(const struct queue_sample *f, uint64_t now_ms)
 {
     if (f->dead + f->dead_elsewhere == 0 || !is_recent(f->dead_lettered_ms, now_ms))
         return SEVERITY_NONE;
@@ -149,13 +154,13 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
                                                                : f->memory_percent;
     bool is_behind = f->lag > 0 && sample_age_ms(f->caught_up_ms, now_ms) >= WAIT_MS;
     p->worst = SEVERITY_NONE;
-    judge_waiting(p, f, now_ms);
+    check_waiting(p, f, now_ms);
     set(p, PROBLEM_NEARLY_FULL,
         wrong_if(percent >= FULL_PERCENT, warn_if(percent >= NEARLY_FULL_PERCENT)),
         now_ms);
     set(p, PROBLEM_MISSED, wrong_if(is_recent(f->missed_ms, now_ms), SEVERITY_NONE),
         f->missed_ms);
-    set(p, PROBLEM_DEAD_LETTERS, judge_dead_letters(f, now_ms), f->dead_lettered_ms);
+    set(p, PROBLEM_DEAD_LETTERS, dead_letter_severity(f, now_ms), f->dead_lettered_ms);
     set(p, PROBLEM_STUCK_CONSUMER, warn_if(f->slowest_age_ms >= STUCK_MS),
         now_ms - f->slowest_age_ms);
     set(p, PROBLEM_BEHIND, warn_if(is_behind && !f->is_paused), f->caught_up_ms);

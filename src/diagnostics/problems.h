@@ -1,6 +1,8 @@
-/* Problems: the rules that say what is wrong with the cluster, a node or a queue. The
- * console, holdfastctl and the metrics all have them from here, so they agree.
- * holdfast-diagnostics(7) lists them; diagnostics/problem_text.h has their words. */
+/* Defines the rules that detect problems of the cluster, a node or a queue.
+ *
+ * The console, holdfastctl and the metrics all use these rules, so their results agree.
+ * holdfast-diagnostics(7) lists the problems, and problem_text.h describes them to
+ * users. */
 #ifndef HF_DIAGNOSTICS_PROBLEMS_H
 #define HF_DIAGNOSTICS_PROBLEMS_H
 
@@ -9,11 +11,11 @@
 #define PROBLEM_CERTIFICATE_DAYS 14
 #define PROBLEM_SKEW_MS          2000
 
-/* Of two with the same severity, the earlier one is shown first. */
+/* Problems of equal severity are displayed in the order of this list. */
 /* clang-format off */
 #define PROBLEM_KINDS(X) \
     X(PROBLEM_NO_LEADER, "no-leader") \
-    X(PROBLEM_NO_DISK_SPACE, "no-room") \
+    X(PROBLEM_NO_DISK_SPACE, "no-disk-space") \
     X(PROBLEM_TIME_SKEW, "time-skew") \
     X(PROBLEM_NODE_DOWN, "node-down") \
     X(PROBLEM_NODE_BEHIND, "node-behind") \
@@ -30,7 +32,7 @@
     X(PROBLEM_NO_CONSUMER, "no-consumer") \
     X(PROBLEM_GROWING, "growing") \
     X(PROBLEM_BACKLOG, "backlog") \
-    X(PROBLEM_STUCK_CONSUMER, "stuck-holder") \
+    X(PROBLEM_STUCK_CONSUMER, "stuck-consumer") \
     X(PROBLEM_BEHIND, "behind") \
     X(PROBLEM_PAUSED, "paused") \
     X(PROBLEM_TASK_FAILED, "task-failed")
@@ -45,30 +47,42 @@ enum problem_kind {
 
 enum severity {
     SEVERITY_NONE,
-    SEVERITY_WARN,  /* worth a look */
-    SEVERITY_WRONG, /* somebody should act now */
+    SEVERITY_WARN,  /* An operator should investigate. */
+    SEVERITY_WRONG, /* An operator should act now. */
     SEVERITY_COUNT
 };
 
-/* Those of the cluster, of one node or of one queue. All zero: none. */
+/* The problems of the cluster, one node or one queue. A zeroed struct has no
+ * problems. */
 struct problems {
     enum severity worst;
     uint8_t severity[PROBLEM_KIND_COUNT];
     uint64_t since_ms[PROBLEM_KIND_COUNT];
 };
 
-/* Each brings p up to date. A problem that goes on keeps its since_ms. */
+/* Updates the cluster's problems in p from a sample. A continuing problem retains its
+ * since_ms. */
 void problems_check_cluster(struct problems *p,
                             const struct cluster_sample *f,
                             uint64_t now_ms);
+
+/* Updates a node's problems in p from a sample. A continuing problem retains its
+ * since_ms. */
 void
 problems_check_node(struct problems *p, const struct node_sample *f, uint64_t now_ms);
+
+/* Updates a queue's problems in p from a sample. A continuing problem retains its
+ * since_ms. */
 void
 problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t now_ms);
 
-/* Which of a node's two certificates expires first. */
+/* Returns the index in f->health of the node's certificate that expires first. */
 enum health problems_first_certificate(const struct node_sample *f);
+
+/* Returns the static name of a problem kind, as used in JSON and metric labels. */
 const char *problem_kind_name(enum problem_kind kind);
+
+/* Returns the static name of a severity, as used in JSON and metric labels. */
 const char *severity_name(enum severity severity);
 
 #endif

@@ -1,4 +1,4 @@
-/* Ranking: insertion into a short sorted array. */
+/* Maintains a ranking by insertion into a short sorted array. */
 #include "diagnostics/ranking.h"
 
 #include <assert.h>

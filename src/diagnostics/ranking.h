@@ -1,4 +1,4 @@
-/* Ranking: the few highest of many items, without sorting them all. */
+/* Selects the highest-scoring items from a sequence without sorting all of them. */
 #ifndef HF_DIAGNOSTICS_RANKING_H
 #define HF_DIAGNOSTICS_RANKING_H
 
@@ -9,17 +9,19 @@
 struct ranked {
     uint64_t score;
     const void *item;
-    uint32_t part; /* which of the item's parts is meant, if it has any */
+    uint32_t part; /* An optional index within the item, defined by the caller. */
 };
 
-/* Begin with all zero but most. */
+/* To initialize a ranking, set max and zero the other fields. */
 struct ranking {
-    uint32_t max; /* 1 to RANKING_MAX */
+    uint32_t max; /* The number of entries to retain, 1 to RANKING_MAX. */
     uint32_t count;
     uint64_t offered;
-    struct ranked top[RANKING_MAX]; /* the highest first; of equal ones, the earlier */
+    /* Sorted by descending score. Ties stay in insertion order. */
+    struct ranked top[RANKING_MAX];
 };
 
+/* Counts the entry in offered, and inserts it if it is among the max highest so far. */
 void ranking_offer(struct ranking *r, struct ranked entry);
 
 #endif

@@ -1,5 +1,8 @@
-/* Trend: what happened between two readings counts for the minute of the later one, and so
- * does the time between them. Else a minute that has just begun would show a spike. */
+/* Accumulates queue rates per minute.
+ *
+ * Both the messages and the elapsed time between two readings are attributed to the
+ * minute of the later reading. Otherwise a minute that has just begun would show a
+ * spike. */
 #include "diagnostics/rates.h"
 
 #include "base/mem.h"
@@ -28,9 +31,10 @@ rates_fini(struct rates *t)
     mem_free(t->minutes);
 }
 
-/* The quiet part of the running minute was measured too. */
+/* Allocates the history. The idle part of the current minute counts as measured
+ * time. */
 static void
-make_minutes(struct rates *t)
+allocate_minutes(struct rates *t)
 {
     uint64_t minute = t->last.at_ms / MINUTE_MS;
     uint64_t from_ms =
@@ -59,7 +63,7 @@ rates_add(struct rates *t, const struct rates_reading *reading)
     assert(reading->at_ms >= t->last.at_ms);
     if (t->minutes == NULL &&
         memcmp(reading->totals, t->last.totals, sizeof reading->totals) != 0)
-        make_minutes(t);
+        allocate_minutes(t);
     if (t->minutes != NULL)
         add_to_minute(t, reading);
     if (reading->at_ms >= t->next_base.at_ms + BASE_MS) {

@@ -1,7 +1,9 @@
-/* Trend: the rates of one queue, now and for each minute of the last hour.
+/* Computes the current message rates of one queue and its per-minute rates for the last
+ * hour.
  *
- * It is made from readings of counters that the leader has anyway, so a message costs
- * nothing here. A queue without traffic has no minutes; another one has 960 bytes. */
+ * The rates come from periodic readings of counters that the leader already maintains,
+ * so they add no cost per message. The per-minute history takes 960 bytes and is
+ * allocated when the queue first has traffic. */
 #ifndef HF_DIAGNOSTICS_RATES_H
 #define HF_DIAGNOSTICS_RATES_H
 
@@ -12,8 +14,8 @@
 #define HOUR_MS       (60 * MINUTE_MS)
 
 enum flow {
-    FLOW_IN,  /* published */
-    FLOW_OUT, /* acknowledged */
+    FLOW_IN,  /* Published messages. */
+    FLOW_OUT, /* Acknowledged messages. */
     FLOW_DEAD,
     FLOWS
 };
@@ -26,23 +28,30 @@ struct rates_reading {
 struct rates {
     uint64_t since_ms;
     struct rates_reading last;
-    struct rates_reading base;      /* the present rates are measured from here */
-    struct rates_reading next_base; /* and soon from here */
-    struct rates_minute *minutes;   /* a ring by the minute since 1970, or NULL */
+    struct rates_reading base;      /* The start of the window for the current rates. */
+    struct rates_reading next_base; /* The reading that will replace base. */
+    struct rates_minute *minutes;   /* A ring indexed by minutes since 1970, or NULL. */
 };
 
+/* Starts measuring from the reading first. */
 void rates_init(struct rates *t, const struct rates_reading *first);
+
+/* Frees the per-minute history. */
 void rates_fini(struct rates *t);
-/* Neither the time nor a total may be below that of the last reading. */
+/* Adds a reading. Its time and its totals must not be lower than in the previous
+ * reading. */
 void rates_add(struct rates *t, const struct rates_reading *reading);
 
-/* False: there is only one reading so far. */
+/* Returns true once the readings span enough time to compute a rate. */
 bool rates_has_rates(const struct rates *t);
-/* Messages a second over the last five to ten seconds. */
+/* Returns the messages per second over the last five to ten seconds. */
 double rates_rate(const struct rates *t, enum flow flow);
 
+/* Writes a rate as a JSON number with two decimal places, or as 0. */
 void rates_put_rate(struct json_writer *w, const char *key, double rate);
-/* The member "history", with so many minutes up to the running one. */
+/* Writes the JSON member "history" for the given number of minutes (at most
+ * RATES_MINUTES), ending with the current minute. A minute that was not measured is
+ * null. */
 void rates_put_history(struct json_writer *w, const struct rates *t, uint32_t minutes);
 
 #endif

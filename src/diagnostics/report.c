@@ -1,4 +1,5 @@
-/* Report: lists are cut at a fixed length, and say how long they would have been. */
+/* Writes diagnostic reports. Every list has a maximum length and is accompanied by its
+ * untruncated count. */
 #include "diagnostics/report.h"
 
 #include "broker/operate.h"
@@ -20,10 +21,10 @@
 #define TOPIC_HOURS          168
 
 const struct queue *
-report_seen(const struct report *r, const struct monitored_queue *sq)
+report_visible_queue(const struct report *r, const struct monitored_queue *sq)
 {
     const struct queue *q = state_queue(r->state, sq->number);
-    return q != NULL && r->sees_cb(r->ctx, q) ? q : NULL;
+    return q != NULL && r->can_see_cb(r->ctx, q) ? q : NULL;
 }
 
 static void
@@ -46,7 +47,8 @@ offer_problems(struct ranking *ranking, const struct problems *p)
     }
 }
 
-/* Finds out whose problems p are. Gives the queue, if they are a queue's. */
+/* Fills ret_of with the cluster, node or queue that p belongs to. Returns the queue, or
+ * NULL for the cluster or a node. */
 static const struct queue *
 find_subject(const struct report *r,
              const struct problems *p,
@@ -64,7 +66,7 @@ find_subject(const struct report *r,
         CONTAINER_OF(p, struct monitored_queue, problems);
     const struct queue *q = state_queue(r->state, sq->number);
     ret_of->queue = &sq->sample;
-    ret_of->readable = r->reads_cb(r->ctx, q) ? q : NULL;
+    ret_of->readable = r->can_read_cb(r->ctx, q) ? q : NULL;
     return q;
 }
 
@@ -109,10 +111,10 @@ offer_all_problems(const struct report *r, struct ranking *ranking)
     const struct monitor *v = r->monitor;
     const struct monitored_queue *sq = NULL;
     offer_problems(ranking, &v->cluster_problems);
-    for (uint32_t i = 0; r->sees_nodes && i < v->cluster.node_count; i++)
+    for (uint32_t i = 0; r->can_see_nodes && i < v->cluster.node_count; i++)
         offer_problems(ranking, &v->node_problems[i]);
     while ((sq = monitor_next(v, sq)) != NULL)
-        if (sq->problems.worst != SEVERITY_NONE && report_seen(r, sq) != NULL)
+        if (sq->problems.worst != SEVERITY_NONE && report_visible_queue(r, sq) != NULL)
             offer_problems(ranking, &sq->problems);
 }
 
@@ -143,7 +145,7 @@ report_nodes(struct report *r)
 {
     const struct cluster_sample *c = &r->monitor->cluster;
     struct json_writer *w = &r->w;
-    if (!r->sees_nodes)
+    if (!r->can_see_nodes)
         return;
     json_array_begin(w, "nodes");
     for (uint32_t i = 0; i < c->node_count; i++) {
@@ -169,7 +171,7 @@ report_nodes(struct report *r)
 
 /* --- All queues --- */
 
-/* Of one queue, or of several together. */
+/* The counts and rates of one or more queues. */
 struct sum {
     uint64_t queues;
     uint64_t waiting;
@@ -256,10 +258,11 @@ put_row(struct report *r, const struct queue *q, const struct monitored_queue *s
     }
 }
 
-/* By severity, then by whether there are dead letters, by the wait in steps of ten seconds,
- * and by whether it is in use. Finer steps would shuffle healthy queues every second. */
+/* Returns a queue's sort score. The criteria are, in order, severity, the presence of
+ * dead letters, backlog age in steps of ten seconds, and whether the queue is in use.
+ * Finer steps would reorder healthy queues every second. */
 static uint64_t
-worry(const struct monitored_queue *sq)
+attention_score(const struct monitored_queue *sq)
 {
     const struct queue_sample *f = &sq->sample;
     bool is_used =
@@ -268,12 +271,13 @@ worry(const struct monitored_queue *sq)
            f->oldest_age_ms / 10000 << 1 | is_used;
 }
 
-/* NAME.dlq is counted with its subscription, for whoever sees that. */
+/* Returns true if q gets its own row. Topics do not. A subscription's NAME.dlq is
+ * counted in the subscription's row if the caller may see that subscription. */
 static bool
 is_listed(const struct report *r, const struct queue *q)
 {
     const struct queue *sub = subscription_of_dlq(r->state, q);
-    return q->topic == NULL && (sub == NULL || !r->sees_cb(r->ctx, sub));
+    return q->topic == NULL && (sub == NULL || !r->can_see_cb(r->ctx, sub));
 }
 
 void
@@ -284,11 +288,12 @@ report_queues(struct report *r, const char *match)
     struct sum listed = {0};
     const struct monitored_queue *sq = NULL;
     while ((sq = monitor_next(r->monitor, sq)) != NULL) {
-        const struct queue *q = report_seen(r, sq);
+        const struct queue *q = report_visible_queue(r, sq);
         if (q == NULL || strstr(q->name, match) == NULL || !is_listed(r, q))
             continue;
         sum_add(&all, sq);
-        ranking_offer(&ranking, (struct ranked){.score = worry(sq), .item = sq});
+        ranking_offer(&ranking,
+                      (struct ranked){.score = attention_score(sq), .item = sq});
     }
     json_array_begin(&r->w, "queues");
     for (uint32_t i = 0; i < ranking.count; i++) {
@@ -308,9 +313,10 @@ report_queues(struct report *r, const char *match)
 
 /* --- One queue --- */
 
-/* A copy with the counts of this moment, so that they agree with the lists beside them. */
+/* Returns a copy of the monitor's entry with fresh counts, so that the counts agree
+ * with the lists in the same report. */
 static struct monitored_queue
-look_again(const struct report *r, const struct queue *q)
+resample(const struct report *r, const struct queue *q)
 {
     const struct monitored_queue *found = monitor_find(r->monitor, q);
     struct monitored_queue sq =
@@ -338,7 +344,8 @@ put_session(struct report *r, const struct session *x)
     json_object_end(w);
 }
 
-/* The slowest session is always among them: a problem may name it. */
+/* Writes the sessions and leases of a queue. The list always includes the slowest
+ * session, because a problem text can refer to it. */
 static void
 put_consumers(struct report *r, const struct queue *q, const struct queue_sample *f)
 {
@@ -364,13 +371,13 @@ put_consumers(struct report *r, const struct queue *q, const struct queue_sample
 void
 report_queue(struct report *r, const struct queue *q)
 {
-    const struct monitored_queue sq = look_again(r, q);
+    const struct monitored_queue sq = resample(r, q);
     struct groups groups;
     put_row(r, q, &sq);
     rates_put_history(&r->w, &sq.rates, RATES_MINUTES);
     report_problems(r, q, NULL);
     put_consumers(r, q, &sq.sample);
-    if (!r->reads_cb(r->ctx, q))
+    if (!r->can_read_cb(r->ctx, q))
         return;
     groups_by_key(q, GROUPED_MESSAGES, &groups);
     groups_put(&r->w, "keys", &groups);
@@ -380,7 +387,8 @@ report_queue(struct report *r, const struct queue *q)
 
 /* --- One topic --- */
 
-/* Segments end at each full hour, so the catalogue has the exact numbers. */
+/* Writes the number of messages published in each hour. Segments end on the hour, so
+ * the manifest gives exact counts. */
 static void
 put_hours(struct report *r, const struct topic *t)
 {
@@ -398,7 +406,8 @@ put_hours(struct report *r, const struct topic *t)
     json_array_end(&r->w);
 }
 
-/* Who sees a topic sees its subscriptions. */
+/* Writes a topic's subscriptions. Permission to see the topic includes its
+ * subscriptions. */
 static void
 put_subscriptions(struct report *r, const struct topic *t)
 {
@@ -409,7 +418,7 @@ put_subscriptions(struct report *r, const struct topic *t)
             CONTAINER_OF(node, struct subscription, in_topic);
         if (listed++ == SUBSCRIPTIONS_LISTED)
             break;
-        const struct monitored_queue sq = look_again(r, sub->queue);
+        const struct monitored_queue sq = resample(r, sub->queue);
         json_object_begin(&r->w, NULL);
         put_row(r, sub->queue, &sq);
         json_put_string(&r->w, "kinds", sub->fields.filter.kinds);

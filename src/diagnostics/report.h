@@ -1,5 +1,7 @@
-/* Report: a survey as JSON, as far as one caller may see it. holdfast-diagnostics(7) has the
- * members. Each function adds some to an object that has been begun. */
+/* Formats the health monitor's data as JSON, restricted to the caller's permissions.
+ *
+ * Each function that writes JSON adds members to an object that the caller has opened.
+ * holdfast-diagnostics(7) documents the members. */
 #ifndef HF_DIAGNOSTICS_REPORT_H
 #define HF_DIAGNOSTICS_REPORT_H
 
@@ -11,26 +13,38 @@ struct report {
     const struct state *state;
     const struct broker *broker;
     uint64_t now_ms;
-    bool sees_nodes;
-    /* Whether the caller may know of a queue, and whether it may read its messages. */
-    bool (*sees_cb)(const void *ctx, const struct queue *q);
-    bool (*reads_cb)(const void *ctx, const struct queue *q);
+    bool can_see_nodes;
+    /* sees_cb returns true if the caller may see a queue. reads_cb returns true if the
+     * caller may read its messages. */
+    bool (*can_see_cb)(const void *ctx, const struct queue *q);
+    bool (*can_read_cb)(const void *ctx, const struct queue *q);
     const void *ctx;
 };
 
-/* The queue of sq, if it is still there and the caller may see it; else NULL. */
-const struct queue *report_seen(const struct report *r,
-                                const struct monitored_queue *sq);
+/* Returns the queue of sq, or NULL if it was deleted or the caller may not see it. */
+const struct queue *report_visible_queue(const struct report *r,
+                                         const struct monitored_queue *sq);
 
-/* The worst problems. only: those of this queue; NULL: all. text: gets the same for a
- * terminal; or NULL. */
+/* Writes up to RANKING_MAX problems, most severe first, and the total count. If only is
+ * not NULL, writes only that queue's problems. If text is not NULL, also appends the
+ * problems to it in terminal form. */
 void report_problems(struct report *r, const struct queue *only, struct bytes *text);
+
+/* Writes the role, lag and disk status of each node. Writes nothing if r->can_see_nodes is
+ * false. */
 void report_nodes(struct report *r);
-/* The worst of the queues whose names contain match, and the sums. */
+/* Writes the queues whose names contain match, starting with the least healthy, up to
+ * RANKING_MAX. Also writes the totals of all matching queues and of the unlisted
+ * remainder. */
 void report_queues(struct report *r, const char *match);
 
-/* One in detail, for a broker that leads. */
+/* Writes the details of one queue: counts, rates, problems and consumers. Includes
+ * message keys and dead-letter reasons if the caller may read messages. The broker must
+ * be leading. */
 void report_queue(struct report *r, const struct queue *q);
+
+/* Writes the details of one topic: its rate, hourly message counts and subscriptions.
+ * The broker must be leading. */
 void report_topic(struct report *r, const struct queue *q);
 
 #endif

@@ -1,4 +1,5 @@
-/* Facts: read from counters and from the ends of trees; no message is walked over. */
+/* Samples a queue from its counters and the first nodes of its trees, without iterating
+ * over messages. */
 #include "diagnostics/sample.h"
 
 #include "broker/dead_letters.h"

@@ -1,98 +1,105 @@
-/* Facts: all that problems are judged by (diagnostics/problems.h), as plain numbers. Times are
- * the cluster's. */
+/* Defines the measurements that the problem rules (problems.h) evaluate. All times are
+ * in cluster time. */
 #ifndef HF_DIAGNOSTICS_SAMPLE_H
 #define HF_DIAGNOSTICS_SAMPLE_H
 
 #include "broker/broker.h"
 
 struct queue_sample {
-    uint64_t waiting; /* ready to be delivered; without a leader the delayed ones too */
+    /* Messages that are ready for delivery. Includes delayed messages if this node is
+     * not the leader. */
+    uint64_t waiting;
     uint64_t delayed;
     uint64_t in_flight;
     uint64_t dead;
-    uint64_t
-        dead_elsewhere; /* messages of the plain queue that its dead letters go to */
-    uint64_t oldest_age_ms; /* for how long the first in the line has been ready */
+    /* The messages in the ordinary queue that receives this queue's dead letters. */
+    uint64_t dead_elsewhere;
+    uint64_t oldest_age_ms; /* How long the longest-waiting message has been ready. */
     uint64_t consumers;
     uint64_t consumers_ready;
     uint64_t polls;
-    uint64_t messages_percent; /* of max-messages */
-    uint64_t memory_percent;   /* of max-messages-memory */
-    bool
-        has_foreign_dead_letter; /* the first in the line is another queue's dead letter */
-    bool has_key_limit;          /* its key-mode may hold messages back */
-    uint64_t task_ms;            /* when a run was last running; 0: never */
-    uint64_t task_failed_ms;     /* when its newest run failed; 0: it did not */
-    uint64_t task_moved;         /* of that one */
+    uint64_t messages_percent; /* The usage of max-messages. */
+    uint64_t memory_percent;   /* The usage of max-messages-memory. */
+    /* True if the next waiting message is a dead letter from another queue. */
+    bool has_foreign_dead_letter;
+    bool has_key_limit;      /* True if the key-mode can block messages. */
+    uint64_t task_ms;        /* When a task last ran, or 0 if never. */
+    uint64_t task_failed_ms; /* When the newest task failed, or 0 if it did not. */
+    uint64_t task_moved;     /* The messages that the failed task had moved. */
     unsigned task_failure;
 
-    /* Of a subscription. */
+    /* These four fields apply only to subscriptions. */
     bool is_paused;
     uint64_t lag;
     uint64_t missed;
-    uint64_t missed_ms; /* when it last missed some */
+    uint64_t missed_ms; /* When the subscription last missed messages. */
 
-    /* What only repeated looks show (diagnostics/monitor.h). */
-    uint64_t dead_lettered_ms; /* when a message last died; 0: not known */
-    uint64_t delivered_ms;     /* none was delivered since */
-    uint64_t caught_up_ms;     /* it has had a lag ever since */
-    uint64_t earlier_ms;       /* a minute or two ago, */
-    uint64_t earlier_waiting;  /* so many waited */
-    uint64_t slowest_session;  /* its number */
-    uint64_t slowest_age_ms;   /* for how long that has held one message */
+    /* The health monitor (monitor.h) derives the remaining fields from successive
+     * scans. */
+    uint64_t dead_lettered_ms; /* The time of the last dead letter, or 0 if unknown. */
+    uint64_t delivered_ms;     /* No message has been delivered since this time. */
+    uint64_t caught_up_ms;     /* The last time at which the lag was 0. */
+    uint64_t earlier_ms;       /* A time between one and two minutes ago. */
+    uint64_t earlier_waiting;  /* The waiting count at earlier_ms. */
+    uint64_t slowest_session;  /* The session with the oldest in-flight message. */
+    uint64_t slowest_age_ms;   /* How long that message has been in flight. */
 };
 
-/* What only a node itself knows, and tells the leader. */
+/* The values that each node measures locally and reports to the leader. */
 enum health {
-    HEALTH_DISK_BYTES, /* 0: neither this nor the next is known */
+    HEALTH_DISK_BYTES, /* If 0, both the disk size and the free space are unknown. */
     HEALTH_DISK_FREE_BYTES,
-    HEALTH_DISK_FULL, /* 0 or 1 */
-    HEALTH_DISK_SLOW, /* 0 or 1 */
-    HEALTH_SYNC_US,   /* the mean of its latest syncs; 0: there was none */
+    HEALTH_DISK_FULL, /* 0 or 1. */
+    HEALTH_DISK_SLOW, /* 0 or 1. */
+    HEALTH_SYNC_US,   /* The mean duration of recent fsyncs, or 0 if there were none. */
     HEALTH_MEMORY_BYTES,
-    HEALTH_MEMORY_PRESSURE,       /* 0 or 1 */
-    HEALTH_MEMORY_PERCENT,        /* of its memory for messages */
-    HEALTH_CLIENT_CERTIFICATE_MS, /* when it expires; 0: not known */
+    HEALTH_MEMORY_PRESSURE,       /* 0 or 1. */
+    HEALTH_MEMORY_PERCENT,        /* The usage of the memory budget for messages. */
+    HEALTH_CLIENT_CERTIFICATE_MS, /* The expiry time, or 0 if unknown. */
     HEALTH_CLUSTER_CERTIFICATE_MS,
     HEALTH_SEGMENTS_MISSING,
     HEALTH_SEGMENTS_LOST,
-    HEALTH_CLOCK_AHEAD_MS, /* of its wall clock; at most one of these two is not 0 */
+    /* The wall clock's offset from the majority of the clocks. At most one of AHEAD
+     * and BEHIND is nonzero. */
+    HEALTH_CLOCK_AHEAD_MS,
     HEALTH_CLOCK_BEHIND_MS,
     HEALTH_COUNT
 };
 
 struct node_sample {
     uint64_t id;
-    const char *role; /* static */
+    const char *role; /* A static string. */
     bool is_voter;
     bool is_connected;
-    uint64_t lag_entries; /* these two are known only to a leader */
+    uint64_t lag_entries; /* Only the leader knows lag_entries and lag_ms. */
     uint64_t lag_ms;
-    uint64_t health[HEALTH_COUNT]; /* all zero: it has not told */
+    uint64_t health[HEALTH_COUNT]; /* All zero if the node has not reported. */
 };
 
-/* As one node sees it. */
+/* One node's view of the cluster. */
 struct cluster_sample {
-    uint64_t node;        /* that one */
-    bool is_serving;      /* as the leader */
-    bool has_disk_space;  /* on the disks of a majority */
-    int64_t time_skew_ms; /* cluster time minus the majority of the clocks */
+    uint64_t node;        /* The id of the observing node. */
+    bool is_serving;      /* True if that node is serving as the leader. */
+    bool has_disk_space;  /* True if a quorum has free disk space. */
+    int64_t time_skew_ms; /* Cluster time minus the time of a majority of the clocks. */
     uint32_t voters;
     uint32_t voters_connected;
     uint32_t node_count;
     struct node_sample nodes[LIMIT_PEERS];
 };
 
-/* Renews all that one look shows. O(log messages). */
+/* Updates the fields of f that can be read directly from the queue. Leaves the fields
+ * that the monitor derives unchanged. Costs O(log messages). */
 void sample_read_queue(struct queue_sample *f,
                        const struct state *s,
                        const struct broker *b,
                        const struct queue *q,
                        uint64_t now_ms);
-/* Since when a session has held its oldest message; 0: it has none, or that is not known. */
+/* Returns the delivery time of the session's oldest in-flight message. Returns 0 if
+ * there is no such message or the time is unknown. */
 uint64_t sample_in_flight_since_ms(const struct session *x);
 
-/* 0 when then_ms is later. */
+/* Returns the time elapsed since then_ms, or 0 if then_ms is in the future. */
 static inline uint64_t
 sample_age_ms(uint64_t then_ms, uint64_t now_ms)
 {

@@ -1,4 +1,4 @@
-/* Walk: a merge of up to two trees. */
+/* Iterates over messages by merging up to two trees. */
 #include "diagnostics/walk.h"
 
 #include "broker/dead_letters.h"

@@ -1,6 +1,8 @@
-/* Walk: the messages of a queue, or its dead letters, in the order of their ids. The dead
- * letters of a subscription are in two trees: its own, and that of NAME.dlq. The state
- * must not change during a walk. */
+/* Iterates over the messages or the dead letters of a queue in id order.
+ *
+ * The dead letters of a subscription are in two trees, its own and the message tree
+ * of NAME.dlq, which the iterator merges. The state must not change during an
+ * iteration. */
 #ifndef HF_DIAGNOSTICS_WALK_H
 #define HF_DIAGNOSTICS_WALK_H
 
@@ -11,13 +13,17 @@ struct walk {
     bool is_backward;
 };
 
-/* The oldest first. after: the id before the first; NULL: all. */
+/* Returns an iterator over the messages that are not dead letters, oldest first. It
+ * starts after the id after, or at the beginning if after is NULL. */
 struct walk walk_live(const struct queue *q, const struct uuid *after);
+
+/* Returns an iterator over the dead letters, oldest first. It starts after the id
+ * after, or at the beginning if after is NULL. */
 struct walk
 walk_dead(const struct state *s, const struct queue *q, const struct uuid *after);
-/* The newest first. */
+/* Returns an iterator over the dead letters, newest first. */
 struct walk walk_dead_backward(const struct state *s, const struct queue *q);
-/* NULL: there are no more. */
+/* Returns the next message, or NULL at the end. */
 const struct message *walk_next(struct walk *walk);
 
 #endif

@@ -1,4 +1,5 @@
-/* Loans: an entry is known by its blob, for the log sends it before it tells its index. */
+/* Encodes and resolves body references. An entry is identified by its blob, because the
+ * log sends the entry before it reports the index. */
 #include "gateway/body_ref.h"
 
 #include "base/mem.h"
@@ -8,17 +9,18 @@
 
 struct body_ref_entry {
     struct list_node in_entries;
-    struct blob *blob; /* a reference */
+    struct blob *blob; /* An owned reference. */
     size_t count;
-    struct body_ref body_refs[]; /* by offset; origin 0: it was used */
+    /* Sorted by offset. Origin 0 marks a used reference. */
+    struct body_ref body_refs[];
 };
 
-/* A frame that gets its holes. */
+/* The state of removing bodies from one frame. */
 struct cutting {
     struct body_refs *l;
     uint16_t origin;
     uint64_t count;
-    uint64_t between_bytes; /* since the last hole */
+    uint64_t between_bytes; /* The bytes since the last hole. */
 };
 
 void
@@ -65,7 +67,8 @@ body_refs_end(struct body_refs *l, const struct blob *entry)
 
 /* --- Sending --- */
 
-/* From the newest on: that is the one that is sent, unless the peer lags. */
+/* Searches from the newest entry, which is the entry being sent unless the peer
+ * lags. */
 static struct body_ref_entry *
 find_entry(struct body_refs *l, const struct rlog_entry *entry)
 {
@@ -112,7 +115,7 @@ cut_entry(struct cutting *c, const struct rlog_entry *entry)
 
 void
 body_refs_send(struct body_refs *l,
-               const struct leader_side *h,
+               const struct gateway_leader *h,
                const struct gateway_sender *sender,
                uint64_t peer,
                const struct rlog_frame *frame)

@@ -1,45 +1,53 @@
-/* Loans: a body is not sent back to the node that it came from.
+/* Avoids sending a message body back to the node that supplied it.
  *
- * That node's gateway has it until the publish is answered, which is after the commit. So
- * while an entry is not committed, the leader sends it to that node with holes, and says which
- * request fills each; the log there gets the frame as it was, and checks its checksums as
- * always. A node that lacks a body drops the frame, and Raft sends the entry again, whole.
+ * That node's gateway retains the body until the publish has its reply, which is after
+ * the commit. While an entry is uncommitted, the leader therefore sends it to that node
+ * with holes, and names the request that fills each hole. The follower restores the
+ * original frame, and its log verifies the checksums as usual. A follower that lacks a
+ * body drops the frame, and Raft resends the entry with its bodies inline.
  *
- * GATEWAY_BODY_REF_FRAME, all numbers LEB128:
+ * A GATEWAY_BODY_REF_FRAME has this layout, with all numbers in LEB128:
  *
- *   the gateway's id; the kind of the frame; its size; how many holes it has
- *   each hole: bytes between it and the one before, size, conn, number, part (struct body_ref)
- *   the frame's bytes without the holes
+ *   gateway id, kind of the original frame, size of that frame, number of holes
+ *   for each hole: bytes since the previous hole, size, conn, number, message_index
+ *   the bytes of the original frame, without the holes
  *
- * Pure; core thread only. */
+ * struct body_ref defines the fields of a hole. The module does no I/O. Core thread
+ * only. */
 #ifndef HF_GATEWAY_BODY_REF_H
 #define HF_GATEWAY_BODY_REF_H
 
 #include "gateway/leader.h"
 
-/* Of the leader. */
+/* The leader's body references for uncommitted entries. */
 struct body_refs {
-    struct list entries; /* that have some, oldest first */
-    struct bytes holes;  /* room to work in */
+    struct list entries; /* The entries that have references, oldest first. */
+    struct bytes holes;  /* This and the next two fields are scratch buffers. */
     struct bytes chunks;
     struct bytes header;
 };
 
+/* Initializes an empty set of body references. */
 void body_refs_init(struct body_refs *l);
+
+/* Releases all entries and buffers. */
 void body_refs_fini(struct body_refs *l);
-/* A batch is about to be submitted. */
+/* Copies the body references of a batch that is about to be submitted. */
 void body_refs_add(struct body_refs *l, const struct batch *batch);
-/* That entry is committed; NULL: the reign ends. */
+/* Discards the references of an entry that was committed. If entry is NULL, discards
+ * all references because the leader epoch ends. */
 void body_refs_end(struct body_refs *l, const struct blob *entry);
-/* Sends a frame of the log, with holes if it can have any. */
+/* Sends a Raft frame to a peer, omitting the bodies that the peer's gateway supplied.
+ * Each reference is used only once, so a resent entry is complete. */
 void body_refs_send(struct body_refs *l,
-                    const struct leader_side *h,
+                    const struct gateway_leader *h,
                     const struct gateway_sender *sender,
                     uint64_t peer,
                     const struct rlog_frame *frame);
 
-/* Of a follower: the frame as it was, and its kind. ST_NOTFOUND: a body is not here.
- * ST_INVALID. */
+/* Restores the original frame and its kind on a follower. The caller owns ret_frame.
+ * Returns ST_NOTFOUND if this node lacks a body, or ST_INVALID if the frame is
+ * malformed. */
 enum status body_refs_fill(struct gateway *g,
                            struct slice frame,
                            uint8_t *ret_kind,

@@ -1,4 +1,5 @@
-/* Channel: sending first, then receiving. Frames may have passwords, so they are wiped. */
+/* Implements the channel. Frames may contain passwords, so their buffers are erased
+ * after use. */
 #include "gateway/channel.h"
 
 #include "base/mem.h"
@@ -6,11 +7,13 @@
 #include <assert.h>
 #include <string.h>
 
-#define PART_BYTES (4 * LIMIT_CHANNEL_FRAME_BYTES) /* a longer frame goes in parts */
+/* A larger frame is sent in fragments. */
+#define PART_BYTES (4 * LIMIT_CHANNEL_FRAME_BYTES)
 #define BODIES_HEARTBEATS                                                              \
-    5 /* a node that could not wait for its log will not for a while */
-/* When so many frames are not taken, the way is slow, and a small frame more would only wait on
- * it: its items wait here instead, for company. Each frame is a turn and an entry for the leader. */
+    5 /* A follower whose log lagged will probably lag for a while. */
+/* If SMALL_FRAMES frames are unacknowledged, the link is slow and another small frame
+ * would only queue behind them. The sender then waits until it has SMALL_ITEMS
+ * messages, because each frame costs the leader an iteration and a log entry. */
 #define SMALL_FRAMES 8
 #define SMALL_ITEMS  64
 
@@ -35,7 +38,8 @@ forget_last_body(struct channel *ch)
     ch->writer.last_body = NULL;
 }
 
-/* Frees it. bytes_fini() alone would forget that the next contents are secret too. */
+/* Frees a buffer and keeps it marked as secret, which bytes_fini() alone would not
+ * do. */
 static void
 release(struct bytes *buffer)
 {
@@ -43,14 +47,14 @@ release(struct bytes *buffer)
     buffer->is_secret = true;
 }
 
-static struct arrival_frame *
+static struct received_frame *
 arrival_of(struct list_node *node)
 {
-    return node == NULL ? NULL : CONTAINER_OF(node, struct arrival_frame, in_arrivals);
+    return node == NULL ? NULL : CONTAINER_OF(node, struct received_frame, in_arrivals);
 }
 
 static void
-free_arrival(struct arrival_frame *a)
+free_arrival(struct received_frame *a)
 {
     list_remove(&a->in_arrivals);
     blob_put_secret(a->blob);
@@ -101,10 +105,10 @@ channel_pop(struct channel *ch)
 }
 
 static void
-note_taken(struct channel *ch, uint64_t taken)
+on_acknowledged(struct channel *ch, uint64_t taken)
 {
     size_t done = 0;
-    if (taken > ch->sent) /* by frames of the round before */
+    if (taken > ch->sent) /* The receiver consumed frames of the previous round. */
         forget_last_body(ch);
     while (ch->acked < taken)
         rpc_free(channel_pop(ch));
@@ -115,7 +119,7 @@ note_taken(struct channel *ch, uint64_t taken)
 }
 
 static void
-go_back(struct channel *ch, uint64_t from)
+rewind_to(struct channel *ch, uint64_t from)
 {
     ch->round++;
     ch->unsent = ch->rpcs.head.next;
@@ -160,7 +164,7 @@ write_items(struct channel *ch, bool is_up)
 }
 
 static void
-send_parts(struct channel *ch, struct gateway_header *header)
+send_fragments(struct channel *ch, struct gateway_header *header)
 {
     struct bytes part = {.is_secret = true};
     for (; header->offset < header->total_bytes; header->offset += PART_BYTES) {
@@ -174,8 +178,10 @@ send_parts(struct channel *ch, struct gateway_header *header)
     release(&ch->frame);
 }
 
-/* While items wait, spoken is not true yet. An earlier one is, once all that was put then is
- * sent: so a gateway forgets receipts even if the sender never catches up. */
+/* Returns a delivered index that may be reported while messages are still queued, or 0.
+ * An earlier index becomes valid once all messages that were queued at its time are
+ * sent. A gateway can therefore discard logged replies even if the sender never catches
+ * up. */
 static uint64_t
 delivered_so_far(struct channel *ch, uint64_t delivered_index)
 {
@@ -199,13 +205,13 @@ send_frame(struct channel *ch, struct gateway_header header)
     header.count = ch->sent - header.first;
     header.total_bytes = ch->frame.size;
     header.taken = ch->taken;
-    header.again = ch->again;
-    header.again_from = ch->again != 0 ? ch->received : 0;
+    header.resend_round = ch->again;
+    header.resend_from = ch->again != 0 ? ch->received : 0;
     header.wants_bodies = ch->wants_bodies;
     if (ch->sent < ch->put)
         header.delivered_index = delivered_so_far(ch, header.delivered_index);
     if (ch->frame.size > PART_BYTES) {
-        send_parts(ch, &header);
+        send_fragments(ch, &header);
         return;
     }
     gateway_frame_send(ch->sender, ch->peer, &header, &ch->frame);
@@ -220,7 +226,7 @@ channel_flush(struct channel *ch, const struct gateway_header *header, uint64_t 
         return;
     ch->sent_ms = now_ms;
     ch->writer.out = &ch->frame;
-    ch->writer.names_bodies = now_ms >= ch->bodies_until_ms;
+    ch->writer.uses_body_refs = now_ms >= ch->bodies_until_ms;
     do
         send_frame(ch, *header);
     while (may_send(ch));
@@ -272,8 +278,8 @@ accept_frame(struct channel *ch,
              struct blob *blob,
              struct slice items)
 {
-    struct arrival_frame *a = mem_alloc(sizeof *a);
-    *a = (struct arrival_frame){
+    struct received_frame *a = mem_alloc(sizeof *a);
+    *a = (struct received_frame){
         .blob = blob, .reader = encoded_reader_of(items), .header = *header};
     list_push_back(&ch->arrivals, &a->in_arrivals);
     ch->received += header->count;
@@ -283,7 +289,9 @@ accept_frame(struct channel *ch,
 }
 
 static void
-take_part(struct channel *ch, const struct gateway_header *header, struct slice part)
+receive_fragment(struct channel *ch,
+                 const struct gateway_header *header,
+                 struct slice part)
 {
     if (header->offset == 0) {
         release(&ch->parts);
@@ -300,9 +308,9 @@ take_part(struct channel *ch, const struct gateway_header *header, struct slice 
     accept_frame(ch, header, complete, blob_slice(complete));
 }
 
-/* It has no items, and nothing before it is missing. */
+/* Handles an empty frame with no gap before it. */
 static void
-take_heartbeat(struct channel *ch, const struct gateway_header *header)
+receive_heartbeat(struct channel *ch, const struct gateway_header *header)
 {
     uint64_t *delivered_index =
         list_is_empty(&ch->arrivals)
@@ -319,13 +327,13 @@ channel_receive(struct channel *ch,
                 uint64_t now_ms)
 {
     struct slice payload = header->payload;
-    if (header->taken > ch->put || header->again_from > ch->put ||
+    if (header->taken > ch->put || header->resend_from > ch->put ||
         header->offset + payload.size > header->total_bytes)
         return ST_INVALID;
     channel_record_heartbeat(ch, header, now_ms);
-    note_taken(ch, header->taken);
-    if (header->again == ch->round + 1) {
-        go_back(ch, header->again_from);
+    on_acknowledged(ch, header->taken);
+    if (header->resend_round == ch->round + 1) {
+        rewind_to(ch, header->resend_from);
         if (header->wants_bodies)
             ch->bodies_until_ms = now_ms + BODIES_HEARTBEATS * ch->heartbeat_ms;
     }
@@ -333,9 +341,9 @@ channel_receive(struct channel *ch,
         if (header->first + header->count > ch->received)
             request_resend(ch, header->round);
     } else if (header->count == 0) {
-        take_heartbeat(ch, header);
+        receive_heartbeat(ch, header);
     } else if (payload.size < header->total_bytes) {
-        take_part(ch, header, payload);
+        receive_fragment(ch, header, payload);
     } else {
         accept_frame(ch, header, blob_get(frame), payload);
     }
@@ -347,7 +355,7 @@ channel_peek(struct channel *ch,
              struct encoded_msg *ret_item,
              const struct gateway_header **ret_header)
 {
-    const struct arrival_frame *a = arrival_of(list_first(&ch->arrivals));
+    const struct received_frame *a = arrival_of(list_first(&ch->arrivals));
     if (a == NULL)
         return ST_AGAIN;
     ch->past_peek = a->reader;
@@ -358,7 +366,7 @@ channel_peek(struct channel *ch,
 void
 channel_consume(struct channel *ch)
 {
-    struct arrival_frame *a = arrival_of(list_first(&ch->arrivals));
+    struct received_frame *a = arrival_of(list_first(&ch->arrivals));
     assert(a != NULL && ch->taken < ch->received);
     a->reader = ch->past_peek;
     ch->taken++;

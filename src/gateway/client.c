@@ -1,5 +1,6 @@
-/* Guests: each client's requests until they are answered, and where it stands. All that it
- * asks passes gateway_handle(), and all that it is told gateway_deliver() or answer(). */
+/* Tracks each gateway client's pending requests and reattach state. All requests
+ * pass through gateway_handle(), and all output passes through gateway_deliver() or
+ * reply(). */
 #include "gateway/internal.h"
 
 #include "base/mem.h"
@@ -10,8 +11,8 @@
 static uint64_t
 hash_conn(uint64_t conn)
 {
-    uint64_t x =
-        conn * UINT64_C(0x9e3779b97f4a7c15); /* this node has made the number */
+    /* This node generated the id, so no secret key is needed. */
+    uint64_t x = conn * UINT64_C(0x9e3779b97f4a7c15);
     return x ^ (x >> 32);
 }
 
@@ -46,7 +47,7 @@ client_new(struct gateway *g, uint64_t conn)
 }
 
 static void
-unlink_asked(struct gateway *g, struct rpc_msg *pending)
+unlink_pending(struct gateway *g, struct rpc_msg *pending)
 {
     list_remove(&pending->in_queue);
     g->last_body_request = NULL;
@@ -57,7 +58,7 @@ void
 gateway_client_free(struct gateway *g, struct gateway_client *client)
 {
     LIST_FOREACH_SAFE (node, &client->pending) {
-        unlink_asked(g, pending_of(node));
+        unlink_pending(g, pending_of(node));
         rpc_free(pending_of(node));
     }
     map_remove(&g->by_conn, &client->in_map);
@@ -70,7 +71,8 @@ gateway_client_free(struct gateway *g, struct gateway_client *client)
     mem_free(client);
 }
 
-/* The whole connection, also of a link: its door counts on answers that will not come. */
+/* Closes the entire connection, even for one AMQP link, because the protocol is waiting
+ * for replies that will never arrive. */
 static void
 close_connection(struct gateway *g, uint64_t conn)
 {
@@ -88,7 +90,7 @@ gateway_client_disconnect(struct gateway *g, struct gateway_client *client)
     gateway_client_free(g, client);
 }
 
-/* --- What it asks --- */
+/* --- Requests --- */
 
 void
 gateway_client_forward(struct gateway *g,
@@ -96,7 +98,7 @@ gateway_client_forward(struct gateway *g,
                        struct rpc_msg *pending)
 {
     if (pending->kind != RPC_API_REQUEST)
-        CONTAINER_OF(pending, struct request, rpc)->back =
+        CONTAINER_OF(pending, struct request, rpc)->oldest_pending_delta =
             pending->seq - pending_of(client->pending.head.next)->seq;
     channel_put(&g->channel, rpc_copy(pending));
 }
@@ -118,7 +120,8 @@ body_of(const struct rpc_msg *pending, uint8_t part)
     return pending->kind == RPC_PUBLISH ? r->publish.body : NULL;
 }
 
-/* About: with its copy in the channel, and the reply that will wait at the leader. */
+/* Estimates the memory of a pending request, including its copy in the channel and its
+ * reply on the leader. */
 static size_t
 memory_of(const struct rpc_msg *pending)
 {
@@ -132,9 +135,10 @@ memory_of(const struct rpc_msg *pending)
     return size_bytes;
 }
 
-/* No network thread counts it any more, and it may be long on its way. */
+/* Counts the pending requests of a closed client as orphaned. The network threads no
+ * longer count them, and they may remain pending for a long time. */
 static void
-note_left(struct gateway *g, struct gateway_client *client)
+count_orphaned(struct gateway *g, struct gateway_client *client)
 {
     LIST_FOREACH (node, &client->pending)
         client->orphaned_bytes += memory_of(pending_of(node));
@@ -142,7 +146,7 @@ note_left(struct gateway *g, struct gateway_client *client)
 }
 
 static void
-note_signal(struct gateway_client *client, const struct signal *signal)
+record_signal(struct gateway_client *client, const struct signal *signal)
 {
     client->reattach_state.frames_sent = signal->frames_sent;
     client->reattach_state.bytes_sent = signal->bytes_sent;
@@ -152,35 +156,36 @@ note_signal(struct gateway_client *client, const struct signal *signal)
 void
 gateway_handle(struct gateway *g, struct rpc_msg *rpc)
 {
-    if (api_is_release(rpc)) { /* it has no client and gets no reply */
+    if (api_is_release(rpc)) { /* A release has no client and gets no reply. */
         channel_put(&g->channel, rpc);
         return;
     }
     struct gateway_client *client = gateway_client_find(g, rpc->conn);
     bool is_first =
         client == NULL && (rpc->kind == RPC_LOGIN || rpc->kind == RPC_API_REQUEST);
-    /* The number of an AMQP link has come round before its end was heard of. */
+    /* The id of an AMQP link was reused before the leader confirmed the earlier link's
+     * end. */
     bool is_reused = client != NULL && client->is_closed && rpc->kind == RPC_LOGIN;
-    if ((is_first && g->has_given_up) || is_reused)
+    if ((is_first && g->is_unavailable) || is_reused)
         close_connection(g, rpc->conn);
     else if (is_first)
         client = client_new(g, rpc->conn);
     if (client == NULL ||
-        client->is_closed) { /* it was cut, and has not heard so yet */
+        client->is_closed) { /* The client was disconnected but does not know it yet. */
         rpc_free(rpc);
         return;
     }
     if (!rpc_is_request(rpc->kind)) {
-        note_signal(client, CONTAINER_OF(rpc, struct signal, rpc));
+        record_signal(client, CONTAINER_OF(rpc, struct signal, rpc));
         if (client->is_closed)
-            note_left(g, client);
+            count_orphaned(g, client);
         channel_put(&g->channel, rpc);
         return;
     }
     if (rpc->kind == RPC_LOGIN && client->phase == GATEWAY_CLIENT_API)
         client->phase = GATEWAY_CLIENT_LOGGING_IN;
     if (rpc->kind == RPC_API_REQUEST)
-        CONTAINER_OF(rpc, struct api_request, rpc)->asked_ms = g->now_ms;
+        CONTAINER_OF(rpc, struct api_request, rpc)->poll_started_ms = g->now_ms;
     rpc->seq = ++g->last_number;
     list_push_back(&client->pending, &rpc->in_queue);
     g->status.pending_requests++;
@@ -223,7 +228,8 @@ gateway_client_find_request(struct gateway_client *client, uint32_t number)
     return NULL;
 }
 
-/* An entry has a client's publishes one after the other, so the next one is tried first. */
+/* A client's publishes are consecutive in an entry, so the request after the previous
+ * match is tried first. */
 struct slice
 gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint8_t part)
 {
@@ -242,13 +248,13 @@ gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint8_t part)
     return body == NULL ? slice_of(NULL, 0) : blob_slice(body);
 }
 
-/* --- What it holds --- */
+/* --- Unacked deliveries --- */
 
 static void
 add_sent(struct gateway_client *client, const struct uuid *id)
 {
     uint32_t count = client->sent_end - client->sent_from;
-    if (count == REATTACH_SENT_MAX) { /* no session holds so many */
+    if (count == REATTACH_SENT_MAX) { /* No session has this many unacked messages. */
         client->sent_from++;
         count--;
     }
@@ -280,22 +286,22 @@ remove_sent(struct gateway_client *client, const struct uuid *id)
     }
 }
 
-/* --- What it is told --- */
+/* --- Replies and pushes --- */
 
 static void
-note_login(struct gateway_client *client,
-           const struct login_fields *login,
-           const struct request *answer)
+record_login(struct gateway_client *client,
+             const struct login_fields *login,
+             const struct request *replied)
 {
     struct reattach_state *s = &client->reattach_state;
     client->phase =
-        answer->reply.code == 0 ? GATEWAY_CLIENT_OPEN : GATEWAY_CLIENT_ENDED;
-    s->login_token = answer->login->login_token;
+        replied->reply.code == 0 ? GATEWAY_CLIENT_OPEN : GATEWAY_CLIENT_ENDED;
+    s->login_token = replied->login->login_token;
     s->role = login->role;
     s->type = login->type;
     s->is_link = login->link.name_size > 0;
     s->is_presettled = login->link.is_presettled;
-    s->session = answer->reply.id;
+    s->session = replied->reply.id;
     if (client->phase == GATEWAY_CLIENT_OPEN && !s->is_link &&
         s->login_token.login_fingerprint == 0 &&
         login->username_size <= ACCESS_ID_BYTES &&
@@ -307,9 +313,9 @@ note_login(struct gateway_client *client,
 }
 
 static void
-note_admin(struct reattach_state *s,
-           const struct admin_fields *admin,
-           const struct reply *reply)
+record_admin(struct reattach_state *s,
+             const struct admin_fields *admin,
+             const struct reply *reply)
 {
     if (!admin->has_subscribe)
         return;
@@ -323,11 +329,11 @@ note_admin(struct reattach_state *s,
 }
 
 static void
-note_reply(struct gateway_client *client,
-           struct request *pending,
-           const struct request *answer)
+record_reply(struct gateway_client *client,
+             struct request *pending,
+             const struct request *replied)
 {
-    const struct reply *reply = &answer->reply;
+    const struct reply *reply = &replied->reply;
     enum rpc_kind kind = pending->rpc.kind;
     if (kind == RPC_SETTLE && client->sent != NULL && reply->code == 0) {
         remove_sent(client, &pending->settle.id);
@@ -335,16 +341,17 @@ note_reply(struct gateway_client *client,
                reply->code == 0) {
         client->reattach_state.credit = pending->credit;
     } else if (kind == RPC_ADMIN) {
-        note_admin(&client->reattach_state, pending->admin, reply);
+        record_admin(&client->reattach_state, pending->admin, reply);
     } else if (kind == RPC_LOGIN && client->phase == GATEWAY_CLIENT_LOGGING_IN) {
-        note_login(client, pending->login, answer);
+        record_login(client, pending->login, replied);
         explicit_bzero(pending->login->password, sizeof pending->login->password);
     }
     if (reply->after != AFTER_NOTHING)
         client->phase = GATEWAY_CLIENT_ENDED;
 }
 
-/* answered: the parcel that was kept, or the copy that this node's own broker had. */
+/* Completes a pending request. replied is either the pending request itself, or the
+ * copy that this node's own broker handled. */
 static void
 reply(struct gateway *g,
       struct gateway_client *client,
@@ -352,9 +359,9 @@ reply(struct gateway *g,
       struct rpc_msg *replied)
 {
     if (pending->kind != RPC_API_REQUEST)
-        note_reply(client, (struct request *)(void *)pending,
-                   (struct request *)(void *)replied);
-    unlink_asked(g, pending);
+        record_reply(client, (struct request *)(void *)pending,
+                     (struct request *)(void *)replied);
+    unlink_pending(g, pending);
     if (pending != replied)
         rpc_free(pending);
     mail_list_add(&g->out, &replied->mail);
@@ -364,7 +371,7 @@ reply(struct gateway *g,
 }
 
 static void
-note_push(struct gateway_client *client, const struct rpc_msg *rpc)
+record_push(struct gateway_client *client, const struct rpc_msg *rpc)
 {
     struct reattach_state *s = &client->reattach_state;
     const void *complete = rpc;
@@ -399,14 +406,14 @@ gateway_deliver(struct gateway *g, struct rpc_msg *rpc)
     } else if (client != NULL && rpc->kind == RPC_CLOSED) {
         gateway_client_free(g, client);
     } else if (client != NULL) {
-        note_push(client, rpc);
+        record_push(client, rpc);
         mail_list_add(&g->out, &rpc->mail);
         return;
     }
     rpc_free(rpc);
 }
 
-/* --- The same as items --- */
+/* --- Encoded replies and pushes --- */
 
 struct codec_message
 gateway_find_message_cb(void *ctx, const struct uuid *id)
@@ -418,7 +425,8 @@ gateway_find_message_cb(void *ctx, const struct uuid *id)
     return (struct codec_message){m->body, &m->fields};
 }
 
-/* The log may have a delivery for a link that has not been told of its login yet. */
+/* Returns the client's queue, or NULL. The log may contain a delivery for a link that
+ * has not received its login reply yet. */
 static const struct queue *
 queue_of(const struct gateway *g, const struct gateway_client *client)
 {
@@ -455,7 +463,7 @@ drop_ended_leases(const struct queue *q, struct api_request *api_request)
         const struct message *m = q == NULL ? NULL : queue_message(q, &handle->id);
         bool is_leased = m != NULL && m->state == MESSAGE_LEASED &&
                          m->delivery.lease == handle->lease;
-        if (is_leased || handle->lease == 0) /* a browsed message has no lease */
+        if (is_leased || handle->lease == 0) /* A browsed message has no lease. */
             api_request->messages[count++] = api_request->messages[i];
         else
             blob_put(api_request->messages[i].body);
@@ -488,7 +496,7 @@ gateway_client_deliver(struct gateway *g,
         g->queue = NULL;
     enum status st = decode_reply(&g->reader, item, pending);
     if (st == ST_INVALID || (st == ST_AGAIN && !is_final)) {
-        rpc_clear_reply(pending); /* the next leader may be sent a copy of it */
+        rpc_clear_reply(pending); /* The request may be retried on the next leader. */
         return st;
     }
     if (is_final && pending->kind == RPC_API_REQUEST)

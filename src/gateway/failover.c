@@ -1,7 +1,8 @@
-/* Recovery: what a gateway does with its clients when a new reign has begun.
+/* Moves a gateway's clients to a new leader epoch.
  *
- * Mostly an answer comes by the channel, and its receipt is never read. So receipts are kept as
- * they are applied, and forgotten when the hub says that it has spoken up to their entry. */
+ * Replies normally arrive through the channel, and their logged copies are never read.
+ * The gateway stores logged replies as it applies them, and discards them when the
+ * leader reports that it has sent all output up to their entry. */
 #include "gateway/internal.h"
 
 #include "base/mem.h"
@@ -10,18 +11,20 @@
 #include <stdio.h>
 #include <string.h>
 
-/* One record. */
+/* One RECORD_LOGGED_REPLIES record for this gateway. */
 struct logged_reply {
     struct list_node in_logged_replies;
     uint64_t index;
-    struct rpc_msg
-        *taken; /* its one item, a delivery, read while the message was there */
+    struct rpc_msg *
+        presettled; /* Its presettled delivery, decoded while the message still existed. */
     size_t size_bytes;
     uint8_t items[];
 };
 
 static void
-keep(struct gateway *g, uint64_t index, const struct record_logged_replies *record)
+store_record(struct gateway *g,
+             uint64_t index,
+             const struct record_logged_replies *record)
 {
     if (record->gateway != g->options.id || index <= g->delivered_index ||
         g->status.clients == 0)
@@ -36,8 +39,8 @@ keep(struct gateway *g, uint64_t index, const struct record_logged_replies *reco
         return;
     g->reader.is_for_log = true;
     if (gateway_client_decode_push(g, gateway_client_find(g, item.conn), &item,
-                                   &r->taken) != ST_OK)
-        r->taken = NULL;
+                                   &r->presettled) != ST_OK)
+        r->presettled = NULL;
     g->reader.is_for_log = false;
 }
 
@@ -45,7 +48,7 @@ void
 gateway_save_replies_cb(void *ctx, const struct record_logged_replies *logged_replies)
 {
     struct gateway *g = ctx;
-    keep(g, g->state->applied + 1, logged_replies);
+    store_record(g, g->state->applied + 1, logged_replies);
 }
 
 void
@@ -56,10 +59,10 @@ gateway_read_entry(struct gateway *g, uint64_t index, struct slice entry)
     if (g->status.clients == 0 || entry_open(&reader, entry) != ST_OK)
         return;
     while (entry_next_logged_replies(&reader, &logged_replies))
-        keep(g, index, &logged_replies);
+        store_record(g, index, &logged_replies);
 }
 
-/* Deliveries and their receipts are in the same order. */
+/* Deliveries and their logged copies are in the same order. */
 void
 gateway_save_unsent(struct gateway *g, struct delivery *d)
 {
@@ -70,10 +73,10 @@ gateway_save_unsent(struct gateway *g, struct delivery *d)
             encoded_reader_of(slice_of(r->items, r->size_bytes));
         struct encoded_msg item;
         if (!d->is_presettled || d->fields.durability == 0)
-            break; /* it has none */
-        if (r->taken == NULL && encoded_next(&reader, &item) &&
+            break; /* This delivery was not logged. */
+        if (r->presettled == NULL && encoded_next(&reader, &item) &&
             item.kind == RPC_DELIVERY && item.conn == d->rpc.conn) {
-            r->taken = &d->rpc;
+            r->presettled = &d->rpc;
             return;
         }
     }
@@ -89,7 +92,7 @@ gateway_forget_replies(struct gateway *g, uint64_t index)
         if (r->index > index)
             return;
         list_remove(node);
-        rpc_free(r->taken);
+        rpc_free(r->presettled);
         mem_free(r);
     }
 }
@@ -103,39 +106,42 @@ gateway_set_delivered_index(struct gateway *g, uint64_t index)
     gateway_forget_replies(g, index);
 }
 
-/* --- The answers that the log has --- */
+/* --- Replies from the log --- */
 
-/* False: the message is gone, and its client may not have it. */
+/* Sends a logged presettled delivery unless the client already has it. Returns false if
+ * the message is unavailable, so the client may have lost it. */
 static bool
-give_taken(struct gateway *g,
-           const struct gateway_client *client,
-           struct logged_reply *r)
+deliver_presettled(struct gateway *g,
+                   const struct gateway_client *client,
+                   struct logged_reply *r)
 {
-    if (r->taken == NULL)
+    if (r->presettled == NULL)
         return false;
-    if ((int32_t)(r->taken->seq - (uint32_t)client->reattach_state.delivered) > 0) {
-        gateway_deliver(g, r->taken);
-        r->taken = NULL;
+    if ((int32_t)(r->presettled->seq - (uint32_t)client->reattach_state.delivered) >
+        0) {
+        gateway_deliver(g, r->presettled);
+        r->presettled = NULL;
     }
     return true;
 }
 
-/* False: one before it has no answer, and asking that one again would change their order. */
+/* Sends a logged reply. Returns false if it cannot be decoded, or if an earlier request
+ * has no reply. Retrying that earlier request would reorder the two. */
 static bool
-give_reply(struct gateway *g,
-           struct gateway_client *client,
-           const struct encoded_msg *item)
+deliver_reply(struct gateway *g,
+              struct gateway_client *client,
+              const struct encoded_msg *item)
 {
     struct rpc_msg *pending = gateway_client_find_request(client, encoded_seq(item));
     if (pending == NULL)
-        return true; /* the channel has brought it */
+        return true; /* The reply already arrived through the channel. */
     g->status.recovered_total++;
     return &pending->in_queue == list_first(&client->pending) &&
            gateway_client_deliver(g, client, item, true) == ST_OK;
 }
 
 static void
-give_logged_replies(struct gateway *g)
+deliver_logged_replies(struct gateway *g)
 {
     LIST_FOREACH (node, &g->logged_replies) {
         struct logged_reply *r =
@@ -146,17 +152,18 @@ give_logged_replies(struct gateway *g)
         while (encoded_next(&reader, &item)) {
             struct gateway_client *client = gateway_client_find(g, item.conn);
             if (client != NULL &&
-                !(item.kind == RPC_DELIVERY ? give_taken(g, client, r)
-                                            : give_reply(g, client, &item)))
+                !(item.kind == RPC_DELIVERY ? deliver_presettled(g, client, r)
+                                            : deliver_reply(g, client, &item)))
                 gateway_client_disconnect(g, client);
         }
     }
     gateway_forget_replies(g, UINT64_MAX);
 }
 
-/* --- Who stays --- */
+/* --- Reattaching and retrying --- */
 
-/* It runs in many steps outside the broker, and no receipt says how far it came. */
+/* Returns true if the client waits for a remote admin command. Such a command runs in
+ * several steps outside the broker, and the log does not record its progress. */
 static bool
 waits_for_command(struct gateway_client *client)
 {
@@ -167,10 +174,12 @@ waits_for_command(struct gateway_client *client)
     return false;
 }
 
+/* Disconnects the clients whose requests or presettled deliveries have an unknown
+ * outcome. */
 static void
-cut_unknown(struct gateway *g)
+disconnect_unresolved(struct gateway *g)
 {
-    bool is_blind = g->blind_index > g->delivered_index;
+    bool is_blind = g->missed_replies_index > g->delivered_index;
     LIST_FOREACH_SAFE (node, &g->clients) {
         struct gateway_client *client = gateway_client_of(node);
         bool may_miss =
@@ -178,10 +187,11 @@ cut_unknown(struct gateway *g)
         if ((is_blind && may_miss) || waits_for_command(client))
             gateway_client_disconnect(g, client);
     }
-    g->blind_index = 0;
+    g->missed_replies_index = 0;
 }
 
-/* One that has gone meanwhile ends among the attaches: its client may be back elsewhere. */
+/* Reattaches the open clients. A client that has closed meanwhile is also ended in this
+ * phase, because it may have reconnected to another node. */
 static void
 attach_all(struct gateway *g)
 {
@@ -196,13 +206,14 @@ attach_all(struct gateway *g)
     g->reattaches = g->channel.put;
 }
 
-/* Its client gives up a little after the time that it has asked for. */
+/* Subtracts the time already waited from a long poll, because its client times out
+ * shortly after the requested wait. */
 static void
 shorten_wait(const struct gateway *g, struct api_request *api_request)
 {
     const struct queue *q = state_queue_by_name(
         g->state, slice_of(api_request->queue, api_request->queue_size));
-    uint64_t waited_secs = (g->now_ms - api_request->asked_ms) / 1000;
+    uint64_t waited_secs = (g->now_ms - api_request->poll_started_ms) / 1000;
     if (q == NULL ||
         (api_request->operation != API_RECEIVE && api_request->operation != API_PEEK))
         return;
@@ -210,7 +221,7 @@ shorten_wait(const struct gateway *g, struct api_request *api_request)
         api_request->has_wait ? api_request->wait_secs : q->settings[SETTING_WAIT_SECS];
     api_request->has_wait = true;
     api_request->wait_secs = (uint32_t)(secs > waited_secs ? secs - waited_secs : 0);
-    api_request->asked_ms += 1000 * waited_secs;
+    api_request->poll_started_ms += 1000 * waited_secs;
 }
 
 static void
@@ -235,8 +246,8 @@ gateway_failover(struct gateway *g)
 {
     const struct gateway_status before = g->status;
     char fields[200];
-    cut_unknown(g);
-    give_logged_replies(g);
+    disconnect_unresolved(g);
+    deliver_logged_replies(g);
     attach_all(g);
     retry_all(g);
     if (before.clients == 0)

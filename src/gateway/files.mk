@@ -1,4 +1,4 @@
-# Between a node's clients and whoever leads. The simulator compiles all of it a second time.
+# Request forwarding between a node's clients and the leader. The simulator compiles these files again.
 noinst_LIBRARIES += src/gateway/libgateway.a
 src_gateway_libgateway_a_SOURCES = \
 	src/gateway/body_ref.c src/gateway/body_ref.h \
@@ -8,4 +8,5 @@ src_gateway_libgateway_a_SOURCES = \
 	src/gateway/frame.c src/gateway/frame.h \
 	src/gateway/gateway.c src/gateway/gateway.h \
 	src/gateway/internal.h \
-	src/gateway/leader.c src/gateway/leader.h
+	src/gateway/leader.c src/gateway/leader.h \
+	src/gateway/leader_internal.h

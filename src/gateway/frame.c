@@ -1,18 +1,21 @@
-/* Frames: the head stands after the payload, which is written before its count is known. */
+/* Encodes and decodes frames. The header follows the payload, because the message count
+ * is known only after the payload is written. */
 #include "gateway/frame.h"
 
 #include "rpc/codec.h"
 
-#define NUMBER_MAX (UINT64_C(1) << 62) /* sums of two do not wrap */
+/* The sum of two such numbers cannot overflow. */
+#define NUMBER_MAX (UINT64_C(1) << 62)
 
 static void
 code_header(struct codec *c, struct gateway_header *h)
 {
     uint64_t *const numbers[] = {
-        &h->epoch,    &h->serial,  &h->round,  &h->first,           &h->count,
-        &h->offset,   &h->taken,   &h->again,  &h->again_from,      &h->reattaches,
-        &h->applied,  &h->term,    &h->commit, &h->delivered_index, &h->awaited,
-        &h->clock_ms, &h->echo_ms,
+        &h->epoch,       &h->serial,          &h->round,   &h->first,
+        &h->count,       &h->offset,          &h->taken,   &h->resend_round,
+        &h->resend_from, &h->reattaches,      &h->applied, &h->term,
+        &h->commit,      &h->delivered_index, &h->awaited, &h->clock_ms,
+        &h->echo_ms,
     };
     CODE_UP_TO(c, h->type, GATEWAY_USAGE);
     CODE(c, h->nonce);

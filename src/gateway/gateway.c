@@ -1,5 +1,6 @@
-/* Gateway: its way to the leader. Requests always go into the channel of the last reign that
- * this node has applied, also when nobody is at its other end: there they wait for the next. */
+/* Maintains the gateway's channel to the leader. Requests always enter the channel of
+ * the last leader epoch that this node has applied. If that leader is gone, they wait
+ * for the next epoch. */
 #include "gateway/gateway.h"
 
 #include "base/mem.h"
@@ -7,10 +8,11 @@
 
 #include <stdio.h>
 
-/* Parts of the election timeout. */
+/* Divisors of the election timeout. */
 #define HELLO_PART   10
-#define LACKING_PART 20 /* a delivery waits so long for this node's log */
-#define BEHIND_PART  2  /* and new clients for a change of queues */
+#define LACKING_PART 20 /* How long a delivery waits for this node's log. */
+/* How long a missing queue change is tolerated for new clients. */
+#define BEHIND_PART  2
 
 /* The node takes no new clients if no heartbeat that it sent within this time was echoed. A healthy
  * round trip takes two heartbeat intervals at most, which is 0.4 election timeouts. */
@@ -27,7 +29,7 @@ open_channel(struct gateway *g)
                  channel_heartbeat_ms(g->options.election_ms));
     g->nonce++;
     g->serial = g->reattaches = g->hello_ms = g->current_ms = g->reported_applied =
-        g->lacking_ms = 0;
+        g->body_wait_since_ms = 0;
 }
 
 static void
@@ -44,7 +46,7 @@ gateway_new(const struct gateway_options *options, struct state *state)
     struct gateway *g = mem_calloc(1, sizeof *g);
     g->options = *options;
     g->nonce = options->id;
-    g->has_given_up = true;
+    g->is_unavailable = true;
     g->reader = (struct codec){
         .words = &g->words, .find_cb = gateway_find_message_cb, .ctx = g};
     map_init(&g->by_conn);
@@ -74,7 +76,7 @@ void
 gateway_set_state(struct gateway *g, struct state *state)
 {
     g->state = state;
-    g->blind_index = state->applied;
+    g->missed_replies_index = state->applied;
     state->logged_replies_cb = gateway_save_replies_cb;
     state->logged_replies_ctx = g;
 }
@@ -91,9 +93,9 @@ gateway_status(const struct gateway *g)
     return &g->status;
 }
 
-/* W4. It begins anew, with another channel. */
+/* Disconnects all clients (W4) and starts a new channel. */
 static void
-cut_all(struct gateway *g, const char *cause)
+disconnect_all(struct gateway *g, const char *cause)
 {
     char fields[160];
     if (g->status.clients > 0) {
@@ -108,23 +110,25 @@ cut_all(struct gateway *g, const char *cause)
     open_channel(g);
 }
 
-/* --- A turn --- */
+/* --- Event loop iterations --- */
 
-/* A message that is named and not here has gone already, or this node's log is late. */
+/* Handles a delivery whose message is not in this node's state. Either this node's log
+ * lags, or the message was already removed. Waits briefly for the log, and then
+ * requests the bodies inline. */
 static void
-lack_body(struct gateway *g, const struct gateway_header *header, uint64_t now_ms)
+on_missing_body(struct gateway *g, const struct gateway_header *header, uint64_t now_ms)
 {
-    if (g->lacking_ms == 0)
-        g->lacking_ms = now_ms;
+    if (g->body_wait_since_ms == 0)
+        g->body_wait_since_ms = now_ms;
     if (g->state->applied < header->commit &&
-        now_ms < g->lacking_ms + g->options.election_ms / LACKING_PART)
+        now_ms < g->body_wait_since_ms + g->options.election_ms / LACKING_PART)
         return;
     channel_request_bodies(&g->channel);
-    g->lacking_ms = 0;
+    g->body_wait_since_ms = 0;
 }
 
 static void
-take_items(struct gateway *g, uint64_t now_ms)
+receive_messages(struct gateway *g, uint64_t now_ms)
 {
     const struct gateway_header *header = NULL;
     struct encoded_msg item;
@@ -133,15 +137,15 @@ take_items(struct gateway *g, uint64_t now_ms)
            ST_OK) { /* bound: LIMIT_CHANNEL_BYTES */
         st = gateway_client_deliver(g, gateway_client_find(g, item.conn), &item, false);
         if (st == ST_AGAIN)
-            lack_body(g, header, now_ms);
+            on_missing_body(g, header, now_ms);
         if (st != ST_OK)
             break;
-        g->lacking_ms = 0;
+        g->body_wait_since_ms = 0;
         channel_consume(&g->channel);
     }
     gateway_set_delivered_index(g, g->channel.delivered_index);
     if (st == ST_INVALID)
-        cut_all(g, "an answer of the leader cannot be read");
+        disconnect_all(g, "a reply from the leader cannot be decoded");
 }
 
 static void
@@ -156,8 +160,9 @@ follow_epoch(struct gateway *g)
     gateway_failover(g);
 }
 
-/* Its doors decide by its own keys, so a node whose log stands still must not go on for ever
- * with one that was revoked. */
+/* Returns true if this node has been missing a configuration change for too long. The
+ * protocols authenticate with this node's copy of the access keys, so a node with a
+ * stalled log must not accept a revoked key indefinitely. */
 static bool
 is_stale(struct gateway *g, uint64_t now_ms)
 {
@@ -172,27 +177,28 @@ static void
 watch_service(struct gateway *g, struct gateway_view view, uint64_t now_ms)
 {
     uint64_t election_ms = g->options.election_ms;
-    bool is_replied = g->serial != 0 && view.leader == g->leader &&
-                      now_ms < g->channel.confirmed_ms + echo_timeout_ms(g);
-    g->status.is_pending = !view.is_leading && !is_replied;
-    if (is_replied && g->state->applied >= g->awaited)
+    bool is_responsive = g->serial != 0 && view.leader == g->leader &&
+                         now_ms < g->channel.confirmed_ms + echo_timeout_ms(g);
+    g->status.is_pending = !view.is_leading && !is_responsive;
+    if (is_responsive && g->state->applied >= g->awaited)
         g->current_ms = now_ms;
     bool is_current =
         g->current_ms != 0 && now_ms < g->current_ms + election_ms / BEHIND_PART;
     bool is_behind = is_stale(g, now_ms);
     g->status.accepts_clients =
         view.is_leading ||
-        (is_replied && is_current && g->orphaned_bytes < LIMIT_ORPHANED_BYTES);
-    /* After a silence, nobody knows for how long a change has been lacking. */
-    bool has_keys = g->has_given_up ? g->state->applied >= g->awaited : !is_behind;
-    if (view.is_leading || (is_replied && has_keys)) {
+        (is_responsive && is_current && g->orphaned_bytes < LIMIT_ORPHANED_BYTES);
+    /* After an outage, it is unknown how long a change has been missing. */
+    bool has_keys = g->is_unavailable ? g->state->applied >= g->awaited : !is_behind;
+    if (view.is_leading || (is_responsive && has_keys)) {
         g->served_ms = now_ms;
-        g->has_given_up = false;
-    } else if (!g->has_given_up &&
+        g->is_unavailable = false;
+    } else if (!g->is_unavailable &&
                (is_behind || now_ms >= g->served_ms + LIMIT_FAILOVER_WAIT_MS)) {
-        g->has_given_up = true;
-        cut_all(g, is_behind ? "this node lacks a change of queues or keys"
-                             : "no leader answers");
+        g->is_unavailable = true;
+        disconnect_all(
+            g, is_behind ? "this node has not applied a change to queues or access keys"
+                         : "no leader is responding");
     }
 }
 
@@ -200,7 +206,7 @@ void
 gateway_tick(struct gateway *g, struct gateway_view view, uint64_t now_ms)
 {
     g->now_ms = now_ms;
-    take_items(g, now_ms);
+    receive_messages(g, now_ms);
     follow_epoch(g);
     watch_service(g, view, now_ms);
 }
@@ -271,8 +277,8 @@ gateway_deadline(const struct gateway *g)
     if (g->serial == 0)
         return wants_welcome(g) ? hello_due_ms(g) : UINT64_MAX;
     uint64_t at_ms = channel_deadline(&g->channel);
-    uint64_t lacking_ms = g->lacking_ms + g->options.election_ms / LACKING_PART;
-    return g->lacking_ms != 0 && lacking_ms < at_ms ? lacking_ms : at_ms;
+    uint64_t lacking_ms = g->body_wait_since_ms + g->options.election_ms / LACKING_PART;
+    return g->body_wait_since_ms != 0 && lacking_ms < at_ms ? lacking_ms : at_ms;
 }
 
 /* --- Frames --- */
@@ -284,7 +290,7 @@ gateway_receive(struct gateway *g,
                 struct blob *frame,
                 uint64_t now_ms)
 {
-    if (peer != g->leader || header->epoch != g->epoch) /* W3 */
+    if (peer != g->leader || header->epoch != g->epoch) /* Invariant W3. */
         return ST_OK;
     if (header->type == GATEWAY_WELCOME && g->serial == 0 &&
         header->nonce == g->nonce) {
@@ -295,7 +301,7 @@ gateway_receive(struct gateway *g,
     if (header->serial != g->serial || g->serial == 0)
         return ST_OK;
     if (header->type == GATEWAY_GONE) {
-        cut_all(g, "the leader has given this node up");
+        disconnect_all(g, "the leader has dropped this node's gateway");
         return ST_OK;
     }
     if (header->awaited > g->awaited)
@@ -311,7 +317,7 @@ gateway_peer_up(struct gateway *g, uint64_t peer)
     if (peer != g->leader)
         return;
     g->hello_ms = 0;
-    g->channel.is_due = true; /* it shows what was lost */
+    g->channel.is_due = true; /* The next frame reveals any gap. */
 }
 
 bool

@@ -1,30 +1,35 @@
-/* Gateway: a node's clients, whoever leads.
+/* Forwards the requests of this node's clients to the current leader, and keeps the
+ * clients connected across leader changes.
  *
- * Every node runs every door. What its clients ask goes through its gateway to the leader's hub
- * (leader.h), numbered and in order; the leader's own clients take the same way without the link.
- * The gateway keeps each request until it is answered, and follows what each client is told.
+ * Every node serves every protocol. Its gateway numbers the requests and sends them in
+ * order to the leader side (leader.h). The leader's own clients take the same path
+ * without a peer link. The gateway retains each request until it has a reply, and
+ * tracks the output that each client has received.
  *
- *   network threads ──► gateway ══ channel ══► hub ──► broker ──► log, with receipts
- *                   ◄──         ◄═════════════     ◄──              │
- *                          ▲                                        │
- *                          └──────── applied on every node ◄────────┘
+ *   network threads ──► gateway ══ channel ══► leader side ──► broker ──► log
+ *                   ◄──         ◄═════════════             ◄──             │
+ *                          ▲                                               │
+ *                          └──── logged replies, applied on every node ◄───┘
  *
- * When the leader is lost, the sockets stay open and requests wait. Then the node applies the
- * next leader's EPOCH: what is not in the log by then never will be. The gateway gives the
- * answers of which it finds receipts there (broker/reply_log.h), attaches its clients to the new
- * leader (rpc/reattach.h), and asks all else again, in order.
+ * When the leader fails, the sockets stay open and requests wait. Once the node has
+ * applied the next leader's EPOCH, a request that is not in the log can no longer be
+ * committed. The gateway then returns the replies that it finds in the log
+ * (broker/reply_log.h), reattaches its clients to the new leader (rpc/reattach.h), and
+ * retries the other requests in order.
  *
  * Invariants:
- *  W1 A request is answered once at most, and a client's answers keep their order.
- *  W2 One whose records are in the log is never asked again, and its answer is the one that
- *     its leader made.
- *  W3 Nothing of a reign is taken once the gateway has followed a later EPOCH.
- *  W4 A client that cannot be served so is closed, as it is when the node has had no leader
- *     for LIMIT_FAILOVER_WAIT_MS, or has lacked a change of queues or keys for longer.
  *
- * What waits here is what the network threads count as unanswered: they stop reading at their
- * budget. What ended connections have left is counted here: LIMIT_ORPHANED_BYTES. Pure; core
- * thread only. */
+ *   W1 A request gets at most one reply, and a client's replies keep their order.
+ *   W2 A request whose records are in the log is never retried. It gets the reply of the
+ *      leader that handled it.
+ *   W3 The gateway accepts nothing from a leader epoch after it has followed a later EPOCH.
+ *   W4 A client is closed if these rules cannot be kept for it. All clients are closed if the
+ *      node has had no leader for LIMIT_FAILOVER_WAIT_MS, or has been missing a change to
+ *      queues or access keys for longer than that.
+ *
+ * The network threads limit the memory of pending requests, and stop reading when their
+ * budget is used up. The gateway counts the pending requests of closed connections
+ * against LIMIT_ORPHANED_BYTES. The module does no I/O. Core thread only. */
 #ifndef HF_GATEWAY_GATEWAY_H
 #define HF_GATEWAY_GATEWAY_H
 
@@ -35,74 +40,97 @@
 struct gateway;
 
 struct gateway_options {
-    uint64_t id; /* another one for each process: its receipts are marked with it */
+    uint64_t id; /* Unique per process. Logged replies are tagged with it. */
     uint64_t node;
     uint64_t election_ms;
     struct gateway_sender sender;
 };
 
-/* state is borrowed, and shows the gateway its receipts from now on. */
+/* Creates a gateway. state is borrowed, and reports logged replies to the gateway from
+ * now on. */
 struct gateway *gateway_new(const struct gateway_options *options, struct state *state);
-void gateway_free(struct gateway *g); /* NULL is fine */
-/* A snapshot has replaced the state: the receipts in the entries before it were never seen. */
+
+/* Frees the gateway and its pending requests. g may be NULL. */
+void gateway_free(struct gateway *g);
+/* Replaces the borrowed state after a snapshot was installed. The gateway has then
+ * missed the logged replies in the entries that the snapshot covers. */
 void gateway_set_state(struct gateway *g, struct state *state);
+
+/* Returns the id from the gateway's options. */
 uint64_t gateway_id(const struct gateway *g);
 
-/* What the log says of leaders. */
+/* The leadership as this node's Raft log reports it. */
 struct gateway_view {
-    uint64_t leader; /* 0: none is known */
-    bool is_leading; /* the hub is this node's own */
+    uint64_t leader; /* 0 if no leader is known. */
+    bool is_leading; /* This node's own broker is leading. */
 };
 
-/* At the begin of each turn, and when this node begins to lead: takes what has come, follows
- * a new EPOCH, and closes what it cannot serve. */
+/* Processes the received replies, follows a new EPOCH, and closes the clients that
+ * cannot be served. Call it at the start of each iteration and when this node starts
+ * leading. */
 void gateway_tick(struct gateway *g, struct gateway_view view, uint64_t now_ms);
-/* A parcel of a network thread; takes it. */
+/* Forwards a request or signal from a network thread, and takes ownership of it. */
 void gateway_handle(struct gateway *g, struct rpc_msg *rpc);
-/* For the leader's usage rows, when that is another node. */
+/* Queues a queue's network byte counts for the usage rows of a remote leader. The
+ * counts are dropped if there is no channel. */
 void
 gateway_add_usage(struct gateway *g, uint32_t queue, uint64_t sent, uint64_t received);
-/* At the end of each turn: frames to the hub, and parcels for the network threads. */
+/* Sends frames to the leader and appends the output for the network threads to out.
+ * Call it at the end of each iteration. */
 void gateway_flush(struct gateway *g, uint64_t now_ms, struct mail_list *out);
+
+/* Returns the monotonic time at which the gateway next has work, or UINT64_MAX. */
 uint64_t gateway_deadline(const struct gateway *g);
 
-/* A WELCOME, DOWN or GONE. frame is borrowed. ST_INVALID. */
+/* Processes a WELCOME, DOWN or GONE frame. frame is borrowed. Returns ST_INVALID if it
+ * is inconsistent with the channel. */
 enum status gateway_receive(struct gateway *g,
                             uint64_t peer,
                             const struct gateway_header *header,
                             struct blob *frame,
                             uint64_t now_ms) MUST_USE;
+
+/* Schedules an immediate frame if the peer that has connected is the leader. */
 void gateway_peer_up(struct gateway *g, uint64_t peer);
-/* The body of a publish that is not answered, or empty (gateway/body_ref.h). */
+/* Returns the body of message part of a pending request, or an empty slice
+ * (gateway/body_ref.h). The body is borrowed. */
 struct slice
 gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint8_t part);
 
-/* --- For the hub of the same node --- */
+/* --- For the leader side on the same node --- */
 
-/* The next parcel for the broker, or NULL. */
+/* Returns the next message for the broker, which the caller owns, or NULL. If
+ * is_reattaches_only is true, stops after the messages that reattach clients. */
 struct rpc_msg *gateway_next(struct gateway *g, bool is_reattaches_only);
+
+/* Returns true if gateway_next() would return a message. */
 bool gateway_has_next(const struct gateway *g, bool is_reattaches_only);
-/* What the broker has for a client of this node; takes it. */
+/* Passes the broker's output to a client of this node, and takes ownership of it. */
 void gateway_deliver(struct gateway *g, struct rpc_msg *rpc);
-/* A committed entry of this node's own, which it does not apply a second time. */
+/* Stores the logged replies of a committed entry that this node proposed. The leader
+ * does not apply its own entries again, so the state does not report those replies. */
 void gateway_read_entry(struct gateway *g, uint64_t index, struct slice entry);
-/* The reign ends, and this committed delivery was not given; takes it. If it took its message,
- * the state has not had that since it was decided, and its receipt is worth nothing without. */
+/* Saves a delivery that was committed but not sent before this node lost leadership.
+ * Takes ownership of d. A presettled delivery has already removed its message from the
+ * state, so d holds the only copy that can be sent after the failover. */
 void gateway_save_unsent(struct gateway *g, struct delivery *d);
-/* All is given that rests on entries up to index. */
+/* Records that all output for entries up to index was delivered, and discards their
+ * logged replies. */
 void gateway_set_delivered_index(struct gateway *g, uint64_t index);
 
-/* --- To look at --- */
+/* --- Inspection --- */
 
+/* Returns the current status, which the gateway owns. */
 struct gateway_status {
-    bool accepts_clients; /* a leader answers, and the node knows its queues and keys */
-    bool is_pending;      /* no leader has echoed a recent heartbeat of this follower */
-    uint64_t clients;     /* logged in, or with a call under way */
-    uint64_t pending_requests; /* requests and calls */
-    uint64_t reattached_total; /* clients that went on under another leader */
-    uint64_t recovered_total;  /* answers that were taken from the log */
-    uint64_t retried_total;    /* requests that were asked again */
-    uint64_t closed_total;     /* clients, by W4 */
+    /* A leader responds, and the node's queues and access keys are current. */
+    bool accepts_clients;
+    bool is_pending;  /* No leader has echoed a recent heartbeat of this follower. */
+    uint64_t clients; /* Clients that are logged in or have a pending API request. */
+    uint64_t pending_requests; /* Includes API requests. */
+    uint64_t reattached_total; /* Clients reattached to a new leader. */
+    uint64_t recovered_total;  /* Replies recovered from the log. */
+    uint64_t retried_total;    /* Requests retried on a new leader. */
+    uint64_t closed_total;     /* Clients closed under W4. */
 };
 const struct gateway_status *gateway_status(const struct gateway *g);
 

@@ -1,4 +1,4 @@
-/* Gateway: what its files share. For src/gateway alone. */
+/* Defines the structures and functions that are private to src/gateway. */
 #ifndef HF_GATEWAY_INTERNAL_H
 #define HF_GATEWAY_INTERNAL_H
 
@@ -6,27 +6,30 @@
 #include "gateway/gateway.h"
 #include "rpc/reattach.h"
 
-/* CALLING ──LOGIN──► ASKING ──good──► OPEN ──a reply that ends it, CLOSE──► ENDED
- *                       └────────────────── refused ──────────────────────────┘ */
+/* The phases of a gateway client:
+ *
+ *   API ──login──► LOGGING_IN ──accepted──► OPEN ──closing reply or RPC_CLOSE──► ENDED
+ *                      └──────────────────── rejected ─────────────────────────────┘ */
 enum gateway_client_phase {
-    GATEWAY_CLIENT_API, /* it only makes calls, and is forgotten between them */
+    GATEWAY_CLIENT_API, /* Sends only API requests, and is freed between them. */
     GATEWAY_CLIENT_LOGGING_IN,
-    GATEWAY_CLIENT_OPEN, /* the leader knows it, and the next one is told */
+    GATEWAY_CLIENT_OPEN, /* Logged in, and reattached after a failover. */
     GATEWAY_CLIENT_ENDED,
 };
 
-/* A client of this node, until its RPC_CLOSED has come back from the leader. */
+/* A client of this node. It exists until the leader has sent back its RPC_CLOSED. */
 struct gateway_client {
     struct map_node in_map;
     struct list_node in_clients;
     uint64_t conn;
-    struct list pending; /* requests and calls without an answer, oldest first */
+    struct list pending; /* Requests without a reply, oldest first. */
     enum gateway_client_phase phase;
-    bool is_closed;          /* the network thread has said so */
-    uint64_t orphaned_bytes; /* of what was unanswered then */
+    bool is_closed;          /* The network thread has reported the close. */
+    uint64_t orphaned_bytes; /* The memory of the requests pending at the close. */
     struct reattach_state reattach_state;
-    struct access_login *key; /* as in struct attach, or NULL */
-    /* From sent_from to sent_end, oldest first; acks mostly take the first. */
+    struct access_login *key; /* The access key for reattaching, or NULL. */
+    /* The unacked deliveries from sent_from to sent_end, oldest first. Most acks remove
+     * the first element. */
     struct sent_message *sent;
     uint32_t sent_from, sent_end, sent_capacity;
 };
@@ -35,40 +38,42 @@ struct gateway {
     struct gateway_options options;
     struct state *state;
     struct gateway_status status;
-    struct mail_list out; /* for the network threads */
+    struct mail_list out; /* Output for the network threads. */
     struct map by_conn;
     struct list clients;
-    struct gateway_client *last_client; /* the last one looked up, or NULL */
+    struct gateway_client *last_client; /* The result of the last lookup, or NULL. */
     uint32_t last_number;
-    uint64_t now_ms; /* of this turn */
-    /* The reign that it is in, and its channel there. */
+    uint64_t now_ms; /* The monotonic time of this iteration. */
+    /* The current leader epoch and its channel. */
     uint64_t epoch;
     uint64_t leader;
     struct channel channel;
     uint64_t reattaches;
-    uint64_t nonce;  /* of its HELLO */
-    uint64_t serial; /* 0: it is not welcomed yet */
+    uint64_t nonce;  /* The nonce of this channel's HELLO. */
+    uint64_t serial; /* 0 until the WELCOME arrives. */
     uint64_t hello_ms;
-    uint64_t served_ms;  /* when a leader was last known to answer */
-    bool has_given_up;   /* and that is too long ago */
-    uint64_t awaited;    /* as in struct gateway_header */
-    uint64_t current_ms; /* when that was last applied here; 0: not on this channel */
-    uint64_t missed;     /* an earlier awaited that is not applied yet, */
-    uint64_t missed_ms;  /* since then */
-    uint64_t orphaned_bytes; /* of all guests */
+    uint64_t served_ms;  /* When a leader last responded. */
+    bool is_unavailable; /* The node has had no usable leader for too long (W4). */
+    uint64_t awaited;    /* See struct gateway_header. */
+    uint64_t current_ms; /* When awaited was last seen applied on this channel, or 0. */
+    uint64_t missed;     /* An earlier value of awaited that is not applied yet. */
+    uint64_t missed_ms;  /* The time since which missed has been waiting. */
+    uint64_t orphaned_bytes; /* The total of all clients. */
     uint64_t reported_applied;
-    uint64_t lacking_ms; /* since when the next item waits for a body; or 0 */
+    uint64_t
+        body_wait_since_ms; /* Since when the next message has waited for a body, or 0. */
     struct bytes usage;
-    /* Reading items. */
+    /* The state for decoding messages. */
     struct codec reader;
     struct codec_words words;
-    const struct queue *queue; /* in which their messages are looked for, or NULL */
+    const struct queue *queue; /* The queue in which bodies are looked up, or NULL. */
     struct list_node
-        *last_body_request; /* the request that gateway_body() found last, or NULL */
-    /* failover.c */
+        *last_body_request; /* The request that gateway_body() found last, or NULL. */
+    /* Used by failover.c. */
     struct list logged_replies;
     uint64_t delivered_index;
-    uint64_t blind_index; /* receipts up to here may have been missed */
+    uint64_t
+        missed_replies_index; /* Logged replies up to this index may have been missed. */
 };
 
 static inline struct gateway_client *
@@ -83,38 +88,59 @@ pending_of(struct list_node *node)
     return CONTAINER_OF(node, struct rpc_msg, in_queue);
 }
 
-/* client.c. Look-ups give NULL when there is none. */
+/* Returns the client with this connection id, or NULL. */
 struct gateway_client *gateway_client_find(struct gateway *g, uint64_t conn);
+
+/* Returns the client's pending request with this sequence number, or NULL. */
 struct rpc_msg *gateway_client_find_request(struct gateway_client *client,
                                             uint32_t number);
-/* A copy of it goes into the channel. */
+/* Puts a copy of a pending request into the channel. */
 void gateway_client_forward(struct gateway *g,
                             struct gateway_client *client,
                             struct rpc_msg *pending);
+
+/* Puts the client's reattach state and unacked deliveries into the channel. */
 void gateway_client_put_reattach(struct gateway *g,
                                  const struct gateway_client *client);
+
+/* Puts an RPC_CLOSED for the client into the channel. */
 void gateway_client_put_closed(struct gateway *g, const struct gateway_client *client);
-/* The client is given an item. ST_AGAIN: a message that it names is not here; an answer is
- * given without it only if is_final. ST_INVALID. The guest may be gone after it. */
+/* Decodes a reply or push and passes it to the client, which may be freed as a result.
+ * is_final is true for a reply from the log, which cannot be requested again.
+ *
+ * Returns ST_AGAIN if a referenced message is not in this node's state. If is_final is
+ * true, a reply is sent without that message instead. Returns ST_INVALID if the
+ * encoding is malformed. */
 enum status gateway_client_deliver(struct gateway *g,
                                    struct gateway_client *client,
                                    const struct encoded_msg *item,
                                    bool is_final) MUST_USE;
-/* The same short of giving it, for what is no answer. */
+/* Decodes a push without delivering it. The caller owns ret_rpc. Returns ST_AGAIN if a
+ * referenced message is missing, or ST_INVALID. */
 enum status gateway_client_decode_push(struct gateway *g,
                                        const struct gateway_client *client,
                                        const struct encoded_msg *item,
                                        struct rpc_msg **ret_rpc) MUST_USE;
-/* W4: its connection is closed, and it is forgotten. */
+/* Closes the client's connection (W4) and frees the client. */
 void gateway_client_disconnect(struct gateway *g, struct gateway_client *client);
+
+/* Frees the client and its pending requests. */
 void gateway_client_free(struct gateway *g, struct gateway_client *client);
+
+/* Finds a message in g->queue for the decoder. Returns NULL pointers if it is missing
+ * or corrupt. ctx is the gateway. */
 struct codec_message gateway_find_message_cb(void *ctx, const struct uuid *id);
 
-/* failover.c */
+/* Stores this gateway's logged replies while the state applies their record. ctx is the
+ * gateway. */
 void gateway_save_replies_cb(void *ctx,
                              const struct record_logged_replies *logged_replies);
-void gateway_forget_replies(struct gateway *g, uint64_t index); /* up to that entry */
-/* A new reign has begun, and the channel is new. */
+
+/* Discards the stored logged replies of entries up to index. */
+void gateway_forget_replies(struct gateway *g, uint64_t index);
+/* Delivers the logged replies, reattaches the clients and retries the remaining
+ * requests. Call it when a new leader epoch has begun, after opening the new
+ * channel. */
 void gateway_failover(struct gateway *g);
 
 #endif

@@ -1,112 +1,53 @@
-/* Hub: a channel is opened by its first UP, not by the HELLO. Serial numbers grow, so a late frame
- * of an earlier channel, or of an earlier process, opens nothing and is never carried out twice. */
+/* Implements the leader's side of the gateways. A channel is opened by its first UP
+ * frame, not by the HELLO. Serial numbers only increase, so a late frame from an
+ * earlier channel or process opens no channel and is never executed twice. */
 #include "gateway/leader.h"
 
 #include "base/mem.h"
 #include "broker/gateways.h"
-#include "gateway/channel.h"
+#include "gateway/leader_internal.h"
 #include "rpc/api_request.h"
 
 #include <stdio.h>
 
-/* Another node. */
-struct gateway_peer {
-    uint64_t peer;    /* 0: this place is free */
-    uint64_t lost_ms; /* when its link went down, and its process may live; else 0 */
-    bool is_up;
-    /* In a reign: */
-    bool is_near;    /* requests wait for its attaches */
-    bool is_awaited; /* and sessions do */
-    uint64_t serial; /* of its last channel */
-    /* While that is open: */
-    uint16_t origin;   /* else 0 */
-    bool is_over;      /* it is to be given up as soon as the broker takes events */
-    bool is_paused;    /* it has missed its heartbeats and gets no new deliveries */
-    uint64_t grace_ms; /* heartbeats before this time do not count as missed */
-    bool keeps_up;     /* with changes of queues */
-    uint64_t gateway;
-    uint64_t reattaches;
-    uint64_t applied;
-    uint64_t heard_ms;
-    struct bytes
-        probed; /* clients of it that were asked for a sign of life; 8 bytes each */
-    uint64_t probed_ms; /* the first of them */
-    uint64_t doubt_ms;  /* when its link went down, unless it was heard since; or 0 */
-    struct channel channel;
-};
+/* Requests wait for reattaches for this fraction of the election timeout. */
+#define GATHER_PART 4
 
-/* What has left the broker, and how far that reaches. */
-struct output_position {
-    uint64_t index;
-    uint64_t batch;
-};
-
-struct leader_side {
-    struct gateway_leader_options options;
-    struct gateway_peer peers[LIMIT_PEERS];
-    size_t next_peer;    /* the spoke whose requests are taken */
-    uint16_t own_origin; /* 0: no reign */
-    uint64_t epoch;
-    uint64_t term;
-    uint64_t last_serial;
-    uint64_t began_ms;
-    uint64_t tick_ms;
-    bool is_gathering;
-    bool is_awaiting;
-    uint64_t config_version;
-    uint64_t awaited;       /* as in struct gateway_header */
-    uint64_t held_until_ms; /* 0: nothing is held */
-    struct mail_list held;
-    struct output_position held_to;
-    struct output_position delivered_index;
-    uint64_t committed;
-    struct list releases; /* api_new_release() requests that wait for the broker */
-};
-
-/* If the parcel is a reply with leased messages, makes it an empty reply and queues their release.
- * The parcel is borrowed, and must never have been sent. */
-void gateway_leader_revoke_reply(struct leader_side *h, struct rpc_msg *rpc);
-
-#define EACH_PEER(s, h)                                                                \
-    for (__typeof__(&(h)->peers[0]) s = (h)->peers; s < (h)->peers + LIMIT_PEERS; s++)
-
-#define GATHER_PART 4 /* of the election timeout: requests wait so long for attaches */
-
-struct leader_side *
+struct gateway_leader *
 gateway_leader_new(const struct gateway_leader_options *options)
 {
-    struct leader_side *h = mem_calloc(1, sizeof *h);
+    struct gateway_leader *h = mem_calloc(1, sizeof *h);
     h->options = *options;
     list_init(&h->releases);
     return h;
 }
 
 void
-gateway_leader_free(struct leader_side *h)
+gateway_leader_free(struct gateway_leader *h)
 {
     mem_free(h);
 }
 
 static struct gateway_peer *
-find_peer(struct leader_side *h, uint64_t peer)
+find_peer(struct gateway_leader *h, uint64_t peer)
 {
-    EACH_PEER(s, h)
-    if (s->peer == peer)
-        return s;
+    EACH_PEER (s, h)
+        if (s->peer == peer)
+            return s;
     return NULL;
 }
 
-/* Members come and go, so a place is used again. NULL: all are in use. */
+/* Returns the peer's slot, allocating one if necessary, or NULL if all are in use. Idle
+ * slots are reused because the membership can change. */
 static struct gateway_peer *
-get_peer(struct leader_side *h, uint64_t peer)
+get_peer(struct gateway_leader *h, uint64_t peer)
 {
     struct gateway_peer *found = find_peer(h, peer);
     if (found != NULL || (found = find_peer(h, 0)) != NULL) {
         found->peer = peer;
         return found;
     }
-    EACH_PEER(s, h)
-    {
+    EACH_PEER (s, h) {
         if (s->origin == 0 && !s->is_awaited) {
             *s = (struct gateway_peer){.peer = peer, .serial = h->last_serial};
             return s;
@@ -116,7 +57,7 @@ get_peer(struct leader_side *h, uint64_t peer)
 }
 
 static void
-send_bare(const struct leader_side *h, uint64_t peer, struct gateway_header header)
+send_bare(const struct gateway_leader *h, uint64_t peer, struct gateway_header header)
 {
     header.epoch = h->epoch;
     header.term = h->term;
@@ -125,10 +66,10 @@ send_bare(const struct leader_side *h, uint64_t peer, struct gateway_header head
     gateway_frame_send(&h->options.sender, peer, &header, NULL);
 }
 
-/* --- Reigns --- */
+/* --- Leader epochs --- */
 
 static void
-expect(struct leader_side *h, const struct rlog_peer_status *peer, uint64_t now_ms)
+expect(struct gateway_leader *h, const struct rlog_peer_status *peer, uint64_t now_ms)
 {
     struct gateway_peer *s = find_peer(h, peer->id);
     if (s == NULL)
@@ -140,7 +81,7 @@ expect(struct leader_side *h, const struct rlog_peer_status *peer, uint64_t now_
 }
 
 void
-gateway_leader_begin(struct leader_side *h,
+gateway_leader_begin(struct gateway_leader *h,
                      uint64_t epoch,
                      const struct rlog_status *log,
                      uint64_t now_ms)
@@ -171,10 +112,10 @@ close_channel(struct gateway_peer *s)
 }
 
 void
-gateway_leader_end(struct leader_side *h)
+gateway_leader_end(struct gateway_leader *h)
 {
-    EACH_PEER(s, h)
-    close_channel(s);
+    EACH_PEER (s, h)
+        close_channel(s);
     broker_take_unsent(h->options.broker, &h->held);
     for (struct mail *mail = h->held.first, *next; mail != NULL; mail = next) {
         struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
@@ -195,20 +136,20 @@ gateway_leader_end(struct leader_side *h)
 /* --- Peers --- */
 
 void
-gateway_leader_peer_up(struct leader_side *h, uint64_t peer)
+gateway_leader_peer_up(struct gateway_leader *h, uint64_t peer)
 {
     struct gateway_peer *s = get_peer(h, peer);
     if (s == NULL)
         return;
     s->is_up = true;
     s->lost_ms = 0;
-    s->channel.is_due = true; /* it shows what was lost */
+    s->channel.is_due = true; /* The next frame reveals any gap. */
     if (h->own_origin != 0)
         send_bare(h, peer, (struct gateway_header){.type = GATEWAY_CLAIM});
 }
 
 void
-gateway_leader_peer_down(struct leader_side *h,
+gateway_leader_peer_down(struct gateway_leader *h,
                          uint64_t peer,
                          bool was_refused,
                          uint64_t now_ms)
@@ -225,7 +166,7 @@ gateway_leader_peer_down(struct leader_side *h,
 }
 
 static void
-log_peer(const struct leader_side *h,
+log_peer(const struct gateway_leader *h,
          const struct gateway_peer *s,
          const char *event,
          const char *consequence)
@@ -236,11 +177,11 @@ log_peer(const struct leader_side *h,
     h->options.sender.event_cb(h->options.sender.ctx, event, fields);
 }
 
-/* Takes back the messages in parcels that never left this node. A frame that was sent is never
- * taken back, because a stopped node still delivers it when it continues. A delivery to a consumer
- * is numbered, and can only be taken back if the channel is closing. */
+/* Revokes the messages in output that never left this node. A frame that was sent is
+ * never revoked, because a stopped node still delivers it when it continues. A delivery
+ * to a consumer is numbered, and can only be revoked if the channel is closing. */
 static void
-revoke_unsent(struct leader_side *h, struct gateway_peer *s, bool is_closing)
+revoke_unsent(struct gateway_leader *h, struct gateway_peer *s, bool is_closing)
 {
     for (struct list_node *node = channel_first_unsent(&s->channel);
          node != &s->channel.rpcs.head; node = node->next) {
@@ -254,16 +195,16 @@ revoke_unsent(struct leader_side *h, struct gateway_peer *s, bool is_closing)
 }
 
 static void
-drop_peer(struct leader_side *h, struct gateway_peer *s)
+drop_peer(struct gateway_leader *h, struct gateway_peer *s)
 {
-    log_peer(h, s, "gateway.lost", "its clients have ended");
+    log_peer(h, s, "gateway.lost", "the leader has closed this peer's clients");
     revoke_unsent(h, s, true);
     broker_close_origin(h->options.broker, s->origin);
     close_channel(s);
 }
 
 static void
-open_channel(struct leader_side *h,
+open_channel(struct gateway_leader *h,
              struct gateway_peer *s,
              const struct gateway_header *header)
 {
@@ -278,7 +219,7 @@ open_channel(struct leader_side *h,
 }
 
 static enum status
-take_usage(struct leader_side *h, struct slice payload)
+receive_usage(struct gateway_leader *h, struct slice payload)
 {
     struct reader r = reader_of(payload);
     while (!r.bad && reader_left(&r) > 0) {
@@ -292,7 +233,7 @@ take_usage(struct leader_side *h, struct slice payload)
 }
 
 enum status
-gateway_leader_receive(struct leader_side *h,
+gateway_leader_receive(struct gateway_leader *h,
                        uint64_t peer,
                        const struct gateway_header *header,
                        struct blob *frame,
@@ -303,7 +244,7 @@ gateway_leader_receive(struct leader_side *h,
     if (s == NULL || header->serial > h->last_serial)
         return ST_OK;
     if (header->type == GATEWAY_USAGE)
-        return take_usage(h, header->payload);
+        return receive_usage(h, header->payload);
     if (header->type == GATEWAY_HELLO) {
         send_bare(h, peer,
                   (struct gateway_header){.type = GATEWAY_WELCOME,
@@ -315,7 +256,7 @@ gateway_leader_receive(struct leader_side *h,
     }
     if (header->serial > s->serial && s->origin != 0) {
         s->is_over =
-            true; /* the new one finds a gap afterwards, and so loses nothing */
+            true; /* The new channel later detects the gap and resends this frame. */
         return ST_OK;
     }
     if (header->serial > s->serial)
@@ -328,14 +269,14 @@ gateway_leader_receive(struct leader_side *h,
     }
     s->heard_ms = now_ms;
     s->doubt_ms = 0;
-    bytes_clear(&s->probed); /* the node lives, and asks them itself */
+    bytes_clear(&s->probed); /* The node is alive and probes its clients itself. */
     if (header->applied > s->applied)
         s->applied = header->applied;
     s->keeps_up = s->keeps_up || s->applied >= h->awaited;
     return channel_receive(&s->channel, header, frame, now_ms);
 }
 
-/* --- A turn --- */
+/* --- Event loop iterations --- */
 
 static bool
 is_attaching(const struct gateway_peer *s)
@@ -351,7 +292,7 @@ is_silent(const struct gateway_peer *s, uint64_t now_ms)
 }
 
 static bool
-is_responsive(const struct leader_side *h,
+is_responsive(const struct gateway_leader *h,
               const struct gateway_peer *s,
               uint64_t now_ms)
 {
@@ -362,23 +303,24 @@ is_responsive(const struct leader_side *h,
 
 /* Pauses deliveries to a node that has missed its heartbeats, and resumes them when it is back. */
 static void
-update_pause(struct leader_side *h, struct gateway_peer *s, uint64_t now_ms)
+update_pause(struct gateway_leader *h, struct gateway_peer *s, uint64_t now_ms)
 {
     if (s->is_paused != is_responsive(h, s, now_ms))
         return;
     s->is_paused = !s->is_paused;
     broker_pause_origin(h->options.broker, s->origin, s->is_paused);
     if (s->is_paused) {
-        log_peer(h, s, "gateway.paused", "its consumers get no new messages");
+        log_peer(h, s, "gateway.paused", "this peer's consumers get no new messages");
         revoke_unsent(h, s, false);
     } else {
-        log_peer(h, s, "gateway.resumed", "its consumers get messages again");
+        log_peer(h, s, "gateway.resumed", "this peer's consumers get messages again");
     }
 }
 
-/* They want their sessions elsewhere, and their node is silent. Its other clients may wait. */
+/* Ends the probed clients of an unresponsive node, because they are trying to resume
+ * their sessions elsewhere. The node's other clients remain. */
 static void
-end_probed(struct leader_side *h, struct gateway_peer *s)
+end_probed(struct gateway_leader *h, struct gateway_peer *s)
 {
     for (size_t at = 0; at < s->probed.size; at += sizeof(uint64_t)) {
         struct signal closed = {
@@ -391,16 +333,16 @@ end_probed(struct leader_side *h, struct gateway_peer *s)
     bytes_fini(&s->probed);
 }
 
-/* Neither wait ends before this node's own clients are attached. */
+/* Ends the waits for reattaching gateways. Neither wait ends before this node's own
+ * clients are reattached. */
 static void
-end_waits(struct leader_side *h, uint64_t now_ms)
+end_waits(struct gateway_leader *h, uint64_t now_ms)
 {
     bool has_near = false;
     bool has_awaited = false;
     if (gateway_has_next(h->options.own, true))
         return;
-    EACH_PEER(s, h)
-    {
+    EACH_PEER (s, h) {
         has_near = has_near || (s->is_near && is_attaching(s));
         has_awaited = has_awaited || (s->is_awaited && is_attaching(s));
     }
@@ -414,13 +356,13 @@ end_waits(struct leader_side *h, uint64_t now_ms)
 }
 
 void
-gateway_leader_tick(struct leader_side *h, uint64_t now_ms)
+gateway_leader_tick(struct gateway_leader *h, uint64_t now_ms)
 {
-    /* The silence may have been this node's own. */
+    /* If this process was stalled, the peers are not at fault for the missing
+     * frames. */
     bool was_stopped = now_ms > h->tick_ms + h->options.election_ms / 2;
     h->tick_ms = now_ms;
-    EACH_PEER(s, h)
-    {
+    EACH_PEER (s, h) {
         if (s->origin != 0 && was_stopped) {
             s->heard_ms = s->probed_ms = now_ms;
             s->doubt_ms = s->doubt_ms != 0 ? now_ms : 0;
@@ -438,7 +380,7 @@ gateway_leader_tick(struct leader_side *h, uint64_t now_ms)
 }
 
 static void
-forward_to_broker(struct leader_side *h, uint16_t origin, struct rpc_msg *rpc)
+forward_to_broker(struct gateway_leader *h, uint16_t origin, struct rpc_msg *rpc)
 {
     rpc->origin = origin;
     if (rpc->kind == RPC_REATTACH)
@@ -448,7 +390,7 @@ forward_to_broker(struct leader_side *h, uint16_t origin, struct rpc_msg *rpc)
 }
 
 bool
-gateway_leader_forward_local(struct leader_side *h)
+gateway_leader_forward_local(struct gateway_leader *h)
 {
     struct rpc_msg *rpc = gateway_next(h->options.own, h->is_gathering);
     if (rpc != NULL)
@@ -457,14 +399,14 @@ gateway_leader_forward_local(struct leader_side *h)
 }
 
 static bool
-has_request(const struct leader_side *h, const struct gateway_peer *s)
+has_request(const struct gateway_leader *h, const struct gateway_peer *s)
 {
     return s->origin != 0 && !s->is_over && s->channel.taken < s->channel.received &&
            (!h->is_gathering || is_attaching(s));
 }
 
 bool
-gateway_leader_forward_remote(struct leader_side *h)
+gateway_leader_forward_remote(struct gateway_leader *h)
 {
     struct list_node *release = list_pop_front(&h->releases);
     if (release != NULL) {
@@ -487,7 +429,7 @@ gateway_leader_forward_remote(struct leader_side *h)
         drop_peer(h, s);
         return true;
     }
-    if (header->count == 1) /* they take turns by frames */
+    if (header->count == 1) /* Peers are served round-robin, one frame each. */
         h->next_peer = (h->next_peer + 1) % LIMIT_PEERS;
     channel_consume(&s->channel);
     forward_to_broker(h, s->origin, rpc);
@@ -495,30 +437,29 @@ gateway_leader_forward_remote(struct leader_side *h)
 }
 
 bool
-gateway_leader_has_requests(const struct leader_side *h)
+gateway_leader_has_requests(const struct gateway_leader *h)
 {
-    EACH_PEER(s, h)
-    if (has_request(h, s) || s->is_over)
-        return true;
+    EACH_PEER (s, h)
+        if (has_request(h, s) || s->is_over)
+            return true;
     return !list_is_empty(&h->releases) ||
            gateway_has_next(h->options.own, h->is_gathering);
 }
 
-/* Hub: what the broker lets out, on its way to the gateways. */
+/* --- Output to the gateways --- */
 
-#define SPREAD_PART                                                                    \
-    2 /* of the election timeout: a change of queues is held so long at most */
+#define SPREAD_PART 2 /* Output waits at most this fraction of the election timeout. */
 
 static void
-note_probe(const struct leader_side *h, struct gateway_peer *s, uint64_t conn)
+record_probe(const struct gateway_leader *h, struct gateway_peer *s, uint64_t conn)
 {
     if (s->probed.size == 0)
         s->probed_ms = h->tick_ms;
-    bytes_put_u64(&s->probed, conn); /* bound: the logins of LIMIT_PROBE_MS */
+    bytes_put_u64(&s->probed, conn); /* bound: the logins within LIMIT_PROBE_MS */
 }
 
 void
-gateway_leader_revoke_reply(struct leader_side *h, struct rpc_msg *rpc)
+gateway_leader_revoke_reply(struct gateway_leader *h, struct rpc_msg *rpc)
 {
     struct api_request *release = api_new_release(rpc);
     if (release == NULL)
@@ -528,19 +469,18 @@ gateway_leader_revoke_reply(struct leader_side *h, struct rpc_msg *rpc)
 }
 
 void
-gateway_leader_deliver(struct leader_side *h, struct rpc_msg *rpc)
+gateway_leader_deliver(struct gateway_leader *h, struct rpc_msg *rpc)
 {
     if (rpc->origin == h->own_origin && h->own_origin != 0) {
         gateway_deliver(h->options.own, rpc);
         return;
     }
-    EACH_PEER(s, h)
-    {
+    EACH_PEER (s, h) {
         if (s->origin != rpc->origin || s->origin == 0)
             continue;
         if (rpc->kind == RPC_PROBE)
-            note_probe(h, s, rpc->conn);
-        if (s->is_paused) /* the reply was waiting for its commit */
+            record_probe(h, s, rpc->conn);
+        if (s->is_paused) /* The reply was created before the pause. */
             gateway_leader_revoke_reply(h, rpc);
         channel_put(&s->channel, rpc);
         return;
@@ -557,12 +497,12 @@ is_for_node(const struct rpc_msg *rpc)
             CONTAINER_OF(rpc, const struct request, rpc)->admin->remote.caller != NULL);
 }
 
-/* Who has not applied the change in time is not waited for again before it has. */
+/* Returns true if no peer needs more time to apply the configuration change. A peer
+ * that times out is not waited for again until it has caught up. */
 static bool
-is_spread(struct leader_side *h, uint64_t now_ms)
+is_spread(struct gateway_leader *h, uint64_t now_ms)
 {
-    EACH_PEER(s, h)
-    {
+    EACH_PEER (s, h) {
         if (s->origin == 0 || s->is_over || !s->keeps_up || s->applied >= h->awaited)
             continue;
         if (now_ms < h->held_until_ms &&
@@ -573,9 +513,9 @@ is_spread(struct leader_side *h, uint64_t now_ms)
     return true;
 }
 
-/* False: it is held still. */
+/* Routes the collected output. Returns false if it must still wait. */
 static bool
-send_output(struct leader_side *h, uint64_t now_ms, struct mail_list *out)
+send_output(struct gateway_leader *h, uint64_t now_ms, struct mail_list *out)
 {
     if (h->held_until_ms != 0 && !is_spread(h, now_ms))
         return false;
@@ -595,7 +535,7 @@ send_output(struct leader_side *h, uint64_t now_ms, struct mail_list *out)
 }
 
 static void
-take_outputs(struct leader_side *h, uint64_t committed, uint64_t now_ms)
+collect_output(struct gateway_leader *h, uint64_t committed, uint64_t now_ms)
 {
     struct broker *b = h->options.broker;
     broker_take_rpcs(b, &h->held);
@@ -605,18 +545,18 @@ take_outputs(struct leader_side *h, uint64_t committed, uint64_t now_ms)
     h->config_version = broker_config_version(b);
     h->awaited = committed;
     h->held_until_ms = now_ms + h->options.election_ms / SPREAD_PART;
-    EACH_PEER(s, h)
-    s->channel.is_due = true;
+    EACH_PEER (s, h)
+        s->channel.is_due = true;
 }
 
 void
-gateway_leader_flush(struct leader_side *h,
+gateway_leader_flush(struct gateway_leader *h,
                      uint64_t committed,
                      uint64_t now_ms,
                      struct mail_list *out)
 {
     if (committed != 0 && (h->held_until_ms == 0 || send_output(h, now_ms, out))) {
-        take_outputs(h, committed, now_ms);
+        collect_output(h, committed, now_ms);
         (void)send_output(h, now_ms, out);
     }
     if (committed > h->committed)
@@ -627,44 +567,42 @@ gateway_leader_flush(struct leader_side *h,
                                     .commit = h->committed,
                                     .delivered_index = h->delivered_index.index,
                                     .awaited = h->awaited};
-    EACH_PEER(s, h)
-    {
+    EACH_PEER (s, h) {
         header.serial = s->serial;
         if (s->origin != 0)
             channel_flush(&s->channel, &header, now_ms);
     }
 }
 
-/* A leader turns often by itself, and that is enough for the ends of waits. */
+/* The waits need no deadline, because the leader's event loop runs often enough. */
 uint64_t
-gateway_leader_deadline(const struct leader_side *h)
+gateway_leader_deadline(const struct gateway_leader *h)
 {
     uint64_t at_ms = UINT64_MAX;
-    EACH_PEER(s, h)
-    if (s->origin != 0 && channel_deadline(&s->channel) < at_ms)
-        at_ms = channel_deadline(&s->channel);
+    EACH_PEER (s, h)
+        if (s->origin != 0 && channel_deadline(&s->channel) < at_ms)
+            at_ms = channel_deadline(&s->channel);
     return at_ms;
 }
 
 bool
-gateway_leader_is_holding(const struct leader_side *h, uint64_t batch)
+gateway_leader_is_holding(const struct gateway_leader *h, uint64_t batch)
 {
     bool is_changed = h->config_version != broker_config_version(h->options.broker);
     bool has_channel = false;
-    EACH_PEER(s, h)
-    has_channel = has_channel || s->origin != 0;
+    EACH_PEER (s, h)
+        has_channel = has_channel || s->origin != 0;
     return has_channel && batch > h->delivered_index.batch &&
            (is_changed || h->held_until_ms != 0);
 }
 
 bool
-gateway_leader_origin(const struct leader_side *h,
+gateway_leader_origin(const struct gateway_leader *h,
                       uint64_t peer,
                       uint16_t *ret_origin,
                       uint64_t *ret_gateway)
 {
-    EACH_PEER(s, h)
-    {
+    EACH_PEER (s, h) {
         if (s->peer != peer || s->origin == 0 || s->is_over)
             continue;
         *ret_origin = s->origin;

@@ -1,85 +1,111 @@
-/* Hub: the leader's end of all gateways, its own too (gateway.h has the picture). It hands what
- * they ask to the broker, and each what the broker has for its clients. It waits in three
- * places, each time for a short while at most:
+/* Implements the leader's side of all gateways, including its own (gateway.h gives an
+ * overview). It passes their requests to the broker and routes the broker's output
+ * back. It waits in three situations, each with a timeout:
  *
- *  - When a reign begins, requests wait until the nodes that have elected it have attached
- *    their clients: so subscribers have their places before the first message comes.
- *  - Sessions that are worth nothing without their connection wait for the other nodes that may
- *    be alive, for LIMIT_FAILOVER_WAIT_MS at most.
- *  - Nobody is told of a change of queues, logins, settings or keys before the nodes that keep
- *    up have applied it, for their doors decide by it.
+ * - At the start of a leader epoch, requests wait until the nodes that elected this
+ *   leader have reattached their clients. Consumers therefore regain their positions
+ *   before the first new message arrives.
+ * - Sessions that would end without their connection wait up to LIMIT_FAILOVER_WAIT_MS
+ *   for the other nodes that may be alive.
+ * - After a change to queues, credentials, settings or access keys, output waits until
+ *   the up-to-date nodes have applied the change, because their protocols check
+ *   requests against it.
  *
- * A gateway is paused when its link goes down, or when it has echoed no heartbeat of the last
- * election timeout (channel.h). Its clients stay, but the broker gives them no new messages, and
- * the messages in RECEIVE replies that were not sent yet are released. The next echo resumes it.
+ * A gateway is paused when its link goes down, or when it has echoed no heartbeat of
+ * the last election timeout (channel.h). Its clients remain, but the broker delivers no
+ * new messages to them, and the messages in unsent RECEIVE replies are released. The
+ * next echo resumes it.
  *
- * A gateway is given up, and its clients end as if their connections had, when its process is
- * gone, or it is silent: for LIMIT_FAILOVER_WAIT_MS, or for LIMIT_PROBE_MS after its link went down. A
- * client of a silent one that wants its session elsewhere ends after LIMIT_PROBE_MS.
- * Pure; core thread only. */
+ * A gateway is dropped if its process has exited, if it is unresponsive for
+ * LIMIT_FAILOVER_WAIT_MS, or if it is unresponsive for LIMIT_PROBE_MS after its link
+ * went down. Its clients then end as if they had disconnected. If a client tries to
+ * resume its session on another node while its old gateway is unresponsive, the leader
+ * ends the old connection after LIMIT_PROBE_MS.
+ *
+ * The module does no I/O. Core thread only. */
 #ifndef HF_GATEWAY_LEADER_H
 #define HF_GATEWAY_LEADER_H
 
 #include "broker/broker.h"
 #include "gateway/gateway.h"
 
-struct leader_side;
+struct gateway_leader;
 
 struct gateway_leader_options {
-    struct broker *broker; /* these two are borrowed */
+    struct broker *broker; /* broker and own are borrowed. */
     struct gateway *own;
     uint64_t election_ms;
     struct gateway_sender sender;
 };
 
-struct leader_side *gateway_leader_new(const struct gateway_leader_options *options);
-void gateway_leader_free(
-    struct leader_side *h); /* NULL is fine; no reign may be under way */
+/* Creates the leader side, which is inactive until gateway_leader_begin(). */
+struct gateway_leader *gateway_leader_new(const struct gateway_leader_options *options);
 
-/* The broker has begun to lead, in that reign. log: as it is now, with the EPOCH applied. */
-void gateway_leader_begin(struct leader_side *h,
+/* Frees the leader side, which must not be in a leader epoch. h may be NULL. */
+void gateway_leader_free(struct gateway_leader *h);
+
+/* Starts a leader epoch after broker_lead(), and announces it to the peers. log is the
+ * current Raft status, with the EPOCH entry applied. */
+void gateway_leader_begin(struct gateway_leader *h,
                           uint64_t epoch,
                           const struct rlog_status *log,
                           uint64_t now_ms);
-/* It is about to stop. All channels end without a word. */
-void gateway_leader_end(struct leader_side *h);
+/* Ends the leader epoch and closes all channels without notifying the peers. Call it
+ * before broker_stop_leading(). */
+void gateway_leader_end(struct gateway_leader *h);
 
-/* At any time: what cluster.h's callbacks say. */
-void gateway_leader_peer_up(struct leader_side *h, uint64_t peer);
-void gateway_leader_peer_down(struct leader_side *h,
+/* Records that a peer link is up. May be called at any time. */
+void gateway_leader_peer_up(struct gateway_leader *h, uint64_t peer);
+
+/* Records that a peer link is down. was_refused means that the peer refused a
+ * connection, so its process has exited. May be called at any time. */
+void gateway_leader_peer_down(struct gateway_leader *h,
                               uint64_t peer,
                               bool was_refused,
                               uint64_t now_ms);
-/* A HELLO, UP or USAGE. frame is borrowed. ST_INVALID. */
-enum status gateway_leader_receive(struct leader_side *h,
+/* Processes a HELLO, UP or USAGE frame. frame is borrowed. Returns ST_INVALID if it is
+ * malformed. */
+enum status gateway_leader_receive(struct gateway_leader *h,
                                    uint64_t peer,
                                    const struct gateway_header *header,
                                    struct blob *frame,
                                    uint64_t now_ms) MUST_USE;
 
-/* --- In a reign. No event may reach the broker by the first three while it takes none --- */
+/* The following functions are used during a leader epoch. The first three send events
+ * to the broker, so they must not be called while the broker accepts no events. */
 
-/* The begin of a turn: who is given up, and which waits are over. */
-void gateway_leader_tick(struct leader_side *h, uint64_t now_ms);
-/* Hands one parcel of this node's own clients to the broker, or of another node's. False:
- * there is none. */
-bool gateway_leader_forward_local(struct leader_side *h);
-bool gateway_leader_forward_remote(struct leader_side *h);
-bool gateway_leader_has_requests(const struct leader_side *h);
-/* The end of a turn. What the broker lets out goes to its gateways; but what is no gateway's,
- * and commands that the node is to run first (admin/json_request.h), go to out. committed: the log
- * index that the broker knows; 0 while it is held. */
-void gateway_leader_flush(struct leader_side *h,
+/* Drops, pauses or resumes gateways, and ends the waits that are over. Call it at the
+ * start of each iteration. */
+void gateway_leader_tick(struct gateway_leader *h, uint64_t now_ms);
+/* Passes one message from this node's clients to the broker. Returns false if there is
+ * none. */
+bool gateway_leader_forward_local(struct gateway_leader *h);
+
+/* Passes one lease release or one message from another node to the broker. Returns
+ * false if there is none. */
+bool gateway_leader_forward_remote(struct gateway_leader *h);
+
+/* Returns true if a message is ready for the broker or a gateway must be dropped. */
+bool gateway_leader_has_requests(const struct gateway_leader *h);
+/* Routes the broker's output to the gateways at the end of an iteration. Output without
+ * a gateway, and commands that the node must run (admin/json_request.h), are appended
+ * to out. committed is the broker's commit index, or 0 while its output is paused. */
+void gateway_leader_flush(struct gateway_leader *h,
                           uint64_t committed,
                           uint64_t now_ms,
                           struct mail_list *out);
-/* The node's answer to such a command; takes it. At any time. */
-void gateway_leader_deliver(struct leader_side *h, struct rpc_msg *rpc);
-uint64_t gateway_leader_deadline(const struct leader_side *h);
-/* A committed batch of which nobody may be told yet. */
-bool gateway_leader_is_holding(const struct leader_side *h, uint64_t batch);
-/* Of the gateway on that node; false: it has no channel. */
-bool gateway_leader_origin(const struct leader_side *h,
+/* Sends an RPC message to the gateway of its origin, for example the node's reply to
+ * such a command. Takes ownership of rpc. May be called at any time. */
+void gateway_leader_deliver(struct gateway_leader *h, struct rpc_msg *rpc);
+
+/* Returns the monotonic time at which a channel next needs a flush, or UINT64_MAX. */
+uint64_t gateway_leader_deadline(const struct gateway_leader *h);
+/* Returns true if the result of a committed batch must not be reported yet, because
+ * other nodes have still to apply a configuration change. */
+bool gateway_leader_is_holding(const struct gateway_leader *h, uint64_t batch);
+/* Returns the origin and id of a peer's gateway, or false if that peer has no open
+ * channel. */
+bool gateway_leader_origin(const struct gateway_leader *h,
                            uint64_t peer,
                            uint16_t *ret_origin,
                            uint64_t *ret_gateway) MUST_USE;

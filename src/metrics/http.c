@@ -1,7 +1,8 @@
-/* Ops: the thread that answers those who watch a node.
+/* Runs the metrics thread. http_limit.c limits its connections.
  *
- * Connections are bounded in http_limit.c. One snapshot is asked for at a time. A request
- * that comes while one is under way may be newer than it, and waits for the next. */
+ * At most one snapshot request to the core thread is outstanding. An HTTP request that
+ * arrives meanwhile could be newer than that snapshot, so it waits for the next
+ * snapshot. */
 #include "metrics/http.h"
 
 #include "base/list.h"
@@ -24,9 +25,10 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#define BULK_MS     100
+#define TICK_MS     100
 #define BACKLOG     128
-#define ALL_METHODS 0x1ff /* so that we say 405 and not the server 501 */
+/* Accept every method, so that clients get our 405 instead of libevent's 501. */
+#define ALL_METHODS 0x1ff
 #define PAGES_MAX   16
 
 /* A request that waits for a snapshot. */
@@ -34,7 +36,7 @@ struct waiting {
     struct list_node in_list;
     struct evhttp_request *request;
     const struct metrics_http_page *page;
-    uint64_t ask; /* the snapshot that is new enough */
+    uint64_t snapshot_seq; /* The first snapshot that is recent enough. */
     uint64_t since_ms;
 };
 
@@ -45,21 +47,21 @@ struct metrics_http {
     struct event_base *base;
     struct evhttp *http;
     struct event *wakeup_event;
-    struct event *bulk_event;
-    struct connection_limiter hold;
+    struct event *tick_event;
+    struct connection_limiter limiter;
     struct list waiting;
-    uint64_t ask; /* the one under way, or the last */
-    bool is_asking;
+    uint64_t snapshot_seq; /* The sequence number of the latest snapshot request. */
+    bool is_snapshot_pending;
     uint16_t port;
 
-    /* Other threads. */
+    /* These fields are shared with other threads. */
     int wakeup;
     struct mailbox box;
-    _Atomic bool is_asked;
+    _Atomic bool is_snapshot_requested;
     _Atomic bool is_stopping;
 };
 
-/* --- answers --- */
+/* --- replies --- */
 
 static void
 unref_body(const void *data, size_t size, void *ctx)
@@ -70,7 +72,8 @@ unref_body(const void *data, size_t size, void *ctx)
     mem_free(ctx);
 }
 
-/* Several requests send one body. */
+/* Moves text into a new evbuffer, which several responses can share. Returns NULL if
+ * allocation fails. */
 static struct evbuffer *
 body_of(struct bytes *text)
 {
@@ -100,12 +103,12 @@ reason_of(int code)
     return "Error";
 }
 
-/* body is only read. */
+/* Sends a response. Does not modify or free body. */
 static void
 reply(struct evhttp_request *request, int code, const char *type, struct evbuffer *body)
 {
     struct evkeyvalq *headers = evhttp_request_get_output_headers(request);
-    bool is_header = evhttp_request_get_command(request) == EVHTTP_REQ_HEAD;
+    bool is_head = evhttp_request_get_command(request) == EVHTTP_REQ_HEAD;
     char length[24];
     size_t size = body == NULL ? 0 : evbuffer_get_length(body);
     (void)evutil_snprintf(length, sizeof length, "%zu", size);
@@ -116,7 +119,7 @@ reply(struct evhttp_request *request, int code, const char *type, struct evbuffe
     (void)evhttp_add_header(headers, "Connection", "close");
     if (code == HTTP_BADMETHOD)
         (void)evhttp_add_header(headers, "Allow", "GET, HEAD");
-    struct evbuffer *copy = is_header || size == 0 ? NULL : evbuffer_new();
+    struct evbuffer *copy = is_head || size == 0 ? NULL : evbuffer_new();
     if (copy != NULL)
         (void)evbuffer_add_buffer_reference(copy, body);
     evhttp_send_reply(request, code, reason_of(code), copy);
@@ -158,7 +161,7 @@ waiting_free(struct waiting *w)
 }
 
 static void
-give_up(struct metrics_http *o, struct waiting *w)
+reply_without_snapshot(struct metrics_http *o, struct waiting *w)
 {
     struct evhttp_request *request = w->request;
     const struct metrics_http_page *page = w->page;
@@ -167,38 +170,40 @@ give_up(struct metrics_http *o, struct waiting *w)
 }
 
 static void
-give_up_all(struct metrics_http *o)
+reply_all_without_snapshot(struct metrics_http *o)
 {
     struct list_node *node;
     while ((node = list_first(&o->waiting)) != NULL)
-        give_up(o, CONTAINER_OF(node, struct waiting, in_list));
+        reply_without_snapshot(o, CONTAINER_OF(node, struct waiting, in_list));
 }
 
 static void
-ask(struct metrics_http *o)
+request_snapshot(struct metrics_http *o)
 {
-    assert(!o->is_asking);
-    o->ask++;
-    o->is_asking = true;
-    atomic_store(&o->is_asked, true);
+    assert(!o->is_snapshot_pending);
+    o->snapshot_seq++;
+    o->is_snapshot_pending = true;
+    atomic_store(&o->is_snapshot_requested, true);
     if (o->options.request_cb(o->options.ctx))
         return;
-    if (atomic_exchange(&o->is_asked, false))
-        o->is_asking = false; /* else the core has just taken it */
-    give_up_all(o);
+    /* Withdraw the request, unless the core thread has just accepted it. */
+    if (atomic_exchange(&o->is_snapshot_requested, false))
+        o->is_snapshot_pending = false;
+    reply_all_without_snapshot(o);
 }
 
-/* All who wait for one page; made when the first of them is met. */
+/* Replies to all requests that wait for this page and this snapshot. Renders the page
+ * at most once. */
 static void
-answer_page(struct metrics_http *o,
-            const struct metrics_http_page *page,
-            const struct metrics_http_snapshot *snapshot)
+reply_waiting(struct metrics_http *o,
+              const struct metrics_http_page *page,
+              const struct metrics_http_snapshot *snapshot)
 {
     struct evbuffer *body = NULL;
     int code = 0;
     LIST_FOREACH_SAFE (node, &o->waiting) {
         struct waiting *w = CONTAINER_OF(node, struct waiting, in_list);
-        if (w->page != page || w->ask > o->ask)
+        if (w->page != page || w->snapshot_seq > o->snapshot_seq)
             continue;
         if (code == 0) {
             struct bytes text = {0};
@@ -216,23 +221,23 @@ answer_page(struct metrics_http *o,
 static void
 on_reply(struct metrics_http *o, struct metrics_http_snapshot *snapshot)
 {
-    assert(o->is_asking);
+    assert(o->is_snapshot_pending);
     for (size_t i = 0; i < o->options.page_count; i++)
-        answer_page(o, &o->options.pages[i], snapshot);
+        reply_waiting(o, &o->options.pages[i], snapshot);
     o->options.free_cb(snapshot);
-    o->is_asking = false;
+    o->is_snapshot_pending = false;
     if (!list_is_empty(&o->waiting))
-        ask(o);
+        request_snapshot(o);
 }
 
 static void
-end_late(struct metrics_http *o)
+expire_waiting(struct metrics_http *o)
 {
     uint64_t now = now_monotonic_ms();
     LIST_FOREACH_SAFE (node, &o->waiting) {
         struct waiting *w = CONTAINER_OF(node, struct waiting, in_list);
-        if (now - w->since_ms + BULK_MS > LIMIT_METRICS_CORE_MS)
-            give_up(o, w);
+        if (now - w->since_ms + TICK_MS > LIMIT_METRICS_CORE_MS)
+            reply_without_snapshot(o, w);
     }
 }
 
@@ -253,7 +258,7 @@ on_request(struct evhttp_request *request, void *ctx)
     struct metrics_http *o = ctx;
     enum evhttp_cmd_type method = evhttp_request_get_command(request);
     if (method != EVHTTP_REQ_GET && method != EVHTTP_REQ_HEAD) {
-        reply_text(request, HTTP_BADMETHOD, "GET and HEAD only\n");
+        reply_text(request, HTTP_BADMETHOD, "only GET and HEAD are allowed\n");
         return;
     }
     const struct evhttp_uri *uri = evhttp_request_get_evhttp_uri(request);
@@ -271,11 +276,11 @@ on_request(struct evhttp_request *request, void *ctx)
     struct waiting *w = mem_calloc(1, sizeof *w);
     w->request = request;
     w->page = page;
-    w->ask = o->ask + 1;
+    w->snapshot_seq = o->snapshot_seq + 1;
     w->since_ms = now_monotonic_ms();
     list_push_back(&o->waiting, &w->in_list);
-    if (!o->is_asking)
-        ask(o);
+    if (!o->is_snapshot_pending)
+        request_snapshot(o);
 }
 
 static void
@@ -283,11 +288,12 @@ on_wakeup(evutil_socket_t fd, short what, void *ctx)
 {
     (void)what;
     struct metrics_http *o = ctx;
-    uint64_t rings;
-    ssize_t got = read(fd, &rings, sizeof rings); /* before looking: none is missed */
+    uint64_t wakeups;
+    /* Reset the eventfd before reading the mailbox, so that no wakeup is lost. */
+    ssize_t got = read(fd, &wakeups, sizeof wakeups);
     (void)got;
     struct mail *mail = mailbox_take(&o->box);
-    while (mail != NULL) { /* bound: one answer is under way */
+    while (mail != NULL) { /* The mailbox contains at most one snapshot. */
         struct metrics_http_snapshot *snapshot =
             CONTAINER_OF(mail, struct metrics_http_snapshot, mail);
         mail = mail->next;
@@ -298,13 +304,13 @@ on_wakeup(evutil_socket_t fd, short what, void *ctx)
 }
 
 static void
-on_bulk(evutil_socket_t fd, short what, void *ctx)
+on_tick(evutil_socket_t fd, short what, void *ctx)
 {
     (void)fd;
     (void)what;
     struct metrics_http *o = ctx;
-    connection_limiter_tick(&o->hold, now_monotonic_ms());
-    end_late(o);
+    connection_limiter_tick(&o->limiter, now_monotonic_ms());
+    expire_waiting(o);
 }
 
 static void *
@@ -313,11 +319,12 @@ run(void *ctx)
     struct metrics_http *o = ctx;
     if (event_base_dispatch(o->base) < 0)
         log_event(LOG_ERROR, "metrics.failed", "reason=%s consequence=%s",
-                  log_quote("the event loop"), log_quote("no metrics"));
+                  log_quote("the event loop failed"),
+                  log_quote("metrics and health checks are unavailable"));
     return NULL;
 }
 
-/* --- life --- */
+/* --- startup and shutdown --- */
 
 static enum status
 open_http(struct metrics_http *o)
@@ -339,7 +346,7 @@ open_http(struct metrics_http *o)
         evconnlistener_free(listener);
         return ST_NOMEM;
     }
-    connection_limiter_begin(&o->hold, o->http, listener);
+    connection_limiter_begin(&o->limiter, o->http, listener);
     evhttp_set_gencb(o->http, on_request, o);
     evhttp_set_allowed_methods(o->http, ALL_METHODS);
     evhttp_set_max_headers_size(o->http, LIMIT_METRICS_HEADER_BYTES);
@@ -351,7 +358,7 @@ open_http(struct metrics_http *o)
 static enum status
 open_events(struct metrics_http *o)
 {
-    const struct timeval period = {.tv_usec = BULK_MS * 1000};
+    const struct timeval period = {.tv_usec = TICK_MS * 1000};
     o->wakeup = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     o->base = worker_new_event_base();
     if (o->wakeup < 0 || o->base == NULL)
@@ -360,14 +367,15 @@ open_events(struct metrics_http *o)
     if (status != ST_OK)
         return status;
     o->wakeup_event = event_new(o->base, o->wakeup, EV_READ | EV_PERSIST, on_wakeup, o);
-    o->bulk_event = event_new(o->base, -1, EV_PERSIST, on_bulk, o);
-    if (o->wakeup_event == NULL || o->bulk_event == NULL ||
-        event_add(o->wakeup_event, NULL) != 0 || event_add(o->bulk_event, &period) != 0)
+    o->tick_event = event_new(o->base, -1, EV_PERSIST, on_tick, o);
+    if (o->wakeup_event == NULL || o->tick_event == NULL ||
+        event_add(o->wakeup_event, NULL) != 0 || event_add(o->tick_event, &period) != 0)
         return ST_IO;
     return ST_OK;
 }
 
-/* Signals are the main thread's. */
+/* Starts the thread with all signals blocked, because the main thread handles
+ * signals. */
 static enum status
 start_thread(struct metrics_http *o)
 {
@@ -403,7 +411,7 @@ metrics_http_open(const struct metrics_http_options *options,
 }
 
 static void
-ring(struct metrics_http *o)
+wake(struct metrics_http *o)
 {
     uint64_t one = 1;
     ssize_t written;
@@ -431,18 +439,18 @@ metrics_http_close(struct metrics_http *o)
         return;
     if (o->is_started) {
         atomic_store(&o->is_stopping, true);
-        ring(o);
+        wake(o);
         (void)pthread_join(o->thread, NULL);
     }
-    give_up_all(o);
+    reply_all_without_snapshot(o);
     free_box(o);
     if (o->http != NULL)
-        evhttp_free(o->http); /* the listener and all connections too */
-    connection_limiter_end(&o->hold);
+        evhttp_free(o->http); /* Also frees the listener and all connections. */
+    connection_limiter_end(&o->limiter);
     if (o->wakeup_event != NULL)
         event_free(o->wakeup_event);
-    if (o->bulk_event != NULL)
-        event_free(o->bulk_event);
+    if (o->tick_event != NULL)
+        event_free(o->tick_event);
     if (o->base != NULL)
         event_base_free(o->base);
     if (o->wakeup >= 0)
@@ -459,15 +467,15 @@ metrics_http_port(const struct metrics_http *o)
 bool
 metrics_http_wants_snapshot(struct metrics_http *o)
 {
-    return atomic_load_explicit(&o->is_asked, memory_order_relaxed) &&
-           atomic_exchange(&o->is_asked, false);
+    return atomic_load_explicit(&o->is_snapshot_requested, memory_order_relaxed) &&
+           atomic_exchange(&o->is_snapshot_requested, false);
 }
 
 void
 metrics_http_reply(struct metrics_http *o, struct metrics_http_snapshot *snapshot)
 {
-    struct mail_list chain = {NULL, NULL};
-    mail_list_add(&chain, &snapshot->mail);
-    if (mailbox_put(&o->box, &chain))
-        ring(o);
+    struct mail_list list = {NULL, NULL};
+    mail_list_add(&list, &snapshot->mail);
+    if (mailbox_put(&o->box, &list))
+        wake(o);
 }

@@ -1,14 +1,16 @@
-/* Ops: the HTTP endpoint for those who watch and run a node: metrics, health, status.
+/* Implements the metrics listener, the HTTP server for a node's metrics, health checks
+ * and status.
  *
- * Transport only: a thread of its own with libevent's HTTP server, so that nothing a
- * client of it does can slow the core or the network threads. What a page says is the
- * caller's: pages are a table of functions. A page that needs what the core thread
- * knows asks it for a snapshot and waits LIMIT_METRICS_CORE_MS at most; all who wait share
- * one snapshot, and each page is made once of it.
+ * The listener runs libevent's HTTP server on its own thread, so that its clients
+ * cannot slow the core thread or the network threads. The caller supplies the pages as
+ * a table of render functions. If a page needs data from the core thread, the listener
+ * requests a snapshot and waits up to LIMIT_METRICS_CORE_MS. Waiting requests share one
+ * snapshot, and each page is rendered once per snapshot.
  *
- * GET and HEAD; 405 for other methods, 404 for other paths, which are compared as they
- * came. Each connection has one request, a bounded head and body, LIMIT_METRICS_LIFE_MS in
- * all, and there are LIMIT_METRICS_CONNECTIONS; one more ends the oldest. */
+ * Only GET and HEAD are allowed, and other methods get status 405. Paths are compared
+ * without decoding, and unknown paths get status 404. A connection carries one request
+ * of bounded size and lasts at most LIMIT_METRICS_LIFE_MS. When the count reaches
+ * LIMIT_METRICS_CONNECTIONS, the oldest connections are closed. */
 #ifndef HF_METRICS_HTTP_H
 #define HF_METRICS_HTTP_H
 
@@ -17,44 +19,57 @@
 
 struct metrics_http;
 
-/* What the core thread gives; the caller's structure begins with it. */
+/* The header of a snapshot from the core thread. It must be the first member of the
+ * caller's snapshot struct. */
 struct metrics_http_snapshot {
     struct mail mail;
 };
 
 struct metrics_http_page {
-    const char *path; /* "/metrics" */
-    const char *type; /* of its content */
+    const char *path; /* For example, "/metrics". */
+    const char *type; /* The Content-Type. */
     bool needs_core;
-    /* Ops thread. Appends the body and returns the HTTP status code. snapshot is NULL
-     * when it is not needed, or when the core did not give one. */
+    /* Appends the response body to out and returns the HTTP status code. snapshot is
+     * NULL if the page needs none or the core thread did not supply one. Runs on the
+     * metrics thread. */
     int (*render_cb)(void *ctx,
                      const struct metrics_http_snapshot *snapshot,
                      struct bytes *out);
 };
 
 struct metrics_http_options {
-    const char *address; /* "127.0.0.1:9463" */
+    const char *address; /* For example, "127.0.0.1:9463". */
     const struct metrics_http_page *pages;
     size_t page_count;
-    /* Ops thread: wakes the core, which then calls metrics_http_reply(). False: it cannot
-     * answer now. */
+    /* Wakes the core thread, which then calls metrics_http_reply(). Returns false if
+     * the core thread cannot reply at present. Runs on the metrics thread. */
     bool (*request_cb)(void *ctx);
-    void (*free_cb)(struct metrics_http_snapshot *snapshot); /* ops or core thread */
+    /* Runs on the metrics or core thread. */
+    void (*free_cb)(struct metrics_http_snapshot *snapshot);
     void *ctx;
 };
 
-/* Listens and starts the thread. Logs and returns what failed (ST_EXISTS: a port in
- * use, ST_INVALID: the address); nothing is left then. */
+/* Opens the listening socket and starts the metrics thread.
+ *
+ * On failure, logs the error and releases all resources. Returns ST_EXISTS if the port
+ * is in use, ST_INVALID for an invalid address, and ST_IO or ST_NOMEM for other
+ * failures. */
 enum status metrics_http_open(const struct metrics_http_options *options,
                               struct metrics_http **ret_metrics_http) MUST_USE;
-/* Joins the thread; whoever waits is told that there is no answer. NULL is fine. */
+/* Stops and joins the thread, completes waiting requests without a snapshot, and frees
+ * the listener. Accepts NULL. */
 void metrics_http_close(struct metrics_http *o);
+
+/* Returns the port that the listener is bound to. */
 uint16_t metrics_http_port(const struct metrics_http *o);
 
-/* Core thread, once a turn: is a snapshot asked for? Then metrics_http_reply() must follow. */
+/* Returns true if a snapshot was requested, and clears the request. The caller must
+ * then call metrics_http_reply(). The core thread calls this function once per event
+ * loop iteration. */
 bool metrics_http_wants_snapshot(struct metrics_http *o);
-void metrics_http_reply(struct metrics_http *o,
-                        struct metrics_http_snapshot *snapshot); /* takes it */
+
+/* Passes the requested snapshot to the metrics thread. Takes ownership of snapshot.
+ * Core thread only. */
+void metrics_http_reply(struct metrics_http *o, struct metrics_http_snapshot *snapshot);
 
 #endif

@@ -1,16 +1,18 @@
-/* Ops hold: the bounds on connections to the ops port.
+/* Enforces the connection limits of the metrics listener.
  *
- * libevent's HTTP server bounds heads, bodies and idle times, but not how many
- * connections there are nor how long one lasts, and it tells nobody when one ends. So
- * each bufferevent that it is given is held here too. The tick finds those that it has
- * let go of (their callbacks are gone) and shuts down what has lasted too long, which
- * the server then sees as the end of the connection. When all places are taken the
- * oldest ones are ended, half of all, and after a moment accepting goes on: whoever
- * asks while others only hold connections open waits for a few milliseconds.
+ * libevent's HTTP server limits header size, body size and idle time. It does not limit
+ * the number or the lifetime of connections, and it does not report when a connection
+ * ends. The limiter therefore holds its own reference to each bufferevent. A periodic
+ * tick finds the bufferevents that the server has released, which have no callbacks.
+ * The tick also shuts down expired sockets, which the server then sees as closed.
  *
- * Nor does the server bound what it reads without parsing it: while it writes an
- * answer, in the line with the size of a chunk, and after it has let go of what is
- * still held here. So the input of each connection is watched too. */
+ * When all slots are in use, the limiter shuts down the oldest half of the connections
+ * and briefly pauses accepting. Idle connections can thus delay a real request by only
+ * a few milliseconds.
+ *
+ * libevent also buffers unlimited input in three cases: while it writes a response, in
+ * a chunk-size line, and after it has released a bufferevent that the limiter still
+ * references. The limiter therefore also bounds each input buffer. */
 #include "metrics/http_limit.h"
 
 #include "base/now.h"
@@ -26,19 +28,21 @@
 #define ENDED_AT_ONCE     (LIMIT_METRICS_CONNECTIONS / 2)
 #define PAUSE_US          2000
 #define SEND_BUFFER_BYTES (128 << 10)
-/* Enough reads beyond the largest request for its refusal to be written before. */
+/* The input buffer limit. It is well above the largest request, so that libevent can
+ * send its error response to an oversized request first. */
 #define INPUT_BYTES                                                                    \
     (8 * (size_t)(LIMIT_METRICS_HEADER_BYTES + LIMIT_METRICS_BODY_BYTES))
 
 static bool
-is_let_go(struct bufferevent *bev)
+is_released(struct bufferevent *bev)
 {
     bufferevent_event_cb event_cb = NULL;
     bufferevent_getcb(bev, NULL, NULL, &event_cb, NULL);
     return event_cb == NULL;
 }
 
-/* What the client did not read is thrown away: the kernel keeps nothing for it. */
+/* Shuts down a connection. A zero linger time makes the kernel discard unsent
+ * output. */
 static void
 shut_down(struct limited_connection *held)
 {
@@ -51,7 +55,8 @@ shut_down(struct limited_connection *held)
     (void)shutdown(fd, SHUT_RDWR);
 }
 
-/* Not a watermark: a server that does not read would never see the connection end. */
+/* Enforces INPUT_BYTES. A read watermark is unsuitable, because a server that stops
+ * reading would never notice that the connection has closed. */
 static void
 on_input(struct evbuffer *input, const struct evbuffer_cb_info *info, void *ctx)
 {
@@ -59,23 +64,24 @@ on_input(struct evbuffer *input, const struct evbuffer_cb_info *info, void *ctx)
     (void)info;
     if (evbuffer_get_length(input) <= INPUT_BYTES)
         return;
-    if (is_let_go(held->bev))
-        (void)bufferevent_disable(held->bev, EV_READ); /* its answer is on the way */
+    if (is_released(held->bev))
+        /* The response is still being sent. */
+        (void)bufferevent_disable(held->bev, EV_READ);
     else
         shut_down(held);
     (void)evbuffer_drain(input, evbuffer_get_length(input));
 }
 
 static void
-bulk(struct connection_limiter *h, uint64_t now_ms)
+reap_connections(struct connection_limiter *h, uint64_t now_ms)
 {
     for (size_t i = 0; i < LIMIT_METRICS_CONNECTIONS; i++) {
-        struct limited_connection *held = &h->held[i];
+        struct limited_connection *held = &h->slots[i];
         if (held->bev == NULL)
             continue;
-        if (is_let_go(held->bev)) {
+        if (is_released(held->bev)) {
             (void)evbuffer_remove_cb(bufferevent_get_input(held->bev), on_input, held);
-            bufferevent_decref(held->bev); /* closes the socket */
+            bufferevent_decref(held->bev); /* Closes the socket. */
             held->bev = NULL;
             h->count--;
         } else if (now_ms - held->since_ms > LIMIT_METRICS_LIFE_MS) {
@@ -89,7 +95,7 @@ end_oldest(struct connection_limiter *h)
 {
     struct limited_connection *oldest = NULL;
     for (size_t i = 0; i < LIMIT_METRICS_CONNECTIONS; i++) {
-        struct limited_connection *held = &h->held[i];
+        struct limited_connection *held = &h->slots[i];
         if (held->bev != NULL && !held->is_ended &&
             (oldest == NULL || held->since_ms < oldest->since_ms))
             oldest = held;
@@ -100,7 +106,8 @@ end_oldest(struct connection_limiter *h)
 
 static void on_resume(evutil_socket_t fd, short what, void *ctx);
 
-/* If the pause cannot be had, the owner's tick ends it. */
+/* Schedules on_resume(). If the timer cannot be created, the periodic tick resumes
+ * accepting. */
 static void
 pause_accepting(struct connection_limiter *h)
 {
@@ -117,34 +124,37 @@ on_resume(evutil_socket_t fd, short what, void *ctx)
     (void)what;
     connection_limiter_tick(h, now_monotonic_ms());
     if (h->count == LIMIT_METRICS_CONNECTIONS)
-        pause_accepting(h); /* the server has not seen the ends yet */
+        pause_accepting(h); /* The server has not noticed the shutdowns yet. */
 }
 
 static void
-hold(struct connection_limiter *h, struct bufferevent *bev, uint64_t now_ms)
+track(struct connection_limiter *h, struct bufferevent *bev, uint64_t now_ms)
 {
     size_t i = 0;
-    while (i < LIMIT_METRICS_CONNECTIONS && h->held[i].bev != NULL)
+    while (i < LIMIT_METRICS_CONNECTIONS && h->slots[i].bev != NULL)
         i++;
-    assert(i < LIMIT_METRICS_CONNECTIONS); /* else we do not accept */
+    /* Accepting is paused while all slots are in use. */
+    assert(i < LIMIT_METRICS_CONNECTIONS);
     bufferevent_incref(bev);
-    h->held[i] = (struct limited_connection){.bev = bev, .since_ms = now_ms};
+    h->slots[i] = (struct limited_connection){.bev = bev, .since_ms = now_ms};
     h->count++;
-    /* Without memory for that, only its lifetime bounds it. */
-    (void)evbuffer_add_cb(bufferevent_get_input(bev), on_input, &h->held[i]);
+    /* If this allocation fails, only the lifetime limit bounds the connection's
+     * input. */
+    (void)evbuffer_add_cb(bufferevent_get_input(bev), on_input, &h->slots[i]);
 }
 
-/* The server calls it for each connection, after accept(). */
+/* Creates the bufferevent for a connection. The HTTP server calls it after each
+ * accept(). */
 static struct bufferevent *
-make_bufferevent(struct event_base *base, void *ctx)
+new_bufferevent_cb(struct event_base *base, void *ctx)
 {
     struct connection_limiter *h = ctx;
     uint64_t now_ms = now_monotonic_ms();
     struct bufferevent *bev = bufferevent_socket_new(base, -1, BEV_OPT_CLOSE_ON_FREE);
-    bulk(h, now_ms);
+    reap_connections(h, now_ms);
     if (bev == NULL)
         return NULL;
-    hold(h, bev, now_ms);
+    track(h, bev, now_ms);
     if (h->count == LIMIT_METRICS_CONNECTIONS) {
         (void)evconnlistener_disable(h->listener);
         for (size_t i = 0; i < ENDED_AT_ONCE; i++)
@@ -154,17 +164,17 @@ make_bufferevent(struct event_base *base, void *ctx)
     return bev;
 }
 
-/* No descriptors, mostly, which the clients' listener says in the log. The tick tries
- * again. */
+/* Pauses accepting until the next tick. The usual cause is a lack of file descriptors,
+ * which the client listener already logs. */
 static void
 on_accept_error(struct evconnlistener *listener, void *ctx)
 {
-    (void)ctx; /* the server's */
+    (void)ctx; /* This is the HTTP server, not the limiter. */
     (void)evconnlistener_disable(listener);
 }
 
-/* For all that are accepted: what waits in the kernel for a client that does not read
- * is little, and goes soon after us. */
+/* Sets socket options that accepted connections inherit. They limit how much output the
+ * kernel buffers for a client that does not read, and for how long. */
 static void
 tune(int fd)
 {
@@ -181,14 +191,14 @@ connection_limiter_begin(struct connection_limiter *h,
 {
     tune(evconnlistener_get_fd(listener));
     h->listener = listener;
-    evhttp_set_bevcb(http, make_bufferevent, h);
+    evhttp_set_bevcb(http, new_bufferevent_cb, h);
     evconnlistener_set_error_cb(listener, on_accept_error);
 }
 
 void
 connection_limiter_tick(struct connection_limiter *h, uint64_t now_ms)
 {
-    bulk(h, now_ms);
+    reap_connections(h, now_ms);
     if (h->count < LIMIT_METRICS_CONNECTIONS)
         (void)evconnlistener_enable(h->listener);
 }
@@ -196,6 +206,6 @@ connection_limiter_tick(struct connection_limiter *h, uint64_t now_ms)
 void
 connection_limiter_end(struct connection_limiter *h)
 {
-    bulk(h, 0);
+    reap_connections(h, 0);
     assert(h->count == 0);
 }

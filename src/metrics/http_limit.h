@@ -1,4 +1,4 @@
-/* Ops hold: the connections of the ops endpoint: how many, and for how long. */
+/* Limits the number and the lifetime of connections to the metrics listener. */
 #ifndef HF_METRICS_HTTP_LIMIT_H
 #define HF_METRICS_HTTP_LIMIT_H
 
@@ -10,25 +10,25 @@
 #include <stdint.h>
 
 struct limited_connection {
-    struct bufferevent *bev; /* NULL: free */
+    struct bufferevent *bev; /* NULL if the slot is free. */
     uint64_t since_ms;
-    bool is_ended; /* shut down by us */
+    bool is_ended; /* True if the limiter has shut the connection down. */
 };
 
 struct connection_limiter {
-    struct evconnlistener *listener; /* the server's */
-    struct limited_connection held[LIMIT_METRICS_CONNECTIONS];
+    struct evconnlistener *listener; /* Owned by the HTTP server. */
+    struct limited_connection slots[LIMIT_METRICS_CONNECTIONS];
     size_t count;
 };
 
-/* Connections of http, accepted by listener, are held from here on. */
+/* Starts tracking the connections that listener accepts for http. h must be zeroed. */
 void connection_limiter_begin(struct connection_limiter *h,
                               struct evhttp *http,
                               struct evconnlistener *listener);
-/* Often: lets go of those that have ended, ends those that last too long, and accepts
- * again when there is room. */
+/* Releases finished connections, shuts down expired connections, and resumes accepting
+ * if a slot is free. Call it periodically on the metrics thread. */
 void connection_limiter_tick(struct connection_limiter *h, uint64_t now_ms);
-/* After evhttp_free(). */
+/* Releases the remaining connections. Call it after evhttp_free(). */
 void connection_limiter_end(struct connection_limiter *h);
 
 #endif

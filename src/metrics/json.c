@@ -1,4 +1,5 @@
-/* Metrics JSON: the document of /status, for people and scripts. Pure. */
+/* Formats a metrics snapshot as the JSON document of /status. This file performs no
+ * I/O. */
 #include "metrics/metrics.h"
 
 #include "base/json.h"

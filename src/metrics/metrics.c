@@ -10,22 +10,22 @@ metrics_not_ready(const struct metrics *m)
     if (m->is_stopping)
         return "the node is stopping";
     if (m->membership != NULL && strcmp(m->membership, "joining") == 0)
-        return "this node is new and was not taken in yet: holdfastctl cluster add";
+        return "this node has not been added to the cluster yet: run holdfastctl "
+               "cluster add";
     if (m->membership != NULL && strcmp(m->membership, "removed") == 0)
         return "this node was removed from the cluster";
     if (log->is_recovering)
-        return "the restart gate is closed: this node waits for a leader";
+        return "this node is recovering and must catch up with a leader";
     if (log->leader == 0)
         return "no leader is known";
     if (log->role == RLOG_LEADER && m->replica.is_fenced)
-        return "this node leads, and has not heard from a majority of late";
+        return "this node is the leader but has not heard from a quorum recently";
     if (log->role == RLOG_LEADER && !m->replica.is_serving)
-        return "this node leads, and is about to serve";
+        return "this node is the leader but is not serving yet";
     if (log->role != RLOG_LEADER && m->replica.gateway.is_pending)
         return "the leader does not acknowledge this node's heartbeats: check the "
-               "network "
-               "between them in both directions";
+               "network between them in both directions";
     if (log->role != RLOG_LEADER && !m->accepts_clients)
-        return "this node is behind with its log or its requests";
+        return "this node is behind on log entries or forwarded requests";
     return NULL;
 }

@@ -1,8 +1,9 @@
-/* Metrics: what a node tells of itself: gathered by the core thread into one snapshot,
- * written as text by whoever asked for it, on another thread.
+/* Defines the metrics snapshot of a node. The core thread collects the snapshot, and
+ * another thread can then format it.
  *
- * Nothing is counted with a lock or an atomic on the way of a message: the broker's
- * numbers are the core thread's own, the network threads publish theirs once a turn. */
+ * The message path uses no locks or atomics for counting. The broker's counters belong
+ * to the core thread, and each network thread publishes its counters once per event
+ * loop iteration. */
 #ifndef HF_METRICS_METRICS_H
 #define HF_METRICS_METRICS_H
 
@@ -17,26 +18,29 @@
 
 struct node;
 
-/* --- what the core thread watches --- */
+/* --- measurements by the core thread --- */
 
 #define WATCH_SAMPLES 256
 
-/* Commit latency: one entry of each turn, from its submit to its commit. */
+/* Measures commit latency and counts leader changes. One log entry per event loop
+ * iteration is timed from its submission to its commit. */
 struct commit_watch {
     struct histogram commits;
     struct {
         uint64_t index;
         uint64_t at_ns;
-    } samples[WATCH_SAMPLES]; /* not yet committed; a ring */
+        /* A ring of the timed entries that are not yet committed. */
+    } samples[WATCH_SAMPLES];
     size_t first;
     size_t count;
-    uint64_t last_index; /* seen at the end of the last turn */
-    uint64_t leader;     /* last one known, not 0 */
-    uint64_t term;       /* its */
+    uint64_t last_index; /* The last log index at the end of the previous iteration. */
+    uint64_t leader;     /* The id of the most recent known leader. */
+    uint64_t term;       /* That leader's term. */
     uint64_t leader_changes_total;
 };
 
-/* At the end of a turn, when its entries are submitted. */
+/* Updates the commit latencies and the count of leader changes. Call it on the core
+ * thread at the end of each iteration, after submitting the entries. */
 void commit_watch_tick(struct commit_watch *w,
                        const struct rlog_status *log,
                        uint64_t now_ns);
@@ -53,16 +57,18 @@ struct metrics_queue {
     char name[LIMIT_QUEUE_NAME_BYTES + 1];
     struct queue_counts counts;
     struct queue_totals totals;
-    uint64_t waiting; /* ready to be delivered */
+    uint64_t waiting; /* Messages that are ready for delivery. */
     uint64_t delayed;
     uint64_t polls;
-    uint64_t oldest_age_ms;  /* since receipt, of those that wait or are held */
-    uint64_t backlog_age_ms; /* for how long the first in the line could have left */
+    uint64_t oldest_age_ms;  /* The age of the oldest waiting or in-flight message. */
+    uint64_t backlog_age_ms; /* How long the longest-waiting message has been ready. */
     uint64_t max_messages;
     uint64_t max_bytes;
-    uint64_t tasks;                      /* that are running */
-    uint64_t tasks_left;                 /* messages that they may still move */
-    uint64_t connections[2][ROLE_COUNT]; /* distribute, copy */
+    uint64_t tasks; /* The number of running tasks. */
+    /* The maximum number of messages that the tasks have yet to move. */
+    uint64_t tasks_left;
+    /* The first index is 0 for distribute mode and 1 for copy mode. */
+    uint64_t connections[2][ROLE_COUNT];
     enum metrics_kind kind;
     struct {
         uint64_t subscriptions;
@@ -79,11 +85,11 @@ struct metrics_queue {
 };
 
 struct metrics {
-    struct metrics_http_snapshot snapshot; /* first */
+    struct metrics_http_snapshot snapshot; /* Must be the first member. */
     uint64_t node_id;
-    uint64_t started_ms; /* of the process, UNIX time */
+    uint64_t started_ms; /* The start of the process, in UNIX time. */
     struct replica_status replica;
-    uint64_t verified_index; /* replica_verified_index() */
+    uint64_t verified_index; /* See replica_verified_index(). */
     struct disk_status disk;
     struct archive_status archive;
     uint64_t archive_trimmed_bytes;
@@ -94,30 +100,35 @@ struct metrics {
     struct rlog_members members;
     bool accepts_clients;
     bool is_stopping;
-    const char *membership;       /* node_membership(); a literal */
-    int64_t client_certificate_s; /* UNIX time at which it ends */
+    const char *membership;       /* The static string from node_membership(). */
+    int64_t client_certificate_s; /* The expiry, in UNIX time. */
     int64_t cluster_certificate_s;
     uint64_t refusals[FAILURE_END - FAILURE_FIRST];
     struct event_totals events;
     uint32_t problems[PROBLEM_KIND_COUNT][SEVERITY_COUNT];
     uint32_t queues_total;
-    uint32_t queue_count; /* of these, as many as are told about */
+    uint32_t queue_count; /* The number of elements in queues, at most queues_total. */
     struct metrics_queue queues[];
 };
 
-/* Core thread. */
+/* Collects a snapshot of the node's metrics. The caller frees it with metrics_free().
+ * Core thread only. */
 struct metrics *metrics_collect(struct node *n);
-void metrics_free(struct metrics *m); /* NULL is fine */
 
-/* May clients come to this node? NULL, or why not. */
+/* Frees a snapshot on any thread. Accepts NULL. */
+void metrics_free(struct metrics *m);
+
+/* Returns NULL if the node is ready for clients. Otherwise returns the reason as a
+ * static string. */
 const char *metrics_not_ready(const struct metrics *m);
 
-/* Prometheus' text format. Queues' gauges are the leader's, so that sums over nodes
- * count nothing twice; all else is of this process. */
+/* Appends the snapshot to out in the Prometheus text format. Only the leader reports
+ * queue gauges, so that sums across nodes count nothing twice. All other metrics
+ * describe this process. */
 void metrics_text(const struct metrics *m,
                   const struct process_status *process,
                   struct bytes *out);
-/* The document of /status. */
+/* Appends the snapshot to out as the JSON document of /status. */
 void metrics_json(const struct metrics *m, struct bytes *out);
 
 #endif

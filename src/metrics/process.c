@@ -1,9 +1,14 @@
-/* Process: the usual soft limit of 1024 is for programs that call select(); no
- * library here does, so the hard limit is what counts. Clients are the only ones whose
- * number others decide. All else is bounded by itself (the control socket and the ops
- * listener by 64 each, what knocks at the cluster's by 32, links by two for each peer,
- * files by about 30 however large the log is), so what is kept back from clients is
- * always there for it. */
+/* Reads process statistics and budgets file descriptors.
+ *
+ * The usual soft limit of 1024 descriptors protects programs that call select(). No
+ * library in holdfastd does, so the process can use the hard limit.
+ *
+ * Only the number of client connections is outside the node's control. Every other use
+ * has its own bound, so a fixed reserve is always sufficient:
+ * - 64 each for the control socket and the metrics listener
+ * - 32 for peer connections that have not completed their handshake
+ * - 2 for the links to each peer
+ * - about 30 for files, regardless of the size of the log */
 #include "metrics/process.h"
 
 #include "base/limits.h"
@@ -20,18 +25,21 @@
 #define STAT_BYTES      1024
 #define US_PER_SECOND   1000000
 #define MS_PER_SECOND   1000
-#define FIELD_UTIME     11 /* after the name in parentheses and the state */
+/* Fields are numbered from 0, starting after the process name. */
+#define FIELD_UTIME     11
 #define FIELD_STIME     12
 #define FIELD_THREADS   17
 #define FIELD_START     19
 #define FIELDS          20
-#define START_OF_FIELDS 2 /* ") " */
-/* Some containers allow a thousand times as many. */
+#define START_OF_FIELDS 2 /* The length of ") ". */
+/* The cap on the descriptor limit. Some containers have a hard limit that is a thousand
+ * times higher. */
 #define DESCRIPTORS_MAX (1u << 20)
-#define DESCRIPTORS_FEW 8192
-#define A_THREAD        4 /* a network thread's own */
+#define DESCRIPTORS_LOW 8192
+#define FDS_PER_THREAD  4 /* The descriptors that a network thread needs for itself. */
 
-/* The numbers of /proc/self/stat after the name, which may hold anything. */
+/* Parses the fields of /proc/self/stat that follow the process name, which can contain
+ * any character. Returns the number of fields read. */
 static int
 read_fields(uint64_t fields[FIELDS])
 {
@@ -46,7 +54,7 @@ read_fields(uint64_t fields[FIELDS])
         return 0;
     int count = 0;
     at += START_OF_FIELDS;
-    while (count < FIELDS && *at != '\0') { /* bound: the text */
+    while (count < FIELDS && *at != '\0') {
         uint64_t v = 0;
         for (; *at != '\0' && *at != ' '; at++)
             if (*at >= '0' && *at <= '9')
@@ -57,7 +65,7 @@ read_fields(uint64_t fields[FIELDS])
     return count;
 }
 
-/* UNIX time of the machine's start. */
+/* Returns the machine's boot time in UNIX milliseconds. */
 static uint64_t
 boot_ms(void)
 {
@@ -80,7 +88,7 @@ count_fds(void)
     while (readdir(dir) != NULL)
         count++;
     (void)closedir(dir);
-    return count < 3 ? 0 : count - 3; /* ., .. and the directory itself */
+    return count < 3 ? 0 : count - 3; /* Exclude ".", ".." and the descriptor of dir. */
 }
 
 void
@@ -94,11 +102,11 @@ process_raise_fd_limit(void)
         limit.rlim_cur = wanted;
         (void)setrlimit(RLIMIT_NOFILE, &limit);
     }
-    if (limit.rlim_cur < DESCRIPTORS_FEW)
+    if (limit.rlim_cur < DESCRIPTORS_LOW)
         log_event(LOG_WARN, "fd_limit.low", "limit=%llu clients=%llu consequence=%s",
                   (unsigned long long)limit.rlim_cur,
                   (unsigned long long)process_client_descriptors(1),
-                  log_quote("more clients than that are turned away; raise the hard "
+                  log_quote("clients beyond this number are rejected; raise the hard "
                             "limit on open files"));
 }
 
@@ -108,7 +116,7 @@ process_client_descriptors(uint64_t network_threads)
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
         return LIMIT_RESERVED_DESCRIPTORS;
-    uint64_t reserved = LIMIT_RESERVED_DESCRIPTORS + A_THREAD * network_threads;
+    uint64_t reserved = LIMIT_RESERVED_DESCRIPTORS + FDS_PER_THREAD * network_threads;
     return limit.rlim_cur > 2 * reserved ? limit.rlim_cur - reserved
                                          : limit.rlim_cur / 2;
 }

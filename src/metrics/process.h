@@ -1,28 +1,29 @@
-/* Process: what the kernel knows of this process. */
+/* Reads this process's resource usage and manages its file descriptor limit. */
 #ifndef HF_METRICS_PROCESS_H
 #define HF_METRICS_PROCESS_H
 
 #include <stdint.h>
 
-/* What could not be read is 0. */
+/* A field is 0 if its value could not be read. */
 struct process_status {
     uint64_t resident_bytes;
     uint64_t virtual_bytes;
-    uint64_t cpu_us; /* user and system */
+    uint64_t cpu_us; /* User plus system time. */
     uint64_t open_fds;
     uint64_t max_fds;
     uint64_t threads;
-    uint64_t start_ms; /* UNIX time */
+    uint64_t start_ms; /* UNIX time. */
 };
 
-/* Allows this process all descriptors that the system lets it have (the hard limit),
- * and logs it when they are few. At the start, before threads. */
+/* Raises the soft limit on open files to the hard limit, but not beyond 2^20. Logs a
+ * warning if the result is low. Call it at startup before creating threads. */
 void process_raise_fd_limit(void);
-/* How many of them clients may hold; the rest is for the log, snapshots, the other
- * nodes, the operator, and what the network threads need for themselves. */
+/* Returns the number of file descriptors that client connections may use. The rest are
+ * reserved for the log, snapshots, peer links, admin connections and the network
+ * threads. */
 uint64_t process_client_descriptors(uint64_t network_threads);
 
-/* Any thread; reads files under /proc. */
+/* Reads the process's resource usage from /proc. Any thread can call it. */
 void process_read(struct process_status *ret_status);
 
 #endif

@@ -1,5 +1,5 @@
-/* Prometheus: its text format. Units are seconds and bytes; numbers are whole or
- * have a fixed count of decimals, so nothing here depends on a locale. */
+/* Writes the Prometheus text format. Units are seconds and bytes. Values are integers
+ * or have a fixed number of decimal places. */
 #include "metrics/prometheus.h"
 
 #include <assert.h>
@@ -131,7 +131,8 @@ prom_single(struct prom *p,
     prom_u64(p, value);
 }
 
-/* "0.0001", "2.5", "10": the shortest text, which is the label of the bucket. */
+/* Writes a bucket bound in seconds without trailing zeros, as in "0.0001", "2.5" or
+ * "10". */
 static void
 put_bound(struct bytes *out, uint64_t us)
 {

@@ -1,11 +1,11 @@
-/* Prometheus: the text exposition format 0.0.4, written line by line. Pure.
- *
+/* Writes the Prometheus text exposition format 0.0.4 to a buffer.
  *   # HELP name text
  *   # TYPE name counter
  *   name{label="value"} 1
  *
- * All samples of a family stand together, after its head: prom_family() first, then
- * each sample from prom_begin() to the call that ends it. */
+ * All samples of a metric family must directly follow its header. Call prom_family()
+ * first. For each sample, call prom_begin(), add any labels, and finish with a value
+ * function such as prom_u64(). */
 #ifndef HF_METRICS_PROMETHEUS_H
 #define HF_METRICS_PROMETHEUS_H
 
@@ -21,35 +21,50 @@ enum prom_type {
 };
 
 struct prom {
-    struct bytes *out; /* borrowed */
-    const char *name;  /* of the family; borrowed */
-    bool has_labels;   /* the sample under way */
+    struct bytes *out; /* Borrowed. */
+    const char *name;  /* The name of the current family. Borrowed. */
+    bool has_labels;   /* True if the current sample has a label. */
 };
 
+/* Initializes a writer that appends to out. */
 void prom_init(struct prom *p, struct bytes *out);
-/* name: [a-z_]+; a counter's ends in _total. help is one line. */
+/* Starts a family by writing its HELP and TYPE lines. name must match [a-z_]+, must end
+ * in _total for a counter, and must remain valid until the next family. help must be a
+ * single line. */
 void
 prom_family(struct prom *p, const char *name, enum prom_type type, const char *help);
 
-/* A sample of the family. */
+/* Starts a sample of the current family. */
 void prom_begin(struct prom *p);
-/* A label of it; value may hold anything and is escaped. */
+/* Adds a label to the current sample. value can contain any character and is
+ * escaped. */
 void prom_label(struct prom *p, const char *key, const char *value);
+
+/* Adds a label with a numeric value to the current sample. */
 void prom_label_u64(struct prom *p, const char *key, uint64_t value);
-/* Its value, which ends it. */
+/* Ends the current sample with an unsigned value. */
 void prom_u64(struct prom *p, uint64_t value);
+
+/* Ends the current sample with a signed value. */
 void prom_i64(struct prom *p, int64_t value);
+
+/* Ends the current sample with ms converted to seconds. */
 void prom_seconds_of_ms(struct prom *p, uint64_t ms);
+
+/* Ends the current sample with ms, which can be negative, converted to seconds. */
 void prom_signed_seconds_of_ms(struct prom *p, int64_t ms);
+
+/* Ends the current sample with us converted to seconds. */
 void prom_seconds_of_us(struct prom *p, uint64_t us);
 
-/* A family of one sample without labels. */
+/* Writes a complete family that has one sample and no labels. */
 void prom_single(struct prom *p,
                  const char *name,
                  enum prom_type type,
                  const char *help,
                  uint64_t value);
-/* The samples of a histogram family, without labels of its own. */
+/* Writes the buckets, sum and count of the current histogram family, without additional
+ * labels. */
 void prom_histogram(struct prom *p, const struct histogram *h);
 
 #endif

@@ -1,5 +1,7 @@
-/* Metrics text: the families of /metrics, in the order in which people read them. Pure:
- * a snapshot in, text out. Names are for ever: add, do not rename. */
+/* Formats a metrics snapshot as the page /metrics. This file performs no I/O.
+ *
+ * Metric names are a stable interface. Add new names, but do not rename existing
+ * metrics. */
 #include "metrics/metrics.h"
 
 #include "base/version.h"
@@ -8,12 +10,12 @@
 
 #include <stddef.h>
 
-/* Metrics text: the families of topics, subscriptions and events. Pure, as text.c. */
+/* --- topics, subscriptions and events --- */
 
 struct family {
     const char *name;
     enum prom_type type;
-    size_t offset; /* of a uint64_t in struct metrics_queue */
+    size_t offset; /* The offset of a uint64_t in struct metrics_queue. */
     const char *help;
 };
 
@@ -23,29 +25,29 @@ static const struct family OF_TOPICS[] = {
     {"holdfast_topic_published_total", PROM_COUNTER, FIELD(totals.received),
      "Messages published to the topic."},
     {"holdfast_topic_subscriptions", PROM_GAUGE, FIELD(topic.subscriptions),
-     "Subscriptions of the topic."},
+     "Number of subscriptions to the topic."},
     {"holdfast_topic_archive_bytes", PROM_GAUGE, FIELD(topic.archive_bytes),
-     "Size of the topic's archive, on each node."},
+     "Size of the topic's archive on each node."},
     {"holdfast_topic_archive_oldest_timestamp_seconds", PROM_GAUGE,
      FIELD(topic.oldest_secs),
-     "UNIX time at which the oldest message of the archive was accepted; 0 without "
-     "one."},
+     "UNIX time at which the oldest archived message was accepted, or 0 if the archive "
+     "is empty."},
     {.name = NULL},
 };
 
 static const struct family OF_SUBSCRIPTIONS[] = {
     {"holdfast_subscription_lag_messages", PROM_GAUGE, FIELD(subscription.lag),
-     "Messages of the topic, wanted or not, that a full or paused subscription has yet "
-     "to come to."},
+     "Topic messages that a full or paused subscription has not yet reached, counted "
+     "before filtering."},
     {"holdfast_subscription_paused", PROM_GAUGE, FIELD(subscription.paused),
      "1 while the subscription is paused."},
     {"holdfast_subscription_missed_messages", PROM_GAUGE, FIELD(subscription.missed),
-     "Messages of the topic, wanted or not, that had left the archive when the "
-     "subscription came to them."},
+     "Topic messages that were deleted from the archive before the subscription "
+     "reached them, counted before filtering."},
     {"holdfast_subscription_dead_letters", PROM_GAUGE, FIELD(subscription.dead),
-     "Dead letters that the subscription has."},
+     "Current number of dead letters of the subscription."},
     {"holdfast_subscription_replayed_total", PROM_COUNTER, FIELD(totals.replayed),
-     "Messages that replays have brought."},
+     "Messages that replays have added to the subscription."},
     {.name = NULL},
 };
 
@@ -75,7 +77,7 @@ static void
 put_events(struct prom *p, const struct event_totals *totals)
 {
     prom_family(p, "holdfast_notifications_total", PROM_COUNTER,
-                "Notices given by this node as the leader, by action.");
+                "Notifications created while this node was the leader, by action.");
     for (enum event_action action = 0; action < EVENT_ACTION_COUNT; action++) {
         if (!events_action_is_in(action, EVENTS_NOTIFICATIONS))
             continue;
@@ -84,8 +86,8 @@ put_events(struct prom *p, const struct event_totals *totals)
         prom_u64(p, totals->added[action]);
     }
     prom_single(p, "holdfast_events_dropped_total", PROM_COUNTER,
-                "Lines of the audit log and notices that made room for newer ones "
-                "while this node led.",
+                "Audit events and notifications evicted by newer events while this "
+                "node was the leader.",
                 totals->dropped);
 }
 
@@ -110,7 +112,7 @@ static void
 put_build(struct prom *p, const struct metrics *m)
 {
     prom_family(p, "holdfast_build_info", PROM_GAUGE,
-                "Version and node id of this process; always 1.");
+                "Version and node id of this process. The value is always 1.");
     prom_begin(p);
     prom_label(p, "version", version_text());
     prom_label_u64(p, "node", m->node_id);
@@ -135,7 +137,7 @@ put_process(struct prom *p, const struct process_status *s)
     prom_single(p, "process_open_fds", PROM_GAUGE, "Number of open file descriptors.",
                 s->open_fds);
     prom_single(p, "process_max_fds", PROM_GAUGE,
-                "Maximum number of open file descriptors; 0 without a limit.",
+                "Maximum number of open file descriptors, or 0 if unlimited.",
                 s->max_fds);
     prom_single(p, "process_threads", PROM_GAUGE, "Number of threads.", s->threads);
 }
@@ -144,7 +146,7 @@ static void
 put_certificates(struct prom *p, const struct metrics *m)
 {
     prom_family(p, "holdfast_certificate_not_after_seconds", PROM_GAUGE,
-                "UNIX time at which the certificate in use ends.");
+                "UNIX time at which the loaded certificate expires.");
     prom_begin(p);
     prom_label(p, "use", "client");
     prom_i64(p, m->client_certificate_s);
@@ -162,10 +164,11 @@ put_closes(struct prom *p, const struct net_counts *net)
                                         "1009", "1011", "none", "client"};
     _Static_assert(sizeof codes / sizeof codes[0] ==
                        sizeof net->closes_total / sizeof net->closes_total[0],
-                   "as in net.h");
+                   "codes must match closes_total in net.h");
     prom_family(p, "holdfast_connections_closed_total", PROM_COUNTER,
-                "Clients' connections closed, by close code; none: without a close "
-                "frame of ours, client: by the client's own.");
+                "Client connections closed, by WebSocket close code. The code is "
+                "'client' if the client sent the close frame, and 'none' if the server "
+                "closed without a close frame.");
     for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++) {
         prom_begin(p);
         prom_label(p, "code", codes[i]);
@@ -173,12 +176,13 @@ put_closes(struct prom *p, const struct net_counts *net)
     }
 }
 
-/* Codes that never came have no line; there are as many as the manual has. */
+/* Writes one sample for each failure code that has occurred. The fixed set of failure
+ * codes bounds the number of samples. */
 static void
 put_refusals(struct prom *p, const struct metrics *m)
 {
     prom_family(p, "holdfast_requests_refused_total", PROM_COUNTER,
-                "Requests refused by this node as the leader, by failure code.");
+                "Requests rejected while this node was the leader, by failure code.");
     for (unsigned i = 0; i < FAILURE_END - FAILURE_FIRST; i++) {
         if (m->refusals[i] == 0)
             continue;
@@ -193,18 +197,18 @@ put_gateway(struct prom *p, const struct metrics *m)
 {
     const struct gateway_status *g = &m->replica.gateway;
     prom_single(p, "holdfast_gateway_pending_requests", PROM_GAUGE,
-                "Requests of this node's clients that wait for the leader.",
+                "Requests from this node's clients that await a reply from the leader.",
                 g->pending_requests);
     prom_single(p, "holdfast_gateway_reattached_total", PROM_COUNTER,
-                "Clients that were taken to a new leader.", g->reattached_total);
+                "Clients reattached to a new leader.", g->reattached_total);
     prom_single(p, "holdfast_gateway_recovered_total", PROM_COUNTER,
-                "Answers that were found in the log after a failover.",
-                g->recovered_total);
+                "Replies recovered from the log after a failover.", g->recovered_total);
     prom_single(p, "holdfast_gateway_retried_total", PROM_COUNTER,
-                "Requests that were asked again of a new leader.", g->retried_total);
-    prom_single(p, "holdfast_gateway_closed_total", PROM_COUNTER,
-                "Clients that were closed because no leader could take them.",
-                g->closed_total);
+                "Requests retried on a new leader.", g->retried_total);
+    prom_single(
+        p, "holdfast_gateway_closed_total", PROM_COUNTER,
+        "Clients disconnected because they could not be reattached to a leader.",
+        g->closed_total);
 }
 
 static void
@@ -213,27 +217,29 @@ put_archives(struct prom *p, const struct metrics *m)
     const struct archive_status *a = &m->archive;
     prom_single(p, "holdfast_archive_file_bytes", PROM_GAUGE,
                 "Size of this node's archive files.", a->report.file_bytes);
-    prom_single(p, "holdfast_archive_capacity_bytes", PROM_GAUGE,
-                "How much of archives this node's disk can keep; 0 without topics.",
-                a->report.capacity_bytes);
+    prom_single(
+        p, "holdfast_archive_capacity_bytes", PROM_GAUGE,
+        "Disk space that this node can use for archives, or 0 if there are no topics.",
+        a->report.capacity_bytes);
     prom_single(p, "holdfast_archive_missing_segments", PROM_GAUGE,
-                "Segments that this node has yet to fetch.", a->report.missing);
+                "Archive segments that this node has yet to fetch from its peers.",
+                a->report.missing);
     prom_single(p, "holdfast_archive_lost_segments", PROM_GAUGE,
-                "Segments that no member has whole.", a->report.lost);
+                "Archive segments of which no member has an intact copy.",
+                a->report.lost);
     prom_single(p, "holdfast_archive_written_bytes_total", PROM_COUNTER,
                 "Bytes written from the log to archive files.", a->written_bytes_total);
     prom_single(p, "holdfast_archive_fetched_bytes_total", PROM_COUNTER,
-                "Bytes written to archive files that came from other nodes.",
-                a->fetched_bytes_total);
+                "Archive bytes fetched from other nodes.", a->fetched_bytes_total);
     prom_single(p, "holdfast_archive_damaged_total", PROM_COUNTER,
-                "Archive files that were not what the catalogue says.",
-                a->damaged_total);
+                "Archive files that did not match the manifest.", a->damaged_total);
     prom_single(p, "holdfast_archive_evicted_total", PROM_COUNTER,
                 "Archive files removed because this node's disk was nearly full.",
                 a->evicted_total);
-    prom_single(p, "holdfast_archive_trimmed_bytes_total", PROM_COUNTER,
-                "Bytes that this node, as the leader, dropped for lack of room.",
-                m->archive_trimmed_bytes);
+    prom_single(
+        p, "holdfast_archive_trimmed_bytes_total", PROM_COUNTER,
+        "Archive bytes trimmed for lack of disk space while this node was the leader.",
+        m->archive_trimmed_bytes);
 }
 
 static void
@@ -243,15 +249,15 @@ put_net(struct prom *p, const struct metrics *m)
     prom_single(p, "holdfast_connections", PROM_GAUGE, "Open client connections.",
                 net->open_clients);
     prom_single(p, "holdfast_pending_logins", PROM_GAUGE,
-                "Connections that have not logged in.", net->pending_logins);
+                "Connections that have not yet authenticated.", net->pending_logins);
     prom_single(p, "holdfast_connections_accepted_total", PROM_COUNTER,
                 "Connections accepted from clients.", net->accepted_total);
     prom_single(p, "holdfast_network_receive_bytes_total", PROM_COUNTER,
-                "Bytes read from clients' sockets.", net->received_bytes_total);
+                "Bytes read from client sockets.", net->received_bytes_total);
     prom_single(p, "holdfast_network_transmit_bytes_total", PROM_COUNTER,
-                "Bytes written to clients' sockets.", net->sent_bytes_total);
+                "Bytes written to client sockets.", net->sent_bytes_total);
     prom_single(p, "holdfast_slow_clients_dropped_total", PROM_COUNTER,
-                "Connections dropped because they read too slowly.",
+                "Connections closed because the client read too slowly.",
                 net->dropped_slow_total);
     put_gateway(p, m);
     put_closes(p, net);
@@ -264,17 +270,18 @@ put_memory(struct prom *p, const struct metrics *m)
     prom_single(p, "holdfast_memory_limit_bytes", PROM_GAUGE,
                 "Memory that this process may use.", m->memory.limit_bytes);
     prom_single(p, "holdfast_memory_messages_limit_bytes", PROM_GAUGE,
-                "Of that, what the messages of all queues may use.",
+                "Memory that the messages of all queues may use.",
                 m->memory.messages_bytes);
-    prom_single(p, "holdfast_memory_pressure", PROM_GAUGE,
-                "1 while nearly all of it is in use and messages are refused.",
-                m->has_memory_pressure);
     prom_single(
-        p, "holdfast_pending_output_bytes", PROM_GAUGE,
-        "Memory held for clients that do not read, or reserved for large replies.",
-        m->net.pending_output_bytes);
+        p, "holdfast_memory_pressure", PROM_GAUGE,
+        "1 while the process is near its memory limit and rejects new messages.",
+        m->has_memory_pressure);
+    prom_single(p, "holdfast_pending_output_bytes", PROM_GAUGE,
+                "Memory used by output that clients have not read, or reserved for "
+                "large replies.",
+                m->net.pending_output_bytes);
     prom_single(p, "holdfast_pending_request_bytes", PROM_GAUGE,
-                "Memory held by clients' requests until they are answered.",
+                "Memory used by client requests that await a reply.",
                 m->net.pending_request_bytes);
 }
 
@@ -283,49 +290,51 @@ put_memory(struct prom *p, const struct metrics *m)
 struct queue_family {
     const char *name;
     const char *help;
-    size_t offset; /* of a uint64_t in struct metrics_queue */
+    size_t offset; /* The offset of a uint64_t in struct metrics_queue. */
 };
 
 #define FIELD(field) offsetof(struct metrics_queue, field)
 
 static const struct queue_family GAUGES[] = {
     {"holdfast_queue_bytes",
-     "Memory that messages take, as max-messages-memory counts.",
+     "Memory used by the queue's messages, as counted against max-messages-memory.",
      FIELD(counts.memory_bytes)},
-    {"holdfast_queue_durable_messages", "Messages of durability 1 and 2.",
+    {"holdfast_queue_durable_messages", "Messages in the queue with durability 1 or 2.",
      FIELD(counts.durable)},
     {"holdfast_queue_leased_messages",
-     "Of the held messages, those under a lease of the pull API.",
+     "In-flight messages that are leased to SQS or SMQ consumers.",
      FIELD(counts.leased)},
-    {"holdfast_queue_long_polls", "Requests of the pull API that wait for a message.",
-     FIELD(polls)},
-    {"holdfast_queue_saved_sessions", "Sessions of subscribers that are away.",
+    {"holdfast_queue_long_polls",
+     "SQS and SMQ receive requests that are waiting for a message.", FIELD(polls)},
+    {"holdfast_queue_saved_sessions", "Sessions saved for disconnected consumers.",
      FIELD(counts.saved_sessions)},
-    {"holdfast_queue_messages_limit", "The setting max-messages.", FIELD(max_messages)},
-    {"holdfast_queue_bytes_limit", "The setting max-messages-memory.",
+    {"holdfast_queue_messages_limit", "Value of the queue's max-messages setting.",
+     FIELD(max_messages)},
+    {"holdfast_queue_bytes_limit", "Value of the queue's max-messages-memory setting.",
      FIELD(max_bytes)},
-    {"holdfast_queue_tasks", "Redrives, moves and replays that are running.",
+    {"holdfast_queue_tasks", "Running tasks (redrives, moves and replays).",
      FIELD(tasks)},
     {"holdfast_queue_tasks_remaining_messages",
-     "Messages that runs have yet to move, at most.", FIELD(tasks_left)},
+     "Upper bound on the messages that running tasks have yet to move.",
+     FIELD(tasks_left)},
 };
 
 static const struct queue_family COUNTERS[] = {
-    {"holdfast_queue_received_bytes_total", "Bytes of bodies published.",
+    {"holdfast_queue_received_bytes_total", "Bytes of message bodies published.",
      FIELD(totals.received_bytes)},
     {"holdfast_queue_redelivered_total",
-     "Messages given to a subscriber that had been given before.",
+     "Deliveries of messages that had been delivered before.",
      FIELD(totals.redelivered)},
     {"holdfast_queue_acked_total", "Messages acknowledged.", FIELD(totals.acked)},
-    {"holdfast_queue_nacked_total", "Messages refused by a subscriber.",
+    {"holdfast_queue_nacked_total", "Messages negatively acknowledged by a consumer.",
      FIELD(totals.nacked)},
     {"holdfast_queue_requeued_total",
-     "Messages given back when a session or a lease ended.", FIELD(totals.requeued)},
+     "Messages requeued because a session or a lease ended.", FIELD(totals.requeued)},
     {"holdfast_queue_redriven_total",
-     "Dead letters put back among the waiting, and messages moved to another queue.",
+     "Dead letters redriven, plus messages moved to another queue.",
      FIELD(totals.redriven)},
-    {"holdfast_queue_tasks_failed_total",
-     "Redrives, moves and replays that have failed.", FIELD(totals.tasks_failed)},
+    {"holdfast_queue_tasks_failed_total", "Failed tasks (redrives, moves and replays).",
+     FIELD(totals.tasks_failed)},
     {"holdfast_queue_deleted_total",
      "Messages deleted by administrators, by purges, or after retention-secs.",
      FIELD(totals.deleted)},
@@ -371,9 +380,9 @@ put_state(struct prom *p,
 static void
 put_messages(struct prom *p, const struct metrics *m, uint32_t count)
 {
-    prom_family(p, "holdfast_queue_messages", PROM_GAUGE,
-                "Messages: waiting for a subscriber, held by one, delayed, or dead "
-                "letters.");
+    prom_family(
+        p, "holdfast_queue_messages", PROM_GAUGE,
+        "Messages in the queue, by state: waiting, held (in flight), delayed or dead.");
     for (uint32_t i = 0; i < count; i++) {
         const struct metrics_queue *q = &m->queues[i];
         put_state(p, q, "waiting", q->waiting);
@@ -382,13 +391,14 @@ put_messages(struct prom *p, const struct metrics *m, uint32_t count)
         put_state(p, q, "dead", q->counts.dead);
     }
     prom_family(p, "holdfast_queue_oldest_message_age_seconds", PROM_GAUGE,
-                "Since the receipt of the oldest message that is not a dead letter.");
+                "Age of the oldest message that is not a dead letter.");
     for (uint32_t i = 0; i < count; i++) {
         begin_queue(p, &m->queues[i]);
         prom_seconds_of_ms(p, m->queues[i].oldest_age_ms);
     }
-    prom_family(p, "holdfast_queue_backlog_age_seconds", PROM_GAUGE,
-                "For how long the message that was ready first has been waiting.");
+    prom_family(
+        p, "holdfast_queue_backlog_age_seconds", PROM_GAUGE,
+        "Time for which the longest-waiting message has been ready for delivery.");
     for (uint32_t i = 0; i < count; i++) {
         begin_queue(p, &m->queues[i]);
         prom_seconds_of_ms(p, m->queues[i].backlog_age_ms);
@@ -399,7 +409,7 @@ static void
 put_queue_connections(struct prom *p, const struct metrics *m, uint32_t count)
 {
     prom_family(p, "holdfast_queue_connections", PROM_GAUGE,
-                "Clients that are logged in, by role and type.");
+                "Logged-in clients, by role and type.");
     for (uint32_t i = 0; i < count; i++) {
         for (unsigned type = 0; type < COUNT_OF(TYPE_NAMES); type++) {
             for (unsigned role = 0; role < ROLE_COUNT; role++) {
@@ -412,7 +422,8 @@ put_queue_connections(struct prom *p, const struct metrics *m, uint32_t count)
     }
 }
 
-/* is_total: how many became dead letters; else how many there are. */
+/* Writes one sample per dead-letter reason. The value is the cumulative total if
+ * is_total is true, and otherwise the current count. */
 static void
 put_reasons(struct prom *p, const struct metrics_queue *q, bool is_total)
 {
@@ -424,11 +435,14 @@ put_reasons(struct prom *p, const struct metrics_queue *q, bool is_total)
 }
 
 static void
-put_by_type(struct prom *p, const struct metrics_queue *q, uint64_t kept, uint64_t copy)
+put_by_type(struct prom *p,
+            const struct metrics_queue *q,
+            uint64_t distribute,
+            uint64_t copy)
 {
     begin_queue(p, q);
     prom_label(p, "type", TYPE_NAMES[0]);
-    prom_u64(p, kept);
+    prom_u64(p, distribute);
     begin_queue(p, q);
     prom_label(p, "type", TYPE_NAMES[1]);
     prom_u64(p, copy);
@@ -443,7 +457,7 @@ put_queue_totals(struct prom *p, const struct metrics *m)
         put_by_type(p, &m->queues[i], m->queues[i].totals.received,
                     m->queues[i].totals.copy_received);
     prom_family(p, "holdfast_queue_delivered_total", PROM_COUNTER,
-                "Messages given to subscribers, by type.");
+                "Messages delivered to consumers, by type.");
     for (uint32_t i = 0; i < m->queue_count; i++)
         put_by_type(p, &m->queues[i], m->queues[i].totals.delivered,
                     m->queues[i].totals.copy_delivered);
@@ -460,12 +474,12 @@ put_queues(struct prom *p, const struct metrics *m)
     struct metrics none = {.queue_count = 0};
     bool is_leader = m->replica.log.role == RLOG_LEADER;
     uint32_t count = is_leader ? m->queue_count : 0;
-    prom_single(p, "holdfast_queues", PROM_GAUGE, "Queues of the cluster.",
+    prom_single(p, "holdfast_queues", PROM_GAUGE, "Number of queues in the cluster.",
                 m->queues_total);
     put_messages(p, m, count);
     put_queue_connections(p, m, count);
     prom_family(p, "holdfast_queue_dead_letters", PROM_GAUGE,
-                "Dead letters there are, by reason.");
+                "Current number of dead letters, by reason.");
     for (uint32_t i = 0; i < count; i++)
         put_reasons(p, &m->queues[i], false);
     put_families(p, is_leader ? m : &none, GAUGES, COUNT_OF(GAUGES), PROM_GAUGE);
@@ -478,50 +492,54 @@ static void
 put_role(struct prom *p, const struct metrics *m)
 {
     prom_family(p, "holdfast_raft_role", PROM_GAUGE,
-                "1 for the role that this node has.");
+                "1 for this node's current Raft role, and 0 for the other roles.");
     for (unsigned i = 0; i <= RLOG_STOPPED; i++) {
         prom_begin(p);
         prom_label(p, "role", rlog_role_name((enum rlog_role)i));
         prom_u64(p, (unsigned)m->replica.log.role == i);
     }
     prom_single(p, "holdfast_raft_leader_id", PROM_GAUGE,
-                "Id of the leader that this node knows; 0 without one.",
+                "Node id of the current leader, or 0 if this node knows no leader.",
                 m->replica.log.leader);
     prom_single(p, "holdfast_ready", PROM_GAUGE,
-                "1 when clients may come to this node, as /readyz says.",
+                "1 if this node is ready for clients, as reported by /readyz.",
                 metrics_not_ready(m) == NULL);
-    prom_single(p, "holdfast_serving", PROM_GAUGE, "1 on the leader while it serves.",
+    prom_single(p, "holdfast_serving", PROM_GAUGE,
+                "1 if this node is the leader and is serving requests.",
                 m->replica.is_serving);
 }
 
 static void
 put_indexes(struct prom *p, const struct rlog_status *log)
 {
-    prom_single(p, "holdfast_raft_term", PROM_GAUGE, "Term.", log->term);
+    prom_single(p, "holdfast_raft_term", PROM_GAUGE, "Current Raft term.", log->term);
     prom_single(p, "holdfast_raft_last_index", PROM_GAUGE,
                 "Index of the last entry in this node's log.", log->last_index);
     prom_single(p, "holdfast_raft_commit_index", PROM_GAUGE,
                 "Index of the last entry known to be committed.", log->commit_index);
     prom_single(p, "holdfast_raft_applied_index", PROM_GAUGE,
-                "Index of the last entry applied.", log->applied_index);
+                "Index of the last applied entry.", log->applied_index);
     prom_single(p, "holdfast_raft_snapshot_index", PROM_GAUGE,
-                "Index of the newest snapshot; 0 without one.", log->snapshot_index);
+                "Index of the newest snapshot, or 0 if there is none.",
+                log->snapshot_index);
     prom_single(p, "holdfast_raft_recovering", PROM_GAUGE,
-                "1 while the restart gate is closed.", log->is_recovering);
+                "1 while this node is recovering and does not vote.",
+                log->is_recovering);
 }
 
 static void
 put_peers(struct prom *p, const struct rlog_status *log)
 {
     prom_family(p, "holdfast_raft_peer_up", PROM_GAUGE,
-                "1 when this node can send to the peer.");
+                "1 if this node is connected to the peer.");
     for (uint32_t i = 0; i < log->peer_count; i++) {
         prom_begin(p);
         prom_label_u64(p, "peer", log->peers[i].id);
         prom_u64(p, log->peers[i].is_connected);
     }
-    prom_family(p, "holdfast_raft_peer_lag_entries", PROM_GAUGE,
-                "Leader: entries that the peer has not stored.");
+    prom_family(
+        p, "holdfast_raft_peer_lag_entries", PROM_GAUGE,
+        "Log entries that the peer has not yet stored. Reported only by the leader.");
     for (uint32_t i = 0; log->role == RLOG_LEADER && i < log->peer_count; i++) {
         prom_begin(p);
         prom_label_u64(p, "peer", log->peers[i].id);
@@ -536,24 +554,24 @@ put_raft(struct prom *p, const struct metrics *m)
     put_indexes(p, &m->replica.log);
     put_peers(p, &m->replica.log);
     prom_single(p, "holdfast_raft_leader_changes_total", PROM_COUNTER,
-                "Changes of leader that this node has seen.",
+                "Leader changes that this node has observed.",
                 m->watch.leader_changes_total);
+    prom_single(p, "holdfast_raft_verified_index", PROM_GAUGE,
+                "Highest index at which a quorum is known to have the same applied "
+                "hash as this node, or 0 if there is none.",
+                m->verified_index);
     prom_single(
-        p, "holdfast_raft_verified_index", PROM_GAUGE,
-        "Index up to which a majority is known to have applied the same as this "
-        "node; 0 when none is.",
-        m->verified_index);
-    prom_single(p, "holdfast_raft_hash_mismatches_total", PROM_COUNTER,
-                "Peers that were found to have applied something else than this node.",
-                m->replica.mismatches_total);
+        p, "holdfast_raft_hash_mismatches_total", PROM_COUNTER,
+        "Consistency checks in which a peer's applied hash differed from this node's.",
+        m->replica.mismatches_total);
     prom_single(p, "holdfast_raft_snapshots_taken_total", PROM_COUNTER,
-                "Snapshots of its state that this node has made.",
-                m->replica.snapshots_total);
+                "Snapshots that this node has taken.", m->replica.snapshots_total);
     prom_single(p, "holdfast_raft_snapshots_installed_total", PROM_COUNTER,
-                "Snapshots of the leader that took the place of the state.",
+                "Snapshots that this node has received from the leader and installed.",
                 m->replica.restores_total);
     prom_family(p, "holdfast_raft_commit_latency_seconds", PROM_HISTOGRAM,
-                "Leader: from the submit of an entry to its commit, one entry a turn.");
+                "Time from the submission of a log entry to its commit, sampled on the "
+                "leader once per event loop iteration.");
     prom_histogram(p, &m->watch.commits);
 }
 
@@ -562,24 +580,24 @@ put_disk(struct prom *p, const struct metrics *m)
 {
     const struct disk_status *d = &m->disk;
     prom_family(p, "holdfast_disk_sync_latency_seconds", PROM_HISTOGRAM,
-                "Duration of each sync of the log.");
+                "Duration of each fsync of the log.");
     prom_histogram(p, &d->syncs);
-    prom_single(p, "holdfast_disk_log_bytes", PROM_GAUGE, "Size of the log's files.",
-                d->log_bytes);
-    prom_single(p, "holdfast_disk_log_segments", PROM_GAUGE, "Files of the log.",
-                d->segment_count);
+    prom_single(p, "holdfast_disk_log_bytes", PROM_GAUGE,
+                "Total size of the log segment files.", d->log_bytes);
+    prom_single(p, "holdfast_disk_log_segments", PROM_GAUGE,
+                "Number of log segment files.", d->segment_count);
     prom_single(p, "holdfast_disk_waiting_bytes", PROM_GAUGE,
                 "Bytes appended to the log and not yet written.", d->waiting_bytes);
     prom_single(p, "holdfast_disk_free_bytes", PROM_GAUGE,
-                "Free space of the data directory when it was last looked at.",
+                "Free space on the data directory's file system at the last check.",
                 d->free_bytes);
     prom_single(p, "holdfast_disk_reserve_bytes", PROM_GAUGE,
-                "Space kept for the time when the disk is full.", d->reserve_bytes);
+                "Space reserved for the log to use on a full disk.", d->reserve_bytes);
     prom_single(p, "holdfast_disk_full", PROM_GAUGE,
-                "1 while this node's disk has no room for more log.",
+                "1 while this node's disk has no free space for the log.",
                 d->is_full || m->replica.log.is_full);
     prom_single(p, "holdfast_disk_slow", PROM_GAUGE,
-                "1 while writes or syncs of this node's disk take too long.",
+                "1 while writes or fsyncs on this node's disk are slow.",
                 m->replica.log.is_slow);
 }
 
@@ -599,9 +617,9 @@ put_clock(struct prom *p, const struct metrics *m)
 static void
 put_problems(struct prom *p, const struct metrics *m)
 {
-    prom_family(
-        p, "holdfast_problems", PROM_GAUGE,
-        "What 'holdfastctl problems' lists; 0 on a node that follows a leader.");
+    prom_family(p, "holdfast_problems", PROM_GAUGE,
+                "Current problems, as listed by 'holdfastctl problems'. The value is 0 "
+                "on a follower that has a leader.");
     for (enum problem_kind kind = 0; kind < PROBLEM_KIND_COUNT; kind++) {
         for (enum severity s = SEVERITY_WARN; s < SEVERITY_COUNT; s++) {
             prom_begin(p);

@@ -1,13 +1,14 @@
-/* Admission: a holder for each address and for what its connections have said so far,
- * with them in the order in which they came; the holders in a heap.
+/* Implements admission control. Each combination of address and phase has a struct
+ * admission_source, which lists its connections in order of arrival. A heap orders the
+ * sources by connection count. A source exists only while it has connections.
  *
- * Whoever is asked to go belongs to another thread, as a rule. It is put on that
- * thread's list, and ends there: between the two its entry stays good, because only its
- * owner frees it. Meanwhile there is one descriptor more than there should be, and
- * OVER_MAX of them are allowed for that.
+ * An evicted connection usually belongs to another thread. Its entry is moved to that
+ * thread's eviction list and stays valid, because only the owner frees it. Until the
+ * owner closes the socket, the descriptor limit is exceeded. Up to OVER_MAX such extra
+ * descriptors are allowed.
  *
- * Not a rate limit and not a ban: it only bounds what strangers can hold. Holders exist
- * while they have a connection, so there are no more of them than of connections. */
+ * This module only bounds the resources of unauthenticated connections. It does not
+ * limit rates or ban addresses. */
 #include "net/admission.h"
 
 #include "base/limits.h"
@@ -18,7 +19,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define PHASE_AT  LOGIN_SOURCE_BYTES /* in the key */
+#define PHASE_AT  LOGIN_SOURCE_BYTES /* The offset of the phase in a key. */
 #define KEY_BYTES (LOGIN_SOURCE_BYTES + 1)
 #define OVER_MAX  32
 #define OVER_MS   5
@@ -26,19 +27,19 @@
 struct admission_source {
     struct map_node in_map;
     struct heap_node in_heap;
-    struct list entries; /* the oldest first */
+    struct list entries; /* Oldest first. */
     uint64_t count;
     uint8_t key[KEY_BYTES];
 };
 
 struct admission_entry {
-    struct list_node node;             /* of its holder, or of those that have to go */
-    struct admission_source *consumer; /* NULL: it has to go */
+    struct list_node node; /* In the source's entries or in an eviction list. */
+    struct admission_source *source; /* NULL after eviction. */
     unsigned thread;
     uint64_t since_ms;
     uint8_t key[KEY_BYTES];
-    /* The owner's. */
-    bool is_gone; /* nobody was there yet to be told */
+    /* Only the owner accesses the following fields. */
+    bool is_gone; /* Records an eviction that may precede admission_own(). */
     admission_evict_cb *evict_cb;
     void *ctx;
 };
@@ -86,7 +87,7 @@ make_key(const struct sockaddr_storage *from, uint8_t out[KEY_BYTES])
     }
 }
 
-/* --- With the lock --- */
+/* --- Functions that require the lock --- */
 
 static bool
 matches(const void *key, const struct map_node *node)
@@ -96,9 +97,10 @@ matches(const void *key, const struct map_node *node)
     return memcmp(key, h->key, KEY_BYTES) == 0;
 }
 
-/* NULL: no memory. One without entries must get one, or be put back. */
+/* Finds or creates the source for key. Returns NULL if memory runs out. The caller must
+ * add an entry to a new source. */
 static struct admission_source *
-get_consumer(struct admission *a, const uint8_t key[KEY_BYTES])
+get_source(struct admission *a, const uint8_t key[KEY_BYTES])
 {
     uint64_t hash = map_hash(key, KEY_BYTES);
     struct map_node *node = map_find(&a->by_key, hash, key, matches);
@@ -113,7 +115,8 @@ get_consumer(struct admission *a, const uint8_t key[KEY_BYTES])
     return h;
 }
 
-/* Who has most goes first; of equal ones those who have not come so far. */
+/* Returns the heap key of a source. The source with the most connections comes first,
+ * and ties go to the earlier phase. */
 static uint64_t
 rank(const struct admission_source *h)
 {
@@ -135,58 +138,59 @@ set_count(struct admission *a, struct admission_source *h, uint64_t count)
 }
 
 static void
-take_out(struct admission *a, struct admission_entry *e)
+unlink_entry(struct admission *a, struct admission_entry *e)
 {
     list_remove(&e->node);
-    if (e->consumer != NULL)
-        set_count(a, e->consumer, e->consumer->count - 1);
-    e->consumer = NULL;
+    if (e->source != NULL)
+        set_count(a, e->source, e->source->count - 1);
+    e->source = NULL;
 }
 
 static void
-ask_oldest(struct admission *a, struct admission_source *h)
+evict_oldest(struct admission *a, struct admission_source *h)
 {
     struct admission_entry *e =
         CONTAINER_OF(list_first(&h->entries), struct admission_entry, node);
     bool is_first = list_is_empty(&a->evictions[e->thread]);
-    take_out(a, e);
+    unlink_entry(a, e);
     list_push_back(&a->evictions[e->thread], &e->node);
     atomic_fetch_add(&a->evicted_total, 1);
     if (is_first)
         a->notify_cb(a->ctx, e->thread);
 }
 
-/* False: there is no room, and nobody who could go. */
+/* Evicts a connection if a limit is exceeded. Returns false if that is necessary but no
+ * connection can be evicted. */
 static bool
-make_room(struct admission *a)
+evict_if_full(struct admission *a)
 {
     if (atomic_load(&a->sockets) <= a->max_sockets &&
         atomic_load(&a->count) <= a->max_count)
         return true;
     struct heap_node *max = heap_first(&a->by_count);
     if (max != NULL)
-        ask_oldest(a, CONTAINER_OF(max, struct admission_source, in_heap));
+        evict_oldest(a, CONTAINER_OF(max, struct admission_source, in_heap));
     return max != NULL;
 }
 
 static bool
 put_in(struct admission *a, struct admission_entry *e, const uint8_t key[KEY_BYTES])
 {
-    struct admission_source *h = get_consumer(a, key);
+    struct admission_source *h = get_source(a, key);
     if (h == NULL)
         return false;
-    if (e->consumer != NULL)
-        take_out(a, e);
+    if (e->source != NULL)
+        unlink_entry(a, e);
     memcpy(e->key, key, KEY_BYTES);
-    e->consumer = h;
+    e->source = h;
     list_push_back(&h->entries, &e->node);
     set_count(a, h, h->count + 1);
     if (h->count > a->max_per_address)
-        ask_oldest(a, h);
+        evict_oldest(a, h);
     return true;
 }
 
-/* --- Without --- */
+/* --- Public functions --- */
 
 struct admission_entry *
 admission_enter(struct admission *a,
@@ -204,7 +208,7 @@ admission_enter(struct admission *a,
     e->since_ms = now_ms;
     atomic_fetch_add(&a->count, 1);
     (void)pthread_mutex_lock(&a->lock);
-    bool is_in = make_room(a) && put_in(a, e, key);
+    bool is_in = evict_if_full(a) && put_in(a, e, key);
     (void)pthread_mutex_unlock(&a->lock);
     if (is_in)
         return e;
@@ -227,11 +231,12 @@ admission_advance(struct admission *a,
                   enum admission_phase phase)
 {
     uint8_t key[KEY_BYTES];
-    memcpy(key, entry->key, KEY_BYTES); /* only its owner changes it */
+    /* Only the owner changes the key, so no lock is needed. */
+    memcpy(key, entry->key, KEY_BYTES);
     key[PHASE_AT] = (uint8_t)phase;
     (void)pthread_mutex_lock(&a->lock);
-    /* An entry without a holder is being evicted, and keeps its phase. */
-    bool is_done = entry->consumer == NULL || memcmp(key, entry->key, KEY_BYTES) == 0 ||
+    /* An entry without a source is being evicted, and its phase no longer changes. */
+    bool is_done = entry->source == NULL || memcmp(key, entry->key, KEY_BYTES) == 0 ||
                    put_in(a, entry, key);
     (void)pthread_mutex_unlock(&a->lock);
     return is_done;
@@ -250,14 +255,14 @@ admission_leave(struct admission *a, struct admission_entry *entry)
         return;
     (void)pthread_mutex_lock(&a->lock);
     if (list_is_linked(&entry->node))
-        take_out(a, entry);
+        unlink_entry(a, entry);
     (void)pthread_mutex_unlock(&a->lock);
     atomic_fetch_sub(&a->count, 1);
     mem_free(entry);
 }
 
 static struct admission_entry *
-next_asked(struct admission *a, unsigned thread)
+pop_evicted(struct admission *a, unsigned thread)
 {
     (void)pthread_mutex_lock(&a->lock);
     struct list_node *node = list_pop_front(&a->evictions[thread]);
@@ -269,7 +274,8 @@ void
 admission_run_evictions(struct admission *a, unsigned thread)
 {
     struct admission_entry *e;
-    while ((e = next_asked(a, thread)) != NULL) { /* bound: those that came */
+    /* Bounded by the number of accepted connections. */
+    while ((e = pop_evicted(a, thread)) != NULL) {
         e->is_gone = true;
         if (e->evict_cb != NULL)
             e->evict_cb(e->ctx);
@@ -283,9 +289,10 @@ admission_close(struct admission *a, int fd)
     atomic_fetch_sub(&a->sockets, 1);
 }
 
-/* With the lock: how long the one that would go next may stay. */
+/* Returns the remaining grace period of the next connection to evict. Requires the
+ * lock. */
 static uint64_t
-stay_ms(const struct admission *a, uint64_t now_ms)
+grace_left_ms(const struct admission *a, uint64_t now_ms)
 {
     struct heap_node *max = heap_first(&a->by_count);
     if (max == NULL)
@@ -307,7 +314,7 @@ admission_wait_ms(struct admission *a, uint64_t now_ms)
         atomic_load(&a->count) < a->max_count)
         return 0;
     (void)pthread_mutex_lock(&a->lock);
-    uint64_t ms = stay_ms(a, now_ms);
+    uint64_t ms = grace_left_ms(a, now_ms);
     (void)pthread_mutex_unlock(&a->lock);
     return ms;
 }

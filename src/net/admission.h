@@ -1,19 +1,21 @@
-/* Admission: how many connections clients may hold, and who of those that have not
- * logged in has to go when another comes.
+/* Limits the number of client connections, and evicts unauthenticated connections to
+ * admit new ones.
  *
- * A connection enters when it is accepted and leaves when it has logged in or ended.
- * Nobody who comes is refused for those that only wait: when there is no room, one of
- * them is asked to go. That is the oldest of the address (IPv6: one /64) that holds
- * most of them, so who floods pays for it, and others do not notice. Each phase of an
- * address counts for itself, so that those who do not get on do not push out a client
- * at the same address that does. And each has ADMISSION_GRACE_MS: who comes sooner waits
- * in the backlog, or clients that come again at once would leave nobody time to log in.
+ * A connection is tracked from accept until it logs in or closes. At the limit, a new
+ * connection evicts the oldest unauthenticated connection of the address (for IPv6, the
+ * /64) that has the most. A flood therefore evicts only its own connections. Each
+ * handshake phase of an address is counted separately, so stalled connections do not
+ * evict a client at the same address that makes progress.
  *
- * Logged in or not, all of them together have max_sockets descriptors. What the node
- * needs for its log, its peers and its operator is not among these.
+ * A connection has ADMISSION_GRACE_MS to log in before it is evicted, and new
+ * connections wait in the listen backlog until then. Otherwise, clients that reconnect
+ * immediately could prevent every login.
  *
- * Any thread, but what is said to be for the owner: the thread that the connection was
- * given to. */
+ * All client connections together may use max_sockets descriptors. The descriptors for
+ * the log, peers and operators are not included.
+ *
+ * The functions are thread-safe, except for those that are reserved for the owner. The
+ * owner is the network thread to which the connection was assigned. */
 #ifndef HF_NET_ADMISSION_H
 #define HF_NET_ADMISSION_H
 
@@ -28,29 +30,30 @@
 
 #define ADMISSION_GRACE_MS 100
 
-/* How a thread hears that admission_run_evictions() has work for it. */
+/* Signals that the given thread must call admission_run_evictions(). */
 typedef void admission_notify_cb(void *ctx, unsigned thread);
-/* Its connection has to end now. */
+/* Closes an evicted connection immediately. */
 typedef void admission_evict_cb(void *ctx);
 
 enum admission_phase {
     ADMISSION_SILENT,
-    ADMISSION_RECEIVED,       /* it has said something */
-    ADMISSION_VALIDATED,      /* and that made sense */
-    ADMISSION_AWAITING_LOGIN, /* what comes next is its login */
+    ADMISSION_RECEIVED,       /* The client has sent data. */
+    ADMISSION_VALIDATED,      /* The data was valid. */
+    ADMISSION_AWAITING_LOGIN, /* The next step is the login. */
     ADMISSION_PHASES
 };
 
 struct admission {
-    pthread_mutex_t lock; /* by_key, by_count, asked and all that is in them */
+    pthread_mutex_t lock; /* Protects by_key, by_count, evictions and their contents. */
     struct map by_key;
-    struct heap by_count;   /* who has most first */
-    struct list *evictions; /* for each thread: entries that have to go */
+    struct heap by_count;   /* The sources, with the most connections first. */
+    struct list *evictions; /* For each thread, the entries that it must close. */
     admission_notify_cb *notify_cb;
     void *ctx;
-    _Atomic uint64_t count;         /* entries */
-    _Atomic uint64_t sockets;       /* descriptors, of those that have logged in too */
-    _Atomic uint64_t evicted_total; /* since the start */
+    _Atomic uint64_t count; /* The number of entries. */
+    /* The descriptors of all clients, including authenticated clients. */
+    _Atomic uint64_t sockets;
+    _Atomic uint64_t evicted_total;
     uint64_t max_count;
     uint64_t max_sockets;
     uint32_t max_per_address;
@@ -59,43 +62,49 @@ struct admission {
 struct admission_options {
     unsigned threads;
     uint64_t max_sockets;
-    admission_notify_cb *notify_cb; /* from any thread, with the lock held */
+    admission_notify_cb *notify_cb; /* Called on any thread, with the lock held. */
     void *ctx;
 };
 
 struct admission_entry;
 
+/* Initializes admission control with no connections. */
 void admission_init(struct admission *a, const struct admission_options *options);
-void admission_fini(struct admission *a); /* everybody has left */
 
-/* A connection that was accepted for a thread; its socket counts from here on. NULL: no
- * memory, or all that are there have logged in. Else to be given to admission_leave()
- * once. */
+/* Frees the resources of a. All entries must have left. */
+void admission_fini(struct admission *a);
+
+/* Counts the socket of a new connection that is assigned to `thread`, and evicts
+ * another connection if necessary. Pass the returned entry to admission_leave() exactly
+ * once. Returns NULL if memory runs out, or if the limit is reached and all connections
+ * are authenticated. The socket is counted in either case. */
 struct admission_entry *admission_enter(struct admission *a,
                                         const struct sockaddr_storage *from,
                                         unsigned thread,
                                         uint64_t now_ms);
-/* Owner: evict_cb is called by admission_run_evictions() if the connection has to go. False:
- * it has to go at once, and evict_cb will not be called. */
+/* Sets the callback that admission_run_evictions() calls to evict the connection.
+ * Returns false if the connection has already been evicted. The caller must then close
+ * it, because evict_cb is not called. Owner only. */
 bool
 admission_own(struct admission_entry *entry, admission_evict_cb *evict_cb, void *ctx);
-/* It got on. False: no memory, and nothing has changed. */
+/* Moves a connection to a later phase. Returns false without a change if memory runs
+ * out. Owner only. */
 bool admission_advance(struct admission *a,
                        struct admission_entry *entry,
                        enum admission_phase phase);
-/* What an address is known by, for others who count by address. entry must not be NULL.
- */
+/* Copies the source address key of entry, for other per-address limits. entry must not
+ * be NULL. */
 void admission_copy_key(const struct admission_entry *entry,
                         uint8_t out[LOGIN_SOURCE_BYTES]);
-/* entry NULL is fine. */
+/* Removes and frees an entry. Accepts a NULL entry. Owner only. */
 void admission_leave(struct admission *a, struct admission_entry *entry);
-/* Calls evict_cb for those of a thread that have to go, from that thread. */
+/* Calls evict_cb for each evicted connection of `thread`. Must run on that thread. */
 void admission_run_evictions(struct admission *a, unsigned thread);
 
-/* Closes the socket that admission_enter() counted. */
+/* Closes a socket that admission_enter() counted. */
 void admission_close(struct admission *a, int fd);
-/* For how long nobody is to be accepted: until those that were asked to go have done
- * it, and the next one has had its time. */
+/* Returns how many ms to wait before accepting another connection, or 0. The wait lets
+ * pending evictions finish and lets the next candidate use its grace period. */
 uint64_t admission_wait_ms(struct admission *a, uint64_t now_ms);
 
 #endif

@@ -1,7 +1,7 @@
-/* Share: what one network thread's clients have in memory, and how much that may be.
+/* The memory usage and limits of one network thread's clients.
  *
- * Threads do not share a budget: each has its part of the node's, so nothing here is
- * atomic and nobody drops another thread's connection. */
+ * Each thread has a fixed share of the node's budget. No field is atomic, and no thread
+ * closes another thread's connections. */
 #ifndef HF_NET_BUDGET_H
 #define HF_NET_BUDGET_H
 
@@ -10,42 +10,48 @@
 #include "base/mailbox.h"
 #include "net/timers.h"
 
-/* What the core sent while a connection's socket took nothing: parcels that are not
- * made into output yet, so that a message costs no copy for each client that does not
- * read. */
+/* The RPC messages from the core that wait until a connection's socket accepts more
+ * output. They are not encoded yet, so a message body is not copied for each slow
+ * client. */
 struct backlog {
     struct mail_list rpcs;
-    size_t output_bytes; /* about how much output they will be */
-    size_t memory_bytes; /* of the parcels alone */
+    size_t output_bytes; /* Their estimated encoded size. */
+    size_t memory_bytes; /* Their memory, excluding the bodies. */
 };
 
 struct thread_budget {
-    uint64_t next_ms; /* when another client may come while memory is short */
-    /* Output that clients do not read (conn_output_limit.c). */
+    /* The earliest time to admit another client under memory pressure. */
+    uint64_t next_ms;
+    /* The memory used by output that clients have not read (conn_output_limit.c). */
     uint64_t pending_output_bytes;
-    uint64_t pending_output_max; /* more, and the largest go */
+    /* Above this limit, the largest connections are evicted. */
+    uint64_t pending_output_max;
     /* Reservations for large replies (conn_reserve.c), which pending_output_bytes includes. */
     uint64_t reserved_reply_bytes;
     struct list reply_waiters;
-    /* Connections that wait for room in it, for a copy (conn_copy.c). */
+    /* Connections that wait for output budget to convert a message (conn_copy.c). */
     struct list copies;
-    struct conn *copier; /* whose turn it is, or NULL */
-    uint64_t copied_ms;  /* when there last was room */
+    struct conn *copier; /* The waiting connection that may convert next, or NULL. */
+    uint64_t copied_ms;  /* The last time at which the budget allowed a conversion. */
     struct timer copy_timer;
-    /* Requests without an answer, and room for long ones that are not whole
+    /* The bytes of pending requests and of reservations for long incomplete messages
      * (conn_input_limit.c). */
     uint64_t pending_bytes;
-    uint64_t pending_request_max; /* more, and clients are read from in turn */
+    /* Above this limit, each client may have only one pending request. */
+    uint64_t pending_request_max;
     struct list wait_list;
-    struct list long_messages; /* connections that have room for one */
+    struct list long_messages; /* Connections with a reservation for a long message. */
     struct timer wait_timer;
-    uint64_t sent_before; /* this turn, on all sockets */
+    /* The thread's byte counters at the start of this iteration. */
+    uint64_t sent_before;
     uint64_t received_before;
-    uint64_t converted_bytes; /* this turn: of calls, and of messages of other doors */
+    /* The bytes of API replies and protocol conversions in this iteration. */
+    uint64_t converted_bytes;
 };
 
-/* For more unanswered bytes. Half of the share is enough for any one message: where it
- * is small, a long one would wait for ever until there is nothing else. */
+/* Returns true if the budget allows `more` additional request bytes. A message counts
+ * as at most half of the budget. Otherwise, with a small budget, a long message would
+ * have to wait until nothing else is pending. */
 static inline bool
 budget_has_capacity(const struct thread_budget *s, size_t more)
 {
@@ -54,8 +60,9 @@ budget_has_capacity(const struct thread_budget *s, size_t more)
            s->pending_bytes + (more < half ? more : half) <= s->pending_request_max;
 }
 
-/* Else each client waits for its own answers before it sends more: all together have as
- * much unanswered as they may, or a long message waits for room. */
+/* Returns true if clients may pipeline requests. Returns false if the request budget is
+ * exhausted or a long message is waiting for it. Each client must then receive its
+ * pending replies before it is read from again. */
 static inline bool
 budget_is_free(const struct thread_budget *s)
 {

@@ -1,9 +1,11 @@
-/* Connection: its life from accept to free; libevent's callbacks and the one timer.
+/* Creates and frees connections, and handles their libevent callbacks and timers.
  *
- * A callback never frees: conn_drop() closes and takes out of all lists, the worker
- * frees the dead at the end of its turn. The timer holds the nearest of several
- * deadlines (conn_set_deadline()); they are moved back without touching it, so when it
- * goes off early it is only set again. */
+ * A callback never frees a connection. conn_drop() closes the socket and unlinks the
+ * connection, and the worker frees it at the end of the iteration.
+ *
+ * Each connection has one timer for the earliest of its deadlines
+ * (conn_set_deadline()). Postponing a deadline does not update the timer. If the timer
+ * expires early, it is simply set again. */
 #include "net/conn.h"
 
 #include "net/conn_steps.h"
@@ -13,7 +15,7 @@
 #include <assert.h>
 #include <unistd.h>
 
-#define CLOCK_STEP_MS 10 /* of the kernel's account of a socket */
+#define CLOCK_STEP_MS 10 /* The resolution of the kernel's socket timestamps. */
 
 static void
 advance(struct conn *c)
@@ -57,8 +59,8 @@ on_writable(evutil_socket_t fd, short what, void *ctx)
         conn_read(c);
 }
 
-/* Nothing has come since it was probed. The socket is asked and not what was read: a
- * stalled connection is not read from. */
+/* Returns true if no data has arrived since the probe. This queries the kernel, because
+ * a stalled connection does not read its socket. */
 static bool
 is_silent(const struct conn *c)
 {
@@ -74,20 +76,20 @@ on_timer(struct timer *timer)
     case CONN_DUE_NOTHING:
         break;
     case CONN_DUE_CLOSE:
-        conn_drop(c, "last words not taken in time");
+        conn_drop(c, "close timed out");
         break;
     case CONN_DUE_LOGIN:
-        conn_drop(c, "no login in time");
+        conn_drop(c, "login timed out");
         break;
     case CONN_DUE_MESSAGE:
         conn_send_close(c, CLOSE_REASON_TOO_SLOW);
         break;
     case CONN_DUE_STUCK:
-        conn_drop_slow(c, "\"takes nothing, closing\"");
+        conn_drop_slow(c, "\"the client stopped reading, closing\"");
         break;
     case CONN_DUE_PROBE:
         if (is_silent(c))
-            conn_drop(c, "no sign of life");
+            conn_drop(c, "no response to the liveness probe");
         c->probed_ms = 0;
         break;
     case CONN_DUE_PROTOCOL:
@@ -99,9 +101,9 @@ on_timer(struct timer *timer)
 }
 
 static void
-on_gone(void *ctx)
+on_evicted(void *ctx)
 {
-    conn_drop(ctx, "gives way to another that has not logged in");
+    conn_drop(ctx, "evicted before login to admit a new connection");
 }
 
 static void
@@ -110,7 +112,7 @@ init_stream(struct conn *c)
     struct worker *w = c->worker;
     c->stream = (struct stream){
         .due_ms = UINT64_MAX,
-        .ops = conn_calls(),
+        .ops = conn_stream_ops(),
         .tick = &w->tick,
         .number = ++w->next_conn,
         .active_ms = worker_now_ms(w),
@@ -119,7 +121,7 @@ init_stream(struct conn *c)
 }
 
 static struct conn *
-make(struct arrival *a)
+create_conn(struct arrival *a)
 {
     struct worker *w = a->worker;
     struct conn *c = mem_try_calloc(1, sizeof(*c));
@@ -128,12 +130,12 @@ make(struct arrival *a)
     c->worker = w;
     c->fd = a->fd;
     c->accepted_ms = a->accepted_ms;
-    c->taken_ms = worker_now_ms(w);
+    c->last_write_ms = worker_now_ms(w);
     list_init(&c->logins);
     init_stream(c);
     c->listener = &w->shared->listeners[a->listener];
     c->stream.thread_context = w->context[a->listener];
-    c->stream.is_plain = c->listener->is_plain;
+    c->stream.is_plaintext = c->listener->is_plain;
     c->admission = a->admission;
     c->timer.cb = on_timer;
     int result = event_assign(&c->read_event, w->base, c->fd, EV_READ | EV_PERSIST,
@@ -142,7 +144,8 @@ make(struct arrival *a)
     result = event_assign(&c->write_event, w->base, c->fd, EV_WRITE | EV_PERSIST,
                           on_writable, c);
     assert(result == 0);
-    (void)admission_own(c->admission, on_gone, c); /* the arrival's owner looked */
+    /* route_arrival() has already checked for an eviction. */
+    (void)admission_own(c->admission, on_evicted, c);
     a->fd = -1;
     a->admission = NULL;
     return c;
@@ -152,7 +155,7 @@ void
 conn_start(struct arrival *a)
 {
     struct worker *w = a->worker;
-    struct conn *c = make(a);
+    struct conn *c = create_conn(a);
     arrival_free(a);
     if (c == NULL)
         return;

@@ -1,16 +1,19 @@
-/* Connection: one client that this node serves, from its first byte to its last.
+/* A client connection, from its first byte until it is closed.
  *
- *   conn.c          life: start, events, deadlines, ending of all
- *   conn_handshake.c    first byte, TLS handshake
- *   conn_read.c     bytes from the socket; back-pressure
- *   conn_protocol.c    the calls to its protocol, and what the protocol may ask of us
- *   conn_write.c    bytes to the socket; what was sent; the end of stream
- *   conn_copy.c, conn_input_limit.c, conn_reserve.c, conn_preauth.c, conn_output_limit.c
- *                   each a part of how memory is kept small: see there
- *   conn_state.c    states, stopping and dropping: what all the others use
+ *   conn.c               creation, socket events and deadlines
+ *   conn_handshake.c     first byte and TLS handshake
+ *   conn_read.c          input and back-pressure
+ *   conn_protocol.c      calls into the protocol, and its callbacks
+ *   conn_write.c         output, delivery progress and shutdown
+ *   conn_copy.c          memory limit for converted messages
+ *   conn_input_limit.c   memory limit for requests
+ *   conn_output_limit.c  memory limit for pending output
+ *   conn_preauth.c       memory limit before login
+ *   conn_reserve.c       reservations for large replies
+ *   conn_state.c         the state machine and shared helpers
  *
- * What they call of each other is in conn_steps.h; the states and their meaning are in
- * conn_state.c. One thread: that of c->worker. */
+ * conn_steps.h declares the functions that these files share. Only the thread of
+ * c->worker accesses a connection. */
 #ifndef HF_NET_CONN_H
 #define HF_NET_CONN_H
 
@@ -18,30 +21,35 @@
 #include "protocol/protocol.h"
 
 enum conn_state {
-    CONN_SNIFF,   /* waits for the first byte, which shows whether TLS follows */
-    CONN_TLS,     /* handshake */
-    CONN_PREAUTH, /* speaks its protocol, and has not logged in */
+    /* Waiting for the first byte, which shows whether the client uses TLS. */
+    CONN_SNIFF,
+    CONN_TLS,     /* The TLS handshake is in progress. */
+    CONN_PREAUTH, /* The protocol is running, but the client has not logged in. */
     CONN_OPEN,
-    CONN_FLUSH,  /* the last bytes on their way; nothing is taken any more */
-    CONN_LINGER, /* end of stream sent; reads and discards until the client's own */
-    CONN_DEAD,   /* socket closed; freed at the end of the turn */
+    CONN_FLUSH, /* Sending the remaining output. Input is discarded. */
+    /* The end of stream was sent. Input is discarded until the client closes. */
+    CONN_LINGER,
+    /* The socket is closed. The connection is freed at the end of the iteration. */
+    CONN_DEAD,
     CONN_STATE_COUNT
 };
 
-/* What a connection's timer went off for. */
+/* The reason why a connection's timer expired. */
 enum conn_due {
     CONN_DUE_NOTHING,
-    CONN_DUE_CLOSE,    /* FLUSH and LINGER are over */
-    CONN_DUE_LOGIN,    /* no-reply-timeout-secs */
-    CONN_DUE_MESSAGE,  /* message-timeout-secs */
-    CONN_DUE_STUCK,    /* half full, and nothing was taken for LIMIT_STUCK_WRITE_MS */
-    CONN_DUE_PROBE,    /* what came of conn_probe() */
-    CONN_DUE_PROTOCOL, /* stream.due_ms */
+    CONN_DUE_CLOSE,   /* The FLUSH or LINGER state has timed out. */
+    CONN_DUE_LOGIN,   /* no-reply-timeout-secs */
+    CONN_DUE_MESSAGE, /* message-timeout-secs */
+    /* The output is half full, and the socket accepted nothing for
+     * LIMIT_STUCK_WRITE_MS. */
+    CONN_DUE_STUCK,
+    CONN_DUE_PROBE,    /* The time to respond to conn_probe() has ended. */
+    CONN_DUE_PROTOCOL, /* The protocol's stream.due_ms has arrived. */
 };
 
 struct conn {
     struct map_node in_map;
-    struct list_node in_conns; /* of the worker: conns or dead */
+    struct list_node in_conns; /* In worker.conns or worker.dead. */
     struct list_node in_ready;
     struct list_node in_dirty;
     struct list_node in_drained;
@@ -50,60 +58,71 @@ struct conn {
     struct list_node in_copies;
     struct list_node in_reply_waiters;
     struct worker *worker;
-    const struct net_listener *listener; /* where it came in */
-    struct stream stream; /* what its protocol sees; stream.state is NULL until TLS is
-                             done, and from FLUSH on */
-    SSL *ssl;             /* NULL in SNIFF, and without TLS */
+    /* The listener that accepted the connection. */
+    const struct net_listener *listener;
+    /* The protocol's view of the connection. stream.state is NULL before the TLS
+     * handshake completes and from CONN_FLUSH onwards. */
+    struct stream stream;
+    SSL *ssl; /* NULL in CONN_SNIFF and for plaintext. */
     struct tls_pace pace;
     struct timer timer;
     int fd;
     enum conn_state state : 8;
-    bool wants_read : 1;  /* read_event is added */
-    bool wants_write : 1; /* write_event is added */
-    bool is_stalled : 1;  /* back-pressure: not read from */
-    bool is_blocked : 1;  /* the socket took less than we had */
-    bool is_broken : 1; /* it never will: what the client sent is taken until ends_ms */
-    bool is_counted : 1; /* in closes_total */
-    bool has_slot : 1;   /* counted in queue->connections */
+    bool wants_read : 1;  /* read_event is registered. */
+    bool wants_write : 1; /* write_event is registered. */
+    bool is_stalled : 1;  /* Reading is paused for back-pressure. */
+    bool is_blocked : 1;  /* The socket did not accept all output. */
+    /* A write has failed. Input is still processed until ends_ms. */
+    bool is_broken : 1;
+    bool is_counted : 1; /* The close is counted in closes_total. */
+    bool has_slot : 1;   /* The connection is counted in queue->connections. */
     bool write_wants_read : 1;
     bool read_wants_write : 1;
-    uint8_t source[LOGIN_SOURCE_BYTES]; /* who it is, from its first login on */
+    /* The source address key, set at the first login request. */
+    uint8_t source[LOGIN_SOURCE_BYTES];
     uint64_t accepted_ms;
-    uint64_t taken_ms;   /* the socket last took a byte, or there was nothing to take */
-    uint64_t stalled_ms; /* since when it is */
-    uint64_t login_ms;   /* the first login was whole; 0: it was not yet */
-    uint64_t ends_ms;    /* FLUSH, LINGER, broken: deadline */
-    uint64_t probed_ms;  /* since when a sign of life is awaited; 0 = none is */
-    struct admission_entry *admission; /* NULL from OPEN on */
-    struct cached_queue *queue;        /* the first that its protocol found, or NULL */
+    /* The last time that the socket accepted output or none was pending. */
+    uint64_t last_write_ms;
+    uint64_t stalled_ms; /* The start of the current stall. */
+    uint64_t login_ms;   /* The arrival of the first login request, or 0. */
+    /* The deadline in CONN_FLUSH, in CONN_LINGER or if is_broken is set. */
+    uint64_t ends_ms;
+    uint64_t probed_ms; /* The time of the pending liveness probe, or 0. */
+    struct admission_entry *admission; /* NULL from CONN_OPEN onwards. */
+    /* The first queue that the protocol looked up, or NULL. */
+    struct cached_queue *queue;
     struct list logins;
 
-    struct bytes
-        rest; /* SNIFF: the header that requests TLS; later: what was read, and not
-                          yet taken by the protocol */
-    size_t shared_bytes;   /* of stream.unanswered_bytes, as counted in the share */
-    size_t preauth_bytes;  /* as counted by preauth_hold() */
-    size_t reserved_bytes; /* for a long message that is not whole */
-    size_t wanted_bytes;   /* in line: what there must be room for */
+    /* Input that the protocol has not consumed yet. In CONN_SNIFF, the header that
+     * requests TLS. */
+    struct bytes rest;
+    /* The value of stream.pending_bytes that the thread budget includes. */
+    size_t budgeted_bytes;
+    size_t preauth_bytes;  /* The bytes counted by preauth_charge(). */
+    size_t reserved_bytes; /* The reservation for a long incomplete message. */
+    size_t wanted_bytes;   /* The reservation that the connection is waiting for. */
 
-    size_t reserved_reply_bytes; /* in the output budget, for a reply on its way */
+    size_t reserved_reply_bytes; /* The output budget reserved for a pending reply. */
     struct backlog backlog;
-    size_t grown_bytes;  /* of the last delivery, beyond what the broker has charged */
-    size_t output_bytes; /* as counted in the worker's share */
+    /* The amount by which the last delivery exceeded the size that the broker
+     * charged. */
+    size_t grown_bytes;
+    size_t output_bytes; /* The connection's share of budget.pending_output_bytes. */
 
-    uint64_t socket_read; /* as counted so far, see conn_account() */
+    uint64_t socket_read; /* The socket bytes counted so far. See conn_account(). */
     uint64_t socket_written;
 
     struct event read_event;
     struct event write_event;
 };
 
-/* Serves an arrival; takes it. */
+/* Creates a connection for an accepted socket and starts reading. Takes ownership of a.
+ * Closes the socket if memory runs out. */
 void conn_start(struct arrival *a);
-/* Sets all deadlines again: a limit changed. */
+/* Recomputes the deadlines of all connections after a timeout setting has changed. */
 void conn_set_all_deadlines(struct worker *w);
-/* Ends all at once, without a word (and not a byte after). */
+/* Closes all connections immediately, without sending anything. cause is logged. */
 void conn_drop_all(struct worker *w, const char *cause);
-void conn_free(struct conn *c); /* DEAD */
+void conn_free(struct conn *c); /* Frees a connection in CONN_DEAD. */
 
 #endif

@@ -1,16 +1,20 @@
-/* Connection: long messages that are converted for it.
+/* Limits the memory for long messages that are converted between protocols.
  *
- * A message that leaves by the door that it came by is in memory once. For another door
- * it is copied, and the copy stays until the client has read it. A few hundred of these
- * at once would be more than the share for unread output (conn_output_limit.c), and clients
- * that do read would be dropped. So while most of that share is used, connections stand
- * in line for their copies. When the line does not move, those go that hold most. */
+ * A message that is delivered over the protocol on which it was published is in memory
+ * only once. For another protocol it is copied, and the copy remains until the client
+ * has read it. A few hundred copies could exceed the output budget
+ * (conn_output_limit.c) and cause the eviction of healthy clients.
+ *
+ * While most of that budget is used, connections therefore wait in order for permission
+ * to copy. If none can proceed for PATIENCE_MS, the connections with the most pending
+ * output are evicted. */
 #include "net/conn_steps.h"
 
-#define LOOK_EVERY_MS 5
-#define PATIENCE_MS   5000
+#define POLL_INTERVAL_MS 5
+#define PATIENCE_MS      5000
 
-/* The rest is for the output that is made of the copies. */
+/* The last third of the budget is reserved for the output that is encoded from the
+ * copies. */
 static bool
 has_capacity(const struct thread_budget *s)
 {
@@ -25,12 +29,12 @@ conn_may_copy(struct conn *c)
     bool is_first = list_is_empty(&s->copies);
     conn_update_output_bytes(c);
     if (has_capacity(s) && (is_first || s->copier == c)) {
-        s->copier = NULL; /* one for each time in line */
+        s->copier = NULL; /* Each wait allows one copy. */
         return true;
     }
     if (is_first) {
         s->copied_ms = worker_now_ms(w);
-        timers_set(&w->timers, &s->copy_timer, s->copied_ms + LOOK_EVERY_MS);
+        timers_set(&w->timers, &s->copy_timer, s->copied_ms + POLL_INTERVAL_MS);
     }
     if (!list_is_linked(&c->in_copies))
         list_push_back(&s->copies, &c->in_copies);
@@ -45,7 +49,7 @@ conn_next_copier(struct worker *w, bool has_time)
     s->copier = NULL;
     if (list_is_empty(&s->copies))
         return NULL;
-    timers_set(&w->timers, &s->copy_timer, now_ms + LOOK_EVERY_MS);
+    timers_set(&w->timers, &s->copy_timer, now_ms + POLL_INTERVAL_MS);
     if (has_capacity(s))
         s->copied_ms = now_ms;
     if (has_capacity(s) && has_time)

@@ -1,13 +1,14 @@
-/* Connection: from the first byte to the end of the TLS handshake.
+/* Handles a connection from its first byte to the end of the TLS handshake.
  *
  * A first byte of 0x16 begins a TLS handshake. Any other byte is rejected, unless the
- * listener is plaintext or the byte begins the header with which the listener's protocol
- * requests TLS. Such headers are read to
- * their last byte and not further, because OpenSSL reads from the socket itself.
+ * listener is plaintext or the byte begins the header with which the listener's
+ * protocol requests TLS. Nothing beyond that header is read, because OpenSSL reads
+ * directly from the socket.
  *
- * A handshake costs a signature, up to a millisecond of this thread. So only a few
- * steps are done in one turn; poll tells of the others again. A thousand clients that
- * reconnect at once then slow each other, not those that are connected. */
+ * A handshake needs a signature, which takes up to a millisecond. Each iteration
+ * therefore performs only a few handshakes, and the next poll reports the remaining
+ * sockets again. When many clients reconnect at once, they do not delay the established
+ * connections. */
 #include "net/conn_steps.h"
 
 #include <errno.h>
@@ -16,9 +17,10 @@
 
 #define TLS_HANDSHAKE_BYTE 0x16
 #define HANDSHAKES_A_TICK  8
-#define SHORT_EVERY_MS     100
+#define PRESSURE_ADMIT_MS  100
 
-/* Reads until c->rest has size bytes. False: not yet, or dropped. */
+/* Reads until c->rest contains size bytes. Returns false if more data is needed or the
+ * connection was dropped. */
 static bool
 read_up_to(struct conn *c, size_t size)
 {
@@ -40,17 +42,18 @@ read_up_to(struct conn *c, size_t size)
     return true;
 }
 
-/* While memory is short they come one by one, but they come: it may be full of
- * messages, and who takes these is among them. */
+/* Returns true if a new client may be admitted. Under memory pressure, clients are
+ * admitted slowly but not blocked, because they may be the consumers that will free the
+ * memory. */
 static bool
-may_come(struct worker *w)
+may_admit(struct worker *w)
 {
     if (!atomic_load_explicit(&w->shared->has_memory_pressure, memory_order_relaxed))
         return true;
     uint64_t now_ms = worker_now_ms(w);
     if (now_ms < w->budget.next_ms)
         return false;
-    w->budget.next_ms = now_ms + SHORT_EVERY_MS;
+    w->budget.next_ms = now_ms + PRESSURE_ADMIT_MS;
     return true;
 }
 
@@ -62,7 +65,7 @@ begin_plain(struct conn *c)
         return;
     conn_set_state(c, CONN_PREAUTH);
     c->rest.is_secret = true;
-    if (c->rest.size > 0) /* what might have been the header for TLS */
+    if (c->rest.size > 0) /* These bytes were read as a possible TLS request header. */
         conn_parse_rest(c);
 }
 
@@ -78,19 +81,21 @@ begin_tls(struct conn *c)
         conn_set_state(c, CONN_TLS);
 }
 
-/* The first bytes that a socket is given always fit. */
+/* Echoes the TLS request header and starts TLS. The send buffer is still empty, so the
+ * write cannot block. */
 static void
 upgrade(struct conn *c, struct slice header)
 {
     bytes_fini(&c->rest);
-    c->stream.is_plain = false;
+    c->stream.is_plaintext = false;
     if (send(c->fd, header.data, header.size, MSG_NOSIGNAL) == (ssize_t)header.size)
         begin_tls(c);
     else
         conn_drop(c, "write failed");
 }
 
-/* Somebody who speaks text without TLS is told so. */
+/* Rejects a plaintext client on a TLS listener. A client that appears to send text
+ * receives an explanation. */
 static void
 refuse_plain(struct conn *c, uint8_t first)
 {
@@ -100,7 +105,8 @@ refuse_plain(struct conn *c, uint8_t first)
         conn_send_close(c, CLOSE_REASON_NO_TLS);
 }
 
-/* The first byte that is there, without taking it; -1: none, or dropped. */
+/* Returns the first byte without consuming it. Returns -1 if there is none or the
+ * connection was dropped. */
 static int
 peek(struct conn *c)
 {
@@ -128,8 +134,8 @@ conn_sniff(struct conn *c)
     bool is_wanted = c->listener->is_plain || first == TLS_HANDSHAKE_BYTE || is_upgrade;
     if (!is_wanted)
         refuse_plain(c, (uint8_t)first);
-    else if (!may_come(c->worker))
-        conn_drop(c, "memory is short");
+    else if (!may_admit(c->worker))
+        conn_drop(c, "memory pressure");
     else if (is_upgrade)
         upgrade(c, header);
     else if (c->listener->is_plain)
@@ -158,7 +164,7 @@ shake_hands(struct conn *c)
         conn_want_write(c, true);
         break;
     default:
-        conn_drop(c, c->pace.is_over ? "too much TLS without data"
+        conn_drop(c, c->pace.is_over ? "too many TLS records without data"
                                      : "TLS handshake failed");
         break;
     }
@@ -173,6 +179,6 @@ conn_handshake(struct conn *c)
     shake_hands(c);
     if (c->state == CONN_DEAD || c->socket_written == written)
         return;
-    c->worker->handshakes++; /* a hello was answered: that is what costs */
+    c->worker->handshakes++; /* Only a step that produces output is expensive. */
     conn_advance(c, ADMISSION_VALIDATED);
 }

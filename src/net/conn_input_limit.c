@@ -1,26 +1,29 @@
-/* Connection: how much of their requests a worker's clients may have in memory.
+/* Limits the memory that the requests of one thread's clients use.
  *
- * Each connection has limits of its own (LIMIT_UNANSWERED_*), but many that send at
- * once could fill the memory. So a worker adds up what is unanswered, and when that is
- * its share each client waits for its own answers before it is read from again
- * (conn_is_over_limit()). One that sends a small request and waits for its answer never
- * notices.
+ * Each connection has its own limits (LIMIT_PENDING_REQUESTS and
+ * LIMIT_PENDING_BYTES), but many connections together could still exhaust memory.
+ * The thread therefore adds up all pending requests. When its budget is exhausted,
+ * each client must receive its replies before it is read from again
+ * (conn_is_over_limit()). A client that sends one small request at a time is not
+ * affected.
  *
- * A long message that is not whole must not wait half way, or a thousand halves could
- * fill the share for ever. So its whole length is reserved when it has begun; who finds
- * no room for that has little in memory, and stands in line. Who has room and is silent
- * or very slow is given up when others wait. */
+ * Partially received long messages could fill the budget and block each other
+ * forever. The full length of such a message is therefore reserved at its start. If
+ * the memory cannot be reserved, the connection stops reading and joins a wait list.
+ * While others are waiting, a connection that has a reservation but is idle or very
+ * slow is closed. */
 #include "net/conn_steps.h"
 
-#define LONG_BYTES    OUTPUT_RECORD_BYTES /* a message of which more than this waits */
-#define CALLED_A_TICK 16
-#define SILENT_MAX_MS 2000
-#define SLOWEST_RATE  64 /* bytes a ms, on the whole, after as long */
-#define LOOK_EVERY_MS 250
+/* A message is long if more than this is buffered. */
+#define LONG_BYTES       OUTPUT_RECORD_BYTES
+#define WAKES_PER_TICK   16
+#define SILENT_MAX_MS    2000
+#define SLOWEST_RATE     64 /* The minimum average bytes per ms after SILENT_MAX_MS. */
+#define POLL_INTERVAL_MS 250
 
-/* Of a message that is not whole. */
+/* Returns the memory used by the incomplete message. */
 static size_t
-held_bytes(const struct conn *c)
+buffered_bytes(const struct conn *c)
 {
     return c->stream.partial.held_bytes + c->rest.capacity;
 }
@@ -30,7 +33,7 @@ conn_reserve_input(struct conn *c)
 {
     struct worker *w = c->worker;
     size_t max = c->stream.partial.max_bytes;
-    bool is_long = c->state == CONN_OPEN && max > 0 && held_bytes(c) > LONG_BYTES;
+    bool is_long = c->state == CONN_OPEN && max > 0 && buffered_bytes(c) > LONG_BYTES;
     if (is_long == (c->reserved_bytes > 0))
         return true;
     if (!is_long) {
@@ -53,31 +56,34 @@ conn_join_wait_list(struct conn *c)
     if (list_is_linked(&c->in_wait_list))
         return;
     if (list_is_empty(&w->budget.wait_list))
-        timers_set(&w->timers, &w->budget.wait_timer, worker_now_ms(w) + LOOK_EVERY_MS);
+        timers_set(&w->timers, &w->budget.wait_timer,
+                   worker_now_ms(w) + POLL_INTERVAL_MS);
     list_push_back(&w->budget.wait_list, &c->in_wait_list);
 }
 
 void
 conn_wake_wait_list(struct worker *w)
 {
-    for (unsigned i = 0; i < CALLED_A_TICK && !list_is_empty(&w->budget.wait_list);
+    for (unsigned i = 0; i < WAKES_PER_TICK && !list_is_empty(&w->budget.wait_list);
          i++) {
         struct conn *c =
             CONTAINER_OF(list_first(&w->budget.wait_list), struct conn, in_wait_list);
         if (!budget_has_capacity(&w->budget, c->wanted_bytes))
             return;
         if (conn_is_drained(c))
-            (void)conn_reserve_input(c); /* from now on, or others would be quicker */
+            /* Reserve now, before another connection uses the capacity. */
+            (void)conn_reserve_input(c);
         list_remove(&c->in_wait_list);
         conn_mark_ready(c);
     }
 }
 
 static bool
-is_in_the_way(const struct conn *c, uint64_t now_ms)
+is_too_slow(const struct conn *c, uint64_t now_ms)
 {
-    uint64_t enough_ms = SILENT_MAX_MS + held_bytes(c) / SLOWEST_RATE;
-    if (c->is_stalled) /* by us, unless it is for what it does not read */
+    uint64_t enough_ms = SILENT_MAX_MS + buffered_bytes(c) / SLOWEST_RATE;
+    /* A stall is the client's fault only if it does not read its output. */
+    if (c->is_stalled)
         return c->is_blocked && c->stream.pending_requests == 0 &&
                !conn_is_drained(c) && now_ms >= c->stalled_ms + SILENT_MAX_MS;
     return now_ms >= c->stream.active_ms + SILENT_MAX_MS ||
@@ -85,7 +91,7 @@ is_in_the_way(const struct conn *c, uint64_t now_ms)
 }
 
 static void
-on_line_timer(struct timer *timer)
+on_wait_timer(struct timer *timer)
 {
     struct worker *w = CONTAINER_OF(timer, struct worker, budget.wait_timer);
     uint64_t now_ms = worker_now_ms(w);
@@ -93,10 +99,10 @@ on_line_timer(struct timer *timer)
         return;
     LIST_FOREACH_SAFE (node, &w->budget.long_messages) {
         struct conn *c = CONTAINER_OF(node, struct conn, in_long);
-        if (is_in_the_way(c, now_ms))
+        if (is_too_slow(c, now_ms))
             conn_send_close(c, CLOSE_REASON_TOO_SLOW);
     }
-    timers_set(&w->timers, timer, now_ms + LOOK_EVERY_MS);
+    timers_set(&w->timers, timer, now_ms + POLL_INTERVAL_MS);
 }
 
 void
@@ -104,5 +110,5 @@ conn_wait_list_init(struct worker *w)
 {
     list_init(&w->budget.wait_list);
     list_init(&w->budget.long_messages);
-    w->budget.wait_timer.cb = on_line_timer;
+    w->budget.wait_timer.cb = on_wait_timer;
 }

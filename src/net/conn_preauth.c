@@ -1,20 +1,21 @@
-/* Connection: the memory of a client that has not logged in (net/preauth.h).
+/* Applies the memory limit for unauthenticated connections (net/preauth.h).
  *
- * A login needs a few hundred bytes, and those it always has. It may bring a message,
- * which waits with it while the password is checked, and which a stranger may make as
- * long as any. When there is no room for it the message goes: whoever has the right
- * password hears that there was no memory and may come again, all others what
- * they would have heard anyway.
+ * The few hundred bytes of a login request are always allowed. A login may also carry a
+ * message of any permitted size, which stays in memory during password verification. If
+ * the limit does not allow that message, it is discarded. A client with the correct
+ * password then receives an out-of-memory error and can retry. Other clients receive
+ * the usual authentication error.
  *
- * What comes until then may hold a password: wherever it was, it is wiped. */
+ * Input before the login may contain a password, so every buffer that stored it is
+ * wiped. */
 #include "net/conn_steps.h"
 
 bool
-conn_may_hold(struct conn *c)
+conn_check_preauth(struct conn *c)
 {
     if (c->state != CONN_PREAUTH || c->login_ms != 0)
-        return true; /* from its login on that is what counts */
-    return conn_hold(c, c->rest.capacity + c->stream.partial.held_bytes);
+        return true; /* conn_check_login() has taken over the accounting. */
+    return conn_charge_preauth(c, c->rest.capacity + c->stream.partial.held_bytes);
 }
 
 void
@@ -22,9 +23,10 @@ conn_check_login(struct conn *c, struct request *r)
 {
     struct publish_fields *publish = &r->login->publish;
     size_t size = publish->body == NULL ? 0 : publish->body->size;
-    if (conn_hold(c, size))
+    if (conn_charge_preauth(c, size))
         return;
     blob_put(publish->body);
     publish->body = NULL;
-    r->code = FAILURE_NO_MEMORY; /* it had none: a body that is wrong is not kept */
+    /* The code was 0, because a request with an invalid body has no blob. */
+    r->code = FAILURE_NO_MEMORY;
 }

@@ -1,8 +1,8 @@
-/* Connection: the calls to its protocol (protocol/protocol.h), and what that may ask of us.
+/* Calls a connection's protocol (protocol/protocol.h) and implements its callbacks.
  *
- * A protocol sets fields of the stream and appends to its output, no more. Only when it
- * has returned is anything done about that, so no protocol finds its connection gone
- * under its hands. */
+ * A protocol only sets fields of the stream and appends output. The connection acts on
+ * those changes after the protocol has returned, so a connection is never closed during
+ * a protocol call. */
 #include "net/conn_steps.h"
 
 #include "base/log.h"
@@ -10,11 +10,11 @@
 
 #include <string.h>
 
-#define LOGIN_REPLY_BYTES 128 /* about */
+#define LOGIN_REPLY_BYTES 128 /* An estimate. */
 
-/* --- Calls to it --- */
+/* --- Calls into the protocol --- */
 
-/* What its protocol is given: the time is known. */
+/* Returns the stream for a protocol call, and ensures that tick.now_ms is set. */
 static struct stream *
 stream_of(struct conn *c)
 {
@@ -23,12 +23,13 @@ stream_of(struct conn *c)
     return &c->stream;
 }
 
-/* What the protocol has done; start: the end of the output before. */
+/* Acts on the changes that a protocol call made to the stream. start is the end of the
+ * output before the call. */
 static void
 act_on(struct conn *c, uint64_t start)
 {
     struct stream *s = &c->stream;
-    if (s->pending_bytes != c->shared_bytes)
+    if (s->pending_bytes != c->budgeted_bytes)
         conn_account_pending(c);
     if (s->is_authenticated && c->state == CONN_PREAUTH)
         conn_set_state(c, CONN_OPEN);
@@ -41,7 +42,7 @@ act_on(struct conn *c, uint64_t start)
     if (output_end(&s->out) != start)
         conn_after_append(c, start);
     if (c->state >= CONN_FLUSH)
-        return; /* dropped */
+        return; /* The connection is closing. */
     if (s->ending != ENDING_NONE) {
         conn_finish(c, s->ending);
         return;
@@ -76,7 +77,8 @@ conn_parse(struct conn *c, uint8_t *data, size_t size)
     bool is_another =
         s->pending_requests != pending || s->partial.max_bytes > c->reserved_bytes;
     if (s->partial.max_bytes == 0 || (is_another && !s->partial.continues))
-        conn_release_input(c); /* what was long is given up, or counts as a request */
+        /* The long message was discarded or now counts as a pending request. */
+        conn_release_input(c);
     act_on(c, start);
     if (s->partial.since_ms != since_ms && conn_is_reading(c))
         conn_set_deadline(c);
@@ -130,7 +132,7 @@ conn_probe(struct conn *c)
     c->probed_ms = worker_now_ms(c->worker);
     conn_deliver(c, probe);
     if (output_end(&c->stream.out) == start)
-        c->probed_ms = 0; /* the protocol has no question that a client must answer */
+        c->probed_ms = 0; /* The protocol has no probe that clients must respond to. */
     if (c->state != CONN_DEAD)
         conn_set_deadline(c);
 }
@@ -142,17 +144,17 @@ conn_flush_all(struct worker *w)
     while ((node = list_first(&w->dirty)) != NULL) {
         struct conn *c = CONTAINER_OF(node, struct conn, in_dirty);
         conn_tick(c);
-        conn_flush(c); /* takes it out */
+        conn_flush(c); /* Removes c from the dirty list. */
     }
     w->fresh_bytes = 0;
 }
 
-/* --- What it may ask --- */
+/* --- Callbacks for the protocol --- */
 
 static void
 join(struct conn *c, struct cached_queue *q)
 {
-    /* What came and went before the queue was known is its as well. */
+    /* Also attribute the earlier traffic to the queue. */
     conn_account(c);
     c->queue = q;
     c->stream.max_message_bytes = &q->max_message_bytes;
@@ -169,7 +171,7 @@ find_queue(struct stream *s, struct slice name, uint32_t *ret_number)
     struct cached_queue *q = queue_cache_find(&c->worker->shared->queue_cache, name);
     if (q == NULL)
         return ST_NOTFOUND;
-    /* When every slot is in use the core would refuse its login. */
+    /* If the queue is at its connection limit, the core would reject the login. */
     uint32_t max = limit_load(&q->max_connections);
     bool is_full = max != 0 && limit_load(&q->connections) >= max;
     *ret_number = q->number;
@@ -198,7 +200,7 @@ log_in(struct stream *s, struct request *r)
     memcpy(r->login->source, c->source, sizeof(c->source));
     if (c->login_ms == 0)
         c->login_ms = worker_now_ms(c->worker);
-    /* A stranger's bytes count with its address. */
+    /* Before authentication, the memory is charged to the source address instead. */
     stream_send_request(s, r, s->is_authenticated ? sizeof(*r->login) : 0,
                         LOGIN_REPLY_BYTES);
     return login;
@@ -227,7 +229,7 @@ may_copy(struct stream *s)
 }
 
 const struct stream_ops *
-conn_calls(void)
+conn_stream_ops(void)
 {
     static const struct stream_ops calls = {find_queue, log_in, log_out, peer_name,
                                             may_copy};

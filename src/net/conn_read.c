@@ -1,24 +1,25 @@
-/* Connection: its input.
+/* Reads a connection's input and applies back-pressure.
  *
- * What TLS gives goes into the worker's one buffer, and the protocol works on it there.
- * What it does not take stays in c->rest, and comes again with more after it. When too
- * much is unanswered or unsent the client has to wait: the socket is left alone, and
- * the kernel's window closes.
+ * Decrypted input goes into the worker's shared buffer, where the protocol parses it.
+ * Unconsumed bytes are saved in c->rest and passed again with the next input. If a
+ * client has too many pending requests or too much unsent output, the connection
+ * stalls. Its socket is not read, so the TCP window closes.
  *
- * Nothing may be forgotten on the way back: c->rest first, then what TLS holds (no poll
- * tells of it), then the socket. conn_resume() does all three; every end of a stall and
- * every reading that stopped for fairness leads to it through the worker's ready list.
- */
+ * When reading resumes, input can be in three places: c->rest, OpenSSL's buffer (which
+ * poll does not report), and the socket. conn_resume() processes them in that order. A
+ * connection whose stall ends, or that stopped reading for fairness, reaches
+ * conn_resume() through the worker's ready list. */
 #include "net/conn_steps.h"
 
 #include <errno.h>
 #include <openssl/err.h>
 #include <string.h>
 
-#define READS_A_TICK    4    /* of WORKER_BUFFER_BYTES at most */
-#define RECORDS_A_READ  256  /* each costs its decryption, however little it holds */
-#define LITTLE_BYTES    8192 /* far less than one read of the socket takes */
-#define TICK_MAX_BYTES  (4u << 20) /* of all connections; then each has one record */
+#define READS_A_TICK    4    /* Each read has at most WORKER_BUFFER_BYTES. */
+#define RECORDS_A_READ  256  /* Even a tiny record must be decrypted. */
+#define LITTLE_BYTES    8192 /* Much less than one socket read can return. */
+/* After this total per iteration, each connection reads only one record. */
+#define TICK_MAX_BYTES  (4u << 20)
 #define DISCARDS_A_TICK 8
 #define END_OF_STREAM   "end of stream"
 
@@ -36,18 +37,22 @@ static void
 end_stall(struct conn *c)
 {
     c->is_stalled = false;
-    if (c->stream.partial.since_ms != 0) /* the time does not count */
+    /* The stall does not count towards the message timeout. */
+    if (c->stream.partial.since_ms != 0)
         c->stream.partial.since_ms += worker_now_ms(c->worker) - c->stalled_ms;
     conn_want_read(c, true);
     if (c->state != CONN_DEAD)
         conn_set_deadline(c);
 }
 
-/* --- What was read --- */
+/* --- Parsing --- */
 
-/* Gives it to the protocol, until the client has to wait. Returns how much was taken.
- * Limits change at any time: what ends the loop must be what stalls, or the rest would
- * lie there until the client says more. */
+/* Passes data to the protocol until the connection stalls, and returns the number of
+ * bytes consumed.
+ *
+ * Limits can change at any time, so one check must both end the loop and start the
+ * stall. Otherwise the remaining input would not be parsed until the client sent
+ * more. */
 static size_t
 feed(struct conn *c, uint8_t *data, size_t size)
 {
@@ -66,12 +71,13 @@ feed(struct conn *c, uint8_t *data, size_t size)
     return at;
 }
 
-/* data: what was read now; it may be changed. It comes after what was left before. */
+/* Parses c->rest followed by the new data, and saves the unconsumed bytes in c->rest.
+ * May modify data. */
 static void
-take(struct conn *c, uint8_t *data, size_t size)
+parse_input(struct conn *c, uint8_t *data, size_t size)
 {
     bool has_rest = c->rest.size > 0;
-    if (!has_rest) /* else the buffer may still have a password from before */
+    if (!has_rest) /* A non-empty buffer may still contain a password. */
         c->rest.is_secret = c->state < CONN_OPEN;
     if (has_rest) {
         bytes_put(&c->rest, data, size);
@@ -99,15 +105,15 @@ take(struct conn *c, uint8_t *data, size_t size)
 void
 conn_parse_rest(struct conn *c)
 {
-    take(c, NULL, 0);
+    parse_input(c, NULL, 0);
 }
 
 /* --- Reading --- */
 
 static size_t
-read_plain(struct conn *c, uint8_t *out, size_t room, const char **ret_end)
+read_plain(struct conn *c, uint8_t *out, size_t capacity, const char **ret_end)
 {
-    ssize_t got = recv(c->fd, out, room, 0);
+    ssize_t got = recv(c->fd, out, capacity, 0);
     if (got > 0) {
         conn_count_bytes(c, (uint64_t)got, 0);
         return (size_t)got;
@@ -119,15 +125,15 @@ read_plain(struct conn *c, uint8_t *out, size_t room, const char **ret_end)
     return 0;
 }
 
-/* One SSL_read(). 0: nothing now, or dropped; *ret_end, if set, says why nothing more
- * will come. */
+/* Reads once from TLS or the plaintext socket. Returns 0 if no data is available or the
+ * connection was dropped. Sets *ret_end to the cause if the input has ended. */
 static size_t
-read_record(struct conn *c, uint8_t *out, size_t room, const char **ret_end)
+read_record(struct conn *c, uint8_t *out, size_t capacity, const char **ret_end)
 {
     if (c->ssl == NULL)
-        return read_plain(c, out, room, ret_end);
+        return read_plain(c, out, capacity, ret_end);
     ERR_clear_error();
-    int got = SSL_read(c->ssl, out, (int)room);
+    int got = SSL_read(c->ssl, out, (int)capacity);
     if (got > 0)
         return (size_t)got;
     switch (SSL_get_error(c->ssl, got)) {
@@ -141,13 +147,14 @@ read_record(struct conn *c, uint8_t *out, size_t room, const char **ret_end)
         *ret_end = END_OF_STREAM;
         break;
     default:
-        *ret_end = c->pace.is_over ? "too much TLS without data" : "read failed";
+        *ret_end =
+            c->pace.is_over ? "too many TLS records without data" : "read failed";
         break;
     }
     return 0;
 }
 
-/* TLS has bytes that no poll tells of. */
+/* Returns true if OpenSSL has buffered input, which poll does not report. */
 static bool
 has_pending(const struct conn *c)
 {
@@ -160,7 +167,8 @@ has_read_much(const struct worker *w)
     return w->counts.received_bytes_total - w->budget.received_before >= TICK_MAX_BYTES;
 }
 
-/* Fills the worker's buffer. ret_is_empty: there was no more. */
+/* Reads into the worker's buffer and returns the size. Sets ret_is_empty if no more
+ * input is available. */
 static size_t
 fill(struct conn *c, bool *ret_is_empty, const char **ret_end)
 {
@@ -173,7 +181,8 @@ fill(struct conn *c, bool *ret_is_empty, const char **ret_end)
         size_t got =
             read_record(c, c->worker->buffer + size, OUTPUT_RECORD_BYTES, ret_end);
         size += got;
-        /* So little was in the socket that it is empty now; to ask costs a call. */
+        /* After a small read, assume that the socket is empty. This saves a system
+         * call. */
         if (got == 0 || (size < LITTLE_BYTES && !has_pending(c))) {
             *ret_is_empty = true;
             return size;
@@ -183,8 +192,12 @@ fill(struct conn *c, bool *ret_is_empty, const char **ret_end)
     return size;
 }
 
-/* What came before it is taken. One whose last words are on their way, or will be made,
- * is left alone: the client may have closed only its own side. One that is busy finds its end again when it reads on; until then what it has sent is counted. */
+/* Handles the end of the input, after the preceding data has been parsed.
+ *
+ * A connection that is sending or will send its final output stays open, because the
+ * client may have closed only its own direction. A busy, stalled connection also stays
+ * open, so that its requests remain counted. It detects the end again when it resumes
+ * reading. */
 static void
 end_of_input(struct conn *c, const char *cause)
 {
@@ -192,8 +205,8 @@ end_of_input(struct conn *c, const char *cause)
         ((c->stream.is_busy || c->stream.large_reply_bytes != 0) && c->is_stalled))
         return;
     if (c->is_stalled && c->rest.size > 0 && strcmp(cause, END_OF_STREAM) == 0)
-        return; /* it is seen again when the rest is taken */
-    /* Ours in return, if it costs no waiting; what is queued is lost to it. */
+        return; /* The end is detected again after c->rest has been parsed. */
+    /* Reply with close_notify if that does not block. Queued output is discarded. */
     if (!c->is_blocked && c->ssl != NULL &&
         (SSL_get_shutdown(c->ssl) & SSL_RECEIVED_SHUTDOWN) != 0)
         (void)SSL_shutdown(c->ssl);
@@ -219,11 +232,12 @@ conn_read(struct conn *c)
         conn_account(c);
         if (size > 0) {
             c->stream.active_ms = worker_now_ms(c->worker);
-            bool is_secret = c->state < CONN_OPEN; /* else its login was long ago */
-            take(c, c->worker->buffer, size);
+            /* Later input contains no password. */
+            bool is_secret = c->state < CONN_OPEN;
+            parse_input(c, c->worker->buffer, size);
             if (is_secret)
                 explicit_bzero(c->worker->buffer, size);
-            if (!conn_may_hold(c))
+            if (!conn_check_preauth(c))
                 conn_send_close(c, CLOSE_REASON_NO_MEMORY);
         }
         if (end != NULL) {
@@ -234,9 +248,9 @@ conn_read(struct conn *c)
             break;
     }
     if (!is_empty && conn_is_reading(c) && !c->is_stalled)
-        conn_mark_ready(c); /* its turn comes again */
-    /* What protocols keep may be many times what was read. Not at each excess: shedding
-     * looks at all connections. */
+        conn_mark_ready(c); /* Continue after the other connections. */
+    /* A protocol may allocate many times the size of its input. Tolerate a small excess
+     * here, because eviction scans all connections. */
     const struct thread_budget *budget = &c->worker->budget;
     if (budget->pending_output_bytes - budget->pending_output_bytes / 8 >
         budget->pending_output_max)
@@ -275,7 +289,8 @@ conn_discard(struct conn *c)
         else if (c->state == CONN_LINGER)
             conn_drop(c, "ended");
         else
-            conn_want_read(c, false); /* its last word; ours are still on their way */
+            /* The client has closed its direction, but output is still pending. */
+            conn_want_read(c, false);
         return;
     }
 }

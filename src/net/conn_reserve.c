@@ -1,17 +1,17 @@
-/* Connection: reservations in the output budget for large replies.
+/* Reserves output budget for large replies.
  *
- * A request of a few bytes can cause a reply of a megabyte. On its way the reply waits in
- * the broker's outbox, a gateway channel and a mailbox, and none of these can refuse it.
- * So its size is reserved in the thread's output budget (conn_output_limit.c) before the
- * request leaves. The reservation ends when the reply has arrived. From then on the reply
- * counts as the connection's pending output, as a delivery does.
+ * A request of a few bytes can cause a reply of a megabyte. That reply passes through
+ * the broker's outbox, a gateway channel and a mailbox, none of which can reject it.
+ * Its size is therefore reserved in the thread's output budget (conn_output_limit.c)
+ * before the request is sent. When the reply arrives, the reservation ends and the
+ * reply counts as pending output.
  *
- * A connection has at most one such request. It is not read from meanwhile, so a client
- * cannot free its reservation by disconnecting. A connection whose socket is full gets no
- * reservation. The others are served in order of arrival.
+ * A connection has at most one such request. Its socket is not read meanwhile, so a
+ * client cannot free the reservation by disconnecting. A connection whose socket is
+ * full gets no reservation. The others are served in order of arrival.
  *
- * Reservations take at most a fixed part of the budget, and only the core has to act for
- * them to end. Clients that do not read therefore never delay a request. */
+ * Reservations use at most a fixed fraction of the budget, and their release depends
+ * only on the core. Clients that do not read therefore never delay a request. */
 #include "net/conn_steps.h"
 
 #define BUDGET_DIVISOR 8 /* Reservations take at most an eighth of the budget. */

@@ -1,31 +1,32 @@
-/* Connection: its states, and how it stops.
+/* The connection state machine, including deadlines and closing.
  *
- *  accept
- *    ▼
- *  SNIFF
- *    ▼                     (from SNIFF at once where there is no TLS)
- *   TLS ──► STRANGER ──► OPEN      (from here on it has logged in)
- *    :         │           │
- *    :         ▼           ▼   an end that its protocol wants, or the node
- *    :       FLUSH ◄───────┘
- *    :         │ all bytes handed to TLS, close_notify, FIN
- *    :         ▼
- *    :       LINGER  reads and discards, so that the kernel sends no reset while the
- *    :         │     client may still read; until its end of stream or LINGER_MS
- *    ▼         ▼
- *  DEAD ◄──────┘     from every state: error, deadline, slow reader
+ *    accept
+ *      ▼
+ *    SNIFF                    (a plaintext connection skips TLS)
+ *      ▼
+ *     TLS ──► PREAUTH ───► OPEN       (the client has logged in)
+ *      :         │           │
+ *      :         ▼           ▼   the protocol or the node closes the connection
+ *      :       FLUSH ◄───────┘
+ *      :         │ all output is written, then close_notify and FIN
+ *      :         ▼
+ *      :       LINGER  discards input until the end of stream or LINGER_MS, so that
+ *      :         │     the kernel sends no reset while the client is still reading
+ *      ▼         ▼
+ *    DEAD ◄──────┘     from any state: an error, a timeout or a slow consumer
  *
  * Invariants:
- *  C1 The protocol is called from the end of TLS until FLUSH, and is given no bytes
- *     when the client has said all.
- *  C2 When wants_read is false in STRANGER or OPEN, the connection is stalled or has
- *     said all; who ends a stall puts it on the ready list, because TLS or rest may
- *     hold bytes that no poll tells of.
- *  C3 A connection with output not handed over is dirty, blocked with wants_write, or
- *     broken.
- *  C4 The core hears CLOSED exactly once for each login, after its last PROGRESS, with
- *     numbers that stay true: nothing is handed to TLS after it.
- *  C5 DEAD: socket closed, in no list but dead, no event, no timer. */
+ * - C1: The protocol is called only between the end of the TLS handshake and FLUSH. It
+ *   receives no input after stream.is_input_closed is set.
+ * - C2: If wants_read is false in PREAUTH or OPEN, the connection is stalled or its
+ *   input is closed. Code that ends a stall adds the connection to the ready list,
+ *   because poll does not report input that is buffered in OpenSSL or c->rest.
+ * - C3: A connection with unsent output is dirty, blocked with wants_write set, or
+ *   broken.
+ * - C4: The core receives exactly one RPC_CLOSED for each login, after its last
+ *   RPC_PROGRESS. Its counts are final, because nothing is passed to TLS afterwards.
+ * - C5: A DEAD connection has a closed socket, no event and no timer. It is only in the
+ *   dead list. */
 #include "net/conn_steps.h"
 
 #include "base/log.h"
@@ -36,9 +37,9 @@
 #include <openssl/err.h>
 #include <unistd.h>
 
-#define FLUSH_MS         10000 /* for the last bytes */
+#define FLUSH_MS         10000 /* The time allowed for sending the remaining output. */
 #define MS_A_SECOND      1000u
-/* A stall ends when this part is left of what began it. */
+/* A stall ends when usage falls to the limit divided by this number. */
 #define DRAINED_FRACTION 2
 
 #define BIT(state) (1u << (state))
@@ -59,7 +60,7 @@ conn_set_state(struct conn *c, enum conn_state state)
     c->state = state;
     if (state != CONN_OPEN)
         return;
-    (void)!conn_hold(c, 0); /* there is always room for less */
+    (void)!conn_charge_preauth(c, 0); /* Releasing memory cannot fail. */
     if (c->ssl != NULL)
         (void)SSL_clear_options(c->ssl, SSL_OP_CLEANSE_PLAINTEXT);
     admission_leave(&c->worker->shared->admission, c->admission);
@@ -133,7 +134,7 @@ login_deadline(const struct conn *c)
     uint64_t secs = limit_load(c->queue == NULL ? &d->longest_login_secs
                                                 : &c->queue->login_timeout_secs);
     uint64_t at = c->accepted_ms + secs * MS_A_SECOND;
-    /* A client that said all in time gets its answer, though that takes a while. */
+    /* A login that arrived in time gets its reply, even if verification is slow. */
     uint64_t reply = c->login_ms + LIMIT_LOGIN_REPLY_MS;
     return c->login_ms != 0 && at < reply ? reply : at;
 }
@@ -159,7 +160,7 @@ stuck_deadline(const struct conn *c)
 {
     if (c->is_broken)
         return c->ends_ms;
-    return c->is_blocked && is_half_full(c) ? c->taken_ms + LIMIT_STUCK_WRITE_MS
+    return c->is_blocked && is_half_full(c) ? c->last_write_ms + LIMIT_STUCK_WRITE_MS
                                             : UINT64_MAX;
 }
 
@@ -206,8 +207,8 @@ conn_next_due(const struct conn *c, uint64_t now_ms)
 void
 conn_account_pending(struct conn *c)
 {
-    c->worker->budget.pending_bytes += c->stream.pending_bytes - c->shared_bytes;
-    c->shared_bytes = c->stream.pending_bytes;
+    c->worker->budget.pending_bytes += c->stream.pending_bytes - c->budgeted_bytes;
+    c->budgeted_bytes = c->stream.pending_bytes;
 }
 
 void
@@ -221,30 +222,30 @@ conn_release_input(struct conn *c)
 }
 
 static bool
-is_in_tick(const struct conn *c)
+is_within_budget(const struct conn *c)
 {
     return c->stream.pending_bytes == 0 || budget_is_free(&c->worker->budget);
 }
 
 bool
-conn_hold(struct conn *c, size_t size)
+conn_charge_preauth(struct conn *c, size_t size)
 {
     uint8_t source[LOGIN_SOURCE_BYTES];
     if (c->admission == NULL || (size <= PREAUTH_FREE_BYTES && c->preauth_bytes == 0))
         return true;
     admission_copy_key(c->admission, source);
-    return preauth_hold(&c->worker->shared->preauth, source, size, &c->preauth_bytes);
+    return preauth_charge(&c->worker->shared->preauth, source, size, &c->preauth_bytes);
 }
 
-/* What is to be sent, now or when the requests on their way are answered. */
+/* Returns the pending output plus the expected size of the pending replies. */
 static size_t
 coming_bytes(const struct conn *c)
 {
     return conn_pending_output_bytes(c) + c->stream.expected_bytes;
 }
 
-/* How much this connection may have unanswered; at least a little, so that each client
- * gets on when all of them together have their share. */
+/* Returns this connection's limit on pending request bytes. The limit is at least 1, so
+ * that every client makes progress when the budget is exhausted. */
 static size_t
 pending_end(const struct conn *c)
 {
@@ -262,8 +263,8 @@ conn_is_over_limit(struct conn *c)
     size_t max = conn_max_unsent_bytes(c) / 2 + 1;
     size_t grown = conn_unsent_bytes(c) - conn_charged_bytes(c);
     size_t waiting = c->backlog.output_bytes;
-    c->stream.coming_end = waiting < max ? max - waiting + grown : 0;
-    c->stream.pending_end = pending_end(c);
+    c->stream.expected_bytes_max = waiting < max ? max - waiting + grown : 0;
+    c->stream.pending_bytes_max = pending_end(c);
     return !stream_may_request(&c->stream);
 }
 
@@ -274,7 +275,7 @@ conn_is_drained(const struct conn *c)
            c->stream.pending_requests <= LIMIT_PENDING_REQUESTS / DRAINED_FRACTION &&
            c->stream.pending_bytes <= LIMIT_PENDING_BYTES / DRAINED_FRACTION &&
            coming_bytes(c) <= conn_max_unsent_bytes(c) / 2 / DRAINED_FRACTION &&
-           is_in_tick(c);
+           is_within_budget(c);
 }
 
 void
@@ -305,7 +306,7 @@ conn_report_closed(struct conn *c)
         atomic_fetch_sub(&c->queue->connections, 1);
     c->has_slot = false;
     while (!list_is_empty(&c->logins) && output_count_next(&c->stream.out) != NULL)
-        ; /* what left just before a write failed */
+        ; /* Count the deliveries that were sent just before a write failed. */
     struct list_node *node;
     while ((node = list_pop_front(&c->logins)) != NULL)
         worker_send(c->worker, &CONTAINER_OF(node, struct login, in_conn)->account.rpc);
@@ -319,8 +320,8 @@ count_close(struct conn *c, enum ending ending)
     c->is_counted = true;
 }
 
-/* Who takes nothing does not get its last words either, so nothing waits before them.
- */
+/* Discards the backlog. A client that is not reading would not receive the close
+ * message behind it either. */
 static void
 forget_backlog(struct conn *c)
 {
@@ -332,7 +333,7 @@ forget_backlog(struct conn *c)
     c->backlog.output_bytes = c->backlog.memory_bytes = 0;
 }
 
-/* Nothing that it sent counts any more. */
+/* Releases all memory accounting for the connection's input. */
 static void
 forget_input(struct conn *c)
 {
@@ -342,7 +343,7 @@ forget_input(struct conn *c)
         list_remove(&c->in_wait_list);
     c->stream.pending_bytes = 0;
     conn_account_pending(c);
-    (void)!conn_hold(c, 0); /* there is always room for less */
+    (void)!conn_charge_preauth(c, 0); /* Releasing memory cannot fail. */
 }
 
 static void
@@ -375,7 +376,7 @@ conn_finish(struct conn *c, enum ending ending)
     c->ends_ms = worker_now_ms(c->worker) + FLUSH_MS;
     bytes_fini(&c->rest);
     conn_mark_dirty(c);
-    conn_want_read(c, true); /* to discard */
+    conn_want_read(c, true); /* Input is read and discarded. */
     if (c->state != CONN_DEAD)
         timers_set(&c->worker->timers, &c->timer, c->ends_ms);
 }

@@ -1,84 +1,112 @@
-/* Connection: what the files of a connection, and those that give it work, call of each
- * other. All on the thread of c->worker. Any of these may drop the connection: look at
- * c->state (CONN_DEAD) before going on. */
+/* Internal functions that the conn*.c files and their callers share. They run on the
+ * thread of c->worker. Any of them may drop the connection, so check c->state for
+ * CONN_DEAD afterwards. */
 #ifndef HF_NET_CONN_STEPS_H
 #define HF_NET_CONN_STEPS_H
 
 #include "net/conn.h"
 
-#define CONN_NO_QUEUE_BYTES (1u << 20) /* unsent, while its queue is not known */
-#define CONN_NO_QUEUE_SECS  30         /* for a message, the same */
+#define CONN_NO_QUEUE_BYTES (1u << 20) /* The output limit until the queue is known. */
+#define CONN_NO_QUEUE_SECS  30 /* The message timeout until the queue is known. */
 
 /* --- conn_handshake.c --- */
 
+/* Examines the first bytes, and then starts TLS, starts plaintext or rejects the
+ * client. */
 void conn_sniff(struct conn *c);
+
+/* Continues the TLS handshake and opens the protocol when it completes. Does nothing if
+ * this iteration has reached its handshake limit. */
 void conn_handshake(struct conn *c);
 
 /* --- conn_read.c --- */
 
+/* Reads and parses input until the socket is empty, the connection stalls or the limit
+ * per iteration is reached. */
 void conn_read(struct conn *c);
-void conn_parse_rest(struct conn *c); /* what was read, and not yet taken */
-/* For those of the worker's ready list: ends a stall if enough has drained, then what
- * was read but not taken, what TLS holds, and the socket. */
+
+/* Passes the buffered input in c->rest to the protocol. */
+void conn_parse_rest(struct conn *c);
+/* Resumes a connection from the worker's ready list. Ends a stall if usage has fallen
+ * enough, and then processes c->rest, OpenSSL's buffer and the socket. */
 void conn_resume(struct conn *c);
-void conn_discard(struct conn *c); /* FLUSH, LINGER */
+
+/* Reads and discards input in CONN_FLUSH and CONN_LINGER. */
+void conn_discard(struct conn *c);
 
 /* --- conn_protocol.c --- */
 
-const struct stream_ops *conn_calls(void); /* what a protocol may ask of it */
-bool conn_open_protocol(struct conn *c);   /* false: dropped, no memory */
-/* Returns how many bytes the protocol took. */
+/* Returns the callbacks that a protocol can use. */
+const struct stream_ops *conn_stream_ops(void);
+
+/* Creates the protocol's state. Drops the connection and returns false if memory runs
+ * out. */
+bool conn_open_protocol(struct conn *c);
+/* Passes input to the protocol and returns the number of bytes consumed. */
 size_t conn_parse(struct conn *c, uint8_t *data, size_t size);
-/* A parcel of the core's; takes it. */
+/* Passes an RPC message from the core to the protocol. Takes ownership of rpc. */
 void conn_deliver(struct conn *c, struct rpc_msg *rpc);
-void conn_tick(struct conn *c); /* if the protocol is due */
-/* Last words, then FLUSH. The protocol must be open. */
+
+/* Calls the protocol's tick function if stream.due_ms has arrived. */
+void conn_tick(struct conn *c);
+/* Lets the protocol write its close message, and enters CONN_FLUSH. The protocol must
+ * be open. */
 void conn_send_close(struct conn *c, enum close_reason reason);
-/* Asks for a sign of life, and the end if nothing comes from the client within
- * LIMIT_PROBE_MS. */
+/* Sends a liveness probe if the protocol has one. The connection is dropped if no data
+ * arrives within LIMIT_PROBE_MS. */
 void conn_probe(struct conn *c);
-/* All that have new output, or whose protocol is due. */
+/* Ticks and flushes all connections in the dirty list. */
 void conn_flush_all(struct worker *w);
 
 /* --- conn_input_limit.c --- */
 
+/* Initializes the worker's wait list for input reservations. */
 void conn_wait_list_init(struct worker *w);
-/* Whether c may go on with a message that is long and not whole. */
+/* Reserves request budget if c is receiving a long message, and releases the
+ * reservation otherwise. Returns false if c must wait for budget. */
 bool conn_reserve_input(struct conn *c);
-/* Puts c, which is stalled, at the end of the line. */
+/* Appends the stalled connection c to the wait list. */
 void conn_join_wait_list(struct conn *c);
-/* At the end of a turn: the first ones go on if there is room. */
+/* Resumes the first connections in the wait list while the budget allows. Called at the
+ * end of an iteration. */
 void conn_wake_wait_list(struct worker *w);
 
 /* --- conn_copy.c --- */
 
-/* Whether a long message may be converted for c now. If not, c stands in line. */
+/* Returns true if a long message may be converted for c now. Otherwise adds c to
+ * budget.copies. */
 bool conn_may_copy(struct conn *c);
-/* For share.copy_timer, until it gives NULL: who may now. has_time: this turn has. */
+/* Returns the next waiting connection that may convert a message, or NULL. The callback
+ * of budget.copy_timer calls this until it returns NULL. has_time is false if the
+ * iteration has reached its copy limit. */
 struct conn *conn_next_copier(struct worker *w, bool has_time);
 
 /* --- conn_write.c --- */
 
-/* Something is new in the output, since start: sends it at once or at the end of the
- * turn, and drops who reads too slowly. */
+/* Handles output that was appended from offset start. Sends it now or at the end of the
+ * iteration. Drops the connection if it exceeds max-write-queue-bytes. */
 void conn_after_append(struct conn *c, uint64_t start);
-/* Hands what there is to TLS; goes on to LINGER when FLUSH is done. */
+/* Writes as much output as the socket accepts. Moves from CONN_FLUSH to CONN_LINGER
+ * when all output is sent. */
 void conn_flush(struct conn *c);
 
 /* --- conn_preauth.c --- */
 
-/* Whether there is room for what c holds before its login. */
-bool conn_may_hold(struct conn *c);
-/* A login waits for its answer; takes its message away when there is no room for it. */
+/* Accounts for the buffered input of an unauthenticated connection. Returns false if it
+ * exceeds the limit. */
+bool conn_check_preauth(struct conn *c);
+/* Accounts for the message in a login request. If it exceeds the limit, discards the
+ * body and sets r->code to FAILURE_NO_MEMORY. */
 void conn_check_login(struct conn *c, struct request *r);
 
 /* --- conn_output_limit.c --- */
 
-/* Counts again what c holds for a client that does not read. */
+/* Updates the connection's share of the thread's output budget. */
 void conn_update_output_bytes(struct conn *c);
-/* Drops those that hold most, until all hold no more than max_bytes. */
+/* Drops the connections with the most pending output until the thread's total is at
+ * most max_bytes. */
 void conn_evict(struct worker *w, uint64_t max_bytes);
-/* Reads too slowly; reason for the log, quoted. */
+/* Drops, counts and logs a slow consumer. reason must be a quoted log value. */
 void conn_drop_slow(struct conn *c, const char *reason);
 
 /* --- conn_reserve.c --- */
@@ -92,40 +120,60 @@ void conn_end_reservation(struct conn *c);
 
 /* --- conn_state.c --- */
 
+/* Changes the state and asserts that the transition is allowed. Entering CONN_OPEN
+ * releases the limits for unauthenticated connections. */
 void conn_set_state(struct conn *c, enum conn_state state);
-/* It got on. Without memory it goes on counting as one that did not. */
+/* Moves c to a later admission phase. If memory runs out, c stays in its current
+ * phase. */
 void conn_advance(struct conn *c, enum admission_phase phase);
-/* Counts the requests without an answer in the worker's share. */
+/* Updates the thread budget with the connection's pending request bytes. */
 void conn_account_pending(struct conn *c);
-/* What it reserved for a long message is free again. */
+/* Releases the reservation for a long message, if c has one. */
 void conn_release_input(struct conn *c);
-/* Counts what a stranger holds (net/preauth.h). False: there is no room. */
-bool conn_hold(struct conn *c, size_t size);
-/* FLUSH: what is in the output, then end of stream; nothing more is taken. */
+/* Sets the memory that an unauthenticated connection uses (net/preauth.h). Returns
+ * false if size exceeds the limit. */
+bool conn_charge_preauth(struct conn *c, size_t size);
+/* Closes the protocol and enters CONN_FLUSH, which sends the remaining output and then
+ * the end of stream. */
 void conn_finish(struct conn *c, enum ending ending);
-/* DEAD at once; cause: for the log. */
+/* Closes the socket immediately and enters CONN_DEAD. cause is logged. Does nothing if
+ * c is already dead. */
 void conn_drop(struct conn *c, const char *cause);
-/* Tells the core that nothing more will be sent; once. */
+/* Sends RPC_CLOSED to the core for each login of c. Further calls do nothing. */
 void conn_report_closed(struct conn *c);
+
+/* Enables or disables read events. Drops the connection on failure. */
 void conn_want_read(struct conn *c, bool wants);
+
+/* Enables or disables write events. Drops the connection on failure. */
 void conn_want_write(struct conn *c, bool wants);
+
+/* Schedules conn_resume() for the end of the iteration. */
 void conn_mark_ready(struct conn *c);
+
+/* Schedules conn_flush() for the end of the iteration. */
 void conn_mark_dirty(struct conn *c);
-void conn_mark_drained(struct conn *c); /* its backlog can go on */
-/* Sets the timer for the nearest deadline, unless it goes off before that. */
+
+/* Schedules the delivery of the connection's backlog. */
+void conn_mark_drained(struct conn *c);
+/* Sets the timer to the earliest deadline, unless the timer already expires sooner. */
 void conn_set_deadline(struct conn *c);
+
+/* Returns the deadline that has expired at now_ms, or CONN_DUE_NOTHING. */
 enum conn_due conn_next_due(const struct conn *c, uint64_t now_ms);
-/* More than its share is unanswered, unsent, or to be sent: not to be read from. Else
- * the stream tells the protocol how much more there may be. */
+/* Returns true if c must stall because of its pending requests or its pending and
+ * expected output. Also updates the stream's limits, which the protocol checks while
+ * parsing. */
 bool conn_is_over_limit(struct conn *c);
-/* Enough of it has gone to read again. */
+/* Returns true if usage has fallen enough to end a stall. */
 bool conn_is_drained(const struct conn *c);
-/* Counts bytes on the socket for the node and the queue: */
+/* Adds socket bytes to the traffic counters of the connection, the thread and the
+ * queue. */
 void conn_count_bytes(struct conn *c, uint64_t read, uint64_t written);
-/* those that TLS read and wrote since the last call. */
+/* Counts the socket bytes that OpenSSL has read and written since the last call. */
 void conn_account(struct conn *c);
 
-/* Data from this connection still counts. */
+/* Returns true if the protocol still accepts input. */
 static inline bool
 conn_is_reading(const struct conn *c)
 {
@@ -133,13 +181,15 @@ conn_is_reading(const struct conn *c)
            !c->stream.is_input_closed;
 }
 
+/* Returns the size of the encoded output that has not been sent. */
 static inline size_t
 conn_unsent_bytes(const struct conn *c)
 {
     return output_unsent_bytes(&c->stream.out);
 }
 
-/* As the broker reckons them, which gives a client no more than its limit allows. */
+/* Returns the unsent bytes as the broker counts them. The broker keeps this amount
+ * within the client's limit. */
 static inline size_t
 conn_charged_bytes(const struct conn *c)
 {
@@ -147,14 +197,14 @@ conn_charged_bytes(const struct conn *c)
     return unsent > c->grown_bytes ? unsent - c->grown_bytes : 0;
 }
 
-/* With what waits to become output. */
+/* Returns conn_charged_bytes() plus the estimated size of the backlog. */
 static inline size_t
 conn_pending_output_bytes(const struct conn *c)
 {
     return conn_charged_bytes(c) + c->backlog.output_bytes;
 }
 
-/* The socket has a whole record to take before it needs more. */
+/* Returns true if the socket is blocked and at least one full record is waiting. */
 static inline bool
 conn_is_congested(const struct conn *c)
 {
@@ -162,6 +212,7 @@ conn_is_congested(const struct conn *c)
                              conn_unsent_bytes(c) >= OUTPUT_RECORD_BYTES);
 }
 
+/* Returns the connection's output limit (max-write-queue-bytes). */
 static inline size_t
 conn_max_unsent_bytes(const struct conn *c)
 {

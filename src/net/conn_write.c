@@ -1,13 +1,13 @@
-/* Connection: its output.
+/* Writes a connection's output.
  *
- * The protocol writes into the stream's output, and that is handed to TLS in records of
- * up to 16 KiB, once a turn: many replies share a record and a system call. It is sent
- * when SSL_write() has taken its last byte, which it does only when the record with
- * that byte is in the kernel; so what counts as sent can reach the client, and what
- * does not, cannot.
+ * The protocol appends to the stream's output. Once per iteration, that output is
+ * passed to TLS in records of up to 16 KiB, so many replies share a record and a system
+ * call. A delivery counts as sent when SSL_write() has accepted its last byte, which
+ * means that the record is in the kernel. A delivery can therefore reach the client if
+ * and only if it counts as sent.
  *
- * Output is bounded by max-write-queue-bytes: who would go over it, with something else
- * still waiting, is dropped, after the socket was given one more chance. */
+ * If new output exceeds max-write-queue-bytes while older output is still unsent after
+ * a final write attempt, the connection is dropped. */
 #include "net/conn_steps.h"
 
 #include "base/log.h"
@@ -18,9 +18,11 @@
 #include <openssl/err.h>
 #include <string.h>
 
-#define FLUSH_AT_BYTES  (64u << 10) /* do not wait for the end of the turn */
-#define LINGER_MS       10000 /* for a client that goes on writing before it reads */
-#define BROKEN_MS       10000 /* to take what a client sent before it went */
+#define FLUSH_AT_BYTES  (64u << 10) /* This much output is flushed immediately. */
+/* Allows for a client that finishes writing before it reads. */
+#define LINGER_MS       10000
+/* The time to process the remaining input after a write has failed. */
+#define BROKEN_MS       10000
 #define REPORT_FRACTION 8
 
 static void
@@ -32,7 +34,7 @@ report_progress(struct conn *c, struct login *login)
         return;
     struct signal *s = mem_try_calloc(1, sizeof(*s));
     if (s == NULL)
-        return; /* with the next bytes, then */
+        return; /* The next write reports this progress too. */
     s->rpc.kind = RPC_PROGRESS;
     s->rpc.conn = login->account.rpc.conn;
     s->frames_sent = login->account.frames_sent;
@@ -41,7 +43,8 @@ report_progress(struct conn *c, struct login *login)
     worker_send(c->worker, &s->rpc);
 }
 
-/* Counts the deliveries that TLS has whole now. They come in runs for one login. */
+/* Counts the deliveries that TLS has accepted completely. Reports progress once for
+ * each sequence of deliveries to the same login. */
 static void
 count_sent(struct conn *c)
 {
@@ -56,9 +59,9 @@ count_sent(struct conn *c)
         report_progress(c, last);
 }
 
-/* A client that sends and closes without reading makes our answers fail. What it sent is
- * still taken, and reading finds the end after it; unless it would have to wait for its
- * output to be read. */
+/* Handles a write error, which occurs if a client sends requests and closes without
+ * reading. Its remaining input is still processed, unless so much output is pending
+ * that the connection could stall. */
 static void
 fail(struct conn *c)
 {
@@ -72,7 +75,7 @@ fail(struct conn *c)
     }
 }
 
-/* Without TLS, or before it. */
+/* Writes directly to the socket and returns the number of bytes accepted. */
 static size_t
 write_plain(struct conn *c, const uint8_t *data, size_t size)
 {
@@ -88,7 +91,8 @@ write_plain(struct conn *c, const uint8_t *data, size_t size)
     return 0;
 }
 
-/* Bytes that TLS took; 0: it waits, or the connection is dead. */
+/* Writes one record and returns the number of bytes accepted. Returns 0 if the write
+ * would block or has failed. */
 static size_t
 write_record(struct conn *c, const uint8_t *data, size_t size)
 {
@@ -112,35 +116,35 @@ write_record(struct conn *c, const uint8_t *data, size_t size)
     return 0;
 }
 
-/* Gives the socket what it takes. */
+/* Writes as much output as the socket accepts. */
 static void
 write_out(struct conn *c)
 {
     uint64_t before = c->socket_written;
-    bool is_presettled = true;
-    while (is_presettled && conn_unsent_bytes(c) > 0) {
+    bool is_accepted = true;
+    while (is_accepted && conn_unsent_bytes(c) > 0) {
         struct slice record = output_next(&c->stream.out);
         size_t taken = write_record(c, record.data, record.size);
         output_consume(&c->stream.out, taken);
-        is_presettled = taken > 0;
+        is_accepted = taken > 0;
     }
     if (c->state == CONN_DEAD)
         return;
     conn_account(c);
-    if (is_presettled || c->socket_written != before || !c->is_blocked)
-        c->taken_ms = worker_now_ms(c->worker);
+    if (is_accepted || c->socket_written != before || !c->is_blocked)
+        c->last_write_ms = worker_now_ms(c->worker);
     if (c->socket_written != before)
         c->stream.active_ms = worker_now_ms(c->worker);
-    c->is_blocked = !is_presettled;
-    if (is_presettled)
+    c->is_blocked = !is_accepted;
+    if (is_accepted)
         c->grown_bytes = 0;
     count_sent(c);
     output_compact(&c->stream.out);
 }
 
-/* The last byte is out: end of stream in TLS and TCP. */
+/* Shuts down TLS and TCP after the last output, and enters CONN_LINGER. */
 static void
-say_end(struct conn *c)
+shut_down(struct conn *c)
 {
     if (c->ssl != NULL && SSL_is_init_finished(c->ssl)) {
         ERR_clear_error();
@@ -154,7 +158,8 @@ say_end(struct conn *c)
     conn_account(c);
     conn_report_closed(c);
     conn_set_state(c, CONN_LINGER);
-    conn_want_read(c, true); /* its end of stream, though we may have seen it before */
+    /* Wait for the client's end of stream, even if it was seen before. */
+    conn_want_read(c, true);
     if (c->state == CONN_DEAD)
         return;
     c->ends_ms = worker_now_ms(c->worker) + LINGER_MS;
@@ -179,7 +184,7 @@ conn_flush(struct conn *c)
     if (c->is_blocked) {
         conn_set_deadline(c);
     } else if (c->state == CONN_FLUSH) {
-        say_end(c);
+        shut_down(c);
         return;
     } else {
         conn_want_write(c, c->read_wants_write);
@@ -201,7 +206,7 @@ conn_after_append(struct conn *c, uint64_t start)
 {
     if (c->is_blocked) {
         conn_update_output_bytes(c);
-        conn_set_deadline(c); /* it may be half full now */
+        conn_set_deadline(c); /* The output may now be half full. */
     } else {
         conn_mark_dirty(c);
     }
@@ -213,7 +218,8 @@ conn_after_append(struct conn *c, uint64_t start)
     if (!c->is_blocked)
         conn_flush(c);
     if (c->state >= CONN_FLUSH || c->stream.out.base + c->stream.out.at >= start)
-        return; /* nothing before it is left: any one message may wait */
+        /* All older output is sent, and a single message may exceed the limit. */
+        return;
     if (conn_charged_bytes(c) <= conn_max_unsent_bytes(c))
         return;
     conn_drop_slow(c, "\"over max-write-queue-bytes, closing\"");

@@ -1,5 +1,5 @@
-/* Controls: what the core thread and the acceptor tell a network thread,
- * beside the parcels. Each is one allocation; the thread that takes it frees it. */
+/* Control messages from the core thread or the acceptor to a network thread. Each is a
+ * single allocation that the receiving thread frees. */
 #ifndef HF_NET_CONTROL_H
 #define HF_NET_CONTROL_H
 
@@ -9,16 +9,17 @@
 #include <stdint.h>
 
 enum control_kind {
-    CONTROL_ARRIVAL, /* struct arrival: a connection was accepted for this thread */
-    CONTROL_EVICT,   /* connections that have to go: admission_run_evictions() */
-    CONTROL_SERVING, /* struct control_serving */
-    CONTROL_LIMITS,  /* a time limit changed: set the deadlines again */
-    CONTROL_DRAIN,   /* struct control_drain */
-    CONTROL_STOP,    /* close everything and end */
+    CONTROL_ARRIVAL, /* A connection was accepted for this thread (struct arrival). */
+    CONTROL_EVICT,   /* The thread must call admission_run_evictions(). */
+    /* A leader became reachable or unreachable (struct control_serving). */
+    CONTROL_SERVING,
+    CONTROL_LIMITS, /* A timeout has changed, so deadlines must be recomputed. */
+    CONTROL_DRAIN,  /* Close all connections gradually (struct control_drain). */
+    CONTROL_STOP,   /* Close all connections and end the thread. */
 };
 
 struct worker_control {
-    struct mail mail; /* first: a mail is a control */
+    struct mail mail; /* Must be the first field. */
     enum control_kind kind;
 };
 

@@ -1,15 +1,13 @@
-/* Deliver: parcels from the core, to the protocol of their connection.
+/* Passes RPC messages from the core to the protocol of their connection. A connection's
+ * new output is normally flushed once, at the end of the iteration.
  *
- * Nothing is written here: a connection with new output is flushed once, at the end of
- * the turn, however many parcels came for it.
+ * While a socket is congested, deliveries and all later RPC messages wait unencoded in
+ * the connection's backlog. An RPC message refers to a body that all subscribers share,
+ * whereas encoded output is a copy.
  *
- * While a socket takes nothing, messages stay parcels (the connection's backlog), and
- * so does all that comes after them: a parcel refers to the body that all subscribers
- * share, output is a copy.
- *
- * Long messages wait there too when the thread has written TICK_MAX_BYTES in this
- * turn. Their connections go on in the next ones, one after the other, so that a
- * message of 1 MiB for hundreds of subscribers does not hold up everybody else. */
+ * Long messages also wait in the backlog if the thread has written TICK_MAX_BYTES in
+ * this iteration. Their connections continue in later iterations, so a 1 MiB message
+ * for hundreds of subscribers does not delay all other clients. */
 #include "net/deliver.h"
 
 #include "net/conn_steps.h"
@@ -21,7 +19,7 @@
 #define FRESH_MAX_BYTES (4u << 20)
 #define TICK_MAX_BYTES  (8u << 20)
 #define COPIES_A_TICK   16
-#define MALLOC_BYTES    16 /* what an allocation takes beside what was asked for */
+#define MALLOC_BYTES    16 /* The overhead of one allocation. */
 
 static bool
 matches(const void *key, const struct map_node *node)
@@ -30,7 +28,7 @@ matches(const void *key, const struct map_node *node)
     return CONTAINER_OF(node, const struct conn, in_map)->stream.number == *number;
 }
 
-/* NULL when it is gone, or takes no more. */
+/* Returns the connection of a client, or NULL if it is closing or closed. */
 static struct conn *
 find(struct worker *w, uint64_t client)
 {
@@ -50,7 +48,8 @@ reply(struct conn *c, struct request *r)
     conn_deliver(c, &r->rpc);
 }
 
-/* Of messages that the protocol will write in another form than they are kept in. */
+/* Returns the size of the messages in rpc that the protocol must convert from their
+ * stored form. */
 static size_t
 bytes_to_convert(const struct conn *c, const struct rpc_msg *rpc)
 {
@@ -62,7 +61,8 @@ bytes_to_convert(const struct conn *c, const struct rpc_msg *rpc)
     return delivery_foreign_bytes(CONTAINER_OF(rpc, const struct delivery, rpc));
 }
 
-/* The answer to a call does not wait: its leases run. */
+/* Returns true if a delivery must wait for conversion budget. API replies never wait
+ * here, because their leases are already running. */
 static bool
 waits_for_copy(struct conn *c, const struct rpc_msg *rpc)
 {
@@ -70,14 +70,14 @@ waits_for_copy(struct conn *c, const struct rpc_msg *rpc)
            !conn_may_copy(c);
 }
 
-/* Takes it. */
+/* Passes rpc to the protocol. Takes ownership of rpc. */
 static void
 deliver(struct conn *c, struct rpc_msg *rpc)
 {
     if (rpc->kind <= RPC_REFUSED) {
         reply(c, CONTAINER_OF(rpc, struct request, rpc));
     } else if (rpc->kind == RPC_DELIVERY && c->state != CONN_OPEN) {
-        /* Before its login was answered: the core never does. */
+        /* The core never sends a delivery before the login reply. */
         log_limited(LOG_ERROR, "client.order", "conn=%llu reason=%s",
                     (unsigned long long)c->stream.number,
                     "\"delivery before login, closing\"");
@@ -91,7 +91,8 @@ deliver(struct conn *c, struct rpc_msg *rpc)
         size_t converted = bytes_to_convert(c, rpc);
         uint64_t start = output_end(&c->stream.out);
         conn_deliver(c, rpc);
-        /* That is work, also when little comes of it, or the socket takes none. */
+        /* Count the conversion work even if it produces little output or the socket is
+         * blocked. */
         if (is_reply || converted > 0)
             c->worker->budget.converted_bytes +=
                 converted + output_end(&c->stream.out) - start;
@@ -130,7 +131,7 @@ static bool
 must_wait(struct conn *c, const struct rpc_msg *rpc)
 {
     if (rpc->kind == RPC_PROBE || rpc->kind == RPC_CLOSE)
-        return false; /* they are for those that take nothing */
+        return false; /* These messages are intended for clients that do not read. */
     if (c->listener->protocol->keeps_deliveries)
         return false;
     return c->backlog.rpcs.first != NULL || (conn_is_congested(c) && has_body(rpc)) ||
@@ -144,7 +145,8 @@ memory_of(const struct rpc_msg *rpc)
     if (rpc->kind == RPC_API_REQUEST)
         return sizeof(struct api_request) + MALLOC_BYTES;
     if (rpc->kind > RPC_REFUSED)
-        return sizeof(struct delivery) + MALLOC_BYTES; /* the largest of the others */
+        /* The largest of the remaining types. */
+        return sizeof(struct delivery) + MALLOC_BYTES;
     const struct request *r = CONTAINER_OF(rpc, const struct request, rpc);
     size_t size = sizeof(*r) + MALLOC_BYTES + r->context_size;
     if (rpc->kind == RPC_ADMIN)
@@ -152,7 +154,8 @@ memory_of(const struct rpc_msg *rpc)
     return size;
 }
 
-/* About how much output it will be; that of a request is in expected_bytes already. */
+/* Returns the estimated encoded size of a delivery. Returns 0 for a reply, which
+ * stream.expected_bytes already includes. */
 static size_t
 output_bytes_of(const struct rpc_msg *rpc)
 {
@@ -162,7 +165,7 @@ output_bytes_of(const struct rpc_msg *rpc)
 }
 
 static struct rpc_msg *
-take_off(struct conn *c)
+pop_backlog(struct conn *c)
 {
     struct mail *mail = c->backlog.rpcs.first;
     struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
@@ -174,7 +177,8 @@ take_off(struct conn *c)
     return rpc;
 }
 
-/* Any one message may be longer, if the backlog is empty. */
+/* Returns true if the connection exceeds its output limit. A single message may exceed
+ * the limit if the backlog is empty. */
 static bool
 is_too_much(const struct conn *c)
 {
@@ -182,7 +186,7 @@ is_too_much(const struct conn *c)
            conn_pending_output_bytes(c) > conn_max_unsent_bytes(c);
 }
 
-/* As much of it as the socket takes. */
+/* Delivers the backlog until the socket is congested. */
 static void
 deliver_backlog(struct conn *c)
 {
@@ -190,7 +194,8 @@ deliver_backlog(struct conn *c)
         if (!is_too_much(c) && waits_for_copy(c, CONTAINER_OF(c->backlog.rpcs.first,
                                                               struct rpc_msg, mail)))
             break;
-        deliver(c, take_off(c)); /* one that ends the connection frees the rest */
+        /* If this closes the connection, the backlog is freed. */
+        deliver(c, pop_backlog(c));
     }
     if (c->stream.wants_output_space && !conn_is_congested(c)) {
         c->stream.due_ms = 0;
@@ -199,7 +204,8 @@ deliver_backlog(struct conn *c)
     conn_update_output_bytes(c);
 }
 
-/* The core has answered: from here on the request counts as what it will be sent. */
+/* Removes a request from the request budget when its reply arrives. From then on it
+ * counts as output. */
 static void
 forget_bytes(struct conn *c, struct request *r)
 {
@@ -211,9 +217,10 @@ forget_bytes(struct conn *c, struct request *r)
         conn_end_reservation(c); /* The backlog counts the reply from here on. */
 }
 
-/* Takes it. */
+/* Appends rpc to the backlog, and drops the connection if it exceeds its output limit.
+ * Takes ownership of rpc. */
 static void
-put_off(struct conn *c, struct rpc_msg *rpc)
+push_backlog(struct conn *c, struct rpc_msg *rpc)
 {
     if (rpc->kind <= RPC_REFUSED)
         forget_bytes(c, CONTAINER_OF(rpc, struct request, rpc));
@@ -224,11 +231,11 @@ put_off(struct conn *c, struct rpc_msg *rpc)
     if (!conn_is_congested(c))
         conn_mark_drained(c);
     if (is_too_much(c))
-        deliver_backlog(c); /* unless its socket takes nothing */
+        deliver_backlog(c); /* Does nothing if the socket is congested. */
     if (is_too_much(c))
         conn_drop_slow(c, "\"over max-write-queue-bytes, closing\"");
     else if (c->state != CONN_DEAD)
-        conn_set_deadline(c); /* it may be half full now */
+        conn_set_deadline(c); /* The output may now be half full. */
 }
 
 static void
@@ -251,7 +258,7 @@ void
 deliver_backlogs(struct worker *w)
 {
     struct list_node *node;
-    do { /* one at least, so that each turn gets on */
+    do { /* Serve at least one connection, so that every iteration makes progress. */
         node = list_pop_front(&w->drained);
         if (node != NULL)
             deliver_backlog(CONTAINER_OF(node, struct conn, in_drained));
@@ -275,16 +282,17 @@ deliver_rpcs(struct worker *w, struct mail *mail)
         mail = mail->next;
         struct conn *c = find(w, rpc->conn);
         if (c != NULL && rpc->kind == RPC_CLOSE) {
-            deliver_backlog(c); /* what its socket still takes */
+            deliver_backlog(c); /* First send as much as the socket accepts. */
             c = find(w, rpc->conn);
         }
         if (c == NULL)
             deliver_discard(w, rpc);
         else if (must_wait(c, rpc))
-            put_off(c, rpc);
+            push_backlog(c, rpc);
         else
             deliver(c, rpc);
-        if (w->fresh_bytes >= FRESH_MAX_BYTES) /* do not wait for the turn's end */
+        /* Flush before the end of the iteration. */
+        if (w->fresh_bytes >= FRESH_MAX_BYTES)
             conn_flush_all(w);
         if (w->budget.pending_output_bytes > w->budget.pending_output_max)
             conn_evict(w, w->budget.pending_output_max);

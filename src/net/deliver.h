@@ -1,21 +1,24 @@
-/* Deliver: what the core sends, to the connections of a thread. */
+/* Passes RPC messages from the core to the connections of a network thread. All
+ * functions run on the thread of w. */
 #ifndef HF_NET_DELIVER_H
 #define HF_NET_DELIVER_H
 
 #include "net/worker.h"
 
+/* Initializes the worker's wait list and timer for message conversions. */
 void deliver_init(struct worker *w);
-/* Takes parcels linked by mail.next, in order. Those for connections that are gone, or
- * have said their last word, go to deliver_discard(). */
+/* Delivers the RPC messages that are linked by mail.next, in order, and takes ownership
+ * of them. Messages for closing or closed connections go to deliver_discard(). */
 void deliver_rpcs(struct worker *w, struct mail *mail);
-/* Those of the worker's drained list go on with what waited for their sockets; until it
- * is enough. */
+/* Delivers the backlogs of the connections in the worker's drained list, until the
+ * iteration's output limit is reached. */
 void deliver_backlogs(struct worker *w);
-/* So much was written in this turn that the others are to have theirs. */
+/* Returns true if this iteration has reached its limit on written or converted
+ * bytes. */
 bool deliver_is_over_budget(const struct worker *w);
-/* Frees a parcel from the core whose connection ended before any of it was written. If the
- * parcel is a reply with leased messages, asks the core to release them. Takes ownership of
- * parcel. Only on the thread of w. */
+/* Frees an RPC message whose connection closed before any of it was written. If it is a
+ * reply with leased messages, requests their release from the core. Takes ownership of
+ * rpc. */
 void deliver_discard(struct worker *w, struct rpc_msg *rpc);
 
 #endif

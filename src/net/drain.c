@@ -1,4 +1,5 @@
-/* Drain: every TICK_MS as many as keep what is left in proportion to the time left. */
+/* Every TICK_MS, closes enough connections to keep the remaining number proportional to
+ * the remaining time. */
 #include "net/drain.h"
 
 #include "net/conn_steps.h"
@@ -18,7 +19,7 @@ finish_conns(struct worker *w, size_t count)
         if (done == count)
             break;
         if (c->state >= CONN_FLUSH)
-            continue; /* on its way out */
+            continue; /* Already closing. */
         if (c->state == CONN_SNIFF || c->state == CONN_TLS)
             conn_drop(c, "drain");
         else

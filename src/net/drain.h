@@ -1,12 +1,14 @@
-/* Drain: closes what a thread has, spread over a time, so that clients do not all come
- * back to the other nodes in one moment. */
+/* Closes a thread's connections gradually, so that the clients do not all reconnect to
+ * the other nodes at once. */
 #ifndef HF_NET_DRAIN_H
 #define HF_NET_DRAIN_H
 
 #include "net/worker.h"
 
+/* Initializes the worker's drain timer. */
 void drain_init(struct worker *w);
-/* Accepts no more, and ends the last connection drain_ms from now (0: all at once). */
+/* Stops accepting, and closes all connections evenly over the next drain_ms. If
+ * drain_ms is 0, closes them all now. Runs on the thread of w. */
 void drain_begin(struct worker *w, uint64_t drain_ms);
 
 #endif

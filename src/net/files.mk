@@ -1,4 +1,4 @@
-# Listeners and connections. List every .c and .h of this folder.
+# Listeners and connections. List every .c and .h file of this directory.
 noinst_LIBRARIES += src/net/libnet.a
 src_net_libnet_a_SOURCES = \
 	src/net/admission.c src/net/admission.h \

@@ -1,15 +1,16 @@
-/* Listen: one thread accepts for all, so that connections are spread evenly and a port
- * that another process holds is an error (with SO_REUSEPORT it would be shared).
+/* Accepts client connections. One thread accepts for all threads, which spreads
+ * connections evenly. It also makes a port that another process uses an error, whereas
+ * SO_REUSEPORT would share the port.
  *
- * When clients hold all descriptors that they may have, one that has not logged in
- * gives way to each that comes, as soon as it has had its time (admission.h). Until
- * then who comes waits in the backlog.
+ * At the descriptor limit for clients, each new connection evicts an unauthenticated
+ * connection whose grace period has ended (admission.h). Until then, new connections
+ * wait in the listen backlog.
  *
- * No descriptors left all the same, on the whole machine for example: one is kept in
- * reserve. It is closed so that the waiting client can be accepted and closed (it
- * learns at once, rather than hang in the backlog), then taken again; and accepting
- * pauses for PAUSE_MS, because the listening socket stays readable and the loop would
- * spin. */
+ * The process or the machine can still run out of descriptors, so the acceptor has one
+ * in reserve. It closes the reserve, accepts and closes the waiting client, and reopens
+ * the reserve. The client then fails immediately instead of hanging in the backlog.
+ * Accepting also pauses for PAUSE_MS, because the listening socket stays readable and
+ * the loop would spin. */
 #include "net/listen.h"
 
 #include "base/log.h"
@@ -33,14 +34,14 @@ struct listener {
 };
 
 struct acceptor {
-    struct worker *worker; /* NULL until started */
+    struct worker *worker; /* NULL until acceptor_start(). */
     struct listener listeners[LISTEN_MAX];
     uint16_t ports[LISTEN_MAX];
     size_t count;
-    int reserve; /* a descriptor to have one when there are none */
-    unsigned tick;
+    int reserve; /* A spare descriptor for when none are left. */
+    unsigned next_worker;
     struct timer resume;
-    uint64_t asked_total; /* of the admission, when it was last looked at */
+    uint64_t evicted_total; /* The last seen value of admission.evicted_total. */
 };
 
 static int
@@ -131,12 +132,12 @@ do_without_descriptors(struct listener *l, int error)
 }
 
 static void
-log_who_gave_way(struct acceptor *a)
+log_evictions(struct acceptor *a)
 {
-    uint64_t asked_total = atomic_load(&a->worker->shared->admission.evicted_total);
-    if (asked_total != a->asked_total)
-        log_refusal("too many that have not logged in: the oldest give way");
-    a->asked_total = asked_total;
+    uint64_t evicted_total = atomic_load(&a->worker->shared->admission.evicted_total);
+    if (evicted_total != a->evicted_total)
+        log_refusal("too many unauthenticated connections: evicting the oldest");
+    a->evicted_total = evicted_total;
 }
 
 static void
@@ -145,13 +146,14 @@ hand_out(const struct listener *l, int fd, const struct sockaddr_storage *from)
     struct acceptor *a = l->acceptor;
     struct worker *w = a->worker;
     w->counts.accepted_total++;
-    unsigned index = a->tick++ % w->shared->worker_count;
+    unsigned index = a->next_worker++ % w->shared->worker_count;
     struct admission_entry *admission =
         admission_enter(&w->shared->admission, from, index, worker_now_ms(w));
     struct arrival *arrival =
         admission == NULL ? NULL : mem_try_calloc(1, sizeof(*arrival));
     if (arrival == NULL) {
-        log_refusal("clients that have logged in hold all descriptors, or no memory");
+        log_refusal(
+            "authenticated clients use all available descriptors, or memory ran out");
         admission_leave(&w->shared->admission, admission);
         admission_close(&w->shared->admission, fd);
         return;
@@ -172,7 +174,7 @@ on_acceptable(evutil_socket_t fd, short what, void *ctx)
     (void)what;
     struct listener *l = ctx;
     struct acceptor *a = l->acceptor;
-    log_who_gave_way(a);
+    log_evictions(a);
     for (unsigned i = 0; i < ACCEPTS_A_TICK; i++) {
         uint64_t wait_ms =
             admission_wait_ms(&a->worker->shared->admission, worker_now_ms(a->worker));
@@ -195,7 +197,7 @@ on_acceptable(evutil_socket_t fd, short what, void *ctx)
             do_without_descriptors(l, error);
             return;
         }
-        /* ECONNABORTED and other troubles of the client that came: the next one. */
+        /* Errors such as ECONNABORTED affect only one client, so continue. */
     }
 }
 

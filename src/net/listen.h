@@ -1,23 +1,30 @@
-/* Listen: the listening sockets and the one thread that accepts. */
+/* The listening sockets and the acceptor, which runs on one network thread. */
 #ifndef HF_NET_LISTEN_H
 #define HF_NET_LISTEN_H
 
 #include "net/worker.h"
 
-#define LISTEN_MAX 64 /* addresses of all doors */
+#define LISTEN_MAX 64 /* The addresses of all listeners together. */
 
 struct acceptor;
 
-/* Binds the addresses of all doors. ST_EXISTS, ST_INVALID, ST_IO; nothing is left then.
- */
+/* Binds the addresses of all listeners. Returns ST_RANGE if there are more than
+ * LISTEN_MAX, or an error of socket_listen(). No socket stays open on failure. */
 enum status acceptor_new(const struct net_listener *listeners,
                          size_t count,
                          struct acceptor **ret_acceptor) MUST_USE;
-/* On w's thread, or before it runs: new connections go to all threads in turn. */
+/* Starts accepting on w's event loop. New connections are assigned to all threads
+ * round-robin. Call it on w's thread or before that thread starts. Returns ST_IO if a
+ * socket cannot be registered. */
 enum status acceptor_start(struct acceptor *a, struct worker *w) MUST_USE;
-/* Closes the listening sockets; on w's thread, or when it has ended. */
+/* Closes the listening sockets. Call it on the acceptor's thread or after that thread
+ * has ended. */
 void acceptor_stop(struct acceptor *a);
-void acceptor_free(struct acceptor *a);                         /* NULL is fine */
-uint16_t acceptor_port(const struct acceptor *a, size_t index); /* 0: none */
+
+/* Stops and frees the acceptor. Accepts NULL. */
+void acceptor_free(struct acceptor *a);
+
+/* Returns the port of the address with this index, or 0 if there is none. */
+uint16_t acceptor_port(const struct acceptor *a, size_t index);
 
 #endif

@@ -1,7 +1,7 @@
-/* Net: the core thread's side of the network threads.
+/* The core thread's interface to the network threads.
  *
- * Nothing here touches a connection. Parcels and controls go through the mailboxes of
- * the threads; limits are atomics in the directory. */
+ * This file never accesses a connection. RPC and control messages pass through the
+ * threads' mailboxes, and queue limits are atomics in the queue cache. */
 #include "net/net.h"
 
 #include "base/log.h"
@@ -14,21 +14,22 @@
 #define THREADS_MAX 256
 
 _Static_assert(THREADS_MAX <= 1 << (RPC_CLIENT_SHIFT - WORKER_SHIFT),
-               "a connection's number has room for its thread");
+               "the thread index must fit in a connection id");
 
 struct net {
     struct net_shared shared;
     struct worker *workers;
-    unsigned init_count;  /* workers that were made */
-    unsigned start_count; /* threads that were started */
+    unsigned init_count;  /* The number of initialized workers. */
+    unsigned start_count; /* The number of started threads. */
     struct acceptor *acceptor;
-    struct mail_list *outgoing; /* parcels, for each thread, until net_flush() */
+    /* For each thread, the RPC messages that wait for net_flush(). */
+    struct mail_list *outgoing;
     bool is_serving;
 };
 
-/* Some of its connections have to go. */
+/* Notifies a worker that some of its connections were evicted. */
 static void
-on_asked(void *ctx, unsigned worker)
+on_evictions(void *ctx, unsigned worker)
 {
     struct net *n = ctx;
     struct worker_control *control = mem_calloc(1, sizeof(*control));
@@ -63,7 +64,8 @@ start_threads(struct net *n)
         if (status != ST_OK)
             return status;
     }
-    /* The acceptor last: it hands out to all the others. */
+    /* Start the acceptor's thread last, because it sends connections to all other
+     * threads. */
     for (unsigned i = n->shared.worker_count; i > 0; i--) {
         enum status status =
             thread_start(&n->workers[i - 1], i == 1 ? n->acceptor : NULL);
@@ -74,7 +76,7 @@ start_threads(struct net *n)
     return ST_OK;
 }
 
-/* The threads that run: the last start_count of them. */
+/* Stops and joins the running threads, which are the last start_count workers. */
 static void
 stop_threads(struct net *n)
 {
@@ -130,7 +132,7 @@ net_open(const struct net_options *options, struct net **ret_net)
     const struct admission_options admission = {
         .threads = options->threads,
         .max_sockets = options->max_sockets,
-        .notify_cb = on_asked,
+        .notify_cb = on_evictions,
         .ctx = n,
     };
     admission_init(&n->shared.admission, &admission);
@@ -168,7 +170,7 @@ net_port(const struct net *n, size_t index)
 }
 
 static void
-tell_all(struct net *n, const struct worker_control *control, size_t size)
+post_to_all(struct net *n, const struct worker_control *control, size_t size)
 {
     for (unsigned i = 0; i < n->shared.worker_count; i++) {
         struct worker_control *copy = mem_alloc(size);
@@ -182,7 +184,7 @@ net_set_queue(struct net *n, const struct net_queue *queue)
 {
     struct worker_control limits = {.kind = CONTROL_LIMITS};
     if (queue_cache_set(&n->shared.queue_cache, queue))
-        tell_all(n, &limits, sizeof(limits));
+        post_to_all(n, &limits, sizeof(limits));
 }
 
 void
@@ -201,7 +203,7 @@ net_set_serving(struct net *n, bool is_serving)
         .control = {.kind = CONTROL_SERVING},
         .is_serving = is_serving,
     };
-    tell_all(n, &serving.control, sizeof(serving));
+    post_to_all(n, &serving.control, sizeof(serving));
 }
 
 void
@@ -247,7 +249,7 @@ net_drain(struct net *n, uint64_t drain_ms)
         .control = {.kind = CONTROL_DRAIN},
         .drain_ms = drain_ms,
     };
-    tell_all(n, &drain.control, sizeof(drain));
+    post_to_all(n, &drain.control, sizeof(drain));
 }
 
 void

@@ -1,9 +1,10 @@
-/* Network: the clients' side of a node, on N threads with a libevent loop each.
+/* The client network layer of a node, which runs on several threads with one libevent
+ * loop each.
  *
- * A thread owns its connections: accept, TLS, requests to the core, parcels from the
- * core, back-pressure, close. What is spoken on them is for protocols to know
- * (protocol/protocol.h). All calls are for the core thread, none blocks. See
- * src/net/README.md for the states of a connection. */
+ * Each thread owns its connections. It handles TLS, back-pressure and closing, and
+ * exchanges RPC messages with the core. The wire formats are implemented by protocols
+ * (protocol/protocol.h). All functions in this header are for the core thread. See
+ * src/net/README.md for an overview. */
 #ifndef HF_NET_NET_H
 #define HF_NET_NET_H
 
@@ -14,7 +15,7 @@
 
 struct net;
 
-/* What of a queue's settings the network threads need. */
+/* The queue settings that the network threads need. */
 struct net_queue {
     uint32_t number;
     char name[LIMIT_QUEUE_NAME_BYTES + 1];
@@ -22,91 +23,106 @@ struct net_queue {
     uint32_t login_timeout_secs; /* no-reply-timeout-secs */
     uint32_t max_write_queue_bytes;
     uint32_t message_timeout_secs;
-    uint32_t max_connections; /* max-tasks, logged in; 0 = no limit here */
+    /* max-tasks: the limit on authenticated connections, or 0 for none. */
+    uint32_t max_connections;
 };
 
-/* What clients may have in memory, on all threads together. */
+/* The memory limits for the clients of all threads together. */
 struct net_memory {
-    uint64_t pending_output_bytes;  /* for those that do not read */
-    uint64_t pending_request_bytes; /* of their requests */
-    uint64_t preauth_bytes;         /* of those that have not logged in */
+    uint64_t pending_output_bytes;  /* Output that clients have not read. */
+    uint64_t pending_request_bytes; /* Pending requests. */
+    uint64_t preauth_bytes;         /* Input of unauthenticated connections. */
 };
 
-/* A protocol, and where clients come that speak it. */
+/* A protocol and the addresses on which it is served. */
 struct net_listener {
-    const char *name; /* for log events */
+    const char *name; /* The name in log events. */
     const struct protocol *protocol;
-    const void *options;   /* the protocol's, see thread_new() */
-    bool is_plain;         /* without TLS */
-    bool is_local;         /* its connections start even if there is no leader */
-    bool asks_certificate; /* of clients, if there is a client_ca_file; none is fine */
-    const char *const *listen_addresses; /* "127.0.0.1:9443", "[::1]:9443" */
+    const void *options; /* Passed to the protocol's thread_new(). */
+    bool is_plain;       /* True if TLS is not required. */
+    bool is_local;       /* True if connections are served even without a leader. */
+    /* Requests an optional client certificate if client_ca_file is set. */
+    bool asks_certificate;
+    /* For example "127.0.0.1:9443" or "[::1]:9443". */
+    const char *const *listen_addresses;
     size_t listen_count;
 };
 
 struct net_options {
     const struct net_listener *listeners;
-    size_t listener_count; /* at least 1 */
+    size_t listener_count; /* At least 1. */
     const char *cert_file;
     const char *key_file;
-    const char *client_ca_file; /* who signs the certificates of clients, or NULL */
-    uint32_t threads;           /* at least 1 */
-    uint64_t max_sockets;       /* descriptors for clients */
+    const char *client_ca_file; /* The CA for client certificates, or NULL. */
+    uint32_t threads;           /* 1 to 256. */
+    uint64_t max_sockets;       /* The descriptor limit for clients. */
     struct net_memory memory;
-    struct mailbox *core_box;     /* parcels for the core */
-    void (*wakeup_cb)(void *ctx); /* from any network thread: core_box was empty */
+    struct mailbox *core_box; /* Receives the RPC messages for the core. */
+    /* Called on a network thread when core_box becomes non-empty. */
+    void (*wakeup_cb)(void *ctx);
     void *wakeup_ctx;
 };
 
-/* Where a port is 0 in an address, net_port() tells which one it became.
+/* Binds the listeners and starts the threads. Connections wait until net_set_serving()
+ * is called. If an address has port 0, net_port() returns the assigned port.
  *
- * Listens and starts the threads; see net_set_serving(). Logs and returns what failed
- * (ST_EXISTS: a port in use, ST_INVALID: certificate and key); nothing is left then. */
+ * Returns ST_EXISTS if a port is in use, ST_INVALID for a bad address, certificate or
+ * TLS key, and ST_IO, ST_NOMEM or ST_RANGE for other failures. All resources are
+ * released on failure. */
 enum status net_open(const struct net_options *options, struct net **ret_net) MUST_USE;
-/* Closes everything at once, joins the threads; the core is told nothing more, and what
- * is in core_box is its owner's to free. NULL is fine. */
+/* Closes all connections, joins the threads and frees n. No further messages are sent
+ * to the core. The caller must free the messages in core_box. Accepts NULL. */
 void net_close(struct net *n);
-/* The port of the index'th address of all doors together; 0: there is none. */
+/* Returns the port of an address, or 0 if index is out of range. The index counts the
+ * addresses of all listeners in order. */
 uint16_t net_port(const struct net *n, size_t index);
 
-/* Replaces the directory of queues (host name to number, limits) for new connections,
- * and the limits of those that are open, at once: when the call returns no thread reads
- * an old value. */
+/* Adds a queue to the queue cache or updates its limits. The new limits apply
+ * immediately, also to open connections. */
 void net_set_queue(struct net *n, const struct net_queue *queue);
+
+/* Removes a queue from the queue cache. Open connections retain its last limits. */
 void net_remove_queue(struct net *n, uint32_t number);
 /* Sets whether the node can reach a leader, which is false after net_open(). While it is
  * false, new connections wait for up to LIMIT_LEADER_WAIT_MS and are then closed. Open
  * connections are not affected. */
 void net_set_serving(struct net *n, bool is_serving);
-/* Gives a parcel to the thread of its connection (takes it; a connection that is gone
- * frees it). It is seen after net_flush(). */
+/* Queues an RPC message for the thread of its connection, until net_flush() is called.
+ * Takes ownership of rpc. The message is discarded if the connection has closed. */
 void net_send(struct net *n, struct rpc_msg *rpc);
+
+/* Posts the messages from net_send() and wakes their threads. */
 void net_flush(struct net *n);
-/* While there is no room few new clients are let in, one by one, and who does not read
- * is dropped sooner. */
+/* Sets whether the node has free memory. While it has none, new clients are admitted
+ * slowly and slow consumers are evicted sooner. */
 void net_set_memory(struct net *n, bool has_capacity);
-/* Reads the certificate files again; the old ones stay when the new ones are bad. */
+/* Reloads the certificate files. Returns ST_INVALID and continues with the old
+ * certificate if the new files are unusable. */
 enum status net_reload_certificates(struct net *n) MUST_USE;
-/* When the certificate in use ends, UNIX time. */
+/* Returns the expiry of the current certificate in seconds since 1970. */
 uint64_t net_certificate_expires_secs(const struct net *n);
-/* Stops accepting; closes clients spread over drain_ms. */
+/* Stops accepting, and closes the existing connections gradually over drain_ms. */
 void net_drain(struct net *n, uint64_t drain_ms);
 
-/* Sums over the threads, as of their last turn. */
+/* Counters summed over all threads, as of each thread's last iteration. */
 struct net_counts {
-    uint64_t open_clients;   /* served ones in any state */
-    uint64_t pending_logins; /* connections that have not logged in */
+    uint64_t open_clients;   /* Started connections in any state. */
+    uint64_t pending_logins; /* Unauthenticated connections. */
     uint64_t accepted_total;
-    uint64_t received_bytes_total; /* on sockets */
+    uint64_t received_bytes_total; /* Socket bytes, including TLS overhead. */
     uint64_t sent_bytes_total;
     uint64_t dropped_slow_total;
-    uint64_t pending_output_bytes;  /* in memory for clients that do not read */
-    uint64_t pending_request_bytes; /* of clients' requests */
-    uint64_t closes_total[ENDING_COUNT - 1]; /* by enum ending, without NONE */
+    /* Memory used by output that clients have not read. */
+    uint64_t pending_output_bytes;
+    uint64_t pending_request_bytes;          /* Memory used by pending requests. */
+    uint64_t closes_total[ENDING_COUNT - 1]; /* Indexed by enum ending minus 1. */
 };
+
+/* Returns the current counters in ret_counts. */
 void net_get_counts(const struct net *n, struct net_counts *ret_counts);
-/* Bytes on the sockets of a queue's clients, TLS included, since this net was opened
- * and this node knows the queue: for usage rows. ST_NOTFOUND: no such queue. */
+/* Returns the socket bytes of a queue's clients, including TLS overhead, since the
+ * queue was added to the cache. Used for usage statistics. Returns ST_NOTFOUND if the
+ * queue is unknown. */
 enum status net_get_traffic(struct net *n,
                             uint32_t queue,
                             uint64_t *ret_sent,

@@ -1,5 +1,5 @@
-/* Strangers: an address is known here while it holds something, so the
- * map is no larger than what is held allows. */
+/* Implements the per-address accounting. An address is in the map only while it has
+ * counted memory, so the memory limit also bounds the map. */
 #include "net/preauth.h"
 
 #include "base/list.h"
@@ -40,7 +40,7 @@ matches(const void *key, const struct map_node *node)
     return memcmp(key, x->source, LOGIN_SOURCE_BYTES) == 0;
 }
 
-/* NULL: no memory. */
+/* Finds or creates the entry for an address. Returns NULL if memory runs out. */
 static struct preauth_address *
 get(struct preauth *s, const uint8_t source[LOGIN_SOURCE_BYTES])
 {
@@ -68,10 +68,10 @@ change(struct preauth *s, struct preauth_address *x, size_t from, size_t to)
 }
 
 bool
-preauth_hold(struct preauth *s,
-             const uint8_t source[LOGIN_SOURCE_BYTES],
-             size_t size,
-             size_t *held)
+preauth_charge(struct preauth *s,
+               const uint8_t source[LOGIN_SOURCE_BYTES],
+               size_t size,
+               size_t *held)
 {
     if (size <= PREAUTH_FREE_BYTES)
         size = 0;

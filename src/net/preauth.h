@@ -1,11 +1,13 @@
-/* Strangers: the memory of those that have not logged in, by address.
+/* Limits the memory of unauthenticated connections per source address.
  *
- * Much of what a connection holds is the same for all, and bounded by their number
- * (net/admission.h). Here is what the client decides: a head or a message that is not
- * whole, and the body that a login may bring. No address may have more of it than is
- * still free, so one that takes what it can leaves as much for the others, and many
- * that do leave something for whoever comes next (Choudhury and Hahne, "Dynamic queue
- * length thresholds for shared-memory packet switches", 1998). Any thread. */
+ * The fixed memory of each connection is bounded by the connection limit
+ * (net/admission.h). This module counts the memory that the client controls: an
+ * incomplete header or message, and the body in a login request.
+ *
+ * An address may not use more memory than remains free. One greedy address therefore
+ * leaves half for the others, and several greedy addresses still leave some for the
+ * next client (Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory
+ * packet switches", 1998). Thread-safe. */
 #ifndef HF_NET_PREAUTH_H
 #define HF_NET_PREAUTH_H
 
@@ -14,23 +16,27 @@
 
 #include <pthread.h>
 
-/* Little enough not to be counted. */
+/* A connection that uses at most this much is not counted. */
 #define PREAUTH_FREE_BYTES 4096
 
 struct preauth {
-    pthread_mutex_t lock; /* all of it */
+    pthread_mutex_t lock; /* Protects all fields. */
     struct map by_address;
     uint64_t held_bytes;
     uint64_t max_bytes;
 };
 
+/* Initializes the accounting with a total limit of max_bytes. */
 void preauth_init(struct preauth *s, uint64_t max_bytes);
-void preauth_fini(struct preauth *s); /* nobody holds anything */
-/* A connection from source held *held bytes and now holds size. False: there is no room
- * for more than it had, and that still counts. */
-bool preauth_hold(struct preauth *s,
-                  const uint8_t source[LOGIN_SOURCE_BYTES],
-                  size_t size,
-                  size_t *held) MUST_USE;
+
+/* Frees the resources of s. All counted memory must have been released. */
+void preauth_fini(struct preauth *s);
+/* Changes the counted memory of a connection from *held to size bytes, and updates
+ * *held. Returns false without a change if an increase exceeds the limit. A decrease
+ * always succeeds. */
+bool preauth_charge(struct preauth *s,
+                    const uint8_t source[LOGIN_SOURCE_BYTES],
+                    size_t size,
+                    size_t *held) MUST_USE;
 
 #endif

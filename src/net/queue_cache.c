@@ -1,9 +1,10 @@
-/* Directory: two maps under one mutex, and entries that outlive them.
+/* Implements the queue cache as two maps under one mutex, with reference-counted
+ * entries.
  *
- * Why relaxed loads are enough for "at once": net_set_queue() returns before the core
- * sends the reply that says so, the reply passes through a mailbox (release, acquire),
- * so whoever acts on it sees the store; another thread sees it as soon as the cache
- * line arrives, which no stronger order would hasten. */
+ * Relaxed loads of the limits are sufficient. net_set_queue() returns before the core
+ * sends the reply that confirms the change. That reply passes through a mailbox with
+ * release and acquire ordering, so its receiver sees the new limit. Other threads see
+ * it when the cache line arrives, which a stronger order would not accelerate. */
 #include "net/queue_cache.h"
 
 #include "base/list.h"
@@ -12,7 +13,7 @@
 #include <assert.h>
 #include <string.h>
 
-#define LOGIN_SECS_DEFAULT 10 /* when there is no queue at all */
+#define LOGIN_SECS_DEFAULT 10 /* Applies if there are no queues. */
 
 void
 queue_cache_init(struct queue_cache *d)
@@ -63,8 +64,7 @@ by_number(const struct queue_cache *d, uint32_t number)
     return node == NULL ? NULL : CONTAINER_OF(node, struct cached_queue, in_by_number);
 }
 
-/* A queue's login time is one more or one less of its length; what is the longest then?
- */
+/* Adds or removes one queue's login timeout and recomputes the longest timeout. */
 static void
 count_login(struct queue_cache *d, uint32_t secs, bool is_more)
 {

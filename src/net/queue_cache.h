@@ -1,10 +1,8 @@
-/* Directory: from a queue's name to its number and the limits that its connections
- * obey.
+/* Maps queue names to queue ids and connection limits for the network threads.
  *
- * The core thread changes it; network threads look a name up before a login, and then
- * hold a reference. Limits are atomics inside what is referred to, so a change acts on
- * open connections with no message to anybody: a store that has returned is what the
- * next load sees. */
+ * The core thread updates the cache. A network thread looks up a name before a login
+ * and retains a reference to the entry. The limits are atomics in that entry, so a
+ * change applies to open connections without a message. */
 #ifndef HF_NET_QUEUE_CACHE_H
 #define HF_NET_QUEUE_CACHE_H
 
@@ -25,34 +23,46 @@ struct cached_queue {
     _Atomic uint32_t login_timeout_secs;
     _Atomic uint32_t max_write_queue_bytes;
     _Atomic uint32_t message_timeout_secs;
-    _Atomic uint32_t max_connections; /* 0 = no limit */
-    _Atomic uint32_t connections;     /* logged in, on all threads */
-    /* Of all its connections so far, on the sockets. */
+    _Atomic uint32_t max_connections; /* 0 means no limit. */
+    _Atomic uint32_t connections; /* The authenticated connections on all threads. */
+    /* The total socket bytes of the queue's connections. */
     _Atomic uint64_t received_bytes;
     _Atomic uint64_t sent_bytes;
 };
 
-#define LOGIN_SECS_MAX 300 /* of no-reply-timeout-secs; more counts as this */
+#define LOGIN_SECS_MAX 300 /* A larger no-reply-timeout-secs counts as this value. */
 
 struct queue_cache {
-    pthread_mutex_t lock; /* the two maps */
+    pthread_mutex_t lock; /* Protects both maps. */
     struct map by_name;
     struct map by_number;
-    _Atomic uint32_t longest_login_secs; /* of all queues; before the queue is known */
-    uint32_t login_secs[LOGIN_SECS_MAX + 1]; /* how many queues have which time */
+    /* The longest login timeout of any queue. It applies until a connection's queue is
+     * known. */
+    _Atomic uint32_t longest_login_secs;
+    /* The number of queues with each login timeout. */
+    uint32_t login_secs[LOGIN_SECS_MAX + 1];
 };
 
+/* Initializes an empty cache. */
 void queue_cache_init(struct queue_cache *d);
-void queue_cache_fini(struct queue_cache *d); /* references that are out stay good */
-/* Core thread. True when a time limit became shorter or longer, so that deadlines that
- * are set already must be looked at again. */
-bool queue_cache_set(struct queue_cache *d, const struct net_queue *queue);
-void queue_cache_remove(struct queue_cache *d, uint32_t number);
-/* Any thread. A reference, or NULL. */
-struct cached_queue *queue_cache_find(struct queue_cache *d, struct slice name);
-struct cached_queue *queue_cache_find_number(struct queue_cache *d, uint32_t number);
-void queue_cache_put(struct cached_queue *q); /* NULL is fine */
 
+/* Frees the cache. Outstanding references remain valid. */
+void queue_cache_fini(struct queue_cache *d);
+/* Adds a queue or updates its limits. Returns true if a timeout has changed, in which
+ * case the connections must recompute their deadlines. Core thread only. */
+bool queue_cache_set(struct queue_cache *d, const struct net_queue *queue);
+
+/* Removes a queue if it is cached. Outstanding references remain valid. Core thread
+ * only. */
+void queue_cache_remove(struct queue_cache *d, uint32_t number);
+/* Returns a new reference to the queue with this name, or NULL. Any thread. */
+struct cached_queue *queue_cache_find(struct queue_cache *d, struct slice name);
+
+/* Returns a new reference to the queue with this id, or NULL. Any thread. */
+struct cached_queue *queue_cache_find_number(struct queue_cache *d, uint32_t number);
+void queue_cache_put(struct cached_queue *q); /* Releases a reference. Accepts NULL. */
+
+/* Reads a limit with relaxed memory order. */
 static inline uint32_t
 limit_load(const _Atomic uint32_t *limit)
 {

@@ -1,4 +1,4 @@
-/* Route: starts a new connection, or keeps it waiting while the node has no leader.
+/* Starts a new connection, or makes it wait while the node has no leader.
  *
  * Nothing is read from a waiting connection. It starts as soon as the node can reach a
  * leader, so a short election only delays the client. After LIMIT_LEADER_WAIT_MS it is

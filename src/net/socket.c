@@ -1,10 +1,11 @@
-/* Sockets: what is the same for every socket of this folder.
+/* Implements the socket helpers.
  *
- * A peer that vanished is noticed in one of two ways: bytes that nobody acknowledges
- * end the connection after USER_TIMEOUT_MS; with nothing on the way, keepalive asks
- * after KEEPALIVE_IDLE_SECS. An open client is pinged after 30 s of silence (conn.c),
- * so in practice a vanished client is gone after a minute and a half. That is patient
- * with a bad network; who comes back earlier has the old connection probed. */
+ * TCP detects an unreachable client in two ways. Unacknowledged data ends the
+ * connection after USER_TIMEOUT_MS, and an idle connection sends keepalives after
+ * KEEPALIVE_IDLE_SECS. The WebSocket protocol also pings a client after 30 s of
+ * inactivity, so such a client is normally disconnected after about 90 s. These long
+ * timeouts tolerate a poor network. If a client reconnects sooner, its old connection
+ * is probed. */
 #include "net/socket.h"
 
 #include "base/log.h"
@@ -24,14 +25,14 @@
 #define KEEPALIVE_EVERY_SECS 10
 #define KEEPALIVE_COUNT      6
 #define USER_TIMEOUT_MS      60000
-/* More than that waits here and not in the kernel, which would keep megabytes for a
- * client that does not read. */
+/* Further output waits in the process. The kernel would otherwise buffer megabytes for
+ * a client that does not read. */
 #define UNSENT_MAX_BYTES     (256 << 10)
 
 static void
 set_option(int fd, int level, int option, int value)
 {
-    /* An option that the kernel does not know is no reason to refuse a client. */
+    /* An unsupported option is no reason to reject a client. */
     (void)setsockopt(fd, level, option, &value, sizeof(value));
 }
 
@@ -107,7 +108,7 @@ try_listen(const struct socket_address *address)
                     SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return -1;
-    /* Not SO_REUSEPORT: a second node on the same port must fail, not share it. */
+    /* SO_REUSEPORT is not set, because a second node on the same port must fail. */
     set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1);
     if (address->storage.ss_family == AF_INET6)
         set_option(fd, IPPROTO_IPV6, IPV6_V6ONLY, 1);
@@ -151,7 +152,7 @@ socket_last_received_ms(int fd)
     socklen_t size = sizeof(info);
     if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0)
         info.tcpi_last_data_recv = 0;
-    /* The clock last: if late, then too kind. */
+    /* Read the clock last, so that a delay errs in the client's favour. */
     return now_monotonic_ms() - info.tcpi_last_data_recv;
 }
 

@@ -1,4 +1,4 @@
-/* Sockets: addresses as text, listening, options of a client's socket. Any thread. */
+/* Socket helpers for parsing addresses, listening and setting options. Thread-safe. */
 #ifndef HF_NET_SOCKET_H
 #define HF_NET_SOCKET_H
 
@@ -14,26 +14,30 @@ struct socket_address {
     socklen_t size;
 };
 
-/* "127.0.0.1:9443", "[::1]:9443", "name:9443" into its two parts, without brackets.
- * ST_INVALID: no port, an empty host, or too long. */
+/* Splits "127.0.0.1:9443", "[::1]:9443" or "name:9443" into a host without brackets and
+ * a port. Returns ST_INVALID if either part is missing or too long. */
 enum status
 socket_split(const char *text, char ret_host[128], char ret_port[8]) MUST_USE;
-/* Addresses of host and port, at most max. is_numeric: host must be an address, and the
- * call does not block; else it may, for as long as the name lookup takes. ST_NOTFOUND. */
+/* Resolves a host and port to at most max addresses. If is_numeric is true, host must
+ * be an IP address. Otherwise the call may block on a name lookup. Returns ST_NOTFOUND
+ * on failure. */
 enum status socket_resolve(const char *host,
                            const char *port,
                            bool is_numeric,
                            struct socket_address *ret_addresses,
                            size_t max,
                            size_t *ret_count) MUST_USE;
-/* A non-blocking listening socket. ST_EXISTS: the port is in use; ST_INVALID: the text;
- * ST_IO: all else. Logs the reason. */
+/* Creates a non-blocking listening socket for a numeric address and port. Logs a
+ * failure and returns ST_EXISTS if the port is in use, ST_INVALID if text is malformed,
+ * or ST_IO. */
 enum status socket_listen(const char *text, int *ret_fd) MUST_USE;
-/* No delay, keepalive, user timeout: for a socket to a client. */
+/* Sets the TCP options of a client socket: no delay, keepalive, user timeout and a
+ * limit on unsent data. */
 void socket_tune(int fd);
-/* When the last byte came, monotonic; now when that is not known. */
+/* Returns the monotonic time in ms at which the socket last received data, or the
+ * current time if that is unknown. */
 uint64_t socket_last_received_ms(int fd);
-/* The port a socket is bound to; 0 when it is not. */
+/* Returns the local port of a socket, or 0 if it is not bound. */
 uint16_t socket_port(int fd);
 
 #endif

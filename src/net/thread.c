@@ -1,13 +1,13 @@
-/* Thread: turns of a loop.
+/* The event loop of a network thread.
  *
- *   poll ──► events: accept, read, write; mail from the core and from other threads
+ *   poll ──► events: accept, read, write, mailbox wakeups
  *     ▲                         │
  *     │                         ▼
- *     └── end of turn: timers, connections that wait for their turn, flush of all new
- *         output, freeing of the dead, one chain to the core and one bell
+ *     └── end of the iteration: run timers, resume ready connections, flush output,
+ *         free dead connections, post all RPC messages to the core with one wakeup
  *
- * Everything that costs a system call or a wake-up is gathered for the end of the turn.
- * A turn that leaves connections on the ready or drained list polls without waiting. */
+ * Writes and wakeups are batched at the end of the iteration to save system calls. If
+ * connections remain in the ready or drained list, the next poll does not block. */
 #include "net/thread.h"
 
 #include "net/conn_steps.h"
@@ -23,16 +23,16 @@
 #include <signal.h>
 #include <unistd.h>
 
-/* When memory is short, clients that do not read may have this part of their share. */
-#define SHORT_PART 8
+/* Under memory pressure, the output budget is divided by this number. */
+#define PRESSURE_DIVISOR 8
 
-/* --- Mail --- */
+/* --- Mailboxes --- */
 
 static void
 close_everything(struct worker *w)
 {
-    w->is_draining = true; /* nothing that arrives now begins */
-    conn_drop_all(w, "the node stops");
+    w->is_draining = true; /* Rejects connections that arrive later. */
+    conn_drop_all(w, "the node is stopping");
     route_close_waiting(w);
 }
 
@@ -42,7 +42,7 @@ on_control(struct worker *w, struct worker_control *control)
     switch (control->kind) {
     case CONTROL_ARRIVAL:
         route_arrival(CONTAINER_OF(control, struct arrival, control));
-        return; /* taken */
+        return; /* route_arrival() has taken ownership. */
     case CONTROL_EVICT:
         admission_run_evictions(&w->shared->admission, w->index);
         break;
@@ -69,8 +69,9 @@ on_wakeup(evutil_socket_t fd, short what, void *ctx)
 {
     (void)what;
     struct worker *w = ctx;
-    uint64_t rings;
-    ssize_t got = read(fd, &rings, sizeof(rings)); /* before looking: none is missed */
+    uint64_t wakeups;
+    /* Reset the eventfd first, so that no wakeup is lost. */
+    ssize_t got = read(fd, &wakeups, sizeof(wakeups));
     (void)got;
     struct mail *mail = mailbox_take(&w->controls);
     while (mail != NULL) {
@@ -82,9 +83,10 @@ on_wakeup(evutil_socket_t fd, short what, void *ctx)
     deliver_rpcs(w, mailbox_take(&w->rpcs));
 }
 
-/* --- The end of a turn --- */
+/* --- The end of an iteration --- */
 
-/* Those that come again meanwhile have their turn in the next one. */
+/* Resumes the ready connections. A connection that becomes ready again waits for the
+ * next iteration. */
 static void
 run_ready(struct worker *w)
 {
@@ -97,13 +99,14 @@ run_ready(struct worker *w)
         conn_resume(CONTAINER_OF(node, struct conn, in_ready));
 }
 
-/* A socket that took what it had gets more of its backlog, until it takes no more. */
+/* Flushes all output and refills it from the backlogs, until the sockets block or the
+ * iteration's limit is reached. */
 static void
 flush_backlogs(struct worker *w)
 {
     conn_flush_all(w);
     bool has_more = !list_is_empty(&w->drained);
-    while (has_more) { /* bound: the backlogs */
+    while (has_more) { /* Bounded by the size of the backlogs. */
         deliver_backlogs(w);
         conn_flush_all(w);
         has_more = !list_is_empty(&w->drained) && !deliver_is_over_budget(w);
@@ -139,17 +142,17 @@ end_tick(struct worker *w)
     run_ready(w);
     flush_backlogs(w);
     if (atomic_load_explicit(&w->shared->has_memory_pressure, memory_order_relaxed))
-        conn_evict(w, w->budget.pending_output_max / SHORT_PART);
+        conn_evict(w, w->budget.pending_output_max / PRESSURE_DIVISOR);
     else
-        conn_evict(
-            w, w->budget
-                   .pending_output_max); /* what protocols keep grows by reading too */
+        /* Reading can also increase a protocol's memory. */
+        conn_evict(w, w->budget.pending_output_max);
     conn_wake_wait_list(w);
     conn_grant_reservations(w);
     reap(w);
-    worker_publish_counts(w); /* before the core hears of what was counted */
+    /* Publish the counters before the core receives the related messages. */
+    worker_publish_counts(w);
     if (!w->is_stopping)
-        send_mail(w); /* else worker_fini() frees it */
+        send_mail(w); /* When stopping, worker_fini() frees the messages. */
     w->handshakes = 0;
     w->tick.now_ms = 0;
 }
@@ -163,7 +166,7 @@ run(void *ctx)
         int flags = EVLOOP_ONCE | (has_work ? EVLOOP_NONBLOCK : 0);
         if (event_base_loop(w->base, flags) < 0) {
             log_event(LOG_ERROR, "net.failed", "thread=%u errno=%d reason=%s", w->index,
-                      errno, "\"the event loop, stopping\"");
+                      errno, "\"the event loop failed, aborting\"");
             abort();
         }
         end_tick(w);
@@ -172,8 +175,8 @@ run(void *ctx)
     return NULL;
 }
 
-/* Signals are the main thread's; and a write to a socket that was reset must not kill.
- */
+/* Creates the thread with all signals blocked. The main thread handles signals, and
+ * SIGPIPE must not kill the process. */
 static int
 create(struct worker *w)
 {

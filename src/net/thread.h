@@ -1,13 +1,13 @@
-/* Thread: the loop of one network thread. */
+/* Starts and joins a network thread. */
 #ifndef HF_NET_THREAD_H
 #define HF_NET_THREAD_H
 
 #include "net/listen.h"
 
-/* Prepares w (made by worker_init()) and starts its thread. acceptor: NULL, or what
- * this thread accepts with. ST_IO: the thread could not be started. */
+/* Starts the thread of w, which worker_init() must have initialized. If acceptor is not
+ * NULL, this thread also accepts connections. Returns ST_IO on failure. */
 enum status thread_start(struct worker *w, struct acceptor *acceptor) MUST_USE;
-/* After CONTROL_STOP was told: waits for its end. */
+/* Waits for the thread to end. Post CONTROL_STOP first. */
 void thread_join(struct worker *w);
 
 #endif

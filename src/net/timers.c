@@ -1,8 +1,8 @@
-/* Timers: many deadlines on one timer of libevent.
+/* Multiplexes many deadlines onto one libevent timer.
  *
- * That timer is set again only when the first deadline has come nearer or it
- * has fired: most deadlines are moved back many times before they come, and an early
- * wake costs less than moving the timer each time. */
+ * The libevent timer is updated only after it has fired or if the first deadline has
+ * moved earlier. Most deadlines are postponed many times, and an early wakeup is
+ * cheaper than updating the timer each time. */
 #include "net/timers.h"
 
 #include "base/list.h"
@@ -15,7 +15,8 @@ wake(evutil_socket_t fd, short what, void *ctx)
     (void)fd;
     (void)what;
     struct timers *t = ctx;
-    t->armed_ms = UINT64_MAX; /* the work is timers_run()'s, at the end of the turn */
+    /* timers_run() runs the callbacks at the end of the iteration. */
+    t->armed_ms = UINT64_MAX;
 }
 
 void
@@ -70,7 +71,8 @@ timers_run(struct timers *t, uint64_t now_ms)
     while ((first = heap_first(&t->heap)) != NULL && first->at <= now_ms) {
         struct timer *timer = CONTAINER_OF(first, struct timer, node);
         heap_remove(&t->heap, first);
-        timer->cb(timer); /* sets itself, if at all, later than now */
+        /* The callback may set the timer again only for a time after now_ms. */
+        timer->cb(timer);
     }
     if (first != NULL && first->at < t->armed_ms)
         arm(t, first->at, now_ms);

@@ -1,8 +1,8 @@
-/* Timers: the deadlines of one network thread in a heap, with one libevent timer that
- * wakes the loop for the first of them.
+/* The timers of one network thread. They are stored in a heap, and one libevent timer
+ * wakes the loop for the earliest.
  *
- * Callbacks run in timers_run() only, at the end of a turn, never inside of another
- * object's callback. One thread. */
+ * Callbacks run only in timers_run() at the end of an iteration, never inside another
+ * object's callback. Not thread-safe. */
 #ifndef HF_NET_TIMERS_H
 #define HF_NET_TIMERS_H
 
@@ -12,10 +12,11 @@
 #include <event2/event_struct.h>
 
 struct timer;
-/* The timer is no longer set; it may be set again, and its object freed. */
+/* Called when a timer expires. The timer is no longer set, so the callback may set it
+ * again or free it. */
 typedef void timer_cb(struct timer *timer);
 
-/* In its object. All zero but cb is a timer that is not set. */
+/* A timer that is embedded in its object. To initialize it, zero it and set cb. */
 struct timer {
     struct heap_node node;
     timer_cb *cb;
@@ -24,20 +25,28 @@ struct timer {
 struct timers {
     struct heap heap;
     struct event event;
-    uint64_t armed_ms; /* what the libevent timer is set for; UINT64_MAX = not set */
+    /* The deadline of the libevent timer, or UINT64_MAX if it is not set. */
+    uint64_t armed_ms;
 };
 
+/* Initializes an empty set of timers on an event base. */
 void timers_init(struct timers *t, struct event_base *base);
-void timers_fini(struct timers *t); /* before the base is freed */
-/* Monotonic ms. Replaces an earlier setting. */
+
+/* Frees the heap. Call it before freeing the event base. */
+void timers_fini(struct timers *t);
+/* Sets a timer to the monotonic time at_ms, replacing any earlier setting. */
 void timers_set(struct timers *t, struct timer *timer, uint64_t at_ms);
-void timers_clear(struct timers *t, struct timer *timer); /* not set: nothing */
+
+/* Cancels a timer. Does nothing if the timer is not set. */
+void timers_clear(struct timers *t, struct timer *timer);
+
+/* Returns true if the timer is pending. */
 static inline bool
 timer_is_set(const struct timer *timer)
 {
     return heap_is_linked(&timer->node);
 }
-/* Runs what is due, then sets the libevent timer for the next. */
+/* Runs the expired timers and then sets the libevent timer for the next deadline. */
 void timers_run(struct timers *t, uint64_t now_ms);
 
 #endif

@@ -1,12 +1,12 @@
-/* TLS: version 1.2 with ECDHE and AEAD ciphers, or 1.3.
+/* Configures TLS 1.3, and TLS 1.2 with ECDHE and AEAD ciphers. The handshake and all
+ * I/O are in conn_*.c.
  *
- * Not here: the handshake itself and all reading and writing (conn_*.c).
- *
- * Why these modes: partial writes, because a record that left must be accounted for
- * even if the next would block; a moving buffer, because output buffers grow while a
- * record waits; released buffers, because most connections are idle. Read-ahead takes
- * as many records as come with one read(), so whoever stops reading must remember that
- * OpenSSL may hold bytes that no poll will tell of. */
+ * The OpenSSL modes have these reasons:
+ * - Partial writes: a sent record must be counted even if the next record would block.
+ * - Moving write buffer: an output buffer can grow while a record is pending.
+ * - Released buffers: most connections are idle.
+ * - Read-ahead: one read() fetches many records. Code that stops reading must allow for
+ *   input that OpenSSL has buffered and poll does not report. */
 #include "net/tls.h"
 
 #include "base/log.h"
@@ -29,7 +29,7 @@ copy_text(const char *text)
     return memcpy(mem_alloc(size), text, size);
 }
 
-/* A key with a passphrase cannot be opened by a daemon; never ask on a terminal. */
+/* Declines to supply a passphrase, so that OpenSSL never prompts on a terminal. */
 static int
 no_passphrase(char *out, int size, int is_write, void *ctx)
 {
@@ -81,7 +81,7 @@ log_refusal(const char *file, const char *step, const char *reason)
 static bool
 blame(struct tls_fault *fault, const char *file, const char *step)
 {
-    unsigned long code = ERR_peek_error(); /* the first one is the cause */
+    unsigned long code = ERR_peek_error(); /* The first error is the root cause. */
     const char *reason = ERR_reason_error_string(code);
     if (ERR_SYSTEM_ERROR(code))
         reason = strerror(ERR_GET_REASON(code));
@@ -97,8 +97,9 @@ blame(struct tls_fault *fault, const char *file, const char *step)
     return false;
 }
 
-/* In a store of its own, so that it has no part in the chain that we show. A session
- * with a client's certificate is resumed only where it has a context. */
+/* Loads the CA for client certificates into a separate store, so that it does not
+ * become part of the server's certificate chain. Also sets a session id context, which
+ * OpenSSL requires to resume sessions with client certificates. */
 static bool
 load_authority(SSL_CTX *context, const char *ca_file)
 {
@@ -145,14 +146,15 @@ tls_check(const char *cert_file,
     return is_valid ? ST_OK : ST_INVALID;
 }
 
-/* Why it is not valid now, or NULL. ret_expires: UNIX seconds. */
+/* Returns the reason why the certificate is not currently valid, or NULL. Stores its
+ * expiry in seconds since 1970 in ret_expires. */
 static const char *
 check_dates(const X509 *cert, uint64_t *ret_expires)
 {
     int days = 0;
     int seconds = 0;
     if (ASN1_TIME_diff(&days, &seconds, NULL, X509_get0_notAfter(cert)) != 1)
-        return "no date of its end";
+        return "invalid expiry date";
     int64_t left = (int64_t)days * SECONDS_A_DAY + seconds;
     int64_t expires = (int64_t)time(NULL) + left;
     *ret_expires = expires < 0 ? 0 : (uint64_t)expires;
@@ -227,7 +229,7 @@ tls_reload(struct tls *t)
     t->context = fresh;
     (void)pthread_mutex_unlock(&t->lock);
     atomic_store(&t->expires_secs, expires);
-    SSL_CTX_free(old); /* connections hold their own references */
+    SSL_CTX_free(old); /* Connections have their own references. */
     log_event(LOG_INFO, "certificate.loaded", "use=client file=%s",
               log_quote(t->cert_file));
     return ST_OK;

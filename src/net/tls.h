@@ -1,5 +1,7 @@
-/* TLS: the certificate and what we accept of TLS. A context is made whole, checked, and
- * then takes the place of the one before; connections keep the one they began with. */
+/* The server certificate and TLS configuration for client connections.
+ *
+ * A reload builds and validates a new context before it replaces the current one.
+ * Existing connections continue to use their original context. */
 #ifndef HF_NET_TLS_H
 #define HF_NET_TLS_H
 
@@ -12,41 +14,46 @@
 #include <stdbool.h>
 
 struct tls {
-    pthread_mutex_t lock; /* context */
+    pthread_mutex_t lock; /* Protects context. */
     SSL_CTX *context;
-    _Atomic uint64_t expires_secs; /* UNIX time */
+    _Atomic uint64_t expires_secs; /* The certificate's expiry in seconds since 1970. */
     char *cert_file;
     char *key_file;
-    char *ca_file; /* of clients' certificates, or NULL */
+    char *ca_file; /* The CA for client certificates, or NULL. */
 };
 
-/* ST_INVALID: the files, or they do not belong together (logged). An expired
- * certificate will do: the node is needed for its log even when clients turn away. */
+/* Loads the certificate, its private key and the optional CA. Logs the cause and
+ * returns ST_INVALID if a file is unusable or the key does not match. An expired
+ * certificate is accepted, because the cluster needs the node for replication even if
+ * clients reject it. */
 enum status tls_init(struct tls *t,
                      const char *cert_file,
                      const char *key_file,
                      const char *ca_file) MUST_USE;
+
+/* Releases the context and the file names. */
 void tls_fini(struct tls *t);
-/* Core thread. ST_INVALID also when it is expired or not yet valid: the old one stays.
- */
+/* Reloads the files. Returns ST_INVALID and retains the old context if they are
+ * unusable, or if the certificate is expired or not yet valid. Core thread only. */
 enum status tls_reload(struct tls *t) MUST_USE;
-/* Why a certificate or its key cannot be used. */
+/* The reason why a certificate, private key or CA cannot be used. */
 struct tls_fault {
-    const char *file; /* one of the three, or NULL: no memory */
-    const char *step; /* certificate, key, pair, authority */
+    const char *file; /* The file that failed, or NULL if memory ran out. */
+    const char *step; /* "certificate", "key", "pair" or "authority". */
     const char *reason;
-    bool is_mismatch; /* each is good, and they do not belong together */
+    bool is_mismatch; /* True if the certificate and key are valid but do not match. */
 };
-/* Opens them as tls_init() does, keeps and logs nothing. ST_INVALID: ret_fault says
- * why. Any thread. */
+/* Validates the files like tls_init(), without storing or logging anything. Returns
+ * ST_INVALID and fills ret_fault on failure. Any thread. */
 enum status tls_check(const char *cert_file,
                       const char *key_file,
                       const char *ca_file,
                       struct tls_fault *ret_fault) MUST_USE;
-/* The server's side of a connection on fd, which stays the caller's; pace bounds what
- * it may send that is no data. NULL: no memory. */
+/* Creates the server side of a TLS connection on fd, which the caller still owns. pace
+ * limits the peer's non-data records. Returns NULL if memory runs out. Any thread. */
 SSL *tls_accept(struct tls *t, int fd, struct tls_pace *pace, bool asks_certificate);
-/* The one common name in the client's verified certificate, borrowed from ssl; or empty. */
+/* Returns the common name of the client's verified certificate, borrowed from ssl.
+ * Returns an empty slice unless there is exactly one such name. */
 struct slice tls_client_name(const SSL *ssl);
 
 #endif

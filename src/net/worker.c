@@ -1,7 +1,7 @@
-/* Worker: making and unmaking of a network thread's belongings, and its mail.
+/* Creates and frees the state of a network thread, and posts its messages.
  *
- * The libevent base is made without locks: no other thread ever touches it. Others put
- * mail and write to the bell, an eventfd that the base watches. */
+ * The libevent base has no locks, because no other thread accesses it. Other threads
+ * post to the mailboxes and write to an eventfd that the base watches. */
 #include "net/worker.h"
 
 #include "base/log.h"
@@ -86,7 +86,8 @@ worker_init(struct worker *w, struct net_shared *shared, unsigned index)
     if (!make_context(w) || w->buffer == NULL || w->hand_out == NULL)
         status = ST_NOMEM;
     if (status != ST_OK)
-        log_event(LOG_ERROR, "net.failed", "reason=\"a thread's loop\" error=%s",
+        log_event(LOG_ERROR, "net.failed",
+                  "reason=\"cannot initialize a network thread\" error=%s",
                   log_quote(status_name(status)));
     return status;
 }
@@ -159,7 +160,7 @@ worker_wake(struct worker *w)
     do
         written = write(w->wakeup, &one, sizeof(one));
     while (written < 0 && errno == EINTR);
-    /* EAGAIN: the counter is full, so the bell rings already. */
+    /* EAGAIN means that the counter is full, so a wakeup is already pending. */
 }
 
 void

@@ -1,5 +1,5 @@
-/* Worker: what one network thread has. The loop that runs it is thread.c; connections
- * and the rest work on it. Only what is marked is touched by other threads. */
+/* The state of one network thread, whose event loop is in thread.c. Other threads
+ * access only the fields and functions that are marked accordingly. */
 #ifndef HF_NET_WORKER_H
 #define HF_NET_WORKER_H
 
@@ -18,13 +18,17 @@
 #include <pthread.h>
 
 #define WORKER_BUFFER_BYTES (64u << 10)
-#define WORKER_SHIFT        36 /* a connection's number: its thread from there on */
+/* A connection id has the thread index in the bits from this position upwards. */
+#define WORKER_SHIFT        36
 
-/* What all threads of a net share: constant after net_open(), or safe by itself. */
 struct acceptor;
+
+/* The state that all network threads share. Each field is either constant after
+ * net_open() or thread-safe. */
 struct net_shared {
-    struct net_listener
-        *listeners; /* but options and addresses, which are net_open()'s */
+    /* Copies of the listeners. Their options and addresses are valid only during
+     * net_open(). */
+    struct net_listener *listeners;
     size_t listener_count;
     struct mailbox *core_box;
     void (*wakeup_cb)(void *ctx);
@@ -33,14 +37,15 @@ struct net_shared {
     struct queue_cache queue_cache;
     struct admission admission;
     struct preauth preauth;
-    uint64_t pending_output_max; /* of each thread's clients */
+    uint64_t pending_output_max; /* The limits per thread. */
     uint64_t pending_request_max;
     _Atomic bool has_memory_pressure;
     struct worker *workers;
     unsigned worker_count;
 };
 
-/* An accepted connection on its way: to its thread, or waiting for a leader. */
+/* An accepted connection that is being passed to its thread or is waiting for a
+ * leader. */
 struct arrival {
     struct worker_control control;
     struct list_node in_waiting;
@@ -58,64 +63,74 @@ struct worker {
     pthread_t thread;
     struct event_base *base;
 
-    /* Other threads put and ring. */
-    int wakeup; /* eventfd */
+    /* Other threads post to the mailboxes and write to wakeup. */
+    int wakeup; /* An eventfd. */
     struct mailbox rpcs;
     struct mailbox controls;
 
     struct event wakeup_event;
     struct timers timers;
-    struct stream_tick tick; /* now_ms is 0: not yet asked */
+    /* tick.now_ms is 0 until the clock is read in this iteration. */
+    struct stream_tick tick;
 
-    struct map by_number; /* connections, by number */
-    struct list conns;    /* all of them that are not dead */
-    struct list waiting;  /* arrivals that wait for a leader */
-    struct list ready;    /* connections to be run again at the end of this turn */
-    struct list dirty;    /* connections with new output */
-    struct list drained;  /* connections whose backlog can go on */
-    struct list dead;     /* connections to be freed at the end of this turn */
-    struct mail_list *hand_out; /* acceptor only: arrivals for each thread */
+    struct map by_number; /* The connections by id. */
+    struct list conns;    /* All connections that are not dead. */
+    struct list waiting;  /* Arrivals that wait for a leader. */
+    struct list ready;    /* Connections to resume at the end of the iteration. */
+    struct list dirty;    /* Connections with new output. */
+    struct list drained;  /* Connections whose backlog can be delivered. */
+    struct list dead;     /* Connections to free at the end of the iteration. */
+    /* The new arrivals for each thread. Only the acceptor uses these. */
+    struct mail_list *hand_out;
     uint64_t next_conn;
-    struct acceptor *acceptor; /* or NULL: not this thread */
-    unsigned handshakes;       /* steps in this turn */
-    bool is_serving;           /* see net_set_serving() */
+    struct acceptor *acceptor; /* NULL unless this thread accepts connections. */
+    unsigned handshakes;       /* The TLS handshake steps in this iteration. */
+    bool is_serving;           /* See net_set_serving(). */
     bool is_stopping;
     bool is_draining;
     uint64_t drain_end_ms;
     uint64_t drain_ms;
-    uint64_t drain_count; /* connections when it began */
+    uint64_t drain_count; /* The number of connections at the start of the drain. */
     struct timer drain_timer;
 
-    uint8_t *buffer;      /* WORKER_BUFFER_BYTES: what was just read */
-    struct bytes spare;   /* an output buffer that nobody uses */
-    uint64_t fresh_bytes; /* output since it was last flushed */
+    uint8_t *buffer;      /* The shared input buffer of WORKER_BUFFER_BYTES. */
+    struct bytes spare;   /* An unused output buffer, retained for reuse. */
+    uint64_t fresh_bytes; /* The output appended since the last conn_flush_all(). */
     struct thread_budget budget;
-    void **context; /* of the protocol of each door */
+    void **context; /* The protocol's thread context for each listener. */
 
-    struct net_counts counts; /* of this thread */
+    struct net_counts counts; /* The counters of this thread. */
     struct {
         _Atomic uint64_t values[sizeof(struct net_counts) / sizeof(uint64_t)];
-    } published; /* the same, as of the last turn: any thread reads */
+    } published; /* A copy of counts from the last iteration. Any thread may read it. */
 };
 
-/* Without locks: for one thread alone. NULL: no memory or descriptor. */
+/* Creates a libevent base without locks, for use by one thread. Returns NULL if memory
+ * or descriptors run out. */
 struct event_base *worker_new_event_base(void);
-/* ST_NOMEM, ST_IO (no descriptor). Also makes the event base; no thread is started. */
+/* Initializes a worker and its event base without starting the thread. Returns
+ * ST_NOMEM, or ST_IO if no descriptor is available. Call worker_fini() even after a
+ * failure. */
 enum status
 worker_init(struct worker *w, struct net_shared *shared, unsigned index) MUST_USE;
-/* Frees what is left, mail too. Connections are gone already. */
+/* Frees the worker's resources and undelivered messages. All connections must be
+ * closed. */
 void worker_fini(struct worker *w);
 
-/* Monotonic ms, the same all through a turn. */
+/* Returns the monotonic time in ms, which is constant during an iteration. */
 uint64_t worker_now_ms(struct worker *w);
-/* To the core at the end of this turn; takes it. */
+/* Queues an RPC message for the core until the end of the iteration. Takes ownership of
+ * rpc. */
 void worker_send(struct worker *w, struct rpc_msg *rpc);
-/* Any thread: gives a control to w (takes it), and wakes it. */
+/* Posts a control message to w and wakes it. Takes ownership of control. Any thread. */
 void worker_post(struct worker *w, struct worker_control *control);
-void worker_wake(struct worker *w); /* any thread */
+void worker_wake(struct worker *w); /* Wakes the event loop of w. Any thread. */
+
+/* Copies the worker's counters to w->published for other threads. */
 void worker_publish_counts(struct worker *w);
 
-/* Ends an arrival: closes its socket, leaves the admission. NULL is fine. */
+/* Closes the socket of an arrival, removes it from admission control and frees it.
+ * Accepts NULL. */
 void arrival_free(struct arrival *a);
 
 #endif

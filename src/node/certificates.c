@@ -1,5 +1,4 @@
-/* Certificates: both ends are looked at once a day; what is less than
- * CERTIFICATE_WARN_DAYS away is told each time. */
+/* Reloads certificates and checks their expiry dates once a day. */
 #include "node/certificates.h"
 
 #include "base/log.h"
@@ -17,7 +16,7 @@ certificate_days(int64_t ends_s, int64_t now_s)
 }
 
 static void
-tell(const char *use, const char *file, int64_t ends_s)
+log_expiry(const char *use, const char *file, int64_t ends_s)
 {
     int64_t now_s = (int64_t)(node_wall_ms() / MS_PER_SECOND);
     int64_t days = certificate_days(ends_s, now_s);
@@ -35,8 +34,10 @@ certificates_tick(struct node *n, uint64_t now_ms)
     if (now_ms < n->certificates_at_ms)
         return;
     n->certificates_at_ms = now_ms + DAY_MS;
-    tell("client", n->config->tls_cert, (int64_t)net_certificate_expires_secs(n->net));
-    tell("cluster", n->config->cluster_cert, cluster_certificate_expires_s(n->cluster));
+    log_expiry("client", n->config->tls_cert,
+               (int64_t)net_certificate_expires_secs(n->net));
+    log_expiry("cluster", n->config->cluster_cert,
+               cluster_certificate_expires_s(n->cluster));
 }
 
 void

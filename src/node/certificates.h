@@ -1,5 +1,5 @@
-/* Certificates: reading both of a node's again at HUP, and the alarm ahead of their
- * end. Core thread. */
+/* Reloads the node's server and cluster certificates on SIGHUP, and warns before they
+ * expire. Core thread only. */
 #ifndef HF_NODE_CERTIFICATES_H
 #define HF_NODE_CERTIFICATES_H
 
@@ -10,15 +10,16 @@ struct node;
 
 #define CERTIFICATE_WARN_DAYS 14
 
-/* HUP: the files are read again; each of the two that is not good stays as it was. The
- * alarm is looked at anew. */
+/* Reloads both certificates from their files and schedules an immediate expiry check.
+ * If a certificate fails to load, its previous version stays in use. */
 void certificates_reload(struct node *n);
-/* Once a turn: at the start, after a reload and once a day the log is told of each
- * certificate that ends within CERTIFICATE_WARN_DAYS, or has ended. */
+/* Logs each certificate that has expired or expires within CERTIFICATE_WARN_DAYS. Call
+ * it in every event loop iteration. The check runs at startup, after a reload and once
+ * a day. */
 void certificates_tick(struct node *n, uint64_t now_ms);
 
-/* Whole days until ends_s (both UNIX time), rounded down: -1 from the first second
- * after the end on. */
+/* Returns the number of days from now_s to ends_s, rounded down. Both are UNIX times.
+ * The result is negative from the first second after ends_s. */
 int64_t certificate_days(int64_t ends_s, int64_t now_s);
 
 #endif

@@ -1,5 +1,7 @@
-/* Rounds: a node that does not lead looks at its queues only when it is asked, so that an
- * election has nothing more to do. */
+/* Collects this node's health values and drives the health monitor.
+ *
+ * A node that is not the leader scans its queues only on request, so that scanning adds
+ * no work during an election. */
 #include "node/diagnostics.h"
 
 #include "base/text.h"
@@ -11,12 +13,14 @@
 
 #include <string.h>
 
-#define ASK_DIAGNOSTICS 3     /* the others are asked every so many rounds */
-#define HEALTH_VALID_MS 15000 /* and believed for so long */
+#define HEALTH_POLL_SCANS 3     /* Peers are polled once per this many scans. */
+#define HEALTH_VALID_MS   15000 /* A peer's reply expires after this time. */
 
-_Static_assert(RLOG_MEMBERS_MAX <= LIMIT_PEERS, "a survey has room for all members");
-_Static_assert(CERTIFICATE_WARN_DAYS == PROBLEM_CERTIFICATE_DAYS,
-               "the log and the problems warn alike");
+_Static_assert(RLOG_MEMBERS_MAX <= LIMIT_PEERS,
+               "the health monitor must have a slot for every member");
+_Static_assert(
+    CERTIFICATE_WARN_DAYS == PROBLEM_CERTIFICATE_DAYS,
+    "the log and the problems use the same threshold for certificate expiry");
 _Static_assert(CLUSTER_CLOCK_SKEW_MS == PROBLEM_SKEW_MS,
                "the log and the problems use the same threshold for clock skew");
 
@@ -51,12 +55,12 @@ latest_sync_us(struct diagnostics *r, const struct histogram *syncs)
 }
 
 static void
-take_health(struct node *n, uint64_t health[HEALTH_COUNT])
+collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
 {
     const struct state *s = replica_state(n->replica);
     const struct rlog *rlog = replica_rlog(n->replica);
     const struct archive_report *archive = &archiving_status(n->replica)->report;
-    uint64_t kept_bytes = state_stored_bytes(s);
+    uint64_t stored_bytes = state_stored_bytes(s);
     int64_t cluster_end_s = cluster_certificate_expires_s(n->cluster);
     struct disk_status disk;
     disk_get_status(n->disk, &disk);
@@ -68,8 +72,9 @@ take_health(struct node *n, uint64_t health[HEALTH_COUNT])
     health[HEALTH_SYNC_US] = latest_sync_us(&n->diagnostics, &disk.syncs);
     health[HEALTH_MEMORY_BYTES] = n->memory.limit_bytes;
     health[HEALTH_MEMORY_PRESSURE] = n->has_memory_pressure;
-    health[HEALTH_MEMORY_PERCENT] =
-        n->memory.messages_bytes == 0 ? 0 : 100 * kept_bytes / n->memory.messages_bytes;
+    health[HEALTH_MEMORY_PERCENT] = n->memory.messages_bytes == 0
+                                        ? 0
+                                        : 100 * stored_bytes / n->memory.messages_bytes;
     health[HEALTH_CLIENT_CERTIFICATE_MS] = 1000 * net_certificate_expires_secs(n->net);
     health[HEALTH_CLUSTER_CERTIFICATE_MS] =
         cluster_end_s > 0 ? 1000 * (uint64_t)cluster_end_s : 0;
@@ -88,7 +93,7 @@ diagnostics_write_health(struct node *n, struct bytes *out)
 {
     uint64_t health[HEALTH_COUNT];
     struct json_writer w;
-    take_health(n, health);
+    collect_health(n, health);
     json_write_begin(&w, out);
     json_object_begin(&w, NULL);
     for (enum health i = 0; i < HEALTH_COUNT; i++)
@@ -96,7 +101,8 @@ diagnostics_write_health(struct node *n, struct bytes *out)
     json_object_end(&w);
 }
 
-/* That of the node, or else the oldest. */
+/* Returns the slot with the node's health values. If there is none, returns the oldest
+ * slot for reuse. */
 static struct reported_health *
 find_reported(struct diagnostics *r, uint64_t node)
 {
@@ -130,7 +136,8 @@ diagnostics_read_health(struct node *n, uint64_t peer, struct slice json)
 
 /* --- The cluster --- */
 
-/* For how long the leader's log is known to have gone beyond that index. */
+/* Returns how long the leader's log has been ahead of match_index, to the resolution of
+ * one scan. */
 static uint64_t
 lag_ms(const struct diagnostics *r, uint64_t match_index, uint64_t now_ms)
 {
@@ -145,10 +152,10 @@ lag_ms(const struct diagnostics *r, uint64_t match_index, uint64_t now_ms)
 }
 
 static void
-take_peer(struct diagnostics *r,
-          const struct replica_status *status,
-          uint64_t now_ms,
-          struct node_sample *f)
+sample_peer(struct diagnostics *r,
+            const struct replica_status *status,
+            uint64_t now_ms,
+            struct node_sample *f)
 {
     const struct rlog_status *log = &status->log;
     const struct reported_health *reported = find_reported(r, f->id);
@@ -170,7 +177,7 @@ take_peer(struct diagnostics *r,
 }
 
 static void
-look_at_cluster(struct node *n, const struct replica_status *status, uint64_t now_ms)
+scan_cluster(struct node *n, const struct replica_status *status, uint64_t now_ms)
 {
     struct rlog_members members;
     node_members(n, &members);
@@ -190,9 +197,9 @@ look_at_cluster(struct node *n, const struct replica_status *status, uint64_t no
             f->role = c.is_serving                        ? "leader"
                       : status->log.role == RLOG_FOLLOWER ? "follower"
                                                           : "candidate";
-            take_health(n, f->health);
+            collect_health(n, f->health);
         } else {
-            take_peer(&n->diagnostics, status, now_ms, f);
+            sample_peer(&n->diagnostics, status, now_ms, f);
         }
         c.voters += f->is_voter;
         c.voters_connected += f->is_voter && f->is_connected;
@@ -200,7 +207,7 @@ look_at_cluster(struct node *n, const struct replica_status *status, uint64_t no
     monitor_cluster(&n->diagnostics.monitor, &c, diagnostics_time_ms(n));
 }
 
-/* --- Rounds --- */
+/* --- Scans --- */
 
 void
 diagnostics_init(struct diagnostics *r)
@@ -223,7 +230,7 @@ diagnostics_time_ms(const struct node *n)
 }
 
 static void
-look_at_queues(struct node *n)
+scan_queues(struct node *n)
 {
     monitor_queues(&n->diagnostics.monitor, replica_state(n->replica),
                    replica_broker(n->replica), diagnostics_time_ms(n));
@@ -251,18 +258,18 @@ node_diagnostics_tick(struct node *n, uint64_t now_ms)
     follow_leadership(n);
     if (now_ms < r->due_ms)
         return false;
-    r->due_ms = now_ms + MONITOR_ROUND_MS;
+    r->due_ms = now_ms + MONITOR_SCAN_MS;
     replica_get_status(n->replica, &status);
     if (r->leadership == 0 && status.log.leader != 0 && !n->is_removed) {
         monitor_clear(&r->monitor);
         return false;
     }
-    look_at_cluster(n, &status, now_ms);
+    scan_cluster(n, &status, now_ms);
     if (r->leadership != 0)
-        look_at_queues(n);
+        scan_queues(n);
     r->log_ends[r->count % DIAGNOSTICS_SAMPLES].at_ms = now_ms;
     r->log_ends[r->count % DIAGNOSTICS_SAMPLES].last_index = status.log.last_index;
-    return r->count++ % ASK_DIAGNOSTICS == 0;
+    return r->count++ % HEALTH_POLL_SCANS == 0;
 }
 
 const struct monitor *
@@ -272,10 +279,10 @@ diagnostics_monitor(struct node *n)
     struct replica_status status;
     follow_leadership(n);
     replica_get_status(n->replica, &status);
-    look_at_cluster(n, &status, node_now_ms());
+    scan_cluster(n, &status, node_now_ms());
     if (r->monitor.at_ms == 0 ||
         (r->leadership == 0 &&
-         diagnostics_time_ms(n) - r->monitor.at_ms >= MONITOR_ROUND_MS))
-        look_at_queues(n);
+         diagnostics_time_ms(n) - r->monitor.at_ms >= MONITOR_SCAN_MS))
+        scan_queues(n);
     return &r->monitor;
 }

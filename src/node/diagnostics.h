@@ -1,45 +1,58 @@
-/* Rounds: a node keeps its survey (diagnostics/monitor.h) up to date while it leads or knows no
- * leader. What only another node knows of itself is asked of it by control, and noted
- * here. Core thread. */
+/* Runs the health monitor (diagnostics/monitor.h) while this node is the leader or
+ * knows no leader.
+ *
+ * The admin layer requests the health values of the other nodes, and this module stores
+ * their replies. Core thread only. */
 #ifndef HF_NODE_DIAGNOSTICS_H
 #define HF_NODE_DIAGNOSTICS_H
 
 #include "base/histogram.h"
 #include "diagnostics/monitor.h"
 
-#define DIAGNOSTICS_SAMPLES 300 /* so a lag is measured up to five minutes */
+/* One per scan, so lag is measurable up to five minutes. */
+#define DIAGNOSTICS_SAMPLES 300
 
 struct node;
 
 struct diagnostics {
     struct monitor monitor;
-    uint64_t leadership; /* that the survey is of: replica_lead_count(); 0: of none */
-    uint64_t due_ms;     /* monotonic, as the other times */
-    uint64_t count;      /* since the survey began */
+    /* The replica_lead_count() that the monitor's data belongs to, or 0 if not
+     * leading. */
+    uint64_t leadership;
+    uint64_t due_ms; /* The time of the next scan. All times here are monotonic. */
+    uint64_t count;  /* The number of scans since the monitor was cleared. */
     struct {
         uint64_t at_ms;
         uint64_t last_index;
-    } log_ends[DIAGNOSTICS_SAMPLES]; /* a ring, by count */
+    } log_ends[DIAGNOSTICS_SAMPLES]; /* A ring indexed by count. */
     struct reported_health {
         uint64_t node;
         uint64_t at_ms;
         uint64_t health[HEALTH_COUNT];
     } reported[LIMIT_PEERS];
-    struct histogram syncs; /* as they were when sync_us was computed */
+    struct histogram syncs; /* The fsync histogram when sync_us was last computed. */
     uint64_t sync_us;
 };
 
+/* Initializes the diagnostics state with an empty monitor. */
 void diagnostics_init(struct diagnostics *r);
+
+/* Frees the monitor's data. */
 void diagnostics_fini(struct diagnostics *r);
-/* Once a turn. True: it is time to ask the nodes of the survey for their health. */
+/* Runs a scan if one is due. Call it in every event loop iteration. Returns true if the
+ * caller should now request the health values of the monitored nodes. */
 bool node_diagnostics_tick(struct node *n, uint64_t now_ms);
-/* For a command that is answered here: at most a round old, and of the present role. */
+/* Returns the monitor for a command that runs on this node. Refreshes the cluster
+ * sample, and scans the queues if their data is missing or out of date. */
 const struct monitor *diagnostics_monitor(struct node *n);
-/* The cluster's time, as well as this node knows it. */
+/* Returns this node's best estimate of cluster time. */
 uint64_t diagnostics_time_ms(const struct node *n);
 
-/* This node's health as a JSON object, and that of another one from such an object. */
+/* Appends this node's health values to out as a JSON object. */
 void diagnostics_write_health(struct node *n, struct bytes *out);
+
+/* Stores the health values of a peer from a JSON object that diagnostics_write_health()
+ * produced. */
 void diagnostics_read_health(struct node *n, uint64_t peer, struct slice json);
 
 #endif

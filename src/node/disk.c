@@ -1,12 +1,12 @@
-/* Node: what is said in its log about its disk's room and speed. What follows from them
- * is decided in replica/disk.c. */
+/* Logs changes in the disk's free space and latency. src/replica/disk.c decides
+ * how the node reacts to them. */
 #include "node/parts.h"
 #include "raft/rlog.h"
 
 #include <inttypes.h>
 
 static void
-tell_room(struct node *n, bool is_full)
+log_space_change(struct node *n, bool is_full)
 {
     struct disk_status s;
     if (is_full == n->was_disk_full)
@@ -18,13 +18,13 @@ tell_room(struct node *n, bool is_full)
               "free_bytes=%" PRIu64 " reserve_bytes=%" PRIu64 " log_bytes=%" PRIu64
               " consequence=%s",
               s.free_bytes, s.reserve_bytes, s.log_bytes,
-              log_quote(is_full ? "the log goes on from the reserve; publishing stops "
-                                  "while no majority has room"
-                                : "the reserve is whole again"));
+              log_quote(is_full ? "the log is using its reserved space; publishing "
+                                  "stops while no quorum has free disk space"
+                                : "the reserved space is fully restored"));
 }
 
 static void
-tell_speed(struct node *n, uint64_t slow_ms)
+log_latency_change(struct node *n, uint64_t slow_ms)
 {
     bool is_slow = slow_ms != 0;
     if (is_slow == n->was_disk_slow)
@@ -32,7 +32,7 @@ tell_speed(struct node *n, uint64_t slow_ms)
     n->was_disk_slow = is_slow;
     if (is_slow)
         log_event(LOG_WARN, "disk.slow", "busy_ms=%" PRIu64 " consequence=%s", slow_ms,
-                  log_quote("another node leads, if its disk is better"));
+                  log_quote("leadership moves to another node if its disk is faster"));
     else
         log_event(LOG_INFO, "disk.latency_recovered", "");
 }
@@ -41,11 +41,12 @@ void
 node_watch_disk(struct node *n)
 {
     const struct rlog *rlog = replica_rlog(n->replica);
-    tell_room(n, rlog_is_full(rlog));
-    tell_speed(n, rlog_slow_ms(rlog));
+    log_space_change(n, rlog_is_full(rlog));
+    log_latency_change(n, rlog_slow_ms(rlog));
 }
 
-/* On a small file system the log must not fill it before the first snapshot. */
+/* The cap prevents the log from filling a small file system before the first
+ * snapshot. */
 uint64_t
 node_snapshot_bytes(const struct node *n)
 {

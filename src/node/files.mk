@@ -1,4 +1,4 @@
-# What a running node consists of, and what watches it.
+# The state and the periodic work of a running node.
 noinst_LIBRARIES += src/node/libnode.a
 src_node_libnode_a_SOURCES = \
 	src/node/certificates.c src/node/certificates.h \

@@ -1,5 +1,5 @@
-/* Pages: the ops thread touches nothing of the node but what is atomic here and the
- * loop's bell; its snapshots are its own. */
+/* Renders the metrics and health pages. The metrics thread accesses only the atomic
+ * fields below, the event loop's wakeup handle and the snapshots that it owns. */
 #include "node/http_endpoints.h"
 
 #include "base/limits.h"
@@ -11,45 +11,45 @@
 #include <stdatomic.h>
 #include <string.h>
 
-#define TEXT_TYPE "text/plain; charset=utf-8"
-#define CODE_OK   200
-#define CODE_NOT  503
+#define TEXT_TYPE        "text/plain; charset=utf-8"
+#define CODE_OK          200
+#define CODE_UNAVAILABLE 503
 
 struct endpoints {
-    struct node *node; /* core thread, but for its bell */
-    struct metrics_http *ops;
+    struct node *node; /* Core thread only, except for node->wakeup. */
+    struct metrics_http *http;
     _Atomic bool has_started;
-    _Atomic uint64_t tick_ms;    /* monotonic, of the last turn */
-    _Atomic(const char *) stage; /* of the loading; a literal */
+    _Atomic uint64_t tick_ms;    /* The monotonic time of the last iteration. */
+    _Atomic(const char *) stage; /* The startup stage, as a static string. */
     _Atomic uint64_t done;
     _Atomic uint64_t total;
 };
 
-/* --- ops thread --- */
+/* --- metrics thread --- */
 
 static int
-say(struct bytes *out, int code, const char *text)
+respond(struct bytes *out, int code, const char *text)
 {
     bytes_printf(out, "%s\n", text);
     return code;
 }
 
 static int
-say_loading(const struct endpoints *p, struct bytes *out, int code)
+respond_loading(const struct endpoints *p, struct bytes *out, int code)
 {
     const char *stage = atomic_load(&p->stage);
-    bytes_printf(out, "loading: %s, %llu of %llu\n", stage == NULL ? "begun" : stage,
+    bytes_printf(out, "loading: %s, %llu of %llu\n", stage == NULL ? "starting" : stage,
                  (unsigned long long)atomic_load(&p->done),
                  (unsigned long long)atomic_load(&p->total));
     return code;
 }
 
 static int
-say_no_reply(const struct endpoints *p, struct bytes *out)
+respond_no_snapshot(const struct endpoints *p, struct bytes *out)
 {
     if (!atomic_load(&p->has_started))
-        return say_loading(p, out, CODE_NOT);
-    return say(out, CODE_NOT, "the core does not answer");
+        return respond_loading(p, out, CODE_UNAVAILABLE);
+    return respond(out, CODE_UNAVAILABLE, "the core thread is not responding");
 }
 
 static int
@@ -58,15 +58,15 @@ livez_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *
     const struct endpoints *p = ctx;
     (void)snapshot;
     if (!atomic_load(&p->has_started))
-        return say_loading(p, out, CODE_OK);
+        return respond_loading(p, out, CODE_OK);
     uint64_t tick_ms = atomic_load(&p->tick_ms);
     uint64_t now_ms = node_now_ms();
-    uint64_t silent_ms = now_ms > tick_ms ? now_ms - tick_ms : 0;
-    if (silent_ms <= LIMIT_CORE_SILENT_MS)
-        return say(out, CODE_OK, "ok");
-    bytes_printf(out, "the core loop has not turned for %llu s\n",
-                 (unsigned long long)(silent_ms / 1000));
-    return CODE_NOT;
+    uint64_t stalled_ms = now_ms > tick_ms ? now_ms - tick_ms : 0;
+    if (stalled_ms <= LIMIT_CORE_SILENT_MS)
+        return respond(out, CODE_OK, "ok");
+    bytes_printf(out, "the core event loop has been stalled for %llu s\n",
+                 (unsigned long long)(stalled_ms / 1000));
+    return CODE_UNAVAILABLE;
 }
 
 static int
@@ -75,8 +75,8 @@ startupz_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct byte
     const struct endpoints *p = ctx;
     (void)snapshot;
     if (!atomic_load(&p->has_started))
-        return say_loading(p, out, CODE_NOT);
-    return say(out, CODE_OK, "ok");
+        return respond_loading(p, out, CODE_UNAVAILABLE);
+    return respond(out, CODE_OK, "ok");
 }
 
 static int
@@ -84,9 +84,10 @@ readyz_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes 
 {
     const struct metrics *m = (const void *)snapshot;
     if (m == NULL)
-        return say_no_reply(ctx, out);
+        return respond_no_snapshot(ctx, out);
     const char *reason = metrics_not_ready(m);
-    return reason == NULL ? say(out, CODE_OK, "ok") : say(out, CODE_NOT, reason);
+    return reason == NULL ? respond(out, CODE_OK, "ok")
+                          : respond(out, CODE_UNAVAILABLE, reason);
 }
 
 static int
@@ -99,8 +100,9 @@ status_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes 
     }
     const struct endpoints *p = ctx;
     bytes_printf(out, "{\"ready\":false,\"not_ready\":\"%s\"}\n",
-                 atomic_load(&p->has_started) ? "the core does not answer" : "loading");
-    return CODE_NOT;
+                 atomic_load(&p->has_started) ? "the core thread is not responding"
+                                              : "loading");
+    return CODE_UNAVAILABLE;
 }
 
 static int
@@ -109,7 +111,7 @@ metrics_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes
     const struct metrics *m = (const void *)snapshot;
     struct process_status process;
     if (m == NULL)
-        return say_no_reply(ctx, out);
+        return respond_no_snapshot(ctx, out);
     process_read(&process);
     metrics_text(m, &process, out);
     return CODE_OK;
@@ -124,7 +126,7 @@ static const struct metrics_http_page ENDPOINTS[] = {
 };
 
 static bool
-ask_cb(void *ctx)
+request_cb(void *ctx)
 {
     struct endpoints *p = ctx;
     return atomic_load(&p->has_started) && uv_async_send(&p->node->wakeup) == 0;
@@ -138,7 +140,8 @@ free_cb(struct metrics_http_snapshot *snapshot)
 
 /* --- core thread --- */
 
-/* Nobody logs in there. */
+/* Warns if the address is not a loopback address, because the metrics listener has no
+ * authentication. */
 static void
 warn_if_exposed(const char *address)
 {
@@ -146,9 +149,10 @@ warn_if_exposed(const char *address)
     for (size_t i = 0; i < sizeof loopback / sizeof loopback[0]; i++)
         if (strncmp(address, loopback[i], strlen(loopback[i])) == 0)
             return;
-    log_event(LOG_WARN, "metrics.exposed", "address=%s consequence=%s",
-              log_quote(address),
-              log_quote("whoever reaches it reads metrics and names of queues"));
+    log_event(
+        LOG_WARN, "metrics.exposed", "address=%s consequence=%s", log_quote(address),
+        log_quote(
+            "anyone who can reach this address can read metrics and queue names"));
 }
 
 enum status
@@ -162,12 +166,12 @@ endpoints_open(struct node *n, struct endpoints **ret_endpoints)
         .address = n->config->metrics_listen,
         .pages = ENDPOINTS,
         .page_count = sizeof ENDPOINTS / sizeof ENDPOINTS[0],
-        .request_cb = ask_cb,
+        .request_cb = request_cb,
         .free_cb = free_cb,
         .ctx = p,
     };
     warn_if_exposed(options.address);
-    enum status st = metrics_http_open(&options, &p->ops);
+    enum status st = metrics_http_open(&options, &p->http);
     if (st != ST_OK) {
         mem_free(p);
         return st;
@@ -181,7 +185,7 @@ endpoints_close(struct endpoints *p)
 {
     if (p == NULL)
         return;
-    metrics_http_close(p->ops);
+    metrics_http_close(p->http);
     mem_free(p);
 }
 
@@ -213,6 +217,6 @@ endpoints_tick(struct endpoints *p, uint64_t now_ms)
     if (p == NULL)
         return;
     atomic_store_explicit(&p->tick_ms, now_ms, memory_order_relaxed);
-    if (metrics_http_wants_snapshot(p->ops))
-        metrics_http_reply(p->ops, &metrics_collect(p->node)->snapshot);
+    if (metrics_http_wants_snapshot(p->http))
+        metrics_http_reply(p->http, &metrics_collect(p->node)->snapshot);
 }

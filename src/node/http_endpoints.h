@@ -1,13 +1,17 @@
-/* Pages: what the ops HTTP endpoint of a node says (transport: src/metrics/http.h).
+/* Implements the pages of the metrics listener. src/metrics/http.h provides the
+ * server.
  *
  *   /metrics   Prometheus text format 0.0.4
- *   /livez     200: the process runs and its core loop turns, or the node is loading
- *   /startupz  200: the state is loaded
- *   /readyz    200: clients may come here; 503 and one line: why not
- *   /status    JSON
+ *   /livez     200 if the core event loop is running or the node is loading
+ *   /startupz  200 once the state is loaded
+ *   /readyz    200 if the node is ready for clients, otherwise 503 with the reason
+ *   /status    the node's status as JSON
  *
- * All but /livez and /startupz are answered out of a snapshot that the core thread
- * takes; when it gives none in time they say so, with 503. */
+ * All pages except /livez and /startupz need a snapshot from the core thread. They
+ * return 503 if the snapshot does not arrive in time.
+ *
+ * The functions below are for the core thread. All that take p do nothing if p is
+ * NULL. */
 #ifndef HF_NODE_HTTP_ENDPOINTS_H
 #define HF_NODE_HTTP_ENDPOINTS_H
 
@@ -18,18 +22,25 @@
 struct node;
 struct endpoints;
 
-/* First of all that a node opens, so that health is told while it loads. Without
- * metrics-listen there are none: *ret_endpoints is NULL. */
+/* Starts the metrics listener. Call it before opening the rest of the node, so that
+ * health checks work during loading.
+ *
+ * If metrics-listen is not set, returns ST_OK and leaves *ret_endpoints unchanged.
+ * Otherwise returns the status of metrics_http_open(). */
 enum status endpoints_open(struct node *n, struct endpoints **ret_endpoints) MUST_USE;
-void endpoints_close(struct endpoints *p); /* NULL is fine, here and below */
-/* Loading: how far a stage of it (node/progress.h) has come. */
+
+/* Stops the metrics listener and frees p. */
+void endpoints_close(struct endpoints *p);
+/* Records the progress of a startup stage (node/progress.h) for the health pages. stage
+ * must be a static string. */
 void endpoints_progress(struct endpoints *p,
                         const char *stage,
                         uint64_t done,
                         uint64_t total);
-/* Everything is open. */
+/* Marks startup as complete. */
 void endpoints_started(struct endpoints *p);
-/* Once a turn of the core loop: says that it turns, and answers who asked. */
+/* Records that the event loop is alive, and collects a metrics snapshot if one was
+ * requested. Call it in every iteration. */
 void endpoints_tick(struct endpoints *p, uint64_t now_ms);
 
 #endif

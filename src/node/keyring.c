@@ -1,5 +1,5 @@
-/* Keyring: one set at a time. Who reads an old one keeps it until the request is done.
- */
+/* Replaces the set of access keys as a unit. Sets are immutable and reference-counted,
+ * so a request can finish with the set that it started with. */
 #include "node/keyring.h"
 
 void
@@ -8,7 +8,7 @@ keyring_init(struct keyring *k)
     (void)pthread_mutex_init(&k->lock, NULL);
     k->keys = access_keys_new(0);
     k->keys->may_be_old = true;
-    k->version = 0; /* as that of a new state */
+    k->version = 0; /* Matches the access_version of a new state. */
 }
 
 void

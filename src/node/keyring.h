@@ -1,4 +1,4 @@
-/* Keyring: the access keys, as the network threads look them up. */
+/* Shares the current set of access keys with the network threads. */
 #ifndef HF_NODE_KEYRING_H
 #define HF_NODE_KEYRING_H
 
@@ -7,18 +7,26 @@
 #include <pthread.h>
 
 struct keyring {
-    pthread_mutex_t lock; /* keys: held for a few instructions, and no other with it */
+    /* Protects keys. No other lock is acquired while holding it. */
+    pthread_mutex_t lock;
     struct access_keys *keys;
-    uint64_t version; /* of the state's keys; the core's alone */
+    uint64_t version; /* The access_version that keys reflects. Core thread only. */
 };
 
+/* Initializes a keyring with an empty set that is marked as possibly stale. */
 void keyring_init(struct keyring *k);
-void keyring_fini(struct keyring *k); /* references that are out stay good */
-/* Core thread, once a turn, before parcels leave: so that a key is good, or is no more,
- * before the reply that says so. Costs nothing while no key changes. */
+
+/* Releases the keyring. References from keyring_get() remain valid. */
+void keyring_fini(struct keyring *k);
+/* Publishes a new set if the state's access keys or may_be_old have changed. may_be_old
+ * marks the set as possibly stale.
+ *
+ * Call it on the core thread in every iteration, before sending RPC messages. A change
+ * to an access key then takes effect before the reply that confirms it. */
 void keyring_sync(struct keyring *k, const struct state *s, bool may_be_old);
-/* Any thread: a reference to the newest set. keyring: a struct keyring, as a callback of
- * protocols wants it. */
+/* Returns a reference to the current set, which the caller releases with
+ * access_keys_put(). Any thread can call it. keyring points to a struct keyring and is
+ * untyped because protocols use this function as a callback. */
 struct access_keys *keyring_get(void *keyring);
 
 #endif

@@ -1,5 +1,5 @@
-/* Node: the links follow the newest members that the log has, committed or not; until
- * it has any, the configuration's count. */
+/* Updates the peer links from the newest member list in the log, whether or not it is
+ * committed. Until the log has a member list, initial-cluster applies. */
 #include "node/members.h"
 
 #include "auth/known_logins.h"
@@ -11,7 +11,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define LOOK_EVERY_MS 200
+#define CHECK_INTERVAL_MS 200
 
 void
 node_members(const struct node *n, struct rlog_members *ret_members)
@@ -55,24 +55,25 @@ static void
 follow_members(struct node *n)
 {
     struct rlog_members members;
-    uint64_t timestamp = rlog_members_generation(replica_rlog(n->replica));
+    uint64_t generation = rlog_members_generation(replica_rlog(n->replica));
     uint64_t committed = rlog_members_committed(replica_rlog(n->replica));
-    if (timestamp == n->members_generation && committed == n->members_committed)
+    if (generation == n->members_generation && committed == n->members_committed)
         return;
     node_members(n, &members);
-    if (timestamp != n->members_generation)
+    if (generation != n->members_generation)
         log_members(&members);
-    n->members_generation = timestamp;
+    n->members_generation = generation;
     n->members_committed = committed;
     cluster_set_members_index(n->cluster, committed);
     cluster_set_members(n->cluster, &members);
     cluster_set_features(n->cluster, node_features(n));
 }
 
-/* It was never told: who is removed is cut off. But the others turn it away by name:
- * more than half of them, and it reaches none. */
+/* Returns true if no peer is connected and more than half of the peers reject this node
+ * as unknown. A removed node is disconnected without notification, so it has to infer
+ * its removal in this way. */
 static bool
-is_turned_away(const struct node *n)
+is_rejected_by_peers(const struct node *n)
 {
     struct rlog_members members;
     uint32_t others = 0;
@@ -81,7 +82,7 @@ is_turned_away(const struct node *n)
     for (uint32_t i = 0; i < members.count; i++) {
         struct cluster_peer_info info;
         if (cluster_peer(n->cluster, members.members[i].id, &info) != ST_OK)
-            continue; /* itself */
+            continue; /* This node is not its own peer. */
         if (info.is_connected)
             return false;
         others++;
@@ -93,15 +94,15 @@ is_turned_away(const struct node *n)
 static void
 watch_removal(struct node *n)
 {
-    bool is_removed = !node_is_joining(n) && is_turned_away(n);
+    bool is_removed = !node_is_joining(n) && is_rejected_by_peers(n);
     if (is_removed == n->is_removed)
         return;
     n->is_removed = is_removed;
     if (is_removed)
         log_event(LOG_ERROR, "cluster.removed", "detail=%s consequence=%s",
-                  log_quote("the other nodes say that this one is not a member"),
-                  log_quote("no clients are taken; stop it, or join anew with an empty "
-                            "data directory"));
+                  log_quote("the other nodes report that this node is not a member"),
+                  log_quote("this node accepts no clients; stop it, or join the "
+                            "cluster again with an empty data directory"));
     else
         log_event(LOG_INFO, "cluster.readmitted", "self=%llu",
                   (unsigned long long)n->config->node_id);
@@ -139,8 +140,9 @@ node_watch_members(struct node *n, uint64_t now_ms)
     follow_members(n);
     if (now_ms < n->members_at_ms)
         return;
-    n->members_at_ms = now_ms + LOOK_EVERY_MS;
-    cluster_set_features(n->cluster, node_features(n)); /* no longer new */
+    n->members_at_ms = now_ms + CHECK_INTERVAL_MS;
+    /* CLUSTER_FEATURE_NEW may have been cleared. */
+    cluster_set_features(n->cluster, node_features(n));
     watch_removal(n);
 }
 
@@ -167,19 +169,19 @@ node_on_peer_hello(struct node *n, uint64_t peer)
         return;
     log_event(LOG_WARN, "node.empty_data_dir", "peer=%llu detail=%s consequence=%s",
               (unsigned long long)peer,
-              log_quote("this node has only what data init made, and the cluster has "
-                        "more"),
-              log_quote("no vote before all is here"));
+              log_quote("this node's data directory is newly initialized, but the "
+                        "cluster already has data"),
+              log_quote("this node does not vote until it has caught up"));
     if (disk_mark_empty(n->disk) != ST_OK) {
         log_event(LOG_ERROR, "node.fatal", "detail=%s consequence=exiting",
-                  log_quote("meta cannot be written"));
+                  log_quote("cannot write the meta file"));
         n->is_failed = true;
         uv_stop(&n->loop);
     }
 }
 
 static void
-tell_logins(struct node *n, uint64_t peer, const struct bytes *body)
+send_logins_frame(struct node *n, uint64_t peer, const struct bytes *body)
 {
     cluster_send_user(n->cluster, peer, KNOWN_LOGINS_FRAME,
                       slice_of(body->data, body->size));
@@ -190,7 +192,7 @@ node_send_logins(struct node *n, uint64_t peer)
 {
     struct bytes body = {0};
     auth_put_known(n->auth, &body);
-    tell_logins(n, peer, &body);
+    send_logins_frame(n, peer, &body);
     bytes_fini(&body);
 }
 
@@ -203,6 +205,6 @@ node_send_new_logins(struct node *n)
         return;
     node_members(n, &members);
     for (uint32_t i = 0; i < members.count; i++)
-        tell_logins(n, members.members[i].id, &body);
+        send_logins_frame(n, members.members[i].id, &body);
     bytes_fini(&body);
 }

@@ -1,25 +1,33 @@
-/* Node: what it is to the cluster: voter, stand-by, new, removed; keeps the links in
- * step with the members. Core thread. */
+/* Tracks this node's membership (voter, standby, joining or removed), and updates the
+ * peer links when the members change. Core thread only. */
 #ifndef HF_NODE_MEMBERS_H
 #define HF_NODE_MEMBERS_H
 
 #include "node/node.h"
 
-/* Whom to dial, in the beginning and later; 0 entries known: initial-cluster. */
+/* Returns the newest member list in the log, even if it is uncommitted. Returns
+ * initial-cluster if the log has no member list. */
 void node_members(const struct node *n, struct rlog_members *ret_members);
-/* A peer has said who it is. If it has more than data init made and this node has not,
- * this may be a voter that lost its disk: it gets all before it votes again. */
+/* Handles the hello of a peer.
+ *
+ * If this node's data directory is freshly initialized but the peer's is not, this
+ * node may be a voter that lost its disk. The node is then marked as empty and does
+ * not vote until it has caught up. The node stops with a failure if that mark cannot
+ * be written. */
 void node_on_peer_hello(struct node *n, uint64_t peer);
-/* Logins that were verified here, to the other nodes: once a turn what
- * is new, and all of them to one that came up. */
+/* Sends the newly verified credentials to all members. Call it in every iteration. */
 void node_send_new_logins(struct node *n);
+
+/* Sends all verified credentials to a peer that has just connected. */
 void node_send_logins(struct node *n, uint64_t peer);
-/* It was made to join, and has nothing yet: it knows no members. */
+/* Returns true if the data directory was created by `cluster join` and the node has not
+ * yet received a member list. */
 bool node_is_joining(const struct node *n);
-/* What the hello says. */
+/* Returns the feature bits for this node's hello frame. */
 uint64_t node_features(const struct node *n);
-/* Once a turn: the links follow the members; a node that was removed is told so in the
- * log and takes no clients. */
+/* Updates the peer links to match the members, and detects whether this node was
+ * removed from the cluster. A removed node logs an error and accepts no clients. Call
+ * it in every iteration. */
 void node_watch_members(struct node *n, uint64_t now_ms);
 /* Returns the highest format version that every member is known to support. A member
  * that has not connected since this node started counts as FORMAT_VERSION_FIRST. */
@@ -27,8 +35,8 @@ uint32_t node_common_format_version(const struct node *n);
 /* Returns the highest format version that a member supports, or 0 if the member has not
  * connected since this node started. */
 uint32_t node_max_format_version(const struct node *n, uint64_t id);
-/* "voter", "stand-by", "joining" (it has nothing yet), "removed" (the others say so).
- */
+/* Returns this node's membership as a static string: "voter", "stand-by", "joining" (it
+ * has no data yet) or "removed". */
 const char *node_membership(const struct node *n);
 
 #endif

@@ -1,28 +1,28 @@
-/* Node: its memory: what it may use, told once, and whether that is nearly used up.
+/* Determines the node's memory limit at startup and detects memory pressure.
  *
- * Each part of a node keeps to its share (config/memory_budget.h), so this should never have
- * to act. It looks at what the process really has, a few times a second, and catches
- * what the shares do not know of: gaps between allocations, libraries, a limit that is
- * too low for anything. */
+ * Each component stays within its budget (config/memory_budget.h), so this module is
+ * only a safety net. It measures the process's actual memory use ten times per second.
+ * That catches the cases that the budgets miss: heap fragmentation, allocations by
+ * libraries, and a limit that is too low to run a node. */
 #include "node/parts.h"
 
 #include "base/mem.h"
 
 #include <inttypes.h>
 
-#define LOOK_EVERY_MS    100
-#define TRIM_EVERY_MS    5000 /* it stops all threads that allocate, for some ms */
-/* With less memory than this threads share a few pools. */
-#define POOLS_FROM_BYTES ((uint64_t)4 << 30)
-#define POOLS_FEW        3
+#define CHECK_INTERVAL_MS 100
+#define TRIM_EVERY_MS     5000 /* Trimming blocks allocating threads for milliseconds. */
+/* Below this memory limit, all threads share POOLS_LIMITED allocator arenas. */
+#define POOLS_FROM_BYTES  ((uint64_t)4 << 30)
+#define POOLS_LIMITED     3
 
 void
-node_find_memory(struct node *n)
+node_init_memory(struct node *n)
 {
     const struct memory *m = &n->memory;
-    memory_find("/proc/self", node_network_threads(n), &n->memory);
+    memory_budget_compute("/proc/self", node_network_threads(n), &n->memory);
     if (m->limit_bytes < POOLS_FROM_BYTES)
-        mem_limit_pools(POOLS_FEW);
+        mem_limit_pools(POOLS_LIMITED);
     log_event(LOG_INFO, "memory.limit",
               "limit_bytes=%" PRIu64 " limited_by=%s messages_bytes=%" PRIu64
               " pending_output_bytes=%" PRIu64 " pending_request_bytes=%" PRIu64
@@ -33,19 +33,20 @@ node_find_memory(struct node *n)
 }
 
 static void
-set_short(struct node *n, bool is_short, const struct memory_use *use)
+set_pressure(struct node *n, bool has_pressure, const struct memory_use *use)
 {
-    n->has_memory_pressure = is_short;
-    broker_set_memory(replica_broker(n->replica), !is_short);
-    net_set_memory(n->net, !is_short);
-    log_event(is_short ? LOG_WARN : LOG_INFO,
-              is_short ? "memory.pressure" : "memory.recovered",
+    n->has_memory_pressure = has_pressure;
+    broker_set_memory(replica_broker(n->replica), !has_pressure);
+    net_set_memory(n->net, !has_pressure);
+    log_event(has_pressure ? LOG_WARN : LOG_INFO,
+              has_pressure ? "memory.pressure" : "memory.recovered",
               "resident_bytes=%" PRIu64 " address_bytes=%" PRIu64
               " limit_bytes=%" PRIu64 " consequence=%s",
               use->resident_bytes, use->address_bytes, n->memory.limit_bytes,
-              log_quote(is_short ? "publishing stops, clients that do not read are "
-                                   "dropped, new ones are let in one by one"
-                                 : "all goes on"));
+              log_quote(has_pressure
+                            ? "publishing stops, slow consumers are disconnected, and "
+                              "new clients are admitted one at a time"
+                            : "normal operation resumes"));
 }
 
 void
@@ -53,15 +54,15 @@ node_watch_memory(struct node *n, uint64_t now_ms)
 {
     if (now_ms < n->memory_at_ms)
         return;
-    n->memory_at_ms = now_ms + LOOK_EVERY_MS;
+    n->memory_at_ms = now_ms + CHECK_INTERVAL_MS;
     struct memory_use use = memory_use_now();
-    bool is_short = memory_has_pressure(&n->memory, &use, n->has_memory_pressure);
-    if (is_short && now_ms >= n->memory_trim_ms) {
+    bool has_pressure = memory_has_pressure(&n->memory, &use, n->has_memory_pressure);
+    if (has_pressure && now_ms >= n->memory_trim_ms) {
         n->memory_trim_ms = now_ms + TRIM_EVERY_MS;
-        mem_trim(); /* much of it may be free already */
+        mem_trim(); /* The allocator may be holding a lot of free memory. */
         use = memory_use_now();
-        is_short = memory_has_pressure(&n->memory, &use, n->has_memory_pressure);
+        has_pressure = memory_has_pressure(&n->memory, &use, n->has_memory_pressure);
     }
-    if (is_short != n->has_memory_pressure)
-        set_short(n, is_short, &use);
+    if (has_pressure != n->has_memory_pressure)
+        set_pressure(n, has_pressure, &use);
 }

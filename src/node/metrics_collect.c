@@ -1,5 +1,5 @@
-/* Metrics: gathering costs the core O(queues), at most once for each snapshot that was
- * asked for, and there is one at a time. */
+/* Collects metrics on the core thread. A snapshot costs O(queues) and is collected only
+ * on request. The metrics listener has at most one request outstanding. */
 #include "metrics/metrics.h"
 
 #include "base/mem.h"
@@ -17,7 +17,7 @@
 #define NS_PER_US  1000
 #define QUEUES_ALL 1000
 
-/* --- what the core watches --- */
+/* --- commit latency and leader changes --- */
 
 static void
 watch_leader(struct commit_watch *w, const struct rlog_status *log)
@@ -70,7 +70,8 @@ commit_watch_tick(struct commit_watch *w,
 
 /* --- the snapshot --- */
 
-/* Ids ascend with the time of receipt. */
+/* Message ids increase with arrival time, so the first message in the tree is the
+ * oldest. */
 static uint64_t
 oldest_age_ms(const struct queue *q, uint64_t now_ms)
 {
@@ -90,10 +91,10 @@ backlog_age_ms(const struct queue *q, uint64_t now_ms)
 }
 
 static void
-take_queue(const struct broker *b,
-           const struct queue *q,
-           uint64_t now_ms,
-           struct metrics_queue *to)
+collect_queue(const struct broker *b,
+              const struct queue *q,
+              uint64_t now_ms,
+              struct metrics_queue *to)
 {
     struct queue_live live;
     broker_queue_live(b, q, &live);
@@ -114,14 +115,14 @@ take_queue(const struct broker *b,
     to->connections[1][ROLE_PUBLISHER] = live.copy_publishers;
     to->connections[1][ROLE_SUBSCRIBER] = live.copy_subscribers;
     for (enum task_kind kind = 0; kind < TASK_KINDS; kind++) {
-        const struct queue_task *run = task_running(q, kind);
-        to->tasks += run != NULL;
-        to->tasks_left += run != NULL ? run->total - run->moved : 0;
+        const struct queue_task *task = task_running(q, kind);
+        to->tasks += task != NULL;
+        to->tasks_left += task != NULL ? task->total - task->moved : 0;
     }
 }
 
 static void
-take_topic(const struct topic *t, struct metrics_queue *to)
+collect_topic(const struct topic *t, struct metrics_queue *to)
 {
     to->kind = METRICS_TOPIC;
     to->topic.subscriptions = t->subscription_count;
@@ -131,9 +132,9 @@ take_topic(const struct topic *t, struct metrics_queue *to)
 }
 
 static void
-take_subscription(const struct state *s,
-                  const struct subscription *sub,
-                  struct metrics_queue *to)
+collect_subscription(const struct state *s,
+                     const struct subscription *sub,
+                     struct metrics_queue *to)
 {
     to->kind = METRICS_SUBSCRIPTION;
     memcpy(to->subscription.topic, sub->topic->name, sizeof to->subscription.topic);
@@ -143,8 +144,9 @@ take_subscription(const struct state *s,
     to->subscription.dead = queue_dead_letters(s, sub->queue);
 }
 
-/* Where there are many queues, those that nobody has used while this node decided are not
- * told about one by one. */
+/* Returns true if the queue gets its own metrics. With more than QUEUES_ALL queues,
+ * a queue is omitted if it is empty and has been unused while this node was the
+ * leader. */
 static bool
 is_reported(const struct state *s, const struct broker *b, const struct queue *q)
 {
@@ -196,11 +198,11 @@ metrics_collect(struct node *n)
         if (!is_reported(s, b, q))
             continue;
         struct metrics_queue *to = &m->queues[m->queue_count++];
-        take_queue(b, q, now_ms, to);
+        collect_queue(b, q, now_ms, to);
         if (q->topic != NULL)
-            take_topic(q->topic, to);
+            collect_topic(q->topic, to);
         if (q->subscription != NULL)
-            take_subscription(s, q->subscription, to);
+            collect_subscription(s, q->subscription, to);
     }
     return m;
 }

@@ -1,4 +1,5 @@
-/* Node: its clocks, and how many threads serve its clients. */
+/* Provides the node's clocks, its default queue settings and its number of network
+ * threads. */
 #include "node/node.h"
 
 #include "node/parts.h"

@@ -1,6 +1,7 @@
-/* Node: one running holdfastd: everything hangs off it, so that a test can run several
- * in one process. The core thread is the one that calls node_run()
- * (server/server.h). */
+/* Defines struct node, which holds all the state of a running holdfastd, so that a test
+ * can run several nodes in one process.
+ *
+ * The core thread is the thread that calls node_run() (server/server.h). */
 #ifndef HF_NODE_NODE_H
 #define HF_NODE_NODE_H
 
@@ -29,22 +30,22 @@ struct queue_cache_row;
 struct endpoints;
 struct log_failure;
 
-/* How far it has come (startup.c). */
+/* The progress of startup (startup.c). */
 struct startup {
     struct progress progress;
-    uint64_t replay_from; /* applied when the log was opened */
-    uint64_t replay_done; /* and now */
-    uint64_t replay_to;   /* and its last entry */
+    uint64_t replay_from; /* The applied index when the log was opened. */
+    uint64_t replay_done; /* The current applied index. */
+    uint64_t replay_to;   /* The last index when the log was opened. */
     bool is_replaying;
 };
 
 struct node {
-    struct config *config;           /* borrowed */
-    struct log_failure *log_failure; /* borrowed: filled in when the log is damaged */
+    struct config *config;           /* Borrowed. */
+    struct log_failure *log_failure; /* Borrowed. Filled in if the log is corrupt. */
     uv_loop_t loop;
     uv_prepare_t prepare;
     uv_timer_t timer;
-    uv_async_t wakeup; /* net mail, disk completions, verified passwords */
+    uv_async_t wakeup; /* Signals mail, disk completions and password results. */
     uv_signal_t signals[3];
     struct disk *disk;
     struct archive_thread *archive;
@@ -54,44 +55,50 @@ struct node {
     struct auth *auth;
     struct control *control;
     const struct command_group *command_groups; /* The admin commands of this node. */
-    struct http_dispatcher *http_dispatcher;    /* of the admin port */
+    struct http_dispatcher *http_dispatcher;    /* Serves the admin port. */
     struct archive_scan *archive_tasks;
-    struct backup *backup; /* being taken, or NULL */
+    struct backup *backup; /* The backup in progress, or NULL. */
     uint32_t
-        backup_id; /* of what the data directory was restored from; 0: it was not */
-    struct endpoints *endpoints; /* or NULL: no metrics-listen */
+        backup_id; /* Identifies the backup that the node was restored from, or is 0. */
+    struct endpoints *endpoints; /* NULL if metrics-listen is not set. */
     struct commit_watch watch;
     struct diagnostics diagnostics;
     struct mailbox box;
-    struct mail *mail;           /* taken out of the box, not yet handled */
-    uint64_t known_leader;       /* its node id, or 0 if no leader is known */
-    bool accepts_clients;        /* false while new connections wait for a leader */
-    uint64_t members_generation; /* of those that cluster knows */
+    struct mail *mail;     /* Mail that was removed from box but not yet handled. */
+    uint64_t known_leader; /* The leader's node id, or 0 if it is unknown. */
+    bool accepts_clients;  /* False while new connections wait for a leader. */
+    /* The version of the member list that the peer links use. */
+    uint64_t members_generation;
     uint64_t members_committed;
-    uint64_t members_at_ms; /* when the others' refusals are looked at next */
-    bool is_removed;        /* the others turn it away */
+    uint64_t members_at_ms; /* When to check next whether this node was removed. */
+    bool is_removed;        /* True if the peers reject this node as a non-member. */
     uint64_t queue_cache_version;
-    struct queue_cache_row *queue_cache; /* the queues that net knows */
+    struct queue_cache_row *queue_cache; /* The queues that the network threads know. */
     size_t queue_cache_count;
-    struct keyring keyring; /* access keys */
-    uint64_t traffic_at_ms; /* when their bytes are looked at next */
-    uint64_t traffic_bytes; /* of all clients, as it was then */
-    uint64_t started_ms;    /* of the process, UNIX time */
+    struct keyring keyring; /* The access keys. */
+    uint64_t traffic_at_ms; /* When to collect the per-queue byte counts next. */
+    uint64_t traffic_bytes; /* The total client traffic at the last collection. */
+    uint64_t started_ms;    /* The start of the process, in UNIX time. */
     struct memory memory;
-    uint64_t memory_at_ms;       /* when its use is looked at next */
-    uint64_t memory_trim_ms;     /* when what is free may be given back next */
-    uint64_t certificates_at_ms; /* when their ends are looked at next */
-    uint64_t stop_until_ms;      /* to hand over; 0: not stopping */
-    uint64_t drain_until_ms;     /* 0: not draining */
+    uint64_t memory_at_ms;       /* When to check memory use next. */
+    uint64_t memory_trim_ms;     /* The earliest time for the next mem_trim(). */
+    uint64_t certificates_at_ms; /* When to check certificate expiry next. */
+    /* The deadline for the leadership transfer, or 0 if not stopping. */
+    uint64_t stop_until_ms;
+    /* The deadline for draining clients, or 0 if not draining. */
+    uint64_t drain_until_ms;
     struct notify notify;
     struct startup startup;
-    bool is_failed;     /* fail-stop: the process must exit with 1 */
-    bool was_disk_full; /* as the log was told */
+    bool is_failed; /* True after a fatal error. The process must exit with status 1. */
+    bool was_disk_full; /* The disk state that was last logged. */
     bool was_disk_slow;
     bool has_memory_pressure;
 };
 
-uint64_t node_now_ms(void);  /* monotonic */
-uint64_t node_wall_ms(void); /* UNIX */
+/* Returns the monotonic time in milliseconds. */
+uint64_t node_now_ms(void);
+
+/* Returns the wall clock time in milliseconds since 1970. */
+uint64_t node_wall_ms(void);
 
 #endif

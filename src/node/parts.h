@@ -1,26 +1,42 @@
-/* What the parts of a node do at its start and once a turn (src/server calls them). */
+/* Declares the startup steps and the periodic work of a node's components. src/server
+ * calls these functions on the core thread. */
 #ifndef HF_NODE_PARTS_H
 #define HF_NODE_PARTS_H
 
 #include "node/node.h"
 
-/* startup.c: what the data directory was restored from. */
+/* Sets n->backup_id if the data directory was restored from a backup. */
 void node_read_backup_id(struct node *n);
-/* disk.c: once a turn; the least log size that asks for a snapshot. */
+/* Logs when the disk becomes full or slow, and when it recovers. Call it in every
+ * iteration. */
 void node_watch_disk(struct node *n);
+
+/* Returns the minimum log size in bytes that triggers a snapshot, or 0 for the default.
+ * This is snapshot-min-bytes, capped at one eighth of the file system's size. */
 uint64_t node_snapshot_bytes(const struct node *n);
 /* Returns the default settings of a queue that this node creates. */
 void
 node_queue_settings(const struct node *n, enum queue_tier tier, uint64_t *ret_settings);
-/* How many threads serve clients. */
+/* Returns the number of network threads. This is network-threads, or by default half of
+ * the CPUs and at least 1. */
 uint32_t node_network_threads(const struct node *n);
-/* memory_watch.c: at the start, before there are threads; once a turn. */
-void node_find_memory(struct node *n);
+/* Computes and logs the memory budgets. Call it at startup before creating threads. */
+void node_init_memory(struct node *n);
+
+/* Checks for memory pressure, and notifies the broker and the network threads when it
+ * begins or ends. Call it in every iteration. */
 void node_watch_memory(struct node *n, uint64_t now_ms);
-/* startup.c: how far the start has come; once the log is open, once a turn. */
+/* Reports the progress of reading the log, in segments. ctx is the node. */
 void node_scan_progress_cb(void *ctx, uint64_t done, uint64_t total);
+
+/* Reports the progress of loading the snapshot, in bytes. ctx is the node. */
 void node_load_progress_cb(void *ctx, uint64_t done, uint64_t total);
+
+/* Starts tracking the progress of log recovery. Call it once the log is open. */
 void node_begin_replay(struct node *n);
+
+/* Reports the progress of log recovery and pings the systemd watchdog. Call it in every
+ * iteration. */
 void node_watch_start(struct node *n, uint64_t now_ms);
 
 #endif

@@ -1,5 +1,5 @@
-/* Progress: a stage is told when it has taken a while, and at its end how long it
- * took. */
+/* Logs the progress of a startup stage once it has run for a second, and its duration
+ * when it ends. */
 #include "node/progress.h"
 
 #include "base/log.h"
@@ -7,8 +7,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#define TELL_EVERY_MS 1000
-#define EXTEND_MS     30000 /* from one word to the next */
+#define REPORT_INTERVAL_MS 1000
+#define EXTEND_MS          30000 /* Each report extends the start timeout by this much. */
 
 void
 progress_update(struct progress *p,
@@ -24,7 +24,7 @@ progress_update(struct progress *p,
         p->begin_ms = p->reported_ms = now_ms;
         return;
     }
-    if (now_ms - p->reported_ms < TELL_EVERY_MS)
+    if (now_ms - p->reported_ms < REPORT_INTERVAL_MS)
         return;
     p->reported_ms = now_ms;
     log_event(LOG_INFO, "start.progress", "stage=%s done=%" PRIu64 " total=%" PRIu64,

@@ -1,5 +1,5 @@
-/* Directory: a queue's settings go to the network threads when they change, and what
- * its connections moved comes back to the broker's counters. */
+/* Sends changed queue settings to the network threads, and reports each queue's network
+ * traffic to the broker. */
 #include "node/queue_cache.h"
 
 #include "base/mem.h"
@@ -10,7 +10,7 @@
 
 struct queue_cache_row {
     uint32_t number;
-    uint64_t sent; /* bytes, as far as they were told to the broker */
+    uint64_t sent; /* The byte totals that were already reported to the broker. */
     uint64_t received;
 };
 
@@ -35,8 +35,8 @@ set_queue(struct node *n, const struct queue *q)
     net_set_queue(n->net, &out);
 }
 
-/* Both the rows and the queues ascend by number. Only queues that have changed since
- * the last time are told about. */
+/* The rows and the queues are both sorted by number, so one pass finds all
+ * differences. */
 void
 node_sync_queue_cache(struct node *n)
 {
@@ -75,7 +75,7 @@ node_count_traffic(struct node *n, uint64_t now_ms)
     net_get_counts(n->net, &counts);
     uint64_t total = counts.received_bytes_total + counts.sent_bytes_total;
     if (total == n->traffic_bytes)
-        return; /* no queue can have any */
+        return; /* No queue has had traffic. */
     n->traffic_bytes = total;
     for (size_t i = 0; i < n->queue_cache_count; i++) {
         struct queue_cache_row *row = &n->queue_cache[i];

@@ -1,15 +1,18 @@
-/* Directory: keeps the network threads' picture of the queues (names, limits) equal to
- * the state. Core thread. */
+/* Synchronizes the network threads' cache of queue names and limits with the replicated
+ * state. Core thread only. */
 #ifndef HF_NODE_QUEUE_CACHE_H
 #define HF_NODE_QUEUE_CACHE_H
 
 #include "node/node.h"
 
-/* Once a turn, before parcels leave: so that a setting is in force everywhere before
- * the reply that confirms it. Costs nothing while state->queue_cache_version stands
- * still. */
+/* Sends created, changed and deleted queues to the network threads. Does nothing if
+ * state->queue_cache_version is unchanged.
+ *
+ * Call it in every iteration, before sending RPC messages. A setting then takes effect
+ * on all threads before the reply that confirms it. */
 void node_sync_queue_cache(struct node *n);
-/* Once a second: bytes on the clients' sockets go into the queues' usage. */
+/* Adds the clients' network traffic to the usage counters of their queues. Call it in
+ * every iteration. It runs once per second. */
 void node_count_traffic(struct node *n, uint64_t now_ms);
 
 #endif

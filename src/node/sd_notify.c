@@ -1,5 +1,5 @@
-/* Notify: a datagram socket that never blocks, and the time of the next word to the
- * watchdog. */
+/* Implements sd_notify(3) on a non-blocking datagram socket, including the watchdog
+ * timer. */
 #include "node/sd_notify.h"
 
 #include <errno.h>
@@ -47,7 +47,8 @@ notify_open(struct notify *n)
         return;
     memcpy(address.sun_path, name, size);
     if (name[0] == '@')
-        address.sun_path[0] = '\0'; /* abstract: the size says where it ends */
+        /* An abstract name is delimited by the address length. */
+        address.sun_path[0] = '\0';
     socklen_t length =
         (socklen_t)(offsetof(struct sockaddr_un, sun_path) + size + (name[0] == '/'));
     n->fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
@@ -67,7 +68,7 @@ notify_close(struct notify *n)
 }
 
 static void
-tell(struct notify *n, const char *text)
+send_text(struct notify *n, const char *text)
 {
     if (n->fd >= 0)
         (void)send(n->fd, text, strlen(text), MSG_NOSIGNAL | MSG_DONTWAIT);
@@ -76,7 +77,7 @@ tell(struct notify *n, const char *text)
 void
 notify_ready(struct notify *n)
 {
-    tell(n, "READY=1\nSTATUS=Running\n");
+    send_text(n, "READY=1\nSTATUS=Running\n");
 }
 
 void
@@ -88,13 +89,13 @@ notify_reloading(struct notify *n)
     (void)snprintf(
         text, sizeof text, "RELOADING=1\nMONOTONIC_USEC=%llu\nSTATUS=Reloading\n",
         (unsigned long long)t.tv_sec * 1000000 + (unsigned long long)t.tv_nsec / 1000);
-    tell(n, text);
+    send_text(n, text);
 }
 
 void
 notify_stopping(struct notify *n)
 {
-    tell(n, "STOPPING=1\nSTATUS=Stopping\n");
+    send_text(n, "STOPPING=1\nSTATUS=Stopping\n");
 }
 
 void
@@ -103,7 +104,7 @@ notify_extend(struct notify *n, uint64_t extend_ms, const char *status)
     char text[TEXT_MAX];
     (void)snprintf(text, sizeof text, "EXTEND_TIMEOUT_USEC=%llu\nSTATUS=%s\n",
                    (unsigned long long)extend_ms * 1000, status);
-    tell(n, text);
+    send_text(n, text);
 }
 
 void
@@ -112,7 +113,7 @@ notify_tick(struct notify *n, uint64_t now_ms)
     if (n->fd < 0 || n->watchdog_ms == 0 || now_ms < n->next_ms)
         return;
     n->next_ms = now_ms + n->watchdog_ms / 2;
-    tell(n, "WATCHDOG=1\n");
+    send_text(n, "WATCHDOG=1\n");
 }
 
 uint64_t

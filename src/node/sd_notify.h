@@ -1,37 +1,48 @@
-/* Notify: what the service manager is told (the protocol of sd_notify(3), a datagram of
- * NAME=VALUE lines). Without NOTIFY_SOCKET in the environment everything here does
- * nothing. Nothing waits: a message that the socket cannot take is lost.
+/* Sends status updates to the service manager with the sd_notify(3) protocol, in which
+ * each datagram contains NAME=VALUE lines.
  *
- *   READY=1 STATUS=..                   the node takes clients
- *   RELOADING=1 MONOTONIC_USEC=..       HUP came; READY=1 follows
- *   STOPPING=1                          TERM came
- *   WATCHDOG=1                          a turn of the core's loop; twice in the time
- *                                       that WATCHDOG_USEC gives
- *   EXTEND_TIMEOUT_USEC=.. STATUS=..    it starts, and is getting on */
+ * If NOTIFY_SOCKET is not set, all functions do nothing. No function blocks, so a
+ * message is dropped if the socket is full.
+ *
+ *   READY=1 STATUS=..                   the node accepts clients
+ *   RELOADING=1 MONOTONIC_USEC=..       SIGHUP was received, and READY=1 will follow
+ *   STOPPING=1                          shutdown has begun
+ *   WATCHDOG=1                          the core loop is alive (twice per WATCHDOG_USEC)
+ *   EXTEND_TIMEOUT_USEC=.. STATUS=..    startup is making progress */
 #ifndef HF_NODE_SD_NOTIFY_H
 #define HF_NODE_SD_NOTIFY_H
 
 #include <stdint.h>
 
 struct notify {
-    int fd;               /* -1: there is nobody to tell */
-    uint64_t watchdog_ms; /* 0: none is wanted */
-    uint64_t next_ms;     /* when WATCHDOG=1 is due */
+    int fd;               /* -1 if there is no service manager. */
+    uint64_t watchdog_ms; /* 0 if the watchdog is disabled. */
+    uint64_t next_ms;     /* When the next WATCHDOG=1 is due. */
 };
 
-/* Reads NOTIFY_SOCKET (a path, or '@' and an abstract name), WATCHDOG_USEC and
- * WATCHDOG_PID from the environment. */
+/* Connects to the service manager. Reads NOTIFY_SOCKET (a path, or '@' followed by an
+ * abstract name), WATCHDOG_USEC and WATCHDOG_PID from the environment. Any failure
+ * disables notifications. */
 void notify_open(struct notify *n);
+
+/* Closes the socket and disables notifications. */
 void notify_close(struct notify *n);
 
+/* Sends READY=1. */
 void notify_ready(struct notify *n);
-void notify_reloading(struct notify *n); /* the end is notify_ready() */
+
+/* Sends RELOADING=1. Call notify_ready() when the reload is complete. */
+void notify_reloading(struct notify *n);
+
+/* Sends STOPPING=1. */
 void notify_stopping(struct notify *n);
-/* The start, or the catching up, goes on for at most so long without another word. */
+/* Requests extend_ms more time for startup or log recovery, and sets the status
+ * text. */
 void notify_extend(struct notify *n, uint64_t extend_ms, const char *status);
-/* A turn of the loop. */
+/* Sends WATCHDOG=1 if it is due. Call it in every event loop iteration. */
 void notify_tick(struct notify *n, uint64_t now_ms);
-/* By when there must be another turn; UINT64_MAX: no watchdog. */
+/* Returns the time of the next required notify_tick(), or UINT64_MAX if the watchdog is
+ * disabled. */
 uint64_t notify_deadline(const struct notify *n);
 
 #endif

@@ -1,5 +1,5 @@
-/* Node: how far its start has come: what the log and the service manager hear of it
- * while the log is read, the snapshot loaded, and what is after it applied. */
+/* Reports startup progress to the log, the service manager and the health pages while
+ * the node reads its log, loads its snapshot and applies the later entries. */
 #include "node/parts.h"
 
 #include "base/mem.h"
@@ -40,7 +40,9 @@ node_begin_replay(struct node *n)
         mem_load_begin();
 }
 
-/* It begins when a leader says what is committed. What no majority has goes. */
+/* Tracks log recovery, which begins when a leader announces the commit index. The
+ * target index can decrease, because the leader can truncate entries that no quorum
+ * stored. */
 static void
 watch_replay(struct node *n, uint64_t now_ms)
 {
@@ -54,7 +56,7 @@ watch_replay(struct node *n, uint64_t now_ms)
                          ? start->replay_to - start->replay_from
                          : 0;
     if (s.applied_index < start->replay_to) {
-        /* Who has no leader waits in silence. */
+        /* Report only real progress. A node without a leader makes none. */
         if (s.applied_index > start->replay_done)
             progress_update(&start->progress, &n->notify, "replay",
                             s.applied_index - start->replay_from, total, now_ms);
@@ -80,10 +82,10 @@ node_read_backup_id(struct node *n)
     uint8_t origin[DISK_BACKUP_ID_BYTES];
     enum status st = disk_read_backup_id(n->config->data_dir, origin);
     if (st == ST_OK)
-        n->backup_id = get_u32(origin) | 1; /* 0 says that it was not */
+        n->backup_id = get_u32(origin) | 1; /* 0 is reserved for "not restored". */
     else if (st != ST_NOTFOUND)
         log_event(LOG_WARN, "origin.unreadable", "status=%s consequence=%s",
                   log_quote(status_name(st)),
-                  log_quote("nodes that were restored from another backup are not told "
-                            "apart"));
+                  log_quote("this node cannot detect peers that were restored from a "
+                            "different backup"));
 }

@@ -1,5 +1,5 @@
-/* Config check: each complaint names the key and the file; all are told, not the first
- * alone. */
+/* Checks the files that the configuration names. Every error names its configuration
+ * key and file, and checking continues after an error. */
 #include "offline/check_config.h"
 
 #include "base/exit_code.h"
@@ -18,7 +18,10 @@
 #include <unistd.h>
 
 static bool
-complain(const struct config *c, const char *key, const char *file, const char *what)
+report_error(const struct config *c,
+             const char *key,
+             const char *file,
+             const char *what)
 {
     (void)fprintf(stderr, "holdfastd: %s: %s: %s: %s\n", c->file, key, file, what);
     return false;
@@ -31,7 +34,7 @@ is_readable(const struct config *c, const char *key, const char *file)
     int fd = open(file, O_RDONLY | O_CLOEXEC);
     bool is_valid = fd >= 0 && read(fd, &byte, 1) >= 0;
     if (!is_valid)
-        (void)complain(c, key, file, strerror(errno));
+        (void)report_error(c, key, file, strerror(errno));
     if (fd >= 0)
         (void)close(fd);
     return is_valid;
@@ -48,11 +51,12 @@ check_client_files(const struct config *c)
     if (tls_check(c->tls_cert, c->tls_key, c->amqp_client_ca, &fault) == ST_OK)
         return true;
     if (fault.file != NULL && fault.file == c->amqp_client_ca)
-        return complain(c, "amqp-client-ca", fault.file, fault.reason);
+        return report_error(c, "amqp-client-ca", fault.file, fault.reason);
     bool is_key = fault.file == c->tls_key;
-    return complain(c, is_key ? "tls-key" : "tls-cert",
-                    is_key ? c->tls_key : c->tls_cert,
-                    fault.is_mismatch ? "it is not the key of tls-cert" : fault.reason);
+    return report_error(
+        c, is_key ? "tls-key" : "tls-cert", is_key ? c->tls_key : c->tls_cert,
+        fault.is_mismatch ? "the key does not match the certificate in tls-cert"
+                          : fault.reason);
 }
 
 static bool
@@ -80,7 +84,8 @@ check_cluster_files(const struct config *c)
     return true;
 }
 
-/* May files be made in the folder that file is in? errno, or 0. */
+/* Returns 0 if files can be created in the directory that contains file, and otherwise
+ * an errno value. */
 static int
 try_dir(const char *file)
 {
@@ -92,7 +97,7 @@ try_dir(const char *file)
     return error;
 }
 
-/* One that is not there yet is made later, by `data init`. */
+/* A missing data directory is acceptable, because `data init` creates it later. */
 static bool
 check_data_dir(const struct config *c)
 {
@@ -100,9 +105,9 @@ check_data_dir(const struct config *c)
     if (stat(c->data_dir, &s) != 0 && errno == ENOENT)
         return true;
     if (access(c->data_dir, R_OK | W_OK | X_OK) != 0)
-        return complain(c, "data-dir", c->data_dir, strerror(errno));
+        return report_error(c, "data-dir", c->data_dir, strerror(errno));
     return S_ISDIR(s.st_mode) ||
-           complain(c, "data-dir", c->data_dir, strerror(ENOTDIR));
+           report_error(c, "data-dir", c->data_dir, strerror(ENOTDIR));
 }
 
 static bool
@@ -111,21 +116,22 @@ check_log_file(const struct config *c)
     if (c->log_file[0] == '\0' || access(c->log_file, W_OK) == 0)
         return true;
     int error = errno == ENOENT ? try_dir(c->log_file) : errno;
-    return error == 0 || complain(c, "log-file", c->log_file, strerror(error));
+    return error == 0 || report_error(c, "log-file", c->log_file, strerror(error));
 }
 
-/* Folders below /run are made by the service manager, the data directory see above. */
+/* The socket's directory may be missing if it is under /run, where the service manager
+ * creates it, or in the data directory. */
 static bool
 check_control_socket(const struct config *c)
 {
     const char *socket = c->control_socket;
-    bool is_made_later = strncmp(socket, "/run/", 5) == 0 ||
-                         strncmp(socket, c->data_dir, strlen(c->data_dir)) == 0;
+    bool is_created_later = strncmp(socket, "/run/", 5) == 0 ||
+                            strncmp(socket, c->data_dir, strlen(c->data_dir)) == 0;
     if (strlen(socket) >= sizeof((struct sockaddr_un *)NULL)->sun_path)
-        return complain(c, "control-socket", socket, strerror(ENAMETOOLONG));
+        return report_error(c, "control-socket", socket, strerror(ENAMETOOLONG));
     int error = try_dir(socket);
-    return error == 0 || (error == ENOENT && is_made_later) ||
-           complain(c, "control-socket", socket, strerror(error));
+    return error == 0 || (error == ENOENT && is_created_later) ||
+           report_error(c, "control-socket", socket, strerror(error));
 }
 
 static bool
@@ -134,7 +140,7 @@ check_read(const struct config *c)
     char boot_id[256];
     bool is_valid = is_readable(c, "--config", c->file);
     if (config_boot_id(c->boot_id_file, boot_id, sizeof boot_id) != ST_OK)
-        is_valid = complain(c, "boot-id-file", c->boot_id_file, strerror(errno));
+        is_valid = report_error(c, "boot-id-file", c->boot_id_file, strerror(errno));
     return is_valid;
 }
 
@@ -146,16 +152,17 @@ config_check(const struct config *c, const char *user)
     if (config_user_become(c, user, &as) != ST_OK)
         return EXIT_FAILED;
     is_valid = check_read(c) && is_valid;
-    const char *cwd = as.cwd + (as.cwd[0] == '-'); /* systemd's "may be missing" */
+    /* In a systemd unit, "-" marks the directory as optional. */
+    const char *cwd = as.cwd + (as.cwd[0] == '-');
     if (cwd[0] == '/' && chdir(cwd) != 0 && cwd == as.cwd)
-        is_valid = complain(c, "WorkingDirectory", cwd, strerror(errno));
+        is_valid = report_error(c, "WorkingDirectory", cwd, strerror(errno));
     is_valid = check_client_files(c) && is_valid;
     is_valid = check_cluster_files(c) && is_valid;
     is_valid = check_data_dir(c) && is_valid;
     is_valid = check_log_file(c) && is_valid;
     is_valid = check_control_socket(c) && is_valid;
-    (void)fprintf(is_valid ? stdout : stderr, "%s%s: %s, looked at as user %s (%s)\n",
-                  is_valid ? "" : "holdfastd: ", c->file,
-                  is_valid ? "good" : "not good", as.name, as.reason);
+    (void)fprintf(is_valid ? stdout : stderr, "%s%s: %s, checked as user %s (%s)\n",
+                  is_valid ? "" : "holdfastd: ", c->file, is_valid ? "OK" : "FAILED",
+                  as.name, as.reason);
     return is_valid ? EXIT_DONE : EXIT_FAILED;
 }

@@ -1,13 +1,15 @@
-/* Config check: what --check-config looks at beyond holdfast.conf itself: addresses and
- * files that it names, as a start would use them. */
+/* Implements --check-config, which tests the addresses and files that holdfast.conf
+ * names as a starting node would use them. */
 #ifndef HF_OFFLINE_CHECK_CONFIG_H
 #define HF_OFFLINE_CHECK_CONFIG_H
 
 #include "config/config.h"
 
-/* Says on standard error what is wrong, all of it, or on standard output that the file
- * is good; and as whom it looked: user, or NULL for the node's own, see check_user.h.
- * The process stays that user. What to exit with. */
+/* Checks the configuration and returns the exit code. Prints every error to stderr, or
+ * a success line to stdout. The last line names the user that ran the checks.
+ *
+ * The process permanently switches to user. If user is NULL, it switches to the node's
+ * own user (see check_user.h). */
 int config_check(const struct config *c, const char *user);
 
 #endif

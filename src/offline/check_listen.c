@@ -1,5 +1,5 @@
-/* Config listen: the addresses are compared with each other, and bound for a moment to
- * see whether this machine has them. Who else has a port just now does not matter. */
+/* Compares the listen addresses with each other, and briefly binds each address to test
+ * that it belongs to this machine. Ports that other processes use are ignored. */
 #include "offline/check_listen.h"
 
 #include "cluster/address.h"
@@ -11,92 +11,94 @@
 #include <string.h>
 #include <unistd.h>
 
-#define PLACES_MAX      (6 * CONFIG_LISTEN_MAX + 2 * OF_ONE_NAME_MAX)
-#define OF_ONE_NAME_MAX 8
+#define BINDINGS_MAX (6 * CONFIG_LISTEN_MAX + 2 * RESOLVED_MAX)
+#define RESOLVED_MAX 8
 
-/* One socket that a start would open. */
-struct place {
+/* A socket that the node would open. */
+struct binding {
     const char *key;
     const char *text;
     struct socket_address at;
-    bool is_dual; /* an IPv6 socket that takes IPv4 as well */
+    bool is_dual; /* True for an IPv6 socket that also accepts IPv4. */
 };
 
-struct places {
+struct bindings {
     const struct config *config;
-    struct place items[PLACES_MAX];
+    struct binding items[BINDINGS_MAX];
     size_t count;
     bool is_valid;
 };
 
 static void
-complain(struct places *p, const char *key, const char *text, const char *what)
+report_error(struct bindings *p, const char *key, const char *text, const char *what)
 {
     (void)fprintf(stderr, "holdfastd: %s: %s: %s: %s\n", p->config->file, key, text,
                   what);
     p->is_valid = false;
 }
 
-/* The addresses of host; is_numeric: it may not be a name. */
+/* Resolves host and adds a binding for each of its addresses. If is_numeric is true,
+ * host must be an IP address. */
 static void
-add(struct places *p,
-    struct place place,
+add(struct bindings *p,
+    struct binding binding,
     const char *host,
     const char *port,
     bool is_numeric)
 {
-    struct socket_address found[OF_ONE_NAME_MAX];
+    struct socket_address found[RESOLVED_MAX];
     size_t count = 0;
-    if (socket_resolve(host, port, is_numeric, found, OF_ONE_NAME_MAX, &count) !=
-        ST_OK) {
-        complain(p, place.key, place.text,
-                 is_numeric ? "an IP address and a port are wanted, as in 0.0.0.0:9443"
-                            : "the name has no address");
+    if (socket_resolve(host, port, is_numeric, found, RESOLVED_MAX, &count) != ST_OK) {
+        report_error(p, binding.key, binding.text,
+                     is_numeric
+                         ? "expected an IP address and a port, such as 0.0.0.0:9443"
+                         : "the host name does not resolve");
         return;
     }
-    for (size_t i = 0; i < count && p->count < PLACES_MAX; i++) {
-        place.at = found[i];
-        p->items[p->count++] = place;
+    for (size_t i = 0; i < count && p->count < BINDINGS_MAX; i++) {
+        binding.at = found[i];
+        p->items[p->count++] = binding;
     }
 }
 
-/* As src/net listens: at an address, and IPv6 apart from IPv4. */
+/* Adds a listener that follows the rules of src/net: the host is an IP address, and an
+ * IPv6 socket does not accept IPv4. */
 static void
-add_plain(struct places *p, const char *key, const char *text)
+add_plain(struct bindings *p, const char *key, const char *text)
 {
     struct address a;
     if (text != NULL && text[0] != '\0' && address_parse(text, &a) == ST_OK)
-        add(p, (struct place){.key = key, .text = text}, a.host, a.port, true);
+        add(p, (struct binding){.key = key, .text = text}, a.host, a.port, true);
 }
 
 static void
-add_all(struct places *p, const char *key, const struct config_listen *l)
+add_all(struct bindings *p, const char *key, const struct config_listen *l)
 {
     for (size_t i = 0; i < l->count; i++)
         add_plain(p, key, l->addresses[i]);
 }
 
-/* As src/cluster does: a name is good, without one all addresses are meant, and a lone
- * IPv6 socket takes IPv4 as well. */
+/* Adds the peer listener, which follows the rules of cluster/. The host can be a name,
+ * an empty host means all addresses, and a single IPv6 socket also accepts IPv4. */
 static void
-add_cluster(struct places *p, const char *text)
+add_cluster(struct bindings *p, const char *text)
 {
-    struct place place = {.key = "cluster-listen", .text = text};
+    struct binding binding = {.key = "cluster-listen", .text = text};
     struct address a;
     size_t first = p->count;
     if (address_parse(text, &a) != ST_OK)
         return;
     if (a.host[0] == '\0') {
-        add(p, place, "0.0.0.0", a.port, true);
-        add(p, place, "::", a.port, true);
+        add(p, binding, "0.0.0.0", a.port, true);
+        add(p, binding, "::", a.port, true);
         return;
     }
-    add(p, place, a.host, a.port, false);
+    add(p, binding, a.host, a.port, false);
     if (p->count == first + 1)
         p->items[first].is_dual = p->items[first].at.storage.ss_family == AF_INET6;
 }
 
-/* --- two at one port --- */
+/* --- port conflicts --- */
 
 static in_port_t
 port_of(const struct sockaddr_storage *at)
@@ -114,7 +116,7 @@ is_any(const struct sockaddr_storage *at)
 }
 
 static bool
-is_taken_by(const struct place *a, const struct place *b)
+conflicts_with(const struct binding *a, const struct binding *b)
 {
     const struct sockaddr_storage *at_a = &a->at.storage;
     const struct sockaddr_storage *at_b = &b->at.storage;
@@ -126,27 +128,28 @@ is_taken_by(const struct place *a, const struct place *b)
 }
 
 static void
-check_ports(struct places *p)
+check_ports(struct bindings *p)
 {
     char what[256];
     for (size_t i = 0; i < p->count; i++)
         for (size_t k = 0; k < i; k++) {
-            const struct place *a = &p->items[i];
-            const struct place *b = &p->items[k];
-            if (a->text == b->text || !is_taken_by(a, b))
+            const struct binding *a = &p->items[i];
+            const struct binding *b = &p->items[k];
+            if (a->text == b->text || !conflicts_with(a, b))
                 continue;
-            (void)snprintf(what, sizeof what, "%s = %s has that port already", b->key,
-                           b->text);
-            complain(p, a->key, a->text, what);
+            (void)snprintf(what, sizeof what, "the port is already used by %s = %s",
+                           b->key, b->text);
+            report_error(p, a->key, a->text, what);
             break;
         }
 }
 
-/* --- what the machine says --- */
+/* --- local addresses --- */
 
-/* errno of a bind that a start would fail at whoever runs, or 0. */
+/* Returns an errno value if this machine lacks the address or its address family.
+ * Returns 0 otherwise, even if the port is in use or privileged. */
 static int
-try_bind(const struct place *p)
+try_bind(const struct binding *p)
 {
     int on = 1;
     int error = 0;
@@ -163,29 +166,30 @@ try_bind(const struct place *p)
     return error;
 }
 
-/* Of one text any address will do: the machine may have only IPv4. */
+/* Checks that each configured address can be bound. If it resolves to several
+ * addresses, one is sufficient, because the machine may have only IPv4. */
 static void
-check_machine(struct places *p)
+check_machine(struct bindings *p)
 {
     size_t i = 0;
-    while (i < p->count) { /* bound: each once */
-        const struct place *first = &p->items[i];
+    while (i < p->count) {
+        const struct binding *first = &p->items[i];
         int error = 0;
-        bool is_some = false;
+        bool is_any_bound = false;
         for (; i < p->count && p->items[i].text == first->text; i++) {
             int one = try_bind(&p->items[i]);
-            is_some = is_some || one == 0;
+            is_any_bound = is_any_bound || one == 0;
             error = one != 0 ? one : error;
         }
-        if (!is_some)
-            complain(p, first->key, first->text, strerror(error));
+        if (!is_any_bound)
+            report_error(p, first->key, first->text, strerror(error));
     }
 }
 
 bool
 config_listen_check(const struct config *c)
 {
-    struct places p = {.config = c, .is_valid = true};
+    struct bindings p = {.config = c, .is_valid = true};
     add_all(&p, "websocket-listen", &c->websocket_listen);
     add_all(&p, "sqs-listen", &c->sqs_listen);
     add_all(&p, "sqs-tls-listen", &c->sqs_tls_listen);

@@ -1,5 +1,5 @@
-/* Config user: the first that there is: --user; whoever runs this, unless that is root;
- * the systemd unit's user; the owner of the data directory. */
+/* Selects the user for --check-config from --user, the current user, the systemd unit
+ * or the owner of the data directory. */
 #include "offline/check_user.h"
 
 #include <errno.h>
@@ -16,7 +16,7 @@
 #define LINE_BYTES 1024
 #define PATH_BYTES 512
 
-/* Where systemd looks for units; the first that has it counts. */
+/* The systemd unit directories, in order of precedence. */
 static const char *const DIRS[] = {
     "/etc/systemd/system",     "/run/systemd/system", "/usr/local/lib/systemd/system",
     "/usr/lib/systemd/system", "/lib/systemd/system",
@@ -33,15 +33,16 @@ is_same_file(const char *a, const char *b)
 }
 
 static void
-take(const char *line, const char *key, char *out, int size)
+read_value(const char *line, const char *key, char *out, int size)
 {
     size_t length = strlen(key);
     if (strncmp(line, key, length) == 0)
         (void)snprintf(out, (size_t)size, "%.*s", size - 1, line + length);
 }
 
-/* Takes what counts out of a unit or a snippet for one; a later line wins. False: it
- * cannot be read. */
+/* Reads the user and the working directory from a unit or drop-in file, where later
+ * lines override earlier lines. Sets *is_ours if the file passes config to --config.
+ * Returns false if the file cannot be opened. */
 static bool
 read_unit(const char *path, const char *config, struct config_user *u, bool *is_ours)
 {
@@ -50,10 +51,10 @@ read_unit(const char *path, const char *config, struct config_user *u, bool *is_
     FILE *f = fopen(path, "re");
     if (f == NULL)
         return false;
-    while (fgets(line, sizeof line, f) != NULL) { /* bound: the file */
+    while (fgets(line, sizeof line, f) != NULL) {
         line[strcspn(line, "\r\n")] = '\0';
-        take(line, "User=", u->name, sizeof u->name);
-        take(line, "WorkingDirectory=", u->cwd, sizeof u->cwd);
+        read_value(line, "User=", u->name, sizeof u->name);
+        read_value(line, "WorkingDirectory=", u->cwd, sizeof u->cwd);
         char *file = strstr(line, option);
         if (file == NULL || line[0] == '#')
             continue;
@@ -65,9 +66,9 @@ read_unit(const char *path, const char *config, struct config_user *u, bool *is_
     return true;
 }
 
-/* What `systemctl edit` made. */
+/* Reads the unit's drop-in files, such as those that `systemctl edit` creates. */
 static void
-read_snippets(const char *root,
+read_drop_ins(const char *root,
               const char *config,
               struct config_user *u,
               bool *is_ours)
@@ -97,7 +98,7 @@ config_user_of_unit(const char *root, const char *config, struct config_user *re
             return ST_NOTFOUND;
         (void)snprintf(path, sizeof path, "%s%s/" UNIT, root, DIRS[i++]);
     } while (!read_unit(path, config, &u, &is_ours));
-    read_snippets(root, config, &u, &is_ours);
+    read_drop_ins(root, config, &u, &is_ours);
     if (!is_ours)
         return ST_NOTFOUND;
     (void)snprintf(u.reason, sizeof u.reason, "%s", path);
@@ -105,7 +106,8 @@ config_user_of_unit(const char *root, const char *config, struct config_user *re
     return ST_OK;
 }
 
-/* A user may have no name here, only a number: that of a container, for example. */
+/* Resolves a user name or a numeric user id. A numeric id needs no passwd entry, since
+ * containers often have none. */
 static bool
 find(const char *name, uid_t *ret_uid, gid_t *ret_gid)
 {
@@ -141,7 +143,7 @@ choose(const struct config *c, const char *named, struct config_user *u)
         (void)snprintf(u->reason, sizeof u->reason, "--user");
     } else if (geteuid() != 0) {
         name_id(geteuid(), u);
-        (void)snprintf(u->reason, sizeof u->reason, "who runs this");
+        (void)snprintf(u->reason, sizeof u->reason, "the current user");
     } else if (config_user_of_unit("", c->file, u) == ST_OK) {
         return;
     } else if (stat(c->data_dir, &data) == 0) {
@@ -150,7 +152,7 @@ choose(const struct config *c, const char *named, struct config_user *u)
     } else {
         name_id(0, u);
         (void)snprintf(u->reason, sizeof u->reason,
-                       "who runs this; --user names another");
+                       "the current user; use --user to select another");
     }
 }
 
@@ -164,15 +166,16 @@ config_user_become(const struct config *c,
     uid_t uid;
     gid_t gid;
     if (!find(ret_user->name, &uid, &gid)) {
-        (void)fprintf(stderr, "holdfastd: there is no user '%s' (%s)\n", ret_user->name,
-                      ret_user->reason);
+        (void)fprintf(stderr, "holdfastd: user '%s' does not exist (%s)\n",
+                      ret_user->name, ret_user->reason);
         return ST_DENIED;
     }
     if (uid == geteuid())
         return ST_OK;
     if (initgroups(ret_user->name, gid) != 0 || setresgid(gid, gid, gid) != 0 ||
         setresuid(uid, uid, uid) != 0) {
-        (void)fprintf(stderr, "holdfastd: only root can look as user '%s' (%s): %s\n",
+        (void)fprintf(stderr,
+                      "holdfastd: only root can run the check as user '%s' (%s): %s\n",
                       ret_user->name, ret_user->reason, strerror(errno));
         return ST_DENIED;
     }

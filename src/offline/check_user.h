@@ -1,5 +1,6 @@
-/* Config user: as whom a node runs, so that --check-config can look with its eyes: a
- * key that only root can read is good for root and for no node. */
+/* Determines the user that a node runs as, so that --check-config can test file access
+ * as that user. For example, a TLS key that only root can read would pass a check as
+ * root but fail in the node. */
 #ifndef HF_OFFLINE_CHECK_USER_H
 #define HF_OFFLINE_CHECK_USER_H
 
@@ -11,20 +12,27 @@
 
 struct config_user {
     char name[USER_NAME_BYTES];
-    char cwd[USER_CWD_BYTES];       /* where the unit starts it; "": not known */
-    char reason[USER_REASON_BYTES]; /* how it is known, for the person who asked */
+    char cwd[USER_CWD_BYTES];       /* The unit's WorkingDirectory, or "" if unknown. */
+    char reason[USER_REASON_BYTES]; /* How the user was chosen, for display. */
 };
 
-/* Becomes, for good, the user that is named; else that of the systemd unit
- * holdfast.service, if it starts a node with this configuration; else the owner of the
- * data directory. Only root can: another stays who it is. ST_DENIED, told on standard
- * error: there is no such user, or it may not be. */
+/* Permanently switches the process to the node's user, and describes that user in
+ * ret_user. The first applicable rule selects the user:
+ * 1. The user in named, if it is not NULL.
+ * 2. The current user, if it is not root.
+ * 3. The user of the systemd unit holdfast.service, if that unit uses this
+ *    configuration.
+ * 4. The owner of the data directory, or root if there is no such directory.
+ *
+ * Prints an error and returns ST_DENIED if the user does not exist or the switch is not
+ * permitted. */
 enum status config_user_become(const struct config *c,
                                const char *named,
                                struct config_user *ret_user) MUST_USE;
 
-/* What the unit says, below root ("" but for tests). ST_NOTFOUND: there is none, or it
- * has another configuration. */
+/* Reads the user and the working directory from the systemd unit. root is a path
+ * prefix, which is "" except in tests. Returns ST_NOTFOUND if there is no unit or the
+ * unit uses another configuration file. */
 enum status config_user_of_unit(const char *root,
                                 const char *config,
                                 struct config_user *ret_user) MUST_USE;

@@ -1,12 +1,13 @@
-/* Data: what is found goes to people as lines and to programs as one document. */
+/* Runs `data check` and `data repair`, and prints their results as lines of text or as
+ * one JSON document. */
 #include "offline/data.h"
 
 #include "base/exit_code.h"
 #include "base/json.h"
 #include "offline/data_archive.h"
+#include "offline/log_trial.h"
 #include "queue/salvage.h"
 #include "raft/offline/check.h"
-#include "server/log_trial.h"
 
 #include <errno.h>
 #include <grp.h>
@@ -29,7 +30,7 @@ data_fail(enum status st, const struct disk_error *e)
     return st == ST_EXISTS ? EXIT_EXISTS : EXIT_FAILED;
 }
 
-/* Of the directory, or of the one that it is to be made in. */
+/* Stats dir, or its parent if dir does not exist yet. */
 static bool
 find_owner(const char *dir, struct stat *ret_owner)
 {
@@ -49,10 +50,10 @@ data_become_owner(const char *dir)
     if (setgroups(0, NULL) == 0 && setgid(owner.st_gid) == 0 &&
         setuid(owner.st_uid) == 0)
         return EXIT_DONE;
-    (void)fprintf(stderr,
-                  "holdfastd: %s belongs to user %u, and root cannot go on as "
-                  "that one: %s\n",
-                  dir, (unsigned)owner.st_uid, strerror(errno));
+    (void)fprintf(
+        stderr,
+        "holdfastd: %s belongs to user %u, but switching to that user failed: %s\n",
+        dir, (unsigned)owner.st_uid, strerror(errno));
     return EXIT_FAILED;
 }
 
@@ -103,7 +104,7 @@ found_cb(void *ctx, const struct disk_finding *f)
 {
     struct listing *l = ctx;
     if (!l->is_json) {
-        (void)printf("%-40s %-8s %s\n", f->file, f->is_damaged ? "DAMAGED" : "good",
+        (void)printf("%-40s %-8s %s\n", f->file, f->is_damaged ? "DAMAGED" : "ok",
                      f->detail);
         return;
     }
@@ -157,17 +158,17 @@ print_verdict(const struct disk_verdict *v, const struct log_trial *trial)
 {
     struct bytes failures = {0};
     (void)printf("node %llu, term %llu, %u member%s, snapshot up to %llu, log %llu to "
-                 "%llu, the last of term %llu%s%s\n",
+                 "%llu, last entry in term %llu%s%s\n",
                  (unsigned long long)v->node_id, (unsigned long long)v->term,
                  v->members.count, v->members.count == 1 ? "" : "s",
                  (unsigned long long)v->snapshot_index,
                  (unsigned long long)v->first_index, (unsigned long long)v->last_index,
                  (unsigned long long)v->last_term,
-                 v->is_torn ? ", then a torn tail, to be cut" : "",
+                 v->is_torn ? ", followed by a torn tail that will be truncated" : "",
                  v->is_rejoining ? ", rejoining" : "");
     if (v->damaged_bodies > 0)
-        (void)printf("%u entries hold messages with damaged bodies: the node starts, "
-                     "and shows them as damaged in the dead letter queue\n",
+        (void)printf("%u entries contain messages with damaged bodies: the node can "
+                     "start, and will list those messages as damaged dead letters\n",
                      v->damaged_bodies);
     log_trial_format(trial, &failures);
     if (failures.size > 0)
@@ -177,9 +178,9 @@ print_verdict(const struct disk_verdict *v, const struct log_trial *trial)
     if (v->status != ST_OK)
         (void)printf("damaged: %s\n", v->error.text);
     else if (v->damaged_files > 0)
-        (void)printf("damaged, but the node starts without what is damaged\n");
+        (void)printf("damaged, but the node can start without the damaged files\n");
     else
-        (void)printf("good\n");
+        (void)printf("ok\n");
 }
 
 /* Applies the log of a directory whose files are intact, and puts a failure into the
@@ -245,27 +246,27 @@ data_check(const struct data_options *options)
 /* --- repair --- */
 
 static bool
-is_nothing(const struct disk_repair *m)
+needs_no_repair(const struct disk_repair *m)
 {
     return m->is_possible && !m->is_meta && !m->drops_snapshots && m->drop_below == 0 &&
-           m->cut_segment == 0 && !m->is_boot;
+           m->truncate_segment == 0 && !m->is_boot;
 }
 
 static void
 print_lost(const struct disk_repair *m)
 {
     if (m->lost_first == 0)
-        (void)fprintf(stderr, "Nothing is lost.\n");
+        (void)fprintf(stderr, "No data will be lost.\n");
     else if (m->lost_last == 0)
         (void)fprintf(stderr,
-                      "Entries from %llu on are LOST, it cannot be seen how many: "
-                      "messages, acknowledgements and settings that were confirmed.\n",
+                      "An unknown number of entries from %llu on will be LOST, "
+                      "including confirmed messages, acknowledgements and settings.\n",
                       (unsigned long long)m->lost_first);
     else
         (void)fprintf(stderr,
-                      "Entries %llu to %llu are LOST: messages, acknowledgements and "
-                      "settings that were confirmed. Where there is a second member "
-                      "that has them, they come back from it.\n",
+                      "Entries %llu to %llu will be LOST, including confirmed "
+                      "messages, acknowledgements and settings. If a second member has "
+                      "these entries, they will be recovered from it.\n",
                       (unsigned long long)m->lost_first,
                       (unsigned long long)m->lost_last);
 }
@@ -275,29 +276,31 @@ print_plan(const struct disk_repair *m, const char *dir)
 {
     (void)fprintf(stderr, "%s: %s\n", dir, m->reason);
     if (m->is_meta)
-        (void)fprintf(
-            stderr, "Both copies of meta are made anew, with term %llu and no vote.\n",
-            (unsigned long long)m->term);
-    if (m->drops_snapshots && m->keep_snapshot == 0)
-        (void)fprintf(stderr, "The damaged snapshot is given up; the log has all.\n");
-    else if (m->drops_snapshots)
-        (void)fprintf(
-            stderr,
-            "The damaged snapshot is given up; the one before it, up to entry "
-            "%llu, and the log have all.\n",
-            (unsigned long long)m->keep_snapshot);
-    if (m->drop_below != 0)
         (void)fprintf(stderr,
-                      "The damaged part of the log is older than the snapshot and is "
-                      "given up.\n");
-    if (m->cut_segment != 0)
-        (void)fprintf(stderr, "The log is cut at log/%016llx.seg, offset %llu.\n",
-                      (unsigned long long)m->cut_segment,
-                      (unsigned long long)m->cut_offset);
+                      "Both copies of the meta file will be recreated with term %llu "
+                      "and no vote.\n",
+                      (unsigned long long)m->term);
+    if (m->drops_snapshots && m->keep_snapshot == 0)
+        (void)fprintf(stderr, "The damaged snapshot will be discarded. The log "
+                              "contains all of its data.\n");
+    else if (m->drops_snapshots)
+        (void)fprintf(stderr,
+                      "The damaged snapshot will be discarded. The previous snapshot "
+                      "(up to entry %llu) and the log contain all of its data.\n",
+                      (unsigned long long)m->keep_snapshot);
+    if (m->drop_below != 0)
+        (void)fprintf(stderr, "The damaged part of the log is older than the snapshot "
+                              "and will be discarded.\n");
+    if (m->truncate_segment != 0)
+        (void)fprintf(stderr,
+                      "The log will be truncated at log/%016llx.seg, offset %llu.\n",
+                      (unsigned long long)m->truncate_segment,
+                      (unsigned long long)m->truncate_offset);
     print_lost(m);
-    (void)fprintf(stderr,
-                  "Log and snapshots as they are now are kept in %s/quarantine-DATE.\n",
-                  dir);
+    (void)fprintf(
+        stderr,
+        "The current log and snapshots will be preserved in %s/quarantine-DATE.\n",
+        dir);
 }
 
 bool
@@ -307,10 +310,11 @@ data_is_confirmed(bool is_confirmed)
     if (is_confirmed)
         return true;
     if (!isatty(STDIN_FILENO)) {
-        (void)fprintf(stderr, "Nothing was changed: --yes is wanted.\n");
+        (void)fprintf(
+            stderr, "Nothing was changed. Use --yes to confirm without a terminal.\n");
         return false;
     }
-    (void)fprintf(stderr, "Go on? [y/N] ");
+    (void)fprintf(stderr, "Continue? [y/N] ");
     if (fgets(reply, sizeof reply, stdin) == NULL ||
         (reply[0] != 'y' && reply[0] != 'Y')) {
         (void)fprintf(stderr, "Nothing was changed.\n");
@@ -342,24 +346,25 @@ report_json(const struct data_options *o,
     print_json(&out);
 }
 
-/* Why there is nothing to do here; -1: there is. */
+/* Returns -1 if the repair can proceed. Otherwise prints the reason and returns the
+ * exit code. */
 static int
 check_plan(const struct data_options *o, const struct disk_repair *m)
 {
-    if (is_nothing(m)) {
+    if (needs_no_repair(m)) {
         (void)fprintf(stderr, "%s: nothing to repair\n", o->dir);
         return EXIT_DONE;
     }
     if (m->by_others)
         (void)fprintf(
             stderr,
-            "%s: %s\nNot repaired: the other members have all of it. Start "
-            "the node: it sets its data aside and gets everything from them.\n",
+            "%s: %s\nNot repaired, because the other members have all the data. Start "
+            "the node. It will quarantine its data and fetch a new copy from them.\n",
             o->dir, m->reason);
     else if (!m->is_possible)
         (void)fprintf(stderr,
-                      "%s: %s\nIt cannot be repaired. What is whole is in the files "
-                      "that data check calls good; restore a backup.\n",
+                      "%s: %s\nThe data cannot be repaired. Only the files that 'data "
+                      "check' reports as ok are intact. Restore a backup.\n",
                       o->dir, m->reason);
     return m->by_others || !m->is_possible ? EXIT_FAILED : -1;
 }
@@ -385,7 +390,7 @@ data_repair(const struct data_options *options)
             disk_repair_apply(&disk, &m, quarantine, &error) != ST_OK)
             code = data_fail(ST_IO, &error);
         else if (code == EXIT_DONE)
-            (void)fprintf(stderr, "Repaired. What it was before is in %s/%s.\n",
+            (void)fprintf(stderr, "Repaired. The original files are in %s/%s.\n",
                           options->dir, quarantine);
     }
     report_json(options, &m, quarantine, quarantine[0] != '\0' && code == EXIT_DONE);

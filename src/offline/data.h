@@ -1,5 +1,6 @@
-/* Data: what holdfastctl data check and data repair ask of a stopped node's directory.
- * Words and JSON around raft/offline/check.h. */
+/* Implements the `holdfastctl data` commands for the data directory of a stopped node.
+ * raft/offline/check.h examines the files, and this module presents the results as text
+ * or JSON. */
 #ifndef HF_OFFLINE_DATA_H
 #define HF_OFFLINE_DATA_H
 
@@ -8,18 +9,21 @@
 
 struct data_options {
     const char *dir;
-    const struct config *config; /* NULL: none was named */
+    const struct config *config; /* NULL if no configuration file was specified. */
     bool is_json;
-    bool is_confirmed; /* --yes: do not ask */
-    uint64_t index;    /* skip-record: the log entry that fails */
-    bool
-        is_rejoin; /* skip-record: quarantine the data if its snapshot has that entry */
+    bool is_confirmed; /* --yes: skip the confirmation prompt. */
+    uint64_t index;    /* For skip-record: the log entry that fails. */
+    /* For skip-record: quarantine the data if its snapshot includes that entry. */
+    bool is_rejoin;
 };
 
-/* What to exit with: 0 good, 1 damage (or it could not be examined), 4 no data there, 5
- * a node has it open. */
+/* Checks the data directory and prints the findings. Returns the exit code: 0 if it is
+ * intact, 1 if it is corrupt or cannot be examined, 4 if it contains no data, and 5 if
+ * a running node has it open. */
 int data_check(const struct data_options *options);
-/* 0 done, or nothing to do; 1 not possible, or it failed; 2 not confirmed; 4, 5. */
+/* Prints a repair plan, prompts for confirmation and repairs the data directory.
+ * Returns the exit code: 0 if it was repaired or needs no repair, 1 if the repair is
+ * impossible or fails, 2 if it was not confirmed, and 4 or 5 as for data_check(). */
 int data_repair(const struct data_options *options);
 /* Skips the failing records of the log from entry options->index on. options->config must
  * be set. Returns the exit code: 0 if it is done or not needed, 1 on failure, 2 if it was not
@@ -31,15 +35,19 @@ int data_skip_record(const struct data_options *options);
  * is empty, and a process that was killed counts as a machine that crashed. */
 struct disk_options data_disk_options(const struct data_options *o, char *boot_id);
 
-/* Before root writes into a node's directory, or makes it: goes on as the user whose it
- * is, as whom the node runs, or it could not open what was written. EXIT_FAILED: said.
- */
+/* If the process runs as root, permanently switches to the owner of dir, or of its
+ * parent if dir does not exist. Call it before writing to a data directory, because the
+ * node could not open files that belong to root. Returns EXIT_DONE, or prints an error
+ * and returns EXIT_FAILED. */
 int data_become_owner(const char *dir) MUST_USE;
-/* Gives a file that root has made elsewhere to that user. */
+/* If the process runs as root, changes the owner of path to the user that
+ * data_become_owner() would select for dir. Returns EXIT_DONE, or prints an error and
+ * returns EXIT_FAILED. */
 int data_chown_file(const char *path, const char *dir) MUST_USE;
-/* Says what is wrong with it; the exit code for that status. */
+/* Prints the error to stderr and returns the exit code that corresponds to st. */
 int data_fail(enum status st, const struct disk_error *e);
-/* Asks the person at the terminal, unless sure already; without a terminal: no. */
+/* Returns true if is_confirmed is set or the user confirms at a prompt. Returns false
+ * without prompting if stdin is not a terminal. */
 bool data_is_confirmed(bool is_confirmed);
 
 #endif

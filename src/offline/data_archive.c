@@ -1,10 +1,11 @@
-/* Data: the snapshot is loaded for its catalogue, then one segment after the other is read. */
+/* Loads the manifests from the snapshot, and then verifies the checksum of each listed
+ * segment. */
 #include "offline/data_archive.h"
 
 #include "archive/disk/dir.h"
 #include "archive/listing.h"
 #include "base/crc32c.h"
-#include "server/log_trial.h"
+#include "offline/log_trial.h"
 
 #include <stdio.h>
 
@@ -19,7 +20,8 @@ load_manifest(const char *dir, uint64_t index, struct archive_listing *ret_listi
     return st;
 }
 
-/* What is wrong with its file, or NULL. */
+/* Returns a description of the defect in the segment's file, or NULL if the file is
+ * intact. */
 static const char *
 find_fault(const struct archive_files *files, const struct listed_segment *s)
 {
@@ -27,9 +29,9 @@ find_fault(const struct archive_files *files, const struct listed_segment *s)
     const char *fault = NULL;
     enum status st = files->read(files->ctx, s->name, 0, s->size_bytes, bytes->data);
     if (st != ST_OK)
-        fault = st == ST_NOTFOUND ? "missing or short" : "cannot be read";
+        fault = st == ST_NOTFOUND ? "missing or truncated" : "cannot be read";
     else if (crc32c(0, bytes->data, s->size_bytes) != s->crc)
-        fault = "not what its checksum says";
+        fault = "checksum mismatch";
     blob_put(bytes);
     return fault;
 }
@@ -63,7 +65,8 @@ finding_of(struct segment_name name, const char *fault)
     segment_name_format(name, file);
     (void)snprintf(f.file, sizeof f.file, "archive/%s", file);
     (void)snprintf(f.detail, sizeof f.detail,
-                   "%s; the running node fetches it, if another has it", fault);
+                   "%s; once started, the node fetches it from a peer that has a copy",
+                   fault);
     return f;
 }
 
@@ -76,7 +79,7 @@ data_check_archives(const char *dir,
     const struct archive_files files = archive_dir(dir);
     struct disk_finding rest = {.kind = DISK_FILE_ARCHIVE, .file = "archive"};
     struct archive_listing listing;
-    uint32_t begun_topic = 0; /* of the last file that was there */
+    uint32_t begun_topic = 0; /* The topic of the last segment that was present. */
     uint32_t complete = 0, absent = 0, damaged = 0;
     if (snapshot_index == 0 || !archive_dir_exists(dir))
         return 0;
@@ -84,8 +87,7 @@ data_check_archives(const char *dir,
     if (st != ST_OK) {
         rest.is_damaged = true;
         (void)snprintf(rest.detail, sizeof rest.detail,
-                       "the catalogue in the snapshot cannot be read: %s",
-                       status_name(st));
+                       "cannot read the manifest in the snapshot: %s", status_name(st));
         found_cb(ctx, &rest);
         return 1;
     }
@@ -106,8 +108,8 @@ data_check_archives(const char *dir,
         damaged++;
     }
     (void)snprintf(rest.detail, sizeof rest.detail,
-                   "%u of the snapshot's %zu segments are whole; %u of the oldest are "
-                   "gone, and may have been dropped since",
+                   "%u of the snapshot's %zu segments are intact; %u of the oldest are "
+                   "absent and may have been trimmed",
                    complete, listing.segment_count, absent);
     found_cb(ctx, &rest);
     archive_listing_fini(&listing);

@@ -1,5 +1,4 @@
-/* Init: for a first start of a new cluster; what is there already is never written
- * over. */
+/* Implements `holdfastctl data init`, which never overwrites existing data. */
 #include "offline/init.h"
 
 #include "base/exit_code.h"
@@ -24,7 +23,7 @@ init_print_result(const struct config *c, bool is_json, const char *what)
         json_put_string(&w, "created", what);
         json_object_end(&w);
     } else {
-        bytes_printf(&out, "node %llu: %s is made, for %s",
+        bytes_printf(&out, "node %llu: created %s for %s",
                      (unsigned long long)c->node_id, c->data_dir, what);
     }
     (void)printf("%.*s\n", (int)out.size, (const char *)out.data);

@@ -1,13 +1,15 @@
-/* Init: makes a node's data directory for a new cluster. */
+/* Creates a node's data directory for a new cluster. */
 #ifndef HF_OFFLINE_INIT_H
 #define HF_OFFLINE_INIT_H
 
 #include "config/config.h"
 
-/* Says on stderr what is wrong, on stdout what was made. 0 for exit(), 1, or 5: there
- * is something already. */
+/* Creates the data directory. Prints the result to stdout or an error to stderr.
+ * Returns the exit code: 0 for success, 1 for a failure, and 5 if the directory already
+ * contains data. */
 int init_data(const struct config *c, bool is_json);
-/* "node 1: DIR is made, for WHAT", or a JSON document of it. */
+/* Prints a line or a JSON document that reports the new data directory. The last
+ * argument describes its purpose, such as "a new cluster". */
 void init_print_result(const struct config *c, bool is_json, const char *what);
 
 #endif

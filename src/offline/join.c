@@ -1,5 +1,6 @@
-/* Join: an invitation must fit the configuration, and its certificates go where that
- * says. Without one initial-cluster must name members that are there. */
+/* Checks an invitation against the configuration, and writes its certificates to the
+ * configured paths. Without an invitation, initial-cluster must list at least one other
+ * member. */
 #include "offline/join.h"
 
 #include "base/exit_code.h"
@@ -35,7 +36,8 @@ fail(const char *format, ...)
     return EXIT_FAILED;
 }
 
-/* A string of the invitation with a final NUL; false: it has none. */
+/* Copies a string member of the invitation to ret_text, with a terminating NUL. Returns
+ * false if the member is missing or is not a valid string. */
 static bool
 find_text(const struct json_object *o, const char *key, struct bytes *ret_text)
 {
@@ -47,7 +49,8 @@ find_text(const struct json_object *o, const char *key, struct bytes *ret_text)
     return strlen((const char *)ret_text->data) + 1 == ret_text->size;
 }
 
-/* A file that is there counts, whatever it is: the start says whether it is good. */
+/* Writes a certificate or key from the invitation to path. An existing file is left
+ * unchanged, and the node validates it at startup. */
 static int
 put_file(const struct json_object *o,
          const char *key,
@@ -58,8 +61,8 @@ put_file(const struct json_object *o,
     int code = EXIT_DONE;
     if (access(path, F_OK) != 0) {
         if (!find_text(o, key, &text))
-            code = fail("%s is not there, and the invitation has none (cluster invite "
-                        "with --ca-cert and --ca-key makes one)",
+            code = fail("%s does not exist and is not included in the invitation (run "
+                        "'cluster invite' with --ca-cert and --ca-key to include it)",
                         path);
         else if (file_create(path, slice_of(text.data, text.size - 1)) != ST_OK)
             code = fail("%s: %s", path, strerror(errno));
@@ -79,14 +82,14 @@ check_names(const struct json_object *o, const struct config *c)
     int code = EXIT_DONE;
     if (node == NULL || json_integer(node->value, &id) != ST_OK ||
         !find_text(o, "cluster_token", &token))
-        code = fail("this is not an invitation");
+        code = fail("the file is not a valid invitation");
     else if (id != (int64_t)c->node_id)
-        code = fail("%s: node-id is %llu, the invitation is for node %lld", c->file,
+        code = fail("%s: node-id is %llu, but the invitation is for node %lld", c->file,
                     (unsigned long long)c->node_id, (long long)id);
     else if (strcmp((const char *)token.data, c->cluster_token) != 0)
-        code = fail("%s: cluster-token is another than the invitation's: put\n"
-                    "cluster-token = %s",
-                    c->file, (const char *)token.data);
+        code = fail(
+            "%s: cluster-token does not match the invitation; set:\ncluster-token = %s",
+            c->file, (const char *)token.data);
     bytes_fini(&token);
     return code;
 }
@@ -109,26 +112,25 @@ is_named(const struct config *c, uint64_t id, const char *address)
     return false;
 }
 
-/* The node dials those of initial-cluster until it has been told the members, so all
- * that are there now must be in it. peers: "1=host:port,2=host:port", ours among them.
- */
+/* Checks that initial-cluster lists every current member, because the node dials only
+ * those addresses until it receives the member list. peers has the form
+ * "1=host:port,2=host:port" and includes this node. */
 static int
 check_peers(const struct config *c, char *peers)
 {
     int code = EXIT_DONE;
     char *rest = peers;
     char *item;
-    while ((item = strsep(&rest, ",")) != NULL) { /* bound: the text */
+    while ((item = strsep(&rest, ",")) != NULL) {
         char *address = strchr(item, '=');
         if (address == NULL)
-            return fail("this is not an invitation");
+            return fail("the file is not a valid invitation");
         *address++ = '\0';
         uint64_t id = strtoull(item, NULL, 10);
         if (id == c->node_id || is_named(c, id, address))
             continue;
         if (code == EXIT_DONE)
-            code = fail("%s: initial-cluster does not name all members that are there: "
-                        "add",
+            code = fail("%s: initial-cluster does not list all current members; add:",
                         c->file);
         (void)fprintf(stderr, "initial-cluster = %s=%s\n", item, address);
     }
@@ -143,7 +145,7 @@ check_names_of_peers(const struct json_object *o, const struct config *c)
     if (find_text(o, "initial_cluster", &peers))
         code = check_peers(c, (char *)peers.data);
     else
-        code = fail("this is not an invitation");
+        code = fail("the file is not a valid invitation");
     bytes_fini(&peers);
     return code;
 }
@@ -155,7 +157,7 @@ use_invite(const struct config *c, struct slice text)
     int code = EXIT_FAILED;
     json_object_init(o);
     if (!utf8_is_valid(text) || json_parse(o, text) != JSON_IS_OBJECT)
-        (void)fail("this is not an invitation");
+        (void)fail("the file is not a valid invitation");
     else
         code = check_names(o, c);
     if (code == EXIT_DONE)
@@ -181,14 +183,15 @@ join_cluster(const struct config *c, const char *invite, bool is_json)
     if (invite != NULL) {
         enum status st = file_read(invite, INVITE_BYTES_MAX, &text);
         if (st != ST_OK)
-            code =
-                fail("%s: %s", invite,
-                     st == ST_RANGE ? "too long for an invitation" : strerror(errno));
+            code = fail("%s: %s", invite,
+                        st == ST_RANGE ? "the file is too large to be an invitation"
+                                       : strerror(errno));
         else
             code = use_invite(c, slice_of(text.data, text.size));
         bytes_fini(&text);
     } else if (!has_peers(c)) {
-        code = fail("%s: initial-cluster must name members that are there", c->file);
+        code = fail("%s: initial-cluster must list the current members of the cluster",
+                    c->file);
     }
     if (code != EXIT_DONE)
         return code;
@@ -198,6 +201,6 @@ join_cluster(const struct config *c, const char *invite, bool is_json)
     enum status st = disk_join(c->data_dir, c->node_id, cluster_id, &error);
     if (st != ST_OK)
         return data_fail(st, &error);
-    init_print_result(c, is_json, "a cluster that takes it in");
+    init_print_result(c, is_json, "joining an existing cluster");
     return EXIT_DONE;
 }

@@ -1,5 +1,5 @@
-/* Recover: one entry after all others, in a new term, says that this node is the only
- * member: at its next start it leads, and everything before that entry counts as
+/* Appends a membership entry in a new term that makes this node the only member. At
+ * its next start, the node becomes the leader, and all earlier entries count as
  * committed. */
 #include "offline/recover.h"
 
@@ -20,16 +20,16 @@ struct recovery {
     struct rlog_disk *log;
     uint64_t last_index;
     uint64_t last_term;
-    struct rlog_members members; /* the newest there */
-    bool is_written;             /* that this node is the only one */
+    struct rlog_members members; /* The newest member list in the log. */
+    bool is_written;             /* True once the membership entry was appended. */
 };
 
 static void
 print_plan(const struct recovery *r, uint64_t id)
 {
     (void)fprintf(stderr,
-                  "Node %llu has entries up to %llu, the last one of term %llu. The "
-                  "members are",
+                  "Node %llu has entries up to %llu, and its last entry is from term "
+                  "%llu. The members are",
                   (unsigned long long)id, (unsigned long long)r->last_index,
                   (unsigned long long)r->last_term);
     for (uint32_t i = 0; i < r->members.count; i++)
@@ -37,28 +37,27 @@ print_plan(const struct recovery *r, uint64_t id)
                       r->members.members[i].is_voter ? "" : " (stand-by)");
     (void)fprintf(
         stderr,
-        ".\n\n"
-        "It is to become the only member. What other nodes have and this one has not\n"
-        "is lost for ever: messages that were confirmed, and the marks of messages\n"
-        "that were acknowledged, which will be delivered again. Do it only when a\n"
-        "majority of the nodes cannot come back, and only on the node that has the\n"
-        "most (compare term and last entry: holdfastctl data check).\n\n"
-        "No other node may ever start again with the data that it has: there would\n"
-        "be two clusters.\n\n");
+        ".\n\nThis node will become the only member. Entries that only other nodes "
+        "have will\nbe lost permanently: confirmed messages can disappear, and "
+        "acknowledged\nmessages can be delivered again. Continue only if a majority of "
+        "the nodes is\npermanently lost, and only on the node with the most recent log "
+        "(compare the\nterm and the last entry that 'holdfastctl data check' "
+        "shows).\n\nNever start another node with its existing data again, because "
+        "that would\ncreate two clusters.\n\n");
 }
 
 static void
 print_done(uint64_t id)
 {
     (void)printf(
-        "Recovered: node %llu is the only member. Start it.\n"
-        "Each other node comes back as a new one, with the id that it had or another:\n"
-        "move its data directory away, then cluster invite, cluster join, start it,\n"
-        "cluster add: holdfast-cluster(7), ADDING A NODE.\n",
+        "Recovered: node %llu is the only member. Start it.\nAdd each other node as a "
+        "new member, with its old id or a new id. Move its\ndata directory away, run "
+        "'cluster invite' and 'cluster join', start the node,\nand run 'cluster add'. "
+        "See ADDING A NODE in holdfast-cluster(7).\n",
         (unsigned long long)id);
 }
 
-/* The new members, in a term of their own. */
+/* Starts a new term and appends the single-member configuration. */
 static enum status
 write_entry(struct recovery *r, uint64_t id)
 {
@@ -96,15 +95,15 @@ advance(const struct recover_options *o, struct recovery *r)
         found->count > 0 ? found->entries[found->count - 1].term : found->snapshot.term;
     if (rlog_found_members(r->log, &r->members) != ST_OK ||
         rlog_members_find(&r->members, id) == NULL) {
-        (void)fprintf(stderr, "holdfastd: this node's log does not name it as a "
-                              "member: it cannot go on alone\n");
+        (void)fprintf(stderr, "holdfastd: cannot recover from this node, because its "
+                              "log does not list it as a member\n");
         return EXIT_FAILED;
     }
     if (rlog_members_is_sole_voter(&r->members, id)) {
         if (!o->is_json)
-            (void)printf("Nothing to do: node %llu is the only voter already. Start "
-                         "it.\n",
-                         (unsigned long long)id);
+            (void)printf(
+                "Nothing to do: node %llu is already the only voter. Start it.\n",
+                (unsigned long long)id);
         return EXIT_DONE;
     }
     print_plan(r, id);
@@ -163,14 +162,14 @@ recover(const struct recover_options *o)
     } else {
         r.log = disk_rlog(d);
         if (disk_is_rejoining(d))
-            (void)fprintf(stderr, "holdfastd: this node has lost its data and waits "
-                                  "for the others: it cannot go on alone\n");
+            (void)fprintf(stderr, "holdfastd: cannot recover from this node, because "
+                                  "it has lost its data and is waiting to rejoin\n");
         else
             code = advance(o, &r);
         r.log->ops->found_done(r.log->ctx);
         st = disk_close(d, true);
         if (code == EXIT_DONE && st != ST_OK) {
-            (void)fprintf(stderr, "holdfastd: %s could not be written whole\n",
+            (void)fprintf(stderr, "holdfastd: could not finish writing to %s\n",
                           c->data_dir);
             code = EXIT_FAILED;
         }

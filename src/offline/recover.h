@@ -1,5 +1,6 @@
-/* Recover: a majority of the voters is lost for good, and one node that is left becomes
- * the only member of its cluster, with what it has. For holdfastctl cluster recover. */
+/* Implements `holdfastctl cluster recover` for a cluster that has permanently lost its
+ * quorum. One surviving node becomes the only member and continues with the data that
+ * it has. */
 #ifndef HF_OFFLINE_RECOVER_H
 #define HF_OFFLINE_RECOVER_H
 
@@ -8,12 +9,15 @@
 struct recover_options {
     const struct config *config;
     bool is_json;
-    bool is_confirmed; /* --yes: do not ask */
+    bool is_confirmed; /* --yes: skip the confirmation prompt. */
 };
 
-/* Of a stopped node. Says on stderr what it has, what may be lost, and asks. What to
- * exit with: 0 done, or it is the only voter already; 1 failed, or not possible; 2 not
- * confirmed; 4 no data there; 5 a node has it open. */
+/* Makes a stopped node the only member of its cluster. First prints the node's log
+ * position and the possible losses to stderr, and prompts for confirmation.
+ *
+ * Returns the exit code: 0 if it succeeded or the node is already the only voter, 1 if
+ * it failed or is impossible, 2 if it was not confirmed, 4 if there is no data, and 5
+ * if a running node has the data directory open. */
 int recover(const struct recover_options *options);
 
 #endif

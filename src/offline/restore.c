@@ -1,5 +1,5 @@
-/* Backup: a new cluster's data directory out of one: the image is planted as a
- * snapshot. */
+/* Creates the data directory of a new cluster from a backup. The backup's state becomes
+ * the node's first snapshot. */
 #include "raft/offline/restore.h"
 #include "backup/load.h"
 #include "offline/data.h"
@@ -11,34 +11,34 @@
 #include <stdlib.h>
 #include <string.h>
 
-struct planter {
+struct restorer {
     const struct backup_options *options;
-    struct disk_restore *seed;
+    struct disk_restore *restore;
     struct disk_error error;
     EVP_MD_CTX *digest;
 };
 
 static void
-add_to_origin(struct planter *p, const void *data, size_t size)
+add_to_backup_id(struct restorer *p, const void *data, size_t size)
 {
     if (EVP_DigestUpdate(p->digest, data, size) != 1)
-        abort(); /* SHA-256 cannot fail but for memory */
+        abort(); /* SHA-256 fails only if memory is exhausted. */
 }
 
 static int
-plant(void *ctx, struct slice chunk)
+write_chunk(void *ctx, struct slice chunk)
 {
-    struct planter *p = ctx;
-    add_to_origin(p, chunk.data, chunk.size);
-    if (disk_restore_write(p->seed, chunk, &p->error) == ST_OK)
+    struct restorer *p = ctx;
+    add_to_backup_id(p, chunk.data, chunk.size);
+    if (disk_restore_write(p->restore, chunk, &p->error) == ST_OK)
         return 0;
     return backup_fail(p->options, EXIT_FAILED, "%s", p->error.text);
 }
 
-/* What nodes must have in common to become one cluster: the state, where it stands in
- * the log, and the members. */
+/* Starts the hash that becomes the backup id. The hash covers everything that restored
+ * nodes must share to form one cluster: the state, its log position and the members. */
 static void
-begin_origin(struct planter *p, const struct disk_restore_options *o)
+begin_backup_id(struct restorer *p, const struct disk_restore_options *o)
 {
     struct bytes header = {0};
     struct rlog_members members = o->members;
@@ -50,31 +50,31 @@ begin_origin(struct planter *p, const struct disk_restore_options *o)
     p->digest = EVP_MD_CTX_new();
     if (p->digest == NULL || EVP_DigestInit_ex(p->digest, EVP_sha256(), NULL) != 1)
         abort();
-    add_to_origin(p, header.data, header.size);
+    add_to_backup_id(p, header.data, header.size);
     bytes_fini(&header);
 }
 
 static int
-finish_planting(struct planter *p, uint8_t ret_origin[DISK_BACKUP_ID_BYTES])
+finish_restore(struct restorer *p, uint8_t ret_backup_id[DISK_BACKUP_ID_BYTES])
 {
     uint8_t digest[EVP_MAX_MD_SIZE];
     unsigned size = 0;
     if (EVP_DigestFinal_ex(p->digest, digest, &size) != 1 ||
         size < DISK_BACKUP_ID_BYTES)
         abort();
-    memcpy(ret_origin, digest, DISK_BACKUP_ID_BYTES);
-    enum status st = disk_restore_finish(p->seed, ret_origin, &p->error);
-    p->seed = NULL;
+    memcpy(ret_backup_id, digest, DISK_BACKUP_ID_BYTES);
+    enum status st = disk_restore_finish(p->restore, ret_backup_id, &p->error);
+    p->restore = NULL;
     return st == ST_OK ? 0 : backup_fail(p->options, EXIT_FAILED, "%s", p->error.text);
 }
 
 static int
-make_directory(const struct backup_options *o,
-               struct loaded_backup *l,
-               uint8_t *ret_origin)
+create_directory(const struct backup_options *o,
+                 struct loaded_backup *l,
+                 uint8_t *ret_backup_id)
 {
-    struct planter p = {.options = o};
-    struct disk_restore_options seed = {
+    struct restorer p = {.options = o};
+    struct disk_restore_options target = {
         .dir = o->config->data_dir,
         .node_id = o->config->node_id,
         .members = o->config->initial_cluster,
@@ -82,25 +82,25 @@ make_directory(const struct backup_options *o,
         .term = l->info.term,
         .applied_hash = l->info.applied_hash,
     };
-    if (data_become_owner(seed.dir) != EXIT_DONE)
+    if (data_become_owner(target.dir) != EXIT_DONE)
         return EXIT_FAILED;
-    config_cluster_id(o->config, seed.cluster_id);
-    enum status st = disk_restore_begin(&seed, &p.seed, &p.error);
+    config_cluster_id(o->config, target.cluster_id);
+    enum status st = disk_restore_begin(&target, &p.restore, &p.error);
     if (st != ST_OK)
         return backup_fail(o, st == ST_EXISTS ? EXIT_EXISTS : EXIT_FAILED, "%s",
                            p.error.text);
-    begin_origin(&p, &seed);
+    begin_backup_id(&p, &target);
     int code = backup_restore_segments(o, l);
     if (code == 0)
-        code = backup_each_chunk(l->state, plant, &p);
+        code = backup_each_chunk(l->state, write_chunk, &p);
     if (code == 0)
-        code = finish_planting(&p, ret_origin);
-    disk_restore_abandon(p.seed);
+        code = finish_restore(&p, ret_backup_id);
+    disk_restore_abandon(p.restore);
     EVP_MD_CTX_free(p.digest);
     return code;
 }
 
-/* What can be known before the backup is read, which takes its time. */
+/* Runs the checks that do not need the backup, because loading the backup is slow. */
 static int
 check_node(const struct backup_options *o)
 {
@@ -114,7 +114,8 @@ check_node(const struct backup_options *o)
     if (st == ST_OK)
         return EXIT_DONE;
     return backup_fail(o, st == ST_EXISTS ? EXIT_EXISTS : EXIT_FAILED,
-                       "%s; a restore makes a new data directory", error.text);
+                       "%s; a restore requires a new or empty data directory",
+                       error.text);
 }
 
 static int
@@ -126,9 +127,9 @@ check_cluster(const struct backup_options *o, const struct loaded_backup *l)
         return EXIT_DONE;
     return backup_fail(
         o, EXIT_FAILED,
-        "%s: the backup comes from the cluster of this cluster-token. Choose "
-        "another token: with two clusters of one name, a node of the old one "
-        "that is still somewhere would count in the new one",
+        "%s: the backup comes from a cluster with the same cluster-token. Choose a "
+        "different token, because a surviving node of the old cluster could otherwise "
+        "take part in the new cluster",
         o->config->file);
 }
 
@@ -147,14 +148,14 @@ backup_restore(const struct backup_options *options)
     if (code == EXIT_DONE)
         code = backup_keep_queue(options, &l);
     if (code == EXIT_DONE)
-        code = make_directory(options, &l, origin);
+        code = create_directory(options, &l, origin);
     if (code == EXIT_DONE) {
         backup_hex(origin, sizeof origin, text);
         if (options->is_json)
             backup_print_json(options, &l, text);
         else
-            (void)printf("node %llu: %s is made of entry %llu\n"
-                         "origin %s: it must be the same on every node\n",
+            (void)printf("node %llu: restored %s at entry %llu\norigin %s: this value "
+                         "must be the same on every node\n",
                          (unsigned long long)options->config->node_id,
                          options->config->data_dir, (unsigned long long)l.info.index,
                          text);

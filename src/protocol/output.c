@@ -1,7 +1,8 @@
-/* Output: one buffer, one borrowed part, and a ring of marks.
+/* Implements the output as one buffer, one borrowed range and a ring of delivery marks.
  *
- * Buffers go round: who has sent all leaves its own to the thread's next writer, so a
- * connection that is silent has none, and one that speaks allocates none. */
+ * Buffers are recycled. A connection that has sent all its output leaves its buffer to
+ * the thread's next writer. An idle connection therefore has no buffer, and an active
+ * connection usually does not need to allocate one. */
 #include "protocol/output.h"
 
 #include "base/mem.h"
@@ -9,7 +10,7 @@
 #include <assert.h>
 #include <string.h>
 
-#define SPARE_MAX_BYTES (64u << 10) /* a larger buffer is not kept for others */
+#define SPARE_MAX_BYTES (64u << 10) /* A larger buffer is not recycled. */
 #define MARKS_FIRST     8
 #define MARKS_STORED    64
 
@@ -141,9 +142,10 @@ output_forget_login(struct output *o, struct login *login)
     }
 }
 
-/* All of it is sent: the buffer goes to whoever needs one next. */
+/* Releases the buffer after all output has been sent. It becomes the thread's spare
+ * buffer if it is larger than the current spare and within the size limit. */
 static void
-give_away(struct output *o)
+recycle_buffer(struct output *o)
 {
     o->base += o->data.size;
     o->at = 0;
@@ -156,8 +158,8 @@ give_away(struct output *o)
     bytes_fini(&o->data);
 }
 
-/* Moves the rest down when at least half of the buffer is sent, and gives back
- * what one long reply took. */
+/* Moves the unsent bytes to the front when at least half of the buffer has been sent,
+ * and shrinks a buffer that a large reply has enlarged. */
 static void
 move_down(struct output *o)
 {
@@ -184,7 +186,7 @@ output_compact(struct output *o)
         memset(&o->marks, 0, sizeof(o->marks));
     }
     if (output_unsent_bytes(o) == 0)
-        give_away(o);
+        recycle_buffer(o);
     else
         move_down(o);
 }

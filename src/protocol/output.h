@@ -1,80 +1,89 @@
-/* Output: what a connection is to be sent, in order.
+/* Buffers the output of a connection in order.
  *
- * A protocol appends to it (output_begin()); the socket side takes it out record by
- * record, and so knows which deliveries can have reached the client: those whose last
- * byte it has handed over.
+ * A protocol appends to the buffer with output_begin(). src/net removes the data one
+ * TLS record at a time. It thereby knows which deliveries may have reached the client,
+ * namely the deliveries whose last byte it has written.
  *
- * Places are counted from the first byte that the connection was ever sent:
+ * Positions count from the first byte that was ever sent on the connection:
  *
- *   0 ............... base ............ base + at ................ output_end()
- *   (no longer here)  sent, still here  to be sent, with one borrowed part at most
+ *   0 ......... base ................ base + at ..................... output_end()
+ *   discarded   sent, still buffered  unsent, with at most one borrowed range
  *
- * Pure; one thread. */
+ * Only the connection's network thread may use an output. */
 #ifndef HF_PROTOCOL_OUTPUT_H
 #define HF_PROTOCOL_OUTPUT_H
 
 #include "rpc/rpc.h"
 
-#define OUTPUT_RECORD_BYTES 16384 /* the most that TLS puts into one record */
+#define OUTPUT_RECORD_BYTES 16384 /* The maximum payload of a TLS record. */
 
-/* One who logged in on a connection, and what it was sent: a client of the broker. */
+/* A broker client on a connection, with counters of the deliveries sent to it. */
 struct login {
-    struct signal account; /* first: the broker gets it when it has ended */
+    /* Must be first, because the broker receives and frees the login through this RPC
+     * message. */
+    struct signal account;
     struct list_node in_conn;
-    uint64_t reported_bytes; /* of account.bytes_sent */
-    bool reports_all; /* the broker hears of all that is sent, not only of much */
+    /* The value of account.bytes_sent at the last report to the broker. */
+    uint64_t reported_bytes;
+    bool reports_all; /* Report all progress to the broker, not only large amounts. */
 };
 
-/* A delivery that is not handed over whole. */
+/* The end of a delivery that has not been completely written. */
 struct output_mark {
-    uint64_t end;        /* place */
-    struct login *login; /* NULL: it has ended meanwhile */
+    uint64_t end;        /* The position after the delivery's last byte. */
+    struct login *login; /* NULL if the login has ended. */
     uint32_t charge_bytes;
 };
 
 struct output {
-    struct bytes data; /* from at on to be sent */
+    struct bytes data; /* The bytes from offset at onwards are unsent. */
     size_t at;
-    uint64_t base;       /* place of data.data[0] */
-    uint64_t record_end; /* a record ends at this place */
-    /* Bytes that are sent from a message itself: they come before the place. */
+    uint64_t base;       /* The position of data.data[0]. */
+    uint64_t record_end; /* A TLS record must end at this position. */
+    /* A range of a message body that is sent without copying. It precedes the byte at
+     * the position in the field place. */
     struct {
-        struct blob *blob; /* NULL: none */
+        struct blob *blob; /* NULL if nothing is borrowed. */
         size_t at;
         size_t end;
         uint64_t place;
     } borrowed;
     struct {
-        struct output_mark *items; /* a ring of capacity, a power of two */
+        struct output_mark *items; /* A ring buffer whose capacity is a power of two. */
         uint32_t capacity;
         uint32_t first;
         uint32_t count;
     } marks;
-    struct bytes *spare; /* a buffer for whoever of the thread needs one next */
+    /* An empty buffer that the thread's connections share for reuse. */
+    struct bytes *spare;
 };
 
+/* Frees the output's buffers and releases any borrowed blob. */
 void output_fini(struct output *o);
 
+/* Returns the position after the last appended byte. Positions do not count borrowed
+ * bytes. */
 static inline uint64_t
 output_end(const struct output *o)
 {
     return o->base + o->data.size;
 }
 
+/* Returns the number of unsent bytes, including borrowed bytes. */
 static inline size_t
 output_unsent_bytes(const struct output *o)
 {
     return o->data.size - o->at + (o->borrowed.end - o->borrowed.at);
 }
 
-/* All before that place. */
+/* Returns true if all bytes before the given position have been sent. */
 static inline bool
 output_is_sent(const struct output *o, uint64_t place)
 {
     return place <= o->base + o->at;
 }
 
-/* One more delivery counts as sent. */
+/* Counts one delivery of charge_bytes as sent to the login. */
 static inline void
 output_count(struct login *login, uint32_t charge_bytes)
 {
@@ -82,36 +91,45 @@ output_count(struct login *login, uint32_t charge_bytes)
     login->account.bytes_sent += charge_bytes;
 }
 
-/* --- For a protocol --- */
+/* --- For protocols --- */
 
-/* Where to append bytes. */
+/* Returns the buffer to which the caller appends output. */
 struct bytes *output_begin(struct output *o);
-/* The same for a delivery, which ends with output_end_delivery(). NULL: no memory. */
+/* Returns the buffer to which the caller appends a delivery, or NULL if out of memory.
+ * The caller must then call output_end_delivery(). */
 struct bytes *output_begin_delivery(struct output *o) MUST_USE;
+
+/* Marks the end of a delivery. Once its last byte is sent, the delivery and
+ * charge_bytes are counted for the login. */
 void output_end_delivery(struct output *o, struct login *login, uint32_t charge_bytes);
-/* The next byte begins a record of its own: a client may have to see what came before
- * it first. */
+/* Makes the next appended byte start a new TLS record. This is for clients that must
+ * process the preceding output separately. */
 void output_end_record(struct output *o);
-/* Sends size bytes of blob, from at on, before the last tail bytes that were appended.
- * There must be no borrowed part yet (borrowed.blob is NULL), and size and tail must
- * not be 0. */
+/* Inserts size bytes of blob, starting at offset at, before the last tail bytes that
+ * were appended. Takes a reference to blob instead of copying it. o->borrowed.blob must
+ * be NULL, and size and tail must not be 0. */
 void
 output_borrow(struct output *o, struct blob *blob, size_t at, size_t size, size_t tail);
 
-/* --- For the socket side --- */
+/* --- For src/net --- */
 
-/* The next record's bytes; empty: all is sent. */
+/* Returns the bytes for the next TLS record, or an empty slice if everything has been
+ * sent. */
 struct slice output_next(const struct output *o);
-/* So many of them were handed over. */
+/* Marks the first size bytes of the slice from output_next() as sent. */
 void output_consume(struct output *o, size_t size);
-/* Whose next delivery is handed over whole, and now counts in its account; NULL: there
- * is no other. */
+/* Counts the next completely sent delivery and returns its login. Returns NULL if there
+ * is no such delivery. */
 struct login *output_count_next(struct output *o);
-/* Gives back the memory of what was sent. */
+/* Releases the memory of output that has been sent. */
 void output_compact(struct output *o);
-/* The login ends while the connection goes on: what is here will reach it, if anything
- * does, and counts. */
+/* Removes all references to a login that ends while its connection stays open. Its
+ * buffered deliveries are counted as sent, because they will still reach the client
+ * unless the connection fails. */
 void output_forget_login(struct output *o, struct login *login);
+
+/* Returns the memory allocated for the buffer and the marks, excluding any borrowed
+ * blob. */
 size_t output_memory_bytes(const struct output *o);
 
 #endif

@@ -1,65 +1,77 @@
-/* Protocol: what a connection speaks, as a table of functions.
+/* Defines the table of functions through which src/net drives a wire protocol.
  *
- * A protocol makes requests to the broker of what a client sends, and bytes for the
- * client of what the broker sends. It is pure, and touches nothing but its own state
- * and the connection as protocol/stream.h shows it:
+ * A protocol converts a client's bytes to broker requests, and the broker's RPC
+ * messages to bytes for the client. It is deterministic, and accesses only its own
+ * state and the view of the connection in protocol/stream.h:
  *
- *   client ── bytes ──► take() ── stream_send_request() ──► broker
- *   client ◄── output ── give() ◄──── parcels ──── broker
+ *   client ── bytes ───► parse() ── stream_send_request() ──► broker
+ *   client ◄── output ── deliver() ◄───── RPC messages ────── broker
  *
- * Sockets, TLS, time limits, the way to the leader, and who has to wait or go when
- * memory is short are src/net's, which knows a protocol by this table alone. It calls
- * one function at a time, always on the connection's thread, and when one has returned
- * it acts on what the protocol has set in the stream.
+ * src/net handles sockets, TLS, timeouts and the route to the leader. It also decides
+ * which connections wait or are evicted when memory is short. It knows a protocol only
+ * through this table. It calls one function at a time, always on the connection's
+ * thread, and then acts on the stream fields that the protocol has set.
  *
- * The smallest protocol is tests/unit/net/line.c; src/protocol/websocket/websocket.c is a
- * whole one. */
+ * tests/unit/net/line.c is a minimal protocol, and src/protocol/websocket/websocket.c
+ * is a complete example. */
 #ifndef HF_PROTOCOL_PROTOCOL_H
 #define HF_PROTOCOL_PROTOCOL_H
 
 #include "protocol/stream.h"
 
-/* Why the node ends a connection. */
+/* The reasons for which the node closes a connection. */
 enum close_reason {
-    CLOSE_REASON_STOPPING, /* the node stops */
-    CLOSE_REASON_TOO_SLOW, /* a message was not whole in time, or others need its room */
-    CLOSE_REASON_NO_MEMORY, /* no memory for what it sent before its login */
-    CLOSE_REASON_NO_TLS, /* it speaks plain text where TLS is wanted; nothing was taken */
+    CLOSE_REASON_STOPPING, /* The node is shutting down. */
+    /* A message was not completed in time, or other connections need its memory. */
+    CLOSE_REASON_TOO_SLOW,
+    /* There is no memory for the input of an unauthenticated client. */
+    CLOSE_REASON_NO_MEMORY,
+    /* The client sent plaintext to a TLS listener. No input was parsed. */
+    CLOSE_REASON_NO_TLS,
 };
 
 struct protocol {
     const char *name;
-    /* A client that begins with these bytes is sent the same, and then TLS begins, at any
-     * of the protocol's doors. Empty: there are none. */
+    /* If a client starts with these bytes, the server echoes them and then starts TLS.
+     * This applies on every listener of the protocol. Empty if the protocol has no such
+     * header. */
     struct slice tls_header;
-    /* It is given deliveries also while the socket takes nothing, and keeps them until
-     * there is room: see stream.wants_output_space. */
+    /* If true, the protocol receives deliveries even while the socket is blocked, and
+     * stores them until there is output space. See stream.wants_output_space. */
     bool keeps_deliveries;
 
-    /* Makes what the connections of one network thread share, for stream.tools: a
-     * parser, buffers. options: as given to net_open(), for the time of the call; the
-     * texts in them stay. NULL: no memory. Both are NULL where nothing is shared. */
+    /* Creates the state that the connections of one network thread share
+     * (stream.thread_context), such as parsers and buffers. options is the pointer that
+     * was passed to net_open(). It is valid only during the call, but the strings in it
+     * remain valid. Returns NULL if out of memory. thread_new and thread_free are NULL
+     * if the protocol has no shared state. */
     void *(*thread_new)(const void *options);
     void (*thread_free)(void *context);
 
-    /* A client has come: makes its state, for stream.state. NULL: no memory. */
+    /* Creates the state of a new connection (stream.state). Returns NULL if out of
+     * memory. */
     void *(*open)(struct stream *s);
-    /* Nothing is taken or given any more: frees the state. */
+    /* Frees the connection's state. No other function is called for the stream
+     * afterwards. */
     void (*close)(struct stream *s);
 
-    /* Bytes came; they may be changed in place. Returns how many it took. The rest
-     * comes again, with more after it. So it leaves what is not whole, unless it keeps
-     * that itself, and must end who would send too much of it; and it stops when
-     * stream_may_request() is false: then the client has to wait. */
+    /* Parses input, which it may modify in place, and returns the number of bytes
+     * consumed. Unconsumed bytes are passed again, followed by any new input. An
+     * incomplete message must be either left unconsumed or buffered by the protocol,
+     * and the protocol must end the connection if that message grows too large. Parsing
+     * must stop when stream_may_request() is false, which applies backpressure to the
+     * client. */
     size_t (*parse)(struct stream *s, uint8_t *data, size_t size);
-    /* A reply, a delivery or another parcel of the broker's for one of the connection's
-     * clients; takes it. RPC_PROBE: writes what a client that lives has to answer,
-     * if there is such a thing. RPC_CLOSE: ends that client, or the connection. */
+    /* Handles a reply, delivery or other RPC message from the broker for one of the
+     * connection's clients. Takes ownership of rpc. For RPC_PROBE, it writes a ping
+     * that a live client must reply to, if the protocol has one. For RPC_CLOSE, it ends
+     * that client or the connection. */
     void (*deliver)(struct stream *s, struct rpc_msg *rpc);
-    /* stream.due_ms has come: what was gathered goes out, or a sign of life. NULL where
-     * it never comes. */
+    /* Runs when stream.due_ms is reached, for example to send batched output or a
+     * heartbeat. May be NULL if the protocol never sets due_ms. */
     void (*tick)(struct stream *s);
-    /* The node ends the connection: last words, if there are any. */
+    /* Writes the protocol's final output, if any, when the node closes the
+     * connection. */
     void (*end)(struct stream *s, enum close_reason reason);
 };
 

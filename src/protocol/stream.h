@@ -1,7 +1,8 @@
-/* Stream: a connection as its protocol (protocol/protocol.h) sees it.
+/* Defines a connection as its protocol (protocol/protocol.h) sees it.
  *
- * Who writes what: the first part is the protocol's, and the sockets act on it; the
- * second is the sockets', and the protocol reads it. */
+ * The protocol writes the first group of fields in struct stream, and src/net acts on
+ * them. src/net writes the second group, and the protocol reads them. Only the
+ * connection's network thread may use a stream. */
 #ifndef HF_PROTOCOL_STREAM_H
 #define HF_PROTOCOL_STREAM_H
 
@@ -10,119 +11,140 @@
 #include <assert.h>
 #include <stdatomic.h>
 
-#define STREAM_LONG_BYTES        (3 * OUTPUT_RECORD_BYTES) /* a body that may have to wait */
-#define STREAM_REQUEST_BYTES     256 /* what a request occupies beside its own bytes */
+/* Copying a body of at least this size may have to wait for memory. */
+#define STREAM_LONG_BYTES        (3 * OUTPUT_RECORD_BYTES)
+/* The memory overhead that is charged for each request. */
+#define STREAM_REQUEST_BYTES     256
 /* A reply that is expected to be at least this long needs a reservation in the output
- * budget before its request is sent: see stream_ask_large(). */
+ * budget before its request is sent: see stream_send_large_request(). */
 #define STREAM_LARGE_REPLY_BYTES 256
 
-/* How a connection ends. What is in the output still goes out. */
+/* The ways in which a connection can end. Buffered output is still sent. */
 enum ending {
-    ENDING_NONE,            /* it goes on */
-    ENDING_LOGOUT,          /* the client asked for it */
-    ENDING_MALFORMED,       /* it broke the protocol's rules */
-    ENDING_NOT_TEXT,        /* what should be text is none */
-    ENDING_REFUSED,         /* what it does is not allowed, or takes too long */
-    ENDING_TOO_LONG,        /* a message over its limit */
-    ENDING_FAILED,          /* the fault is ours */
-    ENDING_SILENT,          /* without a word */
-    ENDING_CLOSE_HANDSHAKE, /* the client said farewell, and so do we */
+    ENDING_NONE,      /* The connection stays open. */
+    ENDING_LOGOUT,    /* The client logged out. */
+    ENDING_MALFORMED, /* The client violated the protocol. */
+    ENDING_NOT_TEXT,  /* A text message was not valid UTF-8. */
+    ENDING_REFUSED,   /* The client did something forbidden, or was too slow. */
+    ENDING_TOO_LONG,  /* A message exceeded its size limit. */
+    ENDING_FAILED,    /* An internal error occurred. */
+    ENDING_SILENT,    /* The connection closes without a reason. */
+    /* The connection ends with the protocol's normal close sequence. */
+    ENDING_CLOSE_HANDSHAKE,
     ENDING_COUNT,
-    ENDING_NO_MEMORY = ENDING_COUNT, /* silent too, but for the log */
+    /* Like ENDING_SILENT, but the lack of memory is logged. */
+    ENDING_NO_MEMORY = ENDING_COUNT,
 };
 
 struct stream;
 
-/* What a protocol may ask of the sockets; all rare. */
+/* The services that src/net provides to a protocol. None is needed for ordinary
+ * messages. */
 struct stream_ops {
-    /* The number of the queue with that name. ST_NOTFOUND; ST_AGAIN: it has as many
-     * connections as it may have. Limits and traffic of the connection are those of the
-     * first queue that was found. */
+    /* Looks up the id of the named queue. Returns ST_NOTFOUND if the queue does not
+     * exist, and ST_AGAIN if it is at its connection limit. The first queue that is
+     * found determines the connection's limits and is charged for its traffic. */
     enum status (*find_queue)(struct stream *s,
                               struct slice name,
                               uint32_t *ret_number);
-    /* Sends a login to the broker; takes it. What comes back stands for that client,
-     * and its deliveries are charged to it. NULL: no memory. */
+    /* Sends a login request to the broker and takes ownership of it. Returns the new
+     * broker client, to which its deliveries are charged, or NULL if out of memory. */
     struct login *(*log_in)(struct stream *s, struct request *request);
-    /* That client has ended, and the connection goes on. (When the connection ends, all
-     * its clients do.) */
+    /* Ends one broker client while the connection stays open. When a connection ends,
+     * all its clients end automatically. */
     void (*log_out)(struct stream *s, struct login *login);
-    /* The common name in the client's certificate, which was verified; empty: it has
-     * shown none. Borrowed for the time of the protocol's call. */
+    /* Returns the common name of the client's verified certificate, or an empty slice
+     * if the client presented none. The slice is valid until the current protocol
+     * callback returns. */
     struct slice (*peer_name)(struct stream *s);
-    /* Whether there is room for a copy of a long message, beside kept_bytes. If not, the
-     * protocol sets wants_output_space, and turn() is called when there is. */
+    /* Returns true if there is memory to copy a long message in addition to
+     * stored_bytes. If not, the protocol sets wants_output_space, and tick() is called
+     * when memory is available. */
     bool (*may_copy)(struct stream *s);
 };
 
-/* What all connections of a thread share in a turn. */
+/* The state that a thread's connections share during an event loop iteration. */
 struct stream_tick {
-    uint64_t now_ms; /* monotonic */
+    uint64_t now_ms; /* The monotonic time. */
     struct mail_list to_core;
 };
 
 struct stream {
-    /* --- The protocol writes, the sockets act on it --- */
+    /* --- Written by the protocol, read by src/net --- */
     void *state;
     enum ending ending;
-    const char *close_detail; /* why it ends, if the operator should hear it; static */
-    bool is_authenticated;    /* a login was good: a stranger's limits are over */
-    bool is_busy;             /* takes nothing until it is done with what it has */
-    /* What comes now does not count: a reply that is due will end the connection. */
+    /* A static text for the log that explains the ending, or NULL. */
+    const char *close_detail;
+    /* A login has succeeded, so the limits for unauthenticated connections no longer
+     * apply. */
+    bool is_authenticated;
+    bool is_busy; /* The protocol accepts no input until its current work is done. */
+    /* Further input is ignored, because a pending reply will end the connection. */
     bool is_input_closed;
-    bool
-        wants_output_space; /* turn() is to be called when the socket has taken the output */
-    /* When turn() is to be called, at the end of that turn; UINT64_MAX: never. */
+    /* Requests a tick() when the socket has accepted the output. */
+    bool wants_output_space;
+    /* The time of the next tick(), or UINT64_MAX for none. tick() runs at the end of
+     * the event loop iteration in which this time is reached. */
     uint64_t due_ms;
-    /* A message that has begun and is not whole. Without what take() left. */
+    /* The incomplete incoming message, excluding any input that parse() left
+     * unconsumed. */
     struct {
-        uint64_t since_ms; /* 0: there is none */
-        size_t max_bytes;  /* as long as it can become */
-        size_t held_bytes; /* in memory, also between messages */
-        bool continues;    /* the requests of this take() came between its parts */
+        /* The time at which the message began, or 0 if there is none. */
+        uint64_t since_ms;
+        size_t max_bytes;  /* The maximum size that the message can reach. */
+        size_t held_bytes; /* The buffer memory in use, also between messages. */
+        /* The requests of this parse() call arrived between parts of the message. */
+        bool continues;
     } partial;
-    size_t
-        stored_bytes; /* in memory beside that; who keeps most goes when it is short */
+    /* Other memory that the protocol holds. If memory is short, the connection that
+     * holds the most is evicted. */
+    size_t stored_bytes;
 
-    /* --- The sockets write, the protocol reads it --- */
+    /* --- Written by src/net, read by the protocol --- */
     const struct stream_ops *ops;
     struct stream_tick *tick;
-    void *thread_context; /* of protocol.thread_new() */
-    bool is_plain;        /* without TLS */
-    uint64_t number; /* of the connection, and of its first client: rpc_client_id() */
-    uint64_t active_ms;                        /* the last byte either way */
-    const _Atomic uint32_t *max_message_bytes; /* see stream_max_message_bytes() */
+    void *thread_context; /* The result of protocol.thread_new(). */
+    bool is_plaintext;    /* The connection does not use TLS. */
+    /* The id of the connection and of its first client. See rpc_client_id(). */
+    uint64_t number;
+    uint64_t active_ms; /* The time of the last byte sent or received. */
+    const _Atomic uint32_t *max_message_bytes; /* See stream_max_message_bytes(). */
 
-    /* --- Both, by the functions here and in output.h --- */
+    /* --- Shared, through the functions here and in output.h --- */
     uint32_t pending_requests;
     size_t pending_bytes;
-    size_t expected_bytes; /* about how much their replies will be */
-    size_t pending_end;    /* the client has to wait when there are so many of these, */
-    size_t coming_end;     /* or of expected and unsent ones together */
-    struct rpc_msg *large_request; /* waits for its reservation; owned; or NULL */
-    size_t large_reply_bytes;      /* nonzero from stream_ask_large() until the reply */
+    size_t expected_bytes;    /* The estimated total size of the pending replies. */
+    size_t pending_bytes_max; /* Input pauses when pending_bytes reaches this limit. */
+    /* Input pauses when expected_bytes plus the unsent output reaches this limit. */
+    size_t expected_bytes_max;
+    /* An owned request that waits for its reservation, or NULL. */
+    struct rpc_msg *large_request;
+    /* Nonzero from stream_send_large_request() until the reply arrives. */
+    size_t large_reply_bytes;
     struct output out;
 };
 
-/* Of the first queue that was found; it may change at any time. */
+/* Returns the message size limit of the first queue that find_queue() found. The limit
+ * may change at any time. */
 static inline uint32_t
 stream_max_message_bytes(const struct stream *s)
 {
     return atomic_load_explicit(s->max_message_bytes, memory_order_relaxed);
 }
 
-/* Whether the next request may be taken: if not, the client has to wait. */
+/* Returns true if the protocol may parse another request. Otherwise the client must
+ * wait. */
 static inline bool
 stream_may_request(const struct stream *s)
 {
     return s->ending == ENDING_NONE && !s->is_input_closed && !s->is_busy &&
            s->large_reply_bytes == 0 && s->pending_requests < LIMIT_PENDING_REQUESTS &&
-           s->pending_bytes < s->pending_end &&
-           output_unsent_bytes(&s->out) + s->expected_bytes < s->coming_end;
+           s->pending_bytes < s->pending_bytes_max &&
+           output_unsent_bytes(&s->out) + s->expected_bytes < s->expected_bytes_max;
 }
 
-/* The reply is here: the request that stream_send_request() counted, once. The sockets do it before
- * give(). */
+/* Reverses the accounting of stream_send_request() when the reply arrives. src/net
+ * calls it once per reply, before protocol.deliver(). */
 static inline void
 stream_count_reply(struct stream *s, size_t size, size_t expected)
 {
@@ -138,18 +160,20 @@ stream_count_reply(struct stream *s, size_t size, size_t expected)
 /* Sends a request to the broker as soon as reply_bytes can be reserved in the output
  * budget (net/conn_reserve.c). Takes ownership of request.
  *
- * stream_may_request() is false until large_reply_bytes is reset. stream_count_reply() does
- * that for a struct request. For a struct call, the protocol does it in give(). */
+ * stream_may_request() is false until large_reply_bytes is reset. stream_count_reply()
+ * does that for a struct request. For a struct api_request, the protocol does it in
+ * deliver(). */
 static inline void
-stream_ask_large(struct stream *s, struct rpc_msg *request, size_t reply_bytes)
+stream_send_large_request(struct stream *s, struct rpc_msg *request, size_t reply_bytes)
 {
     assert(s->large_reply_bytes == 0 && reply_bytes >= STREAM_LARGE_REPLY_BYTES);
     s->large_request = request;
     s->large_reply_bytes = reply_bytes;
 }
 
-/* Sends a request, that is no login, to the broker; takes it. size: of what it was made
- * of; expected: about how long the reply will be. */
+/* Sends a request other than a login to the broker, and takes ownership of r. size is
+ * the number of input bytes that the request was built from. expected is the estimated
+ * size of the reply in bytes. */
 static inline void
 stream_send_request(struct stream *s, struct request *r, size_t size, uint32_t expected)
 {
@@ -159,7 +183,7 @@ stream_send_request(struct stream *s, struct request *r, size_t size, uint32_t e
     s->pending_bytes += r->charged_bytes;
     s->expected_bytes += expected;
     if (expected >= STREAM_LARGE_REPLY_BYTES)
-        stream_ask_large(s, &r->rpc, expected);
+        stream_send_large_request(s, &r->rpc, expected);
     else
         mail_list_add(&s->tick->to_core, &r->rpc.mail);
 }

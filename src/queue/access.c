@@ -1,4 +1,4 @@
-/* Access keys: a tree of what their records said. */
+/* Stores access keys in a tree ordered by id, and encodes and decodes them. */
 #include "queue/access.h"
 
 #include "base/limits.h"
@@ -114,7 +114,7 @@ void
 access_delete(struct state *s, struct slice id)
 {
     struct stored_access *old = find(s, id);
-    assert(old != NULL && "the entry does not fit the state: no such access key");
+    assert(old != NULL && "the record deletes an unknown access key");
     change(s, old, NULL);
 }
 

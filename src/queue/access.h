@@ -1,37 +1,50 @@
-/* Access keys, as every node keeps them: who may do what (rpc/access.h), by id. A
- * key's rules are text here, which the leader has checked. For src/queue and the
- * broker, which makes the set for the network threads of them. */
+/* Stores the access keys in the replicated state, indexed by id. The rules of a key are
+ * stored as text that the leader has validated. The broker builds the parsed key set
+ * for the network threads (rpc/access.h) from this data. */
 #ifndef HF_QUEUE_ACCESS_H
 #define HF_QUEUE_ACCESS_H
 
 #include "queue/state.h"
 
-/* Never changed: another one takes its place. */
+/* An immutable access key. A change replaces the entire struct. */
 struct stored_access {
-    struct tree_node in_access;  /* state->access, by id */
-    struct record_access fields; /* of what stands in bytes[] */
+    struct tree_node in_access;  /* The node in state->access. */
+    struct record_access fields; /* The slices point into bytes[]. */
     uint8_t bytes[];
 };
 
+/* Initializes the state's empty tree of access keys. */
 void access_init(struct state *s);
+
+/* Wipes and frees all access keys of the state. */
 void access_fini(struct state *s);
-/* NULL: there is none. */
+/* Returns the access key with this id, or NULL if there is none. */
 const struct stored_access *access_find(const struct state *s, struct slice id);
 
-/* --- For src/queue --- */
+/* --- Internal to src/queue --- */
 
-/* A new key, or other fields of one. */
+/* Creates an access key, or replaces the key that has the same id. Copies fields. */
 void access_set(struct state *s, const struct record_access *fields);
+
+/* Deletes the access key with this id, which must exist. */
 void access_delete(struct state *s, struct slice id);
-/* Takes old out and puts now in; either may be NULL. */
+/* Removes old from the tree and inserts now. Either may be NULL. Frees nothing and adds
+ * no undo record. */
 void
 access_replace(struct state *s, struct stored_access *old, struct stored_access *now);
 
-/* In records and images alike. */
+/* Appends an access key in the encoding that records and snapshots share. */
 void access_encode(struct bytes *out, const struct record_access *fields);
-/* Sets the reader bad when it is malformed. Borrows. */
+/* Decodes an access key. ret_fields borrows from the input. Sets r->bad if the input is
+ * malformed. */
 void access_decode(struct reader *r, struct record_access *ret_fields);
+
+/* Appends an access key id of 1 to LIMIT_ACCESS_ID_BYTES bytes, preceded by its
+ * size. */
 void access_id_encode(struct bytes *out, struct slice id);
+
+/* Decodes an access key id, which borrows from the input. Sets r->bad if its size is
+ * out of range. */
 void access_id_decode(struct reader *r, struct slice *ret_id);
 
 #endif

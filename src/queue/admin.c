@@ -1,13 +1,10 @@
-/* Verbs that only records use: queues, logins, settings, history, epochs.
+/* Implements the state operations for queues, credentials, settings, stats history and
+ * leader epochs.
  *
- * The epoch rule (holdfast-protocol(7), SESSIONS, for a queue that restarts): every
- * connection was lost, so in each queue, in line order,
- *   - a session that was saved already has its time limit start anew;
- *   - one that holds a durable message is saved;
- *   - one that holds none but has received one is saved while fewer than max-tasks are;
- *   - any other ends.
- * Only what is replicated is asked, so every node does the same. A link that is saved so
- * is ended by the new leader at once: only a leader can give its messages their orders. */
+ * When a leader epoch starts, every session is saved, and the timeout of an already
+ * saved session restarts. This depends only on replicated state, so all nodes get the
+ * same result. Only the new leader can end a session that does not reattach, because
+ * only a leader can assign new orders to its messages. */
 #include "queue/admin.h"
 
 #include "base/limits.h"
@@ -25,10 +22,11 @@ queue_create(struct state *s,
              const struct record_queue_create *create,
              uint64_t now_ms)
 {
-    assert(number >= s->next_queue && "queue numbers only grow");
+    assert(number >= s->next_queue && "queue numbers must increase");
     assert(create->name.size > 0 && create->name.size <= LIMIT_QUEUE_NAME_BYTES);
     assert(s->queue_count < LIMIT_QUEUES && "a snapshot cannot hold more queues");
-    assert(state_queue_by_name(s, create->name) == NULL && "this queue exists");
+    assert(state_queue_by_name(s, create->name) == NULL &&
+           "a queue with this name already exists");
     struct queue *q = queue_new(number);
     q->tier = create->tier;
     memcpy(q->name, create->name.data, create->name.size);
@@ -52,7 +50,7 @@ queue_delete(struct state *s, struct queue *q)
     struct undo_record *undo = undo_log_add(s, UNDO_QUEUE_GONE);
     index_remove_queue(s, q);
     if (undo != NULL)
-        undo->queue.queue = q; /* and its pin */
+        undo->queue.queue = q; /* The undo record takes over the pin. */
     else
         queue_unpin(s, q);
 }

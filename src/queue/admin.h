@@ -1,30 +1,47 @@
-/* Verbs that only records use: queues, logins, settings, history, epochs. For src/queue
- * alone; a leader makes the record and calls state_apply_record(). */
+/* Declares the state operations for queues, credentials, settings, stats history and
+ * leader epochs. They are internal to src/queue. To perform one, the leader builds its
+ * record and calls state_apply_record(). */
 #ifndef HF_QUEUE_ADMIN_H
 #define HF_QUEUE_ADMIN_H
 
 #include "queue/state.h"
 
+/* Creates a queue and returns it. The name must be unused, and number must be at least
+ * s->next_queue. */
 struct queue *queue_create(struct state *s,
                            uint32_t number,
                            const struct record_queue_create *create,
                            uint64_t now_ms);
-/* Its messages of durability 0 go at once: a rollback brings the queue back without. */
+/* Deletes a queue. Its durability-0 messages are freed immediately, so a rollback
+ * restores the queue without them. */
 void queue_delete(struct state *s, struct queue *q);
+
+/* Replaces the credentials of one role. The old credentials remain valid until
+ * set->keep_until_ms, if that is not 0. */
 void
 queue_set_login(struct state *s, struct queue *q, const struct record_login_set *set);
+
+/* Changes the listed settings and records now_ms as the time of the change. */
 void queue_set_settings(struct state *s,
                         struct queue *q,
                         const struct record_settings_set *set,
                         uint64_t now_ms);
+
+/* Appends a row to the queue's statistics. */
 void
 queue_add_stats(struct state *s, struct queue *q, const struct record_stats_row *row);
+
+/* Appends a row to the queue's usage history. */
 void
 queue_add_usage(struct state *s, struct queue *q, const struct record_usage_row *row);
+
+/* Deletes the usage or statistics rows that are older than before_day (days since
+ * 1970). */
 void queue_trim(struct state *s, struct queue *q, bool is_usage, uint64_t before_day);
 /* Raises the format version. Does nothing if version is not above the current one. */
 void state_raise_format_version(struct state *s, uint32_t version);
-/* A new leader. state->timestamp_ms must still be that of the entry before. */
+/* Starts a leader epoch and saves every session. s->timestamp_ms must still be the
+ * timestamp of the previous log entry. */
 void state_epoch(struct state *s, uint64_t leader, uint64_t now_ms);
 
 #endif

@@ -1,8 +1,8 @@
-/* apply(): a committed entry becomes state. The same on every node.
+/* Applies committed log entries to the state. The result is identical on every node.
  *
- * The leader checked everything before it wrote the record, so what does not fit here
- * is a fork or a bug, and the node stops (an assertion names what was wrong) rather
- * than go on with a state of its own. */
+ * The leader validates each change before it writes the record. A record that does not
+ * match the state therefore indicates a bug or diverged replicas. In that case an
+ * assertion stops the node, so that it does not continue with a different state. */
 #include "queue/state.h"
 
 #include "base/mem.h"
@@ -26,7 +26,7 @@ static struct message *
 need_message(const struct queue *q, const struct uuid *id)
 {
     struct message *m = queue_message(q, id);
-    assert(m != NULL && "the entry does not fit the state: no such message");
+    assert(m != NULL && "the record refers to an unknown message");
     return m;
 }
 
@@ -34,12 +34,13 @@ static struct session *
 need_session(const struct queue *q, uint64_t number)
 {
     struct session *x = queue_session_by_number(q, number);
-    assert(x != NULL && "the entry does not fit the state: no such session");
+    assert(x != NULL && "the record refers to an unknown session");
     return x;
 }
 
-/* Only from a log that a lone node salvaged (queue/salvage.h). It goes on as the log says,
- * so that what was acknowledged later is gone. */
+/* Marks a message whose body is corrupt. This happens only when a single node has
+ * salvaged its log (queue/salvage.h). Later records still apply to the message, so a
+ * later ack removes it. */
 static void
 mark_damaged_cb(void *ctx, struct message *m)
 {
@@ -58,7 +59,8 @@ apply_publish(struct state *s, struct queue *q, const struct record_publish *pub
         return;
     }
     if (publish->fields.durability == 0) {
-        assert(s->undo_log == NULL && "a leader does not pass on to itself");
+        assert(s->undo_log == NULL &&
+               "a leader must not apply transferred durability-0 messages");
         s->has_transferred = true;
     }
     struct message *m = queue_publish(s, q, publish, message_blob_new(publish, false));
@@ -67,11 +69,11 @@ apply_publish(struct state *s, struct queue *q, const struct record_publish *pub
 }
 
 static void
-apply_death(struct state *s,
-            struct message *m,
-            enum dead_reason reason,
-            const struct record_message *fields,
-            uint64_t now_ms)
+apply_dead_letter(struct state *s,
+                  struct message *m,
+                  enum dead_reason reason,
+                  const struct record_message *fields,
+                  uint64_t now_ms)
 {
     struct requeue how = {.now_ms = now_ms, .dead_order = fields->dead_order};
     message_dead_letter(s, m, reason, &how);
@@ -90,29 +92,29 @@ apply_message(struct state *s,
         message_assign(s, m, need_session(q, fields->session), now_ms);
     } else if (type == RECORD_ACK) {
         assert((m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED) &&
-               "the entry does not fit: an ack of one not held");
+               "the record acks a message that is not in flight");
         message_remove(s, m);
     } else if (type == RECORD_NACK) {
         assert(m->state == MESSAGE_UNACKED &&
-               "the entry does not fit: a nack of one not held");
-        apply_death(s, m, DEAD_NACK, fields, now_ms);
+               "the record nacks a message that is not delivered to a session");
+        apply_dead_letter(s, m, DEAD_NACK, fields, now_ms);
     } else if (type == RECORD_DELETE) {
-        assert(m->state != MESSAGE_DEAD &&
-               "the entry does not fit: a delete of a dead one");
+        assert(m->state != MESSAGE_DEAD && "a DELETE record refers to a dead letter");
         message_remove(s, m);
     } else if (type == RECORD_MOVE_TO_DLQ) {
-        apply_death(s, m, DEAD_MOVED, fields, now_ms);
+        apply_dead_letter(s, m, DEAD_MOVED, fields, now_ms);
     } else if (type == RECORD_DLQ_DELETE) {
-        assert(m->state == MESSAGE_DEAD && "the entry does not fit: not in the DLQ");
+        assert(m->state == MESSAGE_DEAD &&
+               "a DLQ_DELETE record refers to a message that is not a dead letter");
         message_remove(s, m);
     } else if (type == RECORD_RELEASE) {
         assert(m->state == MESSAGE_UNACKED &&
-               "the entry does not fit: a release of one not held");
+               "the record releases a message that is not delivered to a session");
         message_release(s, m, fields->order, now_ms);
     } else {
         assert(type == RECORD_REDRIVE);
         assert(m->state == MESSAGE_DEAD &&
-               "the entry does not fit: a redrive of one not dead");
+               "the record redrives a message that is not a dead letter");
         message_release(s, m, fields->order, now_ms);
     }
 }
@@ -161,7 +163,7 @@ apply_leases_over(struct state *s,
     queue_end_leases(s, q, over->count, &how);
 }
 
-/* One small record, and many messages or dedupids. */
+/* Applies a record that affects many messages or deduplication ids. */
 static void
 apply_to_many(struct state *s,
               struct queue *q,
@@ -309,15 +311,17 @@ apply_in_queue(struct state *s,
     case RECORD_ACCESS_DELETE:
     case RECORD_QUEUE_CREATE:
     case RECORD_TYPE_COUNT:
-        assert(record->type == RECORD_TYPE_COUNT + 1 && "not a record of a queue");
+        assert(record->type == RECORD_TYPE_COUNT + 1 &&
+               "this record type does not apply to a queue");
     }
 }
 
-/* Whether what was passed on is still good after this record: it is more of it, or
- * the EPOCH that it is for. Any other says that the leader went on, or that another
- * node took over. */
+/* Returns true if the record belongs to the leadership transfer in progress: it
+ * transfers another durability-0 message, or it is the EPOCH of this node as the
+ * transfer target. Any other record means that the old leader continued or a different
+ * node took over, which invalidates the transferred messages. */
 static bool
-is_passing_on(const struct state *s, const struct record *record)
+continues_transfer(const struct state *s, const struct record *record)
 {
     if (record->type == RECORD_EPOCH)
         return s->is_transfer_target;
@@ -333,7 +337,7 @@ is_passing_on(const struct state *s, const struct record *record)
 }
 
 void
-state_inherit(struct state *s)
+state_accept_transfer(struct state *s)
 {
     s->is_transfer_target = true;
 }
@@ -346,7 +350,7 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
             s->logged_replies_cb(s->logged_replies_ctx, &record->logged_replies);
         return;
     }
-    if (s->has_transferred && !is_passing_on(s, record)) {
+    if (s->has_transferred && !continues_transfer(s, record)) {
         state_drop_volatile(s);
         s->has_transferred = false;
     }
@@ -378,11 +382,11 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
         return;
     }
     struct queue *q = state_queue(s, record->queue);
-    assert(q != NULL && "the entry does not fit the state: no such queue");
+    assert(q != NULL && "the record refers to an unknown queue");
     apply_in_queue(s, q, record, timestamp_ms);
 }
 
-/* Under a journal every move of applied is a mark. */
+/* Advances s->applied. If there is an undo log, each advance adds a mark to it. */
 static void
 advance(struct state *s, uint64_t index, uint64_t timestamp_ms)
 {
@@ -418,8 +422,8 @@ state_apply(struct state *s, uint64_t index, struct slice entry)
     if (!state_is_readable(s))
         return;
     assert(status != ST_VERSION &&
-           "a record is of a kind that only a newer version of the program knows");
-    assert(status == ST_NOTFOUND && "a record of a committed entry cannot be read");
+           "decoding this record requires a newer version of the program");
+    assert(status == ST_NOTFOUND && "a record of a committed entry cannot be decoded");
     s->applying.index = 0;
     advance(s, index, reader.timestamp_ms);
 }

@@ -1,4 +1,4 @@
-/* Sweeps: the walk over the messages that a rule means, to redrive or purge them. */
+/* Iterates over the messages that match a bulk rule, and redrives or purges them. */
 #include "queue/bulk.h"
 
 #include "queue/message_history.h"
@@ -19,8 +19,8 @@ bulk_begin(struct bulk_iterator *bulk,
 bool
 bulk_matches(const struct record_bulk *fields, const struct message *m)
 {
-    enum message_state place = m->state == MESSAGE_LEASED ? MESSAGE_UNACKED : m->state;
-    if ((fields->states & 1u << place) == 0)
+    enum message_state state = m->state == MESSAGE_LEASED ? MESSAGE_UNACKED : m->state;
+    if ((fields->states & 1u << state) == 0)
         return false;
     if (fields->reasons != 0 || fields->before_ms != 0) {
         uint64_t dead_ms = 0;
@@ -37,7 +37,7 @@ bulk_matches(const struct record_bulk *fields, const struct message *m)
 struct message *
 bulk_next(struct bulk_iterator *bulk)
 {
-    while (bulk->next != NULL) { /* bound: the messages up to last */
+    while (bulk->next != NULL) { /* Bounded by the id range. */
         struct message *m = CONTAINER_OF(bulk->next, struct message, in_ids);
         if (uuid_compare(&m->id, &bulk->fields->last) > 0)
             break;
@@ -48,7 +48,7 @@ bulk_next(struct bulk_iterator *bulk)
     return NULL;
 }
 
-/* The next one that followers have too. */
+/* Returns the next matching message that is replicated to followers. */
 static struct message *
 next_durable(struct bulk_iterator *bulk)
 {
@@ -71,7 +71,7 @@ queue_redrive_some(struct state *s,
     while ((m = next_durable(&bulk)) != NULL)
         message_release(s, m, order++, now_ms);
     assert(order - fields->order == fields->count &&
-           "the entry does not fit: a sweep of other dead letters");
+           "the redrive record's count differs from the number of matches");
 }
 
 void
@@ -84,5 +84,5 @@ queue_purge(struct state *s, struct queue *q, const struct record_bulk *fields)
     for (; (m = next_durable(&bulk)) != NULL; count++)
         message_remove(s, m);
     assert(count == fields->count &&
-           "the entry does not fit: a sweep of other messages");
+           "the purge record's count differs from the number of matches");
 }

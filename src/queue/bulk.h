@@ -1,17 +1,20 @@
-/* Sweeps: one record about many messages.
+/* Implements bulk operations, in which one record redrives or purges many messages.
  *
- * The record says which by a rule: all between two ids that are in a place and, of dead
- * ones, died for a reason, before a time, with a publisher key. So it stays small, and
- * every node finds the same ones, since it stands where the leader stood. How many it
- * has to find is in the record too: a node that finds others stops. Messages of
- * durability 0 are not swept by records: the leader takes them out by itself. */
+ * The record contains a selection rule instead of a list of messages: an id range, a
+ * set of states and an optional message key. For dead letters, the rule can also
+ * select by reason and time. The record therefore stays small, and every node
+ * selects the same messages because it has the same state that the leader had.
+ *
+ * The record also contains the expected count, and a node that finds a different
+ * count stops. Bulk records skip durability-0 messages, which the leader removes
+ * separately. */
 #ifndef HF_QUEUE_BULK_H
 #define HF_QUEUE_BULK_H
 
 #include "queue/state.h"
 
 #define BULK_STATE_WAITING   (1u << MESSAGE_WAITING)
-#define BULK_STATE_IN_FLIGHT (1u << MESSAGE_UNACKED) /* leased ones too */
+#define BULK_STATE_IN_FLIGHT (1u << MESSAGE_UNACKED) /* Includes leased messages. */
 #define BULK_STATE_DEAD      (1u << MESSAGE_DEAD)
 
 struct bulk_iterator {
@@ -19,21 +22,27 @@ struct bulk_iterator {
     struct tree_node *next;
 };
 
-/* fields are borrowed until the end. Those before first are not looked at. */
+/* Starts an iteration at the id fields->first. Borrows fields until the iteration
+ * ends. */
 void bulk_begin(struct bulk_iterator *bulk,
                 const struct queue *q,
                 const struct record_bulk *fields);
-/* The next message up to last that fits, by id, or NULL; whatever its durability. The
- * caller may move or remove it. */
+/* Returns the next matching message of any durability in id order, or NULL after the id
+ * fields->last. The caller may move or remove the returned message. */
 struct message *bulk_next(struct bulk_iterator *bulk);
+
+/* Returns true if the message matches the rule in fields. Does not check the id
+ * range. */
 bool bulk_matches(const struct record_bulk *fields, const struct message *m);
 
-/* Applies the record: dead letters go back among the waiting ones, in the order of
- * their ids. Those that are damaged stay. */
+/* Applies a REDRIVE_SOME record, which requeues the matching dead letters in id order.
+ * Messages with a corrupt body remain dead letters. */
 void queue_redrive_some(struct state *s,
                         struct queue *q,
                         const struct record_bulk *fields,
                         uint64_t now_ms);
+
+/* Applies a PURGE record, which removes the matching durable messages. */
 void queue_purge(struct state *s, struct queue *q, const struct record_bulk *fields);
 
 #endif

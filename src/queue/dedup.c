@@ -1,4 +1,4 @@
-/* Dedupids: found by their bytes, and forgotten in the order of their age. */
+/* Indexes deduplication ids by value for lookup, and by message id for expiry. */
 #include "queue/dedup.h"
 
 #include "base/mem.h"
@@ -52,7 +52,7 @@ dedups_fini(struct queue *q)
     map_fini(&q->dedups);
 }
 
-/* --- Looking --- */
+/* --- Lookups --- */
 
 const struct dedup *
 dedup_lookup(const struct queue *q, struct slice id)
@@ -76,7 +76,7 @@ dedup_find(const struct queue *q, struct slice id, uint64_t now_ms)
 }
 
 uint32_t
-dedups_over(const struct queue *q, uint64_t now_ms, uint32_t max)
+dedups_count_expired(const struct queue *q, uint64_t now_ms, uint32_t max)
 {
     uint32_t count = 0;
     const struct tree_node *node = tree_first(&q->dedup_order);
@@ -111,7 +111,7 @@ dedup_next(const struct queue *q, const struct uuid *after)
                         : tree_lower(&q->dedup_order, after, true, compare_id));
 }
 
-/* --- Places --- */
+/* --- Index maintenance --- */
 
 struct dedup *
 dedup_new(struct slice dedup, const struct uuid *id, uint64_t received_ms)
@@ -141,7 +141,7 @@ dedup_remove(struct state *s, struct queue *q, struct dedup *d)
     s->dedups--;
 }
 
-/* --- Verbs --- */
+/* --- State operations --- */
 
 static void
 undo_change(struct state *s, struct queue *q, struct dedup *d, bool is_new)
@@ -168,7 +168,8 @@ forget(struct state *s, struct queue *q, struct dedup *d)
 void
 dedup_add(struct state *s, struct queue *q, const struct record_publish *publish)
 {
-    assert(publish->fields.durability > 0 && "other nodes would not know it");
+    assert(publish->fields.durability > 0 &&
+           "a durability-0 message cannot have a deduplication id");
     const struct dedup *old = dedup_lookup(q, publish->dedup);
     if (old != NULL)
         forget(s, q, (struct dedup *)old);
@@ -176,7 +177,8 @@ dedup_add(struct state *s, struct queue *q, const struct record_publish *publish
         forget(s, q, dedup_next(q, NULL));
     struct dedup *d =
         dedup_new(publish->dedup, &publish->id, publish->fields.received_ms);
-    d->snapshot_generation = s->snapshot_generation; /* a running image leaves it out */
+    /* Excludes the id from a snapshot in progress. */
+    d->snapshot_generation = s->snapshot_generation;
     dedup_insert(s, q, d);
     undo_change(s, q, d, true);
 }
@@ -184,12 +186,13 @@ dedup_add(struct state *s, struct queue *q, const struct record_publish *publish
 void
 dedups_forget(struct state *s, struct queue *q, uint32_t count)
 {
-    assert(count <= q->dedups.count && "the entry does not fit: fewer dedupids");
+    assert(count <= q->dedups.count &&
+           "the record removes more deduplication ids than exist");
     for (; count > 0; count--)
         forget(s, q, dedup_next(q, NULL));
 }
 
-/* --- Digest and image --- */
+/* --- Digest and snapshot --- */
 
 uint64_t
 digest_dedup(const struct queue *q, const struct dedup *d)

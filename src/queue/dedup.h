@@ -1,68 +1,85 @@
-/* Dedupids: what was published lately under an id of the client's own, so that the same
- * publish again is known, also when the message is long gone.
+/* Stores the deduplication ids of recent publishes, so that a repeated publish is
+ * recognized even after its message has been deleted.
  *
- * A queue keeps each for its dedup-window-secs, and the last DEDUPS_MAX at most. They
- * go by records alone (the oldest so many), so that all nodes have the same ones; one
- * that is past the window and still here is not found. */
+ * A queue retains each id for dedup-window-secs, and retains at most the newest
+ * DEDUPS_MAX ids. Only log records remove ids, oldest first, so all nodes have the same
+ * set. dedup_find() ignores an id that has expired but is not yet removed. */
 #ifndef HF_QUEUE_DEDUP_H
 #define HF_QUEUE_DEDUP_H
 
 #include "queue/state.h"
 
-#define DEDUPS_MAX       1000000 /* of a queue */
-#define DEDUP_COST_BYTES 256     /* in memory, at most */
+#define DEDUPS_MAX       1000000 /* Per queue. */
+#define DEDUP_COST_BYTES 256     /* The maximum memory use of one id. */
 
 struct dedup {
     struct map_node in_dedups;
-    struct tree_node in_order; /* by id of the message: the oldest first */
+    struct tree_node in_order; /* Ordered by message id, oldest first. */
     struct uuid id;
     uint64_t received_ms;
-    uint32_t snapshot_generation; /* as in struct message */
+    uint32_t snapshot_generation; /* See struct message. */
     uint8_t size;
     uint8_t bytes[];
 };
 
-/* What all queues keep in memory: messages and dedupids. */
+/* Returns the memory that the messages and deduplication ids of all queues use. */
 static inline uint64_t
 state_stored_bytes(const struct state *s)
 {
     return s->messages_bytes + s->shared_bytes + s->dedups * DEDUP_COST_BYTES;
 }
 
+/* Initializes the queue's empty set of deduplication ids. */
 void dedups_init(struct queue *q);
-/* Frees all: the queue goes. */
+/* Frees all deduplication ids of a queue that is being freed. */
 void dedups_fini(struct queue *q);
 
-/* The one of that id, whatever its age; or NULL. */
+/* Returns the entry for a deduplication id even if it has expired, or NULL if there is
+ * none. */
 const struct dedup *dedup_lookup(const struct queue *q, struct slice id);
-/* The same, but only within the window. */
+/* Returns the entry for a deduplication id, or NULL if it is missing or expired. */
 const struct dedup *dedup_find(const struct queue *q, struct slice id, uint64_t now_ms);
-/* How many of the oldest are past the window, counting to most. */
-uint32_t dedups_over(const struct queue *q, uint64_t now_ms, uint32_t max);
-/* How many there are up to the message of that id, counting to most. */
+/* Counts the expired ids, starting at the oldest and stopping at max or at the first
+ * unexpired id. */
+uint32_t dedups_count_expired(const struct queue *q, uint64_t now_ms, uint32_t max);
+/* Counts the entries whose message id is at most id, stopping at max. */
 uint32_t dedups_until(const struct queue *q, const struct uuid *id, uint32_t max);
-/* The newest, or NULL. */
+/* Returns the newest entry, or NULL if there is none. */
 const struct dedup *dedup_last(const struct queue *q);
 
-/* --- Verbs --- */
+/* --- State operations --- */
 
-/* Of a publish that has one. */
+/* Stores the deduplication id of a durable publish. Replaces an equal id, or evicts the
+ * oldest id if the queue has DEDUPS_MAX. */
 void dedup_add(struct state *s, struct queue *q, const struct record_publish *publish);
-/* The oldest so many go. */
+/* Removes the oldest count ids. The queue must have at least that many. */
 void dedups_forget(struct state *s, struct queue *q, uint32_t count);
 
-/* --- For src/queue alone: no journal, no image --- */
+/* --- Internal to src/queue. These do not update the undo log or a snapshot in progress
+ * --- */
 
+/* Allocates an entry with a copy of dedup (1 to DEDUP_BYTES bytes). id is the message
+ * id. */
 struct dedup *
 dedup_new(struct slice dedup, const struct uuid *id, uint64_t received_ms);
+
+/* Adds an entry to the queue, which takes ownership of it. */
 void dedup_insert(struct state *s, struct queue *q, struct dedup *d);
+
+/* Removes an entry from the queue and passes its ownership to the caller. */
 void dedup_remove(struct state *s, struct queue *q, struct dedup *d);
-/* The first one after that id; NULL id: the first of all. */
+/* Returns the first entry whose message id is above after, or NULL if there is none. If
+ * after is NULL, returns the oldest entry. */
 struct dedup *dedup_next(const struct queue *q, const struct uuid *after);
+
+/* Returns the entry's contribution to the state digest. */
 uint64_t digest_dedup(const struct queue *q, const struct dedup *d);
+
+/* Appends the contents of the entry's snapshot frame. */
 void
 snapshot_dedup_put(struct bytes *out, const struct queue *q, const struct dedup *d);
-/* Into its queue, and adds its digest. */
+/* Loads an entry from a snapshot frame into its queue and adds its digest to *digest.
+ * Returns ST_CORRUPT if the entry is invalid or a duplicate. */
 enum status
 snapshot_dedup_get(struct state *s, struct reader *r, uint64_t *digest) MUST_USE;
 

@@ -1,10 +1,12 @@
-/* Digest: equal states, equal numbers.
+/* Computes the state digest. Equal states have equal digests.
  *
- * A multiply-and-fold chain (as in wyhash and its kin, but plain) over fields in a
- * fixed order. It finds bugs and forks; it is no defence against somebody who wants two
- * states to look the same. It must not depend on pointers, on the order in hash maps
- * (seeded per process), or on anything only the leader knows: next_order, messages of
- * durability 0, sent marks, forgotten ids. */
+ * The digest is a multiply-and-fold hash, similar to wyhash, over fields in a fixed
+ * order. It detects bugs and diverged replicas, but does not resist deliberate
+ * collisions.
+ *
+ * The digest must not depend on pointers or on the order of hash maps, which are seeded
+ * per process. It must also exclude leader-only data: next_order, durability-0
+ * messages, the sent flags of messages, and is_prev_forgotten. */
 #include "queue/digest.h"
 
 #include "queue/access.h"

@@ -1,7 +1,7 @@
-/* Digest: a number for a state, from parts. For src/queue alone.
+/* Declares the building blocks of the state digest. Internal to src/queue.
  *
- * Messages count as a sum, so that an image can add them up in whatever order it comes
- * across them, and have at its end the digest of the state at its beginning. */
+ * The digests of messages are summed. A snapshot can therefore visit messages in any
+ * order and still end with the digest that the state had when the snapshot began. */
 #ifndef HF_QUEUE_DIGEST_H
 #define HF_QUEUE_DIGEST_H
 
@@ -25,19 +25,22 @@ digest_mix_id(uint64_t h, const struct uuid *id)
     return digest_mix(digest_mix(h, get_u64(id->b)), get_u64(id->b + 8));
 }
 
+/* Mixes the size and contents of s into the hash h and returns the result. */
 uint64_t digest_mix_bytes(uint64_t h, struct slice s);
-/* The same, and frees them. */
+/* Mixes the buffer into the hash like digest_mix_bytes(), and then frees the buffer. */
 static inline uint64_t
-digest_mix_taken(uint64_t h, struct bytes *bytes)
+digest_mix_and_free(uint64_t h, struct bytes *bytes)
 {
     h = digest_mix_bytes(h, slice_of(bytes->data, bytes->size));
     bytes_fini(bytes);
     return h;
 }
 
-/* Everything but messages and dedupids: digest_message(), digest_dedup(). */
+/* Returns the digest of the state without its messages and deduplication ids, which
+ * digest_message() and digest_dedup() cover. */
 uint64_t digest_frame(const struct state *s);
-/* The digest of a state from digest_frame() and the sum of the others. */
+/* Returns the state digest, given the result of digest_frame() and the sum of the
+ * digests of all messages and deduplication ids. */
 uint64_t digest_join(uint64_t frame, uint64_t messages);
 
 #endif

@@ -1,12 +1,12 @@
-/* Envelope: what a message of a topic has beside the fields of every message. It stands
- * after the attributes, wherever those are.
+/* Defines the envelope, which holds the additional fields of a topic message. The
+ * envelope is always stored after the message's attributes.
  *
  *   offset size
  *   0      8    sequence number
  *   8      1    size of the kind
- *   9      ...  the kind, then the path
+ *   9      ...  the kind, then the subject
  *
- * Plain data, for src/rpc and the doors too. */
+ * This header contains only plain data, so src/rpc and the protocols may include it. */
 #ifndef HF_QUEUE_ENVELOPE_H
 #define HF_QUEUE_ENVELOPE_H
 
@@ -17,19 +17,22 @@
 #define ENVELOPE_HEADER_BYTES 9
 #define ENVELOPE_BYTES        (ENVELOPE_HEADER_BYTES + LIMIT_KIND_BYTES + LIMIT_PATH_BYTES)
 
-/* What the filters of subscriptions look at. Both may be empty. */
+/* The message labels that subscription filters match. Both may be empty. */
 struct labels {
-    struct slice kind; /* "article" */
-    struct slice path; /* "news/sport"; clients call it `topic` */
+    struct slice kind; /* For example "article". */
+    struct slice
+        subject; /* The subject, such as "news/sport". Clients call it `topic`. */
 };
 
 struct envelope {
-    uint64_t sequence; /* one counter a topic, from 1; 0: the message is of no topic */
+    /* Counts from 1 in each topic. 0 if this is not a topic message. */
+    uint64_t sequence;
     struct labels labels;
 };
 
-/* Printable ASCII without blank, comma, quote and backslash: so a label needs no escape
- * in JSON, and a comma can part several. */
+/* Returns true if the label has at most max_bytes of printable ASCII without space,
+ * comma, double quote or backslash. Such a label needs no JSON escaping and can be part
+ * of a comma-separated list. */
 static inline bool
 label_is_valid(struct slice label, size_t max_bytes)
 {
@@ -45,10 +48,11 @@ static inline bool
 labels_are_valid(const struct labels *labels)
 {
     return label_is_valid(labels->kind, LIMIT_KIND_BYTES) &&
-           label_is_valid(labels->path, LIMIT_PATH_BYTES);
+           label_is_valid(labels->subject, LIMIT_PATH_BYTES);
 }
 
-/* Borrows from the bytes. All zero when they are too few. */
+/* Decodes an envelope, which borrows from bytes. Returns a zeroed envelope if the input
+ * is too short. */
 static inline struct envelope
 envelope_read(struct slice bytes)
 {
@@ -61,7 +65,7 @@ envelope_read(struct slice bytes)
     return (struct envelope){get_u64(bytes.data), {kind, path}};
 }
 
-/* Of a message whose blob is as in struct message. */
+/* Returns the envelope in a blob that has the layout of message.body. */
 static inline struct envelope
 envelope_of(const struct blob *body, const struct message_fields *f)
 {

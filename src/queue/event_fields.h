@@ -1,4 +1,5 @@
-/* The fields of an event (queue/events.h): plain data, for src/rpc too. */
+/* Defines the fields of an event (queue/events.h). This header contains only plain
+ * data, so src/rpc may include it. */
 #ifndef HF_QUEUE_EVENT_FIELDS_H
 #define HF_QUEUE_EVENT_FIELDS_H
 
@@ -6,11 +7,11 @@
 #include "base/limits.h"
 
 enum actor_kind {
-    ACTOR_CLUSTER,   /* nobody asked for it */
-    ACTOR_USER,      /* of a node's machine */
-    ACTOR_LOGIN,     /* a queue's administrator */
-    ACTOR_KEY,       /* an access key */
-    ACTOR_ANONYMOUS, /* a client of AMQP, where that needs no key */
+    ACTOR_CLUSTER,   /* The cluster acted without a request. */
+    ACTOR_USER,      /* An operating system user on a node. */
+    ACTOR_LOGIN,     /* A client with a queue's admin credentials. */
+    ACTOR_KEY,       /* A client with an access key. */
+    ACTOR_ANONYMOUS, /* An AMQP client on a listener without authentication. */
     ACTOR_KINDS
 };
 
@@ -24,15 +25,17 @@ enum actor_via {
     VIA_COUNT
 };
 
-/* Who did something, and by which way in. All zero: the cluster itself. */
+/* Identifies the originator of an action and the interface that it used. A zeroed
+ * struct means the cluster itself. */
 struct actor {
-    uint8_t kind; /* enum actor_kind */
-    uint8_t via;  /* enum actor_via */
+    uint8_t kind; /* An enum actor_kind. */
+    uint8_t via;  /* An enum actor_via. */
     uint8_t name_size;
     uint8_t name[LIMIT_USERNAME_BYTES];
 };
 
-/* Cuts a longer name, and puts '?' for all but printable ASCII. */
+/* Fills in an actor. Truncates a name that is too long, and replaces spaces and all
+ * bytes that are not printable ASCII with '?'. */
 static inline void
 actor_set(struct actor *actor,
           enum actor_kind kind,
@@ -47,13 +50,14 @@ actor_set(struct actor *actor,
         actor->name[i] = name.data[i] > ' ' && name.data[i] <= '~' ? name.data[i] : '?';
 }
 
-/* The two lists that events are read as. */
+/* The lists in which an event can appear. */
 enum events_list {
     EVENTS_AUDIT = 1,
     EVENTS_NOTIFICATIONS = 2,
 };
 
-/* X(constant, name, lists). Records have the place in this table: add at its end. */
+/* The event actions, as X(constant, name, lists). Records store an action's position in
+ * this table, so add new actions only at the end. */
 /* clang-format off */
 #define EVENT_ACTIONS(X) \
     X(EVENT_FORMAT_VERSION, "cluster.format_version", EVENTS_AUDIT) \
@@ -91,32 +95,37 @@ enum event_action {
 
 #define EVENT_DETAILS_BYTES 4096
 
-/* Names and numbers are as they were then: the queue may be gone. */
+/* An event. Its names and ids are those at the time of the event, so the queue may no
+ * longer exist. */
 struct record_event {
     uint64_t at_ms;
-    uint8_t action;     /* enum event_action */
-    uint8_t actor_kind; /* these three as in struct actor */
+    uint8_t action;     /* An enum event_action. */
+    uint8_t actor_kind; /* actor_kind, via and actor correspond to struct actor. */
     uint8_t via;
     struct slice actor;
-    uint32_t queue;    /* its number; 0: it is about an access key or the cluster */
-    uint32_t topic;    /* of a subscription; else 0 */
-    struct slice name; /* of the queue or key */
+    /* The queue id, or 0 for an event about an access key or the cluster. */
+    uint32_t queue;
+    uint32_t topic;    /* The topic id if the queue is a subscription, otherwise 0. */
+    struct slice name; /* The name of the queue or access key. */
     struct slice topic_name;
-    struct slice details; /* members of a JSON object, without its braces */
+    struct slice details; /* The members of a JSON object, without the braces. */
 };
 
 #define EVENTS_PAGE_COUNT 1000
-#define EVENTS_PAGE_BYTES (64u << 10) /* its last event may go beyond */
+#define EVENTS_PAGE_BYTES (64u << 10) /* The last event of a page may exceed this. */
 
-/* Which events somebody asks for. */
+/* Selects the events that a query returns. */
 struct event_query {
     enum events_list list;
-    uint32_t count;    /* at most so many: 1 to EVENTS_PAGE_COUNT */
-    uint64_t after;    /* those with a higher number; UINT64_MAX: than the newest has */
-    uint64_t from_ms;  /* from <= time < to */
-    uint64_t to_ms;    /* 0: no end */
-    uint8_t name_size; /* 0: all */
-    char name[LIMIT_QUEUE_NAME_BYTES]; /* of a topic: its subscriptions too */
+    uint32_t count; /* The maximum number of events, 1 to EVENTS_PAGE_COUNT. */
+    /* Selects events with a higher number. UINT64_MAX stands for the number of the
+     * newest event. */
+    uint64_t after;
+    uint64_t from_ms;  /* The start of the time range, inclusive. */
+    uint64_t to_ms;    /* The end of the time range, exclusive. 0 means no limit. */
+    uint8_t name_size; /* 0 selects all names. */
+    /* A topic's name also selects its subscriptions. */
+    char name[LIMIT_QUEUE_NAME_BYTES];
 };
 
 #endif

@@ -1,5 +1,6 @@
-/* Events: one tree by number, and the series, which are derived from it: they are in no
- * image, and a series is there exactly while it has an event. */
+/* Stores events in one tree ordered by number, and groups them into series. The series
+ * are derived from the events and are not stored in snapshots. A series exists only
+ * while it has at least one event. */
 #include "queue/events.h"
 
 #include "base/mem.h"
@@ -11,24 +12,24 @@
 #include <assert.h>
 #include <string.h>
 
-/* Every node must drop the same events: other values, here and in the header, need a new
- * format version. */
-#define OVERHEAD_BYTES 192 /* what an event counts beside its bytes */
+/* Every node must evict the same events. Changing these constants or the limits in
+ * events.h therefore requires a new format version. */
+#define OVERHEAD_BYTES 192 /* Added to an event's size for the budget. */
 #define AGED_AT_ONCE   64
 
 struct series {
     struct tree_node in_by_actor;
     struct tree_node in_by_size;
-    struct list events; /* the oldest first */
+    struct list events; /* Oldest first. */
     uint64_t size_bytes;
 };
 
 struct events {
     struct tree all;
-    struct tree by_actor; /* series */
+    struct tree by_actor; /* All series, ordered by actor and action. */
     struct tree by_size[ACTOR_KINDS];
     uint64_t size_bytes[ACTOR_KINDS];
-    uint64_t digest; /* the sum over all events */
+    uint64_t digest; /* The sum of the digests of all events. */
 };
 
 static const struct {
@@ -52,7 +53,7 @@ events_action_is_in(enum event_action action, enum events_list list)
     return (ACTIONS[action].lists & list) != 0;
 }
 
-/* --- Orders --- */
+/* --- Comparison functions --- */
 
 static struct stored_event *
 event_of(const struct tree_node *node)
@@ -107,7 +108,8 @@ compare_actors(const struct tree_node *a, const struct tree_node *b)
     return compare_actor_key(key_of(a), b);
 }
 
-/* The largest first; of equal ones, that with the oldest event. */
+/* Sorts the largest series first. Among series of equal size, the series with the
+ * oldest event comes first. */
 static int
 compare_sizes(const struct tree_node *a, const struct tree_node *b)
 {
@@ -118,7 +120,7 @@ compare_sizes(const struct tree_node *a, const struct tree_node *b)
     return compare_u64(oldest_of(x)->number, oldest_of(y)->number);
 }
 
-/* --- In and out --- */
+/* --- Insertion and removal --- */
 
 static struct series *
 find_series(const struct events *events, const struct record_event *fields)
@@ -146,9 +148,10 @@ digest_event(const struct stored_event *e)
     return digest_mix_bytes(DIGEST_SEED, slice_of(e->bytes, e->size_bytes));
 }
 
-/* It is newer than all of its series, or older than all. */
+/* Inserts an event, which must be newer or older than all other events of its
+ * series. */
 static void
-place(struct events *events, struct stored_event *e)
+insert_event(struct events *events, struct stored_event *e)
 {
     struct tree *by_size = &events->by_size[e->fields.actor_kind];
     struct series *series = find_series(events, &e->fields);
@@ -173,7 +176,7 @@ place(struct events *events, struct stored_event *e)
 }
 
 static void
-unplace(struct events *events, struct stored_event *e)
+remove_event(struct events *events, struct stored_event *e)
 {
     struct tree *by_size = &events->by_size[e->fields.actor_kind];
     struct series *series = e->series;
@@ -191,7 +194,8 @@ unplace(struct events *events, struct stored_event *e)
     mem_free(series);
 }
 
-/* NULL: the bytes are no event. */
+/* Allocates an event from a copy of its encoding. Returns NULL if the encoding is
+ * invalid. */
 static struct stored_event *
 stored_new(struct slice frame)
 {
@@ -225,13 +229,13 @@ events_free(struct events *events)
 {
     struct stored_event *e;
     while ((e = event_of(tree_first(&events->all))) != NULL) {
-        unplace(events, e);
+        remove_event(events, e);
         mem_free(e);
     }
     mem_free(events);
 }
 
-/* --- Look-ups --- */
+/* --- Lookups --- */
 
 const struct stored_event *
 events_after(const struct state *s, uint64_t number)
@@ -263,9 +267,10 @@ events_dropped_before(const struct stored_event *e)
     return e == oldest_of(e->series) ? e->ordinal : 0;
 }
 
-/* --- Verbs --- */
+/* --- State operations --- */
 
-/* The newest event is never dropped but for a newer one, so no number comes twice. */
+/* The newest event is evicted only when a newer event is added, so numbers are never
+ * reused. */
 static uint64_t
 next_number(const struct state *s)
 {
@@ -286,7 +291,7 @@ static void
 drop(struct state *s, struct stored_event *e)
 {
     struct undo_record *undo = undo_log_add(s, UNDO_EVENT_GONE);
-    unplace(s->events, e);
+    remove_event(s->events, e);
     if (undo != NULL)
         undo->event = e;
     else
@@ -294,7 +299,7 @@ drop(struct state *s, struct stored_event *e)
 }
 
 static uint32_t
-make_room(struct state *s, const struct stored_event *e)
+evict_for(struct state *s, const struct stored_event *e)
 {
     const struct tree *by_size = &s->events->by_size[e->fields.actor_kind];
     uint32_t dropped = 0;
@@ -305,13 +310,13 @@ make_room(struct state *s, const struct stored_event *e)
         drop(s, oldest);
     }
     for (; !has_capacity(s->events, e);
-         dropped++) /* bound: its cost over OVERHEAD_BYTES */
+         dropped++) /* Bounded by the event's cost divided by OVERHEAD_BYTES. */
         drop(s,
              oldest_of(CONTAINER_OF(tree_first(by_size), struct series, in_by_size)));
     return dropped;
 }
 
-/* To be changed. */
+/* Saves q->notified in the undo log and returns it for modification. */
 static struct notified *
 touch_notified(struct state *s, struct queue *q)
 {
@@ -346,10 +351,10 @@ events_add(struct state *s, const struct record_event *fields)
     bytes_put_u64(&frame, next_ordinal(find_series(s->events, fields)));
     events_encode(&frame, fields);
     struct stored_event *e = stored_new(slice_of(frame.data, frame.size));
-    assert(e != NULL && "the leader has made an event that no node can read");
+    assert(e != NULL && "the leader created an event that cannot be decoded");
     bytes_fini(&frame);
-    uint32_t dropped = make_room(s, e);
-    place(s->events, e);
+    uint32_t dropped = evict_for(s, e);
+    insert_event(s->events, e);
     struct undo_record *undo = undo_log_add(s, UNDO_EVENT_NEW);
     if (undo != NULL)
         undo->event = e;
@@ -369,14 +374,14 @@ events_undo(struct state *s, const struct undo_record *undo)
     if (undo->kind == UNDO_NOTIFIED) {
         undo->notified.queue->notified = undo->notified.old;
     } else if (undo->kind == UNDO_EVENT_GONE) {
-        place(s->events, undo->event);
+        insert_event(s->events, undo->event);
     } else {
-        unplace(s->events, undo->event);
+        remove_event(s->events, undo->event);
         mem_free(undo->event);
     }
 }
 
-/* --- Bytes --- */
+/* --- Encoding --- */
 
 void
 events_encode(struct bytes *out, const struct record_event *fields)
@@ -419,7 +424,7 @@ snapshot_event_get(struct state *s, struct reader *r)
         mem_free(e);
         return ST_CORRUPT;
     }
-    place(s->events, e);
+    insert_event(s->events, e);
     return ST_OK;
 }
 

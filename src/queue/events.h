@@ -1,13 +1,16 @@
-/* Events: the lines of the audit log, and the notices, as every node keeps them.
+/* Stores audit events and notifications in the replicated state.
  *
- * An EVENT record adds one, with the next number. It stands in the entry of what it tells
- * of, so both are committed or neither, and a number means the same on every node.
+ * An EVENT record adds one event with the next number. The record is in the same log
+ * entry as the change that it describes, so both commit atomically. Event numbers are
+ * identical on all nodes.
  *
- * Each kind of actor has EVENTS_CAPACITY_BYTES. There the events of one actor and one action
- * are a series, and when room is needed the largest series loses its oldest event. So who
- * repeats an action without end pushes out only their own events of that action.
+ * Each kind of actor has a budget of EVENTS_CAPACITY_BYTES. The events with the same
+ * actor and action form a series. When the budget is exhausted, the largest series
+ * loses its oldest event. An actor that repeats an action endlessly therefore evicts
+ * only its own events of that action.
  *
- * Events older than EVENTS_KEEP_MS are shown to nobody, and go when new ones come. */
+ * Events older than EVENTS_KEEP_MS are hidden from queries, and are deleted as new
+ * events arrive. */
 #ifndef HF_QUEUE_EVENTS_H
 #define HF_QUEUE_EVENTS_H
 
@@ -21,45 +24,77 @@ struct stored_event {
     struct list_node in_series;
     struct series *series;
     uint64_t number;
-    uint64_t ordinal;           /* how many its series had before it */
-    struct record_event fields; /* borrows from bytes */
+    /* The number of earlier events in this series, including evicted events. */
+    uint64_t ordinal;
+    struct record_event fields; /* The slices point into bytes[]. */
     uint32_t size_bytes;
-    uint8_t bytes[]; /* as in its frame of an image */
+    uint8_t bytes[]; /* The contents of the event's snapshot frame. */
 };
 
+/* Returns the static name of an action, such as "queue.create". */
 const char *events_action_name(enum event_action action);
+
+/* Returns true if events with this action appear in the list. */
 bool events_action_is_in(enum event_action action, enum events_list list);
 
-/* Look-ups; NULL when there is none. Borrowed until the next events_add(). */
+/* Returns the first event with a higher number, or NULL. The events that this and the
+ * next three functions return are valid until the next events_add(). */
 const struct stored_event *events_after(const struct state *s, uint64_t number);
+
+/* Returns the newest event, or NULL if there is none. */
 const struct stored_event *events_newest(const struct state *s);
+
+/* Returns the next newer event, or NULL. */
 const struct stored_event *events_next(const struct stored_event *e);
+
+/* Returns the next older event, or NULL. */
 const struct stored_event *events_prev(const struct stored_event *e);
-/* Of the oldest event that a series still has: how many it has lost. Else 0. */
+/* If e is the oldest remaining event of its series, returns the number of events that
+ * the series has lost. Otherwise returns 0. */
 uint64_t events_dropped_before(const struct stored_event *e);
 
-/* --- Verbs --- */
+/* --- State operations --- */
 
-/* Gives how many older ones had to make room for it. A notice of dead letters or of missed
- * messages also settles its queue's struct notified. */
+/* Adds a copy of an event, and returns the number of older events that were evicted to
+ * stay within the budget. A notification about dead letters or missed messages also
+ * updates the queue's struct notified. */
 uint32_t events_add(struct state *s, const struct record_event *fields);
-/* A message of q has become a dead letter, here or in another queue. */
+/* Counts a new dead letter of q for the next notification, whether the message stays in
+ * q or moves to another queue. */
 void events_count_dead_letter(struct state *s, struct queue *q);
 
-/* --- For src/queue alone; the bytes are in man/holdfast-files.5. A decoder sets the
- * reader bad, and borrows. --- */
+/* --- Internal to src/queue. man/holdfast-files.5 defines the encodings --- */
 
 struct undo_record;
+
+/* Allocates an empty event store. */
 struct events *events_new(void);
+
+/* Frees an event store and its events. */
 void events_free(struct events *events);
+
+/* Rolls back an UNDO_EVENT_NEW, UNDO_EVENT_GONE or UNDO_NOTIFIED record. */
 void events_undo(struct state *s, const struct undo_record *undo);
+
+/* Appends the encoded fields of an event. */
 void events_encode(struct bytes *out, const struct record_event *fields);
+
+/* Decodes an event. ret_fields borrows from the input. Sets r->bad if the input is
+ * malformed. */
 void events_decode(struct reader *r, struct record_event *ret_fields);
+
+/* Loads an event from a snapshot frame. Returns ST_CORRUPT if the event is malformed,
+ * out of order or over the budget. */
 enum status snapshot_event_get(struct state *s, struct reader *r) MUST_USE;
-/* False: it is all zero, and needs no frame. */
+/* Appends the contents of a SNAPSHOT_NOTIFIED frame. Returns false and appends nothing
+ * if all fields are zero. */
 bool snapshot_notified_put(struct bytes *out, const struct notified *notified);
-/* Of the queue that was read last, which may be NULL. */
+/* Loads a SNAPSHOT_NOTIFIED frame into q, the most recently loaded queue. Returns
+ * ST_CORRUPT if q is NULL or the frame is invalid or repeated. */
 enum status snapshot_notified_get(struct queue *q, struct reader *r) MUST_USE;
+
+/* Mixes all events and each queue's struct notified into the hash h and returns the
+ * result. */
 uint64_t digest_events(uint64_t h, const struct state *s);
 
 #endif

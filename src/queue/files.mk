@@ -1,4 +1,4 @@
-# What every node knows. List every .c and .h of this folder.
+# The replicated state machine. List every .c and .h file of this directory.
 noinst_LIBRARIES += src/queue/libqueue.a
 src_queue_libqueue_a_SOURCES = \
 	src/queue/access.c src/queue/access.h \

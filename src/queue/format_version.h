@@ -11,8 +11,8 @@
 #ifndef HF_QUEUE_FORMAT_VERSION_H
 #define HF_QUEUE_FORMAT_VERSION_H
 
-#define FORMAT_VERSION_FIRST   1 /* the version of an empty state */
-#define FORMAT_VERSION_CURRENT 1 /* the highest version that this program supports */
+#define FORMAT_VERSION_FIRST   1 /* The version of an empty state. */
+#define FORMAT_VERSION_CURRENT 1 /* The highest version that this program supports. */
 
 #define FORMAT_VERSION_TEXT_BYTES 160
 

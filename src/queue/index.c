@@ -1,15 +1,16 @@
-/* Places of messages and sessions. Invariants I1 to I4 of queue/state.h are made here.
+/* Maintains the indexes of messages, sessions and queues, and with them invariants I1
+ * to I4 of queue/state.h.
  *
- *             publish             assign
- *    NONE ---------------> WAITING <----> HELD
- *     ^                     |  ^   release  |
- *     |  remove (any)  move |  | redrive    | nack, move
- *     +---------------      v  |            v
- *                          DEAD <-----------+
+ *              publish             assign
+ *     NONE ---------------> WAITING <----> UNACKED
+ *      ^                     |  ^   release  |
+ *      |  remove (any)  move |  | redrive    | nack, move
+ *      +---------------      v  |            v
+ *                           DEAD <-----------+
  *
- * LEASED has the same arrows as HELD.
- * Any move is legal for index_move_message(), because a rollback walks the arrows backwards;
- * the verbs (message.c) assert which ones are. */
+ * LEASED has the same transitions as UNACKED. index_move_message() accepts every
+ * transition, because a rollback follows the arrows backwards. The state operations in
+ * message.c assert that a transition is valid. */
 #include "queue/index.h"
 
 #include "base/mem.h"
@@ -31,9 +32,9 @@ message_position(const struct message *m)
         .queue = m->queue,
         .order = m->order,
         .ready_ms = m->ready_ms,
-        .since = m->unacked_order, /* and dead_ms and until_ms: the same word */
+        .since = m->unacked_order, /* Shares a union with dead_ms and until_ms. */
         .consumer = m->consumer,
-        .given = m->delivery,
+        .delivery = m->delivery,
         .deliveries = m->deliveries,
         .state = m->state,
         .dead_reason = m->dead_reason,
@@ -41,7 +42,7 @@ message_position(const struct message *m)
 }
 
 struct message_position
-message_waits_at(const struct message *m, uint64_t order, uint64_t ready_ms)
+message_waiting_position(const struct message *m, uint64_t order, uint64_t ready_ms)
 {
     struct message_position position = message_position(m);
     position.state = MESSAGE_WAITING;
@@ -76,7 +77,7 @@ uncount_message(struct queue *q, const struct message *m)
 }
 
 static void
-unlink_from_place(struct queue *q, struct message *m)
+unlink_from_state(struct queue *q, struct message *m)
 {
     switch (m->state) {
     case MESSAGE_NONE:
@@ -101,8 +102,8 @@ unlink_from_place(struct queue *q, struct message *m)
     }
 }
 
-/* The search ends at once except when an acknowledged message comes back in a
- * rollback. */
+/* Searches from the end of the list. The search normally stops immediately, but not
+ * when a rollback restores an acknowledged message. */
 struct list_node *
 unacked_last_until(const struct session *x, uint64_t unacked_order)
 {
@@ -115,7 +116,7 @@ unacked_last_until(const struct session *x, uint64_t unacked_order)
     return node;
 }
 
-/* At the back, or in front of those that were given later. */
+/* Inserts a message into its session's list in delivery order. */
 static void
 link_unacked(struct queue *q, struct message *m)
 {
@@ -126,7 +127,7 @@ link_unacked(struct queue *q, struct message *m)
 }
 
 static void
-link_to_place(struct queue *q, struct message *m)
+link_to_state(struct queue *q, struct message *m)
 {
     switch (m->state) {
     case MESSAGE_NONE:
@@ -149,13 +150,14 @@ link_to_place(struct queue *q, struct message *m)
     }
 }
 
-/* The tree by id that a place belongs to. */
+/* Returns the id tree that contains the messages in this state, or NULL for
+ * MESSAGE_NONE. */
 static struct tree *
-ids_of(struct queue *q, enum message_state place)
+ids_of(struct queue *q, enum message_state state)
 {
-    if (place == MESSAGE_NONE)
+    if (state == MESSAGE_NONE)
         return NULL;
-    return place == MESSAGE_DEAD ? &q->dead : &q->messages;
+    return state == MESSAGE_DEAD ? &q->dead : &q->messages;
 }
 
 static void
@@ -197,20 +199,20 @@ index_move_message(struct message *m, const struct message_position *to)
     assert((to->state == MESSAGE_UNACKED) == (to->consumer != NULL));
     if (keys_are_used(m->queue))
         keys_leave(m->queue, m, q == m->queue ? to->state : MESSAGE_NONE);
-    unlink_from_place(m->queue, m);
+    unlink_from_state(m->queue, m);
     move_ids(m, q, to->state);
     m->queue = q;
     m->order = to->order;
     m->ready_ms = to->ready_ms;
     m->deliveries = to->deliveries;
-    m->delivery = to->given;
+    m->delivery = to->delivery;
     m->consumer = to->consumer;
     m->unacked_order = to->since;
     m->dead_reason = to->dead_reason;
     m->state = to->state;
     m->sent_seq = 0;
     m->was_sent = m->is_unseen = false;
-    link_to_place(q, m);
+    link_to_state(q, m);
     if (keys_are_used(q))
         keys_enter(q, m);
     if (q->next_order <= m->order)
@@ -307,13 +309,14 @@ index_remove_session(struct session *x)
     unlink_ids(x);
 }
 
-/* Places of queues: making one, linking it into the state, and taking it apart.
+/* --- Queues ---
  *
- * A queue lives as long as it has a pin: one of the state while it is there, one of the
- * journal while its deletion is not committed, one of an image that still has to read
- * its messages. So deleting a large queue neither stalls an image nor breaks it. */
+ * A queue stays allocated while it has a pin. The state holds a pin until the queue is
+ * deleted, the undo log holds a pin until the deletion commits, and a snapshot in
+ * progress holds a pin while it reads messages. Deleting a large queue therefore
+ * neither stalls nor breaks a snapshot. */
 
-/* Columns of a usage row in the history: has_ipv4 is the last one. */
+/* The number of columns in a stored usage row. The last column is has_ipv4. */
 #define USAGE_HISTORY_COLUMNS (USAGE_COLUMNS + 1)
 
 static int
@@ -330,7 +333,7 @@ compare_ids(const struct tree_node *a, const struct tree_node *b)
 }
 
 static int
-compare_line(const struct tree_node *a, const struct tree_node *b)
+compare_sessions(const struct tree_node *a, const struct tree_node *b)
 {
     return compare_u64(CONTAINER_OF(a, struct session, in_session_order)->number,
                        CONTAINER_OF(b, struct session, in_session_order)->number);
@@ -357,7 +360,7 @@ queue_new(uint32_t number)
     waiting_init(&q->waiting);
     leased_init(&q->leased);
     dedups_init(q);
-    tree_init(&q->session_order, compare_line);
+    tree_init(&q->session_order, compare_sessions);
     q->next_order = 1;
     q->next_session = 1;
     q->stats = stats_history_new(STATS_COLUMNS);
@@ -399,7 +402,7 @@ index_remove_queue(struct state *s, struct queue *q)
 {
     assert(!q->is_deleted && q->pins > 0);
     assert((q->topic == NULL || q->topic->subscription_count == 0) &&
-           "the entry does not fit: the topic has subscriptions");
+           "the record deletes a topic that has subscriptions");
     list_remove(&q->in_state);
     map_remove(&s->by_name, &q->in_by_name);
     map_remove(&s->by_number, &q->in_by_number);
@@ -420,14 +423,14 @@ index_set_setting(struct queue *q, enum setting_id id, uint64_t value)
 {
     assert((id != SETTING_KEY_MODE || q->settings[id] == value ||
             q->counts.messages == 0) &&
-           "the mode of keys changes only while the queue is empty");
+           "key-mode can change only while the queue is empty");
     q->settings[id] = value;
     if (id == SETTING_KEY_LIMIT)
         keys_limit_changed(q);
 }
 
-/* First chains all of them (a tree that is being freed cannot be walked), then frees.
- */
+/* Frees all messages of a tree. Links them into a list first, because a tree cannot be
+ * traversed while its nodes are being freed. */
 static void
 free_messages(struct state *s, struct tree *ids)
 {

@@ -1,28 +1,30 @@
-/* Places: putting messages, sessions and queues where they belong, and nothing else.
+/* Inserts messages, sessions and queues into the indexes of the state, and removes
+ * them.
  *
- * Lists, trees, maps and counters change here only. No journal and no image: the verbs,
- * the rollback and the image loader all stand on this, each with its own reasons. For
- * src/queue alone; others use queue/state.h. */
+ * Only these functions change the lists, trees, maps and counters. They do not update
+ * the undo log or a snapshot in progress, because the state operations, the rollback
+ * and the snapshot loader all build on them. This header is internal to src/queue.
+ * Other code uses queue/state.h. */
 #ifndef HF_QUEUE_INDEX_H
 #define HF_QUEUE_INDEX_H
 
 #include "queue/state.h"
 
-/* All that a move changes. Reading the spot of a message and placing it there again
- * gives the same state. */
+/* All fields of a message that a state change modifies. Moving a message back to a
+ * saved position restores its earlier state exactly. */
 struct message_position {
     struct queue *queue;
     uint64_t order;
     uint64_t ready_ms;
-    uint64_t since; /* dead_ms, unacked_order or until_ms, by place */
+    uint64_t since; /* dead_ms, unacked_order or until_ms, depending on the state. */
     struct session *consumer;
-    struct delivery_info given;
+    struct delivery_info delivery;
     uint32_t deliveries;
     enum message_state state;
     uint8_t dead_reason;
 };
 
-/* What the verbs change in a session that stays. */
+/* The fields that can change during the life of a session. */
 struct session_fields {
     struct uuid id;
     struct uuid prev_id;
@@ -33,64 +35,80 @@ struct session_fields {
     bool has_received;
 };
 
-/* Pool. A new message is zeroed; to free it, it must be in MESSAGE_NONE (its body is
- * put). */
+/* Allocates a zeroed message from the pool. */
 struct message *message_new(struct state *s) __attribute__((returns_nonnull));
+
+/* Returns a message to the pool and releases its body and history. The message must be
+ * in MESSAGE_NONE. */
 void message_free(struct state *s, struct message *m);
+
+/* Frees all chunks of the pool. */
 void message_pool_fini(struct message_pool *pool);
 
+/* Returns the current position of a message. */
 struct message_position message_position(const struct message *m);
-/* Where it is when it waits (again). */
+/* Returns the position that the message would have as a waiting message with this order
+ * and ready time. */
 struct message_position
-message_waits_at(const struct message *m, uint64_t order, uint64_t ready_ms);
-/* The handle of its last lease is void from here on. */
+message_waiting_position(const struct message *m, uint64_t order, uint64_t ready_ms);
+/* Invalidates the receipt handle of the message's last lease, if it had a lease. */
 static inline void
-position_void_handle(struct message_position *position)
+position_invalidate_handle(struct message_position *position)
 {
-    position->given.lease += position->given.lease > 0;
+    position->delivery.lease += position->delivery.lease > 0;
 }
-/* Retention and its time to live count from now. */
+/* Restarts the message's retention period and time to live at now_ms. */
 static inline void
 position_renew(struct message_position *position,
                const struct message_fields *f,
                uint64_t now_ms)
 {
     if (now_ms > f->received_ms)
-        position->given.renewed_secs =
+        position->delivery.renewed_secs =
             (uint32_t)((now_ms - f->received_ms + 999) / 1000);
 }
-/* From its place to another one, or to and from MESSAGE_NONE. A held message goes where
- * its unacked_order belongs, which is the back unless something is taken back. */
+/* Moves a message to a new position and updates all indexes. Either state may be
+ * MESSAGE_NONE. An unacknowledged message is inserted into its session's list by
+ * unacked_order, which is at the end except during a rollback or a snapshot load. */
 void index_move_message(struct message *m, const struct message_position *to);
 
-/* The last message that x holds up to that position; the list's head when there is
- * none. */
+/* Returns the list node of the session's last unacknowledged message whose order is at
+ * most unacked_order, or the list head if there is none. */
 struct list_node *unacked_last_until(const struct session *x, uint64_t unacked_order);
 
+/* Returns a copy of the session's mutable fields. */
 struct session_fields session_fields(const struct session *x);
-/* A session that is in no queue yet or no longer. */
+/* Inserts a session into the indexes of x->queue. The session must not be in them
+ * already. */
 void index_add_session(struct session *x);
-/* It must hold nothing. */
+/* Removes a session from its queue's indexes without freeing it. The session must have
+ * no unacknowledged messages. */
 void index_remove_session(struct session *x);
-/* Changes the fields of a placed session. When its ids change, the previous one
- * counts as not forgotten. */
+/* Changes the fields of an indexed session. If its ids change, is_prev_forgotten is
+ * cleared. */
 void session_set_fields(struct session *x, const struct session_fields *fields);
-/* The previous id is accepted (again), or not. */
+/* Indexes the session under its previous id, so that a resume may use that id. */
 void session_link_prev(struct session *x);
+
+/* Removes the session's previous id from the index, so that a resume can no longer use
+ * it. */
 void session_unlink_prev(struct session *x);
 
-/* A new queue with no pins, in no state. */
+/* Allocates a queue that has no pins and does not belong to a state. */
 struct queue *queue_new(uint32_t number) __attribute__((returns_nonnull));
-/* The order of state->names. */
+/* Compares two queues by name, for state->names. */
 int queue_compare_names(const struct tree_node *a, const struct tree_node *b);
-/* Into the state (a pin) and out of it (which gives the pin to the caller). */
+/* Adds a queue to the state, which takes a pin on it. */
 void index_add_queue(struct state *s, struct queue *q);
+
+/* Removes a queue from the state and passes the state's pin to the caller. A topic must
+ * have no subscriptions. */
 void index_remove_queue(struct state *s, struct queue *q);
-/* Among those of its topic. */
+/* Adds a subscription to its topic's list. */
 void index_add_subscription(struct subscription *sub);
-/* Also of what follows from it. */
+/* Changes a setting and updates the indexes that depend on it. */
 void index_set_setting(struct queue *q, enum setting_id id, uint64_t value);
-/* Takes a pin back; the last one frees the queue and everything in it. */
+/* Releases a pin. Releasing the last pin frees the queue and its contents. */
 void queue_unpin(struct state *s, struct queue *q);
 
 #endif

@@ -1,9 +1,13 @@
-/* Keys: a map from a key to its messages, and the line of the keys that may be served.
+/* Implements the message key index. A map leads from each key to its sub-queues, and a
+ * tree orders the sub-queues that are eligible for delivery.
  *
- * In `ordered` the messages of a key are all that live, by their order, in one lane: its
- * first one says whether it may be served. In the other modes they are those that wait,
- * in a lane for each priority. A lane has a copy of what its place in the line depends on:
- * a search there touches no messages, and a lane moves only when its place is another. */
+ * In `ordered` mode, a key has one sub-queue with all its waiting and in-flight
+ * messages, sorted by order. The sub-queue is eligible if its first message is waiting.
+ * In the other modes, a key has one sub-queue per priority, which contains only waiting
+ * messages.
+ *
+ * Each sub-queue caches its sort key. A search of the tree therefore accesses no
+ * messages, and a sub-queue is reinserted only if its sort key changes. */
 #include "queue/keys.h"
 
 #include "base/mem.h"
@@ -14,29 +18,31 @@
 struct keys {
     enum key_mode mode;
     struct map by_name;
-    struct tree line; /* lanes by their standing */
+    struct tree eligible; /* The eligible sub-queues, ordered by sort key. */
     uint64_t members;
 };
 
 struct sort_key {
-    uint64_t rank;     /* fair: the fewer are held the lower; then the priority */
-    uint64_t ready_ms; /* this and the rest: of the lane's first message */
+    /* The key's in-flight count (`fair` mode only), then the priority. */
+    uint64_t rank;
+    /* ready_ms, order and id are copied from the sub-queue's first message. */
+    uint64_t ready_ms;
     uint64_t order;
     struct uuid id;
 };
 
 struct subqueue {
-    struct subqueue *next; /* of the same key */
-    struct tree_node in_line;
-    struct sort_key standing; /* while it is in the line */
-    struct tree members;      /* one at least */
+    struct subqueue *next; /* The next sub-queue of the same key. */
+    struct tree_node in_eligible;
+    struct sort_key sort_key; /* Valid while the sub-queue is eligible. */
+    struct tree members;      /* Never empty. */
 };
 
 struct message_key_group {
     struct map_node in_keys;
     struct subqueue *subqueues;
     uint64_t unacked;
-    bool is_own; /* of one message without a key, whose id it is */
+    bool is_own; /* True for a message without a key. The name is then its id. */
     uint8_t size;
     uint8_t name[];
 };
@@ -51,7 +57,7 @@ struct name {
     struct slice text;
 };
 
-/* --- Order --- */
+/* --- Comparison functions --- */
 
 static struct message *
 message_of(const struct tree_node *node)
@@ -104,9 +110,9 @@ find_by_time(const void *m, const struct tree_node *node)
 }
 
 static struct subqueue *
-subqueue_of(const struct tree_node *in_line)
+subqueue_of(const struct tree_node *in_eligible)
 {
-    return CONTAINER_OF(in_line, struct subqueue, in_line);
+    return CONTAINER_OF(in_eligible, struct subqueue, in_eligible);
 }
 
 static struct message *
@@ -116,7 +122,7 @@ first_of(const struct subqueue *subqueue)
 }
 
 static int
-compare_standings(const struct sort_key *a, const struct sort_key *b)
+compare_sort_keys(const struct sort_key *a, const struct sort_key *b)
 {
     if (a->rank != b->rank)
         return compare_u64(a->rank, b->rank);
@@ -129,13 +135,13 @@ compare_standings(const struct sort_key *a, const struct sort_key *b)
 static int
 compare_subqueues(const struct tree_node *a, const struct tree_node *b)
 {
-    return compare_standings(&subqueue_of(a)->standing, &subqueue_of(b)->standing);
+    return compare_sort_keys(&subqueue_of(a)->sort_key, &subqueue_of(b)->sort_key);
 }
 
 static int
 compare_with_rank(const void *rank, const struct tree_node *node)
 {
-    return compare_u64(*(const uint64_t *)rank, subqueue_of(node)->standing.rank);
+    return compare_u64(*(const uint64_t *)rank, subqueue_of(node)->sort_key.rank);
 }
 
 /* --- Keys --- */
@@ -180,7 +186,8 @@ add_key(struct keys *keys, const struct message *m)
     return key;
 }
 
-/* Where the lane of m is, or is to be. */
+/* Returns the list pointer that refers to the sub-queue for m, or the final NULL
+ * pointer if that sub-queue does not exist. */
 static struct subqueue **
 find_subqueue(const struct keys *keys,
               struct message_key_group *key,
@@ -218,10 +225,10 @@ add_member(struct keys *keys, struct message_key_group *key, struct message *m)
 }
 
 static void
-leave_line(struct keys *keys, struct subqueue *subqueue)
+remove_eligible(struct keys *keys, struct subqueue *subqueue)
 {
-    if (tree_is_linked(&subqueue->in_line))
-        tree_remove(&keys->line, &subqueue->in_line);
+    if (tree_is_linked(&subqueue->in_eligible))
+        tree_remove(&keys->eligible, &subqueue->in_eligible);
 }
 
 static void
@@ -237,7 +244,7 @@ remove_member(struct keys *keys, struct message_key_group *key, const struct mes
     keys->members--;
     if (subqueue->members.count > 0)
         return;
-    leave_line(keys, subqueue);
+    remove_eligible(keys, subqueue);
     *at = subqueue->next;
     mem_free(subqueue);
 }
@@ -250,15 +257,15 @@ has_capacity(const struct queue *q, const struct message_key_group *key)
 }
 
 static bool
-may_be_served(const struct queue *q,
-              const struct message_key_group *key,
-              const struct subqueue *subqueue)
+is_eligible(const struct queue *q,
+            const struct message_key_group *key,
+            const struct subqueue *subqueue)
 {
     return first_of(subqueue)->state == MESSAGE_WAITING && has_capacity(q, key);
 }
 
 static struct sort_key
-standing_of(const struct queue *q,
+sort_key_of(const struct queue *q,
             const struct message_key_group *key,
             const struct subqueue *subqueue)
 {
@@ -269,37 +276,37 @@ standing_of(const struct queue *q,
 }
 
 static bool
-is_in_place(const struct queue *q,
-            const struct message_key_group *key,
-            const struct subqueue *subqueue)
+is_indexed_correctly(const struct queue *q,
+                     const struct message_key_group *key,
+                     const struct subqueue *subqueue)
 {
-    if (!may_be_served(q, key, subqueue))
-        return !tree_is_linked(&subqueue->in_line);
-    struct sort_key standing = standing_of(q, key, subqueue);
-    return tree_is_linked(&subqueue->in_line) &&
-           compare_standings(&standing, &subqueue->standing) == 0;
+    if (!is_eligible(q, key, subqueue))
+        return !tree_is_linked(&subqueue->in_eligible);
+    struct sort_key sort_key = sort_key_of(q, key, subqueue);
+    return tree_is_linked(&subqueue->in_eligible) &&
+           compare_sort_keys(&sort_key, &subqueue->sort_key) == 0;
 }
 
 static void
-update_line(const struct queue *q, struct message_key_group *key)
+update_eligible(const struct queue *q, struct message_key_group *key)
 {
     for (struct subqueue *subqueue = key->subqueues; subqueue != NULL;
          subqueue = subqueue->next) {
-        if (is_in_place(q, key, subqueue))
+        if (is_indexed_correctly(q, key, subqueue))
             continue;
-        leave_line(q->keys, subqueue);
-        subqueue->standing = standing_of(q, key, subqueue);
-        if (may_be_served(q, key, subqueue))
-            tree_insert(&q->keys->line, &subqueue->in_line);
+        remove_eligible(q->keys, subqueue);
+        subqueue->sort_key = sort_key_of(q, key, subqueue);
+        if (is_eligible(q, key, subqueue))
+            tree_insert(&q->keys->eligible, &subqueue->in_eligible);
     }
 }
 
-/* --- Messages come and go --- */
+/* --- Index updates --- */
 
 static bool
-is_live(enum message_state place)
+is_live(enum message_state state)
 {
-    return place != MESSAGE_NONE && place != MESSAGE_DEAD;
+    return state != MESSAGE_NONE && state != MESSAGE_DEAD;
 }
 
 static bool
@@ -315,10 +322,10 @@ keys_of(struct queue *q)
     if (q->keys == NULL) {
         q->keys = mem_calloc(1, sizeof *q->keys);
         map_init(&q->keys->by_name);
-        tree_init(&q->keys->line, compare_subqueues);
+        tree_init(&q->keys->eligible, compare_subqueues);
     }
     assert((q->keys->mode == mode || q->keys->by_name.count == 0) &&
-           "the mode changes only while the queue is empty");
+           "key-mode can change only while the queue is empty");
     q->keys->mode = mode;
     return q->keys;
 }
@@ -336,7 +343,7 @@ keys_enter(struct queue *q, struct message *m)
     key->unacked += m->state != MESSAGE_WAITING;
     if (is_member(keys, m))
         add_member(keys, key, m);
-    update_line(q, key);
+    update_eligible(q, key);
 }
 
 void
@@ -353,26 +360,26 @@ keys_leave(struct queue *q, struct message *m, enum message_state to)
     if (is_live(to))
         return;
     m->key = NULL;
-    update_line(q, key);
+    update_eligible(q, key);
     if (key->subqueues == NULL && key->unacked == 0) {
         map_remove(&keys->by_name, &key->in_keys);
         mem_free(key);
     }
 }
 
-/* Only keys of which something is held are concerned. */
+/* Only keys with in-flight messages are affected. */
 void
 keys_limit_changed(struct queue *q)
 {
     if (q->settings[SETTING_KEY_MODE] != KEY_MODE_LIMIT)
         return;
     for (struct tree_node *n = tree_first(&q->leased); n != NULL; n = tree_next(n))
-        update_line(q, CONTAINER_OF(n, struct message, in_leased)->key);
+        update_eligible(q, CONTAINER_OF(n, struct message, in_leased)->key);
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
          n = tree_next(n)) {
         const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
         LIST_FOREACH (node, &x->unacked)
-            update_line(q, CONTAINER_OF(node, struct message, in_unacked)->key);
+            update_eligible(q, CONTAINER_OF(node, struct message, in_unacked)->key);
     }
 }
 
@@ -408,29 +415,30 @@ keys_free(struct keys *keys)
     mem_free(keys);
 }
 
-/* --- Who is next --- */
+/* --- Message selection --- */
 
-/* Of each rank the first lane has the earliest message. There are as many ranks as
- * priorities, in `fair` for each count of held messages that a key has. */
+/* Checks only the first sub-queue of each rank, because it has the earliest message.
+ * There is one rank per priority, or in `fair` mode one per combination of priority and
+ * in-flight count. */
 struct message *
 keys_ready(const struct queue *q, uint64_t now_ms)
 {
     if (q->keys == NULL)
         return NULL;
-    const struct tree *line = &q->keys->line;
-    const struct tree_node *node = tree_first(line);
+    const struct tree *eligible = &q->keys->eligible;
+    const struct tree_node *node = tree_first(eligible);
     while (node != NULL) {
         struct message *m = first_of(subqueue_of(node));
         if (m->ready_ms <= now_ms)
             return m;
-        node = tree_lower(line, &subqueue_of(node)->standing.rank, true,
+        node = tree_lower(eligible, &subqueue_of(node)->sort_key.rank, true,
                           compare_with_rank);
     }
     return NULL;
 }
 
 struct message *
-keys_ready_beside(const struct queue *q, const struct message *m, uint64_t now_ms)
+keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now_ms)
 {
     if (q->keys->mode != KEY_MODE_ORDERED)
         return NULL;
@@ -456,17 +464,17 @@ check_message(const struct queue *q, const struct message *m)
 {
     struct message_key_group *key = find_key(q->keys, m);
     if (key == NULL || key != m->key)
-        return "a message has a key that is not known";
+        return "a message's key is missing from the key index";
     const struct subqueue *subqueue = *find_subqueue(q->keys, key, m);
     const struct tree_node *node =
         subqueue == NULL ? NULL : find_member(q->keys, subqueue, m);
     if ((node != NULL && message_of(node) == m) != is_member(q->keys, m))
-        return "a message is not among those of its key, or should not be";
+        return "a message's membership in its key's sub-queue is wrong";
     if (node != NULL && node == tree_first(&subqueue->members) &&
         !tree_check(&subqueue->members))
         return "the messages of a key are out of order";
-    if (subqueue != NULL && !is_in_place(q, key, subqueue))
-        return "a key does not stand in the line as it should";
+    if (subqueue != NULL && !is_indexed_correctly(q, key, subqueue))
+        return "a sub-queue has the wrong position in the key index";
     return NULL;
 }
 
@@ -476,12 +484,13 @@ keys_check(const struct queue *q)
     const char *fault = NULL;
     uint64_t members = 0;
     if (!keys_are_used(q) || q->messages.count == 0)
-        return q->keys == NULL || q->keys->by_name.count == 0 ? NULL
-                                                              : "keys without messages";
+        return q->keys == NULL || q->keys->by_name.count == 0
+                   ? NULL
+                   : "the key index should be empty";
     if (q->keys == NULL || q->keys->mode != q->settings[SETTING_KEY_MODE])
-        return "the keys are those of another mode";
-    if (!tree_check(&q->keys->line))
-        return "the line of keys is damaged";
+        return "the key index does not match key-mode";
+    if (!tree_check(&q->keys->eligible))
+        return "the tree of eligible sub-queues is corrupt";
     struct tree_node *n = tree_first(&q->messages);
     for (; n != NULL && fault == NULL; n = tree_next(n)) {
         const struct message *m = CONTAINER_OF(n, struct message, in_ids);
@@ -489,6 +498,6 @@ keys_check(const struct queue *q)
         fault = check_message(q, m);
     }
     if (fault == NULL && members != q->keys->members)
-        fault = "the keys have messages that the queue has not";
+        fault = "the key index and the queue have different message counts";
     return fault;
 }

@@ -1,15 +1,20 @@
-/* Keys: which message goes next in a queue whose setting key-mode is not none.
+/* Selects the next message to deliver in a queue whose key-mode is not none.
  *
- *   ordered  the first one of its key, when it waits: an earlier one that somebody has
- *            holds the later ones back
- *   limit    of keys of which fewer than key-limit are held, what waits longest
- *   fair     of the key of which the fewest are held, what waits longest
+ *   ordered  the first message of a key, if it is waiting. An in-flight
+ *            message blocks the later messages of its key.
+ *   limit    the longest-waiting message among the keys that have fewer than
+ *            key-limit messages in flight
+ *   fair     the longest-waiting message of the key with the fewest messages
+ *            in flight
  *
- * A message without a key is a key of its own. The index follows from the messages and
- * settings: it is kept where messages are placed, so nothing writes it down, and a
- * rollback or an image brings it back by itself. Each step is O(log n). A queue without
- * keys has none. The mode changes only while a queue is empty. For src/queue alone;
- * others ask queue/waiting.h. */
+ * A message without a key counts as having a unique key.
+ *
+ * The index is derived from the messages and settings, and index_move_message() updates
+ * it. It is therefore never persisted, and a rollback or snapshot load rebuilds it
+ * automatically. Each update is O(log n). A queue that does not use keys has no index.
+ * The mode can change only while the queue is empty.
+ *
+ * This header is internal to src/queue. Other code uses queue/waiting.h. */
 #ifndef HF_QUEUE_KEYS_H
 #define HF_QUEUE_KEYS_H
 
@@ -21,30 +26,40 @@ keys_are_used(const struct queue *q)
     return q->settings[SETTING_KEY_MODE] != KEY_MODE_NONE;
 }
 
-/* A message that comes back stands where it stood. */
+/* Returns true if a requeued message keeps its original order. */
 static inline bool
 keys_keep_order(const struct queue *q)
 {
     return q->settings[SETTING_KEY_MODE] == KEY_MODE_ORDERED;
 }
 
-/* The queue uses keys. m is about to leave its place for that one (MESSAGE_NONE: it leaves
- * the queue), or has come to its place. Between the two the index is not to be asked. */
+/* Updates the index before m changes to the state `to`, which is MESSAGE_NONE if m
+ * leaves the queue. The queue must use keys. The index must not be queried until the
+ * move is complete. */
 void keys_leave(struct queue *q, struct message *m, enum message_state to);
+
+/* Updates the index after m has entered its new state. The queue must use keys. */
 void keys_enter(struct queue *q, struct message *m);
-/* The setting key-limit has changed. O(held messages). */
+/* Updates the index after key-limit has changed. O(in-flight messages). */
 void keys_limit_changed(struct queue *q);
-void keys_free(struct keys *keys); /* the messages may be anywhere; NULL is fine */
 
+/* Frees the index without accessing its messages. keys may be NULL. */
+void keys_free(struct keys *keys);
+
+/* Returns the next message to deliver at now_ms, or NULL if no message is
+ * deliverable. */
 struct message *keys_ready(const struct queue *q, uint64_t now_ms);
-/* The one that may be given together with m, which has just been given, and only so. */
+/* Returns the ready message that follows m in its ordered key, or NULL. That message
+ * may be delivered only in the same reply as m, which has just been delivered. */
 struct message *
-keys_ready_beside(const struct queue *q, const struct message *m, uint64_t now_ms);
+keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now_ms);
 
-/* Of limit: fewer than key-limit are held of the key of m. */
+/* Returns false if the mode is `limit` and the key of m already has key-limit messages
+ * in flight. */
 bool keys_have_capacity(const struct message *m);
 
-/* Walks everything; NULL, or what is wrong. */
+/* Verifies the entire index. Returns a static description of the first fault, or
+ * NULL. */
 const char *keys_check(const struct queue *q);
 
 #endif

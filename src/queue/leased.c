@@ -1,4 +1,4 @@
-/* Leased: a tree of the leases, by their end. */
+/* Maintains the tree of leased messages, ordered by the end of the lease. */
 #include "queue/leased.h"
 
 struct end_key {

@@ -1,21 +1,27 @@
-/* Leased: which leases of a queue end first. Nobody else knows how they are ordered.
- *
- * By the time at which they end, and of those of one ms in the order in which the
- * messages waited. */
+/* Orders the leased messages of a queue by the end of their lease. Leases that end in
+ * the same millisecond are sorted by message order. Only this module depends on that
+ * ordering. */
 #ifndef HF_QUEUE_LEASED_H
 #define HF_QUEUE_LEASED_H
 
 #include "queue/state.h"
 
-/* Of a queue's own: src/queue/index*.c. */
+/* Initializes an empty lease tree. Only index.c calls this and the next two
+ * functions. */
 void leased_init(struct tree *leased);
+
+/* Inserts a message into the queue's lease tree. */
 void leased_add(struct queue *q, struct message *m);
+
+/* Removes a message from the queue's lease tree. */
 void leased_remove(struct queue *q, struct message *m);
-/* Another one stands where a message with this order and end would. */
+/* Returns true if a leased message already has this lease end and order. */
 bool leased_is_taken(const struct queue *q, uint64_t until_ms, uint64_t order);
 
-/* In the order in which their leases end; NULL: no more. */
+/* Returns the message whose lease ends first, or NULL if there is none. */
 struct message *leased_first(const struct queue *q);
+
+/* Returns the message whose lease ends next after that of m, or NULL. */
 struct message *leased_next(const struct message *m);
 
 #endif

@@ -1,6 +1,5 @@
-/* Login: who may use a queue, as it is kept and replicated. scrypt itself is the
- * server's business; here are only the stored values and their bytes (record_decode.c,
- * record.c). */
+/* Defines queue credentials as they are stored and replicated. record.c encodes and
+ * decodes them. The scrypt computation is outside src/queue. */
 #ifndef HF_QUEUE_LOGIN_H
 #define HF_QUEUE_LOGIN_H
 
@@ -11,26 +10,27 @@ enum login_role { ROLE_PUBLISHER, ROLE_SUBSCRIBER, ROLE_ADMIN, ROLE_COUNT };
 #define LOGIN_SALT_BYTES 16
 #define LOGIN_HASH_BYTES 32
 
-/* A login as it is kept: scrypt of the password. */
+/* A username with the scrypt hash of its password. */
 struct login_secret {
     uint8_t username_size;
     char username[128];
     uint8_t salt[LOGIN_SALT_BYTES];
     uint8_t hash[LOGIN_HASH_BYTES];
-    uint32_t n; /* scrypt cost */
+    uint32_t n; /* n, r and p are the scrypt cost parameters. */
     uint16_t r;
     uint16_t p;
 };
 
-/* What was the login before, and is one still for a while. */
+/* Replaced credentials that remain valid for a grace period. */
 struct previous_login {
     struct login_secret login;
-    uint64_t until_ms; /* cluster time; 0: there is none */
+    /* The expiry in cluster time, or 0 if there are no previous credentials. */
+    uint64_t until_ms;
 };
 
-/* A login in its stored form, used by records and images alike. */
+/* Appends credentials in the encoding that records and snapshots share. */
 void login_secret_encode(struct bytes *out, const struct login_secret *login);
-/* Sets the reader bad when it is malformed. */
+/* Decodes credentials. Sets r->bad if the input is malformed. */
 void login_secret_decode(struct reader *r, struct login_secret *ret_login);
 
 #endif

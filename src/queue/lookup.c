@@ -1,4 +1,4 @@
-/* Looking things up in a state: by name, number and id. */
+/* Finds queues, messages and sessions by name, number or id. */
 #include "queue/state.h"
 
 static bool

@@ -1,5 +1,6 @@
-/* Verbs of messages: each is one move from one place to another (queue/move.h), and says
- * which moves are right. What becomes of those that come back is in requeue.c. */
+/* Implements the state operations on messages. Each operation asserts that its
+ * transition is valid and performs one message_move(). requeue.c handles failed
+ * deliveries. */
 #include "queue/state.h"
 
 #include "base/limits.h"
@@ -9,24 +10,26 @@
 
 #include <assert.h>
 
-/* In no place yet. */
+/* Allocates a message in the state MESSAGE_NONE. */
 static inline struct message *
-make(struct state *s,
-     struct queue *q,
-     const struct record_publish *publish,
-     struct blob *body)
+create_message(struct state *s,
+               struct queue *q,
+               const struct record_publish *publish,
+               struct blob *body)
 {
     const struct message_fields *f = &publish->fields;
     assert(message_fields_are_valid(f) && "a field is out of its range");
     assert(publish->order < RECORD_NUMBER_LIMIT);
     assert(body->size == message_fields_blob_bytes(f));
-    assert(queue_id_is_free(q, &publish->id) && "this id is in the queue already");
+    assert(queue_id_is_free(q, &publish->id) &&
+           "the message id is already in the queue");
     struct message *m = message_new(s);
     m->queue = q;
     m->id = publish->id;
     m->fields = *f;
     message_hold_blob(s, m, body);
-    m->snapshot_generation = s->snapshot_generation; /* a running image leaves it out */
+    /* Excludes the message from a snapshot in progress. */
+    m->snapshot_generation = s->snapshot_generation;
     return m;
 }
 
@@ -36,7 +39,7 @@ queue_publish(struct state *s,
               const struct record_publish *publish,
               struct blob *body)
 {
-    struct message *m = make(s, q, publish, body);
+    struct message *m = create_message(s, q, publish, body);
     struct message_position position = {
         .queue = q,
         .state = MESSAGE_WAITING,
@@ -44,7 +47,8 @@ queue_publish(struct state *s,
         .ready_ms = message_fields_ready_ms(&m->fields),
     };
     message_move(s, m, &position, NULL);
-    if (publish->dedup.size > 0 && m->fields.envelope_size == 0) /* else the topic's */
+    /* A topic stores the deduplication ids of its own messages. */
+    if (publish->dedup.size > 0 && m->fields.envelope_size == 0)
         dedup_add(s, q, publish);
     return m;
 }
@@ -56,36 +60,38 @@ queue_replay(struct state *s,
              struct blob *body,
              uint64_t now_ms)
 {
-    struct message *m = make(s, q, publish, body);
+    struct message *m = create_message(s, q, publish, body);
     uint64_t ready_ms = message_fields_ready_ms(&m->fields);
-    struct message_position position =
-        message_waits_at(m, publish->order, ready_ms > now_ms ? ready_ms : now_ms);
+    struct message_position position = message_waiting_position(
+        m, publish->order, ready_ms > now_ms ? ready_ms : now_ms);
     position_renew(&position, &m->fields, now_ms);
-    /* Somebody may still have a handle of an earlier copy, which had the same id. So the
-     * numbers of its leases begin at one of 2^30 places, by its order. */
-    position.given.lease =
+    /* A consumer may still have a receipt handle for an earlier copy with the same id.
+     * To avoid a collision, the lease numbers start at one of 2^30 values, derived from
+     * the order. */
+    position.delivery.lease =
         1u << 30 | (uint32_t)(publish->order * UINT64_C(0x9e3779b97f4a7c15) >> 34);
     message_move(s, m, &position, NULL);
     return m;
 }
 
-/* Of one that is given to somebody. */
+/* Increments the delivery count in position, and records the time of the first
+ * delivery. */
 static void
 count_delivery(const struct message *m,
                uint64_t now_ms,
                struct message_position *position)
 {
-    assert(m->state == MESSAGE_WAITING && "only a waiting message can be given");
+    assert(m->state == MESSAGE_WAITING && "only a waiting message can be delivered");
     position->deliveries++;
-    if (position->given.first_ms != 0)
+    if (position->delivery.first_ms != 0)
         return;
-    /* A stamp may be a little old. */
-    position->given.first_ms =
+    /* The entry's timestamp can be slightly earlier than received_ms. */
+    position->delivery.first_ms =
         now_ms > m->fields.received_ms ? now_ms : m->fields.received_ms;
 }
 
-/* A durable message uses up a position in its holder's list. One of durability 0 shares
- * the next one's, so that positions are the same on every node. */
+/* Only a durable message consumes an unacked_order value. A durability-0 message shares
+ * the value of the next durable message, so the values are identical on all nodes. */
 void
 message_assign(struct state *s, struct message *m, struct session *to, uint64_t now_ms)
 {
@@ -93,7 +99,7 @@ message_assign(struct state *s, struct message *m, struct session *to, uint64_t 
     struct message_position position = message_position(m);
     count_delivery(m, now_ms, &position);
     position.state = MESSAGE_UNACKED;
-    position_void_handle(&position);
+    position_invalidate_handle(&position);
     position.consumer = to;
     position.since = to->next_unacked;
     if (m->fields.durability > 0) {
@@ -116,7 +122,7 @@ message_lease(struct state *s,
     count_delivery(m, now_ms, &position);
     position.state = MESSAGE_LEASED;
     position.since = lease->until_ms;
-    position.given.lease = lease->lease;
+    position.delivery.lease = lease->lease;
     struct msg_history_event event = {now_ms, 0, MSG_HISTORY_DELIVERED};
     message_move(s, m, &position, m->history != NULL ? &event : NULL);
 }
@@ -127,11 +133,11 @@ message_extend(struct state *s, struct message *m, const struct record_lease *le
     assert(m->state == MESSAGE_LEASED || m->state == MESSAGE_WAITING);
     assert(m->delivery.lease > 0 &&
            (lease->lease >= m->delivery.lease || m->delivery.lease == UINT32_MAX) &&
-           "it had another lease");
+           "the lease number is older than the message's last lease");
     struct message_position position = message_position(m);
     position.state = MESSAGE_LEASED;
     position.since = lease->until_ms;
-    position.given.lease = lease->lease;
+    position.delivery.lease = lease->lease;
     message_move(s, m, &position, NULL);
 }
 
@@ -143,7 +149,7 @@ message_release(struct state *s, struct message *m, uint64_t order, uint64_t now
         message_redrive(s, m, m->queue, order, now_ms);
         return;
     }
-    struct message_position position = message_waits_at(m, order, now_ms);
+    struct message_position position = message_waiting_position(m, order, now_ms);
     struct msg_history_event event = {now_ms, message_consumer(m),
                                       MSG_HISTORY_RELEASED};
     message_move(s, m, &position, &event);
@@ -161,14 +167,14 @@ message_redrive(struct state *s,
         message_remove(s, m);
         return;
     }
-    struct message_position position = message_waits_at(m, order, now_ms);
-    position.deliveries = position.given.deliveries_before = 0;
+    struct message_position position = message_waiting_position(m, order, now_ms);
+    position.deliveries = position.delivery.deliveries_before = 0;
     position_renew(&position, &m->fields, now_ms);
     if (to != m->queue) {
         position.queue = to;
-        position.given.source_queue = 0;
-        position.given.first_ms = 0;
-        position_void_handle(&position);
+        position.delivery.source_queue = 0;
+        position.delivery.first_ms = 0;
+        position_invalidate_handle(&position);
     }
     struct msg_history_event event = {now_ms, 0, MSG_HISTORY_REDRIVEN};
     message_move(s, m, &position, &event);
@@ -177,7 +183,7 @@ message_redrive(struct state *s,
 void
 message_remove(struct state *s, struct message *m)
 {
-    assert(m->state != MESSAGE_NONE && "this message is gone already");
+    assert(m->state != MESSAGE_NONE && "the message was already removed");
     struct message_position position = message_position(m);
     position.state = MESSAGE_NONE;
     position.consumer = NULL;
@@ -191,11 +197,12 @@ message_to_dlq(struct state *s,
                uint64_t now_ms)
 {
     assert(m->state != MESSAGE_NONE && m->state != MESSAGE_DEAD);
-    assert(m->fields.durability > 0 && "one of durability 0 cannot go to the DLQ");
+    assert(m->fields.durability > 0 &&
+           "a durability-0 message cannot be dead-lettered");
     if (m->is_damaged)
         reason = DEAD_DAMAGED;
     struct message_position position = message_position(m);
-    position_void_handle(&position);
+    position_invalidate_handle(&position);
     position.state = MESSAGE_DEAD;
     position.consumer = NULL;
     position.since = now_ms;

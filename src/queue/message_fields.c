@@ -1,5 +1,6 @@
-/* Message fields: the leader made every value itself, so encoding
- * asserts; decoding reads what disks and peers give. */
+/* Encodes and decodes messages in records and snapshots. Encoders assert on their
+ * input, which the leader produced. Decoders validate their input, which comes from
+ * disks and peers. */
 #include "queue/message_fields.h"
 
 #include "base/crc32c.h"
@@ -13,24 +14,27 @@
 #include <assert.h>
 #include <string.h>
 
-/* After LATE_FIELDS come blocks, which are written where they are not empty: the value
- * is the size of the bytes that follow it. */
+/* Optional blocks follow the LATE_FIELDS and are encoded only if they are not empty.
+ * The value of a block is the number of bytes that follow it. */
 #define LATE_BLOCKS     128
 #define LATE_ATTRIBUTES 128
-#define LATE_DEDUP      129 /* not in images: a queue keeps them by themselves */
+/* Records only. Snapshots have separate frames for deduplication ids. */
+#define LATE_DEDUP      129
 #define LATE_ENVELOPE   130
-#define LATE_PLACE      131 /* in the archive; not in images */
+#define LATE_LOCATION   131 /* The archive location. Records only. */
 
-#define PLACE_BYTES   12
-#define FIXED_BYTES   48 /* of a publish record, from the message id to the body's CRC */
-#define LATE_COUNT_AT 43 /* in a record, from its queue number on */
-#define LATE_AT       56
+#define LOCATION_BYTES 12
+/* The size of a publish record from the message id to the CRC of the body. */
+#define FIXED_BYTES    48
+/* This and LATE_AT are offsets from a record's queue number. */
+#define LATE_COUNT_AT  43
+#define LATE_AT        56
 
 struct late_blocks {
     struct slice attributes;
     struct slice dedup;
     struct slice envelope;
-    struct slice place;
+    struct slice location;
 };
 
 #define IS_WRITTEN(f, name) ((f)->name != message_fields_default().name)
@@ -65,7 +69,7 @@ static uint8_t
 count_blocks(const struct late_blocks *blocks)
 {
     return (uint8_t)((blocks->attributes.size > 0) + (blocks->dedup.size > 0) +
-                     (blocks->envelope.size > 0) + (blocks->place.size > 0));
+                     (blocks->envelope.size > 0) + (blocks->location.size > 0));
 }
 
 static void
@@ -86,7 +90,7 @@ put_blocks(struct bytes *out, const struct late_blocks *blocks)
     if (blocks->envelope.size == 0)
         return;
     put_block(out, LATE_ENVELOPE, blocks->envelope);
-    put_block(out, LATE_PLACE, blocks->place);
+    put_block(out, LATE_LOCATION, blocks->location);
 }
 
 static enum status
@@ -101,16 +105,16 @@ get_block(struct reader *r, uint8_t number, uint64_t size, struct late_blocks *b
         blocks->dedup = block;
     else if (number == LATE_ENVELOPE)
         blocks->envelope = block;
-    else if (number == LATE_PLACE)
-        blocks->place = block;
+    else if (number == LATE_LOCATION)
+        blocks->location = block;
     else
         return ST_VERSION;
     return ST_OK;
 }
 
-/* The next field, whose number is above last. One that is not known is refused: it is
- * only in what a newer program wrote in a later format version, and to pass over it
- * would be to lose what a client was promised. */
+/* Decodes the next optional field, whose number must be above *last. Returns ST_VERSION
+ * for an unknown field. Such a field comes from a later format version, and skipping it
+ * would lose data that was confirmed to a client. */
 static enum status
 get_late(struct reader *r,
          uint8_t *last,
@@ -133,7 +137,8 @@ get_late(struct reader *r,
     return ST_VERSION;
 }
 
-/* After ST_VERSION all of them are read, too. */
+/* Decodes count optional fields. Continues after an unknown field, so that the caller
+ * can still verify the checksum. */
 static enum status
 get_all_late(struct reader *r,
              uint8_t count,
@@ -152,8 +157,9 @@ get_all_late(struct reader *r,
     }
     f->attributes_size = (uint32_t)blocks->attributes.size;
     f->envelope_size = (uint16_t)blocks->envelope.size;
-    return blocks->place.size == 0 || blocks->place.size == PLACE_BYTES ? all
-                                                                        : ST_CORRUPT;
+    return blocks->location.size == 0 || blocks->location.size == LOCATION_BYTES
+               ? all
+               : ST_CORRUPT;
 }
 
 bool
@@ -201,21 +207,21 @@ record_publish_is_intact(const struct record_publish *publish)
            crc32c(0, publish->body.data, publish->body.size);
 }
 
-/* The head's checksum covers the record from its queue number to body_crc, what stands
- * between it and the key, and the key: all but the body. */
+/* The header checksum covers everything from the queue number to the end of the message
+ * key, except the checksum itself. The body has its own checksum. */
 void
 record_publish_put(struct bytes *out,
                    size_t fields_at,
                    const struct record_publish *publish)
 {
     const struct message_fields *f = &publish->fields;
-    uint8_t place[PLACE_BYTES];
+    uint8_t location[LOCATION_BYTES];
     struct late_blocks blocks = {
         publish->attributes, publish->dedup, publish->envelope, {NULL, 0}};
     if (publish->location.is_archived) {
-        put_u64(place, publish->location.segment);
-        put_u32(place + 8, publish->location.offset);
-        blocks.place = slice_of(place, sizeof place);
+        put_u64(location, publish->location.segment);
+        put_u32(location + 8, publish->location.offset);
+        blocks.location = slice_of(location, sizeof location);
     }
     assert(record_publish_is_intact(publish));
     uint8_t *fixed = bytes_extend(out, FIXED_BYTES);
@@ -266,11 +272,11 @@ record_publish_get(struct reader *r,
     ret_publish->attributes = blocks.attributes;
     ret_publish->dedup = blocks.dedup;
     ret_publish->envelope = blocks.envelope;
-    ret_publish->location =
-        (struct archive_location){.is_archived = blocks.place.size == PLACE_BYTES};
+    ret_publish->location = (struct archive_location){
+        .is_archived = blocks.location.size == LOCATION_BYTES};
     if (ret_publish->location.is_archived) {
-        ret_publish->location.segment = get_u64(blocks.place.data);
-        ret_publish->location.offset = get_u32(blocks.place.data + 8);
+        ret_publish->location.segment = get_u64(blocks.location.data);
+        ret_publish->location.offset = get_u32(blocks.location.data + 8);
     }
     ret_publish->key = read_slice(r, f->key_size);
     crc = r->bad ? 0 : crc32c(crc, rest, (size_t)(r->at - rest));
@@ -281,7 +287,7 @@ record_publish_get(struct reader *r,
 }
 
 bool
-record_publish_find_location(struct slice fields, struct archive_location *ret_place)
+record_publish_find_location(struct slice fields, struct archive_location *ret_location)
 {
     if (fields.size < LATE_AT)
         return false;
@@ -290,9 +296,9 @@ record_publish_find_location(struct slice fields, struct archive_location *ret_p
         uint8_t number = read_u8(&r);
         uint64_t value = read_varint(&r);
         struct slice block = read_slice(&r, number >= LATE_BLOCKS ? value : 0);
-        if (number == LATE_PLACE && block.size == PLACE_BYTES) {
-            *ret_place = (struct archive_location){true, get_u32(block.data + 8),
-                                                   get_u64(block.data)};
+        if (number == LATE_LOCATION && block.size == LOCATION_BYTES) {
+            *ret_location = (struct archive_location){true, get_u32(block.data + 8),
+                                                      get_u64(block.data)};
             return true;
         }
     }
@@ -365,8 +371,8 @@ snapshot_message_get(struct reader *r,
     ret_rest->body_and_key = read_slice(r, reader_left(r));
     m->is_damaged = ret_position->dead_reason == DEAD_DAMAGED;
     if (m->is_damaged && ret_rest->state != MESSAGE_DEAD)
-        ret_position->dead_reason = 0; /* not yet: the next leader moves it */
-    if (r->bad || zero != 0 || blocks.dedup.size > 0 || blocks.place.size > 0 ||
+        ret_position->dead_reason = 0; /* The next leader dead-letters the message. */
+    if (r->bad || zero != 0 || blocks.dedup.size > 0 || blocks.location.size > 0 ||
         f->key_size > ret_rest->body_and_key.size)
         return ST_CORRUPT;
     f->body_size = (uint32_t)ret_rest->body_and_key.size - f->key_size;

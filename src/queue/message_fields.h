@@ -1,10 +1,9 @@
-/* Message fields: what a message carries from its publish to its end, beside its id.
+/* Defines the immutable metadata that a message has in addition to its id.
  *
- * Whoever has a message has this struct and passes it on whole: a client's publish, the
- * record, the image, struct message, what administrators see. So a new field is written
- * here, in three places: the struct, its default, and LATE_FIELDS; nobody else has to know
- * of it to keep it. What a move changes (place, order, deliveries) is not here: struct
- * message_position in queue/index.h. */
+ * Publish requests, records, snapshots, struct message and admin replies all copy
+ * struct message_fields as a unit. A new field therefore needs only three changes, all
+ * in this file: the struct, its default and LATE_FIELDS. Mutable fields, such as the
+ * state, order and delivery count, are in struct message_position (queue/index.h). */
 #ifndef HF_QUEUE_MESSAGE_FIELDS_H
 #define HF_QUEUE_MESSAGE_FIELDS_H
 
@@ -14,50 +13,53 @@
 
 #define MESSAGE_PRIORITIES 16
 
-/* How the bytes of a body are to be read. */
+/* The encoding of a message body. */
 enum body_type {
-    BODY_TEXT = 1,   /* the inside of a JSON string */
-    BODY_BINARY = 2, /* base64 */
-    BODY_AMQP = 3,   /* all sections of an AMQP 1.0 message, as they came */
+    BODY_TEXT = 1,   /* The contents of a JSON string, without the quotes. */
+    BODY_BINARY = 2, /* Base64. */
+    BODY_AMQP = 3,   /* All sections of an AMQP 1.0 message, as received. */
 };
 
-/* In whose encoding the attributes of a message are. BODY_AMQP has its own inside. */
+/* The encoding of a message's attributes. A BODY_AMQP message has its attributes inside
+ * the body. */
 enum attributes_kind {
     ATTRIBUTES_NONE,
-    ATTRIBUTES_JSON, /* WebSocket: an object of strings */
+    ATTRIBUTES_JSON, /* A JSON object of strings, from the WebSocket protocol. */
     ATTRIBUTES_SQS,
 };
 
-/* Without padding: it may be compared as bytes, and there may be a million. */
+/* This struct has no padding, so that it can be compared with memcmp() and uses little
+ * memory per message. */
 struct message_fields {
-    uint64_t received_ms;   /* cluster time */
-    uint32_t delay_secs;    /* it is ready so long after that, */
-    uint32_t delay_rest_ms; /* and this: below 1000 */
-    uint32_t ttl_ms;        /* it expires so long after received_ms; 0: never */
+    uint64_t received_ms; /* The cluster time at which the message was accepted. */
+    uint32_t delay_secs;  /* The publish delay in seconds, counted from received_ms. */
+    uint32_t delay_rest_ms; /* The remainder of the delay, 0 to 999. */
+    uint32_t ttl_ms;        /* The time to live from received_ms, or 0 for no limit. */
     uint32_t body_size;
-    uint32_t body_crc; /* CRC-32C of it */
+    uint32_t body_crc; /* The CRC-32C of the body. */
     uint32_t attributes_size;
-    uint8_t key_size;        /* of the publisherkey; 0: none */
-    uint8_t type;            /* enum body_type */
-    uint8_t durability;      /* 0 to 2 */
-    uint8_t priority;        /* 1 goes first, 16 last */
-    uint8_t attributes_kind; /* enum attributes_kind; 0: none */
-    uint8_t is_replayed;     /* a replay has brought it from the archive: 1 */
-    uint16_t envelope_size;  /* queue/envelope.h; 0: it is of no topic */
+    uint8_t key_size;        /* The size of the message key, or 0 if there is none. */
+    uint8_t type;            /* An enum body_type. */
+    uint8_t durability;      /* 0 to 2. */
+    uint8_t priority;        /* 1 (highest) to 16 (lowest). */
+    uint8_t attributes_kind; /* An enum attributes_kind. */
+    uint8_t is_replayed;     /* 1 if a replay read the message from the archive. */
+    /* See queue/envelope.h. 0 if this is not a topic message. */
+    uint16_t envelope_size;
 };
 
 _Static_assert(sizeof(struct message_fields) == 40, "message_fields has no padding");
 
-/* Those of a publish that says nothing of them. */
+/* Returns the fields of a publish that specifies no options. */
 static inline struct message_fields
 message_fields_default(void)
 {
     return (struct message_fields){.type = BODY_TEXT, .durability = 1, .priority = 8};
 }
 
-/* Fields that came after the first tables of records and images: X(number there, name,
- * least, most), by ascending number. They are written, and count in the digest, where
- * they differ from the default: a message without costs nothing. */
+/* The optional fields of records and snapshots, as X(field number, name, min, max) in
+ * ascending order of number. A field is encoded and included in the digest only if it
+ * differs from its default, so an unused field takes no space. */
 #define LATE_FIELDS(X)                                                                 \
     X(1, priority, 1, MESSAGE_PRIORITIES)                                              \
     X(2, attributes_kind, 0, 3)                                                        \
@@ -65,7 +67,7 @@ message_fields_default(void)
     X(4, ttl_ms, 0, UINT32_MAX)                                                        \
     X(5, is_replayed, 0, 1)
 
-/* When it may be given for the first time. */
+/* Returns the earliest time at which the message may be delivered. */
 static inline uint64_t
 message_fields_ready_ms(const struct message_fields *f)
 {
@@ -78,89 +80,107 @@ message_fields_blob_bytes(const struct message_fields *f)
     return (uint64_t)f->body_size + f->key_size + f->attributes_size + f->envelope_size;
 }
 
-/* Every field is in its range. */
+/* Returns true if every field is within its range. */
 bool message_fields_are_valid(const struct message_fields *f);
 
-#define DEDUP_BYTES 128 /* a dedupid at most */
+#define DEDUP_BYTES 128 /* The maximum size of a deduplication id. */
 
-/* Where the record of a publish to a topic goes in the archive (queue/topic.h). */
+/* The location of a topic's PUBLISH record in the archive (queue/topic.h). */
 struct archive_location {
     bool is_archived;
-    uint32_t offset;  /* in the segment */
-    uint64_t segment; /* the position of its start */
+    uint32_t offset;  /* The byte offset within the segment. */
+    uint64_t segment; /* The archive position at which the segment starts. */
 };
 
-/* The record of a publish; of one of durability 0 only when a leader that hands over
- * passes it on. */
+/* The fields of a PUBLISH record. All slices are borrowed. A durability-0 message has a
+ * record only during a leadership transfer. */
 struct record_publish {
     struct uuid id;
-    uint64_t order; /* place among messages ready in the same ms; unique */
+    uint64_t order; /* A unique number that orders messages with the same ready time. */
     struct message_fields fields;
-    struct slice key;        /* borrowed, as long as the fields say */
-    struct slice body;       /* the same */
-    struct slice attributes; /* the same */
-    struct slice dedup;      /* the same id again is the same message; empty: none */
-    struct slice envelope;   /* borrowed; of a topic's message */
+    struct slice key; /* The sizes of key, body and attributes must match fields. */
+    struct slice body;
+    struct slice attributes;
+    struct slice dedup;    /* The deduplication id, or empty. */
+    struct slice envelope; /* Empty unless this is a topic message. */
     struct archive_location location;
-    struct slice encoded; /* after decoding: the whole record, from its type on */
+    /* The entire record from its type byte on. Set by decoding. */
+    struct slice encoded;
 };
 
-/* Sets key and body, and what the fields say of them; all other parts are empty. */
+/* Sets the message key and body with their sizes and the body's CRC. Clears the
+ * attributes, deduplication id, envelope and archive location. */
 void record_publish_set_body(struct record_publish *publish,
                              struct slice key,
                              struct slice body);
+
+/* Sets the attributes with their size and enum attributes_kind. Borrows attributes. */
 void record_publish_set_attributes(struct record_publish *publish,
                                    uint8_t kind,
                                    struct slice attributes);
-/* Whether the body is the one that was published (CRC-32C). Encoding asserts it,
- * decoding does not ask: a damaged body can still be named. */
+/* Returns true if the body matches its CRC-32C. The encoder asserts this. The decoder
+ * does not check it, so that a message with a corrupt body can still be identified. */
 bool record_publish_is_intact(const struct record_publish *publish);
 
-/* The rest is for src/queue alone. The byte tables are in man/holdfast-files.5. */
+/* --- Internal to src/queue. man/holdfast-files.5 defines the encodings --- */
 
 struct message;
 struct message_position;
 
-/* fields_at: where the record's queue number begins, which the checksum covers too. */
+/* Appends the fields of a PUBLISH record. fields_at is the offset in out of the
+ * record's queue number, which the checksum also covers. */
 void record_publish_put(struct bytes *out,
                         size_t fields_at,
                         const struct record_publish *publish);
-/* fields: where the record's queue number begins. ST_VERSION: a field that only a newer
- * program knows. */
+/* Decodes the fields of a PUBLISH record. fields points to the record's queue number.
+ * ret_publish borrows from the input. Returns ST_VERSION for an unknown optional field,
+ * and ST_CORRUPT for an invalid value or header checksum. */
 enum status record_publish_get(struct reader *r,
                                const uint8_t *fields,
                                struct record_publish *ret_publish) MUST_USE;
 
-/* The place alone, without looking at checksums. False: it has none. */
+/* Extracts only the archive location from a PUBLISH record, without verifying
+ * checksums. Returns false if the record has no location. */
 bool record_publish_find_location(struct slice fields,
-                                  struct archive_location *ret_place);
+                                  struct archive_location *ret_location);
 
-/* A message in an image but for its body and key, which stand after it. */
+/* Appends a message's snapshot frame except for the body and message key, which the
+ * caller writes next. */
 void snapshot_message_put(struct bytes *out, const struct message *m);
 
 struct snapshot_message {
     uint32_t queue;
-    uint64_t consumer; /* number of the session that holds it, or 0 */
+    /* The number of the session that the message is delivered to, or 0. */
+    uint64_t consumer;
     uint8_t state;
     struct slice body_and_key;
     struct slice envelope;
     struct slice attributes;
 };
 
-/* Fills in the id and fields of m, and the spot without holder and place; ST_CORRUPT:
- * what no leader writes. Whether it fits the queue is not asked. */
+/* Decodes a message's snapshot frame. Sets the id and fields of m, and ret_position
+ * except for its queue, consumer and state. ret_rest borrows from the input. Does not
+ * check the message against its queue.
+ *
+ * Returns ST_CORRUPT for an invalid value, and ST_VERSION for an unknown optional
+ * field. */
 enum status snapshot_message_get(struct reader *r,
                                  struct message *m,
                                  struct message_position *ret_position,
                                  struct snapshot_message *ret_rest) MUST_USE;
 
-/* What is known of a message's deliveries, beside how many there were: a frame of its
- * own after it, of those that have any of it. */
+/* Returns true if any field of m->delivery is set. In a snapshot, such a message is
+ * followed by a SNAPSHOT_DELIVERY frame. */
 bool message_was_delivered(const struct message *m);
+
+/* Appends the contents of the message's SNAPSHOT_DELIVERY frame. */
 void snapshot_delivery_put(struct bytes *out, const struct message *m);
+
+/* Decodes a SNAPSHOT_DELIVERY frame into m->delivery. Sets r->bad if the frame is
+ * invalid. */
 void snapshot_delivery_get(struct reader *r, struct message *m);
 
-/* One durable message, with its place. */
+/* Returns the digest of a durable message, including its position and history. */
 uint64_t digest_message(const struct message *m);
 
 #endif

@@ -1,4 +1,4 @@
-/* Trails: adding a step and taking it back, and the texts of reasons. */
+/* Adds, undoes and encodes the history events and failure reason of a message. */
 #include "queue/message_history.h"
 
 #include "base/mem.h"
@@ -63,9 +63,9 @@ msg_history_size(uint8_t capacity)
     return sizeof(struct msg_history) + capacity * sizeof(struct msg_history_event);
 }
 
-/* Room for one more event; MSG_HISTORY_MAX at most. */
+/* Allocates or grows the history to hold one more event, up to MSG_HISTORY_MAX. */
 static struct msg_history *
-make_room(struct message *m)
+reserve_event(struct message *m)
 {
     struct msg_history *t = m->history;
     if (t == NULL) {
@@ -101,7 +101,7 @@ msg_history_add(struct state *s,
     assert(event->kind > 0 && event->kind < MSG_HISTORY_KIND_COUNT);
     if (m->history != NULL && is_reading_of_dead(m, event->kind))
         return;
-    struct msg_history *t = make_room(m);
+    struct msg_history *t = reserve_event(m);
     struct undo_record *undo = undo_log_add(s, UNDO_MSG_HISTORY);
     if (undo != NULL)
         undo->msg_history.message = m;
@@ -187,11 +187,12 @@ msg_history_is_text(struct slice text)
     return text.size > 0 && text.size <= LIMIT_REASON_BYTES && utf8_is_valid(text);
 }
 
-/* Takes the reference, and gives that of the text before. */
+/* Replaces the failure reason. Takes ownership of text and returns the reference to the
+ * old reason. */
 static struct blob *
 swap_text(struct state *s, struct message *m, struct blob *text)
 {
-    assert(m->history != NULL && "a reason for a message that never failed");
+    assert(m->history != NULL && "a failure reason requires a message history");
     if (s->snapshot != NULL)
         snapshot_touch(s->snapshot, m);
     struct blob *old = m->history->text;

@@ -1,83 +1,99 @@
-/* Trails: what became of a message that was not simply delivered and acknowledged.
+/* Records the history of a message whose delivery did not simply end in an ack.
  *
- * A message has none until it is given back, dies or is redriven for the first time, so
- * the plain way costs nothing. From then on what happens to it is noted, with the
- * stamp: at most MSG_HISTORY_MAX events, of which the first ones and the last ones stay.
- * What readers do with a topic's dead letter is not noted: it would push the death out.
- * Replicated and in the image; not for durability 0. */
+ * A message has no history until it is first requeued, dead-lettered or redriven, so
+ * the normal path has no overhead. From then on, each event is recorded with the
+ * timestamp of its log entry. The history holds at most MSG_HISTORY_MAX events and
+ * retains the oldest and the newest.
+ *
+ * Deliveries and requeues of a topic message in a dead-letter queue are not recorded,
+ * because they would evict the dead-letter event. The history is replicated and
+ * included in snapshots. Durability-0 messages have no history. */
 #ifndef HF_QUEUE_MESSAGE_HISTORY_H
 #define HF_QUEUE_MESSAGE_HISTORY_H
 
 #include "queue/state.h"
 
 #define MSG_HISTORY_MAX   16
-#define MSG_HISTORY_FIRST 4 /* that are never dropped */
+#define MSG_HISTORY_FIRST 4 /* The number of initial events that are never evicted. */
 
 enum msg_history_kind {
-    MSG_HISTORY_DELIVERED = 1,  /* given to a session, or leased */
-    MSG_HISTORY_ENDED = 2,      /* given back: its session ended */
-    MSG_HISTORY_EXPIRED = 3,    /* given back: the time of its saved session was up */
-    MSG_HISTORY_CLOSED = 4,     /* given back: an operator ended its session */
-    MSG_HISTORY_RELEASED = 5,   /* given back alone */
-    MSG_HISTORY_NACKED = 6,     /* into the DLQ: rejected */
-    MSG_HISTORY_MOVED = 7,      /* into the DLQ: by an administrator */
-    MSG_HISTORY_DAMAGED = 8,    /* into the DLQ: its body was damaged */
-    MSG_HISTORY_REDRIVEN = 9,   /* back among the waiting */
-    MSG_HISTORY_OVERDUE = 10,   /* given back: its lease ended */
-    MSG_HISTORY_EXHAUSTED = 11, /* dead: given as often as it may be */
-    MSG_HISTORY_DETACHED = 12,  /* given back: its link ended */
+    MSG_HISTORY_DELIVERED = 1,  /* Delivered to a session, or leased. */
+    MSG_HISTORY_ENDED = 2,      /* Requeued because its session ended. */
+    MSG_HISTORY_EXPIRED = 3,    /* Requeued because its saved session expired. */
+    MSG_HISTORY_CLOSED = 4,     /* Requeued because an operator ended its session. */
+    MSG_HISTORY_RELEASED = 5,   /* Requeued individually. */
+    MSG_HISTORY_NACKED = 6,     /* Dead-lettered because it was rejected. */
+    MSG_HISTORY_MOVED = 7,      /* Dead-lettered by an administrator. */
+    MSG_HISTORY_DAMAGED = 8,    /* Dead-lettered because its body is corrupt. */
+    MSG_HISTORY_REDRIVEN = 9,   /* Redriven. */
+    MSG_HISTORY_OVERDUE = 10,   /* Requeued because its lease expired. */
+    MSG_HISTORY_EXHAUSTED = 11, /* Dead-lettered at max-deliveries. */
+    MSG_HISTORY_DETACHED = 12,  /* Requeued because its AMQP link ended. */
     MSG_HISTORY_KIND_COUNT
 };
 
 struct msg_history_event {
     uint64_t at_ms;
-    uint64_t session; /* number of the one that held it, or 0; HELD: that holds it */
+    /* The number of the session that received or had the message, or 0. */
+    uint64_t session;
     uint8_t kind;
 };
 
 struct msg_history {
-    struct blob *text; /* the last reason that a holder gave, or NULL */
-    uint32_t dropped;  /* events between MSG_HISTORY_FIRST and the rest */
+    struct blob *text; /* The last failure reason from a consumer, or NULL. */
+    /* The number of events evicted after the first MSG_HISTORY_FIRST. */
+    uint32_t dropped;
     uint8_t count;
     uint8_t capacity;
     struct msg_history_event events[];
 };
 
-/* "held", "returned", "dead" or "redriven", and why ("" when there is nothing to say).
- */
+/* Returns the static name of an event kind: "held", "returned", "dead" or
+ * "redriven". */
 const char *msg_history_name(uint8_t kind);
+
+/* Returns the static reason of an event kind, such as "timeout", or "" if it has
+ * none. */
 const char *msg_history_reason(uint8_t kind);
-/* The kind that says so. */
+/* Returns the event kind that records a dead letter with this reason. */
 uint8_t msg_history_kind_of_reason(enum dead_reason reason);
-/* Why and when a dead letter died, also one that waits in another queue. When its trail
- * no longer says: 0, and since when it waits. */
+/* Returns the enum dead_reason of a dead letter and stores the time of dead-lettering
+ * in ret_ms. Also works for a message that waits in a dead-letter queue. If the history
+ * has no such event, returns 0 and stores the message's ready time. */
 uint8_t msg_history_dead_reason(const struct message *m, uint64_t *ret_ms);
-/* Such a reason as answers and filters say it; of 0: "unknown". */
+/* Returns the static name that replies and filters use for an enum dead_reason, or
+ * "unknown" for 0. */
 const char *msg_history_dead_reason_name(uint8_t reason);
-/* The last reason that a holder gave for its failure: a new reference, or NULL. */
+/* Returns a new reference to the last failure reason from a consumer, or NULL if there
+ * is none. */
 struct blob *msg_history_get_text(const struct message *m);
-/* The same, borrowed from the message; empty: there is none. */
+/* Returns the last failure reason, borrowed from the message, or an empty slice. */
 struct slice msg_history_text(const struct message *m);
-/* Whether that is the text. With NULL any text will do. */
+/* Returns true if text is NULL or equals the last failure reason. */
 bool msg_history_has_text(const struct message *m, const struct slice *text);
-/* May this be one? */
+/* Returns true if text is a valid failure reason, which is 1 to LIMIT_REASON_BYTES of
+ * UTF-8. */
 bool msg_history_is_text(struct slice text);
-/* A verb (queue/ops.h), of a message that has a trail: this is it now. */
+/* Replaces the failure reason with a copy of text. The message must have a history.
+ * This is a state operation (queue/ops.h). */
 void msg_history_set_text(struct state *s, struct message *m, struct slice text);
 
-/* The rest is for src/queue alone. */
+/* --- Internal to src/queue --- */
 
-/* Notes the event unless the message has durability 0. The image has
- * been told. */
+/* Appends an event, unless the message has durability 0. If a snapshot is in progress,
+ * the caller must call snapshot_touch() first. */
 void msg_history_add(struct state *s,
                      struct message *m,
                      const struct msg_history_event *event);
-/* Takes the newest event back; lost: what it pushed out, or NULL. */
+/* Removes the newest event. lost is the event that its addition evicted, or NULL. */
 void msg_history_undo(struct message *m, const struct msg_history_event *lost);
-/* Puts the text before back; takes the reference. */
+/* Restores the previous failure reason. Takes ownership of the reference old. */
 void msg_history_undo_text(struct state *s, struct message *m, struct blob *old);
+
+/* Appends the contents of a SNAPSHOT_MSG_HISTORY frame. */
 void msg_history_encode(struct bytes *out, const struct msg_history *msg_history);
-/* Of a message that has none. ST_CORRUPT, ST_NOMEM. */
+/* Decodes a history and attaches it to m, which must have none. Returns ST_CORRUPT for
+ * invalid input, and ST_NOMEM if the allocation fails. */
 enum status msg_history_decode(struct reader *r, struct message *m) MUST_USE;
 
 #endif

@@ -1,7 +1,8 @@
-/* Model: what a queue is made of: messages, sessions, and the queue around them.
+/* Defines the structs for messages, sessions and queues.
  *
- * Open to src/queue, whose verbs alone write, and to the leader's broker, which has its
- * own parts here (sent_seq, was_sent, is_unseen, leader). queue/state.h has the rules. */
+ * Only the operations in src/queue modify the replicated fields. The broker reads these
+ * structs and maintains the fields that are marked as leader only. queue/state.h lists
+ * the invariants. */
 #ifndef HF_QUEUE_MODEL_H
 #define HF_QUEUE_MODEL_H
 
@@ -22,120 +23,137 @@ struct topic;
 struct msg_history;
 
 enum message_state {
-    MESSAGE_NONE, /* not in the queue: not yet published, or gone */
+    MESSAGE_NONE, /* Not yet published, or removed. */
     MESSAGE_WAITING,
     MESSAGE_UNACKED,
     MESSAGE_DEAD,
-    MESSAGE_LEASED, /* held until a time, by somebody who need not be connected */
+    /* In flight until a deadline. The consumer need not stay connected. */
+    MESSAGE_LEASED,
 };
 
-/* What else is known of a message's deliveries. */
+/* The delivery details of a message, in addition to its delivery count. */
 struct delivery_info {
-    uint64_t first_ms; /* when it was given first; 0: never */
-    uint32_t lease; /* number of its last lease, 0: none; with the id it is a handle */
-    uint32_t source_queue; /* number of the queue whose dead letter it was; 0: none */
-    uint32_t deliveries_before; /* those of that queue */
-    /* From its acceptance to its last redrive, its replay, or its death in a subscription,
-     * rounded up. */
+    uint64_t first_ms; /* The time of the first delivery, or 0 if there was none. */
+    /* The number of the last lease, or 0. The message id and this number form a receipt
+     * handle. */
+    uint32_t lease;
+    /* The number of the queue that dead-lettered the message, or 0. */
+    uint32_t source_queue;
+    /* The delivery count when the message left source_queue. */
+    uint32_t deliveries_before;
+    /* The time, rounded up, from acceptance to the last event that restarted retention:
+     * a redrive, a replay, or dead-lettering by a subscription. */
     uint32_t renewed_secs;
 };
 
 struct message {
     struct map_node in_by_id;
-    struct tree_node in_ids; /* q->messages or q->dead */
+    struct tree_node in_ids; /* The node in q->messages or q->dead. */
     union {
-        struct tree_node in_waiting; /* MESSAGE_WAITING */
-        struct list_node in_unacked; /* MESSAGE_UNACKED: session->held */
-        struct tree_node in_leased;  /* MESSAGE_LEASED */
+        struct tree_node in_waiting; /* For MESSAGE_WAITING. */
+        struct list_node in_unacked; /* For MESSAGE_UNACKED, in session->unacked. */
+        struct tree_node in_leased;  /* For MESSAGE_LEASED. */
     };
     struct uuid id;
     struct message_fields fields;
     uint64_t order;
     uint64_t ready_ms;
     union {
-        uint64_t dead_ms; /* MESSAGE_DEAD: when */
-        /* MESSAGE_UNACKED: ascending in session->held; one of durability 0 uses none up */
+        uint64_t dead_ms; /* For MESSAGE_DEAD, the time of dead-lettering. */
+        /* For MESSAGE_UNACKED, the ascending position in session->unacked. A
+         * durability-0 message shares the value of the next durable message. */
         uint64_t unacked_order;
-        uint64_t until_ms; /* MESSAGE_LEASED: when it comes back */
+        uint64_t until_ms; /* For MESSAGE_LEASED, the end of the lease. */
     };
     struct queue *queue;
-    struct session *consumer; /* MESSAGE_UNACKED */
-    uint64_t sent_seq;        /* leader: delivery number on its connection, 0: none */
-    struct blob *body;        /* the body, the key, the attributes, the envelope */
-    struct msg_history
-        *history; /* what became of it (queue/message_history.h), or NULL */
+    struct session *consumer; /* Set only for MESSAGE_UNACKED. */
+    /* Leader only. The delivery's sequence number on its connection, or 0. */
+    uint64_t sent_seq;
+    /* The body, message key, attributes and envelope, in that order. */
+    struct blob *body;
+    struct msg_history *history; /* See queue/message_history.h. May be NULL. */
     struct message_key_group
-        *key;            /* while it is in the index of queue/keys.h; else NULL */
-    uint32_t deliveries; /* times given to somebody */
+        *key; /* The message's group in the key index (queue/keys.h), or NULL. */
+    uint32_t deliveries; /* The number of times that the message was delivered. */
     struct delivery_info delivery;
-    uint32_t snapshot_generation; /* the last image that has it already */
+    /* The last snapshot that has written or must skip this message. */
+    uint32_t snapshot_generation;
     enum message_state state : 8;
     uint8_t dead_reason;
-    bool is_damaged : 1; /* its body is not what was published: for nobody */
-    bool was_sent : 1;   /* leader: its whole frame was handed to TLS for this holder */
-    bool is_unseen : 1;  /* leader: nothing of it was, by nobody who led */
-    bool was_retried : 1; /* leader: its holder gave it back */
+    bool is_damaged : 1; /* The body is corrupt and must not be delivered. */
+    /* Leader only. The complete frame for the current consumer was passed to TLS. */
+    bool was_sent : 1;
+    /* Leader only. Neither this leader nor an earlier one has sent any part of the
+     * message to its current consumer. */
+    bool is_unseen : 1;
+    /* Leader only. The consumer returned the message for a retry. */
+    bool was_retried : 1;
 };
 
 struct session {
-    struct map_node in_by_session; /* under id */
-    struct map_node in_by_prev;    /* under prev_id, when has_prev and not forgotten */
-    struct tree_node in_session_order; /* q->line, by number */
-    struct list unacked;               /* messages, in the order given */
+    struct map_node in_by_session; /* Keyed by id. */
+    /* Keyed by prev_id, if has_prev and not is_prev_forgotten. */
+    struct map_node in_by_prev;
+    struct tree_node in_session_order; /* The node in q->session_order. */
+    struct list unacked; /* The unacknowledged messages in delivery order. */
     struct queue *queue;
     struct uuid id;
-    struct uuid prev_id;   /* the id that the last resume replaced */
-    uint64_t number;       /* place in the line */
-    uint64_t saved_ms;     /* is_saved: since when */
-    uint64_t next_unacked; /* unacked_order of the next durable message */
+    struct uuid prev_id;   /* The id before the last resume. */
+    uint64_t number;       /* The session's position in the consumer order. */
+    uint64_t saved_ms;     /* The time at which the session was saved, if is_saved. */
+    uint64_t next_unacked; /* The unacked_order of the next durable message. */
     uint32_t capacity;
     uint32_t unacked_count;
     bool has_prev;
     bool is_saved;
-    bool is_link;           /* it ends with its connection, and is never resumed */
-    bool has_received;      /* it was given a message once */
-    bool is_prev_forgotten; /* leader: prev_id is not accepted (not replicated) */
-    void *leader;           /* the broker's part, NULL on followers */
+    /* An AMQP link, which ends with its connection and cannot be resumed. */
+    bool is_link;
+    bool has_received;      /* The session has received at least one message. */
+    bool is_prev_forgotten; /* Leader only. A resume may no longer use prev_id. */
+    void *leader;           /* The broker's consumer state. NULL on followers. */
 };
 
 struct queue_counts {
-    uint64_t messages;  /* all, with the dead ones */
-    uint64_t in_flight; /* by sessions that are connected or saved, and leased ones */
+    uint64_t messages; /* All messages, including dead letters. */
+    /* Messages that are leased or delivered to a connected or saved session. */
+    uint64_t in_flight;
     uint64_t leased;
     uint64_t dead;
-    uint64_t dead_for[DEAD_REASONS]; /* by dead_reason */
-    uint64_t durable;                /* durability 1 and 2, dead ones too */
-    uint64_t with_ttl;               /* that have a time to live of their own */
-    uint64_t memory_bytes;           /* body + key + 256 each */
-    uint64_t shared_bytes;           /* of those, in shared blobs (queue/shared.h) */
+    uint64_t dead_for[DEAD_REASONS]; /* Dead letters, indexed by enum dead_reason. */
+    uint64_t durable;  /* Messages with durability 1 or 2, including dead letters. */
+    uint64_t with_ttl; /* Messages that have their own time to live. */
+    uint64_t memory_bytes; /* The sum of message_cost_bytes(). */
+    /* The portion of memory_bytes in shared blobs (queue/shared.h). */
+    uint64_t shared_bytes;
     uint64_t saved_sessions;
 };
 
-/* What this node decided as the leader, also what was taken back: for its metrics. */
+/* Counters for metrics. They count this node's decisions as leader, including decisions
+ * that were rolled back. */
 struct queue_totals {
     uint64_t received;
-    uint64_t received_bytes; /* bodies */
-    uint64_t copy_received;  /* in copy mode, which keeps nothing */
+    uint64_t received_bytes; /* The size of the received bodies. */
+    uint64_t copy_received;  /* Publishes in copy mode, which are not stored. */
     uint64_t copy_delivered;
-    uint64_t delivered;   /* given to a session */
-    uint64_t redelivered; /* of these, not for the first time */
+    uint64_t delivered;   /* Deliveries to consumers. */
+    uint64_t redelivered; /* Deliveries other than a message's first. */
     uint64_t acked;
     uint64_t nacked;
-    uint64_t requeued; /* given back by sessions and leases that ended */
+    uint64_t requeued; /* Messages requeued because a session or lease ended. */
     uint64_t redriven;
     uint64_t replayed;
     uint64_t tasks_failed;
-    uint64_t deleted; /* by administrators, purges and expiry */
+    uint64_t deleted; /* Messages deleted by administrators, purges and expiry. */
     uint64_t dead_for[DEAD_REASONS];
 };
 
-/* What notices have told of a queue (queue/events.h). Replicated, so that a new leader
- * neither forgets one nor repeats it. */
+/* Tracks the notifications about a queue (queue/events.h). It is replicated so that a
+ * new leader neither omits nor repeats a notification. */
 struct notified {
-    uint64_t dead_ms;    /* the last one about dead letters */
-    uint64_t dead_since; /* how many have died since */
-    uint64_t missed_ms;  /* the last one about what a subscription has missed */
-    uint64_t missed;     /* how many it had missed by then */
+    uint64_t dead_ms;    /* The time of the last notification about dead letters. */
+    uint64_t dead_since; /* The number of new dead letters since dead_ms. */
+    uint64_t missed_ms;  /* The time of the last notification about missed messages. */
+    uint64_t missed;     /* The subscription's missed count at missed_ms. */
 };
 
 struct queue {
@@ -143,50 +161,60 @@ struct queue {
     struct map_node in_by_name;
     struct map_node in_by_number;
     struct tree_node in_names;
-    uint32_t number; /* > 0, never used again */
-    uint32_t pins;   /* the state, the journal, an image: the last one frees it */
+    uint32_t number; /* The queue id, which is above 0 and never reused. */
+    uint32_t pins; /* The reference count of the state, the undo log and a snapshot. */
     enum queue_tier tier;
     char name[LIMIT_QUEUE_NAME_BYTES + 1];
     uint64_t created_ms;
-    uint64_t changed_ms; /* when its settings last changed */
+    uint64_t changed_ms; /* The time of the last settings change. */
     uint64_t settings[SETTING_COUNT];
     struct login_secret logins[ROLE_COUNT];
     struct previous_login previous_logins[ROLE_COUNT];
     struct map by_id;
-    struct map by_session;     /* sessions by id */
-    struct map by_prev;        /* and by the id before */
-    struct tree messages;      /* waiting and held, by id */
-    struct tree dead;          /* by id */
-    struct tree waiting;       /* queue/waiting.h */
-    struct tree leased;        /* queue/leased.h */
-    struct keys *keys;         /* queue/keys.h, or NULL */
-    struct tree session_order; /* sessions by number */
-    struct map dedups;         /* queue/dedup.h */
+    struct map by_session;     /* Sessions by id. */
+    struct map by_prev;        /* Sessions by previous id. */
+    struct tree messages;      /* Waiting and in-flight messages by id. */
+    struct tree dead;          /* Dead letters by id. */
+    struct tree waiting;       /* See queue/waiting.h. */
+    struct tree leased;        /* See queue/leased.h. */
+    struct keys *keys;         /* See queue/keys.h. May be NULL. */
+    struct tree session_order; /* Sessions by number. */
+    struct map dedups;         /* See queue/dedup.h. */
     struct tree dedup_order;
-    struct task_list *tasks;           /* queue/task.h, or NULL */
-    struct topic *topic;               /* queue/topic.h; NULL: it is none */
-    struct subscription *subscription; /* queue/subscription.h; the same */
-    uint64_t next_order;               /* above every order ever used here */
+    struct task_list *tasks;           /* See queue/task.h. May be NULL. */
+    struct topic *topic;               /* NULL unless this is a topic. */
+    struct subscription *subscription; /* NULL unless this is a subscription. */
+    uint64_t next_order; /* Greater than every order that this queue has used. */
     uint64_t next_session;
     struct queue_counts counts;
     struct notified notified;
-    uint64_t *all_bytes;        /* state->messages_bytes */
-    struct queue_totals totals; /* leader's */
+    uint64_t *all_bytes;        /* Points to state->messages_bytes. */
+    struct queue_totals totals; /* Leader only. */
     struct stats_history *stats;
     struct stats_history *usage;
-    uint32_t snapshot_generation; /* the last image that it is in */
-    bool is_deleted;              /* only in the journal still */
-    uint64_t changed;             /* state->queue_cache_version when it was */
-    void *leader;                 /* the broker's part, NULL on followers */
+    uint32_t snapshot_generation; /* The last snapshot that includes this queue. */
+    bool is_deleted;              /* Removed from the state, but still pinned. */
+    uint64_t changed; /* state->queue_cache_version at the queue's last change. */
+    void *leader;     /* The leader queue state of the broker. NULL on followers. */
 };
 
+/* Returns the body, borrowed from the message. */
 struct slice message_body(const struct message *m);
+
+/* Returns the message key, borrowed from the message. It may be empty. */
 struct slice message_key(const struct message *m);
+
+/* Returns the encoded attributes, borrowed from the message. They may be empty. */
 struct slice message_attributes(const struct message *m);
+
+/* Returns the encoded envelope, borrowed from the message. It is empty unless this is a
+ * topic message. */
 struct slice message_envelope(const struct message *m);
-/* Its publish as a record; borrows the body. */
+/* Returns the fields of a PUBLISH record for the message. The slices borrow from the
+ * message. */
 struct record_publish message_publish(const struct message *m);
-#define MESSAGE_COST_BYTES 256 /* beside its blob */
+/* The memory charged per message in addition to its blob. */
+#define MESSAGE_COST_BYTES 256
 
 static inline uint64_t
 message_cost_bytes(const struct message *m)
@@ -194,15 +222,16 @@ message_cost_bytes(const struct message *m)
     return (uint64_t)m->body->size + MESSAGE_COST_BYTES;
 }
 
-/* What of that is in a shared blob. */
+/* Returns the portion of message_cost_bytes() that is in a shared blob. */
 static inline uint64_t
 message_shared_bytes(const struct message *m)
 {
     return m->fields.envelope_size == 0 ? 0 : m->body->size;
 }
 
-/* Its queue's retention or its own time to live is over; a redrive renews both. The time
- * to live of a dead letter does not count, wherever it is. */
+/* Returns true if the queue's retention period or the message's time to live has
+ * elapsed. A redrive restarts both. Always returns false for MESSAGE_DEAD, and ignores
+ * the time to live of a message in a dead-letter queue. */
 static inline bool
 message_is_expired(const struct message *m, uint64_t now_ms)
 {

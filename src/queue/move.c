@@ -1,11 +1,12 @@
-/* Move: a message changes its place, in this order:
+/* Moves a message in four steps:
  *
- *   1. a running image that has not seen the message yet takes its old form;
- *   2. the journal notes the old spot (durable messages only);
- *   3. the message moves;
- *   4. one that is gone is freed, unless the journal may still bring it back.
+ * 1. If a snapshot in progress has not yet written the message, it writes the old
+ *    version.
+ * 2. The undo log saves the old position.
+ * 3. The indexes are updated.
+ * 4. A removed message is freed, unless a rollback may still restore it.
  *
- * Messages of durability 0 skip 1 and 2: no other node knows them. */
+ * Durability-0 messages skip steps 1 and 2, because they are not replicated. */
 #include "queue/move.h"
 
 #include "queue/snapshot_write.h"

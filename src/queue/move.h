@@ -1,18 +1,19 @@
-/* Move: one message from one place to another, with all that has to know. For src/queue
- * alone: the verbs stand on it. */
+/* Changes the position of a message and updates the snapshot in progress, the history
+ * and the undo log. All message operations build on this. Internal to src/queue. */
 #ifndef HF_QUEUE_MOVE_H
 #define HF_QUEUE_MOVE_H
 
 #include "queue/index.h"
 #include "queue/message_history.h"
 
-/* event: for its trail, or NULL. Into MESSAGE_NONE: m is gone. */
+/* Moves a message to a new position. event is added to its history and may be NULL.
+ * After a move to MESSAGE_NONE, the caller must not access m. */
 void message_move(struct state *s,
                   struct message *m,
                   const struct message_position *to,
                   const struct msg_history_event *event);
 
-/* The session that holds it, for its trail; 0: none. */
+/* Returns the number of the session that the message is delivered to, or 0. */
 uint64_t message_consumer(const struct message *m);
 
 #endif

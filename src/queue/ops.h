@@ -1,9 +1,10 @@
-/* Verbs: the changes a message and a session can go through.
+/* Declares the state operations on messages and sessions. Include queue/state.h instead
+ * of this header.
  *
- * apply() uses them for records; the broker calls them itself (with the object in hand,
- * no second look-up) and encodes the record beside. Each is journalled when there is a
- * journal and tells a running image first. now_ms is the stamp. Include queue/state.h.
- */
+ * state_apply() calls these operations for each record. The broker calls them directly,
+ * which avoids a second lookup, and encodes the record separately. Each operation first
+ * updates a snapshot in progress, and adds undo records if there is an undo log. now_ms
+ * is always the timestamp of the log entry. */
 #ifndef HF_QUEUE_OPS_H
 #define HF_QUEUE_OPS_H
 
@@ -11,111 +12,138 @@
 
 struct state;
 
-/* Makes a message and puts it among the waiting ones. body: what struct message
- * keeps, as long as the fields say; the reference is taken. publish->key, body and
- * attributes are not read. */
+/* Creates a waiting message and returns it. Takes ownership of the reference body,
+ * which must have the layout of message.body and the sizes in publish->fields. Does not
+ * read publish->key, publish->body or publish->attributes. */
 struct message *queue_publish(struct state *s,
                               struct queue *q,
                               const struct record_publish *publish,
                               struct blob *body);
-/* The same for one that comes again from an archive: it waits and expires like one that
- * is redriven now. */
+/* Works like queue_publish() for a message that is replayed from an archive. The
+ * message is ready no earlier than now_ms, and its retention and time to live
+ * restart. */
 struct message *queue_replay(struct state *s,
                              struct queue *q,
                              const struct record_publish *publish,
                              struct blob *body,
                              uint64_t now_ms);
-/* To the back of what the session holds. A durable one also makes it has_received; for
- * one of durability 0 the leader calls session_received() with its record. */
+/* Appends a waiting message to a session's unacknowledged messages. A durable message
+ * also sets has_received. For a durability-0 message, the leader calls
+ * session_received() and logs that record. */
 void
 message_assign(struct state *s, struct message *m, struct session *to, uint64_t now_ms);
-/* From a waiting one on: nobody else gets it until then, unless it is given back. */
+/* Leases a waiting message. No other consumer receives it until the lease ends or the
+ * message is returned. */
 void message_lease(struct state *s,
                    struct message *m,
                    const struct record_lease *lease,
                    uint64_t now_ms);
-/* The lease ends at another time, or (one that waits again) goes on; it may get a new
- * number. */
+/* Changes the end of a lease, and possibly its number. If the message is already
+ * waiting again, reinstates the lease without counting a delivery. */
 void
 message_extend(struct state *s, struct message *m, const struct record_lease *lease);
-/* A held or a dead one: back among the waiting ones with a new order and ready time. */
+/* Requeues an unacknowledged message or a dead letter with a new order. The message is
+ * ready at now_ms. */
 void
 message_release(struct state *s, struct message *m, uint64_t order, uint64_t now_ms);
-/* A dead letter, of its own queue or one that waits in another: it waits in the queue
- * `to` like a new one. Its delivery count and the time until it expires
- * both start again. When `to` has a copy of the
- * message already (of a topic, or replayed), that one stands for both and m is gone. */
+/* Moves a dead letter or a waiting message to the queue `to`, where it waits like a new
+ * message. Resets its delivery count and restarts its expiry. If `to` is another queue
+ * that already has a message with this id (a topic copy or a replay), removes m
+ * instead. */
 void message_redrive(struct state *s,
                      struct message *m,
                      struct queue *to,
                      uint64_t order,
                      uint64_t now_ms);
-/* Ack, delete, DLQ delete: gone. */
+/* Removes a message in any state, for an ack or a delete. The caller must not access m
+ * afterwards. */
 void message_remove(struct state *s, struct message *m);
-/* A damaged one is dead as that, whatever the reason. */
+/* Makes a durable message a dead letter in its own queue. A message with a corrupt body
+ * always gets the reason DEAD_DAMAGED. */
 void message_to_dlq(struct state *s,
                     struct message *m,
                     enum dead_reason reason,
                     uint64_t now_ms);
 
-/* --- Messages that somebody had and did not finish (queue/requeue.c) --- */
+/* --- Failed deliveries (queue/requeue.c) --- */
 
 struct requeue {
     uint64_t now_ms;
-    uint64_t
-        ready_ms;   /* when it may be given again; 0: after the queue's retry delay */
-    uint64_t order; /* of the next one that waits in its queue; grows */
-    uint64_t dead_order; /* of the next one that goes to queue_dead_target(); grows */
-    uint8_t kind;        /* enum msg_history_kind */
-    uint32_t exhausted;  /* counts those that were given too often */
-    bool is_unseen;      /* it was sent to nobody, and does not count as given */
-    /* Leader: is told of each that waits now, perhaps in another queue; or NULL. */
+    /* The earliest time of redelivery, or 0 to use the queue's retry delay. */
+    uint64_t ready_ms;
+    uint64_t order; /* The order for the next requeued message. Incremented on use. */
+    /* The order for the next message that moves to queue_dead_target(). Incremented on
+     * use. */
+    uint64_t dead_order;
+    uint8_t kind;       /* An enum msg_history_kind. */
+    uint32_t exhausted; /* Counts the messages that reached max-deliveries. */
+    bool is_unseen; /* The message was never sent, so the delivery does not count. */
+    /* Leader only, may be NULL. Called for each message that becomes waiting, possibly
+     * in another queue. */
     void (*waits_cb)(void *ctx, struct message *m);
-    /* The same of the queue of each that becomes a dead letter. */
+    /* Leader only, may be NULL. Called with the source queue of each new dead
+     * letter. */
     void (*dead_letter_cb)(void *ctx, const struct queue *q);
     void *ctx;
 };
 
-/* A held or leased one: waits again, or dies because it was given too often. */
+/* Requeues an in-flight message, or calls message_dead_letter() if it has reached
+ * max-deliveries. */
 void message_requeue(struct state *s, struct message *m, struct requeue *how);
-/* By the queue's settings a dead letter, here or in another queue, or gone. */
+/* Applies the queue's dead-letter policy. The message becomes a dead letter in its own
+ * queue, moves to the dead-letter queue, or is removed. */
 void message_dead_letter(struct state *s,
                          struct message *m,
                          enum dead_reason reason,
                          struct requeue *how);
-/* The count durable ones whose leases end first, all of which are over. */
+/* Requeues the count durable messages whose leases end first. All these leases must
+ * have expired at how->now_ms. */
 void
 queue_end_leases(struct state *s, struct queue *q, uint32_t count, struct requeue *how);
 
 /* --- Sessions --- */
 
+/* Creates a connected session and returns it. Its id must be unused, and its number
+ * must be at least q->next_session. */
 struct session *session_open(struct state *s,
                              struct queue *q,
                              const struct record_session *fields,
                              bool is_link);
-/* Saved no longer; the old id becomes prev_id. */
+/* Reconnects a saved session with a new id and capacity. The old id becomes prev_id. */
 void session_resume(struct state *s,
                     struct session *x,
                     const struct uuid *id,
                     uint32_t capacity);
-/* Saved no longer, with the same id. */
+/* Reconnects a saved session without changing its id. */
 void session_connect(struct state *s, struct session *x);
-void session_forget_prev(struct session *x); /* leader's own, not replicated: after a
-                                                resume under the same leader the old id
-                                                is no longer accepted by the broker */
+
+/* Stops accepting the session's previous id after a resume under the same leader.
+ * Leader only and not replicated. */
+void session_forget_prev(struct session *x);
+
+/* Sets the maximum number of unacknowledged messages, 1 to LIMIT_CAPACITY. */
 void session_set_capacity(struct state *s, struct session *x, uint32_t capacity);
+
+/* Marks a session as saved, and starts or restarts its timeout at now_ms. */
 void session_save(struct state *s, struct session *x, uint64_t now_ms);
-/* What it holds comes back, and the session is gone. Durable messages get their orders
- * first, in the order held, as on every node; those of durability 0, which only the
- * leader knows, get the ones after these. */
+/* Requeues the session's unacknowledged messages and deletes the session. Durable
+ * messages get their orders first, in delivery order, so that all nodes assign the
+ * same orders. Durability-0 messages, which only the leader has, get the following
+ * orders. */
 void session_end(struct state *s, struct session *x, struct requeue *how);
-/* The same, decided by an operator. */
+/* Works like session_end(), but the message histories record that an operator ended the
+ * session. */
 void session_close(struct state *s, struct session *x, struct requeue *how);
+
+/* Records that the session has received a message. */
 void session_received(struct state *s, struct session *x);
 
-/* Leader: takes out all messages of durability 0 (no record, no journal). Their
- * sessions' counts follow. Broker parts (leader pointers) are the caller's. */
+/* Removes the durability-0 messages of all queues without a log record or undo record,
+ * and updates the counts of their sessions. The caller must update the broker's own
+ * state. */
 void state_drop_volatile(struct state *s);
+
+/* Works like state_drop_volatile() for one queue. */
 void queue_drop_volatile(struct state *s, struct queue *q);
 
 #endif

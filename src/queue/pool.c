@@ -1,9 +1,9 @@
-/* The pool of messages: chunks of a thousand and a free list.
+/* Allocates struct message from chunks of 1,000 with a free list.
  *
- * One malloc a chunk, none a message: publishing and acknowledging a million messages
- * touches the allocator for bodies only. Chunks are never given back before the state
- * is: a queue that was full once will be full again. With the address sanitizer each
- * message is its own allocation, so that a use after free is seen. */
+ * The pool calls malloc once per chunk, so publishing and acknowledging normally use
+ * the allocator only for bodies. Chunks are freed only with the state, because a queue
+ * that was full once is likely to fill again. With AddressSanitizer, each message is a
+ * separate allocation so that a use after free is detected. */
 #include "queue/index.h"
 
 #include "base/mem.h"

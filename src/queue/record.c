@@ -1,8 +1,8 @@
-/* Records, encoding: what the leader writes into an entry.
+/* Encodes and decodes log records. man/holdfast-files.5 defines the encodings, and
+ * changing them requires a new RECORD_VERSION.
  *
- * entry_add() asserts record_is_valid(), so the functions for the fields check nothing.
- * A record's size is filled in after its fields. The byte tables are
- * in man/holdfast-files.5; a change here is a new RECORD_VERSION. */
+ * entry_add() asserts record_is_valid(), so the field encoders check nothing. A record's
+ * size is filled in after its fields have been written. */
 #include "queue/record.h"
 
 #include "base/limits.h"
@@ -57,15 +57,15 @@ record_type_name(enum record_type type)
         [RECORD_DEDUPS_FORGET] = "dedups-forget",
         [RECORD_ACCESS_SET] = "access-set",
         [RECORD_ACCESS_DELETE] = "access-delete",
-        [RECORD_TASK_SET] = "run-set",
-        [RECORD_TASK_STEP] = "run-step",
-        [RECORD_TOPIC_CREATE] = "topic-make",
+        [RECORD_TASK_SET] = "task-set",
+        [RECORD_TASK_STEP] = "task-step",
+        [RECORD_TOPIC_CREATE] = "topic-create",
         [RECORD_TOPIC_TRIM] = "topic-trim",
         [RECORD_SUBSCRIPTION_SET] = "subscription-set",
         [RECORD_FEED] = "feed",
         [RECORD_EVENT] = "event",
-        [RECORD_LOGGED_REPLIES] = "receipts",
-        [RECORD_SESSION_REATTACH] = "session-attach",
+        [RECORD_LOGGED_REPLIES] = "logged-replies",
+        [RECORD_SESSION_REATTACH] = "session-reattach",
     };
     return type < RECORD_TYPE_COUNT && names[type] != NULL ? names[type] : "unknown";
 }
@@ -131,8 +131,8 @@ put_settings(struct bytes *out, const struct record_settings_set *set)
     }
 }
 
-/* The last field of its record, which is not there when no dead letter goes elsewhere:
- * so records are as they were before there was any such queue. */
+/* Appends the optional last field of a record. The field is omitted if no dead letter
+ * moves to another queue. */
 static void
 put_dead_order(struct bytes *out, uint64_t order)
 {
@@ -411,11 +411,11 @@ entry_add(struct bytes *out, const struct record *record)
     put_u32(out->data + 4, entry_count(out) + 1);
 }
 
-/* Records, decoding: entries come from disks and peers, so nothing here asserts on
- * them.
+/* --- Decoding ---
  *
- * This file checks only the encoding: a record is rejected if it is too short, too long or
- * not in its canonical form. The values are checked by record_is_valid(). */
+ * Entries come from disks and peers, so the decoders never assert on their contents.
+ * They reject a record that is too short, too long or not in its canonical form.
+ * record_is_valid() checks the values. Nothing here checks a record against the state. */
 
 enum status
 entry_open(struct entry_reader *r, struct slice entry)
@@ -512,7 +512,7 @@ get_settings(struct reader *r, struct record_settings_set *set)
     return ST_OK;
 }
 
-/* The last field, if it is there. */
+/* Reads the optional last field of a record. Returns 0 if it is absent. */
 static uint64_t
 get_dead_order(struct reader *r)
 {
@@ -623,7 +623,7 @@ get_feed(struct reader *r, struct record_feed *feed)
     feed->messages = read_slice(r, reader_left(r));
 }
 
-/* Returns the time of the row in seconds. */
+/* Reads the columns of a row and returns its time in seconds. */
 static uint64_t
 get_row(struct reader *r, uint64_t *columns, int count)
 {
@@ -818,7 +818,7 @@ entry_next_logged_replies(struct entry_reader *r,
     if (!entry_next_of(r, RECORD_LOGGED_REPLIES, &fields))
         return false;
     struct reader in = reader_of(fields);
-    (void)read_u32(&in); /* no queue */
+    (void)read_u32(&in); /* Skips the queue number, which is 0. */
     get_logged_replies(&in, ret_logged_replies);
     return true;
 }

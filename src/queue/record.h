@@ -1,39 +1,42 @@
-/* Records: the decisions of the leader, as they stand in log entries.
+/* Encodes and decodes log entries and their records. A record describes one decision of
+ * the leader.
  *
- * One entry is one turn's decisions:
+ * An entry contains the decisions of one event loop iteration:
  *
  *   offset size
- *   0      1    sync: 1 when the entry must be synced before it counts, else 0
+ *   0      1    sync: 1 if the entry needs an fsync before it commits, else 0
  *   1      1    version, RECORD_VERSION
  *   2      2    reserved, zero
- *   4      4    count of records
- *   8      8    stamp: cluster time in ms when the entry was begun; never less than
- *               the stamp of the entry before
- *   16     ...  records: u8 type, u32 size of what follows, fields
+ *   4      4    number of records
+ *   8      8    timestamp: cluster time in ms at the start of the entry, never
+ *               less than the timestamp of the previous entry
+ *   16     ...  records: u8 type, u32 size of the fields, fields
  *
- * The fields of each type are the byte tables in man/holdfast-files.5. Unknown types
- * and versions are refused whole (ST_VERSION): the node stops rather than guess.
- * A publish record carries CRC-32C of its head and of its body apart, so that a damaged
- * body can still be named. Encoders append to a struct bytes; decoding borrows slices
- * from the entry. Pure. */
+ * man/holdfast-files.5 defines the fields of each type. An unknown type or version
+ * yields ST_VERSION, and the node stops. A PUBLISH record has separate CRC-32C
+ * checksums for its header and body, so that a message with a corrupt body can still be
+ * identified.
+ *
+ * Encoders append to a struct bytes. Decoded records borrow from the entry. All
+ * functions are pure. */
 #ifndef HF_QUEUE_RECORD_H
 #define HF_QUEUE_RECORD_H
 
 #include "queue/record_fields.h"
 
 #define RECORD_VERSION      1
-#define ENTRY_HEADER_BYTES  16 /* of an entry */
-#define RECORD_HEADER_BYTES 5  /* of a record: type and size */
+#define ENTRY_HEADER_BYTES  16
+#define RECORD_HEADER_BYTES 5 /* The type and size. */
 /* This bit in a record's type byte means that an operator has skipped the record. */
 #define RECORD_SKIPPED      0x80
 
 struct record {
     enum record_type type;
-    uint32_t queue; /* queue number; 0 when it is about none (record_has_queue()) */
+    uint32_t queue; /* The queue number, or 0 if record_has_queue() is false. */
     union {
-        uint64_t leader;         /* EPOCH: node id */
-        uint32_t format_version; /* FORMAT_VERSION */
-        uint32_t count;          /* DEDUPS_FORGET, TOPIC_TRIM */
+        uint64_t leader;         /* For EPOCH, the leader's node id. */
+        uint32_t format_version; /* For FORMAT_VERSION. */
+        uint32_t count;          /* For DEDUPS_FORGET and TOPIC_TRIM. */
         struct record_access access;
         struct record_event event;
         struct record_logged_replies logged_replies;
@@ -43,7 +46,7 @@ struct record {
         struct record_publish publish;
         struct record_session session;
         struct record_message message;
-        struct record_lease lease; /* LEASE, EXTEND */
+        struct record_lease lease; /* For LEASE and EXTEND. */
         struct record_leases_over over;
         struct record_return back;
         struct record_reason reason;
@@ -55,13 +58,13 @@ struct record {
         struct record_stats_row stats;
         struct record_usage_row usage;
         struct {
-            uint64_t before_day; /* HISTORY_TRIM: days since 1970 */
-            uint8_t trim_usage;  /* 1 the usage rows, 0 the stats rows */
+            uint64_t before_day; /* For HISTORY_TRIM, in days since 1970. */
+            uint8_t trim_usage;  /* 1 trims usage rows, and 0 trims statistics rows. */
         };
     };
 };
 
-/* Whether records of this type are about a queue. */
+/* Returns true if records of this type refer to a queue. */
 static inline bool
 record_has_queue(enum record_type type)
 {
@@ -74,8 +77,8 @@ record_has_queue(enum record_type type)
 /* Returns the type's name as holdfast-files(5) lists it, or "unknown". */
 const char *record_type_name(enum record_type type);
 
-/* Times, orders and session numbers are below these: arithmetic on them cannot
- * overflow, and a decoder refuses more. */
+/* Exclusive upper limits for times, and for orders and session numbers. Decoders reject
+ * larger values, so arithmetic on them cannot overflow. */
 #define RECORD_TIME_LIMIT   ((uint64_t)1 << 48)
 #define RECORD_NUMBER_LIMIT ((uint64_t)1 << 62)
 
@@ -96,31 +99,38 @@ cursor_decode(struct reader *r)
     return cursor;
 }
 
-/* Begins an entry in out (which must be empty): sync 0, count 0. */
+/* Writes the header of an entry without records into out, which must be empty. */
 void entry_begin(struct bytes *out, uint64_t timestamp_ms);
-/* Appends the record and counts it. */
+/* Appends a record and increments the entry's record count. */
 void entry_add(struct bytes *out, const struct record *record);
+
+/* Marks the entry as requiring an fsync before it commits. */
 void entry_set_sync(struct bytes *out);
+
+/* Returns the number of records in an entry that is being built. */
 uint32_t entry_count(const struct bytes *entry);
 
 struct entry_reader {
     struct reader reader;
     uint64_t timestamp_ms;
-    uint32_t left; /* records not yet read */
+    uint32_t left; /* The number of unread records. */
     bool is_sync;
 };
 
-/* ST_CORRUPT or ST_VERSION when the header is not ours. */
+/* Decodes the entry header and prepares r, which borrows entry. Returns ST_VERSION for
+ * an unknown version, and ST_CORRUPT for a truncated or invalid header. */
 enum status entry_open(struct entry_reader *r, struct slice entry) MUST_USE;
-/* ST_NOTFOUND at the end (and only if nothing follows the last record), ST_CORRUPT or
- * ST_VERSION for what cannot be read. ret_record borrows from the entry. */
+/* Decodes the next record, which borrows from the entry. Returns ST_NOTFOUND after the
+ * last record, ST_VERSION for an unknown type or field, and ST_CORRUPT for an invalid
+ * record or trailing bytes. */
 enum status entry_next(struct entry_reader *r, struct record *ret_record) MUST_USE;
-/* The next record of that type, of an entry that is known to be good, without decoding those
- * before it: all that is after its size. False: there is none. */
+/* Finds the next record of a type without decoding any record, and stores the bytes
+ * after its header in ret_fields. The entry must be known to be valid. Returns false if
+ * there is no such record. */
 bool entry_next_of(struct entry_reader *r,
                    enum record_type type,
                    struct slice *ret_fields) MUST_USE;
-/* The same for RECEIPTS, decoded. */
+/* Works like entry_next_of() for RECORD_LOGGED_REPLIES, and decodes the record. */
 bool
 entry_next_logged_replies(struct entry_reader *r,
                           struct record_logged_replies *ret_logged_replies) MUST_USE;

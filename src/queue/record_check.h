@@ -12,11 +12,19 @@
 /* Returns true if the type is known and every field of that type is within its range. */
 bool record_is_valid(const struct record *record);
 
-/* These return true if the fields of one kind of record are within their ranges. */
+/* Returns true if the fields of a PUBLISH record are within their ranges. */
 bool record_publish_is_valid(const struct record_publish *publish);
+
+/* Returns true if the fields of an access key are within their ranges. */
 bool record_access_is_valid(const struct record_access *access);
+
+/* Returns true if the fields of an event are within their ranges. */
 bool record_event_is_valid(const struct record_event *event);
+
+/* Returns true if the fields of a task are within their ranges. */
 bool record_task_is_valid(const struct queue_task *task);
+
+/* Returns true if the fields of a subscription are within their ranges. */
 bool record_subscription_is_valid(const struct subscription_fields *fields);
 /* Returns true if a message with these fields may have this envelope, which may be empty. */
 bool record_envelope_is_valid(struct slice envelope,

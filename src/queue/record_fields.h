@@ -1,5 +1,5 @@
-/* The types of records and the fields of each: plain data, for src/rpc too. All
- * others include queue/record.h. */
+/* Defines the record types and their fields. This header contains only plain data, so
+ * src/rpc may include it. Other code includes queue/record.h. */
 #ifndef HF_QUEUE_RECORD_FIELDS_H
 #define HF_QUEUE_RECORD_FIELDS_H
 
@@ -12,54 +12,55 @@
 #include "queue/topic_fields.h"
 
 enum record_type {
-    RECORD_NOOP = 1,  /* nothing; also moves the clock */
-    RECORD_EPOCH = 2, /* a new leader: sessions are saved or ended */
+    RECORD_NOOP = 1,  /* Only advances cluster time. */
+    RECORD_EPOCH = 2, /* Starts a leader epoch and saves all sessions. */
     RECORD_QUEUE_CREATE = 3,
     RECORD_QUEUE_DELETE = 4,
     RECORD_LOGIN_SET = 5,
     RECORD_SETTINGS_SET = 6,
     RECORD_PUBLISH = 7,
-    RECORD_ASSIGN = 8,       /* a waiting message goes to a session */
-    RECORD_ACK = 9,          /* a held message is done */
-    RECORD_NACK = 10,        /* a held message goes to the DLQ */
-    RECORD_DELETE = 11,      /* waiting, held or delayed, by an administrator */
-    RECORD_MOVE_TO_DLQ = 12, /* waiting, held or delayed, by an administrator */
+    RECORD_ASSIGN = 8,       /* Delivers a waiting message to a session. */
+    RECORD_ACK = 9,          /* Removes an in-flight message. */
+    RECORD_NACK = 10,        /* Rejects an unacknowledged message. */
+    RECORD_DELETE = 11,      /* Deletes a waiting, delayed or in-flight message. */
+    RECORD_MOVE_TO_DLQ = 12, /* Dead-letters a message for an administrator. */
     RECORD_DLQ_DELETE = 13,
     RECORD_SESSION_OPEN = 14,
     RECORD_SESSION_RESUME = 15,
     RECORD_SESSION_CAPACITY = 16,
     RECORD_SESSION_SAVE = 17,
-    RECORD_SESSION_END = 18,      /* what it held goes to the back of the queue */
-    RECORD_SESSION_RECEIVED = 19, /* first delivery of durability 0 */
+    RECORD_SESSION_END = 18,      /* Ends a session and requeues its messages. */
+    RECORD_SESSION_RECEIVED = 19, /* A session's first delivery had durability 0. */
     RECORD_STATS_ROW = 20,
     RECORD_USAGE_ROW = 21,
-    RECORD_RELEASE = 22,        /* one held message back to the waiting ones */
-    RECORD_REDRIVE = 23,        /* a dead letter back to the waiting ones, same id */
-    RECORD_HISTORY_TRIM = 24,   /* rows of days before one are dropped */
-    RECORD_FORMAT_VERSION = 25, /* what the cluster may write from here on */
-    RECORD_REDRIVE_SOME = 26,   /* dead letters back among the waiting ones */
-    RECORD_PURGE = 27,          /* waiting, held or dead ones are removed */
-    RECORD_SESSION_CLOSE = 28,  /* as SESSION_END, by an operator */
-    RECORD_LEASE = 29,          /* a waiting message is held until a time */
-    RECORD_EXTEND = 30,         /* until another time */
-    RECORD_LEASES_OVER = 31,    /* the times of some are up: they come back */
-    RECORD_RETURN = 32,         /* one that is held or leased comes back */
-    RECORD_LINK_OPEN = 33,      /* as SESSION_OPEN, of a link */
-    RECORD_REASON = 34,         /* why a message failed, in its holder's words */
-    RECORD_DEDUPS_FORGET = 37,  /* the oldest dedupids of a queue */
-    RECORD_ACCESS_SET = 40,     /* an access key, new or with other fields */
+    RECORD_RELEASE = 22,        /* Requeues one unacknowledged message. */
+    RECORD_REDRIVE = 23,        /* Requeues one dead letter with the same id. */
+    RECORD_HISTORY_TRIM = 24,   /* Deletes the rows before a given day. */
+    RECORD_FORMAT_VERSION = 25, /* Raises the cluster's format version. */
+    RECORD_REDRIVE_SOME = 26,   /* Requeues the dead letters that match a rule. */
+    RECORD_PURGE = 27,          /* Removes the messages that match a rule. */
+    RECORD_SESSION_CLOSE = 28,  /* Like SESSION_END, but by an operator. */
+    RECORD_LEASE = 29,          /* Leases a waiting message until a deadline. */
+    RECORD_EXTEND = 30,         /* Changes the deadline of a lease. */
+    RECORD_LEASES_OVER = 31,    /* Requeues messages with expired leases. */
+    RECORD_RETURN = 32,         /* Returns one in-flight message for a retry. */
+    RECORD_LINK_OPEN = 33,      /* Like SESSION_OPEN, for an AMQP link. */
+    RECORD_REASON = 34,         /* Stores a consumer's failure reason. */
+    RECORD_DEDUPS_FORGET = 37,  /* Removes the oldest deduplication ids. */
+    RECORD_ACCESS_SET = 40,     /* Creates or replaces an access key. */
     RECORD_ACCESS_DELETE = 41,
-    RECORD_TASK_SET = 43,     /* a run starts or ends */
-    RECORD_TASK_STEP = 44,    /* it moves some messages */
-    RECORD_TOPIC_CREATE = 45, /* a queue made in this entry is a topic */
-    RECORD_TOPIC_TRIM = 46,   /* its archive drops the oldest segments */
-    RECORD_SUBSCRIPTION_SET =
-        47,            /* a queue made in this entry is one; or one changes */
-    RECORD_FEED = 48,  /* it gets messages from the archive */
-    RECORD_EVENT = 50, /* a line of the audit log, or a notice */
+    RECORD_TASK_SET = 43,     /* Starts or ends a task. */
+    RECORD_TASK_STEP = 44,    /* Moves some of a task's messages. */
+    RECORD_TOPIC_CREATE = 45, /* Makes a queue created in this entry a topic. */
+    RECORD_TOPIC_TRIM = 46,   /* Drops the oldest archive segments. */
+    /* Makes a queue created in this entry a subscription, or changes a subscription. */
+    RECORD_SUBSCRIPTION_SET = 47,
+    RECORD_FEED = 48,  /* Adds archived messages to a subscription. */
+    RECORD_EVENT = 50, /* Adds an audit event or a notification. */
     RECORD_LOGGED_REPLIES =
-        51, /* answers, for the node of those who asked; no change */
-    RECORD_SESSION_REATTACH = 52, /* saved no longer: its connection is still there */
+        51, /* Carries replies for a gateway. Does not change the state. */
+    /* Reconnects a saved session whose connection survived a failover. */
+    RECORD_SESSION_REATTACH = 52,
     RECORD_TYPE_COUNT
 };
 
@@ -70,21 +71,22 @@ struct record_queue_create {
     struct login_secret logins[ROLE_COUNT];
 };
 
-#define RECORD_LOGIN_KEEPS 0x80 /* beside the role: keep_until_ms follows */
+#define RECORD_LOGIN_KEEPS 0x80 /* Set in the role byte if keep_until_ms follows. */
 
 struct record_login_set {
     enum login_role role;
     struct login_secret login;
-    uint64_t keep_until_ms; /* the one before is good until then; 0: no more */
+    /* The expiry of the old credentials. 0 revokes them immediately. */
+    uint64_t keep_until_ms;
 };
 
 enum dead_reason {
     DEAD_NACK = 1,
     DEAD_MOVED = 2,
     DEAD_DAMAGED = 3,
-    DEAD_ATTEMPTS = 4, /* given max-deliveries times */
+    DEAD_ATTEMPTS = 4, /* The message reached max-deliveries. */
 };
-#define DEAD_REASONS 5 /* with 0, which none has */
+#define DEAD_REASONS 5 /* Includes the unused value 0. */
 
 struct record_settings_set {
     uint32_t count;
@@ -95,30 +97,35 @@ struct record_settings_set {
 };
 
 struct record_session {
-    uint64_t session;  /* session number = place in the line, unique in the queue */
-    struct uuid id;    /* OPEN, RESUME: the (new) session id */
-    uint32_t capacity; /* OPEN, RESUME, CAPACITY */
-    uint64_t order;    /* END: order of the first message given back; the next ones
-                          follow by one, in the order they were held */
-    uint64_t
-        dead_order; /* END: the same of those that go where the queue's dead letters
-                            go; 0: these stay with the queue */
+    /* The session number, which is unique in the queue and defines the consumer
+     * order. */
+    uint64_t session;
+    struct uuid id;    /* For OPEN and RESUME, the new session id. */
+    uint32_t capacity; /* For OPEN, RESUME and CAPACITY. */
+    /* For END and CLOSE, the order of the first requeued message. Further messages get
+     * consecutive orders in delivery order. */
+    uint64_t order;
+    /* Like order, for the messages that move to the dead-letter queue. 0 if dead
+     * letters stay in their own queue. */
+    uint64_t dead_order;
 };
 
 struct record_message {
     struct uuid id;
-    uint64_t session; /* ASSIGN: to whom */
-    uint64_t order;   /* RELEASE, REDRIVE: the new order; ready = the entry's stamp */
-    uint64_t dead_order; /* NACK, MOVE_TO_DLQ: as in struct record_session */
+    uint64_t session; /* For ASSIGN, the number of the receiving session. */
+    /* For RELEASE and REDRIVE, the new order. The ready time is the entry's
+     * timestamp. */
+    uint64_t order;
+    uint64_t dead_order; /* For NACK and MOVE_TO_DLQ. See struct record_session. */
 };
 
 struct record_lease {
     struct uuid id;
-    uint32_t lease;    /* its number */
-    uint64_t until_ms; /* when it ends */
+    uint32_t lease;    /* The lease number. */
+    uint64_t until_ms; /* The end of the lease. */
 };
 
-/* Orders are as in struct record_session. */
+/* order and dead_order have the same meaning as in struct record_session. */
 struct record_leases_over {
     uint32_t count;
     uint64_t order;
@@ -127,18 +134,19 @@ struct record_leases_over {
 
 struct record_return {
     struct uuid id;
-    uint64_t ready_ms; /* when it may be given again; 0: the queue's settings say */
+    /* The earliest time of redelivery, or 0 to use the queue's retry delay. */
+    uint64_t ready_ms;
     uint64_t order;
     uint64_t dead_order;
-    uint8_t is_unseen; /* it was sent to nobody: 1 */
+    uint8_t is_unseen; /* 1 if the message was never sent to its consumer. */
 };
 
 struct record_reason {
     struct uuid id;
-    struct slice text; /* 1 to LIMIT_REASON_BYTES of UTF-8 */
+    struct slice text; /* 1 to LIMIT_REASON_BYTES of UTF-8. */
 };
 
-/* broker/reply_log.h. */
+/* The encoded replies for the clients of one gateway. See broker/reply_log.h. */
 struct record_logged_replies {
     uint64_t gateway;
     struct slice items;
@@ -146,32 +154,36 @@ struct record_logged_replies {
 
 /* An access key. */
 struct record_access {
-    struct slice id;         /* ACCESS_DELETE: this alone */
-    struct slice secrets[2]; /* the second one: the one before, or empty */
-    uint64_t until_ms;       /* it is good until then; 0: there is none */
-    struct slice rules;      /* text for access_rules_parse() */
+    struct slice id; /* The only field that ACCESS_DELETE uses. */
+    /* The current secret, and the previous secret or an empty slice. */
+    struct slice secrets[2];
+    uint64_t until_ms;  /* The expiry of the previous secret, or 0 if there is none. */
+    struct slice rules; /* The text for access_rules_parse(). */
 };
 
-/* Which messages: queue/bulk.h. */
+/* The selection rule of a bulk operation (queue/bulk.h). */
 struct record_bulk {
-    struct uuid first; /* ids from here ... */
-    struct uuid last;  /* ... to here, both with them */
-    uint32_t count;    /* so many fit */
-    uint8_t
-        states; /* BULK_STATE_DEAD, or BULK_STATE_WAITING and BULK_STATE_IN_FLIGHT or one of them */
-    uint8_t reasons;    /* of dead ones: a bit for each dead_reason; 0 any */
-    bool is_redrive;    /* the type is REDRIVE_SOME */
-    uint64_t before_ms; /* of dead ones: died before; 0 any */
-    struct slice key;   /* publisherkey; empty: any */
-    uint64_t order; /* REDRIVE_SOME: of the first one; the next ones follow by one */
+    struct uuid first; /* The start of the id range, inclusive. */
+    struct uuid last;  /* The end of the id range, inclusive. */
+    uint32_t count;    /* The number of matching messages. */
+    /* Either BULK_STATE_DEAD, or one or both of BULK_STATE_WAITING and
+     * BULK_STATE_IN_FLIGHT. */
+    uint8_t states;
+    uint8_t reasons; /* A bit mask of enum dead_reason. 0 matches any reason. */
+    bool is_redrive; /* True if the record type is REDRIVE_SOME. */
+    /* Matches messages dead-lettered before this time. 0 matches any time. */
+    uint64_t before_ms;
+    struct slice key; /* The message key. An empty slice matches any key. */
+    uint64_t order;   /* For REDRIVE_SOME, the first of the consecutive new orders. */
 };
 
 enum task_kind {
-    TASK_REDRIVE, /* the queue's own dead letters, or those in NAME.dlq, wait again */
-    TASK_MOVE,    /* what waits goes to another queue */
+    /* Requeues the queue's own dead letters, or the messages in NAME.dlq. */
+    TASK_REDRIVE,
+    TASK_MOVE, /* Moves waiting messages to another queue. */
     /* Only for subscriptions: */
-    TASK_REPLAY,     /* messages come again from the archive */
-    TASK_DRY_REPLAY, /* the same are only counted */
+    TASK_REPLAY,     /* Delivers archived messages again. */
+    TASK_DRY_REPLAY, /* Only counts the messages of a replay. */
     TASK_KINDS
 };
 
@@ -182,34 +194,38 @@ enum task_state {
     TASK_FAILED,
 };
 
-/* A run (queue/task.h): in its record, in the state, and for whoever asks. */
+/* A task (queue/task.h). Records, the state and replies all use this struct. */
 struct queue_task {
     struct uuid id;
     enum task_kind kind;
     enum task_state state;
-    uint16_t failure; /* TASK_FAILED: of rpc/error.h; else 0 */
-    uint32_t rate;    /* messages a second at most; 0: no limit */
+    uint16_t failure; /* For TASK_FAILED, a code from rpc/error.h. Otherwise 0. */
+    uint32_t rate;    /* The maximum messages per second, or 0 for no limit. */
     uint64_t started_ms;
-    uint64_t ended_ms; /* 0 while it runs */
+    uint64_t ended_ms; /* 0 while the task is running. */
     uint64_t moved;
-    /* Dead or ready at its start, whatever their key and reason. A replay: the messages
-     * of the segments that it reads, and when it has finished the same as moved. */
+    /* The number of dead letters or ready messages at the start, ignoring the key and
+     * reason filters. For a replay, this is the number of messages in the segments to
+     * read, and equals moved once the replay has finished. */
     uint64_t total;
-    uint64_t
-        before_ms;    /* it takes those that died, were ready or were accepted before */
-    uint64_t from_ms; /* a replay: and that were accepted then or later */
-    struct cursor cursor; /* a replay: how far it has come */
-    uint8_t reasons;      /* these three as in struct record_bulk */
+    /* Selects messages that were dead-lettered (redrive), ready (move) or accepted
+     * (replay) before this time. */
+    uint64_t before_ms;
+    uint64_t from_ms;     /* For a replay, the earliest acceptance time. */
+    struct cursor cursor; /* For a replay, the progress in the archive. */
+    uint8_t reasons; /* reasons and key filter messages as in struct record_bulk. */
     uint8_t key_size;
     uint8_t key[LIMIT_KEY_BYTES];
-    uint32_t target; /* TASK_MOVE: a queue's number; 0: each to where it died */
-    char
-        target_name[LIMIT_QUEUE_NAME_BYTES + 1]; /* to be shown, also when it is gone */
+    /* For TASK_MOVE, the target queue's number. 0 moves each message to its source
+     * queue. */
+    uint32_t target;
+    /* The target's name for display, even after the queue is deleted. */
+    char target_name[LIMIT_QUEUE_NAME_BYTES + 1];
 };
 
 struct record_task_step {
-    struct uuid id;     /* of the run */
-    struct slice moves; /* of each message its id and its new order */
+    struct uuid id;     /* The task id. */
+    struct slice moves; /* The id and new order of each message. */
 };
 
 enum stats_column {
@@ -230,7 +246,8 @@ struct record_stats_row {
     uint64_t columns[STATS_COLUMNS];
 };
 
-#define USAGE_COLUMNS 5 /* net sent, net received, storage written, read, held */
+/* Network sent and received, and storage written, read and in use. */
+#define USAGE_COLUMNS 5
 struct record_usage_row {
     uint64_t at_secs;
     uint64_t columns[USAGE_COLUMNS];

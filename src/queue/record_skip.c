@@ -63,7 +63,7 @@ entry_skip_all(struct blob *entry, uint64_t timestamp_ms)
     if (entry->size < headers_bytes)
         return false;
     entry_begin(&headers, timestamp_ms);
-    put_u32(headers.data + 4, 1); /* the number of records */
+    put_u32(headers.data + 4, 1); /* The number of records. */
     bytes_put_u8(&headers, RECORD_SKIPPED | RECORD_NOOP);
     bytes_put_u32(&headers, (uint32_t)(entry->size - headers_bytes));
     memcpy(entry->data, headers.data, headers.size);

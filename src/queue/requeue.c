@@ -1,15 +1,15 @@
-/* Returning: what becomes of a message that somebody had and did not finish.
+/* Requeues or dead-letters messages whose delivery failed.
  *
- *   held, leased ──► waiting again, last in the line, after the retry delay
+ *   in flight ──► waiting, at the back of the queue, after the retry delay
  *        │
- *        │ given max-deliveries times, or rejected
+ *        │ delivered max-deliveries times, or rejected
  *        ▼
- *      it dies ──► gone (on-exhausted, on-reject; with durability 0 always)
- *              ──► waiting in the queue that dead-letter-queue names, if it is there
- *              ──► a dead letter of its own queue
+ *     failed ──► removed (on-exhausted, on-reject, or durability 0)
+ *            ──► waiting in the dead-letter-queue, if that queue exists
+ *            ──► a dead letter in its own queue
  *
- * Every node decides this by the same settings, so a record says only what the leader
- * alone can know: the orders of those that wait. */
+ * Every node derives the outcome from the same settings. A record therefore contains
+ * only the new message orders, which the leader alone can determine. */
 #include "queue/state.h"
 
 #include "base/limits.h"
@@ -22,7 +22,8 @@
 
 #include <assert.h>
 
-/* Times that its queue has given it, and not the one whose dead letter it was. */
+/* Returns the number of deliveries from the current queue, excluding deliveries from a
+ * dead letter's source queue. */
 static uint32_t
 own_deliveries(const struct message *m)
 {
@@ -36,7 +37,8 @@ is_exhausted(const struct message *m)
     return max > 0 && own_deliveries(m) >= max;
 }
 
-/* Doubles with each time that it was given. */
+/* Returns the retry delay, which doubles with each delivery up to
+ * retry-delay-max-secs. */
 static uint64_t
 retry_delay_ms(const struct message *m)
 {
@@ -47,7 +49,7 @@ retry_delay_ms(const struct message *m)
     if (secs == 0)
         return 0;
     for (uint32_t times = 1; times < own_deliveries(m) && secs < max; times++)
-        secs *= 2; /* bound: twenty times */
+        secs *= 2; /* At most 20 iterations. */
     return 1000 * (secs < max ? secs : max);
 }
 
@@ -71,7 +73,7 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
     if (ready_ms == 0)
         ready_ms = how->now_ms + (how->is_unseen ? 0 : retry_delay_ms(m));
     uint64_t order = keys_keep_order(m->queue) ? m->order : how->order++;
-    struct message_position position = message_waits_at(m, order, ready_ms);
+    struct message_position position = message_waiting_position(m, order, ready_ms);
     position.deliveries -= how->is_unseen;
     struct msg_history_event event = {how->now_ms, message_consumer(m), how->kind};
     message_move(s, m, &position, &event);
@@ -86,11 +88,12 @@ message_dead_letter(struct state *s,
 {
     const struct queue *q = m->queue;
     struct queue *to = queue_dead_target(s, q);
-    enum setting_id fate =
+    enum setting_id policy =
         reason == DEAD_ATTEMPTS ? SETTING_ON_EXHAUSTED : SETTING_ON_REJECT;
-    bool is_discarded = reason != DEAD_MOVED && q->settings[fate] == POLICY_DISCARD;
-    /* Only a topic's message can be there already: replayed, and dead for the second time;
-     * or as the copy of another subscription, beside which this one has no place. */
+    bool is_discarded = reason != DEAD_MOVED && q->settings[policy] == POLICY_DISCARD;
+    /* Only a topic message can already be in the target queue. If a replayed message
+     * fails a second time, the duplicate is removed. If the existing copy came from
+     * another subscription, this message becomes a dead letter in its own queue. */
     const struct message *copy = to == NULL ? NULL : queue_message(to, &m->id);
     bool is_dead_already = copy != NULL && copy->delivery.source_queue == q->number;
     if (m->fields.durability == 0 || is_dead_already ||
@@ -106,12 +109,13 @@ message_dead_letter(struct state *s,
         return;
     }
     struct message_position position =
-        message_waits_at(m, how->dead_order++, how->now_ms);
-    position_void_handle(&position);
+        message_waiting_position(m, how->dead_order++, how->now_ms);
+    position_invalidate_handle(&position);
     position.queue = to;
-    position.given.source_queue = q->number;
-    position.given.deliveries_before = m->deliveries;
-    if (q->subscription != NULL) /* others keep their time, as in SQS */
+    position.delivery.source_queue = q->number;
+    position.delivery.deliveries_before = m->deliveries;
+    /* In other queues the retention period continues, as in SQS. */
+    if (q->subscription != NULL)
         position_renew(&position, &m->fields, how->now_ms);
     struct msg_history_event event = {how->now_ms, message_consumer(m),
                                       msg_history_kind_of_reason(reason)};
@@ -119,8 +123,9 @@ message_dead_letter(struct state *s,
     waits(how, m);
 }
 
-/* Durable ones first, in the order held: their orders must not depend on messages that
- * only the leader has. */
+/* Requeues either the durable or the durability-0 messages of a session in delivery
+ * order. The durable messages must go first, so that their orders do not depend on
+ * messages that only the leader has. */
 static void
 return_unacked(struct state *s, struct session *x, bool is_durable, struct requeue *how)
 {
@@ -169,7 +174,7 @@ queue_end_leases(struct state *s, struct queue *q, uint32_t count, struct requeu
     while (count > 0) {
         struct message *m = next;
         assert(m != NULL && m->until_ms <= how->now_ms &&
-               "the entry does not fit: other leases are over");
+               "the record ends more leases than have expired");
         next = leased_next(m);
         if (m->fields.durability == 0)
             continue;

@@ -1,9 +1,9 @@
-/* Salvage: whether only bodies are damaged in an entry.
+/* Checks whether the corruption in a log entry is limited to message bodies.
  *
- * Only publish records have checksums of their own. But the checksum of the whole can
- * be worked out from that of each piece, and a publish record says what the checksum of
- * its body was: with it in the place of the body's present one, the result is that of
- * the entry as it was written, if and only if everything else is. */
+ * Only PUBLISH records have their own checksums. However, the CRC of an entry can be
+ * combined from the CRCs of its chunks, and each PUBLISH record stores the original CRC
+ * of its body. Combining the stored body CRCs with the CRCs of the remaining bytes
+ * yields the original entry CRC only if those remaining bytes are intact. */
 #include "queue/salvage.h"
 
 #include "base/crc32c.h"

@@ -1,4 +1,4 @@
-/* Salvage: what can still be made of an entry that a disk gave back damaged. */
+/* Determines whether a log entry that is corrupt on disk can still be applied. */
 #ifndef HF_QUEUE_SALVAGE_H
 #define HF_QUEUE_SALVAGE_H
 
@@ -6,10 +6,9 @@
 
 #include <stdbool.h>
 
-/* entry: as it is; crc: CRC-32C of it as it was written, not the one it has now. True
- * when bodies of publish records are damaged and nothing else is. Then it can be
- * applied: such a message is marked (message.is_damaged), and the leader moves it to
- * the DLQ. */
+/* Returns true if the only corruption in entry is in the bodies of PUBLISH records. crc
+ * is the CRC-32C that the entry had when it was written. Such an entry can be applied.
+ * The affected messages get is_damaged, and the leader dead-letters them. */
 bool entry_has_damaged_bodies(struct slice entry, uint32_t crc);
 
 #endif

@@ -1,15 +1,16 @@
-/* Verbs of sessions, but for the end of one, which is about messages (message.c).
+/* Implements the state operations on sessions. Ending a session is in requeue.c,
+ * because it requeues messages.
  *
- *              open                 save
- *      (none) ------> connected -----------> saved -+
- *        ^                |  ^                |  ^  | save: its time starts anew
- *        |       end      |  |     resume     |  +--+
- *        +----------------+  +----------------+
- *        |                                    |
- *        +------------------------------------+ end
+ *                open                 save
+ *        (none) ------> connected -----------> saved -+
+ *          ^                |  ^                |  ^  | save: the timeout restarts
+ *          |       end      |  |     resume     |  +--+
+ *          +----------------+  +----------------+
+ *          |                                    |
+ *          +------------------------------------+ end
  *
- * Sessions are small and few: an image holds them from its beginning, so only the
- * journal has to be told. */
+ * Sessions are small and few, so snapshot_begin() writes all of them immediately. These
+ * operations therefore update only the undo log. */
 #include "queue/state.h"
 
 #include "base/limits.h"
@@ -25,8 +26,8 @@ session_open(struct state *s,
              const struct record_session *fields,
              bool is_link)
 {
-    assert(fields->session >= q->next_session && "session numbers only grow");
-    assert(queue_session(q, &fields->id) == NULL && "this session id is taken");
+    assert(fields->session >= q->next_session && "session numbers must increase");
+    assert(queue_session(q, &fields->id) == NULL && "the session id is in use");
     assert(fields->capacity > 0 && fields->capacity <= LIMIT_CAPACITY);
     struct session *x = mem_calloc(1, sizeof *x);
     x->queue = q;
@@ -64,7 +65,7 @@ session_resume(struct state *s,
                uint32_t capacity)
 {
     assert(x->is_saved && "only a saved session can be resumed");
-    assert(queue_session(x->queue, id) == NULL && "this session id is taken");
+    assert(queue_session(x->queue, id) == NULL && "the session id is in use");
     assert(capacity > 0 && capacity <= LIMIT_CAPACITY);
     struct session_fields fields = session_fields(x);
     fields.prev_id = x->id;
@@ -79,7 +80,7 @@ session_resume(struct state *s,
 void
 session_connect(struct state *s, struct session *x)
 {
-    assert(x->is_saved && "only a saved session can be attached");
+    assert(x->is_saved && "only a saved session can be reattached");
     struct session_fields fields = session_fields(x);
     fields.is_saved = false;
     fields.saved_ms = 0;

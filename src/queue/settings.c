@@ -1,9 +1,9 @@
-/* Settings of a queue: one table, in the order of the manual.
+/* Defines the table of queue settings, in the order of the base protocol, and parses
+ * and encodes their values.
  *
- * Not here: the check of a setcfg (src/broker compares with least and most) and how a
- * value reads for a client. The formula that depends on memory is integer arithmetic,
- * and its result is stored in the queue when it is created: nodes of different size
- * agree. */
+ * src/broker checks a setcfg request against min and max, and the protocols format
+ * values for clients. Defaults that depend on memory are computed once and stored when
+ * the queue is created, so nodes of different sizes have the same settings. */
 #include "queue/settings.h"
 
 #include "base/limits.h"
@@ -113,7 +113,7 @@ setting_find(struct slice name)
     return (enum setting_id)id;
 }
 
-/* From 0 on. */
+/* The names of enumerated values, indexed by value. */
 #define WORDS_MAX 4
 static const char *const words[SETTING_COUNT][WORDS_MAX] = {
     [SETTING_LOG_LEVEL] = {"error", "warn", "info", "debug"},
@@ -167,12 +167,14 @@ setting_describe(enum setting_id id, char ret_text[SETTING_RANGE_BYTES])
     size_t size = 0;
     if (words[id][0] == NULL) {
         (void)snprintf(ret_text, SETTING_RANGE_BYTES,
-                       "no whole number from %" PRIu64 " to %" PRIu64, table[id].min,
+                       "not an integer from %" PRIu64 " to %" PRIu64, table[id].min,
                        table[id].max);
         return;
     }
     for (uint64_t i = 0; i <= table[id].max; i++) {
-        const char *before = i == 0 ? "none of " : i == table[id].max ? " and " : ", ";
+        const char *before = i == 0               ? "not one of "
+                             : i == table[id].max ? " and "
+                                                  : ", ";
         size += (size_t)snprintf(ret_text + size, SETTING_RANGE_BYTES - size, "%s%s",
                                  before, words[id][i]);
     }
@@ -202,7 +204,7 @@ settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_val
             clamp(memory_bytes / TASK_MEMORY_BYTES, TASKS_MIN, TASKS_MAX);
 }
 
-_Static_assert(SETTING_COUNT < 64, "a set of settings is 64 bits");
+_Static_assert(SETTING_COUNT < 64, "a set of settings must fit in 64 bits");
 
 void
 settings_put(struct bytes *out, const uint64_t *values)

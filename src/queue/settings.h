@@ -1,8 +1,9 @@
-/* Settings of a queue: names, ranges, defaults (holdfast-protocol(7), SETTINGS).
+/* Defines the names, ranges and defaults of queue settings (holdfast-protocol(7),
+ * SETTINGS).
  *
- * Values are whole numbers kept in the replicated state from the queue's creation on.
- * messages-memory-used is no setting: getcfg computes it. log-level is a number here
- * (enum log_level) and text for the client. */
+ * All values are integers, and are stored in the replicated state when the queue is
+ * created. messages-memory-used is not a setting, because getcfg computes it. log-level
+ * is stored as an enum log_level and shown to clients as text. */
 #ifndef HF_QUEUE_SETTINGS_H
 #define HF_QUEUE_SETTINGS_H
 
@@ -17,7 +18,7 @@ enum setting_id {
     SETTING_STATS_RETENTION_YRS,
     SETTING_USAGE_FREQUENCY_SECS,
     SETTING_USAGE_RETENTION_YRS,
-    /* read only from here on */
+    /* setcfg cannot change the settings from here on. */
     SETTING_MAX_TASKS,
     SETTING_MAX_MESSAGES,
     SETTING_MAX_MESSAGES_MEMORY,
@@ -26,11 +27,13 @@ enum setting_id {
     SETTING_LOG_LEVEL,
     /* The base protocol defines the settings above, and getcfg shows only those. */
     SETTING_BASE_COUNT,
-    SETTING_MAX_DELIVERIES = SETTING_BASE_COUNT, /* 0: any number */
-    SETTING_ON_EXHAUSTED,                        /* enum dead_letter_policy */
-    SETTING_ON_REJECT,                           /* the same */
-    SETTING_DEAD_LETTER_QUEUE,                   /* number of a queue; 0: they stay */
-    SETTING_RETRY_DELAY_SECS, /* of the first return; it doubles with each */
+    SETTING_MAX_DELIVERIES = SETTING_BASE_COUNT, /* 0 means no limit. */
+    SETTING_ON_EXHAUSTED,                        /* An enum dead_letter_policy. */
+    SETTING_ON_REJECT,                           /* An enum dead_letter_policy. */
+    /* A queue number. With 0, dead letters stay in their own queue. */
+    SETTING_DEAD_LETTER_QUEUE,
+    /* The first retry delay, which doubles with each retry. */
+    SETTING_RETRY_DELAY_SECS,
     SETTING_RETRY_DELAY_MAX_SECS,
     SETTING_LEASE_SECS,
     SETTING_DELAY_SECS,
@@ -39,26 +42,29 @@ enum setting_id {
     SETTING_DEFAULT_DURABILITY,
     SETTING_CONTENT_DEDUP,
     SETTING_DEDUP_WINDOW_SECS,
-    SETTING_RETENTION_SECS,     /* 0: for ever */
-    SETTING_DLQ_RETENTION_SECS, /* the same */
-    SETTING_KEY_MODE,           /* enum key_mode */
+    SETTING_RETENTION_SECS,     /* 0 means no limit. */
+    SETTING_DLQ_RETENTION_SECS, /* 0 means no limit. */
+    SETTING_KEY_MODE,           /* An enum key_mode. */
     SETTING_KEY_LIMIT,
-    SETTING_DELETE_UNUSED_SECS, /* empty and without clients for so long; 0: it stays */
-    SETTING_ARCHIVE_DAYS,       /* of a topic */
-    SETTING_ARCHIVE_MAX_BYTES,  /* the same; 0: it has no archive */
-    SETTING_MAX_REPLAYS_PER_DAY,        /* of a subscription; 0: any number */
-    SETTING_MAX_REDRIVES_PER_DAY,       /* the same */
-    SETTING_NOTIFICATION_INTERVAL_SECS, /* between two notices that dead letters have grown */
+    /* Deletes a queue that was empty and had no clients for this long. 0 means
+     * never. */
+    SETTING_DELETE_UNUSED_SECS,
+    SETTING_ARCHIVE_DAYS,         /* Topics only. */
+    SETTING_ARCHIVE_MAX_BYTES,    /* Topics only. 0 disables the archive. */
+    SETTING_MAX_REPLAYS_PER_DAY,  /* Subscriptions only. 0 means no limit. */
+    SETTING_MAX_REDRIVES_PER_DAY, /* Subscriptions only. 0 means no limit. */
+    /* The minimum time between notifications about new dead letters. */
+    SETTING_NOTIFICATION_INTERVAL_SECS,
     SETTING_COUNT
 };
 
-/* What becomes of a message that is rejected, or was given as often as it may be. */
+/* The action for a message that is rejected or reaches max-deliveries. */
 enum dead_letter_policy {
     POLICY_DEAD_LETTER,
     POLICY_DISCARD,
 };
 
-/* What the keys of a queue's messages mean. */
+/* The effect of message keys on delivery (queue/keys.h). */
 enum key_mode {
     KEY_MODE_NONE,
     KEY_MODE_ORDERED,
@@ -68,40 +74,49 @@ enum key_mode {
 
 enum queue_tier {
     TIER_STANDARD = 0,
-    TIER_DEV = 1, /* the manual's Dev/test tier */
+    TIER_DEV = 1, /* The base protocol's Dev/test tier. */
 };
 
+/* Returns the static definition of a setting. id must be below SETTING_COUNT. */
 struct setting_info {
-    const char *name; /* as in getcfg and setcfg */
+    const char *name; /* The name in getcfg and setcfg. */
     bool is_writable;
-    uint64_t
-        min; /* the range for setcfg; for read-only ones the range for start values */
+    /* min and max are the range for setcfg, or the range of initial values if the
+     * setting is read-only. */
+    uint64_t min;
     uint64_t max;
-    /* Default of each tier; 0 where memory decides. That of a setting which older queues
-     * do not name is theirs, too, and must stay as it is. */
+    /* The defaults for the two tiers, or 0 if the default depends on memory. A stored
+     * queue that lacks the setting also gets this default, so the value must never
+     * change. */
     uint64_t standard;
     uint64_t dev;
 };
 
 const struct setting_info *setting_info(enum setting_id id);
-/* One of a few words rather than a number (key-mode=ordered): the word of a value; empty
- * for all others. */
+/* Returns the name of a value, such as "ordered" for key-mode. Returns an empty slice
+ * for a numeric setting or an unknown value. */
 struct slice setting_value_name(enum setting_id id, uint64_t value);
-/* Such a word, or a number in the setting's range. */
+/* Parses a value name or a decimal number. Returns ST_INVALID for a malformed number,
+ * and ST_RANGE for an unknown name or a number outside the setting's range. */
 enum status
 setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value) MUST_USE;
-/* What a value is that setting_parse() refuses: "none of dead and discard". */
 #define SETTING_RANGE_BYTES 96
+
+/* Writes the reason why setting_parse() rejects a value, as a phrase that follows
+ * "VALUE is". */
 void setting_describe(enum setting_id id, char ret_text[SETTING_RANGE_BYTES]);
 /* Returns the largest value that a queue can have for the setting. A configuration file may
  * exceed the usual range of a base protocol setting up to this value. */
 uint64_t setting_hard_max(enum setting_id id);
-/* SETTING_COUNT when there is none of that name. */
+/* Returns the id of the setting with this name, or SETTING_COUNT if there is none. */
 enum setting_id setting_find(struct slice name);
-/* Fills values[SETTING_COUNT] for a new queue on a machine with memory_bytes. Integer
- * arithmetic only: max-messages-memory is a quarter of the memory, at least 64 MiB;
- * max-messages is that over 1 KiB, at most LIMIT_MESSAGES; max-tasks is memory over
- * 64 KiB, between 1,000 and 100,000 (100 on the dev tier). */
+/* Stores the SETTING_COUNT defaults for a new queue on a machine with memory_bytes of
+ * memory. Three defaults depend on the memory:
+ *
+ * - max-messages-memory is a quarter of the memory, and at least 64 MiB.
+ * - max-messages is max-messages-memory divided by 1 KiB, and at most LIMIT_MESSAGES.
+ * - max-tasks is the memory divided by 64 KiB, from 1,000 to 100,000. On the dev tier
+ *   it is 100. */
 void
 settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_values);
 

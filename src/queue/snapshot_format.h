@@ -1,5 +1,5 @@
-/* The image's format, as snapshot_write.c writes and snapshot_read.c reads it. For src/queue
- * alone; the byte tables are in man/holdfast-files.5. */
+/* Defines the snapshot format for snapshot_write.c and snapshot_read.c. Internal to
+ * src/queue. man/holdfast-files.5 has the byte tables. */
 #ifndef HF_QUEUE_SNAPSHOT_FORMAT_H
 #define HF_QUEUE_SNAPSHOT_FORMAT_H
 
@@ -11,7 +11,7 @@
 #define SNAPSHOT_MAGIC_BYTES 8
 
 #define SNAPSHOT_HEADER_BYTES         48
-#define SNAPSHOT_FRAME_HEADER_BYTES   5 /* u8 type, u32 size of what follows */
+#define SNAPSHOT_FRAME_HEADER_BYTES   5 /* u8 type, u32 size of the contents. */
 #define SNAPSHOT_MESSAGE_HEADER_BYTES 80
 #define SNAPSHOT_FRAME_BYTES_MAX      (LIMIT_ENTRY_BYTES + 1024)
 
@@ -30,12 +30,13 @@ enum snapshot_frame {
     SNAPSHOT_ACCESS = 10,
     SNAPSHOT_DEDUP = 11,
     SNAPSHOT_TASK = 12,
-    SNAPSHOT_TOPIC = 13, /* these three right after their queue */
+    SNAPSHOT_TOPIC = 13, /* This and the next two frames directly follow their queue. */
     SNAPSHOT_SEGMENT = 14,
     SNAPSHOT_SUBSCRIPTION = 15,
-    SNAPSHOT_COPY = 16,     /* a message whose fields and blob an earlier one has */
-    SNAPSHOT_EVENT = 18,    /* after the access keys */
-    SNAPSHOT_NOTIFIED = 19, /* after the kept logins */
+    /* A message that shares its fields and blob with an earlier message. */
+    SNAPSHOT_COPY = 16,
+    SNAPSHOT_EVENT = 18,    /* Follows the access keys. */
+    SNAPSHOT_NOTIFIED = 19, /* Follows the queue's previous logins. */
 };
 
 struct snapshot_counts {

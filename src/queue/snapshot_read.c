@@ -1,11 +1,13 @@
-/* Image: reading. What is read may be anything: nothing here asserts on it.
+/* Loads a snapshot into a new state. The input is untrusted, so the loader never
+ * asserts on it.
  *
- * Bytes come in pieces of any size. A frame that lies whole in a piece is decoded
- * there; one that crosses into the next is gathered in pending first. Each object is
- * checked against all that came before it (its queue, its holder, no second one like
- * it), so the state keeps its invariants at every moment and can be thrown away at any.
- * The digest at the end covers what such checks cannot see, and each body has its CRC.
- */
+ * The input arrives in chunks of any size. A frame that is entirely within a chunk is
+ * decoded in place, and a frame that spans chunks is first collected in `pending`.
+ *
+ * Each object is checked against the objects before it: its queue and session must
+ * exist, and it must be unique. The state therefore always satisfies its invariants and
+ * can be freed at any point. The digest in the trailer and the CRC of each body detect
+ * the remaining corruption. */
 #include "queue/snapshot_write.h"
 
 #include "base/crc32c.h"
@@ -30,7 +32,8 @@
 #include <assert.h>
 #include <string.h>
 
-/* Loading a message. What is read may be anything: nothing here asserts on it. */
+/* Returns true if the session can accept another unacknowledged message at the position
+ * position->since. */
 
 static bool
 unacked_is_free(const struct session *x, const struct message_position *position)
@@ -44,7 +47,7 @@ unacked_is_free(const struct session *x, const struct message_position *position
                position->since;
 }
 
-/* Completes the spot. */
+/* Validates the position of a loaded message, and sets its state and consumer. */
 static bool
 position_is_valid(const struct queue *q,
                   const struct message *m,
@@ -74,7 +77,7 @@ position_is_valid(const struct queue *q,
 }
 
 static enum status
-take_blob(struct state *s, const struct snapshot_message *in, struct message *m)
+load_blob(struct state *s, const struct snapshot_message *in, struct message *m)
 {
     const struct record_publish parts = {.body = in->body_and_key,
                                          .attributes = in->attributes,
@@ -89,7 +92,7 @@ take_blob(struct state *s, const struct snapshot_message *in, struct message *m)
     return ST_OK;
 }
 
-/* With the message of the same id in that queue. */
+/* Makes m share the fields and blob of the message with the same id in q. */
 static enum status
 share_blob(struct state *s, const struct queue *q, struct message *m)
 {
@@ -112,7 +115,7 @@ snapshot_message_load(struct state *s,
     const struct queue *of_first = is_copy ? state_queue(s, read_u32(r)) : NULL;
     enum status status = snapshot_message_get(r, m, &position, &in);
     if (status == ST_OK)
-        status = is_copy ? share_blob(s, of_first, m) : take_blob(s, &in, m);
+        status = is_copy ? share_blob(s, of_first, m) : load_blob(s, &in, m);
     if (status != ST_OK)
         return status;
     m->order = position.order;
@@ -128,25 +131,26 @@ snapshot_message_load(struct state *s,
     return ST_OK;
 }
 
-/* The map of a queue's ids that is full becomes so many times larger at once, but no
- * larger than what is left can need. */
+/* When a queue's id map is full, it grows by the factor MAP_GROWTH, but not beyond the
+ * estimated number of remaining messages. */
 #define MAP_GROWTH  16
 #define MAP_MIN_IDS 1024
 
 struct snapshot_loader {
     struct state *state;
-    uint64_t expected_bytes; /* of the image; 0 = not known */
+    uint64_t expected_bytes; /* The size of the snapshot, or 0 if it is unknown. */
     uint64_t fed_bytes;
-    uint64_t message_bytes; /* of all message frames so far */
-    enum status status;     /* the first failure, which stays */
+    uint64_t message_bytes; /* The total size of the message frames so far. */
+    enum status status;     /* The first error, which is permanent. */
     bool has_header;
     bool has_trailer;
-    struct bytes pending; /* the beginning of a unit: the header or a frame */
-    struct queue *queue;  /* the last one that was read */
+    struct bytes pending; /* An incomplete unit, which is the header or a frame. */
+    struct queue *queue;  /* The most recently loaded queue. */
     struct snapshot_counts counts;
     uint64_t messages_digest;
-    struct message *last; /* the one in the frame before, or NULL at first */
-    char needs[FORMAT_VERSION_TEXT_BYTES]; /* to read what this program cannot */
+    struct message *last; /* The most recently loaded message, or NULL. */
+    /* The error text for an unsupported format version. */
+    char needs[FORMAT_VERSION_TEXT_BYTES];
 };
 
 struct snapshot_loader *
@@ -324,7 +328,7 @@ load_history(struct snapshot_loader *l, struct reader *r)
     return status;
 }
 
-/* Of the message in the frame before. */
+/* Loads the history of the most recently loaded message. */
 static enum status
 load_msg_history(struct snapshot_loader *l, struct reader *r)
 {
@@ -338,9 +342,9 @@ load_msg_history(struct snapshot_loader *l, struct reader *r)
     return status;
 }
 
-/* The same. */
+/* Loads the delivery details of the most recently loaded message. */
 static enum status
-load_given(struct snapshot_loader *l, struct reader *r)
+load_delivery(struct snapshot_loader *l, struct reader *r)
 {
     struct message *m = l->last;
     if (m == NULL || message_was_delivered(m))
@@ -352,9 +356,9 @@ load_given(struct snapshot_loader *l, struct reader *r)
     return is_valid ? ST_OK : ST_CORRUPT;
 }
 
-/* Of the queue that was last. */
+/* Loads previous credentials of the most recently loaded queue. */
 static enum status
-load_stored_login(struct snapshot_loader *l, struct reader *r)
+load_previous_login(struct snapshot_loader *l, struct reader *r)
 {
     uint8_t role = read_u8(r);
     if (l->queue == NULL || l->counts.messages > 0 || role >= ROLE_COUNT ||
@@ -444,9 +448,9 @@ load_frame(struct snapshot_loader *l, struct slice unit)
     case SNAPSHOT_MSG_HISTORY:
         return load_msg_history(l, &r);
     case SNAPSHOT_PREVIOUS_LOGIN:
-        return load_stored_login(l, &r);
+        return load_previous_login(l, &r);
     case SNAPSHOT_DELIVERY:
-        return load_given(l, &r);
+        return load_delivery(l, &r);
     case SNAPSHOT_EVENT:
         return snapshot_event_get(l->state, &r);
     case SNAPSHOT_NOTIFIED:
@@ -461,8 +465,8 @@ load_frame(struct snapshot_loader *l, struct slice unit)
     return ST_CORRUPT;
 }
 
-/* How many bytes the unit that begins with have takes, as far as one can tell from it;
- * 0: no unit is that long. */
+/* Returns the size of the unit that starts with the bytes in `have`, or the size of a
+ * frame header if that is still incomplete. Returns 0 if the frame is too large. */
 static size_t
 unit_size(const struct snapshot_loader *l, struct slice have)
 {
@@ -481,7 +485,8 @@ load_unit(struct snapshot_loader *l, struct slice unit)
     return l->has_header ? load_frame(l, unit) : load_header(l, unit);
 }
 
-/* Takes from the piece what pending lacks, and decodes it when it is whole. */
+/* Moves the missing bytes from chunk to l->pending, and decodes the unit once it is
+ * complete. */
 static enum status
 complete_pending(struct snapshot_loader *l, struct slice *chunk)
 {
@@ -497,7 +502,8 @@ complete_pending(struct snapshot_loader *l, struct slice *chunk)
     }
     have = slice_of(l->pending.data, l->pending.size);
     if (have.size < size || unit_size(l, have) != size)
-        return ST_OK; /* the piece is used up, or the frame's size is known only now */
+        /* The chunk is exhausted, or only the frame header is complete. */
+        return ST_OK;
     enum status status = load_unit(l, have);
     bytes_clear(&l->pending);
     return status;
@@ -522,9 +528,10 @@ snapshot_loader_feed(struct snapshot_loader *l, struct slice chunk)
 }
 
 const char *
-snapshot_loader_needs(const struct snapshot_loader *l)
+snapshot_loader_version_error(const struct snapshot_loader *l)
 {
-    return l->needs[0] != '\0' ? l->needs : "the image is of a newer version";
+    return l->needs[0] != '\0' ? l->needs
+                               : "the snapshot requires a newer version of holdfastd";
 }
 
 enum status

@@ -1,15 +1,18 @@
-/* Image: writing.
+/* Writes a snapshot incrementally.
  *
- * A cursor goes through the queues there were at the beginning, in each through the
- * messages, the dead letters and the dedupids, each by id. It remembers the last id and
- * not a node, so anything may happen between two steps. What the cursor has not reached
- * and is about to change comes through snapshot_touch() first. A message that is in the
- * image, or that is newer than it, carries the image's mark: nothing is written twice,
- * and a dead letter that was waiting a moment ago is passed over. Queues of the image
- * carry it too: one that a rollback brings back was not there at the beginning.
+ * A cursor visits the queues that existed at snapshot_begin(). In each queue it visits
+ * the messages, the dead letters and the deduplication ids, in id order. The cursor
+ * stores the last id instead of a tree node, so the state may change freely between
+ * steps. snapshot_touch() writes an object that is about to change before the cursor
+ * reaches it.
  *
- * Bytes go straight into blobs of LIMIT_SNAPSHOT_CHUNK: no second copy, and a frame may
- * cross from one piece to the next. */
+ * A message that was already written, or is newer than the snapshot, has the snapshot's
+ * generation. No message is therefore written twice, even if it becomes a dead letter
+ * after the cursor has passed it. The included queues also have the generation, which
+ * distinguishes them from a queue that a rollback restores later.
+ *
+ * The output goes directly into blobs of LIMIT_SNAPSHOT_CHUNK bytes, so a frame may
+ * span chunks. */
 #include "queue/snapshot_write.h"
 
 #include "base/limits.h"
@@ -47,18 +50,18 @@ struct snapshot {
     uint64_t index;
     uint64_t frame_digest;
     uint64_t messages_digest;
-    struct queue **queues; /* pinned, by number */
+    struct queue **queues; /* The pinned queues, ordered by number. */
     uint32_t queue_count;
     uint32_t at_queue;
-    enum walk at;     /* where of at_queue the cursor is */
-    bool has_last;    /* last_id was visited there */
-    bool is_complete; /* the trailer is written */
+    enum walk at;     /* The tree of queues[at_queue] that the cursor is in. */
+    bool has_last;    /* last_id is valid for that tree. */
+    bool is_complete; /* The trailer has been written. */
     struct uuid last_id;
     struct snapshot_counts counts;
-    struct list ready; /* full pieces */
+    struct list ready; /* The chunks that are ready for snapshot_next(). */
     struct blob *filling;
     uint32_t filled;
-    struct bytes scratch; /* the frame being made */
+    struct bytes scratch; /* The frame that is being built. */
 };
 
 static void
@@ -90,7 +93,7 @@ write_bytes(struct snapshot *snapshot, const void *data, size_t size)
     }
 }
 
-/* What scratch holds, and then tail, as one frame. */
+/* Writes one frame that consists of snapshot->scratch followed by tail. */
 static void
 write_frame(struct snapshot *snapshot, enum snapshot_frame type, struct slice tail)
 {
@@ -103,7 +106,8 @@ write_frame(struct snapshot *snapshot, enum snapshot_frame type, struct slice ta
     bytes_clear(&snapshot->scratch);
 }
 
-/* Of the copies of a topic's message only the first one has its fields and blob. */
+/* Writes a message. Of the copies of a topic message, only the first is written with
+ * its fields and blob. */
 static void
 write_complete_or_copy(struct snapshot *snapshot, const struct message *m)
 {
@@ -176,7 +180,7 @@ write_history(struct snapshot *snapshot, const struct queue *q, bool is_usage)
 }
 
 static void
-write_stored_logins(struct snapshot *snapshot, const struct queue *q)
+write_previous_logins(struct snapshot *snapshot, const struct queue *q)
 {
     for (int i = 0; i < ROLE_COUNT; i++) {
         if (q->previous_logins[i].until_ms == 0)
@@ -223,7 +227,7 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
         subscription_encode(b, &q->subscription->fields);
         write_frame(snapshot, SNAPSHOT_SUBSCRIPTION, slice_of(NULL, 0));
     }
-    write_stored_logins(snapshot, q);
+    write_previous_logins(snapshot, q);
     if (snapshot_notified_put(b, &q->notified))
         write_frame(snapshot, SNAPSHOT_NOTIFIED, slice_of(NULL, 0));
     for (uint32_t i = 0; q->tasks != NULL && i < q->tasks->count; i++) {
@@ -279,7 +283,7 @@ write_trailer(struct snapshot *snapshot)
 struct snapshot *
 snapshot_begin(struct state *s)
 {
-    assert(s->snapshot == NULL && "one image at a time");
+    assert(s->snapshot == NULL && "a snapshot is already in progress");
     struct snapshot *snapshot = mem_calloc(1, sizeof *snapshot);
     snapshot->state = s;
     snapshot->index = s->applied;
@@ -302,14 +306,14 @@ snapshot_begin(struct state *s)
 void
 snapshot_touch(struct snapshot *snapshot, struct message *m)
 {
-    uint32_t mark = snapshot->state->snapshot_generation;
+    uint32_t generation = snapshot->state->snapshot_generation;
     if (m->fields.durability == 0 || m->state == MESSAGE_NONE ||
-        m->snapshot_generation == mark)
+        m->snapshot_generation == generation)
         return;
     /* A rollback can restore a queue that the snapshot lacks. Its messages must stay out
      * of the snapshot even if they move to a queue that the snapshot has. */
-    if (m->queue->snapshot_generation != mark)
-        m->snapshot_generation = mark;
+    if (m->queue->snapshot_generation != generation)
+        m->snapshot_generation = generation;
     else
         write_message(snapshot, m);
 }
@@ -317,16 +321,16 @@ snapshot_touch(struct snapshot *snapshot, struct message *m)
 void
 snapshot_touch_dedup(struct snapshot *snapshot, struct queue *q, struct dedup *d)
 {
-    uint32_t mark = snapshot->state->snapshot_generation;
-    if (d->snapshot_generation == mark || q->snapshot_generation != mark)
+    uint32_t generation = snapshot->state->snapshot_generation;
+    if (d->snapshot_generation == generation || q->snapshot_generation != generation)
         return;
     snapshot_dedup_put(&snapshot->scratch, q, d);
     write_frame(snapshot, SNAPSHOT_DEDUP, slice_of(NULL, 0));
     snapshot->messages_digest += digest_dedup(q, d);
-    d->snapshot_generation = mark;
+    d->snapshot_generation = generation;
 }
 
-/* Where the cursor goes on among messages; NULL at the end of the tree. */
+/* Returns the next message node after the cursor, or NULL at the end of the tree. */
 static struct tree_node *
 find_next(const struct snapshot *snapshot)
 {
@@ -337,9 +341,9 @@ find_next(const struct snapshot *snapshot)
     return message_ids_lower(ids, &snapshot->last_id, true);
 }
 
-/* The next tree, and after the last one the trailer. */
+/* Advances the cursor to the next tree, or to the next queue after the last tree. */
 static void
-turn_over(struct snapshot *snapshot)
+next_tree(struct snapshot *snapshot)
 {
     snapshot->has_last = false;
     if (++snapshot->at < WALK_END)
@@ -348,13 +352,14 @@ turn_over(struct snapshot *snapshot)
     snapshot->at_queue++;
 }
 
-/* Both give what is left of objects. */
+/* Visits messages and returns the unused portion of `objects`, as does
+ * step_dedups(). */
 static uint32_t
 step_messages(struct snapshot *snapshot, uint32_t objects)
 {
     struct tree_node *next = find_next(snapshot);
     if (next == NULL)
-        turn_over(snapshot);
+        next_tree(snapshot);
     while (next != NULL && objects > 0) {
         struct message *m = CONTAINER_OF(next, struct message, in_ids);
         uint32_t weight = 1 + m->body->size / SNAPSHOT_OBJECT_BYTES;
@@ -373,7 +378,7 @@ step_dedups(struct snapshot *snapshot, uint32_t objects)
     struct queue *q = snapshot->queues[snapshot->at_queue];
     struct dedup *d = dedup_next(q, snapshot->has_last ? &snapshot->last_id : NULL);
     if (d == NULL)
-        turn_over(snapshot);
+        next_tree(snapshot);
     for (; d != NULL && objects > 0; objects--) {
         snapshot->last_id = d->id;
         snapshot->has_last = true;

@@ -1,58 +1,73 @@
-/* Image: the whole replicated state as bytes, taken while the state goes on changing.
+/* Serializes the replicated state while it continues to change, and loads such
+ * snapshots.
  *
- * snapshot_begin() fixes the index: small things (queues, logins, settings, sessions,
- * history) are encoded at once, messages in steps of so many objects. A message that is
- * about to change or go, and which the cursor has not reached, is encoded first in its
- * old form (the verbs see to it); one that came later is marked and left out. So the
- * image is exactly the state at snapshot_begin(), without fork and without a stop.
+ * snapshot_begin() fixes the log index and immediately encodes the small objects:
+ * queues, credentials, settings, sessions and stats history. snapshot_step() then
+ * encodes the messages incrementally. If an operation changes or removes a message that
+ * has not been written, the old version is written first. Messages that were created
+ * later are marked and skipped. The snapshot is therefore exactly the state at
+ * snapshot_begin(), without a fork() or a pause.
  *
- * Bytes come out in pieces of about LIMIT_SNAPSHOT_CHUNK; snapshot_next() hands them over.
- * Format: man/holdfast-files.5; a version, counts, and at the end the state's digest,
- * so that a loaded state proves itself. Pure.
+ * snapshot_next() returns the output in chunks of up to LIMIT_SNAPSHOT_CHUNK bytes. The
+ * format (man/holdfast-files.5) includes a version, object counts and the state digest,
+ * which the loader verifies. This module does no I/O.
  *
- * On a leader the state is ahead of the commit index: an image holds what was proposed
- * up to state->applied at snapshot_begin(), so it may be installed or sent only once that
- * index is committed, and is thrown away when a rollback goes below it. */
+ * A leader's state is ahead of the commit index, and its snapshot includes all entries
+ * proposed up to state->applied. The snapshot may be installed or sent only after that
+ * index has committed. It must be discarded if a rollback goes below that index. */
 #ifndef HF_QUEUE_SNAPSHOT_WRITE_H
 #define HF_QUEUE_SNAPSHOT_WRITE_H
 
 #include "queue/state.h"
 
-/* One image at a time per state. */
+/* Starts a snapshot, which the caller frees with snapshot_end(). A state can have only
+ * one snapshot in progress. */
 struct snapshot *snapshot_begin(struct state *s);
-/* Its index: state->applied at snapshot_begin(). */
+/* Returns the log index of the snapshot, which is state->applied at
+ * snapshot_begin(). */
 uint64_t snapshot_index(const struct snapshot *snapshot);
-/* Visits at most objects more messages; one counts again for each SNAPSHOT_OBJECT_BYTES of
- * its body, so that a step is bounded in bytes too. */
+/* The blob size that counts as one additional object in snapshot_step(). */
 #define SNAPSHOT_OBJECT_BYTES 512
+
+/* Visits at most `objects` more messages and deduplication ids. Large messages count as
+ * several objects, so a step is also bounded in bytes. */
 void snapshot_step(struct snapshot *snapshot, uint32_t objects);
-/* The next full piece (all remaining ones once the image is complete), NULL if there is
- * none now. The caller owns the blob. */
+/* Returns the next chunk, or NULL if none is ready. Only the final chunk can be partly
+ * filled. The caller owns the blob. */
 struct blob *snapshot_next(struct snapshot *snapshot);
-/* Everything is encoded and was handed out. */
+/* Returns true if the snapshot is complete and snapshot_next() has returned all
+ * chunks. */
 bool snapshot_is_done(const struct snapshot *snapshot);
-/* At any time; takes it off the state. NULL is fine. */
+/* Detaches a snapshot from its state and frees it, whether or not it is complete.
+ * snapshot may be NULL. */
 void snapshot_end(struct snapshot *snapshot);
 
-/* For the verbs: m is about to change or go. */
+/* Writes m if the snapshot still needs it. State operations call this before they
+ * change or remove a message. */
 void snapshot_touch(struct snapshot *snapshot, struct message *m);
-/* The same for a dedupid of q. */
+/* Works like snapshot_touch() for a deduplication id of q. */
 void snapshot_touch_dedup(struct snapshot *snapshot, struct queue *q, struct dedup *d);
 
-/* Reads an image piece by piece into a new state. */
+/* Creates a loader, which reads a snapshot incrementally into a new state. */
 struct snapshot_loader *snapshot_loader_new(void);
-/* How many bytes there will be: a hint, so that maps need not grow so often. */
+/* Sets the expected size of the snapshot. This optional hint reduces the resizing of
+ * maps. */
 void snapshot_loader_expect(struct snapshot_loader *l, uint64_t size_bytes);
-/* Pieces of any size. ST_CORRUPT, ST_VERSION or ST_NOMEM are final: every later call
- * says the same. */
+/* Loads the next chunk, which may have any size. Returns ST_CORRUPT for invalid data,
+ * ST_VERSION for an unsupported format, or ST_NOMEM. After an error, every later call
+ * returns the same error. */
 enum status snapshot_loader_feed(struct snapshot_loader *l,
                                  struct slice chunk) MUST_USE;
-/* After ST_VERSION: what is needed to read it. Valid as long as the loader. */
-const char *snapshot_loader_needs(const struct snapshot_loader *l);
-/* ST_CORRUPT when it is not whole or its digest does not match; the loader is freed in
- * every case. On success the caller owns the state. */
+/* Returns the error text after ST_VERSION. The text is valid until the loader is
+ * freed. */
+const char *snapshot_loader_version_error(const struct snapshot_loader *l);
+/* Frees the loader and, on success, passes ownership of the state to the caller.
+ * Returns an earlier error of snapshot_loader_feed(), or ST_CORRUPT if the snapshot is
+ * incomplete. */
 enum status snapshot_loader_finish(struct snapshot_loader *l,
                                    struct state **ret_state) MUST_USE;
+
+/* Frees a loader and its partly loaded state. l may be NULL. */
 void snapshot_loader_free(struct snapshot_loader *l);
 
 #endif

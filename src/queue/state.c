@@ -1,4 +1,4 @@
-/* State: making it and taking it apart. Look-ups are in lookup.c. */
+/* Creates and frees a state. The lookup functions are in lookup.c. */
 #include "queue/state.h"
 
 #include "base/mem.h"
@@ -31,12 +31,13 @@ state_free(struct state *s)
 {
     if (s == NULL)
         return;
-    assert(s->snapshot == NULL && "the image is ended first");
+    assert(s->snapshot == NULL && "a snapshot is still in progress");
     if (s->undo_log != NULL && !undo_log_is_empty(s->undo_log)) {
         state_drop_volatile(s);
         undo_log_rollback(s);
     }
-    while (!list_is_empty(&s->queues)) { /* subscriptions before their topics */
+    /* Newest first, so that subscriptions precede their topics. */
+    while (!list_is_empty(&s->queues)) {
         struct queue *q = CONTAINER_OF(s->queues.head.prev, struct queue, in_state);
         index_remove_queue(s, q);
         queue_unpin(s, q);

@@ -1,41 +1,45 @@
-/* State: what every node knows. Queues, logins, settings, messages, who holds what,
- * dead letters, sessions, history.
+/* Defines the replicated state that every node has: queues, credentials, settings,
+ * messages, deliveries, dead letters, sessions and stats history.
  *
- * Pure: no I/O, clock, thread or random. apply() of a committed entry is the same on
- * every node and cannot fail (out of memory stops the process; an entry that does not
- * fit the state is a bug or a fork, and stops it too).
+ * This module uses no I/O, clock, thread or random source. Applying a committed entry
+ * has the same result on every node and cannot fail. The process aborts if memory is
+ * exhausted, or if an entry does not match the state, which indicates a bug or diverged
+ * replicas.
  *
- * The leader applies its own entries when it proposes them, not when they commit: so it
- * decides on one state, not on a state and an overlay. What it would take back if it
- * lost its leadership is kept in the journal (queue/undo.h) until the entry is
- * committed. Followers have no journal.
+ * The leader applies its entries when it proposes them, so it bases its decisions on a
+ * single state without an overlay. Its undo log (queue/undo.h) can roll back the
+ * uncommitted changes if it loses leadership. Followers have no undo log.
  *
- * Durability-0 messages live in the same structures, on the leader only. Image and
- * digest never mention them; state_drop_volatile() takes them out. A leader that hands
- * over passes them on: as PUBLISH records of durability 0, each with the ASSIGN to its
- * holder. A follower keeps them until the next record of another kind: they are for the
- * node whose EPOCH that is, and for nobody else (state_inherit()).
+ * Durability-0 messages use the same structures, but exist only on the leader.
+ * Snapshots and the digest exclude them, and state_drop_volatile() removes them. During
+ * a leadership transfer, the leader logs each of them as a PUBLISH record, with an
+ * ASSIGN or LEASE record if it is in flight. A follower drops these messages at the
+ * next unrelated record. Only the node that writes the following EPOCH retains them
+ * (state_accept_transfer()).
  *
- * Invariants (state_check()):
- *  I1 A message is in exactly one place: waiting (delayed is waiting with ready in the
- *     future), held by one session of its queue, leased, or dead.
- *  I2 Waiting messages are in q->waiting, in the order of queue/waiting.h. Held ones are in
- *     their session's list in the order they were given, leased ones in q->leased
- *     (queue/leased.h). All these are in q->messages, dead ones in q->dead, both ordered
- *     by id.
- *  I3 Every message is in q->by_id. Every session is in q->line (by number), in
- *     q->by_session (by its id) and, if it has a previous id that was not forgotten, in
- *     q->by_prev.
- *  I4 The counters of a queue equal a count by walking.
- *  I5 A saved session has no connection; orders and session numbers are below the
- *     queue's next_order and next_session, positions in a session below its next_held.
+ * Invariants, which state_check() verifies:
  *
- * What is replicated and what is not: messages of durability 0 take orders too, on the
- * leader only, so q->next_order may be higher there. It only has to be above every
- * order in use; it is in the image, never in the digest, and a rollback leaves it as it
- * is. next_session, next_queue and next_held move by records only and are the same
- * everywhere. So is a session's previous id; that the leader no longer accepts it
- * (session_forget_prev) is its own, until the next EPOCH. */
+ *   I1 A message is in exactly one state: waiting, unacknowledged in one session of
+ *      its queue, leased, or dead. A delayed message is a waiting message whose
+ *      ready time is in the future.
+ *   I2 Waiting messages are in q->waiting (queue/waiting.h), unacknowledged messages
+ *      are in their session's list in delivery order, and leased messages are in
+ *      q->leased (queue/leased.h). All of them are also in q->messages. Dead letters
+ *      are in q->dead. Both trees are ordered by id.
+ *   I3 Every message is in q->by_id. Every session is in q->session_order and
+ *      q->by_session, and in q->by_prev if its previous id is still accepted.
+ *   I4 The counters of a queue match its contents.
+ *   I5 A saved session has no connection. Message orders are below q->next_order,
+ *      session numbers are below q->next_session, and the positions of durable
+ *      messages in a session are below its next_unacked.
+ *
+ * Durability-0 messages consume orders, so q->next_order may be higher on the leader.
+ * It only has to exceed every order in use. Snapshots include it, the digest excludes
+ * it, and a rollback does not change it.
+ *
+ * next_session, next_queue, next_unacked and a session's previous id change only
+ * through records, so they are identical on all nodes. session_forget_prev() affects
+ * only the leader and lasts until the next EPOCH. */
 #ifndef HF_QUEUE_STATE_H
 #define HF_QUEUE_STATE_H
 
@@ -46,108 +50,135 @@ struct undo_log;
 struct snapshot;
 struct message_chunk;
 
-/* Messages are all of one size and come and go by the million: a free list over chunks
- * that are given back with the state. (Sanitizer builds allocate each one alone.) */
+/* A free list of messages over chunks that are freed with the state. See pool.c. */
 struct message_pool {
     struct message_chunk *chunks;
-    struct map_node *free; /* messages, by in_by_id.next */
+    struct map_node *free; /* The free messages, linked through in_by_id.next. */
 };
 
 /* The record that state_apply() is working on, for reporting a failed assertion. */
 struct apply_position {
-    uint64_t index;  /* of the log entry; 0 outside state_apply() */
-    uint32_t record; /* in the entry, from 1; 0 while the entry's header is checked */
+    uint64_t index; /* The log index, or 0 outside state_apply(). */
+    /* The record's position from 1, or 0 while the entry header is checked. */
+    uint32_t record;
 };
 
 struct state {
-    struct list queues; /* by number */
+    struct list queues; /* Ordered by queue number. */
     struct map by_name;
     struct map by_number;
-    struct tree names;  /* the queues, by name */
-    struct tree access; /* access keys: queue/access.h */
+    struct tree names;  /* The queues, ordered by name. */
+    struct tree access; /* The access keys (queue/access.h). */
     struct message_pool pool;
     uint32_t queue_count;
-    uint64_t messages_bytes;      /* of all queues, without shared blobs */
-    uint64_t shared_bytes;        /* those, each once */
-    uint64_t dedups;              /* of all queues */
-    uint32_t format_version;      /* see queue/format_version.h */
-    uint32_t next_queue;          /* number of the next queue */
-    uint64_t queue_cache_version; /* grows when queues, settings or logins change, also
-                                   when a change is taken back; not replicated */
-    uint64_t access_version;      /* the same for access keys */
-    uint64_t applied;      /* log index of the last entry applied (leader: proposed) */
-    uint64_t timestamp_ms; /* stamp of that entry */
-    uint64_t epoch_leader; /* node id of the last EPOCH, 0 = none yet */
-    uint64_t epoch_floor_ms;   /* stamp of the last entry before the last EPOCH */
-    struct undo_log *undo_log; /* leader only, else NULL */
-    struct snapshot *snapshot; /* being taken, else NULL */
-    struct events *events;     /* queue/events.h */
-    /* Is shown each RECEIPTS record, with the state as it is at that record; or NULL. */
+    /* The message memory of all queues, without shared blobs. */
+    uint64_t messages_bytes;
+    uint64_t shared_bytes;   /* The size of all shared blobs, each counted once. */
+    uint64_t dedups;         /* The number of deduplication ids in all queues. */
+    uint32_t format_version; /* See queue/format_version.h. */
+    uint32_t next_queue;     /* The number for the next new queue. */
+    /* Increases when queues, settings or credentials change, including by a rollback.
+     * Not replicated. */
+    uint64_t queue_cache_version;
+    uint64_t access_version; /* Like queue_cache_version, for access keys. */
+    /* The index of the last applied entry. On the leader, it may be uncommitted. */
+    uint64_t applied;
+    uint64_t timestamp_ms; /* The timestamp of the last applied entry. */
+    uint64_t epoch_leader; /* The node id in the last EPOCH, or 0 if there was none. */
+    uint64_t epoch_floor_ms;   /* The timestamp of the entry before the last EPOCH. */
+    struct undo_log *undo_log; /* NULL except on the leader. */
+    struct snapshot *snapshot; /* The snapshot in progress, or NULL. */
+    struct events *events;     /* See queue/events.h. */
+    /* Called for each RECORD_LOGGED_REPLIES after all earlier records have been
+     * applied. May be NULL. */
     void (*logged_replies_cb)(void *ctx,
                               const struct record_logged_replies *logged_replies);
     void *logged_replies_ctx;
     struct apply_position applying;
     uint32_t snapshot_generation;
-    bool has_transferred;    /* follower: it has messages of durability 0 */
-    bool is_transfer_target; /* and the next EPOCH is this node's own */
-    bool has_had_topic;      /* also one that is gone: entries may be for an archive */
-    bool has_damaged; /* a message with a damaged body came once: a leader looks */
+    /* This follower has durability-0 messages from a leadership transfer. */
+    bool has_transferred;
+    bool is_transfer_target; /* The next EPOCH is this node's own. */
+    /* A topic exists or once existed, so entries may contain archive data. */
+    bool has_had_topic;
+    /* A message with a corrupt body was added, so a leader must scan for such
+     * messages. */
+    bool has_damaged;
 };
 
+/* Allocates an empty state. */
 struct state *state_new(void);
-/* No image may be running. What a journal still holds is rolled back; the journal
- * itself is its owner's. NULL is fine. */
+/* Frees a state after rolling back its uncommitted changes. Does not free the undo log
+ * itself. No snapshot may be in progress. s may be NULL. */
 void state_free(struct state *s);
-/* The same in steps, of one that is not applied to any more and has no journal: at most
- * so many messages; true: that was the last step and s is gone. */
+/* Frees a state incrementally, removing at most `messages` messages and deduplication
+ * ids per call. The state must be out of use and have no undo log. Returns true once s
+ * has been freed. */
 bool state_free_step(struct state *s, uint32_t messages) MUST_USE;
 
-/* Applies all records of one entry: index is state->applied + 1 or higher (entries that
- * are not commands leave gaps). Aborts with a line on stderr when the entry cannot be
- * read or does not fit. */
+/* Applies all records of a log entry. index must be above s->applied, and may leave a
+ * gap for entries that are not commands. Aborts with a message on stderr if the entry
+ * cannot be decoded or does not match the state. */
 void state_apply(struct state *s, uint64_t index, struct slice entry);
 /* Returns false if an entry raised the format version above FORMAT_VERSION_CURRENT. No
  * later record is applied, and the node must stop. */
 bool state_is_readable(const struct state *s);
-/* One record, without moving applied or timestamp_ms: for a leader that has no verb for it
- * (queues, logins, settings, history, EPOCH). timestamp_ms is the entry's. */
+/* Applies one record without advancing s->applied or s->timestamp_ms. The leader uses
+ * this for changes that have no public operation: queues, credentials, settings, stats
+ * history and EPOCH. timestamp_ms is the timestamp of the record's entry. */
 void
 state_apply_record(struct state *s, const struct record *record, uint64_t timestamp_ms);
-/* The next EPOCH applied is this node's own: what was passed on to it stays. */
-void state_inherit(struct state *s);
-/* The same for entries whose payload is not ours: only moves applied (an index that was
- * passed already, a leader's, changes nothing). */
+/* Declares that the next EPOCH is this node's own, so that the node retains the
+ * transferred durability-0 messages. */
+void state_accept_transfer(struct state *s);
+/* Advances s->applied past a log entry that contains no records for this state. Does
+ * nothing if index is not above s->applied. */
 void state_skip(struct state *s, uint64_t index);
 
-/* Look-ups; NULL when there is none. */
+/* Returns the queue with this number, or NULL. */
 struct queue *state_queue(const struct state *s, uint32_t number);
+
+/* Returns the queue with this name, or NULL. */
 struct queue *state_queue_by_name(const struct state *s, struct slice name);
-/* Where its dead letters go, instead of staying; NULL: they stay. */
+/* Returns the queue to which the dead letters of q move, or NULL if they stay in q. */
 struct queue *queue_dead_target(const struct state *s, const struct queue *q);
-/* Its own dead letters, and all messages of that queue. */
+/* Returns the number of dead letters in q plus the number of all messages in its
+ * dead-letter queue. */
 uint64_t queue_dead_letters(const struct state *s, const struct queue *q);
-/* Whether any queue's dead letters come here. O(queues). */
+/* Returns true if any queue names q as its dead-letter queue. O(queues). */
 bool queue_is_dead_target(const struct state *s, const struct queue *q);
-/* In the order of their names: the first one from that name on (strictly: after it),
- * and the one after a queue. */
+/* Returns the first queue whose name sorts at or after name, or NULL. If strictly is
+ * true, skips an exact match. */
 struct queue *state_queue_from(const struct state *s, struct slice name, bool strictly);
+
+/* Returns the next queue in name order, or NULL. */
 struct queue *state_queue_next(const struct queue *q);
+
+/* Returns the message with this id in any state, or NULL. */
 struct message *queue_message(const struct queue *q, const struct uuid *id);
-/* No message has it. For an id above all others, as new ones are, it reads no cold memory. */
+/* Returns true if no message in q has this id. If the id is above all others, as new
+ * ids are, this avoids the cache misses of a hash lookup. */
 bool queue_id_is_free(const struct queue *q, const struct uuid *id);
-/* The first in ids (q->messages or q->dead) from that id on; strictly: after it. */
+/* Returns the first node of ids (q->messages or q->dead) whose id is at least id, or
+ * NULL. If strictly is true, skips an exact match. */
 struct tree_node *
 message_ids_lower(const struct tree *ids, const struct uuid *id, bool strictly);
+
+/* Returns the session with this current id or accepted previous id, or NULL. */
 struct session *queue_session(const struct queue *q, const struct uuid *id);
+
+/* Returns the session with this number, or NULL. */
 struct session *queue_session_by_number(const struct queue *q, uint64_t number);
 
-/* A 64-bit mix over everything replicated, without what only the leader knows and
- * without applied, which says where and not what. Bodies count by size and CRC. Equal
- * states give equal digests on every machine. O(size), without reading bodies. */
+/* Returns a 64-bit hash of the replicated state, excluding leader-only data and
+ * s->applied. Equal states have equal digests on every machine. Takes time linear in
+ * the number of objects. Bodies are not read, and contribute only their size and
+ * CRC. */
 uint64_t state_digest(const struct state *s);
-/* Walks everything and checks I1..I5. False: ret_fault says which does not hold, in
- * words and with the numbers. */
 #define STATE_FAULT_BYTES 320
+
+/* Verifies invariants I1 to I5 by traversing the entire state. Returns false and
+ * describes the first violation in ret_fault. */
 bool state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES]) MUST_USE;
 /* Checks that a leader can continue from a state that came from outside the cluster: settings
  * are within their hard limits, times and counters are far from overflow, and no statistics row

@@ -1,5 +1,5 @@
-/* The check of the invariants I1 to I5 (queue/state.h), for tests, the simulation and a
- * doubting operator. It walks everything and trusts no counter. */
+/* Verifies invariants I1 to I5 of queue/state.h for tests, the simulator and operators.
+ * The check traverses all objects and recomputes every counter. */
 #include "queue/state.h"
 
 #include "queue/dedup.h"
@@ -14,8 +14,9 @@
 #include <stdio.h>
 
 struct walk {
-    char *fault;               /* what does not hold */
-    const struct queue *queue; /* NULL: the state itself */
+    char *fault; /* The buffer for the description of a violation. */
+    /* The queue being checked, or NULL for the state itself. */
+    const struct queue *queue;
     struct queue_counts counts;
     uint64_t waiting;
     uint64_t prevs;
@@ -23,7 +24,8 @@ struct walk {
 
 static bool fails(const struct walk *walk, const char *format, ...) PRINTF_LIKE(2, 3);
 
-/* "queue 3 (orders): " and the rest, unless something said more before. */
+/* Writes the fault text with a prefix such as "queue 3 (orders): ", and returns
+ * false. */
 static bool
 fails(const struct walk *walk, const char *format, ...)
 {
@@ -39,11 +41,11 @@ fails(const struct walk *walk, const char *format, ...)
     return false;
 }
 
-/* Of a message: "message ID ..." */
+/* Writes a fault text that identifies a message, and returns false. */
 static bool
-fails_message(const struct walk *walk, const struct message *m, const char *what)
+fails_message(const struct walk *walk, const struct message *m, const char *text)
 {
-    static const char *const states[] = {"nowhere", "waiting", "held", "dead",
+    static const char *const states[] = {"none", "waiting", "unacked", "dead",
                                          "leased"};
     char id[UUID_TEXT_SIZE];
     uuid_format(&m->id, id);
@@ -51,20 +53,20 @@ fails_message(const struct walk *walk, const struct message *m, const char *what
                  "message %.*s (%s, order %" PRIu64 ", ready at %" PRIu64
                  ", durability %u, body %" PRIu32 ", key %u) %s",
                  UUID_TEXT_SIZE, id, states[m->state % 5u], m->order, m->ready_ms,
-                 m->fields.durability, m->fields.body_size, m->fields.key_size, what);
+                 m->fields.durability, m->fields.body_size, m->fields.key_size, text);
 }
 
 static const char *
 fault_of_consumer(const struct queue *q, const struct message *m)
 {
     if ((m->state == MESSAGE_UNACKED) != (m->consumer != NULL))
-        return "has a holder and is not held, or the other way round";
+        return "has a consumer pointer that does not match its state";
     if (m->state != MESSAGE_UNACKED)
         return NULL;
     if (m->consumer->queue != q ||
         queue_session_by_number(q, m->consumer->number) != m->consumer)
-        return "is held by a session that is not in its queue";
-    return list_is_linked(&m->in_unacked) ? NULL : "is in no session's list";
+        return "is delivered to a session that is not in its queue";
+    return list_is_linked(&m->in_unacked) ? NULL : "is missing from its session's list";
 }
 
 static const char *
@@ -73,19 +75,20 @@ fault_of_message(const struct queue *q, const struct message *m, bool is_dead)
     if (m->queue != q)
         return "belongs to another queue";
     if (m->state == MESSAGE_NONE || (m->state == MESSAGE_DEAD) != is_dead)
-        return is_dead ? "is among the dead ones" : "is among those that live";
+        return is_dead ? "is wrongly in the dead-letter tree"
+                       : "is wrongly in the tree of live messages";
     if (queue_message(q, &m->id) != m)
-        return "is not what its id finds";
+        return "cannot be found by its id";
     if (!message_fields_are_valid(&m->fields))
         return "has a field that is out of its range";
     if (m->body->size != message_fields_blob_bytes(&m->fields))
-        return "has a body and key of another size";
+        return "has a blob whose size does not match its fields";
     if (q->topic != NULL)
         return "is in a topic";
     if (m->order >= q->next_order)
-        return "has an order that the queue has not given yet";
+        return "has an order that the queue has not yet assigned";
     if (is_dead && m->fields.durability == 0)
-        return "is not on the disks and may not be dead";
+        return "is a dead letter with durability 0";
     return fault_of_consumer(q, m);
 }
 
@@ -109,19 +112,20 @@ static bool
 check_messages(struct walk *walk, const struct tree *ids, bool is_dead)
 {
     if (!tree_check(ids))
-        return fails(walk, "the tree of %s messages is damaged",
-                     is_dead ? "dead" : "living");
+        return fails(walk, "the tree of %s messages is corrupt",
+                     is_dead ? "dead" : "live");
     for (struct tree_node *n = tree_first(ids); n != NULL; n = tree_next(n)) {
         const struct message *m = CONTAINER_OF(n, struct message, in_ids);
-        const char *what = fault_of_message(walk->queue, m, is_dead);
-        if (what != NULL)
-            return fails_message(walk, m, what);
+        const char *text = fault_of_message(walk->queue, m, is_dead);
+        if (text != NULL)
+            return fails_message(walk, m, text);
         count_message(walk, m);
     }
     return true;
 }
 
-/* Strictly ascending among the durable ones; those of durability 0 may share. */
+/* Checks a session's unacknowledged messages. The positions of durable messages must be
+ * strictly ascending. Durability-0 messages may share a position. */
 static bool
 check_unacked(const struct walk *walk, const struct session *x, uint64_t *unacked)
 {
@@ -132,23 +136,25 @@ check_unacked(const struct walk *walk, const struct session *x, uint64_t *unacke
         const struct message *m = CONTAINER_OF(node, struct message, in_unacked);
         bool is_durable = m->fields.durability > 0;
         if (m->state != MESSAGE_UNACKED || m->consumer != x)
-            return fails_message(walk, m, "is in the list of a session without it");
+            return fails_message(
+                walk, m, "is in the list of a session that is not its consumer");
         if (m->unacked_order < last || m->unacked_order == 0 ||
             (is_durable && m->unacked_order <= last_durable) ||
             m->unacked_order >= x->next_unacked + !is_durable)
             return fails(walk,
-                         "session %" PRIu64 " holds a message at position %" PRIu64
-                         " after one at %" PRIu64 ", and its next one is %" PRIu64,
+                         "session %" PRIu64 " has a message at position %" PRIu64
+                         " after position %" PRIu64
+                         ", and its next position is %" PRIu64,
                          x->number, m->unacked_order, last, x->next_unacked);
         last = m->unacked_order;
         last_durable = is_durable ? m->unacked_order : last_durable;
         count++;
     }
     *unacked += count;
-    return count == x->unacked_count ||
-           fails(walk,
-                 "session %" PRIu64 " holds %" PRIu32 " messages and counts %" PRIu32,
-                 x->number, count, x->unacked_count);
+    return count == x->unacked_count || fails(walk,
+                                              "session %" PRIu64 " has %" PRIu32
+                                              " messages, but its counter is %" PRIu32,
+                                              x->number, count, x->unacked_count);
 }
 
 static const char *
@@ -157,20 +163,22 @@ fault_of_session(const struct queue *q, const struct session *x)
     if (x->queue != q)
         return "belongs to another queue";
     if (x->number >= q->next_session)
-        return "has a number that the queue has not given yet";
+        return "has a number that the queue has not yet assigned";
     if (queue_session(q, &x->id) != x)
-        return "is not what its id finds";
+        return "cannot be found by its id";
     if (x->has_prev && !x->is_prev_forgotten && queue_session(q, &x->prev_id) != x)
-        return "is not what its previous id finds";
+        return "cannot be found by its previous id";
     return x->capacity > 0 ? NULL : "has no capacity";
 }
 
-/* Two numbers that are to be the same. */
+/* Reports a fault unless a stored counter equals the actual count. */
 static bool
-check_count(const struct walk *walk, const char *what, uint64_t says, uint64_t is)
+check_count(const struct walk *walk, const char *text, uint64_t stored, uint64_t is)
 {
-    return says == is || fails(walk, "%s: the count is %" PRIu64 ", there are %" PRIu64,
-                               what, says, is);
+    return stored == is ||
+           fails(walk,
+                 "%s: the counter is %" PRIu64 ", but the actual count is %" PRIu64,
+                 text, stored, is);
 }
 
 static bool
@@ -179,24 +187,24 @@ check_sessions(struct walk *walk)
     const struct queue *q = walk->queue;
     uint64_t unacked = 0;
     if (!tree_check(&q->session_order))
-        return fails(walk, "the line of sessions is damaged");
+        return fails(walk, "the session tree is corrupt");
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
          n = tree_next(n)) {
         const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
-        const char *what = fault_of_session(q, x);
-        if (what != NULL)
+        const char *text = fault_of_session(q, x);
+        if (text != NULL)
             return fails(walk, "session %" PRIu64 " of %" PRIu64 " %s", x->number,
-                         q->next_session, what);
+                         q->next_session, text);
         if (!check_unacked(walk, x, &unacked))
             return false;
         walk->prevs += x->has_prev && !x->is_prev_forgotten;
         walk->counts.saved_sessions += x->is_saved;
     }
-    return check_count(walk, "held messages in sessions", unacked,
+    return check_count(walk, "unacknowledged messages in sessions", unacked,
                        walk->counts.in_flight - walk->counts.leased) &&
-           check_count(walk, "ids of sessions", q->by_session.count,
+           check_count(walk, "session ids", q->by_session.count,
                        q->session_order.count) &&
-           check_count(walk, "previous ids of sessions", q->by_prev.count, walk->prevs);
+           check_count(walk, "previous session ids", q->by_prev.count, walk->prevs);
 }
 
 static bool
@@ -207,7 +215,7 @@ check_waiting(const struct walk *walk)
         return fails(walk, "the waiting messages are out of order");
     for (const struct message *m = waiting_first(q); m != NULL; m = waiting_next(m))
         if (m->state != MESSAGE_WAITING || m->queue != q)
-            return fails_message(walk, m, "is among the waiting ones");
+            return fails_message(walk, m, "is wrongly in the waiting tree");
     return check_count(walk, "waiting messages", q->waiting.count, walk->waiting);
 }
 
@@ -219,38 +227,38 @@ check_leased(const struct walk *walk)
         return fails(walk, "the leased messages are out of order");
     for (const struct message *m = leased_first(q); m != NULL; m = leased_next(m))
         if (m->state != MESSAGE_LEASED || m->queue != q || m->delivery.lease == 0)
-            return fails_message(walk, m, "is among the leased ones");
+            return fails_message(walk, m, "is wrongly in the lease tree");
     return check_count(walk, "leased messages", q->leased.count, walk->counts.leased);
 }
 
 static bool
 check_keys(const struct walk *walk)
 {
-    const char *what = keys_check(walk->queue);
-    return what == NULL || fails(walk, "%s", what);
+    const char *text = keys_check(walk->queue);
+    return text == NULL || fails(walk, "%s", text);
 }
 
 static bool
 check_counts(const struct walk *walk)
 {
     const struct queue *q = walk->queue;
-    const struct queue_counts *says = &q->counts;
+    const struct queue_counts *stored = &q->counts;
     const struct queue_counts *is = &walk->counts;
     for (int i = 0; i < DEAD_REASONS; i++)
-        if (!check_count(walk, "dead messages of a reason", says->dead_for[i],
+        if (!check_count(walk, "dead letters per reason", stored->dead_for[i],
                          is->dead_for[i]))
             return false;
-    return check_count(walk, "messages", says->messages, is->messages) &&
-           check_count(walk, "held messages", says->in_flight, is->in_flight) &&
-           check_count(walk, "leased messages", says->leased, is->leased) &&
-           check_count(walk, "dead messages", says->dead, is->dead) &&
-           check_count(walk, "durable messages", says->durable, is->durable) &&
-           check_count(walk, "messages with a ttl", says->with_ttl, is->with_ttl) &&
-           check_count(walk, "bytes", says->memory_bytes, is->memory_bytes) &&
-           check_count(walk, "shared bytes", says->shared_bytes, is->shared_bytes) &&
-           check_count(walk, "saved sessions", says->saved_sessions,
+    return check_count(walk, "messages", stored->messages, is->messages) &&
+           check_count(walk, "in-flight messages", stored->in_flight, is->in_flight) &&
+           check_count(walk, "leased messages", stored->leased, is->leased) &&
+           check_count(walk, "dead letters", stored->dead, is->dead) &&
+           check_count(walk, "durable messages", stored->durable, is->durable) &&
+           check_count(walk, "messages with a ttl", stored->with_ttl, is->with_ttl) &&
+           check_count(walk, "bytes", stored->memory_bytes, is->memory_bytes) &&
+           check_count(walk, "shared bytes", stored->shared_bytes, is->shared_bytes) &&
+           check_count(walk, "saved sessions", stored->saved_sessions,
                        is->saved_sessions) &&
-           check_count(walk, "ids of messages", q->by_id.count, is->messages);
+           check_count(walk, "message ids", q->by_id.count, is->messages);
 }
 
 static bool
@@ -260,8 +268,12 @@ check_dedups(struct walk *walk)
     for (const struct dedup *d = dedup_next(q, NULL); d != NULL;
          d = dedup_next(q, &d->id))
         if (dedup_lookup(q, slice_of(d->bytes, d->size)) != d)
-            return fails(walk, "a dedupid of %u bytes finds another one", d->size);
-    return check_count(walk, "dedupids", q->dedups.count, q->dedup_order.count);
+            return fails(
+                walk,
+                "the lookup of a %u-byte deduplication id returns a different entry",
+                d->size);
+    return check_count(walk, "deduplication ids", q->dedups.count,
+                       q->dedup_order.count);
 }
 
 static bool
@@ -269,12 +281,14 @@ check_queue(const struct state *s, const struct queue *q, char *fault)
 {
     struct walk walk = {.fault = fault, .queue = q};
     if (q->number == 0 || q->number >= s->next_queue)
-        return fails(&walk, "the next queue is to be %" PRIu32, s->next_queue);
+        return fails(&walk, "the queue number must be above 0 and below %" PRIu32,
+                     s->next_queue);
     if (q->is_deleted || q->pins == 0)
-        return fails(&walk, "it is deleted, or has no pin (%" PRIu32 ")", q->pins);
+        return fails(&walk, "the queue is deleted or has no pin (%" PRIu32 ")",
+                     q->pins);
     if (state_queue(s, q->number) != q ||
         state_queue_by_name(s, slice_from_text(q->name)) != q)
-        return fails(&walk, "its number or name finds another one");
+        return fails(&walk, "the queue cannot be found by its number or name");
     return check_messages(&walk, &q->messages, false) &&
            check_messages(&walk, &q->dead, true) && check_waiting(&walk) &&
            check_leased(&walk) && check_keys(&walk) && check_sessions(&walk) &&
@@ -293,7 +307,7 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->number <= last)
-            return fails(&walk, "queue %" PRIu32 " stands after queue %" PRIu32,
+            return fails(&walk, "queue %" PRIu32 " is listed after queue %" PRIu32,
                          q->number, last);
         last = q->number;
         count++;
@@ -304,13 +318,14 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
     }
     return check_count(&walk, "queues", s->queue_count, count) &&
            check_count(&walk, "bytes of all queues", s->messages_bytes, bytes) &&
-           check_count(&walk, "dedupids of all queues", s->dedups, dedups) &&
-           check_count(&walk, "names of queues", s->by_name.count, count) &&
-           check_count(&walk, "queues in the order of names", s->names.count, count) &&
-           check_count(&walk, "numbers of queues", s->by_number.count, count);
+           check_count(&walk, "deduplication ids of all queues", s->dedups, dedups) &&
+           check_count(&walk, "queue names", s->by_name.count, count) &&
+           check_count(&walk, "queues in the name tree", s->names.count, count) &&
+           check_count(&walk, "queue numbers", s->by_number.count, count);
 }
 
-/* No cluster reaches half of a limit, and the other half lasts for thousands of years. */
+/* Checks that a value is below half of its limit. No real cluster reaches that point,
+ * and the other half lasts for thousands of years. */
 static bool
 check_headroom(const struct walk *walk,
                const char *name,

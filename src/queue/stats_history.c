@@ -1,12 +1,12 @@
-/* History: rows in blocks.
+/* Stores stats history rows in delta-encoded blocks.
  *
- * A block holds rows of one UTC day, at most STATS_HISTORY_BLOCK_BYTES of them; a very busy
- * day has several. In a block the first row counts from the day's first second and from
- * zero, each next one from the row before: the time as LEB128, columns as zigzag
- * LEB128. Most rows differ little from the one before, so a row of nine columns takes
- * about as many bytes. Blocks other than the last one never change.
+ * A block holds at most STATS_HISTORY_BLOCK_BYTES of rows from one UTC day, so a day
+ * can have several blocks. The first row of a block is relative to the start of the day
+ * and to zero columns. Each further row is relative to the previous row. Times are
+ * LEB128, and columns are zigzag LEB128. Most deltas are small, so a row takes about
+ * one byte per column. Only the last block changes.
  *
- * The last row is kept decoded, since the next one counts from it; taking a row back
+ * The last row is cached in decoded form as the base for the next row. Removing a row
  * decodes the last block again. */
 #include "queue/stats_history.h"
 
@@ -18,7 +18,7 @@
 
 #define DAY_SECS      86400u
 #define ROW_BYTES_MAX (10u * (STATS_HISTORY_COLUMNS_MAX + 1))
-#define DAY_LIMIT     ((uint64_t)1 << 40) /* keeps day * DAY_SECS from overflowing */
+#define DAY_LIMIT     ((uint64_t)1 << 40) /* Prevents overflow of day * DAY_SECS. */
 
 struct block {
     uint64_t day;
@@ -32,8 +32,8 @@ struct stats_history {
     size_t count;
     size_t capacity;
     uint64_t rows;
-    uint64_t bytes;                /* of all blocks */
-    struct stats_history_row last; /* of the last block; zero when there is none */
+    uint64_t bytes;                /* The total size of all blocks. */
+    struct stats_history_row last; /* The last row, or zeroed if there is none. */
 };
 
 struct stats_history *
@@ -68,7 +68,7 @@ unzigzag(uint64_t v)
     return v >> 1 ^ (0 - (v & 1));
 }
 
-/* What the first row of a block counts from. */
+/* Returns the base for the first delta of a block. */
 static struct stats_history_row
 day_start(uint64_t day)
 {
@@ -86,7 +86,7 @@ encode_row(struct bytes *out,
         bytes_put_varint(out, zigzag(row->columns[i] - before->columns[i]));
 }
 
-/* row: the one before, becomes the next one. */
+/* Advances *row from the previous row to the next row. */
 static void
 decode_row(struct reader *r, uint32_t columns, struct stats_history_row *row)
 {
@@ -106,7 +106,7 @@ reserve_blocks(struct stats_history *h, size_t more)
     h->capacity = capacity;
 }
 
-/* The bytes of a block that will not change again, in memory of just their size. */
+/* Releases the unused capacity of a finished block. */
 static void
 shrink(struct block *block)
 {
@@ -132,7 +132,7 @@ add_block(struct stats_history *h, uint64_t day)
 void
 stats_history_add(struct stats_history *h, const struct stats_history_row *row)
 {
-    assert(row->at_secs >= h->last.at_secs && "rows come in time order");
+    assert(row->at_secs >= h->last.at_secs && "rows must be added in time order");
     uint64_t day = row->at_secs / DAY_SECS;
     assert(day < DAY_LIMIT);
     struct block *block = h->count == 0 ? NULL : &h->blocks[h->count - 1];
@@ -151,7 +151,8 @@ stats_history_add(struct stats_history *h, const struct stats_history_row *row)
     h->bytes += block->bytes.size - old_size;
 }
 
-/* Decodes the first rows of a block; ret_size: the bytes they take. */
+/* Decodes the first `rows` rows of a block, returns the last of them, and stores their
+ * encoded size in ret_size. */
 static struct stats_history_row
 decode_rows(const struct stats_history *h,
             const struct block *block,
@@ -167,7 +168,7 @@ decode_rows(const struct stats_history *h,
     return row;
 }
 
-/* Finds last again after blocks or rows went. */
+/* Recomputes h->last after rows or blocks were removed. */
 static void
 find_last(struct stats_history *h)
 {
@@ -198,7 +199,7 @@ stats_history_remove_last(struct stats_history *h)
     find_last(h);
 }
 
-/* Appends count blocks of from, whose bytes change hands. */
+/* Appends count blocks and takes ownership of their bytes. */
 static void
 take_blocks(struct stats_history *h, const struct block *from, size_t count)
 {
@@ -247,7 +248,7 @@ stats_history_uncut(struct stats_history *h, struct stats_history *cut)
         h->rows = cut->rows;
         h->bytes = cut->bytes;
         find_last(h);
-        cut->blocks = blocks; /* whose bytes have gone over */
+        cut->blocks = blocks; /* h now owns the bytes of these blocks. */
         cut->count = 0;
     }
     stats_history_free(cut);
@@ -259,7 +260,7 @@ stats_history_trim(struct stats_history *h, uint64_t before_day)
     stats_history_free(stats_history_cut(h, before_day));
 }
 
-/* The first block of a day at or after this one. */
+/* Returns the index of the first block on or after a day. */
 static size_t
 find_day(const struct stats_history *h, uint64_t day)
 {
@@ -308,7 +309,7 @@ stats_history_row_before(const struct stats_history *h, uint64_t day)
 uint64_t
 stats_history_last_secs(const struct stats_history *h)
 {
-    return h->last.at_secs; /* zero when there is none */
+    return h->last.at_secs;
 }
 
 uint64_t
@@ -341,8 +342,8 @@ stats_history_block_encode(const struct stats_history *h,
     bytes_put_block(out, slice_of(b->bytes.data, b->bytes.size));
 }
 
-/* Whether the bytes are rows of one day in time order, none before the last one that
- * there is; gives the last of them. */
+/* Returns true if bytes contains rows of one day in time order, none earlier than the
+ * last row of h. Stores the final row in ret_last. */
 static bool
 check_block(const struct stats_history *h,
             uint64_t day,
@@ -402,7 +403,8 @@ stats_history_decode(struct reader *r, struct stats_history **ret_stats_history)
     if (r->bad || columns == 0 || columns > STATS_HISTORY_COLUMNS_MAX)
         return ST_CORRUPT;
     struct stats_history *h = stats_history_new(columns);
-    for (uint64_t i = 0; i < count; i++) { /* bounded: a block takes bytes of r */
+    /* Bounded, because each block consumes input. */
+    for (uint64_t i = 0; i < count; i++) {
         enum status status = stats_history_block_decode(h, r);
         if (status != ST_OK) {
             stats_history_free(h);

@@ -1,4 +1,4 @@
-/* Subscriptions: their filters, their two verbs, and their bytes. */
+/* Implements the filters, state operations and encoding of subscriptions. */
 #include "queue/subscription.h"
 
 #include "base/mem.h"
@@ -11,7 +11,8 @@
 
 #include <assert.h>
 
-/* The first kind of a list; *kinds becomes the rest, or NULL after the last one. */
+/* Returns the first kind of a comma-separated list. Advances *kinds to the next kind,
+ * or sets it to NULL at the end. */
 static struct slice
 take_kind(const char **kinds)
 {
@@ -35,7 +36,8 @@ filter_is_valid(const struct filter *filter)
 bool
 filter_passes(const struct filter *filter, const struct labels *labels)
 {
-    if (filter->prefix[0] != '\0' && !slice_begins_with(labels->path, filter->prefix))
+    if (filter->prefix[0] != '\0' &&
+        !slice_begins_with(labels->subject, filter->prefix))
         return false;
     if (filter->kinds[0] == '\0')
         return true;
@@ -79,9 +81,11 @@ subscription_state_name(const struct subscription *sub)
     return sub->fields.is_paused ? "paused" : sub->fields.is_behind ? "behind" : "live";
 }
 
-/* --- Verbs --- */
+/* --- State operations --- */
 
-/* A topic is older than its subscriptions, so images and state_free() can go by number. */
+/* Returns true if fields are consistent with the state. A topic must have a lower
+ * number than its subscriptions, because snapshots and state_free() process queues by
+ * number. */
 static bool
 fits(const struct state *s,
      const struct queue *q,
@@ -99,9 +103,9 @@ subscription_set(struct state *s,
                  struct queue *q,
                  const struct subscription_fields *fields)
 {
-    assert(fits(s, q, fields) &&
-           "the entry does not fit: no such topic or place in it");
-    if (q->subscription == NULL) { /* a rollback takes the whole queue back */
+    assert(fits(s, q, fields) && "the record has an invalid topic or cursor");
+    /* Needs no undo record, because a rollback removes the entire queue. */
+    if (q->subscription == NULL) {
         q->subscription = mem_calloc(1, sizeof *q->subscription);
         q->subscription->queue = q;
         q->subscription->topic = state_queue(s, fields->topic);
@@ -122,7 +126,7 @@ move_cursor(struct state *s, struct queue *q, const struct record_feed *feed)
     if (uuid_is_zero(&feed->task)) {
         struct subscription_fields fields = q->subscription->fields;
         assert(fields.is_behind &&
-               "the entry does not fit: it has nothing to catch up");
+               "the record feeds a subscription that is not behind");
         fields.cursor = feed->cursor;
         subscription_set(s, q, &fields);
         return;
@@ -130,7 +134,7 @@ move_cursor(struct state *s, struct queue *q, const struct record_feed *feed)
     const struct queue_task *running = task_by_id(q, &feed->task);
     assert(running != NULL && running->state == TASK_RUNNING &&
            task_is_replay(running->kind) &&
-           "the entry does not fit: no such replay is running");
+           "the record refers to a replay that is not running");
     struct queue_task task = *running;
     task.cursor = feed->cursor;
     task_count(s, q, &task, feed->count);
@@ -147,12 +151,14 @@ subscription_feed(struct state *s,
     struct queue *q = state_queue(s, record->queue);
     struct slice rest = feed->messages;
     struct record_publish publish;
-    assert(q->subscription != NULL && "the entry does not fit: no subscription");
+    assert(q->subscription != NULL &&
+           "the record feeds a queue that is not a subscription");
     for (uint64_t order = feed->order; topic_read_message(&rest, &publish) == ST_OK;
          order++) {
         struct message *dead = queue_message(q, &publish.id);
         if (dead != NULL) {
-            assert(dead->state == MESSAGE_DEAD && "this id is in the queue already");
+            assert(dead->state == MESSAGE_DEAD &&
+                   "the message id is already in the queue");
             message_remove(s, dead);
         }
         publish.order = order;
@@ -167,7 +173,7 @@ subscription_feed(struct state *s,
     move_cursor(s, q, feed);
 }
 
-/* --- Bytes --- */
+/* --- Encoding --- */
 
 static void
 put_text(struct bytes *out, const char *text)
@@ -176,7 +182,7 @@ put_text(struct bytes *out, const char *text)
     bytes_put_text(out, text);
 }
 
-/* ret_text is all zero. */
+/* Reads a string that is preceded by its size. ret_text must be zeroed. */
 static void
 get_text(struct reader *r, char ret_text[UINT8_MAX + 1])
 {
@@ -237,5 +243,5 @@ digest_subscription(uint64_t h, const struct subscription *sub)
 {
     struct bytes all = {0};
     subscription_encode(&all, &sub->fields);
-    return digest_mix_taken(h, &all);
+    return digest_mix_and_free(h, &all);
 }

@@ -1,19 +1,20 @@
-/* Subscriptions: queues that a topic feeds through a filter.
+/* Implements subscriptions, which are queues that receive the messages of a topic
+ * through a filter.
  *
- *          it is full, or paused
- *   live ─────────────────────────► behind ──┐ FEED: messages from the archive,
- *     ▲                               │  ▲───┘ and the cursor after them
- *     └───────────────────────────────┘
- *       the cursor has reached the topic's end
+ *             full or paused
+ *    live ─────────────────────────► behind ──┐ FEED: adds archived messages
+ *      ▲                               │  ▲───┘ and advances the cursor
+ *      └───────────────────────────────┘
+ *        the cursor reaches the end of the topic
  *
- * A live subscription gets its messages by the topic's PUBLISH records. One that is
- * behind gets none of those, so that nothing overtakes what it has still to get. Both
- * changes are SUBSCRIPTION_SET records of the leader.
+ * A live subscription receives messages from the topic's PUBLISH records. A
+ * subscription that is behind ignores those records, so that new messages do not
+ * overtake its backlog. The leader logs both transitions as SUBSCRIPTION_SET records.
  *
- * A replay (queue/task.h) has a cursor of its own and the same FEED records. Those hold
- * the messages, so no node reads its archive to apply one.
+ * A replay (queue/task.h) has its own cursor and also uses FEED records. A FEED record
+ * contains the messages, so applying it never reads the archive.
  *
- * A subscription's dead letters wait in a queue of their own, NAME.dlq. */
+ * A subscription's dead letters wait in a separate queue, NAME.dlq. */
 #ifndef HF_QUEUE_SUBSCRIPTION_H
 #define HF_QUEUE_SUBSCRIPTION_H
 
@@ -21,45 +22,58 @@
 #include "queue/state.h"
 
 struct subscription {
-    struct list_node in_topic; /* while its queue is in the state */
+    struct list_node in_topic; /* Linked while the queue is in the state. */
     struct queue *queue;
-    struct queue *topic; /* a topic is not deleted before its subscriptions */
+    struct queue *topic; /* A topic cannot be deleted before its subscriptions. */
     struct subscription_fields fields;
 };
 
+/* Returns true if the prefix and each listed kind are valid labels, and no listed kind
+ * is empty. */
 bool filter_is_valid(const struct filter *filter);
+
+/* Returns true if the labels match both the subject prefix and the kinds of the
+ * filter. */
 bool filter_passes(const struct filter *filter, const struct labels *labels);
 
-/* Whether a publish with these labels is given to it at once. */
+/* Returns true if the subscription is live and its filter matches the labels. */
 bool subscription_matches(const struct subscription *sub, const struct labels *labels);
-/* Messages of its topic, wanted or not, that it has not come to yet. */
+/* Returns the number of topic messages that the subscription has not yet reached,
+ * whether or not they match its filter. */
 uint64_t subscription_lag(const struct subscription *sub);
-/* "live", "behind" or "paused". */
+/* Returns "live", "behind" or "paused". */
 const char *subscription_state_name(const struct subscription *sub);
-/* The subscription whose queue of dead letters q is; NULL: it is none. */
+/* Returns the subscription whose dead-letter queue is q, or NULL if there is none. */
 struct queue *subscription_of_dlq(const struct state *s, const struct queue *q);
 
-/* --- Verbs --- */
+/* --- State operations --- */
 
-/* A queue that has just been made becomes a subscription, or a subscription changes. */
+/* Turns a newly created queue into a subscription, or replaces the fields of an
+ * existing subscription. */
 void subscription_set(struct state *s,
                       struct queue *q,
                       const struct subscription_fields *fields);
-/* waits_cb: is told of each message; or NULL. */
+/* Applies a FEED record, which adds its messages and advances the cursor of the
+ * subscription or replay. Calls waits_cb, which may be NULL, for each message. */
 void subscription_feed(struct state *s,
                        const struct record *record,
                        uint64_t now_ms,
                        void (*waits_cb)(void *ctx, struct message *m),
                        void *ctx);
 
-/* --- For src/queue alone; the bytes are in man/holdfast-files.5. A decoder sets the
- * reader bad. --- */
+/* --- Internal to src/queue. man/holdfast-files.5 defines the encodings --- */
 
+/* Appends a subscription in the encoding that records and snapshots share. */
 void subscription_encode(struct bytes *out, const struct subscription_fields *fields);
+
+/* Decodes a subscription. Sets r->bad if the input is malformed. */
 void subscription_decode(struct reader *r, struct subscription_fields *ret_fields);
-/* Of the queue that was read last, which may be NULL. */
+/* Loads a subscription frame into q, the most recently loaded queue. Returns ST_CORRUPT
+ * if q is NULL or the frame is invalid or does not match its topic. */
 enum status
 snapshot_subscription_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
+
+/* Mixes the subscription's fields into the hash h and returns the result. */
 uint64_t digest_subscription(uint64_t h, const struct subscription *sub);
 
 #endif

@@ -1,4 +1,5 @@
-/* Runs: the list that a queue keeps, which messages a run is about, and its bytes. */
+/* Maintains the task list of a queue, selects the messages of a task, and encodes
+ * tasks. */
 #include "queue/task.h"
 
 #include "base/mem.h"
@@ -102,7 +103,7 @@ task_destination(const struct state *s,
     return state_queue(s, task->target != 0 ? task->target : m->delivery.source_queue);
 }
 
-/* --- Verbs --- */
+/* --- State operations --- */
 
 void
 task_set(struct state *s, struct queue *q, const struct queue_task *task)
@@ -110,15 +111,15 @@ task_set(struct state *s, struct queue *q, const struct queue_task *task)
     const struct queue_task *old = task_by_id(q, &task->id);
     assert(q->subscription != NULL || !task_is_replay(task->kind));
     assert((task->state != TASK_RUNNING || task_running(q, task->kind) == old) &&
-           "the entry does not fit: a second run of its kind");
+           "the record starts a second task of the same kind");
     uint32_t count = count_tasks(q);
-    bool needs_room = old == NULL && count == TASKS_RETAINED;
+    bool needs_eviction = old == NULL && count == TASKS_RETAINED;
     struct task_list *tasks = mem_alloc(sizeof *tasks + (count + 1) * sizeof *task);
     tasks->count = 0;
     for (uint32_t i = 0; i < count; i++) {
         const struct queue_task *stored = &q->tasks->all[i];
-        if (needs_room && stored->state != TASK_RUNNING)
-            needs_room = false;
+        if (needs_eviction && stored->state != TASK_RUNNING)
+            needs_eviction = false;
         else
             tasks->all[tasks->count++] = stored == old ? *task : *stored;
     }
@@ -142,7 +143,8 @@ task_count(struct state *s,
 {
     struct queue_task next = *task;
     next.moved += moved;
-    if (next.total < next.moved) /* some came in the millisecond of its start */
+    /* Messages can arrive in the millisecond in which the task started. */
+    if (next.total < next.moved)
         next.total = next.moved;
     task_set(s, q, &next);
 }
@@ -155,7 +157,7 @@ task_step(struct state *s,
 {
     const struct queue_task *task = task_by_id(q, &step->id);
     assert(task != NULL && task->state == TASK_RUNNING &&
-           "the entry does not fit: no such run is running");
+           "the record refers to a task that is not running");
     struct reader moves = reader_of(step->moves);
     uint32_t moved = 0;
     for (; reader_left(&moves) > 0; moved++) {
@@ -163,13 +165,13 @@ task_step(struct state *s,
         read_copy(&moves, id.b, UUID_SIZE);
         struct message *m = queue_message(task_source(s, q, task->kind), &id);
         struct queue *to = m == NULL ? NULL : task_destination(s, task, m);
-        assert(to != NULL && "the entry does not fit: no such message or queue");
+        assert(to != NULL && "the task step refers to an unknown message or queue");
         message_redrive(s, m, to, read_u64(&moves), now_ms);
     }
     task_count(s, q, task, moved);
 }
 
-/* --- Bytes --- */
+/* --- Encoding --- */
 
 void
 task_encode(struct bytes *out, const struct queue_task *task)
@@ -260,5 +262,5 @@ digest_tasks(uint64_t h, const struct queue *q)
         return h;
     for (uint32_t i = 0; i < q->tasks->count; i++)
         task_encode(&all, &q->tasks->all[i]);
-    return digest_mix_taken(h, &all);
+    return digest_mix_and_free(h, &all);
 }

@@ -1,35 +1,43 @@
-/* Runs: long work on the messages of a queue, which the cluster does by itself.
+/* Stores tasks, which are redrives, moves and replays that the cluster performs in the
+ * background.
  *
- *   RUN_SET ──► running ──RUN_SET──► finished, cancelled or failed
- *                │   ▲
- *                └───┘ RUN_STEP: some messages move, and the count with them
+ *   TASK_SET ──► running ──TASK_SET──► finished, cancelled or failed
+ *                 │   ▲
+ *                 └───┘ TASK_STEP: moves some messages and updates the count
  *
- * A step is one record and names its messages, so none is ever in both places or in
- * neither. The state says what a run is about and not how far the leader has looked: a
- * message that was moved is no longer part of the run, even when it comes back, so the
- * next leader looks from the beginning. A replay has a cursor instead, and its steps are
- * FEED records (queue/subscription.h).
+ * A step is a single record that lists its messages, so a message is never duplicated
+ * or lost in a move. The state stores a task's selection rule but not the leader's scan
+ * position. A moved message no longer matches the rule even if it returns, so a new
+ * leader can restart the scan from the beginning. A replay has a cursor instead, and
+ * its steps are FEED records (queue/subscription.h).
  *
- * A queue has one running run of each kind at most, and keeps TASKS_RETAINED in all. */
+ * A queue has at most one running task of each kind, and retains at most TASKS_RETAINED
+ * tasks in total. */
 #ifndef HF_QUEUE_TASK_H
 #define HF_QUEUE_TASK_H
 
 #include "queue/state.h"
 
 #define TASKS_RETAINED     10
-#define TASK_STEP_MESSAGES 1000 /* of one record at most */
+#define TASK_STEP_MESSAGES 1000 /* The maximum number of messages in one record. */
 #define TASK_MOVE_BYTES    (UUID_SIZE + 8)
 
-/* Never changed: a verb makes a new list, and the journal keeps the old one. So a pointer
- * to a run is good until the next verb on its queue's runs. */
+/* An immutable list of tasks. Each operation allocates a new list, and the undo log
+ * retains the old list. A pointer to a task is therefore valid only until the next
+ * operation on the queue's tasks. */
 struct task_list {
     uint32_t count;
-    struct queue_task all[]; /* the oldest first */
+    struct queue_task all[]; /* Oldest first. */
 };
 
-/* Look-ups; NULL when there is none. age: 0 is the newest. */
+/* Returns the task at this position, where 0 is the newest, or NULL if there is
+ * none. */
 const struct queue_task *task_by_age(const struct queue *q, uint32_t age);
+
+/* Returns the task with this id, or NULL. */
 const struct queue_task *task_by_id(const struct queue *q, const struct uuid *id);
+
+/* Returns the running task of this kind, or NULL. */
 const struct queue_task *task_running(const struct queue *q, enum task_kind kind);
 
 static inline bool
@@ -38,43 +46,60 @@ task_is_replay(enum task_kind kind)
     return kind == TASK_REPLAY || kind == TASK_DRY_REPLAY;
 }
 
-/* The queue whose messages a redrive or move of q takes: q, or its NAME.dlq. */
+/* Returns the queue from which a task of q moves messages. This is NAME.dlq for the
+ * redrive of a subscription, and q otherwise. */
 const struct queue *
 task_source(const struct state *s, const struct queue *q, enum task_kind kind);
-/* Whether m, which is there, is part of the run. */
+/* Returns true if the task selects m, which must be in the queue that task_source()
+ * returns. */
 bool task_matches(const struct queue_task *task, const struct message *m);
-/* Where the run moves m; NULL: that queue is not known or not there. */
+/* Returns the queue to which the task moves m, or NULL if that queue is unknown or was
+ * deleted. */
 struct queue *task_destination(const struct state *s,
                                const struct queue_task *task,
                                const struct message *m);
-/* As answers and the audit log say them. Static. */
+/* Returns the static name of a task kind for replies and the audit log. */
 const char *task_kind_name(enum task_kind kind);
+
+/* Returns the static name of a task state for replies and the audit log. */
 const char *task_state_name(enum task_state state);
 
-/* --- Verbs --- */
+/* --- State operations --- */
 
-/* A new run, for which the oldest one that has ended may go; or other fields for the run
- * of that id. */
+/* Stores a copy of a task, replacing the task with the same id. If the task is new and
+ * the list is full, evicts the oldest task that has ended. */
 void task_set(struct state *s, struct queue *q, const struct queue_task *task);
-/* Applies a step. The leader does the same with message_redrive() and task_count(). */
+/* Applies a TASK_STEP record. The leader achieves the same result by calling
+ * message_redrive() and task_count(). */
 void task_step(struct state *s,
                struct queue *q,
                const struct record_task_step *step,
                uint64_t now_ms);
+
+/* Stores a copy of the task with its moved count increased by `moved`. Invalidates
+ * pointers to the queue's tasks. */
 void task_count(struct state *s,
                 struct queue *q,
                 const struct queue_task *task,
                 uint32_t moved);
 
-/* --- Bytes: man/holdfast-files.5. A decoder sets the reader bad. --- */
+/* --- Encoding, as defined in man/holdfast-files.5 --- */
 
+/* Appends a task in the encoding that records and snapshots share. */
 void task_encode(struct bytes *out, const struct queue_task *task);
+
+/* Decodes a task. Sets r->bad if the input is malformed. */
 void task_decode(struct reader *r, struct queue_task *ret_task);
-/* One more of a step's moves. */
+/* Appends a message id and its new order to the moves of a step, which may have at most
+ * TASK_STEP_MESSAGES. */
 void task_move_encode(struct bytes *moves, const struct uuid *id, uint64_t order);
-/* The next run of q, which may be NULL. */
+
+/* Loads a task frame into q, the most recently loaded queue. Returns ST_CORRUPT if q is
+ * NULL or the task is invalid or conflicts with the queue's other tasks. */
 enum status
 snapshot_task_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
+
+/* Mixes the queue's tasks into the hash h and returns the result. */
 uint64_t digest_tasks(uint64_t h, const struct queue *q);
 
 #endif

@@ -1,4 +1,5 @@
-/* Topics: the catalogue of the archive, and the way of a publish to the subscriptions. */
+/* Maintains the archive manifest of a topic, and copies published messages to its
+ * subscriptions. */
 #include "queue/topic.h"
 
 #include "base/crc32c.h"
@@ -12,7 +13,8 @@
 #include <assert.h>
 
 #define HOUR_MS      3600000u
-/* A small archive has small segments, so that dropping one leaves most of it. */
+/* A small archive uses smaller segments, so that trimming one segment retains most of
+ * the data. */
 #define SEGMENTS_MIN 8
 
 static uint64_t
@@ -21,7 +23,8 @@ end_of(const struct archive_segment *segment)
     return segment->start.position + segment->size_bytes;
 }
 
-/* The first one that ends after the position and at the time or later; or NULL. */
+/* Returns the first segment that ends after position and has a message at or after
+ * from_ms, or NULL. */
 static const struct archive_segment *
 search(const struct topic *t, uint64_t position, uint64_t from_ms)
 {
@@ -92,15 +95,16 @@ entry_next_archived(struct entry_reader *r, struct archived_record *ret_record)
     return false;
 }
 
-/* --- Verbs --- */
+/* --- State operations --- */
 
-/* No note: a rollback takes the whole queue back, which is of the same entry. */
+/* This needs no undo record. The same entry creates the queue, so a rollback removes it
+ * entirely. */
 void
 topic_create(struct state *s, struct queue *q)
 {
     assert(q->counts.messages == 0);
     assert(q->topic == NULL && q->subscription == NULL &&
-           "the entry does not fit: no plain queue");
+           "the queue is already a topic or subscription");
     s->has_had_topic = true;
     q->topic = mem_calloc(1, sizeof *q->topic);
     list_init(&q->topic->subscriptions);
@@ -142,7 +146,7 @@ add_to_manifest(struct topic *t, const struct record_publish *publish)
     struct archive_segment *last = &t->segments[t->count - 1];
     assert(last->start.position == publish->location.segment &&
            last->size_bytes == publish->location.offset &&
-           "the entry does not fit: another place in the archive");
+           "the record's archive location is not the end of the archive");
     last->last_ms = t->last_ms;
     last->count++;
     last->size_bytes += (uint32_t)publish->encoded.size;
@@ -161,7 +165,7 @@ topic_publish(struct state *s,
     struct envelope envelope = envelope_read(publish->envelope);
     assert(envelope.sequence == t->end.sequence &&
            publish->fields.received_ms >= t->last_ms &&
-           "the entry does not fit: not the topic's next message");
+           "the record's sequence number or time is out of order");
     undo_topic(s, t);
     t->last_ms = publish->fields.received_ms;
     if (publish->location.is_archived)
@@ -184,7 +188,8 @@ topic_publish(struct state *s,
     }
 }
 
-/* The body is the segment's end, and a CRC is linear. */
+/* The body is at the end of the segment and a CRC is linear, so an XOR corrects the
+ * checksum. */
 void
 topic_record_damage(struct topic *t, const struct record_publish *publish)
 {
@@ -205,7 +210,7 @@ topic_trim(struct state *s, struct queue *q, uint32_t count)
 {
     struct topic *t = q->topic;
     assert(t != NULL && count > 0 && count <= t->count - t->first &&
-           "the entry does not fit: fewer segments");
+           "the record trims segments that do not exist");
     struct undo_record *undo = undo_topic(s, t);
     t->first += count;
     if (t->since_ms <= t->segments[t->first - 1].last_ms)
@@ -216,10 +221,10 @@ topic_trim(struct state *s, struct queue *q, uint32_t count)
         remove_dropped(t, count);
 }
 
-/* --- The journal --- */
+/* --- Undo log --- */
 
 void
-topic_forget(const struct undo_record *undo)
+topic_commit_undo(const struct undo_record *undo)
 {
     if (undo->topic.dropped > 0)
         remove_dropped(undo->topic.topic, undo->topic.dropped);
@@ -242,7 +247,7 @@ topic_undo(const struct undo_record *undo)
     t->since_ms = undo->topic.since_ms;
 }
 
-/* --- Image and digest --- */
+/* --- Snapshot and digest --- */
 
 void
 snapshot_topic_put(struct bytes *out, const struct topic *t)
@@ -263,7 +268,7 @@ snapshot_segment_put(struct bytes *out, const struct archive_segment *segment)
     bytes_put_u32(out, segment->crc);
 }
 
-/* The archive is empty at first, and each segment moves its end. */
+/* The loaded archive starts empty, and each segment frame advances its end. */
 enum status
 snapshot_topic_get(struct state *s, struct queue *q, struct reader *r)
 {
@@ -308,5 +313,5 @@ digest_topic(uint64_t h, const struct topic *t)
     snapshot_topic_put(&all, t);
     for (uint32_t i = t->first; i < t->count; i++)
         snapshot_segment_put(&all, &t->segments[i]);
-    return digest_mix_taken(h, &all);
+    return digest_mix_and_free(h, &all);
 }

@@ -1,104 +1,129 @@
-/* Topics: a name that publishers send to, and the catalogue of its archive.
+/* Implements topics and the manifests of their archives.
  *
- * A topic is a struct queue that holds no message: it has a queue's name, logins,
- * settings and dedupids. A publish to it is one PUBLISH record, and every node gives the
- * message to each subscription that is not behind and whose filter lets it pass.
+ * A topic is a struct queue without messages. It has a queue's name, credentials,
+ * settings and deduplication ids. A publish to a topic is one PUBLISH record. Every
+ * node copies the message to each live subscription whose filter matches.
  *
- * The archive is a stream of bytes: those PUBLISH records exactly as they stand in the
- * log, one after the other. A position counts these bytes since the topic was made. The
- * stream is cut into segments, at ARCHIVE_SEGMENT_BYTES and at each full hour.
+ * The archive is a byte stream that consists of those PUBLISH records, exactly as
+ * they appear in the log. A position is a byte offset since the creation of the
+ * topic. A new segment of the stream starts at ARCHIVE_SEGMENT_BYTES and at each
+ * full hour.
  *
- * The state has the catalogue, and not the bytes. So every node knows the size and the
- * checksum of each file that it should have, and each record says where it belongs.
- * Whole segments leave the catalogue, the oldest first, by a record of the leader. */
+ * The state contains the manifest but not the archived bytes. Every node therefore
+ * knows the expected size and checksum of each segment file, and each record
+ * contains its own location. A TOPIC_TRIM record removes the oldest segments from
+ * the manifest. */
 #ifndef HF_QUEUE_TOPIC_H
 #define HF_QUEUE_TOPIC_H
 
 #include "queue/state.h"
 
-#define ARCHIVE_SEGMENT_BYTES (16u << 20) /* the last message may go beyond */
+/* A segment's last message may exceed this. */
+#define ARCHIVE_SEGMENT_BYTES (16u << 20)
 
 struct archive_segment {
-    struct cursor start; /* its position is its name */
-    uint64_t first_ms;   /* when its first and its last message were accepted */
+    struct cursor start; /* start.position also identifies the segment. */
+    uint64_t first_ms;   /* The acceptance times of the first and last message. */
     uint64_t last_ms;
-    uint32_t
-        count; /* of messages, at least one; their sequence numbers follow by one */
+    /* The number of messages, at least 1. Their sequence numbers are consecutive. */
+    uint32_t count;
     uint32_t size_bytes;
-    uint32_t crc; /* CRC-32C of all its bytes */
+    uint32_t crc; /* The CRC-32C of the entire segment. */
 };
 
 struct topic {
-    struct list subscriptions; /* struct subscription, in no order */
+    struct list subscriptions; /* An unordered list of struct subscription. */
     uint32_t subscription_count;
-    struct cursor end; /* where the next message goes */
-    uint64_t last_ms;  /* when the last one was accepted: times never fall */
-    uint64_t since_ms; /* all that was accepted from then on is in the archive */
-    /* The catalogue is segments[first] to segments[count - 1], without gaps. Before
-     * first: those that a leader has dropped in entries that are not yet committed. */
+    struct cursor end; /* The position and sequence number of the next message. */
+    uint64_t last_ms; /* The acceptance time of the last message. It never decreases. */
+    /* The archive has every message accepted at or after this time. */
+    uint64_t since_ms;
+    /* The manifest is segments[first] to segments[count - 1], without gaps. The
+     * segments before `first` were trimmed by entries that have not yet committed. */
     struct archive_segment *segments;
     uint32_t first;
     uint32_t count;
     uint32_t capacity;
 };
 
-/* Look-ups; a segment is borrowed until the next verb on its topic. */
+/* --- Lookups. A returned segment is valid until the next operation on its topic --- */
 
-/* The segment that has the byte at this position, or NULL. */
+/* Returns the segment that contains this byte position, or NULL. */
 const struct archive_segment *topic_segment_at(const struct topic *t,
                                                uint64_t position);
-/* The start of the first segment with a message accepted at that time or later; t->end
- * when there is none. With 0: where the archive begins. */
+/* Returns the start of the first segment with a message accepted at or after from_ms,
+ * or t->end if there is none. A from_ms of 0 yields the start of the archive. */
 struct cursor topic_seek(const struct topic *t, uint64_t from_ms);
+
+/* Returns the total size of the segments in the manifest. */
 uint64_t topic_archive_bytes(const struct topic *t);
-/* Where the next message goes when it is accepted at that time. */
+/* Returns the archive location for the topic's next message if it is accepted at
+ * received_ms. is_archived is false if the topic has no archive. */
 struct archive_location topic_next_location(const struct queue *q,
                                             uint64_t received_ms);
 
-/* Takes the next message from bytes of an archive; ret_publish borrows from them.
- * ST_AGAIN: they end before it does. ST_CORRUPT: it is none, or its head is damaged;
- * for the body ask record_publish_is_intact(). A failure leaves bytes as they are. Any
- * thread. */
+/* Decodes the next archived message and advances *bytes. ret_publish borrows from the
+ * input. Does not verify the body, so use record_publish_is_intact(). Any thread.
+ *
+ * Returns ST_AGAIN if the record is incomplete, and ST_CORRUPT if it is not an archived
+ * PUBLISH record or its header is corrupt. On failure, *bytes is unchanged. */
 enum status topic_read_message(struct slice *bytes,
                                struct record_publish *ret_publish) MUST_USE;
 
 struct archived_record {
     uint32_t topic;
     struct archive_location location;
-    struct slice encoded; /* borrowed from the entry */
+    struct slice encoded; /* Borrowed from the entry. */
 };
 
-/* Instead of entry_next(), for an entry that a state has taken: the next record that goes
- * into an archive; false: there is none. It decodes no more than it must. Any thread. */
+/* Finds the next record that belongs in an archive, with minimal decoding. The entry
+ * must already have been applied to a state. Returns false if there is no such record.
+ * Any thread. */
 bool entry_next_archived(struct entry_reader *r, struct archived_record *ret_record);
 
-/* --- Verbs --- */
+/* --- State operations --- */
 
-/* A queue that has just been made becomes a topic. */
+/* Turns a newly created queue into a topic. */
 void topic_create(struct state *s, struct queue *q);
-/* publish->encoded must be set. waits_cb: is told of each copy; or NULL. */
+/* Adds a message to the manifest and copies it to the matching subscriptions.
+ * publish->encoded must be set. Calls waits_cb, which may be NULL, for each copy. */
 void topic_publish(struct state *s,
                    struct queue *q,
                    const struct record_publish *publish,
                    void (*waits_cb)(void *ctx, struct message *m),
                    void *ctx);
-/* The oldest so many segments leave the catalogue. */
+/* Removes the oldest count segments from the manifest. count is 1 to the number of
+ * segments. */
 void topic_trim(struct state *s, struct queue *q, uint32_t count);
 
-/* --- For src/queue alone; the bytes are in man/holdfast-files.5 --- */
+/* --- Internal to src/queue. man/holdfast-files.5 defines the encodings --- */
 
-/* The body of the message that was just archived is damaged (queue/salvage.h): the
- * catalogue gets the checksum of what was published. */
+/* Corrects the manifest after a message with a corrupt body (queue/salvage.h) was just
+ * archived, so that the segment checksum matches the original body. */
 void topic_record_damage(struct topic *t, const struct record_publish *publish);
 struct undo_record;
-void topic_forget(const struct undo_record *undo);
+
+/* Commits an UNDO_TOPIC record by discarding the segments that it trimmed. */
+void topic_commit_undo(const struct undo_record *undo);
+
+/* Rolls back an UNDO_TOPIC record. */
 void topic_undo(const struct undo_record *undo);
+
+/* Appends the contents of a SNAPSHOT_TOPIC frame. */
 void snapshot_topic_put(struct bytes *out, const struct topic *t);
+
+/* Appends the contents of a SNAPSHOT_SEGMENT frame. */
 void snapshot_segment_put(struct bytes *out, const struct archive_segment *segment);
-/* Both are of the queue that was read last, which may be NULL. */
+/* Loads a topic frame into q, the most recently loaded queue. Returns ST_CORRUPT if q
+ * is NULL or not an empty plain queue, or if the frame is invalid. */
 enum status
 snapshot_topic_get(struct state *s, struct queue *q, struct reader *r) MUST_USE;
+
+/* Appends a segment to the manifest of q, the most recently loaded queue. Returns
+ * ST_CORRUPT if q is not a topic, or if the segment is invalid or not contiguous. */
 enum status snapshot_segment_get(struct queue *q, struct reader *r) MUST_USE;
+
+/* Mixes the topic and its manifest into the hash h and returns the result. */
 uint64_t digest_topic(uint64_t h, const struct topic *t);
 
 #endif

@@ -1,5 +1,5 @@
-/* The fields of records about topics and subscriptions: plain data. queue/topic.h and
- * queue/subscription.h say what they mean. */
+/* Defines the record fields for topics and subscriptions as plain data. queue/topic.h
+ * and queue/subscription.h explain the concepts. */
 #ifndef HF_QUEUE_TOPIC_FIELDS_H
 #define HF_QUEUE_TOPIC_FIELDS_H
 
@@ -8,40 +8,46 @@
 
 #define SUBSCRIPTION_DLQ_SUFFIX ".dlq"
 
-/* A place between two messages of a topic: before the message of that sequence number. */
+/* A point in a topic's message stream, directly before the message with this sequence
+ * number. */
 struct cursor {
-    uint64_t position; /* in the archive */
+    uint64_t position; /* The byte position in the archive. */
     uint64_t sequence;
 };
 
-/* Which messages a subscription gets. An empty text lets all pass. */
+/* Selects the messages that a subscription receives. An empty string matches all
+ * messages. */
 struct filter {
-    char kinds[LIMIT_KINDS_BYTES + 1]; /* "article,video" */
-    char prefix[LIMIT_PATH_BYTES + 1]; /* of the path */
+    char kinds[LIMIT_KINDS_BYTES + 1]; /* A list such as "article,video". */
+    char prefix[LIMIT_PATH_BYTES + 1]; /* The subject prefix. */
 };
 
 struct subscription_fields {
-    uint32_t topic;       /* its number; never changes */
-    bool is_paused;       /* and so behind */
-    bool is_behind;       /* it is fed from the archive, and not by publishes */
-    struct cursor cursor; /* is_behind: where it goes on */
-    uint64_t from_ms;     /* is_behind: it wants nothing that was accepted before */
-    /* Messages of the topic, wanted or not, that had left the archive when it came to
-     * them. */
+    uint32_t topic; /* The topic's queue number, which never changes. */
+    bool is_paused; /* Implies is_behind. */
+    bool is_behind; /* Messages come from the archive instead of from publishes. */
+    struct cursor cursor; /* If is_behind, the next message to read. */
+    /* If is_behind, messages accepted before this time are skipped. */
+    uint64_t from_ms;
+    /* The number of topic messages that were trimmed from the archive before the
+     * subscription reached them, whether or not they match its filter. */
     uint64_t missed;
-    uint32_t day; /* UTC, since 1970: of the next two */
+    /* The UTC day (since 1970) for which replays and redrives are counted. */
+    uint32_t day;
     uint32_t replays;
     uint32_t redrives;
     struct filter filter;
 };
 
-/* Messages from the archive for one subscription. */
+/* Adds archived messages to one subscription. */
 struct record_feed {
-    struct uuid task;     /* a replay; all zero: the subscription catches up */
-    struct cursor cursor; /* where that goes on */
-    uint64_t order;       /* of the first one; the next ones follow by one */
-    uint32_t count; /* how many; a dry replay has the count without the messages */
-    struct slice messages; /* their PUBLISH records, as in the archive */
+    /* The id of a replay, or zero if the subscription is catching up. */
+    struct uuid task;
+    struct cursor cursor; /* The new cursor of the replay or subscription. */
+    uint64_t order;       /* The first of the consecutive message orders. */
+    /* The number of messages. A dry replay has a count but no messages. */
+    uint32_t count;
+    struct slice messages; /* The PUBLISH records, copied from the archive. */
 };
 
 #endif

@@ -1,11 +1,11 @@
-/* Journal: the notes in a ring that grows.
+/* Stores undo records in a growable ring buffer, and commits or rolls them back.
  *
- * Verbs add at the new end, a commit takes from the old end, a rollback from the new
- * end: so a ring. It holds what at most a few entries in flight have changed. What is
- * done with a note is in rollback.c; here is only where notes are kept.
+ * Operations append records, a commit removes the oldest records, and a rollback
+ * removes the newest. The ring holds only the changes of the few uncommitted entries.
  *
- * Base: applied and timestamp_ms of the state before the oldest note. It is read when a
- * note comes into an empty ring, and moves on with each mark that is committed. */
+ * The base is the value of state->applied and state->timestamp_ms before the oldest
+ * record. It is saved when a record is added to an empty ring, and advances with each
+ * committed mark. */
 #include "queue/undo.h"
 
 #include "base/mem.h"
@@ -23,7 +23,7 @@
 
 struct undo_log {
     struct undo_record *ring;
-    size_t capacity; /* a power of two, or 0 */
+    size_t capacity; /* A power of two, or 0. */
     size_t first;
     size_t count;
     uint64_t base_index;
@@ -163,10 +163,9 @@ undo_log_mark(struct state *s, uint64_t index, uint64_t timestamp_ms)
     s->timestamp_ms = timestamp_ms;
 }
 
-/* What becomes of the journal's notes: a commit forgets them and frees what is gone for
- * good, a rollback puts back what they say, newest first. */
+/* --- Commit and rollback --- */
 
-/* The change stands. */
+/* Commits one undo record by freeing the objects that it retained for a rollback. */
 static void
 forget(struct state *s, const struct undo_record *undo)
 {
@@ -204,7 +203,7 @@ forget(struct state *s, const struct undo_record *undo)
         mem_free(undo->tasks.old);
         break;
     case UNDO_TOPIC:
-        topic_forget(undo);
+        topic_commit_undo(undo);
         break;
     case UNDO_SUBSCRIPTION:
         mem_free(undo->subscription.old);
@@ -232,8 +231,9 @@ undo_message(struct state *s, struct message *m, const struct message_position *
     if (s->snapshot != NULL)
         snapshot_touch(s->snapshot, m);
     if (m->state == MESSAGE_NONE)
-        m->snapshot_generation =
-            s->snapshot_generation; /* gone when the image began, or in it already */
+        /* A snapshot in progress must skip the message, which was either removed before
+         * the snapshot began or already written. */
+        m->snapshot_generation = s->snapshot_generation;
     if (m->state == MESSAGE_UNACKED)
         m->consumer->next_unacked = m->unacked_order;
     index_move_message(m, old);
@@ -261,14 +261,14 @@ static void
 undo_queue_gone(struct state *s, struct queue *q)
 {
     index_add_queue(s, q);
-    queue_unpin(s, q); /* the journal's */
+    queue_unpin(s, q); /* Releases the undo log's pin. */
 }
 
 static void
 undo_dedup(struct state *s, struct queue *q, struct dedup *d, bool is_new)
 {
     if (!is_new) {
-        d->snapshot_generation = s->snapshot_generation; /* as in undo_message() */
+        d->snapshot_generation = s->snapshot_generation; /* See undo_message(). */
         dedup_insert(s, q, d);
         return;
     }
@@ -387,7 +387,8 @@ undo_log_rollback(struct state *s)
 {
     struct undo_log *j = s->undo_log;
     assert(j != NULL);
-    assert(!has_volatile(s) && "messages of durability 0 are dropped first");
+    assert(!has_volatile(s) &&
+           "durability-0 messages must be dropped before a rollback");
     if (undo_log_is_empty(j))
         return;
     struct undo_record *newest;

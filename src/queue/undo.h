@@ -1,30 +1,36 @@
-/* Journal: how a leader takes back what it proposed and could not commit.
+/* Implements the undo log, with which a leader rolls back changes that it proposed but
+ * could not commit.
  *
- * While state->journal is set, every verb first notes the old place, session fields,
- * settings and so on. Marks name entries: undo_log_mark(index, stamp) after the verbs of
- * one entry; undo_log_commit(index) forgets (and really frees messages, sessions and
- * queues that are gone) up to that mark; undo_log_rollback() undoes everything that is
- * not committed, newest first, and state->applied and timestamp_ms go back too. After a
- * rollback the state equals (state_digest) the state that a follower has at the last
- * committed mark. Volatile messages must be dropped before a rollback. Pure.
+ * While state->undo_log is set, every state operation first saves the old values in an
+ * undo record. The leader calls undo_log_mark() after the operations of each entry, and
+ * undo_log_commit() when an entry commits. Removed messages, sessions and queues are
+ * freed only at that commit. After undo_log_rollback(), the state has the same digest
+ * as a follower's state at the last committed mark.
  *
- * While there is a journal only undo_log_mark() moves state->applied and timestamp_ms (that
- * is how it knows their old values); state_apply() and state_skip() call it
- * themselves. */
+ * While there is an undo log, only undo_log_mark() may advance state->applied and
+ * state->timestamp_ms, so that their old values can be restored. state_apply() and
+ * state_skip() call it automatically. This module does no I/O. */
 #ifndef HF_QUEUE_UNDO_H
 #define HF_QUEUE_UNDO_H
 
 #include "queue/state.h"
 
+/* Allocates an empty undo log. */
 struct undo_log *undo_log_new(void);
-/* Must be empty: committed or rolled back. NULL is fine. */
+/* Frees an undo log, which must be empty. j may be NULL. */
 void undo_log_free(struct undo_log *j);
-/* Ends an entry: state->applied and timestamp_ms become these. Marking the same index again
- * with nothing in between does nothing. s->journal must be set. */
+/* Marks the end of an entry, and sets s->applied and s->timestamp_ms. Repeating the
+ * newest mark has no effect. s->undo_log must be set. */
 void undo_log_mark(struct state *s, uint64_t index, uint64_t timestamp_ms);
-/* Up to and including the mark of index; what is not marked yet stays. */
+/* Discards the undo records up to the last mark at or below index, and frees the
+ * objects that they retained. */
 void undo_log_commit(struct state *s, uint64_t index);
+
+/* Undoes all uncommitted changes, newest first, and restores s->applied and
+ * s->timestamp_ms. The caller must call state_drop_volatile() first. */
 void undo_log_rollback(struct state *s);
+
+/* Returns true if the log contains no undo records or marks. */
 bool undo_log_is_empty(const struct undo_log *j);
 
 #endif

@@ -1,7 +1,9 @@
-/* Notes: what the verbs write into the journal. For src/queue alone.
+/* Defines the undo records that state operations add to the undo log. Internal to
+ * src/queue.
  *
- * A note says how one thing was before, so that undoing is putting back. Notes are
- * undone strictly newest first, so each finds the state exactly as it left it. */
+ * An undo record stores the previous value of one object. Records are undone strictly
+ * newest first, so each record is undone in exactly the state that its operation
+ * produced. */
 #ifndef HF_QUEUE_UNDO_RECORDS_H
 #define HF_QUEUE_UNDO_RECORDS_H
 
@@ -12,11 +14,11 @@
 #include "queue/undo.h"
 
 enum undo_kind {
-    UNDO_MARK,         /* an entry ends here */
-    UNDO_MESSAGE,      /* was elsewhere, or nowhere */
-    UNDO_SESSION,      /* had other fields */
-    UNDO_SESSION_NEW,  /* was not there */
-    UNDO_SESSION_GONE, /* was there */
+    UNDO_MARK,         /* A log entry ends here. */
+    UNDO_MESSAGE,      /* A message was created, moved or removed. */
+    UNDO_SESSION,      /* A session's fields changed. */
+    UNDO_SESSION_NEW,  /* A session was created. */
+    UNDO_SESSION_GONE, /* A session was deleted. */
     UNDO_QUEUE_NEW,
     UNDO_QUEUE_GONE,
     UNDO_EVENT_NEW,
@@ -24,17 +26,17 @@ enum undo_kind {
     UNDO_NOTIFIED,
     UNDO_LOGIN,
     UNDO_SETTING,
-    UNDO_ROW,  /* a history had one row less */
-    UNDO_TRIM, /* a history had more days */
+    UNDO_ROW,  /* A stats history row was added. */
+    UNDO_TRIM, /* Stats history rows were trimmed. */
     UNDO_EPOCH,
     UNDO_FORMAT_VERSION,
-    UNDO_MSG_HISTORY,  /* a message had one event less */
-    UNDO_TEXT,         /* its trail had another text, or none */
-    UNDO_ACCESS,       /* an access key was another one, or none */
-    UNDO_DEDUP,        /* a dedupid was there, or was not */
-    UNDO_TASKS,        /* a queue had other runs */
-    UNDO_TOPIC,        /* had one message less, or more segments */
-    UNDO_SUBSCRIPTION, /* had other fields */
+    UNDO_MSG_HISTORY,  /* An event was added to a message history. */
+    UNDO_TEXT,         /* A message's failure reason changed. */
+    UNDO_ACCESS,       /* An access key was created, replaced or deleted. */
+    UNDO_DEDUP,        /* A deduplication id was added or removed. */
+    UNDO_TASKS,        /* A queue's task list was replaced. */
+    UNDO_TOPIC,        /* A topic received a message or was trimmed. */
+    UNDO_SUBSCRIPTION, /* A subscription's fields changed. */
 };
 
 struct undo_record {
@@ -47,12 +49,12 @@ struct undo_record {
         struct {
             struct message *message;
             struct message_position old;
-            bool is_gone; /* it went to MESSAGE_NONE: freed at commit */
+            bool is_gone; /* The message was removed, and the commit frees it. */
         } message;
         struct {
             struct session *session;
             struct session_fields old;
-        } session; /* UNDO_SESSION; _NEW and _GONE use the pointer */
+        } session; /* For UNDO_SESSION. UNDO_SESSION_GONE uses only the pointer. */
         struct {
             struct session *session;
             uint64_t old_next;
@@ -60,10 +62,11 @@ struct undo_record {
         struct {
             struct queue *queue;
             uint32_t old_next;
-        } queue; /* _NEW, _GONE */
+        } queue; /* For UNDO_QUEUE_NEW and UNDO_QUEUE_GONE. */
         struct {
             struct queue *queue;
-            struct previous_login *old; /* owned: [0] the login, [1] what was kept */
+            /* An owned array of the old current [0] and previous [1] credentials. */
+            struct previous_login *old;
             enum login_role role;
         } login;
         struct {
@@ -74,7 +77,7 @@ struct undo_record {
         } setting;
         struct {
             struct stats_history *history;
-            struct stats_history *cut; /* UNDO_TRIM: owned */
+            struct stats_history *cut; /* The owned rows that UNDO_TRIM removed. */
         } history;
         struct {
             uint64_t old_leader;
@@ -83,35 +86,36 @@ struct undo_record {
         struct {
             uint32_t old;
         } format_version;
-        struct stored_event *event; /* _NEW; _GONE: owned */
+        /* Borrowed for UNDO_EVENT_NEW, owned for UNDO_EVENT_GONE. */
+        struct stored_event *event;
         struct {
             struct queue *queue;
             struct notified old;
         } notified;
         struct {
-            struct stored_access *old; /* owned */
-            struct stored_access *now; /* in the state */
+            struct stored_access *old; /* Owned. */
+            struct stored_access *now; /* Owned by the state. */
         } access;
         struct {
             struct queue *queue;
-            struct dedup *dedup; /* owned unless is_new */
+            struct dedup *dedup; /* Owned unless is_new. */
             bool is_new;
         } dedup;
         struct {
             struct queue *queue;
-            struct task_list *old; /* owned */
+            struct task_list *old; /* Owned. */
         } tasks;
         struct {
             struct topic *topic;
             struct cursor end;
             uint64_t last_ms;
             uint64_t since_ms;
-            uint32_t crc;     /* of the last segment */
-            uint32_t dropped; /* segments */
+            uint32_t crc;     /* The CRC of the last segment. */
+            uint32_t dropped; /* The number of trimmed segments. */
         } topic;
         struct {
             struct subscription_fields *fields;
-            struct subscription_fields *old; /* owned */
+            struct subscription_fields *old; /* Owned. */
         } subscription;
         struct {
             struct message *message;
@@ -120,25 +124,35 @@ struct undo_record {
         } msg_history;
         struct {
             struct message *message;
-            struct blob *old; /* owned */
+            struct blob *old; /* Owned. */
         } text;
     };
 };
 
-/* A zeroed note at the end, to be filled; NULL when the state has no journal. Valid
- * until the next one. */
+/* Appends a zeroed undo record and returns it for the caller to fill in. The pointer is
+ * valid until the next call. Returns NULL if the state has no undo log. */
 struct undo_record *undo_log_add(struct state *s, enum undo_kind kind);
-/* The oldest, the newest (NULL when empty), and taking them off. */
+/* Returns the oldest record, or NULL if the log is empty. */
 struct undo_record *undo_log_oldest(struct undo_log *j);
+
+/* Returns the newest record, or NULL if the log is empty. */
 struct undo_record *undo_log_newest(struct undo_log *j);
+
+/* Removes the oldest record without freeing the objects that it owns. The log must not
+ * be empty. */
 void undo_log_drop_oldest(struct undo_log *j);
+
+/* Removes the newest record without freeing the objects that it owns. The log must not
+ * be empty. */
 void undo_log_drop_newest(struct undo_log *j);
-/* How many notes there are up to and including the last mark at or below index. */
+/* Returns the number of records up to and including the last mark at or below index. */
 size_t undo_log_committed(const struct undo_log *j, uint64_t index);
-/* Where the state was before the oldest note. */
+/* Gets the applied index and timestamp that the state had before the oldest record. */
 void undo_log_base(const struct undo_log *j,
                    uint64_t *ret_index,
                    uint64_t *ret_timestamp_ms);
+
+/* Sets the applied index and timestamp that a rollback restores. */
 void undo_log_set_base(struct undo_log *j, uint64_t index, uint64_t timestamp_ms);
 
 #endif

@@ -1,12 +1,12 @@
-/* Waiting: the order is
+/* Maintains the tree of waiting messages, which is sorted by:
  *
- *   1. the priority;
- *   2. the time at which a message is or will be ready;
- *   3. of those of one ms: the order in which they came, or came back.
+ * 1. Priority.
+ * 2. Ready time.
+ * 3. Order, which reflects when the message was published or requeued.
  *
- * So those that are ready stand in front of the others of their priority, and whoever
- * looks for them looks once into each priority that is there: MESSAGE_PRIORITIES times at
- * most. */
+ * Within each priority, ready messages therefore precede delayed messages. Finding a
+ * ready message takes one lookup per priority in use, and at most MESSAGE_PRIORITIES
+ * lookups. */
 #include "queue/waiting.h"
 
 #include "queue/keys.h"
@@ -34,22 +34,22 @@ compare_nodes(const struct tree_node *x, const struct tree_node *y)
     return c != 0 ? c : compare(a->order, b->order);
 }
 
-/* A key is a message that need not be there. */
+/* The key is a struct message that need not be in the tree. */
 static int
 compare_with_key(const void *key, const struct tree_node *node)
 {
     return compare_nodes(&((const struct message *)key)->in_waiting, node);
 }
 
-/* Of those that wait, the first one after the place of key. */
+/* Returns the first waiting message that sorts after key. */
 static struct message *
 first_past(const struct queue *q, const struct message *key)
 {
     return message_of(tree_lower(&q->waiting, key, true, compare_with_key));
 }
 
-/* The first one of that priority that becomes ready after that time, or else the first
- * one of the next priority that is there. */
+/* Returns the first message of this priority with a ready time after after_ms, or else
+ * the first message of the next priority in use. */
 static struct message *
 first_after(const struct queue *q, uint8_t priority, uint64_t after_ms)
 {
@@ -77,7 +77,8 @@ waiting_remove(struct queue *q, struct message *m)
     tree_remove(&q->waiting, &m->in_waiting);
 }
 
-/* An image has most in this order: then one comparison is enough. */
+/* A snapshot contains most messages in this order, so one comparison with the last node
+ * is usually enough. */
 bool
 waiting_is_taken(const struct queue *q, const struct message *m)
 {
@@ -102,10 +103,10 @@ waiting_ready(const struct queue *q, uint64_t now_ms)
 }
 
 struct message *
-waiting_ready_beside(const struct queue *q, const struct message *m, uint64_t now_ms)
+waiting_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now_ms)
 {
     struct message *beside =
-        m != NULL && keys_are_used(q) ? keys_ready_beside(q, m, now_ms) : NULL;
+        m != NULL && keys_are_used(q) ? keys_ready_in_batch(q, m, now_ms) : NULL;
     return beside != NULL ? beside : waiting_ready(q, now_ms);
 }
 
@@ -150,7 +151,8 @@ waiting_walk(uint64_t after_ms, uint64_t until_ms)
     return (struct waiting_walk){.after_ms = after_ms, .until_ms = until_ms};
 }
 
-/* m or, when it is not ready in that time, the next one that is. */
+/* Returns the first message from m on whose ready time is in the iterator's range, or
+ * NULL. */
 static struct message *
 within(const struct queue *q, const struct waiting_walk *walk, struct message *m)
 {

@@ -1,39 +1,50 @@
-/* Waiting: in which order the messages of a queue are given out, once they are ready and
- * their keys allow it (queue/keys.h). waiting.c says which it is; only the index of
- * keys.c has to agree with it. */
+/* Determines the delivery order of a queue's waiting messages. A message is deliverable
+ * when its ready time has passed and its message key permits it (queue/keys.h).
+ * waiting.c defines the order, and only keys.c must be kept consistent with it. */
 #ifndef HF_QUEUE_WAITING_H
 #define HF_QUEUE_WAITING_H
 
 #include "queue/state.h"
 
-/* Of a queue's own: src/queue/index*.c. */
+/* Initializes an empty tree of waiting messages. Only index.c calls this and the next
+ * two functions. */
 void waiting_init(struct tree *waiting);
+
+/* Inserts a message into the queue's waiting tree. */
 void waiting_add(struct queue *q, struct message *m);
+
+/* Removes a message from the queue's waiting tree. */
 void waiting_remove(struct queue *q, struct message *m);
-/* Another one stands where m, which is in no place yet, would: its order is taken. */
+/* Returns true if a waiting message has the same priority, ready time and order as m,
+ * which is not yet in the queue. */
 bool waiting_is_taken(const struct queue *q, const struct message *m);
 
-/* The message that is to be given out at now_ms, or NULL. */
+/* Returns the next message to deliver at now_ms, or NULL. */
 struct message *waiting_ready(const struct queue *q, uint64_t now_ms);
-/* The same for who gets several in one answer, of which m was the last one (NULL: none
- * yet): of an ordered key they may have the next one too. */
+/* Works like waiting_ready() for a reply that contains several messages. m is the last
+ * message added to the reply, or NULL. In `ordered` mode, the reply may also include
+ * the next message of the key of m. */
 struct message *
-waiting_ready_beside(const struct queue *q, const struct message *m, uint64_t now_ms);
-/* All whose time has come, whatever their keys allow: the one that follows `after`, or (NULL)
- * the first. */
+waiting_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now_ms);
+/* Iterates over all messages that are ready at now_ms, ignoring message keys. Returns
+ * the message that follows `after`, or the first message if after is NULL. Returns NULL
+ * at the end. */
 struct message *
 waiting_due(const struct queue *q, const struct message *after, uint64_t now_ms);
-/* Its key allows that m, which waits, is held out of its turn: by its last holder. */
+/* Returns true if the key limit allows the waiting message m to return to its last
+ * consumer outside the normal delivery order. */
 bool waiting_may_be_unacked(const struct message *m);
-/* The first time after after_ms at which one is or will be ready; UINT64_MAX: none. */
+/* Returns the earliest ready time after after_ms, or UINT64_MAX if there is none. */
 uint64_t waiting_next_ms(const struct queue *q, uint64_t after_ms);
 
-/* All of them in their order. */
+/* Returns the first waiting message, whether ready or delayed, or NULL. */
 struct message *waiting_first(const struct queue *q);
+
+/* Returns the waiting message after m, or NULL. */
 struct message *waiting_next(const struct message *m);
 
-/* Those that become ready after one time and until another. A walk may be left and
- * taken up again, whatever has become of the message where it was. */
+/* An iterator over the messages with after_ms < ready time <= until_ms. It can be
+ * suspended and resumed even if the last visited message has been moved or removed. */
 struct waiting_walk {
     uint64_t after_ms;
     uint64_t until_ms;
@@ -41,14 +52,15 @@ struct waiting_walk {
         struct message_fields fields;
         uint64_t ready_ms;
         uint64_t order;
-    } last; /* where the last one stood: all that the order may depend on */
+    } last; /* The sort key of the last visited message. */
 };
 
 struct waiting_walk waiting_walk(uint64_t after_ms, uint64_t until_ms);
-/* The first one after that place, or NULL. */
+/* Returns the first message after the iterator's saved position, or NULL. */
 struct message *waiting_walk_resume(const struct queue *q,
                                     const struct waiting_walk *walk);
-/* The one after m, which waits still; notes the place of m. */
+/* Saves the position of m, which must still be waiting, and returns the next message or
+ * NULL. */
 struct message *waiting_walk_next(struct waiting_walk *walk, const struct message *m);
 
 #endif

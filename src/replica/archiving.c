@@ -1,4 +1,4 @@
-/* Archiving: the jobs for the keeper, and what comes back. */
+/* Posts jobs to the archive store and processes their results. */
 #include "replica/archiving.h"
 
 #include "archive/frame.h"
@@ -9,14 +9,16 @@
 #include <stdio.h>
 #include <string.h>
 
-#define WRITE_ENTRIES 1024 /* a write is posted when it has so many, or bytes, or age */
+#define WRITE_ENTRIES 1024 /* A write job is posted at this count, size or age. */
 #define WRITE_BYTES   (1u << 20)
 #define WRITE_MS      100
-#define ENTRY_BYTES   128 /* of memory, beside its payload */
+#define ENTRY_BYTES   128 /* The memory overhead of an entry. */
 #define POLL_MS       500
 #define REPORT_MS     3000
-#define STALLED_MS    5000 /* above REPORT_MS: no peer relies on a node that is stalled */
-#define FRAMES        32   /* wait for the keeper at most; who sent more asks again */
+/* Above REPORT_MS, so that no peer relies on a stalled node. */
+#define STALLED_MS    5000
+/* The limit on queued peer frames. Peers retry dropped frames. */
+#define FRAMES        32
 
 static void
 post_write(struct archiving *a)
@@ -31,7 +33,7 @@ post_write(struct archiving *a)
     a->worker.post(a->worker.ctx, job);
 }
 
-/* Every job comes after all that was applied before it. */
+/* Posts a job after all entries that were applied before it. */
 static void
 post(struct archiving *a, struct archive_job *job)
 {
@@ -47,7 +49,7 @@ archiving_close(struct replica *r)
     mem_free(r->archiving.reported);
 }
 
-/* --- what comes back --- */
+/* --- Results --- */
 
 static void
 send_frame(struct replica *r, uint64_t peer, const struct blob *body)
@@ -57,7 +59,7 @@ send_frame(struct replica *r, uint64_t peer, const struct blob *body)
 }
 
 static void
-take_poll(struct replica *r, const struct archive_job *job)
+on_poll_done(struct replica *r, const struct archive_job *job)
 {
     const struct archive_frame frame = {.type = ARCHIVE_FRAME_REPORT,
                                         .report = job->poll.status.report};
@@ -72,7 +74,7 @@ take_poll(struct replica *r, const struct archive_job *job)
 }
 
 static void
-take_job(struct replica *r, struct archive_job *job)
+on_job_done(struct replica *r, struct archive_job *job)
 {
     struct archiving *a = &r->archiving;
     switch (job->kind) {
@@ -87,7 +89,7 @@ take_job(struct replica *r, struct archive_job *job)
         job->bytes = NULL;
         break;
     case ARCHIVE_STATUS:
-        take_poll(r, job);
+        on_poll_done(r, job);
         break;
     case ARCHIVE_RECEIVE:
         a->waiting_frames--;
@@ -102,15 +104,15 @@ take_job(struct replica *r, struct archive_job *job)
 }
 
 static void
-take_jobs(struct replica *r, bool is_waiting)
+collect_jobs(struct replica *r, bool is_waiting)
 {
     struct mail *first = r->archiving.worker.take(r->archiving.worker.ctx, is_waiting);
     for (struct mail *mail = first; mail != NULL; mail = mail->next)
-        take_job(r, CONTAINER_OF(mail, struct archive_job, mail));
+        on_job_done(r, CONTAINER_OF(mail, struct archive_job, mail));
     archive_jobs_free(first);
 }
 
-/* --- entries --- */
+/* --- Entries --- */
 
 static bool
 activate(struct replica *r)
@@ -143,7 +145,7 @@ archiving_applied(struct replica *r, const struct rlog_entry *entry)
     if (job->write.count == WRITE_ENTRIES || job->write.size_bytes >= WRITE_BYTES)
         post_write(a);
     while (a->waiting_bytes > ARCHIVING_MAX_BYTES)
-        take_jobs(r, true);
+        collect_jobs(r, true);
 }
 
 void
@@ -163,7 +165,7 @@ archiving_is_safe(const struct replica *r)
     return r->archiving.synced == r->archiving.syncs || r->archiving.relies_on_peers;
 }
 
-/* --- the catalogue --- */
+/* --- The manifest --- */
 
 static void
 post_listing(struct archiving *a)
@@ -192,8 +194,8 @@ begin_listing(struct replica *r)
     a->listing = archive_job_new(ARCHIVE_LIST);
     bool has_changed = archive_listing_make(r->state, a->reported, a->reported_count,
                                             &a->listing->listing);
-    a->listing->listing.is_of_start = !r->restore.is_open;
-    /* A topic may have come and gone since the last one. */
+    a->listing->listing.is_from_startup = !r->restore.is_open;
+    /* A topic may have been created and deleted since the last listing. */
     if (!has_changed && a->reported_next_queue == r->state->next_queue) {
         drop_listing(a);
     } else if (r->phase == PHASE_LEADING) {
@@ -224,25 +226,26 @@ archiving_restored(struct replica *r)
     begin_listing(r);
 }
 
-/* --- the other nodes --- */
+/* --- Peers --- */
 
 static void
-take_report(struct replica *r, uint64_t peer, const struct archive_report *report)
+record_report(struct replica *r, uint64_t peer, const struct archive_report *report)
 {
     struct archiving_peer *peers = r->archiving.peers;
-    struct archiving_peer *place = &peers[0]; /* its own, or the stalest */
-    for (size_t i = 1; i < RLOG_MEMBERS_MAX && place->id != peer; i++)
-        if (peers[i].id == peer || peers[i].until_ms < place->until_ms)
-            place = &peers[i];
-    uint64_t intact_ms = place->intact_ms;
+    /* The peer's own slot, or else the oldest. */
+    struct archiving_peer *slot = &peers[0];
+    for (size_t i = 1; i < RLOG_MEMBERS_MAX && slot->id != peer; i++)
+        if (peers[i].id == peer || peers[i].until_ms < slot->until_ms)
+            slot = &peers[i];
+    uint64_t intact_ms = slot->intact_ms;
     if (report->suspect > 0 || report->missing > 0 || report->lost > 0)
         intact_ms = 0;
-    else if (intact_ms == 0 || place->id != peer || r->now_ms >= place->until_ms)
+    else if (intact_ms == 0 || slot->id != peer || r->now_ms >= slot->until_ms)
         intact_ms = r->now_ms;
-    *place = (struct archiving_peer){peer, r->now_ms + REPORT_MS, intact_ms, *report};
+    *slot = (struct archiving_peer){peer, r->now_ms + REPORT_MS, intact_ms, *report};
 }
 
-/* NULL: it has told nothing lately. */
+/* Returns the peer's slot, or NULL if it has no recent report. */
 static const struct archiving_peer *
 find_peer(const struct replica *r, uint64_t node)
 {
@@ -253,7 +256,9 @@ find_peer(const struct replica *r, uint64_t node)
     return NULL;
 }
 
-/* Without this node, and for so long that what has struck it would have shown on them. */
+/* Returns true if a majority of the voters, not counting this node, has had intact
+ * archives for STALLED_MS. A fault that also affected those nodes would be visible by
+ * then. */
 static bool
 is_majority_complete(const struct replica *r)
 {
@@ -280,7 +285,7 @@ archiving_receive(struct replica *r, uint64_t peer, struct blob *body)
     if (archive_frame_decode(blob_slice(body), &frame) != ST_OK)
         return ST_INVALID;
     if (frame.type == ARCHIVE_FRAME_REPORT) {
-        take_report(r, peer, &frame.report);
+        record_report(r, peer, &frame.report);
     } else if (a->is_active && a->waiting_frames < FRAMES) {
         struct archive_job *job = archive_job_new(ARCHIVE_RECEIVE);
         job->peer = peer;
@@ -322,14 +327,16 @@ archiving_needs(const struct replica *r, uint64_t node)
     return node != r->id && may_lack(r, r->id);
 }
 
-/* The most that a majority of the voters can keep. One that is silent may have any room. So
- * may one that has room for another segment: its files may be away only for now, on a file
- * system that is not mounted, and nothing that is dropped comes back. */
+/* Returns the largest archive size that a majority of the voters can store.
+ *
+ * A node without a recent report counts as unlimited, and so does a node with space for
+ * another segment. Its files may be missing only temporarily, for example on an
+ * unmounted file system, and trimming is irreversible. */
 static uint64_t
-majority_room(const struct replica *r)
+majority_capacity(const struct replica *r)
 {
     struct rlog_members members;
-    uint64_t rooms[RLOG_MEMBERS_MAX] = {UINT64_MAX}; /* descending */
+    uint64_t capacities[RLOG_MEMBERS_MAX] = {UINT64_MAX}; /* In descending order. */
     uint32_t count = 0;
     rlog_get_members(r->rlog, &members);
     for (uint32_t i = 0; i < members.count; i++) {
@@ -337,42 +344,43 @@ majority_room(const struct replica *r)
             archiving_report(r, members.members[i].id);
         bool is_full = report != NULL && report->capacity_bytes <
                                              report->file_bytes + ARCHIVE_SEGMENT_BYTES;
-        uint64_t room = is_full ? report->capacity_bytes : UINT64_MAX;
+        uint64_t capacity = is_full ? report->capacity_bytes : UINT64_MAX;
         if (!members.members[i].is_voter)
             continue;
         uint32_t at = count++;
-        for (; at > 0 && rooms[at - 1] < room; at--)
-            rooms[at] = rooms[at - 1];
-        rooms[at] = room;
+        for (; at > 0 && capacities[at - 1] < capacity; at--)
+            capacities[at] = capacities[at - 1];
+        capacities[at] = capacity;
     }
-    return rooms[count / 2];
+    return capacities[count / 2];
 }
 
-/* A node's room does not change when it removes a file: a report that is late drops
- * nothing twice. */
+/* Trims the archives to the capacity of a majority. A node's capacity does not change
+ * when it deletes a file, so a late report cannot cause a second trim. */
 static void
-trimmed(struct replica *r)
+trim_to_capacity(struct replica *r)
 {
     char fields[160];
-    uint64_t room = majority_room(r);
+    uint64_t capacity = majority_capacity(r);
     uint64_t all = archive_manifest_bytes(r->state);
-    uint64_t dropped = all > room ? broker_trim_archives(r->broker, all - room) : 0;
+    uint64_t dropped =
+        all > capacity ? broker_trim_archives(r->broker, all - capacity) : 0;
     if (dropped == 0)
         return;
     r->archiving.trimmed_bytes += dropped;
     (void)snprintf(fields, sizeof fields,
                    "bytes=%llu capacity_bytes=%llu consequence=\"the oldest messages "
                    "cannot be replayed\"",
-                   (unsigned long long)dropped, (unsigned long long)room);
+                   (unsigned long long)dropped, (unsigned long long)capacity);
     r->callbacks.event_cb(r->callbacks.ctx, "archive.trimmed", fields);
 }
 
-/* --- turns --- */
+/* --- Event loop iterations --- */
 
 static bool
 has_replayed(const struct replica *r, const struct rlog_status *log)
 {
-    /* In a quiet cluster no entry may follow the snapshot for a long time. */
+    /* In an idle cluster, no entry may follow the snapshot for a long time. */
     bool has_term =
         r->has_own_term || (log->leader != 0 && r->restore.term == log->term &&
                             log->applied_index == log->last_index);
@@ -391,7 +399,8 @@ archiving_poll(struct replica *r)
     struct archive_job *job = archive_job_new(ARCHIVE_STATUS);
     struct archive_view *view = &job->poll.view;
     rlog_get_status(r->rlog, &log);
-    /* The last one is asked first: the leader has most to do, and stands in front. */
+    /* The store fetches from the last peer first. The leader is the busiest node, so it
+     * is listed first. */
     for (int round = 0; round < 2; round++)
         for (uint32_t i = 0; i < log.peer_count; i++)
             if (log.peers[i].is_connected &&
@@ -420,7 +429,7 @@ void
 archiving_begin_iteration(struct replica *r)
 {
     struct archiving *a = &r->archiving;
-    take_jobs(r, false);
+    collect_jobs(r, false);
     watch_store(r);
     if (a->listing != NULL)
         continue_listing(r);
@@ -436,7 +445,7 @@ archiving_watch(struct replica *r)
         return;
     a->poll_at_ms = r->now_ms + POLL_MS;
     if (r->phase == PHASE_LEADING)
-        trimmed(r);
+        trim_to_capacity(r);
     if (a->listing == NULL)
         begin_listing(r);
     (void)archiving_poll(r);
@@ -453,7 +462,7 @@ archiving_end_iteration(struct replica *r)
     }
 }
 
-/* --- what can be asked --- */
+/* --- Inspection --- */
 
 const struct archive_status *
 archiving_status(const struct replica *r)

@@ -1,17 +1,19 @@
-/* Archiving: a replica's part in the topics' archives. It gives their keeper
- * (archive/store.h) the committed entries, the committed catalogue, the broker's reads
- * and the peers' frames. On the leader it drops what the disks of no majority can keep.
+/* Connects a replica to the archive store (archive/store.h). It passes the committed
+ * entries, the committed manifest, the broker's reads and the peers' frames to the
+ * store. On the leader, it also trims the archives to the size that a majority of the
+ * disks can store.
  *
- * Entries wait for the keeper in memory. Beyond ARCHIVING_BUSY_BYTES of them a leader
- * takes no requests; beyond ARCHIVING_MAX_BYTES the core thread stands still, which only
- * the replay of a long log or a disk that hangs can bring about.
+ * Entries wait for the store in memory. Above ARCHIVING_BUSY_BYTES, a leader accepts no
+ * requests. Above ARCHIVING_MAX_BYTES, the core thread blocks. Only the recovery of a
+ * long log or a hung disk can cause that.
  *
- * A keeper that has not answered or not stored for some seconds is stalled. The node's disk
- * then counts as slow, so a leader hands over. While a majority of the voters have whole
- * archives, the node relies on those: it finishes snapshots without its keeper, and as a follower
- * it passes over the entries beyond ARCHIVING_BUSY_BYTES. The keeper fetches them later.
+ * A store is stalled if it has not responded or has failed to write for several
+ * seconds. The node's disk then counts as slow, so a leader transfers its leadership.
+ * While a majority of the voters has intact archives, the node relies on those peers.
+ * It finishes snapshots without its store, and as a follower it skips the entries above
+ * ARCHIVING_BUSY_BYTES. The store fetches them from peers later.
  *
- * Nothing of this runs before there is a topic or an archive file. Core thread. */
+ * The module is inactive until a topic or an archive file exists. Core thread only. */
 #ifndef HF_REPLICA_ARCHIVING_H
 #define HF_REPLICA_ARCHIVING_H
 
@@ -23,69 +25,95 @@
 
 struct replica;
 
-/* As the keeper told it last, twice a second; borrowed. */
+/* Returns the store's latest status, which is refreshed twice a second. The result is
+ * borrowed. */
 const struct archive_status *archiving_status(const struct replica *r);
-/* The same of any node; NULL: it has told nothing lately. */
+/* Returns the latest archive report of any node, or NULL if there is no recent report.
+ * The result is borrowed. */
 const struct archive_report *archiving_report(const struct replica *r, uint64_t node);
-/* Whether that node may have the only copy of something: another member that is up misses
- * or doubts a segment, or has not told lately. */
+/* Returns true if a node may have the only copy of a segment. That is the case if
+ * another connected member has a missing or suspect segment, or has not reported
+ * recently. */
 bool archiving_needs(const struct replica *r, uint64_t node);
-uint64_t
-archiving_trimmed_bytes(const struct replica *r); /* by this node, as the leader */
-/* Asks for the status now. When the look of that number has come, the keeper has written
- * all that was applied before, as far as it could. */
+
+/* Returns the bytes that this node has trimmed as the leader to free disk space. */
+uint64_t archiving_trimmed_bytes(const struct replica *r);
+/* Requests the store's status now and returns the number of that poll, or 0 if
+ * archiving is inactive. When the poll completes, the store has attempted to write all
+ * entries that were applied before it. */
 uint64_t archiving_poll(struct replica *r);
+
+/* Returns true if the poll with this number has completed. */
 bool archiving_has_polled(const struct replica *r, uint64_t number);
-/* The keeper checks this file, and repairs it if it is wrong. */
+/* Makes the store verify a segment file and repair it if it is corrupt. */
 void archiving_mark_suspect(struct replica *r, struct segment_name name);
 
-/* --- For src/replica --- */
+/* --- Private to src/replica --- */
 
 struct archiving {
     struct archive_worker worker;
     bool is_active;
-    struct archive_job *write; /* being filled, or NULL */
+    struct archive_job *write; /* The write job being filled, or NULL. */
     uint64_t write_at_ms;
-    uint64_t waiting_bytes;  /* of the writes that the keeper has */
-    uint32_t waiting_frames; /* the same */
-    uint64_t syncs;          /* asked for, and done */
+    /* The size of the write jobs that the store has not finished. */
+    uint64_t waiting_bytes;
+    /* The number of peer frames that the store has not processed. */
+    uint32_t waiting_frames;
+    uint64_t syncs; /* The number of syncs requested. synced counts those completed. */
     uint64_t synced;
     uint64_t polls;
     uint64_t polled;
     uint64_t poll_at_ms;
-    uint64_t awaited_ms; /* since when no look has come back with good news; or 0 */
+    uint64_t awaited_ms; /* Since when a healthy status has been outstanding, or 0. */
     bool relies_on_peers;
-    bool is_current; /* struct archive_view */
+    bool is_current; /* See struct archive_view. */
     struct archive_status status;
     struct archiving_peer {
         uint64_t id;
-        uint64_t until_ms; /* the report counts so long */
-        uint64_t
-            intact_ms; /* since when it has reported whole archives without a pause; or 0 */
+        uint64_t until_ms; /* The report is valid until this time. */
+        /* Since when it has continuously reported intact archives, or 0. */
+        uint64_t intact_ms;
         struct archive_report report;
     } peers[RLOG_MEMBERS_MAX];
     uint64_t trimmed_bytes;
-    /* A leader's catalogue is ahead of the commit: its listing waits for this batch. */
+    /* A leader's manifest includes uncommitted changes, so its listing job waits for
+     * the commit of batch. */
     struct archive_job *listing;
     uint64_t lead_count;
     uint64_t batch;
-    struct listed_topic *reported; /* what the last listing said */
+    struct listed_topic *reported; /* The topics of the last posted listing. */
     size_t reported_count;
     uint32_t reported_next_queue;
 };
 
+/* Posts the last write job and frees the module's memory. */
 void archiving_close(struct replica *r);
-/* After the state has it. */
+/* Queues a committed entry for the store. Call it after the entry is applied to the
+ * state. Blocks while more than ARCHIVING_MAX_BYTES are waiting. */
 void archiving_applied(struct replica *r, const struct rlog_entry *entry);
+
+/* Sends the new manifest to the store after a snapshot was installed. */
 void archiving_restored(struct replica *r);
+
+/* Processes an ARCHIVE_FRAME from a peer. body is borrowed. Returns ST_INVALID if it is
+ * malformed. */
 enum status
 archiving_receive(struct replica *r, uint64_t peer, struct blob *body) MUST_USE;
-/* While it is active: before the broker's tick, after it, and at the end of the turn. */
+/* Collects finished jobs and detects a stalled store. Call it before broker_tick().
+ * This function and the next two are called only while archiving is active. */
 void archiving_begin_iteration(struct replica *r);
+
+/* Periodically trims the archives on the leader, sends the manifest and polls the
+ * store. Call it after broker_tick(). */
 void archiving_watch(struct replica *r);
+
+/* Posts the broker's archive reads at the end of an iteration. */
 void archiving_end_iteration(struct replica *r);
-/* For a snapshot that begins. It may be finished when the archives are safe. */
+/* Requests an fsync of the archives when a snapshot begins. */
 void archiving_sync(struct replica *r);
+
+/* Returns true if a snapshot may be finished, because the requested fsync is complete
+ * or the node relies on its peers. */
 bool archiving_is_safe(const struct replica *r);
 
 #endif

@@ -26,8 +26,8 @@ extrapolate(struct clock_sample sample, uint64_t now_ms)
     return sample.ms == 0 ? 0 : sample.ms + elapsed_ms(sample.at_ms, now_ms);
 }
 
-/* The same for a clock at half speed. Halving each monotonic time, and not their
- * difference, loses nothing to rounding when the calls are 1 ms apart. */
+/* Extrapolates a clock that runs at half speed. Halving each monotonic time, and not
+ * their difference, loses nothing to rounding when the calls are 1 ms apart. */
 static uint64_t
 extrapolate_slowly(struct clock_sample sample, uint64_t now_ms)
 {

@@ -1,8 +1,8 @@
 /* The cluster clock: computes cluster time from the voters' wall clocks (decision 88).
  *
  * Every node sends its wall clock to every peer. From the voters' clocks the leader
- * derives the majority interval: a majority says that the time is at least min_ms, and a
- * majority says that it is at most max_ms. If an odd number of voters all report, both
+ * derives the majority interval: a majority agrees that the time is at least min_ms, and a
+ * majority agrees that it is at most max_ms. If an odd number of voters all report, both
  * are the median. If two of three report, they are those two clocks. A minority of wrong
  * clocks can widen the interval but cannot move it away from the correct clocks.
  *
@@ -43,7 +43,8 @@
 #include "base/status.h"
 #include "raft/rlog.h"
 
-#define CLUSTER_CLOCK_FRAME       66 /* one of the cluster's user kinds; 64, 65: control */
+/* one of the cluster's user frame kinds (64 and 65 are for control) */
+#define CLUSTER_CLOCK_FRAME       66
 #define CLUSTER_CLOCK_FRAME_BYTES 32
 #define CLUSTER_CLOCK_EVERY_MS    1000 /* the period of the frames */
 #define CLUSTER_CLOCK_SAMPLE_MS   3000 /* a peer's clock is ignored after this long */
@@ -63,9 +64,9 @@ struct clock_interval {
     uint64_t max_ms;
 };
 
-/* Zero it, then set id. */
+/* The state of the cluster clock. To initialize it, zero it and set id. */
 struct cluster_clock {
-    uint64_t id; /* of this node */
+    uint64_t id; /* this node's id */
     uint64_t voters[RLOG_MEMBERS_MAX];
     uint32_t voter_count;
     struct {
@@ -75,7 +76,7 @@ struct cluster_clock {
     uint32_t count;
     struct clock_sample wall; /* this node's wall clock */
     struct clock_sample time; /* cluster time */
-    uint64_t term;            /* of the leader from which cluster time comes */
+    uint64_t term;            /* the term of the leader that supplied cluster time */
     bool is_leader;
     bool is_slowed;           /* cluster time runs at half speed */
     int side;                 /* -1 far behind the interval, 1 ahead of it, else 0 */
@@ -91,7 +92,7 @@ struct clock_event {
     int64_t skew_ms;  /* the skew that caused it */
 };
 
-/* Sets the voters, whose clocks alone count. Copies their ids. */
+/* Copies the ids of the voters. Only their clocks affect cluster time. */
 void cluster_clock_set_voters(struct cluster_clock *t,
                               const struct rlog_members *members);
 /* Adds a connected peer. Ignores it if RLOG_MEMBERS_MAX peers are connected. */

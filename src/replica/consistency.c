@@ -1,4 +1,4 @@
-/* Agreement: what the peers said of their chains, compared with our own (CHAIN). */
+/* Compares the applied hashes that peers report with this node's own (rule CHAIN). */
 #include "replica/consistency.h"
 
 #include "raft/members.h"
@@ -39,7 +39,7 @@ enum status
 consistency_receive(struct consistency *a, uint64_t peer, struct slice body)
 {
     struct reader r = reader_of(body);
-    uint64_t version = read_u64(&r); /* and seven zeros */
+    uint64_t version = read_u64(&r); /* Includes the seven zero bytes. */
     uint64_t index = read_u64(&r);
     uint64_t applied_hash = read_u64(&r);
     uint64_t majority_index = read_u64(&r);
@@ -51,8 +51,8 @@ consistency_receive(struct consistency *a, uint64_t peer, struct slice body)
         return ST_OK;
     struct consistency_peer *p = &a->peers[i];
     p->majority_index = majority_index;
-    /* One that this node has not reached stays: it may be behind for long, and would
-     * never reach the newest. */
+    /* Keep a report that this node has not reached yet. A node that lags for a long
+     * time would never reach the newest report. */
     if (p->index == 0) {
         p->index = index;
         p->applied_hash = applied_hash;
@@ -87,9 +87,9 @@ compare(struct consistency *a,
         return;
     p->index = 0;
     if (!rlog_applied_hash_at(log, index, &applied_hash))
-        return; /* too long ago: the next one */
+        return; /* The hash is no longer stored, so wait for the next report. */
     if (applied_hash == p->applied_hash) {
-        p->differs_index = 0; /* it, or this node, got everything anew */
+        p->differs_index = 0; /* Either node may have replaced its data. */
         if (index > p->same_index)
             p->same_index = index;
     } else if (p->differs_index == 0) {
@@ -120,7 +120,7 @@ consistency_take_mismatch(struct consistency *a, struct consistency_peer *ret_pe
     return true;
 }
 
-/* How far this node and that voter are known to have the same. */
+/* Returns the index up to which a voter is known to have the same hash as this node. */
 static uint64_t
 same_as(const struct consistency *a,
         const struct rlog *log,
@@ -173,7 +173,8 @@ consistency_verdict(const struct consistency *a,
     for (uint32_t i = 0; i < a->count; i++) {
         const struct consistency_peer *p = &a->peers[i];
         const struct rlog_member *member = rlog_members_find(&members, p->id);
-        /* Who is no member may be one of a cluster that went another way. */
+        /* Only voters count. A non-member may belong to a cluster that has diverged
+         * from this one. */
         if (p->differs_index == 0 || member == NULL || !member->is_voter)
             continue;
         if (p->majority_index >= p->differs_index)

@@ -1,30 +1,30 @@
-/* Agreement: whether this node has applied the same entries as its peers.
+/* Checks that this node has applied the same entries as its peers.
  *
- * Each node tells the others, once a second and when they connect, the chain of its log
- * (raft/rlog.h) at what it applied last, and how far it knows that a majority of
- * the voters has the same. Whoever has applied that index compares. The states cannot
- * be compared so: what a state is worth as a digest takes a walk through all of it.
+ * Once a second and when a peer connects, each node sends its last applied index and
+ * its applied hash (raft/rlog.h) at that index. It also sends the index up to which a
+ * majority of the voters is known to have the same hash. A peer compares the hashes
+ * once it has applied that index. The states themselves are not compared, because a
+ * digest of a state requires a full scan.
  *
- * Nothing of this can happen while Raft, the disks and the memory work: a difference is
- * an error in one of them, and it never ends by itself. Who is wrong, the majority
- * says, be it the leader:
+ * A mismatch indicates a fault in Raft, a disk or memory, and it never resolves by
+ * itself. The majority determines which node is wrong, even if that is the leader:
  *
- *   a peer differs at d, and a majority agrees with that peer up to d or further:
- *       this node is OUTVOTED; what it has goes, and all comes from the others
- *   the leader differs for CONSISTENCY_UNCLEAR_MS, and nobody has such a majority:
- *       UNCLEAR; a follower ends, and an operator decides
- *   anything else: it goes on, and says so
+ * - OUTVOTED: a peer differs at index d, and a majority agrees with that peer up to at
+ *   least d. This node must discard its data and fetch it from the others.
+ * - UNCLEAR: the leader has differed for CONSISTENCY_UNCLEAR_MS, and neither side has
+ *   such a majority. The follower stops, and an operator must decide.
+ * - In all other cases, the node logs the mismatch and continues.
  *
- * A frame of kind CONSISTENCY_FRAME, to peers whose hello says that they take it:
- *
+ * A frame of kind CONSISTENCY_FRAME is sent only to peers whose hello announces support
+ * for it:
  *   offset size
  *   0      1    version, 1
  *   1      7    zero
- *   8      8    index that the sender applied last, below 2^62
- *   16     8    its chain there
- *   24     8    up to which a majority of the voters has the sender's chain; 0: none
+ *   8      8    the sender's last applied index, below 2^62
+ *   16     8    its applied hash at that index
+ *   24     8    the index up to which a majority has the sender's hash, or 0
  *
- * Pure; core thread. */
+ * The module does no I/O. Core thread only. */
 #ifndef HF_REPLICA_CONSISTENCY_H
 #define HF_REPLICA_CONSISTENCY_H
 
@@ -32,11 +32,13 @@
 #include "base/status.h"
 #include "raft/rlog.h"
 
-#define CONSISTENCY_FRAME       68 /* one of the cluster's user kinds; 67: known logins */
+/* One of the cluster's user frame kinds. 67 is for known logins. */
+#define CONSISTENCY_FRAME       68
 #define CONSISTENCY_FRAME_BYTES 32
 #define CONSISTENCY_EVERY_MS    1000
 #define CONSISTENCY_UNCLEAR_MS  10000
 
+/* Returns whether this node may continue, by the rules above. */
 enum consistency_verdict {
     CONSISTENCY_CONTINUES,
     CONSISTENCY_OUTVOTED,
@@ -45,40 +47,48 @@ enum consistency_verdict {
 
 struct consistency_peer {
     uint64_t id;
-    uint64_t index; /* what it said last and could not be compared yet; 0: nothing */
+    uint64_t index; /* A reported index that is not compared yet, or 0. */
     uint64_t applied_hash;
-    uint64_t same_index;     /* the highest at which it had the same; 0: none */
-    uint64_t differs_index;  /* the first one found at which it had not; 0: none */
-    uint64_t differs_at_ms;  /* when that was found */
-    uint64_t majority_index; /* as it says */
-    bool is_unlogged;        /* the log was not told of it yet */
+    uint64_t same_index;     /* The highest index with a matching hash, or 0. */
+    uint64_t differs_index;  /* The first index found with a different hash, or 0. */
+    uint64_t differs_at_ms;  /* When the mismatch was found. */
+    uint64_t majority_index; /* The majority index that the peer reported. */
+    bool is_unlogged;        /* The mismatch has not been logged yet. */
 };
 
 struct consistency {
     struct consistency_peer peers[RLOG_MEMBERS_MAX];
     uint32_t count;
-    uint64_t sent_ms; /* when the peers were told last */
+    uint64_t sent_ms; /* When the periodic frames were last sent. */
     uint64_t mismatches_total;
 };
 
+/* Adds a connected peer, or resets its record. Ignores it if RLOG_MEMBERS_MAX peers are
+ * connected. */
 void consistency_up(struct consistency *a, uint64_t peer);
+
+/* Removes a peer and discards its results. */
 void consistency_down(struct consistency *a, uint64_t peer);
-/* A frame's body; ST_INVALID: not one of ours. */
+/* Records the body of a peer's frame. Returns ST_INVALID if it is malformed. */
 enum status
 consistency_receive(struct consistency *a, uint64_t peer, struct slice body) MUST_USE;
+
+/* Encodes the body of this node's frame. */
 void consistency_put(const struct consistency *a,
                      const struct rlog *log,
                      uint8_t out[CONSISTENCY_FRAME_BYTES]);
-/* Compares what can be compared by now. */
+/* Compares the reported hashes whose indexes this node has applied. */
 void
 consistency_compare(struct consistency *a, const struct rlog *log, uint64_t now_ms);
-/* A peer whose difference is new, once each; false: none. */
+/* Returns a peer with a new mismatch, or false if there is none. Each mismatch is
+ * returned once. */
 bool consistency_take_mismatch(struct consistency *a,
                                struct consistency_peer *ret_peer);
 enum consistency_verdict consistency_verdict(const struct consistency *a,
                                              const struct rlog *log,
                                              uint64_t now_ms);
-/* Up to which a majority of the voters has this node's chain; 0: none is known to. */
+/* Returns the index up to which a majority of the voters is known to have this node's
+ * applied hash, or 0. */
 uint64_t consistency_majority_index(const struct consistency *a,
                                     const struct rlog *log);
 

@@ -1,14 +1,16 @@
-/* Replica: what the disks' room and speed mean for it: publishing stops while no
- * majority has room, leadership goes to a node with a better disk, and a full disk asks
- * for a snapshot early, because that is what lets go of the log. */
+/* Reacts to full and slow disks. Publishing stops while no majority has disk space, and
+ * leadership moves to a node with a better disk. A full disk triggers an early
+ * snapshot, because only a snapshot allows log entries to be deleted. */
 #include "raft/rlog.h"
 #include "replica/internal.h"
 
 #include <stdio.h>
 
-#define SNAPSHOT_RETRY_MS 5000  /* after one that had no room */
-#define SNAPSHOT_AGAIN_MS 10000 /* on a full disk: between two for what is kept */
-#define SNAPSHOT_PART     16 /* of the least log size for a snapshot: on a full disk */
+/* The delay after a snapshot failed for lack of space. */
+#define SNAPSHOT_RETRY_MS 5000
+/* On a full disk, the delay before a snapshot that frees retained entries. */
+#define SNAPSHOT_AGAIN_MS 10000
+#define SNAPSHOT_PART     16 /* On a full disk, min_bytes is divided by this. */
 #define MOVE_RETRY_MS     5000
 
 static void
@@ -26,7 +28,8 @@ move(struct replica *r, uint64_t target)
     r->callbacks.event_cb(r->callbacks.ctx, "leader.transfer", fields);
 }
 
-/* One that is not running any more has become the newest, or there was no room. */
+/* Checks the result of a snapshot that has stopped running. It either became the newest
+ * snapshot or failed for lack of disk space. */
 static void
 watch_snapshot(struct replica *r)
 {
@@ -34,7 +37,8 @@ watch_snapshot(struct replica *r)
     if (!r->is_snapshot_watched || rlog_snapshot_is_running(r->rlog))
         return;
     r->is_snapshot_watched = false;
-    snapshotter_cancel(&r->snapshotter, r->rlog); /* the rest of it is not wanted */
+    /* Stop encoding if the snapshot has failed. */
+    snapshotter_cancel(&r->snapshotter, r->rlog);
     rlog_get_status(r->rlog, &status);
     r->snapshot_again_ms = r->now_ms + SNAPSHOT_AGAIN_MS;
     if (status.snapshot_index >= r->snapshotter.index)
@@ -64,9 +68,10 @@ replica_request_snapshot(struct replica *r, uint64_t index)
         r->snapshot_floor = index;
 }
 
-/* One was asked for, and all that it must include is applied. */
+/* Returns true if a snapshot was requested and all entries that it must include are
+ * applied. */
 static bool
-is_snapshot_asked_for(const struct replica *r)
+is_snapshot_requested(const struct replica *r)
 {
     struct rlog_status status;
     if (r->snapshot_floor == 0 || r->last_applied < r->snapshot_floor ||
@@ -82,7 +87,7 @@ replica_is_snapshot_due(const struct replica *r)
     const struct snapshotter *m = &r->snapshotter;
     if (r->now_ms < r->snapshot_retry_ms)
         return false;
-    if (snapshotter_is_due(m, r->rlog) || is_snapshot_asked_for(r))
+    if (snapshotter_is_due(m, r->rlog) || is_snapshot_requested(r))
         return true;
     uint64_t min = m->min_bytes / SNAPSHOT_PART;
     if (m->bytes > min)
@@ -90,7 +95,8 @@ replica_is_snapshot_due(const struct replica *r)
     if (m->snapshot != NULL || !rlog_is_full(r->rlog) ||
         rlog_snapshot_is_running(r->rlog))
         return false;
-    /* On a full disk less is kept from before a snapshot: another one lets go of it. */
+    /* On a full disk the log retains fewer entries from before a snapshot, so another
+     * snapshot frees space. */
     bool keeps_much = rlog_log_bytes(r->rlog) > 0 &&
                       r->now_ms >= r->snapshot_again_ms &&
                       rlog_retained_bytes(r->rlog) >= min;

@@ -1,4 +1,4 @@
-# Log, state and broker tied together. The simulator compiles all of it a second time.
+# Connects the log, state, broker and gateway. The simulator compiles these files again.
 noinst_LIBRARIES += src/replica/libreplica.a
 src_replica_libreplica_a_SOURCES = \
 	src/replica/archiving.c src/replica/archiving.h \

@@ -1,4 +1,4 @@
-/* Replica: what its files share. For src/replica alone. */
+/* Defines the structures and functions that are private to src/replica. */
 #ifndef HF_REPLICA_INTERNAL_H
 #define HF_REPLICA_INTERNAL_H
 
@@ -10,22 +10,22 @@
 #include "replica/snapshot.h"
 #include "replica/transfer.h"
 
-/* replica.h has the picture. */
+/* replica.h has the diagram of the phases. */
 enum phase {
     PHASE_FOLLOWING,
-    PHASE_CLAIMING, /* elected; waits until everything before is applied */
-    PHASE_CLAIMED,  /* the claim is submitted */
+    PHASE_CLAIMING, /* Elected, and waiting until all earlier entries are applied. */
+    PHASE_CLAIMED,  /* The EPOCH entry is submitted. */
     PHASE_LEADING,
     PHASE_COUNT,
 };
 
-/* A snapshot that becomes the state (restore.c). */
+/* The progress of installing a snapshot (restore.c). */
 struct restore {
-    struct state *old; /* the one before, being taken apart; or NULL */
-    uint64_t next_ms;  /* not before */
-    uint64_t term;     /* of the last snapshot that it began to load */
-    bool is_open;      /* the node has started: in steps from now on */
-    uint64_t total;    /* snapshots of others, since then */
+    struct state *old; /* The previous state while it is being freed, or NULL. */
+    uint64_t next_ms;  /* The earliest time for the next step. */
+    uint64_t term;     /* The term of the last snapshot that began loading. */
+    bool is_open;      /* Startup is complete, so snapshots load incrementally. */
+    uint64_t total;    /* Snapshots from peers installed since startup. */
 };
 
 struct replica {
@@ -33,10 +33,11 @@ struct replica {
     struct state *state;
     struct broker *broker;
     struct gateway *gateway;
-    struct leader_side *gateway_leader;
+    struct gateway_leader *gateway_leader;
     struct body_refs body_refs;
     struct gateway_sender sender;
-    struct rlog_commit reported_commit; /* the newest, by a hub */
+    /* The newest commit index from a gateway frame. */
+    struct rlog_commit reported_commit;
     struct snapshotter snapshotter;
     struct restore restore;
     struct transfer transfer;
@@ -47,62 +48,95 @@ struct replica {
     uint64_t id;
     uint64_t election_ms;
     uint64_t now_ms;
-    uint64_t voters_version; /* rlog_members_generation() of the voters in time */
+    /* The rlog_members_generation() of the cluster clock's voters. */
+    uint64_t voters_version;
     uint64_t last_iteration_ms;
     uint64_t term;
     uint64_t leader;
-    uint64_t last_applied; /* by the log */
+    uint64_t last_applied; /* The last index that the log has applied. */
     uint64_t last_submitted;
-    uint64_t epoch_index;  /* CLAIMED: of our EPOCH */
-    uint64_t opened_index; /* the log's last when it was opened */
-    uint64_t
-        transferred_index; /* of the last entry with what another leader passed on */
+    uint64_t epoch_index;  /* The index of this node's EPOCH entry, in PHASE_CLAIMED. */
+    uint64_t opened_index; /* The log's last index at startup. */
+    /* The last entry with messages from a leadership transfer. */
+    uint64_t transferred_index;
     uint64_t lead_count;
-    uint64_t unfence_batch; /* frozen: committed, it ends */
-    struct batch waiting;   /* taken from the broker, refused for the moment */
+    uint64_t unfence_batch; /* The commit of this batch unfences the leader. */
+    struct batch waiting;   /* A batch that the log has temporarily refused. */
     bool has_waiting;
-    uint64_t move_at_ms;     /* not before: leadership to a better disk */
-    uint64_t snapshot_floor; /* a snapshot of this or later is asked for; 0: none */
+    uint64_t move_at_ms;     /* The earliest transfer to a node with a better disk. */
+    uint64_t snapshot_floor; /* The minimum index of a requested snapshot, or 0. */
     uint64_t snapshots_failed;
     uint64_t snapshot_again_ms;
-    uint64_t snapshot_retry_ms; /* not before: after one without room */
-    bool has_own_term;          /* an entry of the present term is applied */
+    uint64_t snapshot_retry_ms; /* The earliest retry after a snapshot failed. */
+    bool has_own_term;          /* An entry of the current term is applied. */
     bool is_fenced;
-    bool is_disowned;         /* by the others; its end was told */
-    bool is_snapshot_watched; /* begun; whether it was stored is not known */
+    bool is_inconsistent; /* The consistency check failed and fatal_cb was called. */
+    bool is_snapshot_watched; /* A snapshot has begun and its result is unknown. */
     enum phase phase;
     enum rlog_role role;
 };
 
-/* A line for the log. */
+/* Logs an event with the current term, and with number in the field "index". */
 void replica_event(struct replica *r, const char *name, uint64_t number);
-/* struct rlog_callbacks.restore_cb; a step of it, when it is due; and when that is. */
+/* Starts loading the newest snapshot, as rlog_callbacks.restore_cb. At startup it loads
+ * the snapshot completely. Later it returns ST_AGAIN, and replica_continue_restoring()
+ * does the work. */
 enum status replica_restore_cb(void *ctx, uint64_t index, uint64_t term);
+
+/* Loads one chunk of a snapshot or frees part of the previous state, if a step is
+ * due. */
 void replica_continue_restoring(struct replica *r);
+
+/* Returns the monotonic time of the next restore step, or UINT64_MAX. */
 uint64_t replica_restore_deadline(const struct replica *r);
-/* serving.c. committed: an entry of this leader's own. receive: both of the gateways' kinds. */
+/* Creates the gateway, the leader side and the body references. */
 void serving_open(struct replica *r, const struct replica_options *options);
+
+/* Frees the objects that serving_open() created. */
 void serving_close(struct replica *r);
+
+/* Moves the gateway to this node's new leader epoch and starts the leader side. */
 void serving_begin_epoch(struct replica *r);
+
+/* Stops the leader side and discards the body references. */
 void serving_end_epoch(struct replica *r);
+
+/* Releases the body references and stores the logged replies of a committed entry that
+ * this leader proposed. */
 void serving_committed(struct replica *r, const struct rlog_entry *entry);
+
+/* Ticks the gateway and the leader side, and passes waiting requests to the broker. */
 void serving_begin_iteration(struct replica *r);
+
+/* Sends the gateway frames and appends the output for this node to out. */
 void serving_flush(struct replica *r, uint64_t now_ms, struct mail_list *out);
+
+/* Returns the monotonic time at which the gateway or the leader side next has work. */
 uint64_t serving_deadline(const struct replica *r);
+
+/* Processes a GATEWAY_FRAME or GATEWAY_BODY_REF_FRAME. body is borrowed. Returns
+ * ST_INVALID if it is malformed. */
 enum status serving_receive(struct replica *r,
                             uint64_t peer,
                             uint8_t kind,
                             struct blob *body,
                             uint64_t now_ms) MUST_USE;
-/* disk.c: each turn; instead of snapshotter_is_due(). */
-#define REPLICA_FIRST_MOVE_MS 2000 /* a new leader stays at least so long */
+/* --- Disk conditions (disk.c) --- */
+/* A new leader does not transfer for its disk before this time. */
+#define REPLICA_FIRST_MOVE_MS 2000
+
+/* Checks the last snapshot's result and, on the leader, reacts to full or slow disks.
+ * Call it in each iteration. */
 void replica_watch_disk(struct replica *r);
+
+/* Returns true if a snapshot should begin. Extends snapshotter_is_due() with requested
+ * snapshots, full disks and the retry delay. */
 bool replica_is_snapshot_due(const struct replica *r);
 /* Advances the cluster clock to r->now_ms, logs its events, and sends the periodic time
  * frames. wall_ms is this node's UNIX time. */
 void replica_tick_clock(struct replica *r, uint64_t wall_ms);
-/* The end of a turn: what was applied to all peers, when it is due, and what came of
- * comparing it. */
+/* Compares applied hashes, acts on the verdict and sends the periodic consistency
+ * frames. Call it at the end of each iteration. */
 void replica_watch_consistency(struct replica *r);
 
 #endif

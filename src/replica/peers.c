@@ -1,5 +1,5 @@
-/* Replica: what comes from the peers, and what they tell each other: the time, and what
- * they have applied. */
+/* Routes frames from peers, and exchanges clock readings and applied hashes with
+ * them. */
 #include "archive/frame.h"
 #include "broker/broker.h"
 #include "raft/rlog.h"
@@ -58,7 +58,7 @@ send_applied_hash(struct replica *r, uint64_t peer)
 }
 
 static void
-say_difference(struct replica *r, const struct consistency_peer *p)
+log_mismatch(struct replica *r, const struct consistency_peer *p)
 {
     char fields[200];
     uint64_t own = 0;
@@ -66,17 +66,17 @@ say_difference(struct replica *r, const struct consistency_peer *p)
     (void)snprintf(
         fields, sizeof fields,
         "peer=%llu index=%llu applied_hash=%016llx peer_applied_hash=%016llx "
-        "consequence=\"whom a majority contradicts ends\"",
+        "consequence=\"a node that differs from the majority stops\"",
         (unsigned long long)p->id, (unsigned long long)p->differs_index,
         (unsigned long long)own, (unsigned long long)p->applied_hash);
     r->callbacks.event_cb(r->callbacks.ctx, "state.hash_mismatch", fields);
 }
 
 static void
-end_disowned(struct replica *r, enum status reason, const char *what)
+end_disowned(struct replica *r, enum status reason, const char *message)
 {
-    r->is_disowned = true;
-    r->callbacks.fatal_cb(r->callbacks.ctx, reason, what);
+    r->is_inconsistent = true;
+    r->callbacks.fatal_cb(r->callbacks.ctx, reason, message);
 }
 
 void
@@ -84,24 +84,24 @@ replica_watch_consistency(struct replica *r)
 {
     struct consistency *a = &r->consistency;
     struct consistency_peer peer;
-    if (r->is_disowned)
+    if (r->is_inconsistent)
         return;
     consistency_compare(a, r->rlog, r->now_ms);
     while (consistency_take_mismatch(a, &peer)) /* bound: the peers */
-        say_difference(r, &peer);
+        log_mismatch(r, &peer);
     switch (consistency_verdict(a, r->rlog, r->now_ms)) {
     case CONSISTENCY_CONTINUES:
         break;
     case CONSISTENCY_OUTVOTED:
         end_disowned(r, ST_CONFLICT,
-                     "a majority has applied something else than this node");
+                     "a majority has applied different entries than this node");
         return;
     case CONSISTENCY_UNCLEAR:
         end_disowned(r, ST_CORRUPT,
-                     "this node and the leader have applied different entries, and no "
-                     "majority says who is right; in a new cluster initial-cluster is "
-                     "not the same on all nodes; else compare their chain (cluster "
-                     "status) and replace the wrong one");
+                     "this node and the leader have applied different entries, and "
+                     "neither has a majority. In a new cluster, check that "
+                     "initial-cluster is the same on all nodes. Otherwise, compare "
+                     "applied_hash in 'cluster status' and replace the wrong node");
         return;
     }
     if (a->sent_ms != 0 && r->now_ms - a->sent_ms < CONSISTENCY_EVERY_MS)
@@ -115,7 +115,7 @@ void
 replica_peer_up(struct replica *r, uint64_t peer, uint64_t now_ms)
 {
     cluster_clock_up(&r->time, peer);
-    send_time(r, peer, now_ms); /* before the log has anything to say */
+    send_time(r, peer, now_ms); /* The time must precede any Raft frame. */
     consistency_up(&r->consistency, peer);
     send_applied_hash(r, peer);
     gateway_leader_peer_up(r->gateway_leader, peer);
@@ -144,7 +144,7 @@ replica_receive(
         return archiving_receive(r, peer, body);
     if (kind == GATEWAY_FRAME || kind == GATEWAY_BODY_REF_FRAME)
         return serving_receive(r, peer, kind, body, now_ms);
-    if (kind == RLOG_FRAME_VOTE) /* the candidate needs the time before it leads */
+    if (kind == RLOG_FRAME_VOTE) /* The candidate needs the time before it leads. */
         send_time(r, peer, now_ms);
     return rlog_receive(r->rlog, peer, kind, body, now_ms);
 }

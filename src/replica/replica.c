@@ -1,9 +1,8 @@
-/* Replica: its phases, and what happens in a turn of the loop. Events come in; then
- * replica_end_iteration() makes entries of what the broker decided; then
- * replica_take_rpcs() lets out what may leave.
+/* Implements the replica's phases and its work in each event loop iteration.
  *
- * Not here: what is decided (src/broker), what is kept (src/queue), when an entry counts
- * as stored (raft). */
+ * In an iteration, events arrive first. Then replica_end_iteration() submits the
+ * broker's decisions as entries, and replica_take_rpcs() returns the output that may be
+ * sent. */
 #include "replica/replica.h"
 
 #include "base/limits.h"
@@ -16,7 +15,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define LEADER_TICK_MS 100 /* a leader's loop turns at least this often */
+#define LEADER_TICK_MS 100 /* The maximum interval between a leader's iterations. */
 
 void
 replica_event(struct replica *r, const char *name, uint64_t number)
@@ -40,7 +39,8 @@ enter(struct replica *r, enum phase next)
         [PHASE_FOLLOWING] = {[PHASE_CLAIMING] = true},
         [PHASE_CLAIMING] = {[PHASE_CLAIMED] = true, [PHASE_FOLLOWING] = true},
         [PHASE_CLAIMED] = {[PHASE_LEADING] = true,
-                           [PHASE_CLAIMING] = true, /* the log did not take the claim */
+                           /* The log rejected the EPOCH entry. */
+                           [PHASE_CLAIMING] = true,
                            [PHASE_FOLLOWING] = true},
         [PHASE_LEADING] = {[PHASE_FOLLOWING] = true},
     };
@@ -48,8 +48,8 @@ enter(struct replica *r, enum phase next)
     r->phase = next;
 }
 
-/* Drops what the broker decided and could not commit. The refused submit and the loss
- * of leadership both end here. */
+/* Returns to FOLLOWING and discards the broker's uncommitted decisions. Called after a
+ * rejected submit or a loss of leadership. */
 static void
 stop_leading(struct replica *r)
 {
@@ -67,15 +67,15 @@ stop_leading(struct replica *r)
     if (was_leading) {
         serving_end_epoch(r);
         broker_stop_leading(r->broker);
-        state_skip(r->state, r->last_applied); /* entries that are not commands */
+        state_skip(r->state, r->last_applied); /* Skip entries that are not commands. */
         assert(r->state->applied == r->last_applied && r->state->undo_log == NULL);
         replica_event(r, "leader.ended", r->last_applied);
     }
 }
 
-/* EPOCH: a new leader claims the queues when an entry of its own term is applied, and
- * all that it had submitted before: then the state's stamp is the last one of the log,
- * and that of the claim can be later. */
+/* Submits the EPOCH entry once an entry of this term and all of this node's earlier
+ * submissions are applied (rule EPOCH). The state then has the log's last timestamp, so
+ * the new entry can get a later one. */
 static void
 try_epoch(struct replica *r)
 {
@@ -94,7 +94,7 @@ try_epoch(struct replica *r)
     enter(r, PHASE_CLAIMED);
     if (rlog_submit(r->rlog, payload, false, &r->epoch_index) != ST_OK) {
         if (r->phase == PHASE_CLAIMED)
-            enter(r, PHASE_CLAIMING); /* again at the next turn */
+            enter(r, PHASE_CLAIMING); /* Retry in the next iteration. */
         r->epoch_index = 0;
         return;
     }
@@ -112,7 +112,7 @@ begin_leading(struct replica *r)
     broker_lead(
         r->broker, r->now_ms,
         cluster_clock_lead(&r->time, r->term, r->state->timestamp_ms, r->now_ms));
-    r->time.sent_ms = 0; /* the peers are told at the next turn */
+    r->time.sent_ms = 0; /* Send the time to the peers in the next iteration. */
     replica_event(r, "leader.serving", r->last_applied);
     serving_begin_epoch(r);
     send_route(r);
@@ -135,7 +135,7 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
     if (entry->term == r->term)
         r->has_own_term = true;
     if (r->phase == PHASE_LEADING) {
-        /* Ours: applied when it was proposed. */
+        /* The leader applied its own entry when it proposed it. */
         broker_committed(r->broker, entry->index);
         serving_committed(r, entry);
         archiving_applied(r, entry);
@@ -145,10 +145,11 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
         state_skip(r->state, entry->index);
         return;
     }
-    /* What this process read from its own disk was in another's memory, and is gone. */
+    /* Inherit durability-0 messages only from a transfer that this process received. A
+     * transfer that was read from disk at startup is outdated. */
     if (r->phase == PHASE_CLAIMED && entry->index == r->epoch_index &&
         r->transferred_index > r->opened_index)
-        state_inherit(r->state);
+        state_accept_transfer(r->state);
     state_apply(r->state, entry->index, rlog_payload(entry));
     if (!state_is_readable(r->state)) {
         stop_too_old(r);
@@ -175,7 +176,8 @@ role_cb(void *ctx, enum rlog_role role, uint64_t term, uint64_t leader)
         if (r->phase != PHASE_FOLLOWING)
             stop_leading(r);
         enter(r, PHASE_CLAIMING);
-        r->last_submitted = 0; /* the own-term entry comes after all old ones */
+        /* The first entry of this term follows all older entries. */
+        r->last_submitted = 0;
         replica_event(r, "leader.elected", r->last_applied);
     } else if (role != RLOG_LEADER && r->phase != PHASE_FOLLOWING) {
         stop_leading(r);
@@ -184,10 +186,10 @@ role_cb(void *ctx, enum rlog_role role, uint64_t term, uint64_t leader)
 }
 
 static void
-fatal_cb(void *ctx, enum status reason, const char *what)
+fatal_cb(void *ctx, enum status reason, const char *message)
 {
     struct replica *r = ctx;
-    r->callbacks.fatal_cb(r->callbacks.ctx, reason, what);
+    r->callbacks.fatal_cb(r->callbacks.ctx, reason, message);
 }
 
 static void
@@ -258,8 +260,8 @@ replica_close(struct replica *r)
     mem_free(r);
 }
 
-/* P3, FROZEN. A stopped or cut-off leader must not speak before it has shown that it still
- * leads. */
+/* Fences a leader that was suspended or has lost its quorum, so that it sends nothing
+ * until it has confirmed its leadership (P3, rule FENCED). */
 static void
 check_fenced(struct replica *r, uint64_t now_ms)
 {
@@ -273,7 +275,7 @@ check_fenced(struct replica *r, uint64_t now_ms)
     if (!is_late && !is_alone)
         return;
     if (is_late || !r->is_fenced)
-        r->unfence_batch = 0; /* one made before the gap proves nothing */
+        r->unfence_batch = 0; /* A barrier from before the gap proves nothing. */
     if (!r->is_fenced)
         replica_event(r, "leader.fenced", r->last_applied);
     r->is_fenced = true;
@@ -338,7 +340,7 @@ replica_is_transferring(const struct replica *r)
     return r->transfer.step != TRANSFER_NONE;
 }
 
-/* One batch to the log. False: no more now. */
+/* Submits one batch to the log. Returns false if no more can be submitted now. */
 static bool
 submit_one(struct replica *r)
 {
@@ -349,9 +351,9 @@ submit_one(struct replica *r)
         body_refs_add(&r->body_refs, &r->waiting);
     r->has_waiting = false;
     struct batch batch = r->waiting;
-    /* The log takes a reference in every case; ours is for another try. */
+    /* The log always consumes a reference. This function keeps its own for a retry. */
     enum status st = rlog_submit(r->rlog, blob_get(batch.entry), batch.is_sync, &index);
-    if (r->phase != PHASE_LEADING) { /* lost inside the call */
+    if (r->phase != PHASE_LEADING) { /* Leadership was lost during the call. */
         blob_put(batch.entry);
         return false;
     }
@@ -363,7 +365,7 @@ submit_one(struct replica *r)
     blob_put(batch.entry);
     if (st != ST_OK) {
         stop_leading(r);
-        enter(r, PHASE_CLAIMING); /* it is elected all the same */
+        enter(r, PHASE_CLAIMING); /* The node is still the Raft leader. */
         send_route(r);
         return false;
     }
@@ -372,7 +374,8 @@ submit_one(struct replica *r)
     return true;
 }
 
-/* P4. */
+/* Begins a snapshot if one is due and the state contains only committed changes
+ * (P4). */
 static void
 try_begin_snapshot(struct replica *r)
 {
@@ -396,14 +399,14 @@ replica_end_iteration(struct replica *r, uint64_t now_ms)
     r->now_ms = now_ms;
     check_unfenced(r);
     while (r->phase == PHASE_LEADING && submit_one(r))
-        ; /* bound: batches of one turn */
+        ; /* bound: the batches of one iteration */
     if (r->phase == PHASE_LEADING)
         transfer_advance(&r->transfer, r->rlog, r->broker,
                          !r->has_waiting && broker_is_settled(r->broker), now_ms);
     try_epoch(r);
     replica_continue_restoring(r);
     try_begin_snapshot(r);
-    bool is_archived = archiving_is_safe(r); /* P5, TRIM */
+    bool is_archived = archiving_is_safe(r); /* P5, rule TRIM. */
     if (snapshotter_step(&r->snapshotter, r->rlog, is_archived))
         replica_event(r, "snapshot.encoded", r->snapshotter.index);
     if (r->archiving.is_active)

@@ -1,38 +1,40 @@
-/* Replica: a node's part in the cluster. It ties together its log, its state and its
- * broker.
+/* A replica connects one node's Raft log, replicated state, broker and gateway.
  *
- * The log gives it committed entries, and the replica applies them to the state. On the
- * leader the broker decides first, and the replica makes entries of its decisions; a
- * reply leaves when its entry is committed. The server and the simulator use the same
- * files: no socket, thread, clock or file is in them. Time, frames and parcels come in,
- * frames (by the log's callbacks) and parcels go out. Parcels are those of this node's own
- * clients, whoever leads: gateway/gateway.h has their way.
+ * The replica applies the log's committed entries to the state. On the leader, the
+ * broker decides first and the replica submits its decisions as entries. A reply is
+ * sent when its entry is committed.
+ *
+ * The server and the simulator run the same code, so it uses no socket, thread, clock
+ * or file. Its inputs are the time, peer frames and RPC messages, and its outputs are
+ * frames (through callbacks) and RPC messages. The RPC messages belong to this node's
+ * own clients, regardless of which node leads. gateway/gateway.h describes their path.
  *
  *   FOLLOWING
- *       |  it is elected
+ *       |  the node is elected
  *       v
- *   CLAIMING    waits until an entry of its own term, and so all before, is applied
- *       |  it submits the claim, an entry with the record EPOCH
+ *   CLAIMING    waits until an entry of its own term, and thus all earlier ones, is applied
+ *       |  the node submits an entry with an EPOCH record
  *       v
  *   CLAIMED
- *       |  the claim is applied
+ *       |  the EPOCH entry is applied
  *       v
  *   LEADING     the broker serves clients
  *
- * From each of them it goes back to FOLLOWING when it has lost the leadership. When the
- * log refuses an entry though it still leads, it claims anew.
+ * A node that loses leadership returns to FOLLOWING from any phase. If the log rejects
+ * an entry while the node is still the Raft leader, the node returns to CLAIMING.
  *
  * Invariants:
- *  P1 The broker leads only in LEADING: this term's EPOCH entry is applied.
- *  P2 Outside LEADING state->applied is what the log has applied; in LEADING the state
- *     is ahead by exactly the batches that are submitted or open.
- *  P3 While frozen no parcel leaves: two turns were more than E/2 apart, or a majority
- *     was last heard more than E ago (E: the election timeout). It ends when a batch made
- *     after that is committed.
- *  P4 An image is begun only when nothing is submitted or open: the state is what is
- *     committed.
- *  P5 A snapshot is finished, and so the log trimmed, only when the archives have synced
- *     all entries up to it, or are stalled here and whole on a majority (archiving.h). */
+ *
+ *   P1 The broker leads only in LEADING, when this term's EPOCH entry is applied.
+ *   P2 Outside LEADING, state->applied is the log's applied index. In LEADING, the state
+ *      is ahead by exactly the submitted and open batches.
+ *   P3 A fenced leader releases no output. With election timeout E, a leader is fenced if
+ *      two iterations were more than E/2 apart, or if it has not heard from a majority for
+ *      more than E. The commit of a batch that was created afterwards unfences it.
+ *   P4 A snapshot begins only when no batch is open or uncommitted, so it contains only
+ *      committed state.
+ *   P5 A snapshot is finished, and the log trimmed, only when the archives have synced all
+ *      entries up to it, or are stalled here and intact on a majority (archiving.h). */
 #ifndef HF_REPLICA_REPLICA_H
 #define HF_REPLICA_REPLICA_H
 
@@ -45,12 +47,13 @@ struct replica;
 
 struct replica_callbacks {
     void (*send_cb)(void *ctx, uint64_t peer, const struct rlog_frame *frame);
-    /* is_serving or the known leader (0 = none) changed. */
+    /* Reports whether this node serves as the leader, and the known leader (0 for
+     * none), after a change. */
     void (*route_cb)(void *ctx, bool is_serving, uint64_t leader);
     void (*fatal_cb)(void *ctx, enum status reason, const char *what);
-    /* While it opens: so much of the snapshot is loaded. May be NULL. */
+    /* Reports the progress of loading a snapshot during replica_open(). May be NULL. */
     void (*progress_cb)(void *ctx, uint64_t done_bytes, uint64_t total_bytes);
-    /* Something worth a line in the log: "leader.elected", "term=7". */
+    /* Reports a log event, such as "leader.elected" with the fields "term=7". */
     void (*event_cb)(void *ctx, const char *event, const char *fields);
     void *ctx;
 };
@@ -59,32 +62,44 @@ struct replica_options {
     struct rlog_options rlog;
     struct broker_options broker;
     struct archive_worker
-        archive;             /* outlives the replica; all zero: no files are kept */
-    uint64_t snapshot_bytes; /* log size that asks for a snapshot; default 64 MiB */
+        archive; /* Must outlive the replica. If zeroed, no archives are stored. */
+    /* The log size that triggers a snapshot, or 0 for 64 MiB. */
+    uint64_t snapshot_bytes;
 };
 
-/* now_ms monotonic, own_wall_ms UNIX time by this node's clock. disk stays the
- * caller's. */
+/* Opens the log and loads the newest snapshot. now_ms is monotonic time, and
+ * own_wall_ms is this node's UNIX time. disk is borrowed. Returns the errors of
+ * rlog_open(). */
 enum status replica_open(const struct replica_options *options,
                          struct rlog_disk *disk,
                          const struct replica_callbacks *callbacks,
                          uint64_t now_ms,
                          uint64_t own_wall_ms,
                          struct replica **ret_replica) MUST_USE;
-void replica_close(struct replica *r); /* NULL is fine */
 
-/* Leader: hand over to target (0 = the best), with the messages of durability 0. What
- * rlog_transfer() says. Takes no requests until it is done or has failed. */
+/* Stops leading, closes the log and frees the replica. r may be NULL. */
+void replica_close(struct replica *r);
+
+/* Starts a leadership transfer to target, or to the best peer if target is 0. The
+ * durability-0 messages are transferred too. The broker accepts no requests until the
+ * transfer completes or fails. Returns the errors of rlog_transfer(). */
 enum status
 replica_transfer(struct replica *r, uint64_t target, uint64_t now_ms) MUST_USE;
-/* Under way: no event may reach the broker. */
+/* Returns true during a leadership transfer, when no event may reach the broker. */
 bool replica_is_transferring(const struct replica *r);
 
-/* What cluster.h's callbacks say. Frames: the log's, CLUSTER_CLOCK_FRAME, those of gateways, and two that are
- * to be sent only to who takes them: CONSISTENCY_FRAME and ARCHIVE_FRAME. */
+/* Reports that a peer link is up (cluster.h), and sends the initial frames to that
+ * peer. */
 void replica_peer_up(struct replica *r, uint64_t peer, uint64_t now_ms);
+
+/* Reports that a peer link is down. was_refused means that the peer refused a
+ * connection. */
 void
 replica_peer_down(struct replica *r, uint64_t peer, bool was_refused, uint64_t now_ms);
+
+/* Processes a Raft, clock, gateway, consistency or archive frame from a peer. body is
+ * borrowed. Returns ST_INVALID if it is malformed. The transport must send
+ * CONSISTENCY_FRAME and ARCHIVE_FRAME only to peers that support them. */
 enum status replica_receive(struct replica *r,
                             uint64_t peer,
                             uint8_t kind,
@@ -94,57 +109,75 @@ enum status replica_receive(struct replica *r,
 /* Advances time at the start of an event-loop iteration. Read own_wall_ms before now_ms:
  * in the other order, a pause between the two readings looks like a forward step. */
 void replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms);
-/* May requests be handed in now? No while too much waits for the log or the archives,
- * an image is about to begin, or leadership is handed over. */
+/* Returns true if the broker can accept requests now. Returns false while too much data
+ * waits for the log or the archives, while a snapshot is about to begin, and during a
+ * leadership transfer. */
 bool replica_accepts_requests(const struct replica *r);
-void replica_handle(struct replica *r, struct rpc_msg *rpc); /* takes it */
-/* The answer to an administrator's command that left by replica_take_rpcs(), or the
- * RPC_CLOSE of its client with the same origin; takes it. */
+
+/* Handles a request or signal from a client of this node, and takes ownership of it. */
+void replica_handle(struct replica *r, struct rpc_msg *rpc);
+/* Sends the reply to an admin command that replica_take_rpcs() returned, or an
+ * RPC_CLOSE for its client with the same origin. Takes ownership of rpc. */
 void replica_reply(struct replica *r, struct rpc_msg *rpc);
-/* As broker_add_usage(), on any node. */
+/* Works like broker_add_usage(), but on any node. */
 void
 replica_add_usage(struct replica *r, uint32_t queue, uint64_t sent, uint64_t received);
-/* The end of a turn: open decisions become entries, the image goes on. */
+/* Submits the broker's batches, and advances snapshots and transfers. Call it at the
+ * end of each iteration. */
 void replica_end_iteration(struct replica *r, uint64_t now_ms);
-/* What may leave now. now_ms is read anew: a process that was stopped in between must
- * not speak (P3). */
+/* Appends the output that may be sent now to out. The caller owns it. now_ms must be
+ * read just before the call, so that a leader that was suspended in the meantime is
+ * fenced (P3). */
 void replica_take_rpcs(struct replica *r, uint64_t now_ms, struct mail_list *out);
-/* Absolute ms at which the next turn must come at the latest. */
+/* Returns the monotonic time in ms by which the next iteration must start. */
 uint64_t replica_deadline(const struct replica *r);
 
 struct replica_status {
     struct rlog_status log;
     struct gateway_status gateway;
-    bool is_serving; /* as the leader */
+    bool is_serving; /* The node is the leader and is not fenced. */
     bool is_fenced;
     uint64_t digest_index;
-    uint64_t snapshots_total;  /* snapshots taken */
-    uint64_t snapshots_failed; /* begun, and not stored: there was no room */
-    uint64_t snapshot_bytes;   /* of the one that is being taken, so far; 0: none is */
-    uint64_t restores_total;   /* of others, installed since the node has started */
-    uint64_t mismatches_total; /* peers found to have applied something else */
-    int64_t cluster_skew_ms;   /* cluster time minus the majority of the clocks */
-    int64_t node_skew_ms;      /* this node's wall clock minus cluster time */
+    uint64_t snapshots_total;  /* Snapshots that were completely encoded. */
+    uint64_t snapshots_failed; /* Snapshots that failed for lack of disk space. */
+    /* The progress of the running snapshot, or 0 if none runs. */
+    uint64_t snapshot_bytes;
+    uint64_t restores_total;   /* Snapshots from peers installed since startup. */
+    uint64_t mismatches_total; /* Applied hash mismatches with peers. */
+    int64_t cluster_skew_ms;   /* Cluster time minus the majority of the clocks. */
+    int64_t node_skew_ms;      /* This node's wall clock minus cluster time. */
 };
+
+/* Returns the status of the replica, its log and its gateway. */
 void replica_get_status(const struct replica *r, struct replica_status *ret_status);
 /* Returns true if this node leads, or if its gateway can reach the leader. */
 bool replica_accepts_clients(const struct replica *r);
-/* Up to which a majority is known to have applied the same as this node; 0: none is. */
+/* Returns the index up to which a majority is known to have applied the same entries as
+ * this node, or 0. */
 uint64_t replica_verified_index(const struct replica *r);
 
-/* A snapshot at that index or later is taken as soon as it can be, whatever the size of
- * the log. It is forgotten when one fails (snapshots_failed). */
+/* Requests a snapshot at index or later as soon as possible, regardless of the log
+ * size. The request is dropped if a snapshot fails (snapshots_failed). */
 void replica_request_snapshot(struct replica *r, uint64_t index);
 
-/* Borrowed; the state changes its address when a snapshot is installed. */
+/* Returns the replica's log, which is borrowed. */
 struct rlog *replica_rlog(struct replica *r);
+
+/* Returns the replica's state, which is borrowed. Installing a snapshot invalidates the
+ * pointer. */
 struct state *replica_state(struct replica *r);
+
+/* Returns the replica's broker, which is borrowed. */
 struct broker *replica_broker(struct replica *r);
-/* Has batch number (of broker_create_queue and the like) been committed, in the present
- * leadership? ST_AGAIN not yet, ST_CLOSED the leadership ended meanwhile. */
+/* Returns ST_OK if a batch from a function such as broker_create_queue() is committed
+ * and its result may be reported. lead_count is replica_lead_count() at the time of
+ * that call. Returns ST_AGAIN if the batch is pending, or ST_CLOSED if that leader
+ * epoch has ended. */
 enum status replica_batch_status(const struct replica *r,
                                  uint64_t lead_count,
                                  uint64_t batch) MUST_USE;
-uint64_t replica_lead_count(const struct replica *r); /* how often it began to lead */
+
+/* Returns how many times this replica has started leading. */
+uint64_t replica_lead_count(const struct replica *r);
 
 #endif

@@ -1,16 +1,18 @@
-/* Replica: a snapshot becomes the state. When the node starts that is done at once;
- * later piece by piece, one a turn, with a pause between: meanwhile the node answers
- * its peers, and the state it had goes on being what it was. The one it had is then
- * taken apart in steps too. */
+/* Replaces the state with a snapshot.
+ *
+ * At startup the snapshot is loaded in one call. Later it is loaded one chunk per
+ * iteration, with a pause between chunks. Meanwhile the node responds to its peers and
+ * the old state remains in use. The old state is then also freed in steps. */
 #include "replica/internal.h"
 
 #include <assert.h>
 
-#define PAUSE_MS     2    /* between two steps: the other processes of the machine */
-#define FREE_OBJECTS 1000 /* of the old state, in one step */
+/* The pause between steps, which leaves CPU time for other processes. */
+#define PAUSE_MS     2
+#define FREE_OBJECTS 1000 /* The objects of the old state that one step frees. */
 
 static void
-put_in_force(struct replica *r, struct state *fresh)
+install_state(struct replica *r, struct state *fresh)
 {
     uint64_t index = r->snapshotter.load_index;
     snapshotter_cancel(&r->snapshotter, r->rlog);
@@ -38,7 +40,7 @@ load_some(struct replica *r)
     struct state *fresh = NULL;
     enum status st = snapshotter_load_step(&r->snapshotter, r->rlog, &fresh);
     if (st == ST_OK)
-        put_in_force(r, fresh);
+        install_state(r, fresh);
     else if (st == ST_VERSION)
         r->callbacks.fatal_cb(r->callbacks.ctx, st, r->snapshotter.needs);
     return st;
@@ -56,7 +58,7 @@ replica_restore_cb(void *ctx, uint64_t index, uint64_t term)
         replica_event(r, "snapshot.restoring", index);
         return ST_AGAIN;
     }
-    while (st == ST_AGAIN) { /* bound: the image's size */
+    while (st == ST_AGAIN) { /* bound: the snapshot's size */
         if (r->callbacks.progress_cb != NULL)
             r->callbacks.progress_cb(r->callbacks.ctx, r->snapshotter.load_offset,
                                      rlog_snapshot_bytes(r->rlog));

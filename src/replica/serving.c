@@ -1,4 +1,5 @@
-/* Replica: the way of clients' parcels, through this node's gateway and the leader's hub. */
+/* Routes the RPC messages of clients through this node's gateway and the leader
+ * side. */
 #include "replica/internal.h"
 
 #include "base/limits.h"
@@ -73,17 +74,18 @@ replica_accepts_requests(const struct replica *r)
 }
 
 static bool
-broker_takes(const struct replica *r)
+broker_accepts_events(const struct replica *r)
 {
     return r->phase == PHASE_LEADING && replica_accepts_requests(r);
 }
 
-/* This node's own clients and those of the others take turns. */
+/* Passes waiting requests to the broker, alternating between local and remote
+ * clients. */
 static void
-hand_in_all(struct replica *r)
+forward_all(struct replica *r)
 {
     for (bool has_more = true;
-         has_more && broker_takes(r);) { /* bound: what has come */
+         has_more && broker_accepts_events(r);) { /* bound: the requests received */
         has_more = gateway_leader_forward_local(r->gateway_leader);
         has_more = gateway_leader_forward_remote(r->gateway_leader) || has_more;
     }
@@ -95,17 +97,17 @@ serving_begin_iteration(struct replica *r)
     if (r->reported_commit.index > r->last_applied)
         rlog_learn_commit(r->rlog, &r->reported_commit, r->now_ms);
     tick_gateway(r);
-    hand_in_all(r); /* attaches, which may end a wait */
-    if (broker_takes(r))
+    forward_all(r); /* Reattaches come first, because they may end a wait. */
+    if (broker_accepts_events(r))
         gateway_leader_tick(r->gateway_leader, r->now_ms);
-    hand_in_all(r);
+    forward_all(r);
 }
 
 void
 replica_handle(struct replica *r, struct rpc_msg *rpc)
 {
     gateway_handle(r->gateway, rpc);
-    if (broker_takes(r))
+    if (broker_accepts_events(r))
         (void)gateway_leader_forward_local(r->gateway_leader);
 }
 
@@ -139,7 +141,7 @@ uint64_t
 serving_deadline(const struct replica *r)
 {
     uint64_t at_ms = gateway_deadline(r->gateway);
-    if (broker_takes(r) && gateway_leader_has_requests(r->gateway_leader))
+    if (broker_accepts_events(r) && gateway_leader_has_requests(r->gateway_leader))
         at_ms = 0;
     if (r->phase == PHASE_LEADING && gateway_leader_deadline(r->gateway_leader) < at_ms)
         at_ms = gateway_leader_deadline(r->gateway_leader);

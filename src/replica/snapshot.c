@@ -1,4 +1,4 @@
-/* Imaging: an image out of the state, or a state out of an image, in bounded steps. */
+/* Encodes and loads snapshots in bounded steps. */
 #include "replica/snapshot.h"
 
 #include "base/limits.h"
@@ -46,7 +46,7 @@ snapshotter_step(struct snapshotter *m, struct rlog *rlog, bool may_finish)
         return false;
     snapshot_step(m->snapshot, SNAPSHOT_STEP_OBJECTS);
     while ((chunk = snapshot_next(m->snapshot)) !=
-           NULL) { /* bound: one step's pieces */
+           NULL) { /* bound: the chunks of one step */
         m->bytes += chunk->size;
         rlog_snapshot_write(rlog, chunk);
     }
@@ -103,7 +103,8 @@ finish_load(struct snapshotter *m, struct state **ret_state)
         state_free(fresh);
         return ST_CORRUPT;
     }
-    m->bytes = m->load_offset; /* the next image is due when the log is as large */
+    /* The next snapshot is due when the log is this large. */
+    m->bytes = m->load_offset;
     *ret_state = fresh;
     return ST_OK;
 }
@@ -131,7 +132,7 @@ snapshotter_load_step(struct snapshotter *m,
         return ST_AGAIN;
     if (st == ST_VERSION)
         (void)snprintf(m->needs, sizeof m->needs, "%s",
-                       snapshot_loader_needs(m->loader));
+                       snapshot_loader_version_error(m->loader));
     snapshotter_cancel_load(m);
     return st;
 }

@@ -1,5 +1,5 @@
-/* Imaging: a replica's part in snapshots: when one is wanted, the image that is being
- * taken while the state goes on, and the image that a state is made of. */
+/* Decides when a snapshot is due, encodes snapshots while the state keeps changing, and
+ * loads snapshots into new states. Core thread only. */
 #ifndef HF_REPLICA_SNAPSHOT_H
 #define HF_REPLICA_SNAPSHOT_H
 
@@ -8,34 +8,46 @@
 #include "raft/rlog.h"
 
 struct snapshotter {
-    struct snapshot *snapshot; /* being taken, or NULL */
-    uint64_t min_bytes;        /* of log since the last snapshot */
-    uint64_t index;            /* of the image */
-    uint64_t bytes;            /* of the image, or of the last one */
-    uint64_t snapshots_total;  /* encoded whole */
-    bool is_wanted;            /* waits until the state is what is committed */
+    struct snapshot *snapshot; /* The snapshot being encoded, or NULL. */
+    uint64_t min_bytes;        /* The minimum log growth between snapshots. */
+    uint64_t index;            /* The log index of the snapshot. */
+    uint64_t bytes; /* The size of the current snapshot so far, or of the last one. */
+    uint64_t snapshots_total; /* Snapshots that were completely encoded. */
+    bool is_wanted;           /* A snapshot waits until all changes are committed. */
 
-    struct snapshot_loader *loader; /* a snapshot that is being loaded, or NULL */
+    struct snapshot_loader *loader; /* The snapshot being loaded, or NULL. */
     uint64_t load_index;
     uint64_t load_offset;
-    char needs[FORMAT_VERSION_TEXT_BYTES]; /* after ST_VERSION: to read it */
+    /* After ST_VERSION, the version that the snapshot requires. */
+    char needs[FORMAT_VERSION_TEXT_BYTES];
 };
 
-/* min_bytes 0: the default of 64 MiB. */
+/* Initializes the snapshotter. A min_bytes of 0 selects the default of 64 MiB. */
 void snapshotter_init(struct snapshotter *m, uint64_t min_bytes);
-/* The log has grown by more than max(min_bytes, the last image). */
+/* Returns true if no snapshot is being encoded, and either is_wanted is set or the log
+ * has grown by both min_bytes and the size of the last snapshot. */
 bool snapshotter_is_due(const struct snapshotter *m, const struct rlog *rlog);
-/* state is at the log's last applied entry (asserted). False: not now. */
+/* Begins a snapshot. state must be at the log's last applied entry. Returns false if
+ * the log cannot start a snapshot now. */
 bool snapshotter_begin(struct snapshotter *m, struct rlog *rlog, struct state *state);
-/* A bounded step; true when the image was handed to the log whole. */
+/* Encodes a bounded part of the snapshot and passes it to the log. The snapshot is
+ * completed only if may_finish is true. Returns true if this call completed it. */
 bool snapshotter_step(struct snapshotter *m, struct rlog *rlog, bool may_finish);
+
+/* Cancels the snapshot that is being encoded, if there is one. */
 void snapshotter_cancel(struct snapshotter *m, struct rlog *rlog);
-/* From restore_cb on: a new state out of the newest snapshot, at index, piece by piece.
- * Ends in anything but ST_AGAIN; one that was begun before is forgotten. */
+/* Starts loading the log's newest snapshot, which is at index, into a new state.
+ * Cancels any load in progress. */
 void snapshotter_begin_load(struct snapshotter *m, struct rlog *rlog, uint64_t index);
+
+/* Loads one chunk, and returns ST_AGAIN until the load has ended. Returns ST_OK with a
+ * new state that the caller owns, ST_VERSION if the format is unsupported, ST_CORRUPT,
+ * or a read error. */
 enum status snapshotter_load_step(struct snapshotter *m,
                                   struct rlog *rlog,
                                   struct state **ret_state) MUST_USE;
+
+/* Cancels the load in progress, if there is one. */
 void snapshotter_cancel_load(struct snapshotter *m);
 
 #endif

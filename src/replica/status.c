@@ -1,4 +1,4 @@
-/* Replica: what can be asked. */
+/* Implements the replica's status and accessor functions. */
 #include "replica/internal.h"
 
 #include <string.h>

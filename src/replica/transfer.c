@@ -1,4 +1,4 @@
-/* Handover: one step of it at the end of each turn. */
+/* Runs a leadership transfer, with one step at the end of each iteration. */
 #include "replica/transfer.h"
 
 #include <assert.h>
@@ -22,7 +22,7 @@ transfer_begin(struct transfer *h,
 }
 
 static void
-stay(struct transfer *h, struct broker *b)
+abort_transfer(struct transfer *h, struct broker *b)
 {
     h->step = TRANSFER_NONE;
     broker_abort_transfer(b);
@@ -41,12 +41,12 @@ transfer_advance(struct transfer *h,
         if (rlog_transfer(rlog, h->target, now_ms) == ST_OK)
             h->step = TRANSFER_MOVING;
         else
-            stay(h, b);
+            abort_transfer(h, b);
         return;
     }
     if (h->step != TRANSFER_MOVING)
         return;
     rlog_get_status(rlog, &status);
     if (!status.is_transferring)
-        stay(h, b);
+        abort_transfer(h, b);
 }

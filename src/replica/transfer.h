@@ -1,13 +1,13 @@
-/* Handover: leadership that moves on purpose.
+/* Runs a planned leadership transfer.
  *
- *        begin             all is submitted           another node leads
- *  NONE ───────► PASSING_ON ────────────────► MOVING ────────────────────► NONE
- *   ▲                │ refused                  │ did not come about
- *   └────────────────┴──────────────────────────┘ the broker keeps what it has
+ *         begin             all is submitted           another node leads
+ *   NONE ───────► FORWARDING ────────────────► MOVING ────────────────────► NONE
+ *    ▲                │ rejected                 │ failed
+ *    └────────────────┴──────────────────────────┘ the broker keeps its messages
  *
- * Invariant: in PASSING_ON and MOVING no event reaches the broker. What it passes on
- * (broker_begin_transfer()) is what it was when it was proposed, and nothing is said about it
- * after that by this leader. */
+ * Invariant: no event reaches the broker in FORWARDING or MOVING. The messages that
+ * broker_begin_transfer() forwards therefore do not change after they are proposed, and
+ * this leader produces no further output about them. */
 #ifndef HF_REPLICA_TRANSFER_H
 #define HF_REPLICA_TRANSFER_H
 
@@ -22,17 +22,19 @@ enum transfer_step {
 
 struct transfer {
     enum transfer_step step;
-    uint64_t target; /* 0 = the best */
+    uint64_t target; /* 0 selects the best peer. */
 };
 
-/* For a leader that serves. What rlog_transfer() says; ret_dropped: messages of
- * durability 0 that are too many to be passed on. */
+/* Starts a transfer on a serving leader. ret_dropped is the number of durability-0
+ * messages that exceed the transfer limit. Returns ST_AGAIN if a transfer is in
+ * progress, or the errors of rlog_can_transfer(). */
 enum status transfer_begin(struct transfer *h,
                            struct rlog *rlog,
                            struct broker *b,
                            uint64_t target,
                            uint64_t *ret_dropped) MUST_USE;
-/* The end of a turn. is_submitted: nothing that was decided waits for the log. */
+/* Advances the transfer at the end of an iteration, and aborts it if Raft rejects or
+ * abandons it. is_submitted is true if all of the broker's batches are submitted. */
 void transfer_advance(struct transfer *h,
                       struct rlog *rlog,
                       struct broker *b,

@@ -1,7 +1,6 @@
-/* Access keys: sets of them, and what a key may do with a queue.
- *
- * Not who signed what: the protocols know that. A set is filled by the core before
- * anybody else sees it, and only read from then on. */
+/* Implements access key sets, permission checks and the rule syntax. The protocols
+ * verify request signatures themselves. The core thread fills in a set before it shares
+ * the set, which is read-only from then on. */
 #include "rpc/access.h"
 
 #include "base/mem.h"
@@ -12,13 +11,13 @@
 
 static const struct {
     const char *name;
-    uint8_t right;
+    uint8_t permission;
 } permissions[] = {
     {"publish", ACCESS_PUBLISH}, {"consume", ACCESS_CONSUME},
     {"inspect", ACCESS_INSPECT}, {"manage", ACCESS_MANAGE},
     {"admin", ACCESS_ADMIN},
 };
-#define RIGHT_COUNT (sizeof(permissions) / sizeof(permissions[0]))
+#define PERMISSION_COUNT (sizeof(permissions) / sizeof(permissions[0]))
 
 struct access_keys *
 access_keys_new(uint32_t count)
@@ -108,18 +107,19 @@ access_check(const struct access_key *key,
              struct access_verdict *ret_verdict)
 {
     const struct slice suffix = slice_from_text(SUBSCRIPTION_DLQ_SUFFIX);
-    unsigned held = access_permissions(key, queue);
-    *ret_verdict = (struct access_verdict){.denies_queue = (held & needed) == 0};
+    unsigned granted = access_permissions(key, queue);
+    *ret_verdict = (struct access_verdict){.denies_queue = (granted & needed) == 0};
     if (queue.size <= suffix.size ||
         memcmp(slice_end(queue) - suffix.size, suffix.data, suffix.size) != 0)
         return !ret_verdict->denies_queue;
     struct slice subscription = slice_of(queue.data, queue.size - suffix.size);
-    held &= ~(unsigned)ACCESS_CONSUME;
-    held |= access_permissions(key, subscription) & (ACCESS_INSPECT | ACCESS_MANAGE);
-    if ((held & ACCESS_MANAGE) != 0)
-        held |= ACCESS_CONSUME;
-    ret_verdict->denies_dlq = (held & needed) == 0;
-    ret_verdict->may_browse = needed == ACCESS_CONSUME && (held & ACCESS_INSPECT) != 0;
+    granted &= ~(unsigned)ACCESS_CONSUME;
+    granted |= access_permissions(key, subscription) & (ACCESS_INSPECT | ACCESS_MANAGE);
+    if ((granted & ACCESS_MANAGE) != 0)
+        granted |= ACCESS_CONSUME;
+    ret_verdict->denies_dlq = (granted & needed) == 0;
+    ret_verdict->may_browse =
+        needed == ACCESS_CONSUME && (granted & ACCESS_INSPECT) != 0;
     return !ret_verdict->denies_queue || !ret_verdict->denies_dlq ||
            ret_verdict->may_browse;
 }
@@ -136,7 +136,8 @@ access_key_viewer(const struct access_key *key)
     return viewer;
 }
 
-/* The next piece of text up to one of the separator, which goes with it. */
+/* Returns the text before the next separator, and advances *text past that
+ * separator. */
 static struct slice
 next_chunk(struct slice *text, uint8_t separator)
 {
@@ -156,7 +157,7 @@ is_name_char(uint8_t c)
            c == '-' || c == '_' || c == '.';
 }
 
-/* NULL, or what is wrong. */
+/* Parses a rule's pattern. Returns a static error text, or NULL on success. */
 static const char *
 parse_pattern(struct slice text, struct access_rule *rule)
 {
@@ -165,12 +166,13 @@ parse_pattern(struct slice text, struct access_rule *rule)
         text.size--;
     }
     if (text.size == 0 && !rule->is_prefix)
-        return "a rule begins with a queue's name, the beginning of one and a *, or *";
+        return "a rule must start with a queue name, a prefix followed by *, or * "
+               "alone";
     if (text.size > ACCESS_PATTERN_BYTES)
-        return "a queue's name has at most 120 characters";
+        return "a queue name can have at most 120 characters";
     for (size_t i = 0; i < text.size; i++)
         if (!is_name_char(text.data[i]))
-            return "a queue's name has only A-Z a-z 0-9 - _ and . (a * may end it)";
+            return "a queue name can contain only A-Z a-z 0-9 - _ . and a final *";
     rule->pattern_size = (uint8_t)text.size;
     if (text.size > 0)
         memcpy(rule->pattern, text.data, text.size);
@@ -178,11 +180,11 @@ parse_pattern(struct slice text, struct access_rule *rule)
 }
 
 static uint8_t
-right_of(struct slice name)
+permission_of(struct slice name)
 {
-    for (size_t i = 0; i < RIGHT_COUNT; i++)
+    for (size_t i = 0; i < PERMISSION_COUNT; i++)
         if (slice_equal(name, slice_from_text(permissions[i].name)))
-            return permissions[i].right;
+            return permissions[i].permission;
     return 0;
 }
 
@@ -194,11 +196,11 @@ parse_rule(struct slice text, struct access_rule *rule)
         return error;
     bool is_cut = text.size == 0 || text.data[text.size - 1] == ',';
     do {
-        uint8_t right = right_of(next_chunk(&text, ','));
-        if (right == 0 || is_cut)
-            return "after a rule's : come rights with commas between them: publish, "
-                   "consume, inspect, manage, admin";
-        rule->permissions |= right;
+        uint8_t permission = permission_of(next_chunk(&text, ','));
+        if (permission == 0 || is_cut)
+            return "a rule must end with a colon and comma-separated permissions: "
+                   "publish, consume, inspect, manage, admin";
+        rule->permissions |= permission;
     } while (text.size > 0);
     return NULL;
 }
@@ -207,21 +209,21 @@ static const char *
 parse_rules(struct slice text, struct access_key *key)
 {
     if (text.size > ACCESS_RULES_BYTES)
-        return "the rules have at most 1024 characters together";
+        return "the rules can have at most 1024 characters in total";
     key->rule_count = 0;
     while (text.size > 0) {
         struct slice rule = next_chunk(&text, ' ');
         if (rule.size == 0)
             continue;
         if (key->rule_count == ACCESS_RULES)
-            return "a key has at most 16 rules";
+            return "an access key can have at most 16 rules";
         key->rules[key->rule_count] = (struct access_rule){0};
         const char *error = parse_rule(rule, &key->rules[key->rule_count]);
         if (error != NULL)
             return error;
         key->rule_count++;
     }
-    return key->rule_count == 0 ? "there is no rule" : NULL;
+    return key->rule_count == 0 ? "at least one rule is required" : NULL;
 }
 
 enum status
@@ -247,8 +249,8 @@ format_rule(const struct access_rule *rule, struct bytes *out)
     if (rule->is_prefix)
         bytes_put_u8(out, '*');
     uint8_t before = ':';
-    for (size_t i = 0; i < RIGHT_COUNT; i++) {
-        if ((rule->permissions & permissions[i].right) == 0)
+    for (size_t i = 0; i < PERMISSION_COUNT; i++) {
+        if ((rule->permissions & permissions[i].permission) == 0)
             continue;
         bytes_put_u8(out, before);
         bytes_put_text(out, permissions[i].name);

@@ -1,12 +1,13 @@
-/* Access keys: who may do what, as all threads see it.
+/* Defines access keys and their permissions in the form that all threads share.
  *
- * The core makes a new set whenever a key has changed and gives it to the network
- * threads, who check signatures and rights with it; a set is never changed. An access
- * key names queues by patterns and says what may be done with them:
+ * Whenever a key changes, the core thread builds a new immutable key set. The network
+ * threads use it to check signatures and permissions. Each rule of a key grants
+ * permissions on a queue name or a name prefix:
  *
  *   orders*:publish,consume  *:inspect
  *
- * Protocols that sign their requests need the secret itself, so it is kept as it is. */
+ * Secrets are stored unhashed, because verifying a request signature requires the
+ * secret itself. */
 #ifndef HF_RPC_ACCESS_H
 #define HF_RPC_ACCESS_H
 
@@ -15,40 +16,42 @@
 
 #include <stdatomic.h>
 
-#define ACCESS_ID_BYTES     LIMIT_ACCESS_ID_BYTES /* 1 to so many of A-Z a-z 0-9 - _ */
-#define ACCESS_SECRET_BYTES LIMIT_ACCESS_SECRET_BYTES /* the same */
+/* The maximum length. Ids and secrets consist of A-Z a-z 0-9 - _. */
+#define ACCESS_ID_BYTES     LIMIT_ACCESS_ID_BYTES
+#define ACCESS_SECRET_BYTES LIMIT_ACCESS_SECRET_BYTES
 #define ACCESS_RULES_BYTES  LIMIT_ACCESS_RULES_BYTES
 #define ACCESS_RULES        16
 #define ACCESS_PATTERN_BYTES                                                           \
-    LIMIT_QUEUE_NAME_BYTES /* a queue's name, or the beginning of one and a * */
+    LIMIT_QUEUE_NAME_BYTES /* A pattern is a queue name, or a prefix followed by *. */
 
 enum access_permission {
     ACCESS_PUBLISH = 1 << 0,
     ACCESS_CONSUME = 1 << 1,
     ACCESS_INSPECT = 1 << 2,
-    ACCESS_MANAGE = 1 << 3, /* settings, purge, redrive, replay */
-    ACCESS_ADMIN = 1 << 4,  /* queues, keys, cluster */
+    ACCESS_MANAGE = 1 << 3, /* Settings, purge, redrive and replay. */
+    ACCESS_ADMIN = 1 << 4,  /* Queues, access keys and the cluster. */
 };
 
-/* Each of these shows that a name is there, with its counters and settings. */
+/* Any of these permissions reveals that a name exists, with its counters and
+ * settings. */
 #define ACCESS_TO_SEE  (ACCESS_INSPECT | ACCESS_MANAGE | ACCESS_ADMIN)
 #define ACCESS_TO_SET  (ACCESS_MANAGE | ACCESS_ADMIN)
-#define ACCESS_TO_READ (ACCESS_INSPECT | ACCESS_MANAGE) /* messages */
+#define ACCESS_TO_READ (ACCESS_INSPECT | ACCESS_MANAGE) /* Allows reading messages. */
 
 struct access_rule {
     uint8_t pattern_size;
-    bool is_prefix;      /* it ended with * */
-    uint8_t permissions; /* bits */
+    bool is_prefix;      /* The pattern ended with *. */
+    uint8_t permissions; /* A mask of enum access_permission. */
     char pattern[ACCESS_PATTERN_BYTES];
 };
 
-/* Two secrets may be good at once, so that a rotation has no moment in which clients
- * fail. */
+/* An access key. Two secrets can be valid at the same time, so that a rotation does not
+ * interrupt clients. */
 struct access_key {
     uint8_t id_size;
-    uint8_t secret_size[2]; /* 0: there is none */
+    uint8_t secret_size[2]; /* 0 if the secret is absent. */
     uint8_t rule_count;
-    uint64_t until_ms; /* cluster time: the second secret is good until then */
+    uint64_t until_ms; /* The cluster time at which the second secret expires. */
     char id[ACCESS_ID_BYTES];
     char secret[2][ACCESS_SECRET_BYTES];
     struct access_rule rules[ACCESS_RULES];
@@ -57,22 +60,31 @@ struct access_key {
 struct access_keys {
     _Atomic uint32_t refs;
     uint32_t count;
-    bool may_be_old;          /* its node has not caught up with a leader */
-    struct access_key keys[]; /* by id, ascending */
+    /* The set may be stale, because this node has not caught up with a leader. */
+    bool may_be_old;
+    struct access_key keys[]; /* Sorted by id. */
 };
 
-/* count keys, zeroed, one reference: fill them in, then access_keys_sort(). */
+/* Allocates a set of count zeroed keys with one reference. Fill in the keys and then
+ * call access_keys_sort(). */
 struct access_keys *access_keys_new(uint32_t count) __attribute__((returns_nonnull));
+
+/* Sorts the keys by id. Call this before the set is searched or shared. */
 void access_keys_sort(struct access_keys *set);
+
+/* Adds a reference and returns set. Any thread. */
 struct access_keys *access_keys_get(struct access_keys *set);
-void access_keys_put(struct access_keys *set); /* wipes with the last reference */
-/* NULL: there is none. Borrowed from the set. */
+
+/* Releases a reference. The last release wipes and frees the set. set may be NULL. Any
+ * thread. */
+void access_keys_put(struct access_keys *set);
+/* Returns the key with this id, borrowed from the set, or NULL. */
 const struct access_key *access_key_find(const struct access_keys *set,
                                          struct slice id);
-/* All the rights that a key has on a queue's name, in any of its rules. */
+/* Returns the union of the permissions of all rules that match the queue name. */
 uint8_t access_permissions(const struct access_key *key, struct slice queue);
 
-/* What a client shows who does not sign its requests. */
+/* The credentials of a client that does not sign its requests. */
 struct access_login {
     char id[ACCESS_ID_BYTES + 1];
     char secret[ACCESS_SECRET_BYTES + 1];
@@ -80,39 +92,50 @@ struct access_login {
 
 #define ACCESS_LOGIN_REFUSAL "there is no access key with this id and secret"
 
-/* "ID:SECRET". False: it cannot be any key's. */
+/* Parses "ID:SECRET". Returns false if either half is empty, too long or contains an
+ * invalid character. */
 bool access_login_read(struct slice pair, struct access_login *ret_login) MUST_USE;
-/* The key, if that secret is good at now_ms (since 1970); else NULL. Borrowed from the set. */
+/* Returns the key, borrowed from the set, if the secret is valid at now_ms (since
+ * 1970). Otherwise returns NULL. */
 const struct access_key *access_log_in(const struct access_keys *set,
                                        const struct access_login *login,
                                        uint64_t now_ms);
-/* Its time does not say where they differ. An empty one is the same as none. */
+/* Compares two secrets in a time that does not reveal where they differ. An empty
+ * secret never matches. */
 bool access_is_same_secret(struct slice a, struct slice b);
 
-/* The dead letters of a subscription, NAME.dlq, have rights of their own: inspect and
- * manage on NAME count there too, and they are consumed by manage, not by consume. Only
- * the core knows whether a name is such a queue, so a door judges for both cases.
- * All zero allows everything. */
+/* The result of a permission check. A zeroed struct allows everything.
+ *
+ * A subscription's dead-letter queue, NAME.dlq, has special rules. The inspect and
+ * manage permissions on NAME also apply to it, and consuming from it requires manage
+ * instead of consume. Only the core thread knows whether a name is such a queue, so the
+ * protocol computes the result for both cases. */
 struct access_verdict {
     bool denies_queue;
     bool denies_dlq;
-    bool may_browse; /* NAME.dlq: a receive that is denied shows messages instead */
+    bool may_browse; /* For NAME.dlq, a denied receive browses the messages instead. */
 };
 
-/* needed: one of these rights is enough. False: denied, whatever the queue is. */
+/* Checks whether the key has any of the permissions in `needed` on the queue name, and
+ * fills in ret_verdict. Returns false if access is denied whether or not the queue is a
+ * subscription's dead-letter queue. */
 bool access_check(const struct access_key *key,
                   struct slice queue,
                   uint8_t needed,
                   struct access_verdict *ret_verdict) MUST_USE;
 
-/* A copy that says what the key may do, without its secrets. NULL: no memory. */
+/* Returns a copy of the key without its secrets, which the caller owns, or NULL if
+ * memory is exhausted. */
 struct access_key *access_key_viewer(const struct access_key *key) MUST_USE;
 
-/* "orders*:publish,consume *:inspect", blanks between the rules. ST_INVALID: ret_error
- * says what is wrong, static. */
+/* Parses space-separated rules, such as "orders*:publish,consume *:inspect", into the
+ * rules of ret_key. On failure, returns ST_INVALID and stores a static error text in
+ * ret_error. */
 enum status access_rules_parse(struct slice text,
                                struct access_key *ret_key,
                                const char **ret_error) MUST_USE;
+
+/* Appends the key's rules in the syntax that access_rules_parse() accepts. */
 void access_rules_format(const struct access_key *key, struct bytes *out);
 
 #endif

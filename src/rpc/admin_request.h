@@ -1,5 +1,6 @@
-/* Inquiry: a command that came to the admin port, on its way to the core of the same node
- * and back with the answer. The broker never sees one. */
+/* Defines the RPC message for a command that arrives on the admin port. The message
+ * goes to the core thread of the same node and returns with the reply. It never reaches
+ * the broker. */
 #ifndef HF_RPC_ADMIN_REQUEST_H
 #define HF_RPC_ADMIN_REQUEST_H
 
@@ -8,10 +9,12 @@
 #define ADMIN_REQUEST_NAME_BYTES 48
 
 enum admin_request_form {
-    ADMIN_REQUEST_FIELDS, /* name, and text as in admin/json_request.h; the answer is JSON */
-    ADMIN_REQUEST_WATCH, /* the same, again and again until the connection ends */
-    /* text is a line of the control socket, and the answer what that would send: in
-     * pieces, for each of which the inquiry comes to the core again. */
+    /* Uses name, and text as in admin/json_request.h. The reply is JSON. */
+    ADMIN_REQUEST_FIELDS,
+    /* Like ADMIN_REQUEST_FIELDS, but repeated until the connection ends. */
+    ADMIN_REQUEST_WATCH,
+    /* text is a command line of the control socket, and the reply has that socket's
+     * format. The request returns to the core thread for each chunk of the reply. */
     ADMIN_REQUEST_LINE,
 };
 
@@ -19,16 +22,16 @@ struct admin_request {
     struct rpc_msg rpc;
     enum admin_request_form form;
     struct access_login login;
-    char name[ADMIN_REQUEST_NAME_BYTES]; /* "queue list" */
+    char name[ADMIN_REQUEST_NAME_BYTES]; /* The command, such as "queue list". */
     struct bytes text;
-    /* The core fills in: */
-    unsigned status; /* of HTTP; 0: not answered */
+    /* Set by the core thread: */
+    unsigned status; /* The HTTP status, or 0 if there is no reply yet. */
     bool has_more;
     struct bytes reply;
-    /* The door's own: */
+    /* Private to the HTTP handler: */
     unsigned login_tries;
-    bool has_begun;     /* the head of the response is out */
-    const char *stream; /* which one is watched; static */
+    bool has_begun;     /* The response header has been sent. */
+    const char *stream; /* The static name of the watched stream. */
 };
 
 #endif

@@ -1,6 +1,7 @@
-/* Calls: making and freeing them. What they mean is the core's affair.
+/* Creates, copies and frees API requests. The broker executes them.
  *
- * Invariant: a call owns everything that its pointers name, asked or answered. */
+ * A request owns everything that its pointers refer to, in both its request and reply
+ * fields. */
 #include "rpc/api_request.h"
 
 #include "base/mem.h"
@@ -9,14 +10,16 @@
 #include <string.h>
 
 struct api_with_lists {
-    struct api_request api; /* first: it is freed as this */
+    /* Must be first, because the struct is freed through this member. */
+    struct api_request api;
     struct api_receipt_handle handles[API_ENTRIES];
     uint32_t handle_secs[API_ENTRIES];
     struct api_setting settings[SETTING_COUNT];
     struct api_result results[API_ENTRIES];
 };
 
-/* all may be NULL. */
+/* Points the request's arrays to their storage and returns the request. Returns NULL if
+ * all is NULL. */
 static struct api_request *
 point_to_lists(struct api_with_lists *all)
 {
@@ -67,7 +70,7 @@ api_new_release(const struct rpc_msg *reply)
     const struct api_request *receive =
         CONTAINER_OF(reply, const struct api_request, rpc);
     if (receive->operation != API_RECEIVE || receive->message_count == 0 ||
-        receive->messages[0].handle.lease == 0) /* browsed messages have no leases */
+        receive->messages[0].handle.lease == 0) /* Browsed messages have no leases. */
         return NULL;
     struct api_request *release = api_request_new(
         API_EXTEND, reply->conn, slice_of(receive->queue, receive->queue_size),

@@ -1,61 +1,65 @@
-/* Calls: what programs ask that are not connected to a queue, but name it in each
- * request: the pull API's protocols, and administration from afar.
+/* Defines API requests, which name their queue and need no login session. The SQS and
+ * SMQ APIs and remote administration use them.
  *
- * A call goes to the core as a parcel and comes back as the same parcel, with its reply
- * filled in, exactly once, or its connection is closed instead (gateway/gateway.h).
- * Who may make it was checked where it was made (rpc/access.h). The core knows no
- * protocol; where protocols want different things, the call says so (enum api_flag).
+ * An API request goes to the core thread as an RPC message. The same message returns
+ * exactly once with its reply filled in, unless the connection is closed instead
+ * (gateway/gateway.h). The sender has already checked the permissions (rpc/access.h).
+ * The core thread is independent of protocols, so enum api_flag selects the behaviour
+ * where protocols differ.
  *
- * A message that was received stands under a lease: until its deadline nobody else gets
- * it, whether its holder is connected or not. A handle is the message's id and the
- * lease's number; each new lease of a message has a higher one, so a handle does not
- * affect a later delivery unless the request has API_ACCEPTS_OLD_HANDLE. */
+ * A received message is leased. No other consumer receives it until the deadline, even
+ * if its consumer disconnects. A receipt handle consists of the message id and the
+ * lease number. Each new lease has a higher number, so a handle does not affect a later
+ * delivery unless the request has API_ACCEPTS_OLD_HANDLE. */
 #ifndef HF_RPC_API_REQUEST_H
 #define HF_RPC_API_REQUEST_H
 
 #include "rpc/access.h"
 #include "rpc/rpc.h"
 
-#define API_ENTRIES     16 /* messages or handles of one call */
+#define API_ENTRIES     16 /* The maximum number of messages or handles per request. */
 #define API_NAME_BYTES  LIMIT_QUEUE_NAME_BYTES
 #define API_DEDUP_BYTES 128
 #define API_LIST_COUNT  1000
 #define API_TASKS       10
 
 enum api_operation {
-    /* of messages */
+    /* Operations on messages: */
     API_SEND,
-    API_RECEIVE, /* with a lease; waits for messages if it is told to */
-    API_PEEK,    /* nothing changes */
-    API_DELETE,  /* by handle */
-    API_EXTEND,  /* by handle: the lease ends so many seconds from now */
-    /* of queues */
+    API_RECEIVE, /* Leases messages, and optionally waits for them. */
+    API_PEEK,    /* Reads messages without changing them. */
+    API_DELETE,  /* Deletes messages by receipt handle. */
+    API_EXTEND,  /* Makes leases end handle_secs from now. */
+    /* Operations on queues: */
     API_QUEUE_CREATE,
     API_QUEUE_SET,
     API_QUEUE_GET,
     API_QUEUE_DELETE,
     API_QUEUE_LIST,
-    API_QUEUE_SOURCES, /* those whose dead letters come here */
+    API_QUEUE_SOURCES, /* Lists the queues that use this dead-letter queue. */
     API_PURGE,
-    /* of runs: moving what a queue holds to another one, or to where it came from */
+    /* Operations on tasks that move messages to another queue or back to their source
+     * queue: */
     API_MOVE_START,
     API_MOVE_LIST,
     API_MOVE_CANCEL,
 };
 
 enum api_flag {
-    /* A lease that is over still counts while nobody else received the message, unless
-     * the queue keeps keys in order. */
+    /* Accepts an expired lease if no other consumer has received the message since,
+     * unless the queue's key-mode is ordered. */
     API_ACCEPTS_OVERDUE = 1 << 0,
-    /* EXTEND: the lease gets a new number, the old handle is void. */
+    /* For EXTEND. The lease gets a new number, which invalidates the old handle. */
     API_RENEWS = 1 << 1,
-    /* SEND: if one message is wrong by itself (FAILURE_BODY_SIZE and the like), none is
-     * taken, and the call has its code. */
+    /* For SEND. If any message is invalid, for example with FAILURE_BODY_SIZE, no
+     * message is accepted and the request fails with that code. */
     API_IS_ATOMIC = 1 << 2,
-    /* RECEIVE, set by the core for who may only inspect: no leases, and void handles. */
+    /* For RECEIVE. The core thread sets this if the client may only inspect. Messages
+     * are not leased, and their handles are invalid. */
     API_BROWSES = 1 << 3,
-    /* EXTEND, set only by api_new_release(): no client has seen these handles. The leases
-     * end, and do not count as deliveries. This is the only call that gets no reply. */
+    /* For EXTEND, set only by api_new_release(). No client has seen these handles, so
+     * the leases end and do not count as deliveries. This is the only API request
+     * without a reply. */
     API_UNDELIVERED = 1 << 4,
     /* DELETE: the handle of an expired lease or of an earlier delivery also deletes the
      * message. broker/api_settle.c lists the exceptions. */
@@ -67,150 +71,174 @@ struct api_receipt_handle {
     uint32_t lease;
 };
 
-/* A message to send. In the reply: its place in code, id, sequence. */
+/* A message to send. Its outcome is in the element of api_request.results with the same
+ * index. */
 struct api_send {
-    /* body: its reference goes with the call: the inside of a JSON string, as of all
-     * protocols, then the key, then the attributes. Its durability does not count: the
-     * queue's default-durability does. */
+    /* The request owns the reference publish.body. The blob contains the body as the
+     * contents of a JSON string, the message key and the attributes. The durability
+     * field is ignored in favour of the queue's default-durability. */
     struct publish_fields publish;
     uint32_t attributes_size;
-    uint8_t attributes_kind; /* enum attributes_kind */
-    uint8_t priority;        /* 1 (first) to 16; 0: not given */
-    bool has_delay;          /* else the queue's delay-secs */
-    /* The dedupid was made of the body: only queues with content-dedup take it. */
+    uint8_t attributes_kind; /* An enum attributes_kind. */
+    uint8_t priority;        /* 1 (highest) to 16, or 0 if unspecified. */
+    bool has_delay;          /* If false, the queue's delay-secs applies. */
+    /* The deduplication id was derived from the body. Only queues with content-dedup
+     * use such an id. */
     bool is_body_dedup;
     uint8_t dedup_size;
-    char dedup[API_DEDUP_BYTES]; /* dedupid; none: dedup_size 0 */
-    /* The size as its protocol counts it, for the queue's max-message-bytes. */
+    /* The deduplication id. dedup_size is 0 if there is none. */
+    char dedup[API_DEDUP_BYTES];
+    /* The message size as its protocol defines it, which is compared with
+     * max-message-bytes. */
     uint32_t counted_bytes;
 };
 
-/* A message as it was received or peeked. Its body is a reference. */
+/* A received or peeked message. */
 struct api_message {
     struct api_receipt_handle handle;
-    struct blob *body; /* as in struct message: body, key, attributes, envelope */
+    struct blob *body; /* An owned reference with the layout of message.body. */
     struct message_fields fields;
-    uint32_t deliveries; /* with this one */
-    uint64_t sequence;   /* its order in the queue: grows with each message accepted */
-    uint64_t first_ms;   /* of its first delivery; 0: there was none (peek) */
-    uint64_t until_ms;   /* the lease's deadline */
+    uint32_t deliveries; /* The delivery count, including this delivery. */
+    /* A number that increases with each message that the queue accepts. */
+    uint64_t sequence;
+    /* The time of the first delivery. 0 for a peeked message that was never
+     * delivered. */
+    uint64_t first_ms;
+    uint64_t until_ms; /* The end of the lease. */
     char source_queue[API_NAME_BYTES +
-                      1]; /* a dead letter that was moved: where it died */
+                      1]; /* The source queue of a message in a dead-letter queue. */
     struct dead_letter_info dead_letter;
 };
 
 struct api_setting {
     enum setting_id id;
-    /* CREATE: only for a queue that is made now; one that is there may have another. */
+    /* For CREATE. The value applies only to a new queue, and an existing queue may have
+     * a different value. */
     bool is_default;
     uint64_t value;
 };
 
-/* A queue as it is: values of all settings, and counts at this moment. */
+/* The settings and current message counts of a queue. */
 struct api_queue {
     uint64_t settings[SETTING_COUNT];
-    char dead_letter_queue[API_NAME_BYTES + 1]; /* "": they stay */
+    /* Empty if dead letters stay in this queue. */
+    char dead_letter_queue[API_NAME_BYTES + 1];
     uint64_t created_ms;
-    uint64_t changed_ms; /* its settings */
-    uint64_t waiting;    /* ready to be given */
+    uint64_t changed_ms; /* The time of the last settings change. */
+    uint64_t waiting;    /* The messages that are ready for delivery. */
     uint64_t delayed;
     uint64_t in_flight;
-    uint64_t dead; /* its own dead letters, that stay with it */
+    uint64_t dead; /* The dead letters stored in this queue itself. */
 };
 
 struct api_result {
-    uint16_t code; /* of this entry alone */
+    uint16_t code; /* The error code of this entry, or 0. */
     struct uuid id;
-    uint64_t sequence; /* 0: it went to a topic */
-    uint64_t until_ms; /* SEND: a delay's end; EXTEND: the lease's */
-    uint32_t lease;    /* EXTEND with API_RENEWS: the new one */
+    uint64_t sequence; /* 0 if the message was sent to a topic. */
+    uint64_t until_ms; /* The end of the delay for SEND, or of the lease for EXTEND. */
+    uint32_t lease;    /* The new lease number, for EXTEND with API_RENEWS. */
 };
 
-/* handles, handle_secs, settings and results are NULL for RECEIVE: thousands of those may
- * wait. */
+/* An API request and its reply. For RECEIVE, handles, handle_secs, settings and results
+ * are NULL to save memory, because thousands of long polls may be waiting. */
 struct api_request {
-    struct rpc_msg rpc; /* kind RPC_API_REQUEST; conn: who gets the reply */
+    struct rpc_msg rpc; /* The kind is RPC_API_REQUEST, and conn receives the reply. */
     enum api_operation operation;
-    uint8_t flags;      /* enum api_flag */
-    uint8_t entries;    /* in use, of send, handles and results */
-    uint8_t queue_size; /* all but LIST */
+    uint8_t flags;      /* A mask of enum api_flag. */
+    uint8_t entries;    /* The number of elements used in send, handles and results. */
+    uint8_t queue_size; /* Every operation except LIST names a queue. */
     char queue[API_NAME_BYTES];
-    struct actor actor; /* for the audit log; calls about messages need none */
+    struct actor actor; /* For the audit log. Operations on messages need no actor. */
     struct access_verdict verdict;
 
-    /* RECEIVE, PEEK: at most entries messages. */
-    bool has_wait;  /* else the queue's wait-secs */
-    bool has_lease; /* RECEIVE: else the queue's lease-secs */
+    /* For RECEIVE and PEEK, which return at most `entries` messages: */
+    bool has_wait;  /* If false, the queue's wait-secs applies. */
+    bool has_lease; /* If false, the queue's lease-secs applies. */
     uint32_t wait_secs;
     uint32_t lease_secs;
-    uint64_t
-        asked_ms; /* its gateway's own: a poll that is asked again waits for the rest */
+    /* Private to the gateway. The start time of a long poll, so that a retry waits only
+     * for the remaining time. */
+    uint64_t poll_started_ms;
 
-    /* SEND */
+    /* For SEND: */
     struct api_send *send;
-    /* DELETE, EXTEND */
-    struct api_receipt_handle *handles; /* API_ENTRIES, as the next */
-    uint32_t *handle_secs;              /* EXTEND: 0 gives it back at once */
+    /* For DELETE and EXTEND: */
+    /* handles and handle_secs have API_ENTRIES elements. */
+    struct api_receipt_handle *handles;
+    uint32_t *handle_secs; /* For EXTEND. 0 requeues the message immediately. */
 
-    /* CREATE, SET */
-    struct api_setting *settings; /* room for SETTING_COUNT */
+    /* For CREATE and SET: */
+    struct api_setting *settings; /* Has capacity for SETTING_COUNT elements. */
     uint8_t setting_count;
     bool has_dead_letter_queue;
-    uint8_t target_size; /* dead-letter-queue ("" takes it off); MOVE_START: where to */
+    /* target is the dead-letter-queue (empty to clear it), or the destination for
+     * MOVE_START. */
+    uint8_t target_size;
     char target[API_NAME_BYTES];
 
-    /* LIST, SOURCES: names with this beginning, after that one. */
+    /* LIST and SOURCES return names that start with prefix and sort after `after`. */
     uint8_t prefix_size;
     uint8_t after_size;
     char prefix[API_NAME_BYTES];
     char after[API_NAME_BYTES];
-    uint32_t count; /* LIST, SOURCES, MOVE_LIST: at most */
-    /* LIST, SOURCES: only queues on which this key has a right; NULL: all. Owned. */
+    uint32_t count; /* The maximum number of results for LIST, SOURCES and MOVE_LIST. */
+    /* Restricts LIST and SOURCES to the queues on which this key has a permission.
+     * Owned. NULL lists all queues. */
     struct access_key *viewer;
-    /* MOVE_START, MOVE_CANCEL */
+    /* For MOVE_START and MOVE_CANCEL: */
     uint32_t rate;
     struct uuid task;
 
     /* --- The reply --- */
-    uint16_t code;                /* 0, or why nothing was done (rpc/error.h) */
-    bool is_new;                  /* CREATE: the queue was not there before */
-    struct api_result *results;   /* API_ENTRIES */
-    struct api_message *messages; /* RECEIVE, PEEK: message_count; owned */
+    uint16_t code; /* 0, or the reason why the entire request failed (rpc/error.h). */
+    bool is_new;   /* For CREATE, true if the queue did not exist before. */
+    struct api_result *results; /* Has API_ENTRIES elements. */
+    /* For RECEIVE and PEEK, an owned array of message_count. */
+    struct api_message *messages;
     uint32_t message_count;
-    struct api_queue *info; /* GET; owned */
-    /* LIST, SOURCES: names, each u8 size and its bytes; has_more: there are others. */
+    struct api_queue *info; /* For GET. Owned. */
+    /* For LIST and SOURCES, the names, each preceded by its u8 size. has_more is true
+     * if further names match. */
     struct bytes names;
     bool has_more;
-    /* LIST: the newest first; START and CANCEL: that one. task_count; owned. */
+    /* An owned array of task_count tasks. MOVE_LIST returns the newest first.
+     * MOVE_START and MOVE_CANCEL return the affected task. */
     struct queue_task *tasks;
     uint32_t task_count;
 };
 
-/* All zero, but what it is and for whom; SEND with room for entries. NULL: no memory.
- * queue: at most API_NAME_BYTES; entries: at most API_ENTRIES. rpc_free() frees it
- * with all that it owns. */
+/* Allocates a request whose other fields are zero. For SEND, also allocates
+ * `entries` elements of send. queue has at most API_NAME_BYTES, and entries is at
+ * most API_ENTRIES. Free the request with rpc_free(). Returns NULL if memory is
+ * exhausted. */
 struct api_request *api_request_new(enum api_operation verb,
                                     uint64_t conn,
                                     struct slice queue,
                                     uint8_t entries) MUST_USE;
-/* Creates the request that releases the messages in a RECEIVE reply (API_UNDELIVERED). The
- * caller must know that the reply has not reached its client, and must not send it afterwards.
+/* Creates the request that releases the messages in a RECEIVE reply (API_UNDELIVERED).
+ * The caller must know that the reply has not reached its client, and must not send it
+ * afterwards.
  *
- * reply is borrowed and may be any parcel. Any thread. Returns NULL if reply contains no leased
- * message, or if there is no memory. In the second case the leases run to their end. */
+ * reply is borrowed and may be any RPC message. Any thread. Returns NULL if reply
+ * contains no leased message, or if there is no memory. In the second case the leases
+ * expire normally. */
 struct api_request *api_new_release(const struct rpc_msg *reply) MUST_USE;
-/* Returns true if api_new_release() has created the parcel. */
+/* Returns true if api_new_release() created the RPC message. */
 bool api_is_release(const struct rpc_msg *rpc);
-/* Says who has signed it. call may be NULL. */
+/* Records the access key that signed the request, for the audit log. Does nothing if
+ * api_request is NULL or is an operation on messages. */
 void api_request_set_actor(struct api_request *api_request,
                            const struct access_key *key,
                            enum actor_via via);
-/* For rpc_copy() and rpc_clear_reply(). */
+/* Implements rpc_copy() for an API request, which must not have a reply yet. */
 struct api_request *api_request_copy(const struct api_request *from) MUST_USE;
+
+/* Implements rpc_clear_reply() for an API request. */
 void api_request_clear_reply(struct api_request *api_request);
-/* Frees all but the call itself: rpc_free() calls it. */
+/* Frees everything that the request owns, but not the struct itself. rpc_free() calls
+ * this. */
 void api_request_fini(struct api_request *api_request);
-/* The size of the messages that it has received, or peeked at. */
+/* Returns the total blob size of the received or peeked messages. */
 size_t api_request_received_bytes(const struct api_request *api_request);
 
 #endif

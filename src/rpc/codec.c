@@ -1,4 +1,4 @@
-/* Codec: the fields that all structs are made of. */
+/* Encodes and decodes the basic field types of RPC messages. */
 #include "rpc/codec.h"
 
 #include "base/mem.h"
@@ -37,7 +37,7 @@ code_string(struct codec *c, char *text, size_t capacity)
     text[size] = '\0';
 }
 
-/* Its size and one; 0: there is none. */
+/* A blob is preceded by its size plus 1, and 0 stands for NULL. */
 void
 code_blob(struct codec *c, struct blob **blob)
 {
@@ -73,7 +73,7 @@ keep_word(struct codec *c, const char text[CODEC_WORD_BYTES])
 }
 
 void
-code_word(struct codec *c, const char **word)
+code_interned_string(struct codec *c, const char **word)
 {
     char text[CODEC_WORD_BYTES] = "";
     if (code_number(c, *word != NULL, 1) == 0)

@@ -1,10 +1,10 @@
-/* Codec: one function for each struct that both writes and reads it, so that the two can
- * never disagree. Such a function names each field once:
+/* Provides a bidirectional codec. One function per struct both encodes and decodes it,
+ * so the two directions cannot diverge. Such a function names each field once:
  *
- *   CODE(c, credit->limit);       writes the field, or assigns what it reads
+ *   CODE(c, credit->limit);       encodes the field, or decodes and assigns it
  *
- * Numbers are LEB128. What is read beyond its range, or beyond the end, is 0 and makes
- * c->in bad; the caller looks once, at the end. Pure. */
+ * Numbers are LEB128. A value that is out of range or truncated decodes as 0 and sets
+ * c->in.bad, which the caller checks once at the end. This module does no I/O. */
 #ifndef HF_RPC_CODEC_H
 #define HF_RPC_CODEC_H
 
@@ -13,30 +13,35 @@
 #define CODEC_WORDS      64
 #define CODEC_WORD_BYTES 32
 
-/* Parcels name reasons and places by static texts. Those that are read are kept here, which
- * must outlive them. All zero is empty. */
+/* Interns decoded strings for the fields of RPC messages that normally point to static
+ * strings, such as reasons and states. The table must outlive those messages. A zeroed
+ * table is empty. */
 struct codec_words {
     char words[CODEC_WORDS][CODEC_WORD_BYTES];
 };
 
-/* A message in the state of the node that reads. */
+/* A message in the local state of the decoding node. */
 struct codec_message {
-    struct blob *body; /* borrowed; NULL: the node does not have it */
+    struct blob *body; /* Borrowed. NULL if the node does not have the message. */
     const struct message_fields *fields;
 };
 
 struct codec {
-    struct bytes *out; /* NULL: it reads */
+    struct bytes *out; /* The output buffer, or NULL when decoding. */
     struct reader in;
-    bool names_bodies; /* writing: a durable message is named by its id alone */
-    bool is_for_log;   /* so is any other, and last_body stays as it is */
-    /* Of the delivery before, so that a run of them carries one body once. A reference. */
+    /* Encodes a durable message as a body reference, which is only its id. */
+    bool uses_body_refs;
+    /* Encodes a logged reply. Presettled deliveries and received messages also use body
+     * references, and last_body is not updated. */
+    bool is_for_log;
+    /* An owned reference to the previous delivery's body. Consecutive deliveries of the
+     * same body encode it only once. */
     struct blob *last_body;
-    /* Reading: */
+    /* For decoding: */
     struct codec_words *words;
     struct codec_message (*find_cb)(void *ctx, const struct uuid *id);
     void *ctx;
-    bool lacks_body; /* find_cb did not have one; its place is NULL */
+    bool lacks_body; /* find_cb did not find a referenced body, so that body is NULL. */
 };
 
 static inline bool
@@ -45,28 +50,39 @@ codec_reads(const struct codec *c)
     return c->out == NULL;
 }
 
-/* Gives the value that was written or read. */
+/* Encodes value and returns it, or decodes and returns a number of at most max. */
 uint64_t code_number(struct codec *c, uint64_t value, uint64_t max);
+
+/* Encodes or decodes exactly size_bytes raw bytes. */
 void code_bytes(struct codec *c, void *data, size_t size_bytes);
-/* A C string in an array of so many bytes. */
+/* Encodes or decodes a C string in an array of capacity bytes. */
 void code_string(struct codec *c, char *text, size_t capacity);
-/* The next three may be NULL, or empty. What is read is the caller's. */
+/* Encodes or decodes a blob, which may be NULL. The caller owns a decoded blob. */
 void code_blob(struct codec *c, struct blob **blob);
+
+/* Encodes a buffer, or decodes into an empty buffer that the caller owns. */
 void code_buffer(struct codec *c, struct bytes *buffer);
-void code_word(struct codec *c, const char **word);
-/* Whether there is such an array, and its elements are to be coded: the one that was
- * given, a zeroed one when reading, or NULL. Each element takes a byte at least. */
+
+/* Encodes or decodes a string that may be NULL, truncated to CODEC_WORD_BYTES - 1
+ * bytes. A decoded string points into c->words, or is "" if that table is full. */
+void code_interned_string(struct codec *c, const char **word);
+/* Encodes or decodes the presence of an array. Returns NULL if it is absent. Otherwise
+ * returns array when encoding, or a new zeroed array that the caller owns when
+ * decoding. The caller then codes the elements, each of which must take at least one
+ * byte. */
 void *code_array(struct codec *c, void *array, size_t count, size_t element_bytes);
+
+/* Encodes or decodes all fields of f. */
 void code_message_fields(struct codec *c, struct message_fields *f);
 
 #define CODE_UP_TO(c, field, max)                                                      \
     ((field) = (__typeof__(field))code_number(c, (uint64_t)(field), max))
-/* An unsigned number or a bool. */
+/* Encodes or decodes an unsigned integer or a bool. */
 #define CODE(c, field) CODE_UP_TO(c, field, (__typeof__(field))UINT64_MAX)
 #define CODE_ID(c, id) code_bytes(c, (id).b, UUID_SIZE)
 #define CODE_ARRAY(c, array, count)                                                    \
     (((array) = code_array(c, array, count, sizeof *(array))) != NULL)
-/* An array of bytes, of which size are in use. */
+/* Encodes or decodes a byte array and its used size. */
 #define CODE_TEXT(c, array, size)                                                      \
     code_bytes(c, array, CODE_UP_TO(c, size, sizeof(array)))
 

@@ -1,5 +1,8 @@
-/* Items that go to the leader. A request's context stays with its node. Ranges are checked
- * as far as they index memory: what is only wrong is the broker's to refuse. */
+/* Encodes and decodes the RPC messages that a gateway sends to the leader.
+ *
+ * A request's context is not encoded and stays on the client's node. The decoder checks
+ * only the ranges that are needed for memory safety. The broker rejects other invalid
+ * values. */
 #include "rpc/encoding.h"
 
 #include "base/mem.h"
@@ -137,7 +140,8 @@ code_admin(struct codec *c, struct admin_fields *a)
     code_blob(c, &a->remote.request);
 }
 
-/* The two share their place, and only the broker knows which one counts. */
+/* capacity and credit share a union, and only the broker knows which applies, so both
+ * are encoded. */
 static void
 code_capacity(struct codec *c, struct request *r)
 {
@@ -150,10 +154,11 @@ static void
 code_request(struct codec *c, struct request *r)
 {
     enum rpc_kind kind = r->rpc.kind;
-    CODE(c, r->back);
+    CODE(c, r->oldest_pending_delta);
     CODE(c, r->ends);
     if (CODE_UP_TO(c, r->code, FAILURE_END - 1) != 0 || kind == RPC_ADMIN) {
-        CODE(c, r->reply.number); /* the parser says more of its code in these two */
+        /* The parser stores error details in these two reply fields. */
+        CODE(c, r->reply.number);
         CODE_UP_TO(c, r->reply.setting, SETTING_COUNT);
     }
     if (codec_reads(c) && r->code != 0 && r->code < FAILURE_FIRST)
@@ -170,7 +175,7 @@ code_request(struct codec *c, struct request *r)
         code_capacity(c, r);
 }
 
-/* --- Calls --- */
+/* --- API requests --- */
 
 static void
 code_send(struct codec *c, struct api_send *s)
@@ -204,7 +209,7 @@ code_about_queues(struct codec *c, struct api_request *api_request)
     code_actor(c, &api_request->actor);
     CODE(c, api_request->has_dead_letter_queue);
     CODE_UP_TO(c, api_request->setting_count,
-               SETTING_COUNT - 1); /* the broker may add one */
+               SETTING_COUNT - 1); /* The broker may add one more setting. */
     for (unsigned i = 0; i < api_request->setting_count; i++) {
         CODE_UP_TO(c, api_request->settings[i].id, SETTING_COUNT - 1);
         CODE(c, api_request->settings[i].is_default);
@@ -220,7 +225,7 @@ code_about_queues(struct codec *c, struct api_request *api_request)
     CODE_ID(c, api_request->task);
 }
 
-/* After its verb and its count of entries. */
+/* Codes the fields that follow the operation and the entry count. */
 static void
 code_api(struct codec *c, struct api_request *api_request)
 {
@@ -247,9 +252,9 @@ code_api(struct codec *c, struct api_request *api_request)
     }
 }
 
-/* --- Attaches and signals --- */
+/* --- Reattach messages and signals --- */
 
-/* After its count of messages. */
+/* Codes the fields that follow the message count. */
 static void
 code_attach(struct codec *c, struct reattach *a)
 {
@@ -283,7 +288,7 @@ code_signal(struct codec *c, struct signal *signal)
     CODE(c, signal->bytes_sent);
 }
 
-/* --- Any of them. What decides the size of the parcel comes first --- */
+/* --- Dispatch by kind. Fields that determine the allocation size come first --- */
 
 static struct rpc_msg *
 code_new_api(struct codec *c, struct api_request *api_request)
@@ -312,7 +317,8 @@ code_new_attach(struct codec *c, struct reattach *a)
     return &a->rpc;
 }
 
-/* parcel: NULL when reading. */
+/* Codes a message for the leader. When decoding, rpc is NULL and a new message is
+ * returned. */
 static struct rpc_msg *
 code_up(struct codec *c, enum rpc_kind kind, struct rpc_msg *rpc)
 {

@@ -1,4 +1,5 @@
-/* Items that come from the leader: answers, and what a client is told unasked. */
+/* Encodes and decodes the RPC messages that the leader sends to a gateway: replies,
+ * deliveries and other unsolicited messages. */
 #include "rpc/encoding.h"
 
 #include "base/mem.h"
@@ -6,30 +7,32 @@
 
 #include <string.h>
 
-/* The replies that there are millions of have short forms. */
+/* The most frequent replies have compact encodings. */
 enum reply_form {
     FORM_COMPLETE,
-    FORM_ID,      /* success, and an id */
-    FORM_SETTLED, /* success, and the id of the request */
+    FORM_ID,      /* Success with an id. */
+    FORM_SETTLED, /* Success with the id from the request. */
 };
 
 enum body_form {
-    BODY_ALONG,
-    BODY_AS_BEFORE, /* of the delivery before; the fields are its own */
-    BODY_NAMED,     /* body and fields are in the state */
+    BODY_INLINE,
+    /* The body equals that of the previous delivery. The fields are encoded. */
+    BODY_AS_BEFORE,
+    BODY_NAMED, /* The receiver finds the body and fields in its own state. */
 };
 
 static void
-code_death(struct codec *c, struct dead_letter_info *dead_letter)
+code_dead_letter(struct codec *c, struct dead_letter_info *dead_letter)
 {
-    code_word(c, &dead_letter->reason);
+    code_interned_string(c, &dead_letter->reason);
     if (dead_letter->reason == NULL)
         return;
     CODE(c, dead_letter->at_ms);
     CODE(c, dead_letter->deliveries);
 }
 
-/* A replay brings a message again with its id, so a node that lags may have the earlier one. */
+/* Codes a body reference. A replayed message reuses its id, so is_replayed is compared
+ * in case a lagging node still has the original message. */
 static void
 code_named(struct codec *c,
            const struct uuid *id,
@@ -61,7 +64,7 @@ code_body(struct codec *c,
         return;
     }
     code_message_fields(c, fields);
-    if (form == BODY_ALONG)
+    if (form == BODY_INLINE)
         code_blob(c, body);
     else if (codec_reads(c) && c->last_body != NULL)
         *body = blob_get(c->last_body);
@@ -71,7 +74,7 @@ code_body(struct codec *c,
 static enum body_form
 form_of(const struct codec *c, const struct message_fields *fields)
 {
-    return c->names_bodies && fields->durability > 0 ? BODY_NAMED : BODY_ALONG;
+    return c->uses_body_refs && fields->durability > 0 ? BODY_NAMED : BODY_INLINE;
 }
 
 /* --- Replies --- */
@@ -82,14 +85,14 @@ code_view(struct codec *c, const struct reply *reply, struct message_view *v)
     CODE_ID(c, v->id);
     CODE(c, v->is_damaged);
     if (reply->shape == REPLY_MESSAGE) {
-        code_body(c, BODY_ALONG, &v->id, &v->body, &v->fields);
-        code_death(c, &v->dead_letter);
+        code_body(c, BODY_INLINE, &v->id, &v->body, &v->fields);
+        code_dead_letter(c, &v->dead_letter);
         return;
     }
     code_message_fields(c, &v->fields);
     if (!reply->is_detailed)
         return;
-    code_word(c, &v->dead_reason);
+    code_interned_string(c, &v->dead_reason);
     code_blob(c, &v->dead_text);
     CODE(c, v->dead_ms);
 }
@@ -105,7 +108,7 @@ static void
 code_history_report(struct codec *c, struct history_report *s)
 {
     CODE_ID(c, s->id);
-    code_word(c, &s->state);
+    code_interned_string(c, &s->state);
     CODE(c, s->lease_until_ms);
     CODE(c, s->deliveries);
     CODE(c, s->dropped);
@@ -114,14 +117,14 @@ code_history_report(struct codec *c, struct history_report *s)
     for (uint32_t i = 0; i < s->count; i++) {
         CODE(c, s->events[i].at_ms);
         CODE(c, s->events[i].session);
-        code_word(c, &s->events[i].name);
-        code_word(c, &s->events[i].reason);
+        code_interned_string(c, &s->events[i].name);
+        code_interned_string(c, &s->events[i].reason);
     }
 }
 
-/* What only administrators are told. */
+/* Codes the reply fields that only admin requests use. */
 static void
-code_reading(struct codec *c, struct reply *r, struct admin_fields *admin)
+code_admin_reply(struct codec *c, struct reply *r, struct admin_fields *admin)
 {
     CODE(c, r->has_more);
     CODE(c, r->is_detailed);
@@ -176,10 +179,10 @@ code_reply(struct codec *c, struct request *request)
     if (kind == RPC_LOGIN)
         code_login_token(c, &request->login->login_token);
     if (kind == RPC_ADMIN)
-        code_reading(c, r, request->admin);
+        code_admin_reply(c, r, request->admin);
 }
 
-/* --- Answers to calls --- */
+/* --- Replies to API requests --- */
 
 static void
 code_received(struct codec *c, struct api_message *m)
@@ -190,7 +193,7 @@ code_received(struct codec *c, struct api_message *m)
     CODE(c, m->first_ms);
     CODE(c, m->until_ms);
     code_string(c, m->source_queue, sizeof m->source_queue);
-    code_death(c, &m->dead_letter);
+    code_dead_letter(c, &m->dead_letter);
     m->sequence = uuid7_sequence(&m->handle.id);
     code_body(c, c->is_for_log ? BODY_NAMED : form_of(c, &m->fields), &m->handle.id,
               &m->body, &m->fields);
@@ -227,7 +230,7 @@ code_queue(struct codec *c, struct api_queue *q)
     CODE(c, q->dead);
 }
 
-/* As much of it as a caller is shown. */
+/* Codes only the task fields that API replies show. */
 static void
 code_task(struct codec *c, struct queue_task *task)
 {
@@ -260,7 +263,7 @@ code_result(struct codec *c,
 }
 
 static void
-code_answer(struct codec *c, struct api_request *api_request)
+code_api_reply(struct codec *c, struct api_request *api_request)
 {
     CODE_UP_TO(c, api_request->code, FAILURE_END - 1);
     if (api_request->operation == API_RECEIVE || api_request->operation == API_PEEK) {
@@ -285,15 +288,15 @@ code_answer(struct codec *c, struct api_request *api_request)
         code_task(c, &api_request->tasks[i]);
 }
 
-/* --- What was not asked for --- */
+/* --- Unsolicited messages --- */
 
 static void
 code_delivery(struct codec *c, struct delivery *d)
 {
     enum body_form form = d->has_id && (c->is_for_log || !d->is_presettled)
                               ? form_of(c, &d->fields)
-                              : BODY_ALONG;
-    if (form == BODY_ALONG && d->body == c->last_body)
+                              : BODY_INLINE;
+    if (form == BODY_INLINE && d->body == c->last_body)
         form = BODY_AS_BEFORE;
     if (CODE(c, d->has_id))
         CODE_ID(c, d->id);
@@ -301,7 +304,7 @@ code_delivery(struct codec *c, struct delivery *d)
         code_rpc_seq(c, &d->rpc);
     CODE(c, d->deliveries);
     if (d->has_dead_letter)
-        code_death(c, &((struct dead_delivery *)(void *)d)->dead_letter);
+        code_dead_letter(c, &((struct dead_delivery *)(void *)d)->dead_letter);
     code_body(c, form, &d->id, &d->body, &d->fields);
     if (d->body == NULL)
         return;
@@ -331,7 +334,7 @@ code_down(struct codec *c, struct rpc_msg *rpc)
     if (rpc->kind <= RPC_REFUSED) {
         code_reply(c, complete);
     } else if (rpc->kind == RPC_API_REQUEST) {
-        code_answer(c, complete);
+        code_api_reply(c, complete);
     } else if (rpc->kind == RPC_DELIVERY) {
         code_delivery(c, complete);
     } else if (rpc->kind == RPC_PUSH) {
@@ -339,9 +342,9 @@ code_down(struct codec *c, struct rpc_msg *rpc)
     } else if (rpc->kind == RPC_DRAINED) {
         CODE(c, ((struct drained *)complete)->drain);
     } else if (rpc->kind == RPC_REVOCATION) {
-        struct revocation *notice = complete;
-        CODE_ID(c, notice->id);
-        CODE(c, notice->is_moved);
+        struct revocation *revocation = complete;
+        CODE_ID(c, revocation->id);
+        CODE(c, revocation->is_moved);
     }
 }
 
@@ -349,7 +352,8 @@ void
 encode_response(struct codec *c, struct rpc_msg *rpc)
 {
     size_t begin = encoded_begin(c->out, (uint8_t)rpc->kind);
-    if (rpc->kind == RPC_DELIVERY) /* it decides the parcel's size */
+    /* This flag comes first because it determines the allocation size. */
+    if (rpc->kind == RPC_DELIVERY)
         CODE(c, ((struct delivery *)(void *)rpc)->has_dead_letter);
     code_down(c, rpc);
     encoded_end(c->out, begin);
@@ -375,9 +379,10 @@ decode_reply(struct codec *c, const struct encoded_msg *item, struct rpc_msg *as
     return read_down(c, asked);
 }
 
-/* 0: the leader sends no such thing unasked. */
+/* Returns the allocation size of an unsolicited message, or 0 if the leader never sends
+ * this kind unsolicited. */
 static size_t
-size_of_news(enum rpc_kind kind, bool has_dead_letter)
+unsolicited_size(enum rpc_kind kind, bool has_dead_letter)
 {
     if (kind == RPC_DELIVERY)
         return has_dead_letter ? sizeof(struct dead_delivery) : sizeof(struct delivery);
@@ -396,7 +401,7 @@ decode_push(struct codec *c, const struct encoded_msg *item, struct rpc_msg **re
 {
     c->in = reader_of(item->fields);
     bool has_dead_letter = item->kind == RPC_DELIVERY && code_number(c, 0, 1) != 0;
-    size_t size = size_of_news(item->kind, has_dead_letter);
+    size_t size = unsolicited_size(item->kind, has_dead_letter);
     if (size == 0)
         return ST_INVALID;
     struct rpc_msg *rpc = memset(mem_alloc(size), 0, size);

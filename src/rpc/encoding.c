@@ -1,4 +1,6 @@
-/* Items: their heads. An item is begun as a long one; a short one is moved up at its end. */
+/* Writes and reads the headers of encoded RPC messages. Each message starts with a long
+ * header. If its fields turn out to be short, encoded_end() moves them to follow a
+ * short header. */
 #include "rpc/encoding.h"
 
 #include <string.h>

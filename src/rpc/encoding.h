@@ -1,14 +1,17 @@
-/* Items: parcels as bytes, for the links between nodes and for the receipts in the log.
+/* Encodes RPC messages for peer links and for logged replies.
  *
  *   offset size
- *   0      1    enum rpc_kind, or ENCODED_CLIENT; with 128 added when the item is long
- *   1      1    bytes of the fields; 4 when it is long
- *   ...    ...  fields: encode_request.c for what goes to the leader, encode_response.c for what comes
+ *   0      1    enum rpc_kind or ENCODED_CLIENT, plus 128 for the long form
+ *   1      1    size of the fields (4 bytes in the long form)
+ *   ...    ...  fields, see encode_request.c and encode_response.c
  *
- * ENCODED_CLIENT has a client's number, and the items after it are that client's. The fields
- * of a request, of a call and of their answers begin with the 4 bytes of parcel.number.
- * An answer is not the whole parcel: the node that asked has kept that, and the answer is
- * read into it. Both ends know the same fields by the format version. Pure. */
+ * An ENCODED_CLIENT message contains a client id, which applies to all following
+ * messages. The fields of a request, an API request and their replies start with the 4
+ * bytes of rpc_msg.seq.
+ *
+ * A reply does not repeat its request. The gateway retains the request and decodes the
+ * reply into it. The format version ensures that both nodes use the same fields. This
+ * module does no I/O. */
 #ifndef HF_RPC_ENCODING_H
 #define HF_RPC_ENCODING_H
 
@@ -20,12 +23,12 @@
 struct encoded_msg {
     enum rpc_kind kind;
     uint64_t conn;
-    struct slice fields; /* borrowed */
+    struct slice fields; /* Borrowed from the input. */
 };
 
 struct encoded_reader {
     struct reader in;
-    uint64_t conn; /* ENCODED_NO_CLIENT at first */
+    uint64_t conn; /* The current client id, initially ENCODED_NO_CLIENT. */
 };
 
 static inline struct encoded_reader
@@ -34,38 +37,53 @@ encoded_reader_of(struct slice items)
     return (struct encoded_reader){reader_of(items), ENCODED_NO_CLIENT};
 }
 
-/* False: there is no more; in.bad says whether what is left cannot be read. */
+/* Reads the next encoded message without decoding its fields. Returns false at the end
+ * of the input, or if the input is malformed. In the second case r->in.bad is set. */
 bool encoded_next(struct encoded_reader *r, struct encoded_msg *ret_item) MUST_USE;
-/* Appends ENCODED_CLIENT, unless *last_conn is that client already. */
+/* Appends an ENCODED_CLIENT message and updates *last_conn, unless *last_conn already
+ * equals conn. */
 void encode_client(struct bytes *out, uint64_t *last_conn, uint64_t conn);
 
-/* --- To the leader: requests, calls, signals and attaches --- */
+/* Appends a request, API request, signal or reattach message for the leader to c->out.
+ * The caller retains ownership of rpc. */
 
 void encode_request(struct codec *c, struct rpc_msg *rpc);
-/* NULL: it cannot be read. */
+/* Decodes the output of encode_request() into a new RPC message, which the caller owns.
+ * Returns NULL if the input is malformed or memory is exhausted. */
 struct rpc_msg *decode_request(const struct encoded_msg *item) MUST_USE;
 
-/* --- From the leader --- */
+/* Appends a reply or an unsolicited message from the leader to c->out. The caller
+ * retains ownership of rpc. */
 
 void encode_response(struct codec *c, struct rpc_msg *rpc);
-/* The parcel.number that an answer is for (rpc_is_request() of its kind). */
+/* Returns the rpc_msg.seq of an encoded request or reply. rpc_is_request() must be true
+ * for its kind. */
 uint32_t encoded_seq(const struct encoded_msg *item);
-/* Fills in the reply of the request or call that was kept. ST_AGAIN: a message that it names
- * is not here (c->find_cb), and is left out; the answer may be read again. ST_INVALID. */
+/* Decodes a reply into the retained request. Returns ST_AGAIN if c->find_cb does not
+ * find a referenced message. That message is then omitted, and the reply may be decoded
+ * again later. Returns ST_INVALID if the reply is malformed or of a different kind. */
 enum status decode_reply(struct codec *c,
                          const struct encoded_msg *item,
                          struct rpc_msg *asked) MUST_USE;
-/* All others. ST_AGAIN: a delivery whose message is not here. ST_INVALID. */
+/* Decodes an unsolicited message, which the caller owns. Returns ST_AGAIN if c->find_cb
+ * does not find the message of a delivery, and ST_INVALID if the input is malformed. */
 enum status decode_push(struct codec *c,
                         const struct encoded_msg *item,
                         struct rpc_msg **ret_rpc) MUST_USE;
 
-/* --- For the files of items --- */
+/* --- Internal to src/rpc --- */
 
-/* The fields go between these two. */
+/* Starts an encoded message and returns its offset. Append the fields and then call
+ * encoded_end(). */
 size_t encoded_begin(struct bytes *out, uint8_t kind);
+
+/* Completes the header of the message that starts at the offset begin. */
 void encoded_end(struct bytes *out, size_t begin);
+
+/* Encodes or decodes rpc->seq as 4 bytes. */
 void code_rpc_seq(struct codec *c, struct rpc_msg *rpc);
+
+/* Encodes or decodes a login token. */
 void code_login_token(struct codec *c, struct login_token *login_token);
 
 #endif

@@ -1,4 +1,4 @@
-/* Failures: the table of error.h, to be asked. */
+/* Looks up error codes in the table of error.h. */
 #include "rpc/error.h"
 
 #include <stddef.h>

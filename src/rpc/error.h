@@ -1,24 +1,26 @@
-/* Failures: all that a request can be refused with. One line each: its name here, the
- * number that clients get, what they can do about it, and the text for people.
+/* Defines all errors with which a request can fail. Each entry has a constant, the code
+ * that clients receive, a kind and a human-readable text.
  *
- * Programs look at the number: it never changes its meaning, and a new failure gets a
- * new one. The words may change. When several things are wrong with a request, the
- * lowest number is told. Protocols with error codes of their own find them by the kind;
- * holdfast-protocol(7) has the list for those who write clients. */
+ * Programs depend on the code, so its meaning never changes and a new error gets a new
+ * code. The texts may change unless the base protocol defines them. If a request has
+ * several errors, the lowest code is reported. Protocols with their own error codes
+ * derive them from the kind. holdfast-protocol(7) lists the errors for authors of
+ * clients. */
 #ifndef HF_RPC_ERROR_H
 #define HF_RPC_ERROR_H
 
 #include <stdint.h>
 
-/* What a client can do. */
+/* Classifies errors by how a client should react. */
 enum failure_kind {
-    FAILURE_KIND_REQUEST,  /* mend the request: as it is, it will always be refused */
-    FAILURE_KIND_LOGIN,    /* log in with another name, password or role */
-    FAILURE_KIND_ABSENT,   /* go on without: what it named is not there (any more) */
-    FAILURE_KIND_CONFLICT, /* ask for something else: not with this message, not now */
-    FAILURE_KIND_FULL,     /* send it again when others have taken messages */
-    FAILURE_KIND_SERVER,   /* send it again later: nothing is wrong with it */
-    FAILURE_KIND_DONE,     /* nothing: it was done, and less safely than it should be */
+    FAILURE_KIND_REQUEST,  /* Fix the request, which will otherwise always fail. */
+    FAILURE_KIND_LOGIN,    /* Log in with different credentials or another role. */
+    FAILURE_KIND_ABSENT,   /* The named object does not exist. */
+    FAILURE_KIND_CONFLICT, /* The request conflicts with the current state. */
+    FAILURE_KIND_FULL,     /* Retry after consumers have freed capacity. */
+    FAILURE_KIND_SERVER,   /* The request is valid. Retry later. */
+    /* The operation succeeded with reduced durability. Do not retry. */
+    FAILURE_KIND_DONE,
 };
 
 /* clang-format off */
@@ -57,13 +59,22 @@ enum failure_kind {
       "Publisher key is only allowed for distribute type queue.")                      \
     X(FAILURE_QUEUE_FULL, 210, FULL, "Max allowed message count exceeded.")            \
     X(FAILURE_QUEUE_MEMORY, 211, FULL, "Max allowed message memory exceeded.")         \
-    X(FAILURE_PRIORITY, 212, REQUEST, "Invalid priority.")                             \
+    X(FAILURE_PRIORITY, 212, REQUEST,                                                  \
+      "Invalid priority. Must be an integer from 1 to 16.")                            \
     X(FAILURE_COPY_PRIORITY, 213, REQUEST,                                             \
       "Priority is only allowed for distribute type queue.")                           \
-    X(FAILURE_ATTRIBUTES, 214, REQUEST, "Invalid attributes.")                         \
-    X(FAILURE_TTL, 215, REQUEST, "Invalid ttl.")                                       \
-    X(FAILURE_DEDUP, 216, REQUEST, "Invalid dedupid.")                                 \
-    X(FAILURE_LABELS, 217, REQUEST, "Invalid kind or topic.")                          \
+    X(FAILURE_ATTRIBUTES, 214, REQUEST,                                                \
+      "Invalid attributes. Must be an object with non-empty names and string "         \
+      "values.")                                                                       \
+    X(FAILURE_TTL, 215, REQUEST,                                                       \
+      "Invalid ttl. Must be an integer from 1 to 4294967, and is not allowed in "      \
+      "copy mode.")                                                                    \
+    X(FAILURE_DEDUP, 216, REQUEST,                                                     \
+      "Invalid dedupid. Must be a string of 1 to 128 bytes, and is not allowed with "  \
+      "durability 0 or in copy mode.")                                                 \
+    X(FAILURE_LABELS, 217, REQUEST,                                                    \
+      "Invalid kind or topic. Use printable ASCII without spaces, commas, double "     \
+      "quotes or backslashes, at most 64 bytes for kind and 255 for topic.")           \
     /* Subscribers */                                                                  \
     X(FAILURE_CAPACITY, 300, REQUEST, "Invalid capacity.")                             \
     X(FAILURE_NO_MESSAGE, 301, ABSENT, "Invalid message id.")                          \
@@ -77,8 +88,9 @@ enum failure_kind {
     X(FAILURE_COPY_SUBSCRIBER, 306, REQUEST,                                           \
       "No incoming messages are allowed after successful login for copy queue "        \
       "subscribers.")                                                                  \
-    X(FAILURE_RETRY, 307, REQUEST, "Invalid retry.")                                   \
-    X(FAILURE_REASON, 308, REQUEST, "Invalid reason.")                                 \
+    X(FAILURE_RETRY, 307, REQUEST,                                                     \
+      "Invalid retry. Must be an integer from 0 to 604800.")                           \
+    X(FAILURE_REASON, 308, REQUEST, "Invalid reason. Must be a string.")               \
     /* Administrators */                                                               \
     X(FAILURE_COMMAND, 400, REQUEST, "Invalid command (cmd).")                         \
     X(FAILURE_SUBSCRIBE, 401, REQUEST,                                                 \
@@ -104,19 +116,17 @@ enum failure_kind {
     X(FAILURE_READ_ONLY, 415, REQUEST, "Read only parameter specified.")               \
     X(FAILURE_NO_SETTING, 416, ABSENT,                                                 \
       "No valid parameter with write permission specified.")                           \
-    X(FAILURE_STATE, 417, REQUEST, "Invalid place. Must be waiting, all or dlq.")      \
+    X(FAILURE_STATE, 417, REQUEST, "Invalid state. Must be waiting, all or dlq.")      \
     X(FAILURE_FILTER, 418, REQUEST,                                                    \
       "Invalid filter (reason, publisherkey, older or dryrun).")                       \
-    X(FAILURE_DAMAGED, 420, CONFLICT,                                                  \
-      "Cannot redrive: the body of the message is damaged.")                           \
-    /* The queue's own trouble */                                                      \
+    X(FAILURE_DAMAGED, 420, CONFLICT, "Cannot redrive: the message body is corrupt.")  \
+    /* Server errors */                                                                \
     X(FAILURE_INTERNAL, 500, SERVER, "Internal error.")                                \
     X(FAILURE_NO_MEMORY, 501, SERVER, "Out of memory.")                                \
-    X(FAILURE_NO_DISK_SPACE, 502, SERVER,                                                    \
-      "No room on the disks of the nodes. Send it again when their operator has "      \
-      "made some.")                                                                    \
-    X(FAILURE_LOGINS, 503, SERVER,                                                     \
-      "Too many logins wait for their answer. Connect again in a while.")              \
+    X(FAILURE_NO_DISK_SPACE, 502, SERVER,                                              \
+      "The cluster is out of disk space. Retry after an operator has freed some "      \
+      "space.")                                                                        \
+    X(FAILURE_LOGINS, 503, SERVER, "Too many logins are pending. Reconnect later.")    \
     X(FAILURE_UNKNOWN, 504, SERVER, "Unknown failure.")                                \
     X(FAILURE_NOT_SAVED, 505, SERVER,                                                  \
       "Could not save the settings. Nothing has changed.")                             \
@@ -124,90 +134,108 @@ enum failure_kind {
       "Settings changed, but the save may not survive a machine crash.")               \
     X(FAILURE_NOT_SYNCED, 507, DONE,                                                   \
       "Sync to file failed. This operation has eventual durability.")                  \
-    /* Links and calls alone: their protocols have names of their own for them */      \
+    /* AMQP links and API requests, whose protocols have their own error names */      \
     X(FAILURE_NO_QUEUE, 600, ABSENT, "There is no such queue.")                        \
     X(FAILURE_QUEUE_DIFFERS, 601, CONFLICT,                                            \
-      "The queue is there, with other settings.")                                      \
-    X(FAILURE_QUEUES, 602, CONFLICT, "There are as many queues as there may be.")      \
+      "The queue already exists with different settings.")                             \
+    X(FAILURE_QUEUES, 602, CONFLICT,                                                   \
+      "The cluster has reached its maximum number of queues. Delete unused queues.")   \
     X(FAILURE_NO_TARGET, 603, ABSENT,                                                  \
-      "The queue that messages should go to is not there, or is this one.")            \
+      "The target queue does not exist or is the same as the source queue.")           \
     X(FAILURE_NO_LEASE, 604, CONFLICT,                                                 \
-      "The message is there, but not under this lease.")                               \
+      "The message exists, but this lease has expired or was replaced.")               \
     X(FAILURE_BODY_SIZE, 605, REQUEST,                                                 \
-      "The message is longer than the queue's max-message-bytes.")                     \
+      "The message exceeds the queue's max-message-bytes.")                            \
     X(FAILURE_LEASES, 606, CONFLICT,                                                   \
-      "As many messages of the queue are under a lease as may be.")                    \
-    X(FAILURE_NO_TASK, 607, ABSENT, "There is no such run, or it has ended.")           \
-    X(FAILURE_TASK_RUNNING, 608, CONFLICT, "A run from this queue is under way already.")      \
+      "The queue has reached its maximum number of leased messages.")                  \
+    X(FAILURE_NO_TASK, 607, ABSENT, "There is no such task, or it has already ended.") \
+    X(FAILURE_TASK_RUNNING, 608, CONFLICT,                                             \
+      "A task of this kind is already running on this queue.")                         \
     X(FAILURE_GONE, 609, ABSENT, "The queue has no such message.")                     \
     X(FAILURE_NO_DEDUP, 610, REQUEST,                                                  \
-      "The message needs a dedupid: the queue makes none of bodies.")                  \
+      "The message needs a deduplication id, because content-dedup is off for the "    \
+      "queue.")                                                                        \
     X(FAILURE_PURGED, 611, CONFLICT,                                                   \
       "The queue was purged less than a minute ago.")                                  \
-    X(FAILURE_NO_SOURCE, 612, CONFLICT, "No queue's dead letters come here.")          \
-    /* Why a run has failed */                                                         \
-    X(FAILURE_NO_SOURCE_QUEUE, 613, ABSENT,                                                  \
-      "Some messages stayed: they are no dead letters, or their queue is gone.")       \
+    X(FAILURE_NO_SOURCE, 612, CONFLICT,                                                \
+      "This queue is not the dead-letter queue of any queue.")                         \
+    /* Task failures */                                                                \
+    X(FAILURE_NO_SOURCE_QUEUE, 613, ABSENT,                                            \
+      "Some messages were not moved, because they are not dead letters or their "      \
+      "source queue was deleted.")                                                     \
     X(FAILURE_TARGET_FULL, 614, CONFLICT,                                              \
-      "The queue that messages should go to was full for five minutes.")              \
+      "The target queue was full for five minutes.")                                   \
     X(FAILURE_REQUEST_SIZE, 615, REQUEST,                                              \
       "Cannot send: the request needs more than 7.5 MiB in the log. Send fewer or "    \
       "smaller messages per request.")                                                 \
     /* Links */                                                                        \
-    X(FAILURE_MAX_TASKS, 620, FULL, "The queue has as many clients as max-tasks allows.")  \
+    X(FAILURE_MAX_TASKS, 620, FULL,                                                    \
+      "The queue has reached its client limit (max-tasks).")                           \
     X(FAILURE_NAME, 621, REQUEST,                                                      \
-      "The name of a queue is 1 to 120 of A-Z a-z 0-9 - _ and the period.")           \
+      "A queue name must have 1 to 120 letters, digits, hyphens, underscores or "      \
+      "periods.")                                                                      \
     /* Topics */                                                                       \
     X(FAILURE_NO_TOPIC, 630, ABSENT, "There is no such topic.")                        \
     X(FAILURE_NO_SUBSCRIPTION, 631, ABSENT, "There is no such subscription.")          \
     X(FAILURE_IS_TOPIC, 632, REQUEST,                                                  \
       "This is a topic, which holds no messages. Use one of its subscriptions.")       \
     X(FAILURE_NAME_TAKEN, 633, CONFLICT,                                               \
-      "A queue, topic or subscription has this name already.")                         \
+      "A queue, topic or subscription with this name already exists.")                 \
     X(FAILURE_TOPIC_FILTER, 634, REQUEST, "Invalid filter (kinds or prefix).")         \
     X(FAILURE_SUBSCRIPTIONS, 635, CONFLICT,                                            \
-      "The topic has as many subscriptions as there may be.")                          \
+      "The topic has reached its maximum number of subscriptions.")                    \
     X(FAILURE_RANGE, 636, REQUEST,                                                     \
-      "The range begins before the archive, in the future, or after its own end.")     \
+      "The time range must not start before the archive, in the future, or after "     \
+      "its own end.")                                                                  \
     X(FAILURE_PAUSED, 637, CONFLICT, "The subscription is paused. Resume it first.")   \
     X(FAILURE_DAY_LIMIT, 638, CONFLICT,                                                \
-      "The subscription has had as many such runs today (UTC) as it may.")             \
+      "The subscription has reached its daily (UTC) limit for tasks of this kind.")    \
     X(FAILURE_IN_USE, 639, CONFLICT,                                                   \
-      "A subscription needs this as it is. Delete the subscription first.")            \
+      "A subscription depends on this topic or queue. Delete the subscription "        \
+      "first.")                                                                        \
     X(FAILURE_ARCHIVE_GONE, 640, ABSENT,                                               \
-      "The archive has dropped messages that the replay had not come to.")             \
+      "Messages were trimmed from the archive before the replay reached them.")        \
     X(FAILURE_ARCHIVE_READ, 641, SERVER,                                               \
       "The archive could not be read for five minutes.")                               \
     X(FAILURE_LONG_SEARCH, 642, CONFLICT,                                              \
-      "Too few of the oldest 50,000 dead letters fit. Redrive all that fit instead.")  \
-    /* The audit log and notices */                                                    \
+      "Too few of the oldest 50,000 dead letters match the filter. Redrive all "       \
+      "matching messages instead of a count.")                                         \
+    /* The audit log and notifications */                                              \
     X(FAILURE_EVENT_QUERY, 650, REQUEST,                                               \
       "Invalid after, count, name, from_ms, to_ms or subscribe.")                      \
-    X(FAILURE_LISTENERS, 651, FULL, "Too many connections listen for notices.")        \
+    X(FAILURE_LISTENERS, 651, FULL,                                                    \
+      "Too many connections are subscribed to notifications.")                         \
     X(FAILURE_TOPIC_ADDRESS, 655, ABSENT,                                              \
-      "This is a topic: send to topics/NAME, receive from one of its subscriptions.")  \
-    X(FAILURE_DLQ_PERMISSION, 656, LOGIN,                                                   \
-      "The access key lacks the right. The dead letters of a subscription are "        \
-      "read with inspect, and taken with manage.")                                     \
-    /* Commands of two words, and access keys of administrators */                     \
-    X(FAILURE_DENIED, 660, LOGIN, "The login does not have the right to do this.")     \
-    X(FAILURE_ARGUMENT, 661, REQUEST, "A field of the command is missing or wrong.")   \
-    X(FAILURE_NOT_NOW, 662, CONFLICT, "Not possible as things are.")                   \
-    X(FAILURE_NEEDS_TASK, 663, REQUEST,                                                    \
-      "The dead letters of a subscription are redriven by the command dlq redrive.")
+      "This is a topic. Send to topics/NAME, and receive from one of its "             \
+      "subscriptions.")                                                                \
+    X(FAILURE_DLQ_PERMISSION, 656, LOGIN,                                              \
+      "The access key lacks the required permission. Reading a subscription's dead "   \
+      "letters requires inspect, and consuming them requires manage.")                 \
+    /* Remote admin commands and admin logins with access keys */                      \
+    X(FAILURE_DENIED, 660, LOGIN,                                                      \
+      "This login does not have permission to run the command.")                       \
+    X(FAILURE_ARGUMENT, 661, REQUEST, "A field of the command is missing or invalid.") \
+    X(FAILURE_NOT_NOW, 662, CONFLICT,                                                  \
+      "The command is not possible in the current state.")                             \
+    X(FAILURE_NEEDS_TASK, 663, REQUEST,                                                \
+      "Use the command dlq redrive for the dead letters of a subscription.")
 /* clang-format on */
 
 #define FAILURE_LINE(name, number, kind, text) name = number,
 enum failure { FAILURES(FAILURE_LINE) };
 #undef FAILURE_LINE
 
-/* All numbers are from the first and below the end, with room for others. */
+/* All codes are at least FAILURE_FIRST and below FAILURE_END. The range has gaps for
+ * new codes. */
 #define FAILURE_FIRST 100
 #define FAILURE_END   700
 
-/* Of a number that has no line here, as one of a newer server: those of
- * FAILURE_UNKNOWN. */
+/* Returns the kind of an error. An unknown code, for example from a newer server, is
+ * treated as FAILURE_UNKNOWN. */
 enum failure_kind failure_kind(unsigned code);
-const char *failure_text(unsigned code); /* static, without parameters */
+
+/* Returns the static text of an error, or that of FAILURE_UNKNOWN for an unknown
+ * code. */
+const char *failure_text(unsigned code);
 
 #endif

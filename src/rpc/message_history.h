@@ -1,36 +1,39 @@
-/* Story: what a message went through, as administrators and operators are told. */
+/* Defines the message history that is reported to administrators and operators. */
 #ifndef HF_RPC_MESSAGE_HISTORY_H
 #define HF_RPC_MESSAGE_HISTORY_H
 
 #include "base/limits.h"
 #include "base/uuid.h"
 
-#define HISTORY_REPORT_MAX 18 /* a whole trail, when it came, and who has it */
+/* A full history plus the acceptance and the current delivery. */
+#define HISTORY_REPORT_MAX 18
 
 struct history_report_event {
-    uint64_t at_ms;   /* 0: not known */
-    uint64_t session; /* number, or 0 */
-    const char *name; /* received, held, returned, dead, redriven */
+    uint64_t at_ms;   /* 0 if the time is unknown. */
+    uint64_t session; /* The session number, or 0. */
+    const char *name; /* "received", "held", "returned", "dead" or "redriven". */
     const char *reason;
 };
 
-/* How a message of a topic came to be a dead letter. */
+/* Describes how a topic message became a dead letter. */
 struct dead_letter_info {
-    const char *reason; /* static: attempts, nack or moved. NULL: it is none */
+    /* The static string "attempts", "nack" or "moved". NULL if the message is not a
+     * dead letter. */
+    const char *reason;
     uint64_t at_ms;
-    uint32_t deliveries; /* until then */
+    uint32_t deliveries; /* The delivery count at that time. */
 };
 
 struct history_report {
     struct uuid id;
-    const char *state;       /* waiting, delayed, held, dead */
-    uint64_t lease_until_ms; /* 0: it is under no lease */
+    const char *state;       /* "waiting", "delayed", "held" or "dead". */
+    uint64_t lease_until_ms; /* 0 if the message is not leased. */
     uint32_t deliveries;
-    uint32_t dropped; /* events between the first ones and the last ones */
+    uint32_t dropped; /* The number of events evicted from the middle of the history. */
     uint32_t text_size;
-    uint8_t text[LIMIT_REASON_BYTES]; /* the last reason that a holder gave */
+    uint8_t text[LIMIT_REASON_BYTES]; /* The last failure reason from a consumer. */
     uint32_t count;
-    struct history_report_event events[HISTORY_REPORT_MAX]; /* oldest first */
+    struct history_report_event events[HISTORY_REPORT_MAX]; /* Oldest first. */
 };
 
 #endif

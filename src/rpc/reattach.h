@@ -1,8 +1,9 @@
-/* Attach: a client that was logged in under one leader comes to the next one.
+/* Defines the message that reattaches a logged-in client to a new leader after a
+ * failover.
  *
- * Its socket stays where it is. The node that has the socket has followed what the client
- * was told, and says here where it stands. There is no reply: a client that the leader
- * cannot take back is sent RPC_CLOSE. */
+ * The client's connection stays open. Its gateway tracks the replies and deliveries
+ * that the client has received, and sends the resulting state to the new leader. There
+ * is no reply. If the leader cannot restore the client, it sends RPC_CLOSE. */
 #ifndef HF_RPC_REATTACH_H
 #define HF_RPC_REATTACH_H
 
@@ -10,36 +11,40 @@
 
 #define REATTACH_SENT_MAX (2 * LIMIT_CAPACITY)
 
-/* What only a leader knows of a client, and loses with its term. */
+/* The client state that is not replicated and is therefore lost when the leader
+ * changes. */
 struct reattach_state {
     struct login_token login_token;
     enum login_role role;
     enum queue_type type;
     bool is_link;
     bool is_presettled;
-    bool is_listening;   /* to notices */
-    uint32_t push_secs;  /* of live statistics; 0: none */
-    uint64_t last_event; /* is_listening: the last one that it has */
-    struct uuid session; /* of a subscriber */
+    bool is_listening;  /* The client subscribes to notifications. */
+    uint32_t push_secs; /* The interval of live statistics, or 0 if they are off. */
+    /* If is_listening, the number of the last notification received. */
+    uint64_t last_event;
+    struct uuid session; /* The session id of a consumer. */
     struct credit_fields credit;
-    uint64_t
-        delivered; /* these four as in struct signal: deliveries that it was given, */
+    /* The number of deliveries passed to the client's connection. charged_bytes is the
+     * sum of their charge_bytes. */
+    uint64_t delivered;
     uint64_t charged_bytes;
-    uint64_t frames_sent; /* and those that TLS has */
+    /* The deliveries passed to TLS, counted as in struct signal. */
+    uint64_t frames_sent;
     uint64_t bytes_sent;
 };
 
-/* A message that a subscriber was given, and has not settled. */
+/* A message that a consumer has received but not settled. */
 struct sent_message {
     struct uuid id;
-    uint64_t number; /* the how manyth delivery it was, from 1 */
+    uint64_t number; /* The delivery's sequence number for this client, from 1. */
 };
 
 struct reattach {
-    struct rpc_msg rpc; /* kind RPC_REATTACH */
+    struct rpc_msg rpc; /* The kind is RPC_REATTACH. */
     struct reattach_state state;
-    struct access_login key; /* with which an administrator has logged in, or empty */
-    uint32_t sent_count;     /* at most REATTACH_SENT_MAX */
+    struct access_login key; /* The access key of an admin login, or empty. */
+    uint32_t sent_count;     /* At most REATTACH_SENT_MAX. */
     struct sent_message sent[];
 };
 

@@ -1,8 +1,7 @@
-/* Parcels: making and freeing them.
+/* Creates, copies and frees RPC messages. The broker and the protocols interpret them.
  *
- * Not what they mean (broker/broker.c and src/protocol). Invariant: a parcel owns
- * everything that its pointers name, so that whoever holds it can free it on any
- * thread. */
+ * An RPC message owns everything that its pointers refer to, so its owner can free it
+ * on any thread. */
 #include "rpc/rpc.h"
 
 #include "base/mem.h"
@@ -53,21 +52,21 @@ publish_set_parts(struct publish_fields *publish, const struct publish_parts *pa
     struct labels labels =
         has_bad_labels ? (struct labels){.kind.size = 0} : parts->labels;
     struct blob *body =
-        blob_try_new(size + parts->dedup.size + labels.kind.size + labels.path.size);
+        blob_try_new(size + parts->dedup.size + labels.kind.size + labels.subject.size);
     if (body == NULL)
         return false;
     uint8_t *at = put_part(body->data, parts->body);
     at = put_part(at, parts->key);
     at = put_part(at, parts->attributes);
     at = put_part(at, parts->dedup);
-    (void)put_part(put_part(at, labels.kind), labels.path);
+    (void)put_part(put_part(at, labels.kind), labels.subject);
     body->size = (uint32_t)size;
     publish->body = body;
     publish->fields.key_size = (uint8_t)parts->key.size;
     publish->fields.attributes_size = (uint32_t)parts->attributes.size;
     publish->dedup_size = (uint8_t)parts->dedup.size;
     publish->kind_size = (uint8_t)labels.kind.size;
-    publish->path_size = (uint8_t)labels.path.size;
+    publish->path_size = (uint8_t)labels.subject.size;
     publish->has_bad_labels = has_bad_labels;
     return true;
 }
@@ -77,14 +76,15 @@ reason_new(struct slice text)
 {
     size_t size = text.size < LIMIT_REASON_BYTES ? text.size : LIMIT_REASON_BYTES;
     while (size > 0 && size < text.size && (text.data[size] & 0xc0) == 0x80)
-        size--; /* not within a character */
+        size--; /* Do not split a UTF-8 character. */
     bool is_text = size > 0 && utf8_is_valid(slice_of(text.data, size));
     struct blob *reason = is_text ? blob_try_new(size) : NULL;
     if (reason == NULL)
         return NULL;
     uint8_t *line = memcpy(reason->data, text.data, size);
     for (size_t i = 0; i < size; i++) {
-        if (line[i] == 0xc2 && line[i + 1] < 0xa0) /* U+0080 to U+009F */
+        /* The control characters U+0080 to U+009F. */
+        if (line[i] == 0xc2 && line[i + 1] < 0xa0)
             line[i] = line[i + 1] = ' ';
         else if (line[i] < ' ' || line[i] == 0x7f)
             line[i] = ' ';
@@ -121,7 +121,7 @@ rpc_copy(const struct rpc_msg *asked)
     return &r->rpc;
 }
 
-/* Only administrators are told what needs memory. */
+/* Frees and clears a reply. Only replies to admin requests own memory. */
 static void
 clear_reply(struct request *r)
 {

@@ -1,13 +1,16 @@
-/* Parcels: what passes between the network threads and the core. Plain data, no
- * protocol: src/protocol makes requests of what clients send, and bytes of replies.
+/* Defines the RPC messages that network threads and the core thread exchange. They are
+ * plain data and independent of protocols. src/protocol converts between them and the
+ * bytes of each protocol.
  *
- * Network thread to core: struct request (one for each client request, answered exactly
- * once) and struct signal. Core to network thread: the same struct request, now with
- * its reply filled in, and deliveries, notices, pushes and closes. Whoever takes a
- * parcel out of a mailbox owns it and frees it with rpc_free().
+ * A network thread sends a struct request for each client request, and a struct signal
+ * for connection events. The core thread returns each request exactly once with its
+ * reply filled in. It also sends deliveries, revocations, pushes and close commands.
+ * The thread that removes a message from a mailbox owns it and frees it with
+ * rpc_free().
  *
- * A client is named by a number that its node never uses twice, and at the leader also by
- * its origin. The numbers of the kinds are on the wire and in the log (rpc/encoding.h). */
+ * A client has an id that its node never reuses. The leader identifies a client by that
+ * id and the gateway id (origin). The values of enum rpc_kind are part of the peer
+ * protocol and the log format (rpc/encoding.h). */
 #ifndef HF_RPC_RPC_H
 #define HF_RPC_RPC_H
 
@@ -22,33 +25,37 @@
 #include "rpc/message_history.h"
 
 enum rpc_kind {
-    /* network thread to core, and back as its reply: struct request */
+    /* Requests to the core thread that return with their reply (struct request): */
     RPC_LOGIN,
     RPC_PUBLISH,
-    RPC_SETTLE,   /* ack and nack */
-    RPC_CAPACITY, /* of a link: its credit */
+    RPC_SETTLE,   /* An ack or nack. */
+    RPC_CAPACITY, /* A capacity update, or the credit of an AMQP link. */
     RPC_LOGOUT,
     RPC_ADMIN,
-    RPC_REFUSED, /* a request that is nothing of these: code says why */
-    /* the same way, but of who is not logged in: struct call (rpc/api_request.h) */
+    RPC_REFUSED, /* An unrecognized request. request.code has the error. */
+    /* A request without a login session (struct api_request, rpc/api_request.h). */
     RPC_API_REQUEST,
-    RPC_ADMIN_REQUEST, /* the same, of the admin port: struct admin_request (rpc/admin_request.h) */
-    /* network thread to core: struct signal */
-    RPC_CLOSED,   /* the connection has ended; only for those that sent a LOGIN, or a
-                      * CALL that is not answered */
-    RPC_PROGRESS, /* bytes were taken by the connection's socket */
-    /* core to network thread */
-    RPC_DELIVERY,   /* struct delivery: a message for a subscriber */
-    RPC_REVOCATION, /* struct revocation: an administrator took a held message */
-    RPC_PUSH,       /* struct push: live statistics, or a notice of broker/events.h */
-    RPC_DRAINED,    /* struct drained: a link was given all that there is */
-    RPC_PROBE,      /* struct rpc_msg alone: a client that does not answer is closed */
-    RPC_CLOSE,      /* struct rpc_msg alone: close without a word and without a code */
-    /* a node's gateway to the leader */
-    RPC_REATTACH, /* struct attach (rpc/reattach.h) */
+    RPC_ADMIN_REQUEST, /* A request from the admin port (rpc/admin_request.h). */
+    /* Signals to the core thread (struct signal): */
+    /* The connection has ended. Sent only if the client sent RPC_LOGIN or has a pending
+     * API request. */
+    RPC_CLOSED,
+    RPC_PROGRESS, /* The connection has sent more deliveries. */
+    /* Messages to a network thread: */
+    RPC_DELIVERY, /* A message for a consumer (struct delivery). */
+    /* An administrator removed an in-flight message (struct revocation). */
+    RPC_REVOCATION,
+    RPC_PUSH, /* Live statistics or a notification (struct push). */
+    /* An AMQP link has received all available messages (struct drained). */
+    RPC_DRAINED,
+    /* Checks that the client responds, and closes it otherwise. No fields. */
+    RPC_PROBE,
+    RPC_CLOSE, /* Closes the connection without a message or close code. No fields. */
+    /* From a gateway to the leader: */
+    RPC_REATTACH, /* See struct reattach (rpc/reattach.h). */
 };
 
-/* A request or a call: it is answered exactly once. */
+/* Returns true for client requests and API requests, which get exactly one reply. */
 static inline bool
 rpc_is_request(enum rpc_kind kind)
 {
@@ -56,21 +63,24 @@ rpc_is_request(enum rpc_kind kind)
 }
 
 struct rpc_msg {
-    struct mail mail;          /* first: a mail is a parcel */
-    struct list_node in_queue; /* owner's use while it waits (broker) */
-    uint64_t conn;             /* the client's number */
+    /* Must be first, so that a struct mail can be cast to an RPC message. */
+    struct mail mail;
+    /* For the current owner's use, such as a wait list in the broker. */
+    struct list_node in_queue;
+    uint64_t conn; /* The client id. */
     enum rpc_kind kind : 8;
-    uint16_t origin; /* at the leader: by which gateway it came (broker/gateways.h) */
-    /* Of what is asked: its gateway counts them. Of a delivery that is taken: the how
-     * manyth of its client it is. */
+    /* On the leader, the id of the client's gateway (broker/gateways.h). */
+    uint16_t origin;
+    /* For a request, the sequence number assigned by its gateway. For a presettled
+     * delivery, the delivery's sequence number for that client. */
     uint32_t seq;
 };
 
-/* A client's number: below RPC_CLIENT_SHIFT that of its connection, above it which
- * of the connection's clients it is, with 0 for the first and mostly only one. Bit 63
- * is set in the numbers of operators' commands. */
+/* The bits of a client id below RPC_CLIENT_SHIFT are the connection id. The higher bits
+ * are the client's index within the connection, which is 0 for the first and usually
+ * only client. Bit 63 is set in the ids of operator commands. */
 #define RPC_CLIENT_SHIFT 44
-#define RPC_CLIENTS      (UINT32_C(1) << 19) /* on one connection */
+#define RPC_CLIENTS      (UINT32_C(1) << 19) /* The maximum per connection. */
 
 static inline uint64_t
 rpc_connection(uint64_t number)
@@ -95,48 +105,52 @@ enum queue_type {
     QUEUE_COPY,
 };
 
-/* What to do with the connection after a reply has left. */
+/* The action on the connection after a reply has been sent. */
 enum after_reply {
     AFTER_NOTHING,
-    AFTER_CLOSE,  /* TLS close, no close frame ("no close code") */
-    AFTER_LOGOUT, /* close frame 1000 */
+    AFTER_CLOSE,  /* Closes TLS without a WebSocket close frame. */
+    AFTER_LOGOUT, /* Sends a close frame with code 1000. */
 };
 
-/* A publish, also in a login and in addmsg. What the broker fills in is zero: the time,
- * and the body's size and CRC. */
+/* The message of a publish, a login or addmsg. The acceptance time, body size and body
+ * CRC are zero until the broker sets them. */
 struct publish_fields {
-    struct blob *body; /* body, then key, then attributes; or NULL */
+    struct blob *body; /* The body, message key and attributes, or NULL. */
     struct message_fields fields;
-    uint8_t dedup_size; /* see publish_dedup() */
-    uint8_t kind_size;  /* see publish_labels() */
+    uint8_t dedup_size; /* See publish_dedup(). */
+    uint8_t kind_size;  /* See publish_labels(). */
     uint8_t path_size;
-    bool has_bad_labels; /* a topic refuses it; to a queue labels mean nothing */
+    /* The labels were invalid. A topic rejects the message, and a queue ignores
+     * labels. */
+    bool has_bad_labels;
 };
 
-/* What a message is made of. All but the body may be empty. */
+/* The components of a message. All except the body may be empty. */
 struct publish_parts {
     struct slice body;
-    struct slice key;        /* at most LIMIT_KEY_BYTES */
-    struct slice attributes; /* the caller sets their kind */
-    struct slice dedup;      /* at most DEDUP_BYTES */
-    struct labels labels;    /* unchecked */
+    struct slice key;        /* At most LIMIT_KEY_BYTES. */
+    struct slice attributes; /* The caller sets fields.attributes_kind. */
+    struct slice dedup;      /* At most DEDUP_BYTES. */
+    struct labels labels;    /* Not yet validated. */
 };
 
-/* Stands for a label that a client gave as something else than text. */
+/* An invalid label, which represents a client value that was not a string. */
 #define LABEL_BAD slice_of(" ", 1)
 
-/* Copies them into a new publish->body, and sets their sizes. False: no memory. */
+/* Copies the components into a new publish->body and sets their sizes, except the body
+ * size. Returns false if memory is exhausted. */
 bool publish_set_parts(struct publish_fields *publish,
                        const struct publish_parts *parts) MUST_USE;
 
-/* Its dedupid, or empty. It lies beyond the blob's size, for no message keeps it. */
+/* Returns the deduplication id, which may be empty. It is stored beyond blob->size
+ * because it is not part of the stored message. */
 static inline struct slice
 publish_dedup(const struct publish_fields *publish)
 {
     return slice_of(publish->body->data + publish->body->size, publish->dedup_size);
 }
 
-/* They lie after the dedupid. */
+/* Returns the labels, which are stored after the deduplication id. */
 static inline struct labels
 publish_labels(const struct publish_fields *publish)
 {
@@ -145,32 +159,37 @@ publish_labels(const struct publish_fields *publish)
                            slice_of(at + publish->kind_size, publish->path_size)};
 }
 
-/* What a holder makes of a message. */
+/* The ways in which a consumer can settle a message. */
 enum outcome {
-    OUTCOME_REJECT, /* a dead letter, or gone: on-reject */
+    OUTCOME_REJECT, /* Dead-letters or discards the message, according to on-reject. */
     OUTCOME_ACK,
-    OUTCOME_RELEASE, /* it waits again, last in the line */
-    OUTCOME_UNSEEN,  /* its door could not send it: it waits again as if never given */
+    OUTCOME_RELEASE, /* Requeues the message at the back of the queue. */
+    /* The protocol could not send the message. It is requeued, and the delivery does
+     * not count. */
+    OUTCOME_UNSEEN,
 };
 
 struct settle_fields {
     struct uuid id;
     bool has_id;
-    bool has_retry; /* RELEASE: else the queue's retry delay counts */
+    /* For OUTCOME_RELEASE, retry_ms overrides the queue's retry delay. */
+    bool has_retry;
     enum outcome outcome;
     uint32_t retry_ms;
-    struct blob *reason; /* of reason_new(), or NULL */
+    struct blob *reason; /* The result of reason_new(), or NULL. */
 };
 
-/* A client's words as one line that is safe on a terminal: cut to LIMIT_REASON_BYTES,
- * with blanks for control characters. NULL: empty, no UTF-8, or no memory. */
+/* Returns a new blob with a client's failure reason as one line that is safe to print
+ * on a terminal. Truncates the text to LIMIT_REASON_BYTES and replaces control
+ * characters with spaces. Returns NULL if the text is empty or not UTF-8, or if memory
+ * is exhausted. */
 struct blob *reason_new(struct slice text) MUST_USE;
 
-/* How many messages a link may be given. */
+/* The credit of an AMQP link. */
 struct credit_fields {
-    uint64_t limit; /* deliveries since it began */
-    /* Not 0: what cannot be used now is void, and a struct drained with this number
-     * says when that is so. */
+    uint64_t limit; /* The maximum total number of deliveries since the link began. */
+    /* If this is not 0, credit that cannot be used immediately is discarded. A struct
+     * drained with this value confirms the drain. */
     uint64_t drain;
 };
 
@@ -188,111 +207,124 @@ enum admin_command {
     ADMIN_DELDLQMSG,
     ADMIN_GETCFG,
     ADMIN_SETCFG,
-    /* beyond the manual: */
+    /* Extensions to the base protocol: */
     ADMIN_REDRIVE,
     ADMIN_PURGE,
     ADMIN_HISTORY,
     ADMIN_AUDIT,
     ADMIN_NOTIFICATIONS,
-    ADMIN_REMOTE, /* of two words: one of holdfastctl's (admin/json_request.h) */
+    ADMIN_REMOTE, /* A holdfastctl command (admin/json_request.h). */
 };
 
 enum bulk_scope {
     BULK_WAITING,
-    BULK_ALL, /* held ones too */
+    BULK_ALL, /* Waiting and in-flight messages. */
     BULK_DLQ,
 };
 
-/* Which messages a redrive or purge is about. */
+/* Selects the messages of a redrive or purge. */
 struct admin_bulk {
     enum bulk_scope scope;
-    bool is_one; /* redrive: the message id, and nothing else here */
+    /* Redrives only the message admin_fields.id and ignores the other fields. */
+    bool is_one;
     bool is_dry;
     bool has_after;
-    uint8_t reasons;  /* bits, as in queue/bulk.h; 0 any */
-    uint8_t key_size; /* 0 any */
+    uint8_t reasons;  /* A bit mask of enum dead_reason. 0 matches any reason. */
+    uint8_t key_size; /* 0 matches any message key. */
     uint8_t key[LIMIT_KEY_BYTES];
-    uint32_t older_secs; /* dead for so long; 0 any */
+    uint32_t older_secs; /* The minimum time since dead-lettering, or 0. */
     struct uuid after;
 };
 
 struct access_key;
 
-/* A command of holdfastctl that an administrator gives. */
+/* A holdfastctl command from a client with an admin login. */
 struct admin_remote {
-    struct blob *request; /* the JSON object as it came */
-    /* The broker adds who asks (malloc'ed), and where: */
+    struct blob *request; /* The JSON object as received. */
+    /* The broker sets the caller (owned), the actor and the queue of the login: */
     struct access_key *caller;
     struct actor actor;
     char queue[LIMIT_QUEUE_NAME_BYTES + 1];
-    /* The node adds the answer, which may have passwords: */
-    struct blob *result; /* a JSON object */
-    struct blob *text;   /* for people, or NULL; of a failure: its reason */
+    /* The node sets the reply, which may contain passwords: */
+    struct blob *result; /* A JSON object. */
+    struct blob *text;   /* Human-readable output or the error text. May be NULL. */
 };
 
 struct admin_fields {
     enum admin_command command;
     bool has_subscribe;
-    uint32_t subscribe_secs; /* 0, or 30 to 900 */
-    bool flag;               /* average, totals; NOTICES: subscribe */
-    bool has_date;    /* year, month and day are well formed (checked calendar) */
-    uint64_t day;     /* days since 1970 */
-    bool is_before;   /* page: before (else after) */
-    bool is_open;     /* page: the empty string: from the start or the end */
-    bool is_detailed; /* page of dead letters: why and when, and filters (bulk) */
-    bool has_id;      /* id is a UUID (of a page or a message) */
+    uint32_t subscribe_secs; /* 0, or 30 to 900. */
+    /* The request's average or totals field, or subscribe for ADMIN_NOTIFICATIONS. */
+    bool flag;
+    bool has_date;  /* year, month and day form a valid calendar date. */
+    uint64_t day;   /* Days since 1970. */
+    bool is_before; /* The page is before id instead of after it. */
+    /* The page boundary was an empty string, which means the start or the end. */
+    bool is_open;
+    /* A page of dead letters includes reasons and times, and uses the filters in
+     * bulk. */
+    bool is_detailed;
+    bool has_id; /* The message id or page boundary is a valid UUID. */
     struct uuid id;
     uint32_t count;
     struct publish_fields publish;
     struct record_settings_set settings;
-    struct admin_bulk bulk; /* REDRIVE, PURGE: with count at most; filters of a list */
-    struct event_query events; /* AUDIT, NOTICES */
-    struct bytes members;      /* of the reply, REPLY_MEMBERS */
+    /* The filters for REDRIVE, PURGE and listings. count limits the number of
+     * messages. */
+    struct admin_bulk bulk;
+    struct event_query events; /* For ADMIN_AUDIT and ADMIN_NOTIFICATIONS. */
+    struct bytes members;      /* The JSON members of a REPLY_MEMBERS reply. */
     struct admin_remote remote;
 };
 
-/* A family byte (4, 6, or 0 when it is not known), then the IPv4 address, or the first
- * 64 bits of the IPv6 one. */
+/* A client address consists of a family byte (4, 6, or 0 if unknown) and the IPv4
+ * address or the first 64 bits of the IPv6 address. */
 #define LOGIN_SOURCE_BYTES 9
 
-/* A link is a client that names its queue and has no password: its door has checked
- * what it may do. Its requests need not wait for the login's reply; those after a
- * refusal get FAILURE_NO_QUEUE. broker/link.h says how it is given messages. */
+/* The login of a link, which is a client that names its queue and has no password. Its
+ * protocol has already checked the permissions. A link may send requests before the
+ * login reply arrives, and they fail with FAILURE_NO_QUEUE if the login is rejected.
+ * broker/link.h describes delivery to links. */
 struct link_fields {
-    uint8_t name_size; /* 0: this is no link */
+    uint8_t name_size; /* 0 if the client is not a link. */
     char name[LIMIT_QUEUE_NAME_BYTES];
     struct actor actor;
-    bool is_topic;      /* the client takes it for one */
-    bool may_create;    /* the queue, if it is not there */
-    bool is_presettled; /* a subscriber's messages are gone when they are given */
+    bool is_topic;      /* The client addressed the name as a topic. */
+    bool may_create;    /* The queue may be created if it does not exist. */
+    bool is_presettled; /* Messages are removed when they are delivered. */
     struct access_verdict verdict;
 };
 
-/* What a client that has logged in is known by when it is attached to the next leader. */
+/* The proof of an earlier login, which a gateway presents when it reattaches the client
+ * to a new leader. */
 struct login_token {
     uint32_t queue;
-    uint64_t
-        login_fingerprint; /* of its queue's password; 0: it is a link, or has an access key */
+    /* The fingerprint of the queue password. 0 for a link or a login with an access
+     * key. */
+    uint64_t login_fingerprint;
 };
 
 struct login_fields {
-    struct link_fields link;            /* then only role counts beside it */
-    uint32_t queue;                     /* queue number, known from the host name */
-    uint8_t source[LOGIN_SOURCE_BYTES]; /* the client's address */
+    /* For a link, role is the only other field that is used. */
+    struct link_fields link;
+    uint32_t queue; /* The queue number, derived from the host name. */
+    uint8_t source[LOGIN_SOURCE_BYTES]; /* The client's address. */
     enum queue_type type;
     enum login_role role;
     uint8_t username_size;
     uint8_t password_size;
     char username[LIMIT_USERNAME_BYTES];
-    char password[LIMIT_PASSWORD_BYTES]; /* wiped as soon as it is verified */
+    char password[LIMIT_PASSWORD_BYTES]; /* Wiped as soon as it is verified. */
     bool has_capacity;
     uint32_t capacity;
     bool has_session;
-    bool has_session_id; /* session is a UUID; without it: FAILURE_SESSION */
+    /* session is a valid UUID. Otherwise a resume fails with FAILURE_SESSION. */
+    bool has_session_id;
     struct uuid session;
     bool replay;
-    struct publish_fields publish;  /* publish in the login: body not NULL */
-    struct login_token login_token; /* of the reply */
+    /* A message sent with the login, if body is not NULL. */
+    struct publish_fields publish;
+    struct login_token login_token; /* Set in the reply. */
 };
 
 enum reply_shape {
@@ -306,23 +338,25 @@ enum reply_shape {
     REPLY_MESSAGE,     /* {"status":"Success.","id":..,"msg":{..},"len":..,..} */
     REPLY_CONFIG,      /* {"status":"Success.","name":["w",value],..} */
     REPLY_STATS,       /* {"status":"Success.","csv":"rows"} of getstats */
-    REPLY_USAGE,       /* the same of getusage */
+    REPLY_USAGE,       /* Like REPLY_STATS, for getusage. */
     REPLY_BULK,        /* {"status":"Success.","count":N,"more":..,"last":..} */
     REPLY_RESULT,      /* {"status":"Success.","result":{..}} */
     REPLY_MESSAGE_HISTORY, /* {"status":"Success.","id":..,..,"csv":"rows"} */
     REPLY_MEMBERS, /* {"status":"Success.",..} with JSON that the broker wrote */
 };
 
-/* One message as administrators see it. In REPLY_MESSAGE body is a reference. */
+/* A message in an admin reply. */
 struct message_view {
     struct uuid id;
-    struct blob *body; /* body and key as in struct message; NULL in lists */
+    /* An owned reference with the layout of message.body. NULL in lists. */
+    struct blob *body;
     struct message_fields fields;
     bool is_damaged;
-    const char *dead_reason; /* of dead letters in lists; static */
-    struct blob *dead_text;  /* what their last holder said; a reference, or NULL */
+    const char *dead_reason; /* The static reason of a dead letter in a list. */
+    /* An owned reference to the consumer's last failure reason, or NULL. */
+    struct blob *dead_text;
     uint64_t dead_ms;
-    struct dead_letter_info dead_letter; /* REPLY_MESSAGE */
+    struct dead_letter_info dead_letter; /* For REPLY_MESSAGE. */
 };
 
 struct stats_row_view {
@@ -332,56 +366,71 @@ struct stats_row_view {
 };
 
 struct reply {
-    uint16_t code; /* 0: success, and shape counts; else of rpc/error.h */
+    /* An error from rpc/error.h, or 0 for success. shape applies only on success. */
+    uint16_t code;
     enum reply_shape shape;
     enum after_reply after;
-    struct uuid id;  /* REPLY_ID, REPLY_MESSAGE; a subscriber's login: its session */
-    uint64_t number; /* subscribers; a link's login: max-message-bytes; of
-                        notices, when it listens from now on: the last one's, and 1;
-                        FAILURE_NO_DATA: ms of the first data; _FLAG, _COUNT: not 0
-                        when the field was there, but wrong (set when parsed) */
-    /* FAILURE_SETTING, FAILURE_READ_ONLY; SETTING_COUNT: messages-memory-used */
+    /* The message id for REPLY_ID and REPLY_MESSAGE, or the session id for a consumer's
+     * login. */
+    struct uuid id;
+    /* The meaning depends on the reply:
+     *
+     * - REPLY_SUBSCRIBERS: the number of consumers.
+     * - The login of a link: max-message-bytes.
+     * - The start of a subscription to notifications: the last event number plus 1.
+     * - FAILURE_NO_DATA: the time of the earliest data in ms.
+     * - FAILURE_FLAG and FAILURE_COUNT: set by the parser, and not 0 if the field was
+     *   present but invalid. */
+    uint64_t number;
+    /* The offending setting for FAILURE_SETTING and FAILURE_READ_ONLY. SETTING_COUNT
+     * stands for messages-memory-used. */
     enum setting_id setting;
     uint64_t live[STATS_COLUMNS];
-    uint32_t row_count; /* of rows or history: malloc'ed, freed with the request */
-    struct message_view *rows; /* REPLY_LIST; REPLY_MESSAGE: one */
+    /* The number of elements in rows or history. The request owns both arrays. */
+    uint32_t row_count;
+    struct message_view *rows; /* For REPLY_LIST, or one element for REPLY_MESSAGE. */
     struct stats_row_view *history;
-    uint64_t *config; /* SETTING_BASE_COUNT values and the memory used; malloc'ed */
-    struct history_report *history_report; /* REPLY_MESSAGE_HISTORY; malloc'ed */
-    /* REPLY_BULK: number of them, and after id there may be others; REPLY_LIST: the
-     * same when it is detailed. */
+    /* An owned array of SETTING_BASE_COUNT values and the memory use. */
+    uint64_t *config;
+    struct history_report *history_report; /* For REPLY_MESSAGE_HISTORY. Owned. */
+    /* For REPLY_BULK and a detailed REPLY_LIST, more messages may match after id.
+     * number is then the count of messages. */
     bool has_more;
-    bool is_detailed; /* REPLY_LIST: dead letters with why and when */
+    bool is_detailed; /* A REPLY_LIST of dead letters includes reasons and times. */
 };
 
-/* A client's request and, on the way back, its reply. One allocation with its context
- * after it. */
+/* A client request and its reply. The context is stored in the same allocation. */
 struct request {
     struct rpc_msg rpc;
-    /* What was found wrong already (the lowest code), 0 = nothing. The broker may know
-     * a lower one. */
+    /* The lowest error code found so far, or 0. The broker may find a lower code. */
     uint16_t code;
-    bool ends; /* the connection closes after the reply (no JSON, and the like) */
+    /* The connection closes after the reply, for example after invalid JSON. */
+    bool ends;
     uint16_t context_size;
-    uint32_t charged_bytes;  /* network thread's own accounts: of what was read, */
-    uint32_t expected_bytes; /* and of the reply to come */
+    /* The network thread's memory accounting for the request. */
+    uint32_t charged_bytes;
+    /* The network thread's memory accounting for the expected reply. */
+    uint32_t expected_bytes;
     uint32_t
-        back; /* its client's oldest unanswered request has parcel.number less this */
-    /* filled by parse, used by kind */
+        oldest_pending_delta; /* rpc.seq minus the seq of the client's oldest pending request. */
+    /* The parser fills in the member that corresponds to rpc.kind. */
     union {
-        struct login_fields *login; /* malloc'ed: it is large and rare */
+        /* Owned. Allocated separately because it is large and rare. */
+        struct login_fields *login;
         struct publish_fields publish;
         struct settle_fields settle;
         uint32_t capacity;
         struct credit_fields credit;
-        struct admin_fields *admin; /* malloc'ed */
+        struct admin_fields *admin; /* Owned. */
     };
     struct reply reply;
-    uint8_t context[]; /* the context's JSON text as it came; context_size 0 = none */
+    /* The JSON text of the context as received. context_size is 0 if there is none. */
+    uint8_t context[];
 };
 
-/* A request with room for its context; NULL when out of memory. All zero but the
- * context. kind LOGIN and ADMIN get their fields allocated, zeroed. */
+/* Allocates a zeroed request with a copy of context, which has at most UINT16_MAX
+ * bytes. For RPC_LOGIN and RPC_ADMIN, also allocates the zeroed login or admin fields.
+ * Returns NULL if memory is exhausted. */
 struct request *
 request_new(enum rpc_kind kind, uint64_t conn, struct slice context) MUST_USE;
 
@@ -393,9 +442,8 @@ request_is_remote(const struct request *r)
 
 struct signal {
     struct rpc_msg rpc;
-    /* CLOSED, PROGRESS: deliveries whose whole frame was handed to TLS so far, and the
-     * sum of their charge_bytes (see struct delivery). Replies and other frames do not
-     * count. */
+    /* The total number of deliveries whose complete frame was passed to TLS, and the
+     * sum of their charge_bytes. Replies and other frames are not counted. */
     uint64_t frames_sent;
     uint64_t bytes_sent;
 };
@@ -405,26 +453,30 @@ struct signal {
 struct delivery {
     struct rpc_msg rpc;
     struct uuid id;
-    bool has_id;          /* false: a copy queue's message */
-    bool has_dead_letter; /* it begins a struct dead_delivery */
-    bool is_presettled;   /* its queue does not have it any more */
-    struct blob *body;    /* a reference; as in struct message */
+    bool has_id; /* False for a message in copy mode. */
+    /* This struct is the first member of a struct dead_delivery. */
+    bool has_dead_letter;
+    bool is_presettled; /* The message has already been removed from its queue. */
+    struct blob *body;  /* An owned reference with the layout of message.body. */
     struct message_fields fields;
-    uint32_t deliveries; /* with this one; 0: the client is not told */
-    /* What the account of unsent bytes is charged: the blob's size + DELIVERY_EXTRA_BYTES. The network
-     * thread reports the same number as sent when the frame is handed to TLS. */
+    /* The delivery count including this delivery, or 0 to omit it. */
+    uint32_t deliveries;
+    /* The amount charged to the client's unsent bytes, which is the blob size plus
+     * DELIVERY_EXTRA_BYTES. The network thread reports the same amount as sent when it
+     * passes the frame to TLS. */
     uint32_t charge_bytes;
 };
 
-/* How much of its body is in the encoding of one door, which the others have to convert. */
+/* Returns the number of body bytes that are in AMQP encoding, which the other protocols
+ * must convert. */
 static inline size_t
 delivery_foreign_bytes(const struct delivery *d)
 {
     return d->fields.type == BODY_AMQP ? d->fields.body_size : 0;
 }
 
-/* Of a dead letter. A struct of its own, because allocating and freeing more than 120
- * bytes would cost every delivery more. */
+/* The delivery of a dead letter. This is a separate struct because allocations above
+ * 120 bytes are slower, which would affect every delivery. */
 struct dead_delivery {
     struct delivery delivery;
     struct dead_letter_info dead_letter;
@@ -440,30 +492,35 @@ delivery_dead_letter(const struct delivery *d)
 struct revocation {
     struct rpc_msg rpc;
     struct uuid id;
-    bool is_moved; /* movedtodlq, else deleted */
+    bool is_moved; /* True if the message was dead-lettered, false if it was deleted. */
 };
 
 struct drained {
     struct rpc_msg rpc;
-    uint64_t drain; /* of struct credit_fields */
+    uint64_t drain; /* The value of credit_fields.drain. */
 };
 
 struct push {
     struct rpc_msg rpc;
     uint64_t live[STATS_COLUMNS];
-    struct bytes event; /* not empty: a notice as a JSON object, instead */
+    /* A notification as a JSON object. If it is empty, the push contains live
+     * statistics. */
+    struct bytes event;
     uint64_t event_number;
 };
 
-/* Another request or call that asks the same, and shares its bodies. It has no answer yet. */
+/* Returns a copy of a request or API request that has no reply yet. The copy shares the
+ * message bodies by reference, and the caller owns it. */
 struct rpc_msg *rpc_copy(const struct rpc_msg *asked) MUST_USE;
-/* Frees what its answer owns, so that it can be given another. */
+/* Frees the memory that a request's reply owns, so that the request can receive another
+ * reply. */
 void rpc_clear_reply(struct rpc_msg *asked);
-/* Frees any parcel with all it owns; wipes passwords. NULL is fine. Any thread. */
+/* Frees any RPC message and everything that it owns, and wipes passwords. rpc may be
+ * NULL. Any thread. */
 void rpc_free(struct rpc_msg *rpc);
-/* Frees all parcels of a chain, and leaves it empty. */
+/* Frees all RPC messages in a list and leaves the list empty. */
 void rpc_list_free(struct mail_list *chain);
-/* Puts more after to, and leaves more empty. O(1). */
+/* Appends all messages of `more` to `to`, and leaves `more` empty. O(1). */
 void rpc_list_move(struct mail_list *to, struct mail_list *more);
 
 #endif

@@ -1,11 +1,12 @@
-/* Crash: a failed assert() anywhere in the process, also in a library, calls
- * __assert_fail(); the program's own comes before the C library's. Whatever else a
- * dying C library writes (a broken heap, a smashed stack) cannot be caught: those lines
- * go to standard error as they are. */
+/* Overrides the C library's __assert_fail(), which every failed assert() in the process
+ * calls, including those in libraries.
+ *
+ * Other fatal messages of the C library, such as those about heap corruption or stack
+ * smashing, cannot be intercepted. They go to stderr unchanged. */
 #include "server/crash.h"
 
 #include "base/log.h"
-#include "server/assert_hook.h"
+#include "base/assert_hook.h"
 
 #include <assert.h>
 #include <event2/event.h>

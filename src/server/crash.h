@@ -1,10 +1,9 @@
-/* Crash: last words in the form of the log: what the C library says of a failed
- * assertion, and what libevent says of anything, become lines like all others. Linked
- * into holdfastd alone. */
+/* Writes failed assertions and libevent's messages to the log in the normal log format.
+ * Only holdfastd links this module. */
 #ifndef HF_SERVER_CRASH_H
 #define HF_SERVER_CRASH_H
 
-/* Before the first thread is started. */
+/* Installs the libevent callbacks. Call it before starting any thread. */
 void crash_init(void);
 
 #endif

@@ -1,10 +1,7 @@
-# holdfastd: everything but main.c is in a library, so that tests can link it.
+# holdfastd. All files except main.c and crash.c are in a library, so that tests can link them.
 noinst_LIBRARIES += src/server/libserver.a
 src_server_libserver_a_SOURCES = \
-	src/server/assert_hook.c src/server/assert_hook.h \
-	src/server/data_skip.c \
 	src/server/listeners.c src/server/listeners.h \
-	src/server/log_trial.c src/server/log_trial.h \
 	src/server/loop.c \
 	src/server/rejoin.c src/server/rejoin.h \
 	src/server/server.c src/server/server.h \

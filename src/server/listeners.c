@@ -20,7 +20,7 @@ random_cb(void *context)
     uint64_t random;
     (void)context;
     if (RAND_bytes((unsigned char *)&random, (int)sizeof random) != 1)
-        abort(); /* as for all other ids */
+        abort(); /* Ids must not be predictable. */
     return random;
 }
 
@@ -28,11 +28,11 @@ static struct http_options
 sqs_options(struct node *n, bool has_tls)
 {
     const char *origin = n->config->sqs_cors_origin;
-    static const struct http_handler *const listeners[] = {&http_handler_smq,
-                                                           &http_handler_sqs};
+    static const struct http_handler *const handlers[] = {&http_handler_smq,
+                                                          &http_handler_sqs};
     return (struct http_options){
-        .handlers = listeners,
-        .handler_count = sizeof listeners / sizeof listeners[0],
+        .handlers = handlers,
+        .handler_count = sizeof handlers / sizeof handlers[0],
         .cors_origin = origin[0] == '\0' ? NULL : origin,
         .has_tls = has_tls,
         .wall_ms_cb = wall_ms_cb,

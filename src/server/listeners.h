@@ -1,4 +1,4 @@
-/* Doors: what clients of a node may speak, and where they come. */
+/* Defines a node's client listeners, each with its protocol, options and addresses. */
 #ifndef HF_SERVER_LISTENERS_H
 #define HF_SERVER_LISTENERS_H
 
@@ -10,18 +10,20 @@
 #define LISTENERS_MAX 7
 
 struct listeners {
-    struct net_listener items[LISTENERS_MAX]; /* for net_open() */
+    struct net_listener items[LISTENERS_MAX]; /* The argument for net_open(). */
     size_t count;
     struct websocket_options websocket;
     struct http_options sqs;
     struct http_options sqs_tls;
     struct amqp_options amqp;
-    struct amqp_options amqp_login; /* with TLS too */
+    /* For the authenticated listeners, with or without TLS. */
+    struct amqp_options amqp_login;
     struct http_options admin;
     const struct http_handler *admin_handler;
 };
 
-/* Those that the node's configuration opens. It points into itself: not to be copied. */
+/* Fills d with the listeners that the node's configuration enables. The struct contains
+ * pointers to itself and must not be copied. */
 void listeners_init(struct listeners *d, struct node *n);
 
 #endif

@@ -1,11 +1,15 @@
-/* Node: the core thread's loop: one turn a round of the libuv loop (its opening and
- * closing are in server.c).
+/* Runs the event loop of the core thread. server.c opens and closes the node.
  *
- * In the poll phase frames of peers and completions of the disk go straight into the
- * log; all else happens once a round, before the loop polls again (prepare): time, mail
- * of the network threads, verified passwords, then the decisions become entries, then
- * what may leave leaves. So everything that arrived together shares one entry, one
- * write, one frame per peer and one wake-up per network thread. */
+ * During libuv's poll phase, peer frames and disk completions go directly to the Raft
+ * log. All other work runs once per iteration in the prepare phase, before the next
+ * poll:
+ * 1. Advance the time and run timers.
+ * 2. Handle password results and the mail from the network threads.
+ * 3. Submit the resulting records as log entries.
+ * 4. Send the output that has become ready.
+ *
+ * Requests that arrive together therefore share one log entry, one disk write, one
+ * frame per peer and one wakeup per network thread. */
 #include "server/server.h"
 
 #include "admin/http_dispatch.h"
@@ -24,7 +28,7 @@
 static void
 handle_mail(struct node *n)
 {
-    for (;;) { /* bound: back-pressure of the network threads */
+    for (;;) { /* Backpressure on the network threads bounds this loop. */
         if (n->mail == NULL)
             n->mail = mailbox_take(&n->box);
         if (n->mail == NULL || !replica_accepts_requests(n->replica))
@@ -54,7 +58,8 @@ handle_passwords(struct node *n, uint64_t now_ms)
             broker_verified(b, v.conn, true);
 }
 
-/* Tells the network threads whether new connections start or wait for a leader. */
+/* Sets whether the network threads serve new connections or make them wait for a
+ * leader. */
 static void
 update_serving(struct node *n)
 {
@@ -73,20 +78,21 @@ send_reply_cb(struct node *n, struct rpc_msg *rpc)
         replica_reply(n->replica, rpc);
 }
 
-/* True: a command has run, whose decisions wait for the next turn. */
+/* Dispatches the replica's outgoing RPC messages. Returns true if this ran an admin
+ * command, whose records need another iteration to be submitted. */
 static bool
 send_rpcs(struct node *n)
 {
     bool has_run = false;
-    struct mail_list chain = {0};
-    replica_take_rpcs(n->replica, node_now_ms(), &chain);
-    struct mail *mail = chain.first;
-    while (mail != NULL) { /* bound: what the turn made */
+    struct mail_list list = {0};
+    replica_take_rpcs(n->replica, node_now_ms(), &list);
+    struct mail *mail = list.first;
+    while (mail != NULL) {
         struct mail *next = mail->next;
         struct rpc_msg *rpc = (struct rpc_msg *)(void *)mail;
         if ((rpc->conn & CONTROL_CONN) != 0)
             control_handle_rpc(n->control, rpc);
-        else if (json_request_take(n, rpc, send_reply_cb))
+        else if (json_request_intercept(n, rpc, send_reply_cb))
             has_run = true;
         else
             net_send(n->net, rpc);
@@ -126,8 +132,8 @@ watch(struct node *n)
     commit_watch_tick(&n->watch, &log, uv_hrtime());
 }
 
-/* Keys may be old from the loss of a leader until all is applied that the next one has
- * committed. */
+/* Updates the keyring. The access keys count as possibly stale from the loss of a
+ * leader until this node has applied the new leader's commit index. */
 static void
 sync_keys(struct node *n)
 {
@@ -146,12 +152,12 @@ tick_cb(uv_prepare_t *prepare)
     struct node *n = prepare->data;
     if (n->is_failed)
         return;
-    uint64_t wall_ms = node_wall_ms(); /* first, as replica_tick() requires */
+    uint64_t wall_ms = node_wall_ms(); /* Read first, as replica_tick() requires. */
     uint64_t now = node_now_ms();
     replica_tick(n->replica, now, wall_ms);
     handle_passwords(n, now);
     handle_mail(n);
-    handle_passwords(n, now); /* logins that came with the mail */
+    handle_passwords(n, now); /* Handles the logins that were in the mail. */
     replica_end_iteration(n->replica, now);
     if (n->is_failed)
         return;
@@ -177,7 +183,7 @@ tick_cb(uv_prepare_t *prepare)
 static void
 timer_cb(uv_timer_t *timer)
 {
-    (void)timer; /* the turn does the work */
+    (void)timer; /* The timer only wakes the loop. tick_cb() does the work. */
 }
 
 static void

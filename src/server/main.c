@@ -1,20 +1,20 @@
-/* holdfastd: the server. Reads its arguments and its config, then a node runs.
+/* Contains the entry point of holdfastd. It parses the arguments and the configuration,
+ * and then runs a node or an offline command.
  *
- *   holdfastd --config FILE               run
- *   holdfastd --config FILE --check-config [--user NAME]
- *   holdfastd --config FILE --init        make the data directory
- *   holdfastd --config FILE --join        make that of a node that joins
- *   holdfastd --config FILE --recover     go on alone with it
- *   holdfastd --data-check DIR            examine one of a stopped node
- *   holdfastd --data-repair DIR           mend one that no other node can help
- *   holdfastd --config FILE --skip-record INDEX    skip a log record that fails
- *   holdfastd --backup-check FILE         examine a backup
- *   holdfastd --backup-cut FILE TO [--queue NAME] [--no-secrets]  a part of it
- *   holdfastd --restore FILE --config FILE         make a data directory of it
+ *   --config FILE                      run a node
+ *   --config FILE --check-config       check the configuration
+ *   --config FILE --init               create the data directory of a new cluster
+ *   --config FILE --join               create the data directory of a joining node
+ *   --config FILE --recover            make this node the only member
+ *   --config FILE --skip-record INDEX  skip a log record that fails
+ *   --data-check DIR                   check the data directory of a stopped node
+ *   --data-repair DIR                  repair data that no other node can supply
+ *   --backup-check FILE                verify a backup
+ *   --backup-extract FILE TO               extract one queue or remove the secrets
+ *   --restore FILE --config FILE       create a data directory from a backup
  *
- * All but the first two are holdfastctl's data and cluster commands, and
- * backup and restore.
- */
+ * Operators use only the first two forms directly. holdfastctl runs the others for its
+ * data, cluster, backup and restore commands. */
 #include "admin/args.h"
 #include "backup/verify.h"
 #include "base/log.h"
@@ -26,7 +26,7 @@
 #include "offline/init.h"
 #include "offline/join.h"
 #include "offline/recover.h"
-#include "server/assert_hook.h"
+#include "base/assert_hook.h"
 #include "server/crash.h"
 #include "server/server.h"
 
@@ -48,32 +48,34 @@ static const char USAGE[] =
     "       holdfastd --data-repair DIR [--yes] [--json] [--config FILE]\n"
     "       holdfastd --config FILE --skip-record INDEX [--rejoin] [--yes] [--json]\n"
     "       holdfastd --backup-check FILE [--name NAME] [--json]\n"
-    "       holdfastd --backup-cut FILE TO [--queue NAME] [--no-secrets]\n"
+    "       holdfastd --backup-extract FILE TO [--queue NAME] [--no-secrets]\n"
     "       holdfastd --restore FILE --config FILE [--queue NAME] [--json]\n"
     "       holdfastd --version\n";
 
 struct arguments {
     const char *config;
     bool is_check;
-    const char *user; /* as whom the check looks; NULL: as the node */
+    const char *user; /* The user for --check-config, or NULL for the node's user. */
     bool is_init;
     bool is_join;
     bool is_recovery;
-    const char *invite;       /* of a join; NULL: none */
-    bool is_repair;           /* of data.dir; else it is examined */
-    struct data_options data; /* dir NULL: run, or one of the two above */
+    const char *invite;       /* The invitation for --join, or NULL. */
+    bool is_repair;           /* True to repair data.dir, false to check it. */
+    struct data_options data; /* data.dir is NULL unless a data command was given. */
     bool is_restore;
-    struct backup_options backup; /* file NULL: nothing with a backup */
+    /* backup.file is NULL unless a backup command was given. */
+    struct backup_options backup;
 };
 
-/* What goes with a backup: true when it was that, and how many words it took. */
+/* Parses the backup option at argv[0], and returns the number of arguments that it
+ * consumed in ret_used. Returns false if argv[0] is not a backup option. */
 static bool
 parse_backup(int left, char **argv, struct arguments *a, int *ret_used)
 {
     *ret_used = 2;
     if (strcmp(argv[0], "--queue") == 0 && left > 1) {
         a->backup.queue = argv[1];
-    } else if (strcmp(argv[0], "--backup-cut") == 0 && left > 2) {
+    } else if (strcmp(argv[0], "--backup-extract") == 0 && left > 2) {
         a->backup.file = argv[1];
         a->backup.to = argv[2];
         *ret_used = 3;
@@ -94,7 +96,7 @@ parse_backup(int left, char **argv, struct arguments *a, int *ret_used)
 }
 
 static bool
-backup_is_asked_well(const struct arguments *a)
+has_valid_backup_arguments(const struct arguments *a)
 {
     if (a->backup.to != NULL)
         return (a->backup.queue != NULL || a->backup.has_no_secrets) && !a->is_restore;
@@ -152,7 +154,7 @@ parse_arguments(int argc, char **argv, struct arguments *ret_arguments)
             return false;
     }
     if (ret_arguments->backup.file != NULL)
-        return backup_is_asked_well(ret_arguments);
+        return has_valid_backup_arguments(ret_arguments);
     if (ret_arguments->user != NULL && !ret_arguments->is_check)
         return false;
     if (ret_arguments->data.index != 0)
@@ -197,7 +199,8 @@ assertion_failed_cb(void *ctx, const char *assertion)
     _exit(1);
 }
 
-/* What to exit with; -1: its data was set aside, and it is to run again. */
+/* Opens, runs and closes the node. Returns the exit code, or -1 if the node's data was
+ * quarantined and the node must start again. */
 static int
 run_once(struct config *c, bool has_log_file)
 {
@@ -236,15 +239,16 @@ run_node(struct config *c)
     map_seed(keys[0], keys[1]);
     (void)signal(SIGPIPE, SIG_IGN);
     int code;
-    do { /* bound: DISK_QUARANTINES_PER_HOUR */
+    do { /* DISK_QUARANTINES_PER_HOUR bounds the restarts. */
         code = run_once(c, fd != STDERR_FILENO);
     } while (code < 0);
     return code;
 }
 
-/* Before a run it is a line of the log; for a person who asked it is plain. */
+/* Reports a configuration error as a log event when starting a node, and as plain text
+ * for an offline command. */
 static void
-refuse_config(const struct arguments *a, const char *error)
+report_config_error(const struct arguments *a, const char *error)
 {
     if (a->is_check || a->is_init || a->is_join || a->is_recovery ||
         a->data.dir != NULL || a->data.index != 0 || a->backup.file != NULL)
@@ -271,7 +275,7 @@ main(int argc, char **argv)
     umask(077);
     if (arguments.config != NULL &&
         config_read(arguments.config, error, sizeof error, &c) != ST_OK) {
-        refuse_config(&arguments, error);
+        report_config_error(&arguments, error);
         return 1;
     }
     int code = 0;

@@ -1,5 +1,5 @@
-/* Rejoin: the decision, and the one line in the log that says what was damaged, where
- * it is now and what becomes of the node. */
+/* Decides whether a node with a failed log can rejoin. One log event reports the
+ * damage, the quarantine directory and the consequence. */
 #include "server/rejoin.h"
 
 #include "base/log.h"
@@ -9,7 +9,9 @@
 #include <string.h>
 
 static void
-say(const struct log_failure *t, const char *quarantine, const char *consequence)
+log_outcome(const struct log_failure *t,
+            const char *quarantine,
+            const char *consequence)
 {
     const struct disk_error *e = &t->error;
     bool is_conflict = t->status == ST_CONFLICT;
@@ -24,25 +26,27 @@ say(const struct log_failure *t, const char *quarantine, const char *consequence
                   log_quote(quarantine), log_quote(consequence));
 }
 
-/* Nobody else has what is damaged here, or may say in which term this node voted. */
+/* Logs why the node must exit. Either the other members cannot replace its data, or it
+ * has lost its term and vote, which no other node knows. */
 static void
-refuse(const struct config *c, const struct log_failure *t, bool is_member)
+log_cannot_rejoin(const struct config *c, const struct log_failure *t, bool has_quorum)
 {
     char consequence[400];
     if (t->status == ST_CONFLICT)
         (void)snprintf(consequence, sizeof consequence,
-                       "exiting; the other members do not make a majority");
-    else if (t->error.is_final && is_member)
-        (void)snprintf(consequence, sizeof consequence,
-                       "exiting; term and vote are lost and cannot be guessed; put "
-                       "back one of the two files, or run: holdfastctl data check %s",
-                       c->data_dir);
+                       "exiting; the other members do not form a quorum");
+    else if (t->error.is_final && has_quorum)
+        (void)snprintf(
+            consequence, sizeof consequence,
+            "exiting; the term and vote are lost and cannot be reconstructed; restore "
+            "one of the two meta files, or run: holdfastctl data check %s",
+            c->data_dir);
     else
         (void)snprintf(consequence, sizeof consequence,
                        "exiting; run: holdfastctl data check %s, then: holdfastctl "
                        "data repair %s --config %s",
                        c->data_dir, c->data_dir, c->file);
-    say(t, "none", consequence);
+    log_outcome(t, "none", consequence);
 }
 
 enum status
@@ -56,16 +60,17 @@ rejoin_try(const struct config *c, const struct log_failure *failure)
         members = &c->initial_cluster;
     bool is_possible = rlog_members_can_spare(members, c->node_id);
     if (!is_possible || failure->error.is_final) {
-        refuse(c, failure, is_possible);
+        log_cannot_rejoin(c, failure, is_possible);
         return ST_DENIED;
     }
     config_cluster_id(c, options.cluster_id);
     enum status st = disk_quarantine(&options, failure->error.text, name, &error);
     if (st == ST_OK) {
-        say(failure, name, "rejoining: all of it comes from the other members");
+        log_outcome(failure, name,
+                    "rejoining: the node will fetch all data from the other members");
         return ST_OK;
     }
-    say(failure, "none", "exiting");
+    log_outcome(failure, "none", "exiting");
     log_event(LOG_ERROR, "disk.quarantine_failed",
               "status=%s detail=%s consequence=exiting", log_quote(status_name(st)),
               log_quote(error.text));

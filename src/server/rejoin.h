@@ -1,23 +1,27 @@
-/* Rejoin: what becomes of a node whose log is damaged or contradicts the cluster's.
+/* Handles a node whose log is corrupt or conflicts with the cluster's log.
  *
- * With enough other members it sets its data aside and comes back as one that has lost
- * everything and knows it; it has all again before it takes part in elections. Alone it
- * refuses, and says which command to run. Never in silence, and nothing is removed. */
+ * If the other members form a quorum, the node quarantines its data and restarts as an
+ * empty node. It then takes no part in elections until it has caught up. Otherwise the
+ * node exits and logs the command that the operator should run. Both outcomes are
+ * logged, and no data is deleted. */
 #ifndef HF_SERVER_REJOIN_H
 #define HF_SERVER_REJOIN_H
 
 #include "config/config.h"
 #include "raft/disk/disk.h"
 
-/* Why a node did not start, or ended. */
+/* A failure of the Raft log that stopped the node or prevented its start. */
 struct log_failure {
-    enum status status; /* ST_OK: nothing of this kind; ST_CORRUPT, ST_CONFLICT */
+    /* ST_CORRUPT, ST_CONFLICT, or ST_OK if there was no such failure. */
+    enum status status;
     struct disk_error error;
 };
 
-/* Of a node that is closed. One line to the log says what is wrong, where, and what
- * follows. ST_OK: the data was set aside; open the node again. Else the process ends.
- */
+/* Logs the failure and tries to quarantine the data. The node must be closed.
+ *
+ * Returns ST_OK if the data was quarantined, and the caller should then open the node
+ * again. Returns ST_DENIED if rejoining is unsafe, or the error of disk_quarantine().
+ * In those cases the process must exit. */
 enum status rejoin_try(const struct config *c,
                        const struct log_failure *failure) MUST_USE;
 

@@ -1,5 +1,5 @@
-/* Node: what it is made of: opened in order, closed in the reverse one; and what its
- * parts call back. The turns of its loop are in loop.c. */
+/* Opens and closes the components of a node, and implements their callbacks. The event
+ * loop is in loop.c. */
 #include "server/server.h"
 
 #include "admin/commands/table.h"
@@ -26,10 +26,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* --- callbacks of the parts --- */
+/* --- component callbacks --- */
 
 static void
-ring(void *ctx)
+wake_core(void *ctx)
 {
     struct node *n = ctx;
     (void)uv_async_send(&n->wakeup);
@@ -56,13 +56,14 @@ static void
 route_cb(void *ctx, bool is_serving, uint64_t leader)
 {
     struct node *n = ctx;
-    (void)is_serving; /* the turn asks the replica */
+    (void)is_serving; /* update_serving() queries the replica instead. */
     n->known_leader = leader;
 }
 
-/* Whatever else the log line will need. False: it is not about what the disk has. */
+/* Stores a corrupt or conflicting log in n->log_failure, together with the members, for
+ * rejoin_try(). Returns false if the failure is of another kind. */
 static bool
-note_trouble(struct node *n, enum status reason, const char *what)
+record_log_failure(struct node *n, enum status reason, const char *what)
 {
     struct log_failure *t = n->log_failure;
     const struct disk_error *damage = disk_damage(n->disk);
@@ -86,7 +87,7 @@ fatal_cb(void *ctx, enum status reason, const char *what)
     struct node *n = ctx;
     n->is_failed = true;
     uv_stop(&n->loop);
-    if (note_trouble(n, reason, what))
+    if (record_log_failure(n, reason, what))
         return;
     log_event(LOG_ERROR, "node.fatal", "status=%s detail=%s consequence=exiting",
               log_quote(status_name(reason)), log_quote(what));
@@ -111,7 +112,7 @@ random_cb(void *ctx, void *out, size_t size)
 {
     (void)ctx;
     if (RAND_bytes(out, (int)size) != 1)
-        abort(); /* ids without randomness could be guessed */
+        abort(); /* Ids would be predictable without randomness. */
 }
 
 static bool
@@ -135,7 +136,7 @@ frame_cb(void *ctx, uint64_t peer, uint8_t kind, struct blob *body)
 }
 
 static void
-met_cb(void *ctx, uint64_t peer)
+hello_cb(void *ctx, uint64_t peer)
 {
     struct node *n = ctx;
     if (!n->is_failed && n->cluster != NULL)
@@ -161,7 +162,7 @@ down_cb(void *ctx, uint64_t peer, bool was_refused)
     replica_peer_down(n->replica, peer, was_refused, node_now_ms());
 }
 
-/* --- life --- */
+/* --- startup and shutdown --- */
 
 static enum status
 open_loop(struct node *n)
@@ -194,7 +195,7 @@ open_disk(struct node *n)
         .dir = c->data_dir,
         .node_id = c->node_id,
         .boot_id = boot_id,
-        .wakeup = ring,
+        .wakeup = wake_core,
         .wakeup_ctx = n,
         .salvage_cb = entry_has_damaged_bodies,
         .progress_cb = node_scan_progress_cb,
@@ -217,7 +218,8 @@ open_disk(struct node *n)
     return st;
 }
 
-/* Clients may reach it at an IPv4 address: one that is not in brackets. */
+/* Returns 1 if a WebSocket listener has an IPv4 address, which is any address without
+ * brackets. */
 static uint8_t
 has_ipv4(const struct config *c)
 {
@@ -265,7 +267,7 @@ open_replica(struct node *n)
     };
     enum status st = replica_open(&options, disk_rlog(n->disk), &callbacks,
                                   node_now_ms(), node_wall_ms(), &n->replica);
-    if (st != ST_OK && !note_trouble(n, st, ""))
+    if (st != ST_OK && !record_log_failure(n, st, ""))
         log_event(LOG_ERROR, "raft.refused", "status=%s", log_quote(status_name(st)));
     if (st != ST_OK)
         return st;
@@ -290,7 +292,7 @@ open_cluster(struct node *n)
     };
     const struct cluster_callbacks callbacks = {
         .frame_cb = frame_cb,
-        .hello_cb = met_cb,
+        .hello_cb = hello_cb,
         .up_cb = up_cb,
         .down_cb = down_cb,
         .ctx = n,
@@ -326,7 +328,7 @@ open_net(struct node *n)
         .max_sockets = max_sockets(n),
         .memory = n->memory.net,
         .core_box = &n->box,
-        .wakeup_cb = ring,
+        .wakeup_cb = wake_core,
         .wakeup_ctx = n,
     };
     return net_open(&options, &n->net);
@@ -336,7 +338,7 @@ static enum status
 open_auth(struct node *n)
 {
     const struct auth_options options = {
-        .wakeup_cb = ring,
+        .wakeup_cb = wake_core,
         .is_wanted_cb = is_wanted_cb,
         .ctx = n,
     };
@@ -352,22 +354,23 @@ node_open(struct config *config, struct log_failure *failure, struct node **ret_
     n->started_ms = process.start_ms;
     n->config = config;
     n->log_failure = failure;
-    node_find_memory(n);
+    node_init_memory(n);
     mailbox_init(&n->box);
     keyring_init(&n->keyring);
     n->http_dispatcher = http_dispatcher_new(n);
     diagnostics_init(&n->diagnostics);
     notify_open(&n->notify);
     enum status st = open_loop(n);
-    enum status pages = st;
-    if (st == ST_OK) /* in force last: what else is wrong is said too */
-        pages = endpoints_open(n, &n->endpoints);
+    enum status endpoints_status = st;
+    /* A failure here is returned last, so that other startup errors are also logged. */
+    if (st == ST_OK)
+        endpoints_status = endpoints_open(n, &n->endpoints);
     if (st == ST_OK)
         st = open_auth(n);
     if (st == ST_OK)
         st = open_disk(n);
     if (st == ST_OK)
-        st = archive_thread_open(config->data_dir, ring, n, &n->archive);
+        st = archive_thread_open(config->data_dir, wake_core, n, &n->archive);
     if (st == ST_OK)
         st = open_replica(n);
     if (st == ST_OK)
@@ -378,7 +381,7 @@ node_open(struct config *config, struct log_failure *failure, struct node **ret_
     if (st == ST_OK)
         st = control_open(n, &n->control);
     if (st == ST_OK)
-        st = pages;
+        st = endpoints_status;
     if (st != ST_OK) {
         node_close(n);
         return st;
@@ -407,31 +410,33 @@ node_close(struct node *n)
 {
     if (n == NULL)
         return;
-    endpoints_close(n->endpoints); /* its thread rings the loop's bell */
+    /* First, because the metrics thread wakes the loop. */
+    endpoints_close(n->endpoints);
     if (n->net != NULL)
         net_close(n->net);
-    n->net = NULL; /* commands that end from here on have no client to tell */
+    n->net = NULL; /* Commands that end after this point cannot reply to clients. */
     if (n->control != NULL)
         control_close(n->control);
     struct cluster *cluster = n->cluster;
-    n->cluster = NULL; /* its last callbacks find nothing to do */
+    n->cluster = NULL; /* Makes the remaining cluster callbacks return early. */
     if (cluster != NULL)
         cluster_close(cluster, nothing_cb, NULL);
     (void)uv_prepare_stop(&n->prepare);
     (void)uv_run(&n->loop, UV_RUN_NOWAIT);
     replica_close(n->replica);
     n->replica = NULL;
-    archive_thread_close(n->archive); /* while the directory is still locked */
+    archive_thread_close(n->archive); /* The data directory must still be locked. */
     if (disk_close(n->disk, !n->is_failed) != ST_OK)
-        log_event(LOG_ERROR, "disk.close_failed", "consequence=%s",
-                  log_quote("the next start counts as after a crash"));
+        log_event(
+            LOG_ERROR, "disk.close_failed", "consequence=%s",
+            log_quote("the next start will be treated as a restart after a crash"));
     auth_close(n->auth);
     uv_walk(&n->loop, close_handle_cb, NULL);
     (void)uv_run(&n->loop, UV_RUN_DEFAULT);
     (void)uv_loop_close(&n->loop);
     struct mail *mail = n->mail;
     for (int round = 0; round < 2; round++) {
-        while (mail != NULL) { /* bound: what was left */
+        while (mail != NULL) {
             struct mail *next = mail->next;
             rpc_free((struct rpc_msg *)(void *)mail);
             mail = next;

@@ -1,12 +1,15 @@
-/* Node: its orderly stop: first another leader, then the clients, then the end.
- * Meanwhile it does all that it did before.
+/* Shuts a node down gracefully. The node continues its normal work in every phase.
  *
- *   stop_until_ms 0 ──node_stop()──► handing over ──another leads, or time is up──►
- *   draining (drain_until_ms not 0) ──nobody is left, or time is up──► the loop ends */
+ *   Phase         Condition            Ends when
+ *   running       stop_until_ms == 0   node_stop() is called
+ *   transferring  stop_until_ms != 0   this node is not the leader, or on timeout
+ *   draining      drain_until_ms != 0  no clients remain, or on timeout
+ *
+ * The event loop stops after the draining phase. */
 #include "server/server.h"
 
-#define HAND_OVER_MS   3000 /* it waits this long for another leader */
-#define DRAIN_EXTRA_MS 1000 /* and beyond drain-secs for the last clients */
+#define TRANSFER_TIMEOUT_MS 3000 /* The maximum wait for a leadership transfer. */
+#define DRAIN_EXTRA_MS      1000 /* The extra wait for clients after drain-secs. */
 
 void
 node_stop(struct node *n)
@@ -15,11 +18,11 @@ node_stop(struct node *n)
         return;
     log_event(LOG_INFO, "node.stopping", "");
     notify_stopping(&n->notify);
-    n->stop_until_ms = node_now_ms() + HAND_OVER_MS;
+    n->stop_until_ms = node_now_ms() + TRANSFER_TIMEOUT_MS;
 }
 
-/* Clients of a leader that could not hand over have nowhere else to go: there is no
- * reason to let them wait. */
+/* Starts draining clients. If this node is still the leader, its clients have no other
+ * leader to move to, so they are closed without delay. */
 static void
 begin_draining(struct node *n, bool is_leading, uint64_t now_ms)
 {
@@ -48,17 +51,16 @@ node_shutdown_step(struct node *n, uint64_t now_ms)
         return;
     replica_get_status(n->replica, &s);
     bool is_leading = s.log.role == RLOG_LEADER;
-    bool may_hand_over =
-        is_leading && s.log.peer_count > 0 && now_ms < n->stop_until_ms;
-    if (may_hand_over && !s.log.is_transferring &&
+    bool may_transfer = is_leading && s.log.peer_count > 0 && now_ms < n->stop_until_ms;
+    if (may_transfer && !s.log.is_transferring &&
         !replica_is_transferring(n->replica)) {
         enum status st = replica_transfer(n->replica, 0, now_ms);
-        (void)st; /* again in the next turn */
+        (void)st; /* The next iteration retries a failed transfer. */
     }
     if (n->drain_until_ms != 0) {
         if (is_drained(n, now_ms))
             uv_stop(&n->loop);
-    } else if (!may_hand_over) {
+    } else if (!may_transfer) {
         begin_draining(n, is_leading, now_ms);
     }
 }

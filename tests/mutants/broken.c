@@ -1,6 +1,6 @@
 #include "tests/mutants/broken.h"
 
-static enum broken broken; /* a process runs one world */
+static enum broken broken; /* A process runs one simulation at a time. */
 
 void
 mutant_choose(enum broken what)

@@ -1,9 +1,10 @@
-/* Mutants: what can be broken on purpose, to show that the tests and the simulator
- * notice.
+/* Lists the mutants, which are deliberate faults that the tests and the simulator must
+ * detect.
  *
- * One thing at a time, in the whole process. The product knows nothing of it: the rules
- * of the log and the replica are broken in copies of their sources, which the file
- * edits describes; the rest by what stands around them in the simulator (tests/sim). */
+ * One mutant at a time is active in the entire process. The production code contains
+ * none of them. The rules of the log and the replica are broken in copies of their
+ * sources, as the file edits describes. Wrappers in the simulator (tests/sim) inject
+ * the other faults. */
 #ifndef HF_TESTS_MUTANTS_BROKEN_H
 #define HF_TESTS_MUTANTS_BROKEN_H
 
@@ -11,7 +12,7 @@
 
 enum broken {
     BROKEN_NOTHING,
-    /* Rules, each with a paragraph in docs/raft.md. */
+    /* Each of these disables the rule of the same name in docs/internals/raft.md. */
     BROKEN_G1,
     BROKEN_G2,
     BROKEN_G3,
@@ -45,59 +46,62 @@ enum broken {
     BROKEN_DEMOTED,
     BROKEN_EPOCH,
     BROKEN_TRIM,
-    BROKEN_CHAIN, /* and the nodes alone may notice that their chains differ */
+    /* One node's applied hash is wrong, and the nodes must detect that themselves. */
+    BROKEN_CHAIN,
 
-    BROKEN_SYNC,     /* disk: says synced when it has only written */
-    BROKEN_VOTE,     /* disk: term and vote reach it late */
-    BROKEN_FENCED,   /* node: a leader that was stopped speaks at once */
-    BROKEN_REJOIN,   /* node: data that was set aside makes no strict gate */
-    BROKEN_FLAG,     /* broker: entries say written where they need synced */
-    BROKEN_EARLY,    /* broker: replies leave before what they rest on is committed */
-    BROKEN_READ,     /* broker: what an administrator reads rests on nothing */
-    BROKEN_UNDO,     /* queue: changes of sessions are not taken back */
-    BROKEN_TWICE,    /* queue: one record of an entry is applied twice */
-    BROKEN_HOLD,     /* queue: a hold is dropped at failover */
-    BROKEN_FLOOR,    /* queue: the epoch's floor for ids is ignored */
-    BROKEN_SAVE,     /* queue: the epoch saves no sessions */
-    BROKEN_DELAY,    /* queue: a delay ends 300 ms early */
-    BROKEN_ORDER,    /* queue: what was accepted first goes first, whatever its order */
-    BROKEN_NACK,     /* queue: what is nacked is not put into the DLQ */
-    BROKEN_END,      /* queue: what an ended session held is gone, but for the first */
-    BROKEN_LEASE,    /* queue: a lease is dropped at failover */
-    BROKEN_HANDLE,   /* queue: numbers of leases begin anew when one comes back */
-    BROKEN_COUNT,    /* queue: what comes back from a lease was not given */
-    BROKEN_RETRY,    /* queue: what comes back waits for no delay */
-    BROKEN_KEYS,     /* queue: an ordered key holds nothing back */
-    BROKEN_LIMIT,    /* queue: a key has no limit */
-    BROKEN_SNAPSHOT, /* queue: an image lacks one message */
-    BROKEN_BODY,     /* queue: an image has one wrong byte in a body */
+    BROKEN_SYNC,   /* Disk: reports an fsync after only writing. */
+    BROKEN_VOTE,   /* Disk: stores the term and vote late. */
+    BROKEN_FENCED, /* Node: a leader sends output immediately after a suspension. */
+    BROKEN_REJOIN, /* Node: a quarantine does not cause a strict recovery. */
+    BROKEN_FLAG,   /* Broker: entries that need an fsync lack is_sync. */
+    BROKEN_EARLY,  /* Broker: replies are sent before their required batch commits. */
+    BROKEN_READ,   /* Broker: an admin read waits for no commit. */
+    BROKEN_UNDO,   /* Queue: changes to sessions are not rolled back. */
+    BROKEN_TWICE,  /* Queue: one record of an entry is applied twice. */
+    BROKEN_HOLD,   /* Queue: a session loses an in-flight message at failover. */
+    BROKEN_FLOOR,  /* Queue: the leader epoch's lower bound for ids is ignored. */
+    BROKEN_SAVE,   /* Queue: a new leader epoch saves no sessions. */
+    BROKEN_DELAY,  /* Queue: a delay ends 300 ms early. */
+    /* Queue: messages are delivered by arrival, regardless of their order value. */
+    BROKEN_ORDER,
+    BROKEN_NACK,     /* Queue: a rejected message is not dead-lettered. */
+    BROKEN_END,      /* Queue: a session that ends loses in-flight messages. */
+    BROKEN_LEASE,    /* Queue: a lease is dropped at failover. */
+    BROKEN_HANDLE,   /* Queue: lease numbers restart when a message is requeued. */
+    BROKEN_COUNT,    /* Queue: the delivery count is reset when a lease ends. */
+    BROKEN_RETRY,    /* Queue: a requeued message skips its retry delay. */
+    BROKEN_KEYS,     /* Queue: an ordered message key blocks no messages. */
+    BROKEN_LIMIT,    /* Queue: a message key has no in-flight limit. */
+    BROKEN_SNAPSHOT, /* Queue: a snapshot lacks one message. */
+    BROKEN_BODY,     /* Queue: a snapshot has one wrong byte in a body. */
 
-    BROKEN_FAIR,    /* fair keys go by age alone */
-    BROKEN_DEDUP,   /* a dedupid is forgotten with its message */
-    BROKEN_LATE,    /* retention ends a second late */
-    BROKEN_BOTH,    /* a run leaves a copy of what it moves */
-    BROKEN_NEITHER, /* what a run has moved is gone at failover */
-    BROKEN_ANEW,    /* what a run moves keeps its deliveries */
-    BROKEN_SCOPE,   /* a run takes what died after its start */
-    BROKEN_BEHIND,  /* a run leaves what died just before its start */
-    BROKEN_RATE,    /* the steps of a run come 50 ms early */
-    BROKEN_CANCEL,  /* a cancelled run forgets its count */
-    BROKEN_RESUME,  /* a new leader does not go on with runs */
-    BROKEN_CREDIT,  /* a link has one credit more */
-    BROKEN_UNSEEN,  /* the last delivery of a link does not count */
-    BROKEN_TAKE,    /* what is taken leaves before the commit */
-    BROKEN_TTL,     /* a time to live counts double */
-    BROKEN_REASON,  /* only the leader keeps a reason */
-    BROKEN_DELETE,  /* A delete with a rejected handle is confirmed. */
+    BROKEN_FAIR,    /* Fair message keys are served only by age. */
+    BROKEN_DEDUP,   /* A deduplication id is deleted with its message. */
+    BROKEN_LATE,    /* Retention ends one second late. */
+    BROKEN_BOTH,    /* A task leaves a copy of each message that it moves. */
+    BROKEN_NEITHER, /* Messages that a task has moved are lost at failover. */
+    BROKEN_TASK_RESET,    /* Messages that a task moves retain their delivery counts. */
+    BROKEN_SCOPE,   /* A task moves messages that were dead-lettered after its start. */
+    /* A task skips messages that were dead-lettered just before its start. */
+    BROKEN_BEHIND,
+    BROKEN_RATE,   /* The steps of a task run 50 ms early. */
+    BROKEN_CANCEL, /* A cancelled task loses its count of moved messages. */
+    BROKEN_RESUME, /* A new leader does not resume tasks. */
+    BROKEN_CREDIT, /* An AMQP link has one credit too many. */
+    BROKEN_UNSEEN, /* The last delivery of an AMQP link is not counted. */
+    BROKEN_TAKE,   /* A presettled delivery is sent before the commit. */
+    BROKEN_TTL,    /* A time to live is doubled. */
+    BROKEN_REASON, /* Only the leader stores the reason text of a message. */
+    BROKEN_DELETE, /* A delete with a rejected handle is confirmed. */
 
-    BROKEN_CLOCK, /* the cluster clock; tests/sim/mutant.c describes these */
+    BROKEN_CLOCK, /* The cluster clock mutants, which tests/sim/mutant.c describes. */
     BROKEN_CLOCK_START,
     BROKEN_CLOCK_STEP,
     BROKEN_CLOCK_SLOW,
     BROKEN_CLOCK_BACK,
     BROKEN_CLOCK_RESTART,
 
-    BROKEN_FILTER, /* these are of topics: tests/sim/mutant.c says what they do */
+    BROKEN_FILTER, /* The topic mutants, which tests/sim/mutant.c describes. */
     BROKEN_RESTAMP,
     BROKEN_REWIND,
     BROKEN_SHORT,
@@ -106,7 +110,8 @@ enum broken {
     BROKEN_DROPPED,
     BROKEN_MANIFEST,
 
-    BROKEN_LOGGED_REPLY, /* and these of clients that stay */
+    /* The transparent failover mutants, which tests/sim/mutant.c describes. */
+    BROKEN_LOGGED_REPLY,
     BROKEN_APART,
     BROKEN_KEPT,
     BROKEN_FRAME_EPOCH,
@@ -119,14 +124,18 @@ enum broken {
     BROKEN_MISSED,
     BROKEN_PASSED,
 
-    BROKEN_PAUSE, /* unresponsive followers: tests/sim/mutant.c describes these */
+    /* The mutants for unresponsive followers, which tests/sim/mutant.c describes. */
+    BROKEN_PAUSE,
     BROKEN_UNPAUSE,
     BROKEN_ECHO_UP,
     BROKEN_ECHO_DOWN,
     BROKEN_REVOKE,
 };
 
+/* Activates a mutant for the entire process. BROKEN_NOTHING deactivates it. */
 void mutant_choose(enum broken what);
+
+/* Returns true if this mutant is active. */
 bool mutant_breaks(enum broken what);
 
 #endif

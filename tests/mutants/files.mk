@@ -1,5 +1,5 @@
-# Copies of the log's and the replica's sources in which a mutant can be chosen. A program of the tests compiles them,
-# and takes the rest from the libraries.
+# Copies of the log and replica sources in which a mutant can be activated. A test program compiles these copies and
+# links the remaining code from the libraries.
 MUTANTS = \
 	tests/mutants/raft/rlog_elect.c \
 	tests/mutants/raft/rlog_recovery.c \

@@ -1,4 +1,5 @@
-/* Commands: the noun archive, as far as it reads no file: status, and drop. */
+/* Implements the archive commands. "status" and "drop" read no files. "verify" and
+ * "find" read this node's segment files through archive_scan.h. */
 #include "broker/archive.h"
 #include "admin/args.h"
 #include "admin/commands/archive_scan.h"
@@ -50,7 +51,7 @@ put_node(struct bytes *text,
     json_put_bool(w, "reported", report != NULL);
     bytes_printf(text, "node %" PRIu64 ": ", id);
     if (report == NULL) {
-        bytes_put_text(text, "not heard from\n");
+        bytes_put_text(text, "no report received\n");
     } else {
         json_put_u64(w, "file_bytes", report->file_bytes);
         json_put_u64(w, "capacity_bytes", report->capacity_bytes);
@@ -58,7 +59,7 @@ put_node(struct bytes *text,
         json_put_u64(w, "missing", report->missing);
         json_put_u64(w, "lost", report->lost);
         bytes_printf(text,
-                     "%" PRIu64 " bytes, room for %" PRIu64
+                     "%" PRIu64 " bytes, capacity %" PRIu64
                      "; segments suspect: %" PRIu64 ", missing: %" PRIu64
                      ", lost: %" PRIu64 "\n",
                      report->file_bytes, report->capacity_bytes, report->suspect,
@@ -78,7 +79,7 @@ put_lost(struct command *command, struct json_writer *w, struct segment_name nam
     char first[COMMAND_TIME_BYTES];
     char last[COMMAND_TIME_BYTES];
     if (s == NULL)
-        return; /* it has just been dropped */
+        return; /* The segment has just been dropped. */
     segment_name_format(name, file);
     command_time(s->first_ms, first);
     command_time(s->last_ms, last);
@@ -130,15 +131,15 @@ status_cb(void *ctx, struct command *command, const struct archive_listing *list
     if (status->is_failing)
         bytes_put_text(
             text,
-            "This node could not write to its archives: see archive.failed in its log. "
-            "Remove the cause, and restart it if this line stays.\n");
+            "This node failed to write its archives. See archive.failed in its log, "
+            "fix the cause, and restart the node if this message persists.\n");
     if (status->report.lost > 0)
         bytes_printf(
             text,
-            "Put a good copy of each lost file into %s/archive, or give it up with all "
-            "of its topic that is older: holdfastctl archive drop FILE\n",
+            "Copy an intact version of each lost file into %s/archive, or drop it and "
+            "all older segments of its topic with: holdfastctl archive drop FILE\n",
             command->node->config->data_dir);
-    text->size--; /* the last line has no end */
+    text->size--; /* Remove the final newline. */
     command_done(command);
 }
 
@@ -188,9 +189,8 @@ run_drop(struct command *command)
     if (!command_read_args(command, COMMAND_DRY, &args))
         return;
     if (args.positional == NULL || !segment_name_parse(args.positional, &name)) {
-        command_fail(
-            command, EXIT_USAGE,
-            "the name of a segment's file is wanted, as 'archive status' shows it");
+        command_fail(command, EXIT_USAGE,
+                     "a segment file name is required, as shown by 'archive status'");
         return;
     }
     const struct queue *q =
@@ -212,19 +212,20 @@ const struct command_info COMMANDS_ARCHIVE[] = {
     {.noun = NULL},
 };
 
-/* Commands: the noun archive, as far as it reads this node's files: verify, and find. */
+/* --- Commands that read segment files --- */
 
 #define SHA256_BYTES   32
 #define FAULTS_NAMED   4
 #define FIND_COUNT     100
 #define FIND_COUNT_MAX 5000
 
-/* An answer that grows, apart from the command, which a node that stops frees at once. */
+/* A reply under construction. It is separate from the command because a stopping node
+ * frees the command while a worker thread may still be writing the reply. */
 struct draft {
     struct bytes json;
     struct bytes text;
-    struct json_writer w; /* inside an array */
-    struct bytes faults;  /* the first ones, in words */
+    struct json_writer w; /* Positioned inside the result array. */
+    struct bytes faults;  /* A description of the first FAULTS_NAMED faults. */
     uint64_t fault_count;
 };
 
@@ -237,7 +238,7 @@ draft_begin(struct draft *d, const struct command *command, const char *array)
     json_array_begin(&d->w, array);
 }
 
-/* False: it is no fault. */
+/* Records a missing or corrupt segment. Returns false if the finding is not a fault. */
 static bool
 draft_fault(struct draft *d,
             const struct listed_segment *s,
@@ -249,18 +250,19 @@ draft_fault(struct draft *d,
     segment_name_format(s->name, file);
     if (d->fault_count++ < FAULTS_NAMED)
         bytes_printf(&d->faults, "%s is %s; ", file,
-                     finding == FOUND_MISSING ? "missing or short" : "damaged");
+                     finding == FOUND_MISSING ? "missing or truncated" : "corrupt");
     return true;
 }
 
-/* After the array's end. */
+/* Sends the reply, or an error if there were faults. The caller must have closed the
+ * result array. */
 static void
 draft_reply(struct draft *d, struct command *command)
 {
     if (d->fault_count > 0) {
         command_fail(command, EXIT_FAILED,
-                     "%.*ssegments that are not whole on this node: %" PRIu64
-                     ". It fetches them from the others: see 'archive status'",
+                     "%.*smissing or corrupt segments on this node: %" PRIu64
+                     ". The node will fetch them from its peers: see 'archive status'",
                      (int)d->faults.size, (const char *)d->faults.data, d->fault_count);
         return;
     }
@@ -283,7 +285,7 @@ draft_fini(struct draft *d)
 struct verification {
     struct draft draft;
     struct node *node;
-    EVP_MD_CTX *digest; /* of one topic, from start to end */
+    EVP_MD_CTX *digest; /* The running hash of the current topic. */
     uint64_t size_bytes;
     uint64_t segment_count;
 };
@@ -292,7 +294,7 @@ static void
 must(int result)
 {
     if (result != 1)
-        abort(); /* SHA-256 cannot fail but for memory */
+        abort(); /* SHA-256 fails only if memory is exhausted. */
 }
 
 static void
@@ -357,7 +359,7 @@ reply_verify_cb(void *ctx,
     json_array_end(&v->draft.w);
     json_put_u64(&v->draft.w, "segments", v->segment_count);
     bytes_printf(&v->draft.text,
-                 "node %" PRIu64 ": %" PRIu64 " segments, all as the catalogue says",
+                 "node %" PRIu64 ": %" PRIu64 " segments, all match the manifest",
                  v->node->config->node_id, v->segment_count);
     draft_reply(&v->draft, command);
 }
@@ -371,7 +373,8 @@ free_verify_cb(void *ctx)
     mem_free(v);
 }
 
-/* False: the command has failed and is gone. */
+/* Reads the topic and time range from the arguments. On failure, sends an error reply,
+ * frees the command and returns false. */
 static bool
 read_scope(struct command *command,
            const struct command_args *args,
@@ -418,12 +421,17 @@ struct search {
     bool has_key;
     uint32_t max;
     uint32_t count;
-    uint64_t after;   /* a sequence number: many messages have the same time */
-    uint64_t next_ms; /* of the first one that is left out; 0: none is */
+    /* The sequence number after which the page starts. A time alone is ambiguous,
+     * because messages can share it. */
+    uint64_t after;
+    /* The time of the first match that did not fit on the page, or 0 if there is
+     * none. */
+    uint64_t next_ms;
     uint64_t read_bytes;
 };
 
-/* Escaped for the terminal too: a key is a client's. */
+/* Adds a client-supplied value to the reply. The text form is escaped too, so that it
+ * is safe to print on a terminal. */
 static void
 put_field(struct draft *d, const char *name, struct slice value)
 {
@@ -452,7 +460,7 @@ put_message(struct draft *d, const struct record_publish *p)
                  envelope.sequence, p->body.size);
     put_field(d, "key", p->key);
     put_field(d, "kind", envelope.labels.kind);
-    put_field(d, "topic", envelope.labels.path);
+    put_field(d, "topic", envelope.labels.subject);
     json_object_end(&d->w);
     bytes_put_u8(&d->text, '\n');
 }
@@ -510,8 +518,9 @@ reply_find_cb(void *ctx, struct command *command, const struct archive_listing *
         command_time(s->next_ms, next);
         json_put_u64(&s->draft.w, "next_ms", s->next_ms);
         json_put_u64(&s->draft.w, "next_after", s->after);
-        bytes_printf(&s->draft.text, "; there are more: --from %s --after %" PRIu64,
-                     next, s->after);
+        bytes_printf(&s->draft.text,
+                     "; for the next page, use --from %s --after %" PRIu64, next,
+                     s->after);
     }
     draft_reply(&s->draft, command);
 }
@@ -539,11 +548,13 @@ run_find(struct command *command)
         return;
     if (args.positional == NULL || args.count > FIND_COUNT_MAX) {
         command_fail(command, EXIT_USAGE,
-                     "a topic is wanted, and a --count of %d at most", FIND_COUNT_MAX);
+                     "a topic is required, and --count must be at most %d",
+                     FIND_COUNT_MAX);
         return;
     }
     if (args.after != NULL && !command_read_number(args.after, &after)) {
-        command_fail(command, EXIT_USAGE, "--after takes a sequence number, from 1");
+        command_fail(command, EXIT_USAGE,
+                     "--after takes a sequence number of at least 1");
         return;
     }
     struct search *s = mem_calloc(1, sizeof *s);

@@ -1,4 +1,5 @@
-/* Archive tasks: each goes as far as it can in a turn. */
+/* The state machine of an archive scan. In each event loop iteration, a scan advances
+ * through as many stages as it can. */
 #include "admin/commands/archive_scan.h"
 
 #include "archive/disk/dir.h"
@@ -9,7 +10,9 @@
 
 #include <stdio.h>
 
-#define READING_TASKS 2 /* at once: half of the pool; and one that no key can take */
+/* The maximum number of concurrent reading scans, which is half of the thread pool. One
+ * more is reserved for the control socket. */
+#define READING_TASKS 2
 #define PROGRESS_MS   500
 
 enum task_stage {
@@ -22,14 +25,16 @@ enum task_stage {
 struct archive_scan {
     struct archive_scan *next;
     struct node *node;
-    struct command *command; /* NULL: the node is stopping */
+    struct command *command; /* NULL if the node is stopping. */
     struct archive_scope scope;
     struct archive_scan_callbacks callbacks;
     enum task_stage stage;
     uint64_t lead_count;
-    uint64_t awaited; /* a batch, then a look */
+    /* The awaited batch in TASK_COMMITTING, or the awaited archive poll in
+     * TASK_WRITING. */
+    uint64_t awaited;
     struct archive_listing listing;
-    size_t at; /* the segment that is being read */
+    size_t at; /* The index of the segment being read. */
     uint64_t done_bytes;
     uint64_t total_bytes;
     uint64_t reported_ms;
@@ -39,7 +44,7 @@ struct archive_scan {
     enum segment_finding finding;
 };
 
-/* Its command is the caller's to end. */
+/* Frees the scan and returns its command, which the caller must complete. */
 static struct command *
 end(struct archive_scan *t)
 {
@@ -94,7 +99,7 @@ worked_cb(uv_work_t *work, int cancelled)
 {
     struct archive_scan *t = work->data;
     const struct listed_segment *s = &t->listing.segments[t->at++];
-    (void)cancelled; /* nobody cancels it */
+    (void)cancelled; /* The work is never cancelled. */
     if (t->command == NULL) {
         (void)end(t);
         return;
@@ -127,7 +132,7 @@ read_next(struct archive_scan *t)
 }
 
 static void
-tell(struct archive_scan *t, uint64_t now_ms)
+report_progress(struct archive_scan *t, uint64_t now_ms)
 {
     char json[80];
     if (t->command->progress_cb == NULL || now_ms < t->reported_ms + PROGRESS_MS)
@@ -140,7 +145,7 @@ tell(struct archive_scan *t, uint64_t now_ms)
         !t->command->progress_cb(t->command->done_ctx, slice_from_text(json));
 }
 
-/* --- before that --- */
+/* --- stages before reading --- */
 
 static bool
 is_in_scope(const struct archive_scan *t, const struct listed_segment *s)
@@ -168,7 +173,7 @@ list(struct archive_scan *t)
         }
     l->segment_count = count;
     t->lead_count = replica_lead_count(r);
-    t->awaited = broker_barrier(replica_broker(r)); /* 0 on a follower */
+    t->awaited = broker_barrier(replica_broker(r)); /* This is 0 on a follower. */
     t->stage = TASK_COMMITTING;
 }
 
@@ -195,16 +200,16 @@ advance(struct archive_scan *t, uint64_t now_ms)
     if (t->stage == TASK_COMMITTING)
         await_commit(t);
     if (t->stage == TASK_READING)
-        tell(t, now_ms);
+        report_progress(t, now_ms);
     else if (t->stage == TASK_WRITING && archiving_has_polled(r, t->awaited))
         read_next(t);
     else if (t->stage == TASK_WRITING && now_ms >= t->command->deadline_ms)
         command_fail(end(t), EXIT_FAILED,
-                     "the disk of this node's archives has not answered for %d s",
+                     "this node's archive disk has not responded for %d s",
                      CONTROL_DEADLINE_MS / 1000);
     else if (now_ms >= t->command->deadline_ms)
         command_fail(end(t), EXIT_NO_LEADER,
-                     "this node leads, and commits nothing: ask another one");
+                     "this node is the leader but cannot commit: try another node");
 }
 
 void
@@ -225,8 +230,8 @@ archive_scan_begin(struct command *command,
         reading += other->callbacks.read_cb != NULL;
     if (reading > READING_TASKS + (command->caller == NULL))
         command_fail(end(t), EXIT_REFUSED,
-                     "%u commands are reading this node's archives already: try again "
-                     "later, or on another node",
+                     "%u commands are already reading this node's archives: try again "
+                     "later or on another node",
                      reading - 1);
     else
         advance(t, node_now_ms());

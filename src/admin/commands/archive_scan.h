@@ -1,54 +1,64 @@
-/* Archive tasks: commands that look at this node's archive files.
+/* Scans this node's archive files for an admin command. A scan has four stages:
  *
- *   LISTING     the catalogue is copied
- *   COMMITTING  on a leader, until the copy is committed
- *   WRITING     until the keeper has written all of it
- *   READING     one segment after the other, on a thread of libuv's pool
+ *   LISTING     Copy the manifest.
+ *   COMMITTING  On the leader, wait until the copied state is committed.
+ *   WRITING     Wait until the archive store has written that data.
+ *   READING     Read one segment at a time on the libuv thread pool.
  *
- * So a task delays neither the core nor the keeper, and holds one segment in memory. It
- * ends early when its client has gone. */
+ * A scan therefore blocks neither the core thread nor the archive store, and keeps only
+ * one segment in memory. It ends early if its client disconnects. All functions run on
+ * the core thread. */
 #ifndef HF_ADMIN_COMMANDS_ARCHIVE_SCAN_H
 #define HF_ADMIN_COMMANDS_ARCHIVE_SCAN_H
 
 #include "admin/socket.h"
 #include "archive/job.h"
 
-/* Which segments. */
+/* Selects the segments to scan. */
 struct archive_scope {
-    uint32_t topic;     /* its number; 0: all */
-    uint64_t from_ms;   /* those with a message accepted then or later, */
-    uint64_t before_ms; /* and before this; 0: any */
+    uint32_t topic;     /* The topic's queue number, or 0 for all topics. */
+    uint64_t from_ms;   /* The inclusive start of the time range. */
+    uint64_t before_ms; /* The exclusive end, or 0 for no limit. */
 };
 
 enum segment_finding {
     FOUND_INTACT,
-    FOUND_DROPPED, /* it has left the catalogue since the task began */
-    FOUND_MISSING, /* the keeper is told of these two */
+    FOUND_DROPPED, /* The segment left the manifest after the scan began. */
+    /* Missing and corrupt segments are reported to the archive store for repair. */
+    FOUND_MISSING,
     FOUND_DAMAGED,
 };
 
 struct archive_scan_callbacks {
-    /* On the pool, of each segment that is whole. NULL: no file is read. */
+    /* Called on a pool thread with the contents of each intact segment. If it is NULL,
+     * no files are read. */
     void (*read_cb)(void *ctx, struct slice bytes);
-    /* After that on the core, of each segment; is_last: of its topic. False: no more are wanted. */
+    /* Called on the core thread after each segment has been checked. is_last is true
+     * for the last segment of a topic. Returns false to stop the scan. */
     bool (*found_cb)(void *ctx,
                      const struct listed_segment *segment,
                      enum segment_finding finding,
                      bool is_last);
-    /* Answers the command, unless the task has failed it. The listing has the segments
-     * of the scope. */
+    /* Replies to the command. It is not called if the scan has failed. listing contains
+     * the segments in the scope. */
     void (*reply_cb)(void *ctx,
                      struct command *command,
                      const struct archive_listing *listing);
-    void (*free_cb)(void *ctx); /* once, at the end; may be NULL */
+    void (*free_cb)(void *ctx); /* Called once at the end. May be NULL. */
     void *ctx;
 };
 
+/* Starts a scan. Takes ownership of the command, and copies scope and callbacks. The
+ * command fails if too many scans are reading, if its deadline passes before reading
+ * starts, or if the node stops. */
 void archive_scan_begin(struct command *command,
                         const struct archive_scope *scope,
                         const struct archive_scan_callbacks *callbacks);
-/* Once a turn; and at the end, after which the loop must run once more. */
+/* Advances all scans. Call it once per event loop iteration. */
 void archive_scans_tick(struct node *n, uint64_t now_ms);
+
+/* Fails all scans. The event loop must run once more to free those with a read in
+ * progress. */
 void archive_scans_stop(struct node *n);
 
 #endif

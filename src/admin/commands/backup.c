@@ -1,14 +1,15 @@
-/* Commands: the noun backup: a snapshot of this node as a stream to holdfastctl.
+/* Implements the backup commands, which stream a snapshot of this node to holdfastctl.
  *
- *   ASKING    the leader says up to which entry everything is that was confirmed, and
- *             that it leads still
- *   APPLYING  this node is not yet as far
- *   IMAGING   nor is its newest snapshot: one is taken (replica/snapshot.h)
- *   then      that file, which stays readable whatever becomes of it, goes out as a
- *             backup (format.h), and the command is done
+ * 1. BACKUP_REQUESTING: The leader returns a log index that covers all confirmed changes,
+ *    and verifies that it is still the leader.
+ * 2. BACKUP_APPLYING: This node waits until it has applied that index.
+ * 3. BACKUP_SNAPSHOTTING: This node takes a snapshot, unless its newest one includes
+ *    the index.
+ * 4. The node opens the snapshot file and streams it in the format of backup/format.h.
+ *    The open file stays readable even if it is deleted.
  *
- * So a backup costs the node one snapshot, and a reader that is slow costs nothing but
- * the room of that file. One at a time up to there. */
+ * A backup therefore costs one snapshot, and a slow reader costs only the disk space of
+ * that file. Only one backup at a time can be in steps 1 to 3. */
 #include "admin/commands/backup_archive.h"
 #include "admin/commands/table.h"
 #include "admin/stream.h"
@@ -23,28 +24,31 @@
 #include <string.h>
 
 #define APPLY_MS       30000
-#define SNAPSHOT_MS    60000 /* without any progress */
+#define SNAPSHOT_MS    60000 /* The timeout if a snapshot makes no progress. */
 #define PROGRESS_MS    500
 #define CHUNK_CHUNKS   4
-#define NODES_ASK      "position" /* the verb that is for nodes, not for people */
-#define BEFORE_ARCHIVE "state" /* as "stream", when "backup archive" will be appended */
+#define POSITION_VERB  "position" /* An internal verb that only nodes send. */
+/* Works like "stream", but marks the backup as one to which "backup archive" will be
+ * appended. */
+#define BEFORE_ARCHIVE "state"
 
 enum backup_stage {
-    BACKUP_ASKING,
+    BACKUP_REQUESTING,
     BACKUP_APPLYING,
-    BACKUP_SNAPSHOTTER,
+    BACKUP_SNAPSHOTTING,
 };
 
 struct backup {
     struct node *node;
     struct command *command;
     enum backup_stage stage;
-    uint64_t index;       /* the state must be that after this entry, or later */
-    uint64_t time_ms;     /* when it was asked for */
-    uint64_t deadline_ms; /* of the stage */
-    uint64_t reported_ms; /* progress, last */
-    uint64_t failed;      /* images that had, before ours was asked for */
-    uint64_t bytes;       /* of the image, last */
+    uint64_t index;       /* The backup must include this log entry. */
+    uint64_t time_ms;     /* The time of the request. */
+    uint64_t deadline_ms; /* The deadline of the current stage. */
+    uint64_t reported_ms; /* The time of the last progress report. */
+    /* The count of failed snapshots before this backup requested one. */
+    uint64_t failed;
+    uint64_t bytes; /* The snapshot's size at the last check. */
 };
 
 /* --- the stream --- */
@@ -118,7 +122,7 @@ stream_of(const struct backup *b, struct disk_snapshot_reader *snapshot_reader)
 
 /* --- the stages --- */
 
-/* Takes the job off the node; its command is the caller's to end. */
+/* Frees the backup and returns its command, which the caller must complete. */
 static struct command *
 end(struct backup *b)
 {
@@ -136,7 +140,7 @@ begin_stream(struct backup *b, uint64_t index)
     enum status st =
         disk_snapshot_reader_open(b->node->config->data_dir, index, &snapshot_reader);
     if (st != ST_OK) {
-        command_fail(end(b), EXIT_FAILED, "the snapshot of entry %llu: %s",
+        command_fail(end(b), EXIT_FAILED, "cannot open the snapshot at entry %llu: %s",
                      (unsigned long long)index, status_name(st));
         return;
     }
@@ -155,7 +159,7 @@ begin_stream(struct backup *b, uint64_t index)
 }
 
 static void
-tell(struct backup *b, uint64_t now_ms)
+report_progress(struct backup *b, uint64_t now_ms)
 {
     struct bytes json = {0};
     struct json_writer w;
@@ -166,7 +170,7 @@ tell(struct backup *b, uint64_t now_ms)
     json_write_begin(&w, &json);
     json_object_begin(&w, NULL);
     json_put_string(&w, "stage",
-                    b->stage == BACKUP_SNAPSHOTTER ? "snapshot" : "waiting");
+                    b->stage == BACKUP_SNAPSHOTTING ? "snapshot" : "waiting");
     json_put_u64(&w, "bytes", b->bytes);
     json_object_end(&w);
     (void)command->progress_cb(command->done_ctx, slice_of(json.data, json.size));
@@ -177,20 +181,21 @@ static void
 continue_applying(struct backup *b, const struct replica_status *s, uint64_t now_ms)
 {
     if (s->log.applied_index >= b->index) {
-        b->stage = BACKUP_SNAPSHOTTER;
+        b->stage = BACKUP_SNAPSHOTTING;
         b->failed = s->snapshots_failed;
         b->deadline_ms = now_ms + SNAPSHOT_MS;
         replica_request_snapshot(b->node->replica, b->index);
     } else if (now_ms >= b->deadline_ms) {
         command_fail(end(b), EXIT_NO_LEADER,
-                     "this node still lacks entries up to %llu: it is at %llu",
+                     "this node has not caught up: the backup needs entry %llu, but "
+                     "the node has applied only %llu",
                      (unsigned long long)b->index,
                      (unsigned long long)s->log.applied_index);
     }
 }
 
 static void
-continue_snapshotter(struct backup *b, const struct replica_status *s, uint64_t now_ms)
+continue_snapshotting(struct backup *b, const struct replica_status *s, uint64_t now_ms)
 {
     if (s->snapshot_bytes != b->bytes)
         b->deadline_ms = now_ms + SNAPSHOT_MS;
@@ -198,11 +203,12 @@ continue_snapshotter(struct backup *b, const struct replica_status *s, uint64_t 
     if (s->log.snapshot_index >= b->index)
         begin_stream(b, s->log.snapshot_index);
     else if (s->snapshots_failed != b->failed)
-        command_fail(end(b), EXIT_FAILED,
-                     "no snapshot could be taken: the disk of this node has no room "
-                     "for one more");
+        command_fail(
+            end(b), EXIT_FAILED,
+            "cannot take a snapshot: this node does not have enough disk space");
     else if (now_ms >= b->deadline_ms)
-        command_fail(end(b), EXIT_FAILED, "no snapshot could be taken for %d s",
+        command_fail(end(b), EXIT_FAILED,
+                     "cannot take a snapshot: no progress for %d s",
                      SNAPSHOT_MS / 1000);
 }
 
@@ -213,16 +219,16 @@ backup_tick(struct node *n, uint64_t now_ms)
     struct backup *b = n->backup;
     if (b == NULL)
         return;
-    tell(b, now_ms);
+    report_progress(b, now_ms);
     replica_get_status(n->replica, &status);
     switch (b->stage) {
-    case BACKUP_ASKING: /* the question has a deadline of its own */
+    case BACKUP_REQUESTING: /* The request to the leader has its own deadline. */
         break;
     case BACKUP_APPLYING:
         continue_applying(b, &status, now_ms);
         break;
-    case BACKUP_SNAPSHOTTER:
-        continue_snapshotter(b, &status, now_ms);
+    case BACKUP_SNAPSHOTTING:
+        continue_snapshotting(b, &status, now_ms);
         break;
     }
 }
@@ -230,7 +236,7 @@ backup_tick(struct node *n, uint64_t now_ms)
 void
 backup_stop(struct node *n)
 {
-    if (n->backup != NULL && n->backup->stage != BACKUP_ASKING)
+    if (n->backup != NULL && n->backup->stage != BACKUP_REQUESTING)
         command_fail(end(n->backup), EXIT_FAILED, "the node is stopping");
 }
 
@@ -253,14 +259,14 @@ read_index(const struct command *reply, uint64_t *ret_index)
 }
 
 static void
-asked_cb(void *ctx, struct command *reply)
+position_reply_cb(void *ctx, struct command *reply)
 {
     struct backup *b = ctx;
     if (reply->exit != EXIT_DONE) {
         command_fail(end(b), reply->exit, "%.*s", (int)reply->text.size,
                      (const char *)reply->text.data);
     } else if (read_index(reply, &b->index) != ST_OK) {
-        command_fail(end(b), EXIT_FAILED, "the leader's answer cannot be read");
+        command_fail(end(b), EXIT_FAILED, "cannot parse the leader's reply");
     } else {
         b->stage = BACKUP_APPLYING;
         b->deadline_ms = node_now_ms() + APPLY_MS;
@@ -272,10 +278,9 @@ run_stream(struct command *command)
 {
     struct node *n = command->node;
     if (n->backup != NULL) {
-        command_fail(
-            command, EXIT_EXISTS,
-            "a backup is being taken on this node already: try again later, or "
-            "on another node");
+        command_fail(command, EXIT_EXISTS,
+                     "a backup is already in progress on this node: try again later or "
+                     "on another node");
         return;
     }
     struct backup *b = mem_calloc(1, sizeof *b);
@@ -283,11 +288,12 @@ run_stream(struct command *command)
     b->command = command;
     b->time_ms = node_wall_ms();
     n->backup = b;
-    control_request_leader(n, "{\"argv\":[\"backup\",\"position\"]}", asked_cb, b);
+    control_request_leader(n, "{\"argv\":[\"backup\",\"position\"]}", position_reply_cb,
+                           b);
 }
 
-/* Everything confirmed until now is in entries up to here, and when the batch is
- * committed this node led until then. */
+/* Replies with a log index that covers all changes confirmed so far. The commit of the
+ * barrier proves that this node was still the leader. */
 static void
 run_position(struct command *command)
 {
@@ -303,7 +309,7 @@ run_position(struct command *command)
 const struct command_info COMMANDS_BACKUP[] = {
     {"backup", "stream", COMMAND_HERE, 0, 0, run_stream, "backup stream"},
     {"backup", BEFORE_ARCHIVE, COMMAND_HERE, 0, 0, run_stream, "backup state"},
-    {"backup", NODES_ASK, COMMAND_AT_LEADER, 0, 0, run_position, "backup position"},
+    {"backup", POSITION_VERB, COMMAND_AT_LEADER, 0, 0, run_position, "backup position"},
     {"backup", "archive", COMMAND_HERE, 0, 2, backup_archive_run,
      "backup archive [--queue NAME]"},
     {.noun = NULL},

@@ -1,5 +1,6 @@
-/* The archives in a backup: their heads, and the stream. The node does not judge the files:
- * a head has the catalogue's checksum, and holdfastctl has every backup examined. */
+/* Streams the archive section of a backup. The node does not verify the files. Each
+ * segment header contains the checksum from the manifest, and holdfastctl verifies
+ * every backup. */
 #include "admin/commands/backup_archive.h"
 
 #include "admin/args.h"
@@ -18,7 +19,8 @@ struct source {
     struct archive_files files;
     struct node *node;
     bool has_header;
-    bool is_unread; /* the segment at the end of the last piece */
+    /* True if the segment at the end of the last chunk could not be read. */
+    bool is_unread;
     size_t at;
     size_t count;
     struct listed_segment segments[];
@@ -46,13 +48,14 @@ fill_cb(void *ctx, struct bytes *out)
     return ST_OK;
 }
 
-/* Only the catalogue knows whether a file that is not there was dropped. If it was not, its
- * zeros make the backup a damaged one. */
+/* Handles an unreadable segment on the core thread, where the manifest is available. If
+ * the segment was dropped, its header is marked with topic 0. Otherwise the zeros that
+ * replaced its data make the backup fail verification. */
 static void
 amend_cb(void *ctx, struct bytes *chunk)
 {
     struct source *source = ctx;
-    struct replica *r = source->node->replica; /* NULL: the node is stopping */
+    struct replica *r = source->node->replica; /* NULL if the node is stopping. */
     if (!source->is_unread || r == NULL)
         return;
     source->is_unread = false;
@@ -75,10 +78,9 @@ reply_cb(void *ctx, struct command *command, const struct archive_listing *listi
     size_t count = listing->segment_count;
     (void)ctx;
     if (count > 0 && report->missing + report->lost > 0) {
-        command_fail(
-            command, EXIT_REFUSED,
-            "this node lacks %llu segments of the archives: see 'archive status'",
-            (unsigned long long)(report->missing + report->lost));
+        command_fail(command, EXIT_REFUSED,
+                     "this node is missing %llu archive segments: see 'archive status'",
+                     (unsigned long long)(report->missing + report->lost));
         return;
     }
     struct source *source =

@@ -4,7 +4,9 @@
 
 struct command;
 
-/* The command `backup archive [--queue NAME]`: answers with that part as a stream. */
+/* Runs `backup archive [--queue NAME]`, whose reply is followed by the archive
+ * section as a stream. Takes ownership of the command. Fails if this node is missing
+ * segments. */
 void backup_archive_run(struct command *command);
 
 #endif

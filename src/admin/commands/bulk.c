@@ -1,8 +1,9 @@
-/* Bulk: one record has what LIMIT_BULK_MESSAGES messages that are looked at give, so
- * that neither the leader nor a follower is busy with it for long. A record is done
- * whole or not at all; the command as a whole may end between two of them when
- * leadership is lost, and what is done then stays done. Messages that come while it
- * runs have greater ids than those it is about, and are left alone. */
+/* Runs bulk operations in steps. Each step scans at most LIMIT_BULK_MESSAGES messages
+ * and produces one record, so it does not block the leader or a follower for long.
+ *
+ * Each record is atomic, but the command is not. If leadership is lost between two
+ * records, the command ends and the earlier records remain applied. Messages that
+ * arrive during the operation have higher ids than its range and are not affected. */
 #include "admin/commands/bulk.h"
 
 #include "base/json.h"
@@ -19,14 +20,14 @@
 
 struct bulk_job {
     struct bulk bulk;
-    struct bulk_result result; /* of the last step */
+    struct bulk_result result; /* The result of the last step. */
     uint64_t done;
     uint32_t records;
-    uint32_t left; /* of --count; 0 and is_all: no limit */
+    uint32_t left; /* The remainder of --count. Ignored if is_all. */
     bool is_all;
     bool is_dry;
     char queue[LIMIT_QUEUE_NAME_BYTES + 1];
-    char filter[FILTER_MAX]; /* what bulk.key and text point into */
+    char filter[FILTER_MAX]; /* Storage for bulk.key and text. */
     struct slice text;
 };
 
@@ -55,7 +56,8 @@ read_older(struct bulk *bulk, const char *value, uint64_t now_ms)
     return true;
 }
 
-/* One NAME=VALUE; dead letters have them all, others the key alone. */
+/* Parses one NAME=VALUE term. Dead letters support all terms, and other messages
+ * support only key. */
 static bool
 read_filter(struct bulk *bulk, char *pair, uint64_t now_ms)
 {
@@ -122,7 +124,7 @@ reply(struct command *command, const struct bulk_job *job)
 
 static void step(struct command *command);
 
-/* A step is committed. */
+/* Called when a step has been committed. Replies or starts the next step. */
 static void
 step_done_cb(struct command *command)
 {
@@ -150,7 +152,7 @@ step(struct command *command)
         broker_bulk(replica_broker(command->node->replica), slice_from_text(job->queue),
                     &job->bulk, job->is_dry, &job->result);
     if (st != ST_OK) {
-        command_fail_status(command, st, "the queue is gone");
+        command_fail_status(command, st, "the queue no longer exists");
         return;
     }
     command->then_cb = step_done_cb;
@@ -158,7 +160,8 @@ step(struct command *command)
     command_wait_batch(command, job->result.batch);
 }
 
-/* NULL: the command has failed and is gone. */
+/* Creates the job and parses --filter. On failure, sends an error reply, frees the
+ * command and returns NULL. */
 static struct bulk_job *
 job_new(struct command *command,
         const struct command_args *args,
@@ -167,7 +170,7 @@ job_new(struct command *command,
 {
     struct broker *b = replica_broker(command->node->replica);
     struct bulk_job *job = mem_calloc(1, sizeof *job);
-    command->job = job; /* freed with it */
+    command->job = job; /* The command frees the job. */
     job->bulk.states = states;
     job->is_all = args->count == 0;
     job->left = args->count;
@@ -177,9 +180,9 @@ job_new(struct command *command,
         !read_filters(job, args->filter, broker_cluster_time_ms(b))) {
         command_fail(command, EXIT_USAGE,
                      states == BULK_STATE_DEAD
-                         ? "--filter takes reason=nack|moved|damaged|attempts, "
-                           "key=PUBLISHERKEY, older=SECONDS and, as the last one, "
-                           "text=TEXT, with commas between"
+                         ? "--filter takes a comma-separated list of "
+                           "reason=nack|moved|damaged|attempts, key=PUBLISHERKEY, "
+                           "older=SECONDS and text=TEXT, where text= must be last"
                          : "--filter takes key=PUBLISHERKEY");
         return NULL;
     }

@@ -1,21 +1,24 @@
-/* Bulk: a redrive or purge of many messages, record by record. For
- * src/admin/commands alone. */
+/* Redrives or purges many messages, one log record at a time. Only for use in
+ * src/admin/commands. */
 #ifndef HF_ADMIN_COMMANDS_BULK_H
 #define HF_ADMIN_COMMANDS_BULK_H
 
 #include "admin/commands/task.h"
 
-/* Where text=TEXT begins in a filter; NULL: nowhere, or there is no filter. TEXT is all the
- * rest, commas too. Only a run with --count can have it. */
+/* Returns a pointer to "text=" in a filter, or NULL if filter is NULL or has no such
+ * term. The value is the entire rest of the filter, including commas. A task can use
+ * this term only together with --count. */
 const char *command_filter_text(const char *filter);
-/* Takes the command. Each record is committed before the next one is decided, and other
- * work is done in between; the command is answered after the last one. places: of
+/* Redrives or purges the messages that match args. Takes ownership of the command. Each
+ * record is committed before the next is proposed, and other work runs in between. The
+ * reply follows the last record. states is a mask of the BULK_STATE_ values in
  * queue/bulk.h. */
 void command_bulk(struct command *command,
                   const struct command_args *args,
                   bool is_redrive,
                   uint8_t states);
-/* The same as a run, by --queue, --filter, --count, --rate and --to. */
+/* Starts a redrive or move as a background task, using --queue, --filter, --count,
+ * --rate and --to. Takes ownership of the command and replies with the new task. */
 void command_bulk_task(struct command *command,
                        const struct command_args *args,
                        enum task_kind kind);

@@ -1,4 +1,5 @@
-/* Commands: the noun cluster: what this node says of the cluster, and hand-over. */
+/* Implements the cluster commands that report this node's view of the cluster or
+ * transfer leadership. */
 #include "admin/commands/table.h"
 #include "base/json.h"
 #include "base/log.h"
@@ -60,10 +61,10 @@ run_status(struct command *command)
     json_put_u64(&w, "commit_index", s.log.commit_index);
     json_put_u64(&w, "applied_index", s.log.applied_index);
     json_put_u64(&w, "snapshot_index", s.log.snapshot_index);
-    char chain[17];
-    (void)snprintf(chain, sizeof chain, "%016llx",
+    char hash[17];
+    (void)snprintf(hash, sizeof hash, "%016llx",
                    (unsigned long long)s.log.applied_hash);
-    json_put_string(&w, "applied_hash", chain);
+    json_put_string(&w, "applied_hash", hash);
     json_put_bool(&w, "serving", s.is_serving);
     json_put_bool(&w, "ready", is_ready);
     json_put_bool(&w, "recovering", s.log.is_recovering);
@@ -85,12 +86,12 @@ run_status(struct command *command)
     bytes_printf(&command->text, ", commit %llu, applied %llu%s%s%s%s",
                  (unsigned long long)s.log.commit_index,
                  (unsigned long long)s.log.applied_index,
-                 n->is_removed ? ", REMOVED: the other nodes turn it away"
+                 n->is_removed ? ", REMOVED: the other nodes reject this node"
                  : s.log.is_rejoining
-                     ? ", rejoining: restart gate closed until all is here again"
-                 : s.log.is_recovering ? ", restart gate closed"
+                     ? ", rejoining: does not vote until it has recovered all data"
+                 : s.log.is_recovering ? ", recovering"
                                        : "",
-                 s.is_fenced ? ", frozen" : "", s.log.is_full ? ", disk full" : "",
+                 s.is_fenced ? ", fenced" : "", s.log.is_full ? ", disk full" : "",
                  s.log.is_slow ? ", disk slow" : "");
     command_done(command);
 }
@@ -102,7 +103,7 @@ run_leader(struct command *command)
     struct json_writer w;
     replica_get_status(command->node->replica, &s);
     if (s.log.leader == 0) {
-        command_fail(command, EXIT_NO_LEADER, "no leader is known now");
+        command_fail(command, EXIT_NO_LEADER, "no leader is currently known");
         return;
     }
     json_write_begin(&w, &command->json);
@@ -114,7 +115,8 @@ run_leader(struct command *command)
     command_done(command);
 }
 
-/* Two nodes that applied the same entries have the same. It walks the whole state. */
+/* Replies with a digest of the entire state, which requires a full traversal. Nodes
+ * that have applied the same entries have the same digest. */
 static void
 run_digest(struct command *command)
 {
@@ -154,17 +156,19 @@ run_step_down(struct command *command)
     }
     enum status st = replica_transfer(n->replica, to, node_now_ms());
     if (st != ST_OK) {
-        command_fail(command, st == ST_NOTLEADER ? EXIT_NO_LEADER : EXIT_REFUSED,
-                     "leadership cannot be handed over: %s",
-                     st == ST_AGAIN      ? "it is being handed over already"
-                     : st != ST_NOTFOUND ? status_name(st)
-                     : to != 0 ? "that node has no vote, is not reached or far behind"
-                               : "no other voter is reached and near enough");
+        command_fail(
+            command, st == ST_NOTLEADER ? EXIT_NO_LEADER : EXIT_REFUSED,
+            "cannot transfer leadership: %s",
+            st == ST_AGAIN      ? "a transfer is already in progress"
+            : st != ST_NOTFOUND ? status_name(st)
+            : to != 0
+                ? "the target is not a voter, is not connected, or is too far behind"
+                : "no other voter is connected and caught up");
         return;
     }
     log_event(LOG_INFO, "leader.step_down", "to=%llu cause=operator",
               (unsigned long long)to);
-    bytes_put_text(&command->text, "leadership is being handed over");
+    bytes_put_text(&command->text, "leadership transfer started");
     command_done(command);
 }
 

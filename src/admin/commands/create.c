@@ -1,4 +1,5 @@
-/* Commands: the verb create, which makes a queue, topic or subscription with its logins. */
+/* Implements the create commands for queues, topics and subscriptions, including their
+ * credentials. */
 #include "admin/authz.h"
 #include "admin/commands/settings.h"
 #include "admin/commands/table.h"
@@ -13,14 +14,15 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A queue's logins take 0.3 s of scrypt: libuv's pool makes them. */
+/* A create command in progress. Hashing the three passwords with scrypt takes 0.3 s, so
+ * it runs on the libuv thread pool. */
 struct creation {
     uv_work_t work;
     struct command *command;
     enum queue_kind kind;
     struct command_args args;
-    struct subscription_spec spec;       /* of the others only its queue */
-    struct record_settings_set settings; /* that were given */
+    struct subscription_spec spec;       /* Queues and topics use only spec.queue. */
+    struct record_settings_set settings; /* The settings in the arguments. */
     enum status status;
     struct login_secret logins[ROLE_COUNT];
     char names[ROLE_COUNT][LIMIT_USERNAME_BYTES + 1];
@@ -93,7 +95,7 @@ create_queue(struct broker *b, const struct queue_spec *spec)
                               : FAILURE_INTERNAL;
 }
 
-/* 0, or a failure. */
+/* Proposes the creation. Returns 0 or an error code from rpc/error.h. */
 static unsigned
 create(struct creation *c)
 {
@@ -126,17 +128,19 @@ reply(const struct creation *c, unsigned code)
         command_reply(command);
     } else if (code == FAILURE_NAME_TAKEN) {
         command_refuse(
-            command, code, "there is a %s '%s%s' already",
+            command, code, "a %s named '%s%s' already exists",
             command_kind_name(q != NULL ? command_kind_of(command, q) : KIND_QUEUE),
             name, q != NULL ? "" : SUBSCRIPTION_DLQ_SUFFIX);
     } else if (code == FAILURE_NAME) {
+        command_refuse(command, code,
+                       "'%.200s' is not a valid %s name: use 1 to %zu characters from "
+                       "A-Z, a-z, 0-9, '-', '_' and '.'",
+                       name, command_kind_name(c->kind),
+                       LIMIT_QUEUE_NAME_BYTES - suffix);
+    } else if (code == FAILURE_QUEUES) {
         command_refuse(
             command, code,
-            "'%.200s' cannot be a %s's name: 1 to %zu of A-Z, a-z, 0-9, -, _ and .",
-            name, command_kind_name(c->kind), LIMIT_QUEUE_NAME_BYTES - suffix);
-    } else if (code == FAILURE_QUEUES) {
-        command_refuse(command, code,
-                       "there are as many queues already as there may be: delete some");
+            "the cluster has the maximum number of queues: delete one first");
     } else if (code == FAILURE_RANGE) {
         command_refuse_range(command, state_queue_by_name(s, c->spec.topic),
                              c->spec.from_ms, 0);
@@ -152,24 +156,26 @@ create_done_cb(uv_work_t *work, int cancelled)
     if (c->command->node->control == NULL)
         command_fail(c->command, EXIT_FAILED, "the node is stopping");
     else if (cancelled != 0 || c->status != ST_OK)
-        command_fail(c->command, EXIT_FAILED, "the logins could not be made");
-    else if (command_may_decide(c->command))
+        command_fail(c->command, EXIT_FAILED, "cannot generate the credentials");
+    else if (command_may_propose(c->command))
         reply(c, create(c));
     mem_free_secret(c);
 }
 
-/* False: the command has failed and is gone. */
+/* Reads the topic, filter and start time of a new subscription. On failure, sends an
+ * error reply, frees the command and returns false. */
 static bool
 read_subscription(struct command *command,
                   const struct command_args *args,
                   struct subscription_spec *spec)
 {
     if (args->topic == NULL) {
-        command_fail(command, EXIT_USAGE, "of which topic? name it with --topic");
+        command_fail(command, EXIT_USAGE,
+                     "a subscription requires a topic: specify it with --topic");
         return false;
     }
     spec->topic = slice_from_text(args->topic);
-    return caller_needs(command, ACCESS_TO_SET, args->topic) &&
+    return caller_require(command, ACCESS_TO_SET, args->topic) &&
            command_find(command, KIND_TOPIC, args->topic) != NULL &&
            command_read_filter(command, args, &spec->filter) &&
            command_read_time(command, args->from, &spec->from_ms);
@@ -186,7 +192,7 @@ run_create(struct command *command)
     if (c->kind == KIND_SUBSCRIPTION)
         options |= COMMAND_TOPIC | COMMAND_KINDS | COMMAND_PREFIX | COMMAND_FROM;
     if (!command_read_args(command, options, &c->args) ||
-        !caller_needs(command, ACCESS_ADMIN, c->args.positional) ||
+        !caller_require(command, ACCESS_ADMIN, c->args.positional) ||
         !command_read_settings(command, &c->args, c->kind, &c->settings) ||
         (c->kind == KIND_SUBSCRIPTION &&
          !read_subscription(command, &c->args, &c->spec))) {

@@ -1,8 +1,10 @@
-/* Commands: those that only look, for the console and for holdfastctl problems
- * (holdfast-diagnostics(7)). src/diagnostics writes the answers; arguments and rights are here.
+/* Implements the read-only commands behind the console and `holdfastctl problems`. See
+ * holdfast-diagnostics(7). This file parses arguments and checks permissions, and
+ * src/diagnostics writes the replies.
  *
- * Those that show numbers answer at once: they are asked every second, and waiting for a
- * barrier would add an entry to the log each time. Those that show messages do wait. */
+ * Commands that return statistics reply immediately. They are polled every second, and
+ * waiting for a barrier would add a log entry each time. Commands that return messages
+ * wait for a barrier. */
 #include "admin/authz.h"
 #include "admin/commands/settings.h"
 #include "admin/commands/table.h"
@@ -14,8 +16,9 @@
 
 #include <string.h>
 
-#define RUNS_LISTED    20
-#define RUN_LISTED_MS  (10 * MINUTE_MS) /* after its end */
+#define TASKS_LISTED   20
+/* The time for which a task remains listed after it ends. */
+#define TASK_LISTED_MS (10 * MINUTE_MS)
 #define EVENTS_LISTED  5
 #define SEARCH_COUNT   20
 #define ALSO_IN_LISTED 100
@@ -23,7 +26,7 @@
 static bool
 sees_cb(const void *command, const struct queue *q)
 {
-    return caller_sees(command, q);
+    return caller_may_see(command, q);
 }
 
 static bool
@@ -32,7 +35,7 @@ reads_cb(const void *command, const struct queue *q)
     return caller_has(command, ACCESS_TO_READ, q->name);
 }
 
-/* Begins the answer's object. */
+/* Creates a report and opens the reply's JSON object. */
 static struct report
 begin(struct command *command)
 {
@@ -42,9 +45,9 @@ begin(struct command *command)
         .state = replica_state(n->replica),
         .broker = replica_broker(n->replica),
         .now_ms = diagnostics_time_ms(n),
-        .sees_nodes = caller_has(command, ACCESS_TO_SEE, ALL_NAMES),
-        .sees_cb = sees_cb,
-        .reads_cb = reads_cb,
+        .can_see_nodes = caller_has(command, ACCESS_TO_SEE, ALL_NAMES),
+        .can_see_cb = sees_cb,
+        .can_read_cb = reads_cb,
         .ctx = command,
     };
     json_write_begin(&r.w, &command->json);
@@ -63,11 +66,12 @@ put_source(struct report *r)
         json_put_u64(&r->w, "measured_since_ms", r->monitor->since_ms);
 }
 
-/* --- Runs --- */
+/* --- Tasks --- */
 
-/* Those that run come first, then the newest. */
+/* Adds a queue's tasks to the ranking. Running tasks rank first, followed by the
+ * newest. */
 static void
-offer_runs(struct ranking *ranking, const struct queue *q, uint64_t ended_after_ms)
+rank_tasks(struct ranking *ranking, const struct queue *q, uint64_t ended_after_ms)
 {
     const struct queue_task *task;
     for (uint32_t age = 0; (task = task_by_age(q, age)) != NULL; age++) {
@@ -80,7 +84,7 @@ offer_runs(struct ranking *ranking, const struct queue *q, uint64_t ended_after_
 }
 
 static void
-put_runs(struct command *command, struct json_writer *w, const struct ranking *ranking)
+put_tasks(struct command *command, struct json_writer *w, const struct ranking *ranking)
 {
     json_array_begin(w, "tasks");
     for (uint32_t i = 0; i < ranking->count; i++) {
@@ -88,28 +92,29 @@ put_runs(struct command *command, struct json_writer *w, const struct ranking *r
         command_put_task(command, w, NULL, q, task_by_age(q, ranking->top[i].part));
     }
     json_array_end(w);
-    bytes_clear(&command->text); /* these answers are JSON only */
+    bytes_clear(&command->text); /* These replies have no text form. */
 }
 
 static void
-put_recent_runs(struct command *command, struct report *r)
+put_recent_tasks(struct command *command, struct report *r)
 {
-    struct ranking ranking = {.max = RUNS_LISTED};
+    struct ranking ranking = {.max = TASKS_LISTED};
     const struct monitored_queue *sq = NULL;
-    uint64_t after_ms = r->now_ms - RUN_LISTED_MS;
+    uint64_t after_ms = r->now_ms - TASK_LISTED_MS;
     while ((sq = monitor_next(r->monitor, sq)) != NULL) {
         const struct queue *q =
-            sq->sample.task_ms > after_ms ? report_seen(r, sq) : NULL;
+            sq->sample.task_ms > after_ms ? report_visible_queue(r, sq) : NULL;
         if (q != NULL)
-            offer_runs(&ranking, q, after_ms);
+            rank_tasks(&ranking, q, after_ms);
     }
-    put_runs(command, &r->w, &ranking);
+    put_tasks(command, &r->w, &ranking);
 }
 
 /* --- The cluster --- */
 
-/* The members that take a walk over all queues. They depend on the caller's rules alone, so
- * those who have the same ones share them for a round. */
+/* Writes the overview fields that require a pass over all queues. They depend only on
+ * the caller's permissions and on match, so they are cached under that key until the
+ * next health scan. */
 static void
 put_monitored(struct command *command, struct report *r, const char *match)
 {
@@ -122,15 +127,15 @@ put_monitored(struct command *command, struct report *r, const char *match)
                     slice_of(match, strnlen(match, LIMIT_QUEUE_NAME_BYTES + 1)));
     if (command->caller != NULL)
         access_rules_format(command->caller, &words);
-    struct slice question = slice_of(words.data, words.size);
-    struct slice reply = cache_find(cache, question);
+    struct slice cache_key = slice_of(words.data, words.size);
+    struct slice reply = cache_find(cache, cache_key);
     if (reply.size > 0) {
         bytes_put_slice(json, reply);
     } else {
         report_problems(r, NULL, NULL);
         report_queues(r, match);
-        put_recent_runs(command, r);
-        cache_add(cache, question, slice_of(json->data + start, json->size - start));
+        put_recent_tasks(command, r);
+        cache_add(cache, cache_key, slice_of(json->data + start, json->size - start));
     }
     bytes_fini(&words);
 }
@@ -172,7 +177,8 @@ run_node_health(struct command *command)
     command_done(command);
 }
 
-/* An older node has no such command, and is shown without these numbers. */
+/* Stores a peer's health report. An older node that lacks the command is shown without
+ * these values. */
 static void
 health_reported_cb(void *ctx, struct command *command)
 {
@@ -230,7 +236,7 @@ static void
 run_queue_inspect(struct command *command)
 {
     const struct queue *q = command_find(command, KIND_QUEUE, command->argv[2]);
-    struct ranking runs = {.max = TASKS_RETAINED};
+    struct ranking tasks = {.max = TASKS_RETAINED};
     if (q == NULL)
         return;
     enum queue_kind kind = command_kind_of(command, q);
@@ -241,8 +247,8 @@ run_queue_inspect(struct command *command)
     struct report r = begin(command);
     put_source(&r);
     report_queue(&r, q);
-    offer_runs(&runs, q, 0);
-    put_runs(command, &r.w, &runs);
+    rank_tasks(&tasks, q, 0);
+    put_tasks(command, &r.w, &tasks);
     json_array_begin(&r.w, "settings");
     for (enum setting_id id = 0; id < SETTING_COUNT; id++)
         if (command_has_setting(kind, id))
@@ -266,16 +272,18 @@ run_topic_inspect(struct command *command)
 
 /* --- Messages --- */
 
-/* NULL: the command has failed and is gone. */
+/* Looks up a queue whose messages the caller may read. On failure, sends an error
+ * reply, frees the command and returns NULL. */
 static const struct queue *
 find_readable(struct command *command, const char *name)
 {
-    return caller_needs(command, ACCESS_TO_READ, name)
+    return caller_require(command, ACCESS_TO_READ, name)
                ? command_find(command, KIND_QUEUE, name)
                : NULL;
 }
 
-/* All but the queue. NULL, or what is wrong. */
+/* Fills in all of search except the queue. Returns NULL on success, or an error
+ * message. */
 static const char *
 read_search(const struct command_args *args, struct search *search, struct uuid *after)
 {
@@ -288,11 +296,11 @@ read_search(const struct command_args *args, struct search *search, struct uuid 
     if (search->count > SEARCH_COUNT_MAX)
         search->count = SEARCH_COUNT_MAX;
     if (args->queue == NULL)
-        return "which queue? name it with --queue";
+        return "a queue is required: specify it with --queue";
     if (search->state == BROWSE_STATES)
         return "--state takes waiting, delayed, held or dead";
     if (args->after != NULL && !command_read_id(args->after, after))
-        return "--after takes the id of a message";
+        return "--after takes a message id";
     return NULL;
 }
 
@@ -320,8 +328,9 @@ run_msg_search(struct command *command)
     command_reply_query(command);
 }
 
-/* The next queue by name, after that one or (NULL) the first, in which the caller may read
- * a message of that id. A subscription stands for its NAME.dlq. */
+/* Returns the next queue in name order that contains the message and that the caller
+ * may read, or NULL. Starts at the first queue if after is NULL. A message in NAME.dlq
+ * is reported under its subscription. */
 static const struct queue *
 next_with(const struct command *command,
           const struct queue *after,
@@ -338,7 +347,8 @@ next_with(const struct command *command,
     return NULL;
 }
 
-/* Only a topic's message can be in several queues. */
+/* Lists the other queues that contain the message. Only a message from a topic can be
+ * in several queues. */
 static void
 put_also_in(const struct command *command,
             struct json_writer *w,
@@ -367,7 +377,7 @@ run_msg_inspect(struct command *command)
     if (!command_read_args(command, COMMAND_QUEUE, &args))
         return;
     if (args.positional == NULL || !command_read_id(args.positional, &id)) {
-        command_fail(command, EXIT_USAGE, "the id of a message is wanted");
+        command_fail(command, EXIT_USAGE, "a valid message id is required");
         return;
     }
     if (args.queue == NULL)
@@ -377,8 +387,8 @@ run_msg_inspect(struct command *command)
     const struct message *m = q != NULL ? message_history_find(s, q, &id) : NULL;
     if (m == NULL) {
         command_fail(command, EXIT_NOT_FOUND,
-                     "there is no such message: nothing is kept of one that was "
-                     "acknowledged or deleted, or has expired");
+                     "there is no such message: acknowledged, deleted and expired "
+                     "messages are not retained");
         return;
     }
     struct report r = begin(command);

@@ -1,4 +1,4 @@
-/* Commands: the noun dlq: dead letters go back among the waiting, or for good. */
+/* Implements the dlq commands, which redrive or purge dead letters. */
 #include "admin/authz.h"
 #include "admin/commands/bulk.h"
 #include "admin/commands/table.h"
@@ -6,15 +6,17 @@
 #include "broker/dead_letters.h"
 #include "queue/bulk.h"
 
-/* Every redrive of a subscription is a run, so that its pause and its limits hold. */
+/* Redrives one dead letter of a subscription. Every such redrive is a task, so that the
+ * subscription's paused state and limits apply. */
 static void
-redrive_one_by_run(struct command *command, const struct queue *q, struct message *m)
+redrive_one_as_task(struct command *command, const struct queue *q, struct message *m)
 {
     struct broker *b = replica_broker(command->node->replica);
     const struct task_spec spec = {.kind = TASK_REDRIVE, .max = 1, .only = m};
     if (m->state != MESSAGE_WAITING)
         command_fail(command, EXIT_REFUSED,
-                     "the message does not wait in %s: see 'msg history' there",
+                     "the message is not waiting in %s: check its state with 'msg "
+                     "history' on that queue",
                      m->queue->name);
     else
         command_reply_start(command, q, &spec, broker_start_task(b, q, &spec));
@@ -29,7 +31,7 @@ redrive_one(struct command *command,
     uint64_t batch = 0;
     struct json_writer w;
     if (!command_read_id(args->positional, &id)) {
-        command_fail(command, EXIT_USAGE, "'%s' is not the id of a message",
+        command_fail(command, EXIT_USAGE, "'%s' is not a valid message id",
                      args->positional);
         return;
     }
@@ -37,7 +39,7 @@ redrive_one(struct command *command,
         dead_letters_find(replica_state(command->node->replica), q, &id);
     bool is_there = m != NULL;
     if (is_there && m->queue != q && !args->is_dry) {
-        redrive_one_by_run(command, q, m);
+        redrive_one_as_task(command, q, m);
         return;
     }
     enum status st = is_there ? ST_OK : ST_NOTFOUND;
@@ -48,7 +50,7 @@ redrive_one(struct command *command,
         st = broker_redrive(b, slice_from_text(q->name), &id, &batch);
     if (st == ST_CORRUPT) {
         command_fail(command, EXIT_REFUSED,
-                     "the body of the message is damaged: it cannot be redriven");
+                     "cannot redrive the message: its body is corrupt");
         return;
     }
     if (st != ST_OK) {
@@ -81,32 +83,35 @@ run_dlq_redrive(struct command *command)
     if ((args.positional != NULL) + args.is_all + (args.count > 0) != 1 ||
         (args.positional != NULL && args.filter != NULL)) {
         command_fail(command, EXIT_USAGE,
-                     "one of ID, --all and --count is wanted; --filter goes with the "
-                     "last two");
+                     "specify exactly one of ID, --all and --count; --filter requires "
+                     "--all or --count");
         return;
     }
     const struct queue *q = command_find_queue(command, &args);
-    if (q == NULL || !caller_needs(command, ACCESS_MANAGE, q->name))
+    if (q == NULL || !caller_require(command, ACCESS_MANAGE, q->name))
         return;
-    bool needs_run = args.rate != 0 || args.has_no_wait;
+    bool needs_task = args.rate != 0 || args.has_no_wait;
     bool has_text = command_filter_text(args.filter) != NULL;
-    if (needs_run && !args.is_all)
-        command_fail(command, EXIT_USAGE, "--rate and --no-wait go with --all");
+    if (needs_task && !args.is_all)
+        command_fail(command, EXIT_USAGE, "--rate and --no-wait require --all");
     else if (q->topic != NULL)
         command_fail_code(command, FAILURE_IS_TOPIC);
     else if (command_kind_of(command, q) == KIND_DLQ)
         command_fail(command, EXIT_USAGE,
-                     "%s has the dead letters of a subscription: name the subscription",
+                     "%s is the dead-letter queue of a subscription: specify the "
+                     "subscription instead",
                      q->name);
     else if (q->subscription != NULL && args.count > TASK_STEP_MESSAGES)
+        command_fail(
+            command, EXIT_USAGE,
+            "--count must be at most %d for a subscription: use --all for more",
+            TASK_STEP_MESSAGES);
+    else if (has_text && needs_task)
         command_fail(command, EXIT_USAGE,
-                     "--count is at most %d for a subscription: take --all",
-                     TASK_STEP_MESSAGES);
-    else if (has_text && needs_run)
-        command_fail(command, EXIT_USAGE, "--rate and --no-wait do not go with text=");
+                     "--rate and --no-wait cannot be combined with text=");
     else if (has_text && q->subscription != NULL && args.is_all && !args.is_dry)
         command_fail(command, EXIT_USAGE,
-                     "for a subscription text= needs --count, of at most %d",
+                     "for a subscription, text= requires a --count of at most %d",
                      TASK_STEP_MESSAGES);
     else if (args.positional != NULL)
         redrive_one(command, &args, q);
@@ -125,7 +130,7 @@ run_dlq_purge(struct command *command)
                            &args))
         return;
     if (args.positional != NULL) {
-        command_fail(command, EXIT_USAGE, "'%s' cannot stand here", args.positional);
+        command_fail(command, EXIT_USAGE, "unexpected argument '%s'", args.positional);
         return;
     }
     command_bulk(command, &args, false, BULK_STATE_DEAD);

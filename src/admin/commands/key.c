@@ -1,8 +1,8 @@
-/* Commands: the noun key: access keys, for the pull API and administration from afar.
+/* Implements the key commands, which manage access keys.
  *
- * A secret is shown once, by the command that makes it, and is in no list and no log.
- * A rotation may let the old one live on for a while (--keep), so that there is no
- * moment in which clients fail. */
+ * A secret appears only in the reply of the command that generates it, and never in a
+ * list or the server's log file. With --keep, the old secret remains valid for a time
+ * after a rotation, so that clients can switch without errors. */
 #include "admin/args.h"
 #include "admin/commands/table.h"
 #include "auth/auth.h"
@@ -39,7 +39,8 @@ run_key_list(struct command *command)
     command_done(command);
 }
 
-/* Makes a secret, which the answer tells when it is committed. */
+/* Generates a secret and stores the key. The reply contains the secret and is sent
+ * after the commit. old_secret is a sentence that precedes it. */
 static void
 set_key(struct command *command, struct record_access *key, const char *old_secret)
 {
@@ -66,13 +67,13 @@ set_key(struct command *command, struct record_access *key, const char *old_secr
         command_wait_batch(command, batch);
     } else if (st == ST_INVALID) {
         command_fail(command, EXIT_USAGE,
-                     "'%.*s' cannot be a key's name: 1 to %d of A-Z, a-z, 0-9, - and _",
+                     "'%.*s' is not a valid access key name: use 1 to %d characters "
+                     "from A-Z, a-z, 0-9, '-' and '_'",
                      (int)key->id.size, (const char *)key->id.data,
                      LIMIT_ACCESS_ID_BYTES);
     } else if (st == ST_RANGE) {
         command_fail(command, EXIT_REFUSED,
-                     "there are %d keys already, and may not be "
-                     "more: delete some",
+                     "the cluster has the maximum of %d access keys: delete one first",
                      LIMIT_ACCESS_KEYS);
     } else {
         command_fail_status(command, st, "");
@@ -86,12 +87,12 @@ run_key_create(struct command *command)
     const struct state *s = replica_state(command->node->replica);
     struct command_args args;
     struct access_key rules;
-    const char *error = "say what it may do with --allow, as in --allow "
-                        "'orders*:publish,consume' (more than once, too)";
+    const char *error = "specify the key's permissions with one or more --allow "
+                        "options, such as --allow 'orders*:publish,consume'";
     if (!command_read_args(command, COMMAND_ALLOW, &args))
         return;
     if (args.positional == NULL) {
-        command_fail(command, EXIT_USAGE, "which key? give it a name");
+        command_fail(command, EXIT_USAGE, "the name of the access key is required");
         return;
     }
     struct record_access key = {.id = slice_from_text(args.positional)};
@@ -103,24 +104,28 @@ run_key_create(struct command *command)
     }
     if (access_find(s, key.id) != NULL) {
         command_fail(command, EXIT_EXISTS,
-                     "there is a key '%s' already: 'key rotate' makes a new secret",
+                     "the access key '%s' already exists: use 'key rotate' to generate "
+                     "a new secret",
                      args.positional);
         return;
     }
     set_key(command, &key, "");
 }
 
-/* NULL: the command has failed and is gone. */
+/* Looks up an access key by id. On failure, sends an error reply, frees the command and
+ * returns NULL. */
 static const struct record_access *
-find_key(struct command *command, const char *word)
+find_key(struct command *command, const char *id)
 {
     const struct state *s = replica_state(command->node->replica);
-    const struct stored_access *kept =
-        word == NULL ? NULL : access_find(s, slice_from_text(word));
-    if (kept == NULL)
-        command_fail(command, word == NULL ? EXIT_USAGE : EXIT_NOT_FOUND,
-                     word == NULL ? "which key?" : "there is no key '%s'", word);
-    return kept == NULL ? NULL : &kept->fields;
+    const struct stored_access *stored =
+        id == NULL ? NULL : access_find(s, slice_from_text(id));
+    if (stored == NULL)
+        command_fail(command, id == NULL ? EXIT_USAGE : EXIT_NOT_FOUND,
+                     id == NULL ? "the name of the access key is required"
+                                : "there is no key '%s'",
+                     id);
+    return stored == NULL ? NULL : &stored->fields;
 }
 
 static void
@@ -140,10 +145,9 @@ run_key_rotate(struct command *command)
         key.secrets[1] = old->secrets[0];
         key.until_ms = broker_cluster_time_ms(replica_broker(command->node->replica)) +
                        args.keep_secs * 1000ull;
-        bytes_printf(&text, "The old secret is good for another %u s.\n",
-                     args.keep_secs);
+        bytes_printf(&text, "The old secret remains valid for %u s.\n", args.keep_secs);
     } else {
-        bytes_put_text(&text, "The old secret is worth nothing now.\n");
+        bytes_put_text(&text, "The old secret is no longer valid.\n");
     }
     bytes_put_u8(&text, 0);
     set_key(command, &key, (const char *)text.data);
@@ -172,7 +176,8 @@ run_key_self(struct command *command)
 {
     struct json_writer w;
     if (command->caller == NULL) {
-        command_fail(command, EXIT_USAGE, "the control socket is used without a key");
+        command_fail(command, EXIT_USAGE,
+                     "no access key is in use: the control socket does not need one");
         return;
     }
     access_rules_format(command->caller, &command->text);

@@ -1,9 +1,10 @@
-/* Commands: the noun login: the three logins of each queue.
+/* Implements the login commands, which manage the publisher, subscriber and admin
+ * credentials of each queue.
  *
- * A rotation takes 0.1 s of scrypt, on libuv's pool. The old password is worth nothing
- * from its record on, or lives on for a while (--keep). Connections that are logged in
- * stay, as with other servers, so that a rotation is no outage; --close ends them too,
- * for a password that leaked. */
+ * A rotation needs 0.1 s of scrypt on the libuv thread pool. The old password becomes
+ * invalid when the record is applied, or later with --keep. Authenticated connections
+ * stay open, so a rotation causes no outage. If a password has leaked, --close also
+ * closes those connections. */
 #include "admin/args.h"
 #include "admin/commands/table.h"
 #include "auth/auth.h"
@@ -76,9 +77,9 @@ describe(const struct rotation *r, uint32_t closed)
     json_put_u64(&w, "closed", closed);
     json_put_u64(&w, "keep_secs", r->keep_secs);
     json_object_end(&w);
-    char old[64] = "is worth nothing now";
+    char old[64] = "is no longer valid";
     if (r->keep_secs > 0)
-        (void)snprintf(old, sizeof old, "is good for another %u s", r->keep_secs);
+        (void)snprintf(old, sizeof old, "remains valid for %u s", r->keep_secs);
     bytes_printf(&command->text,
                  "queue %s, %s: the old password %s, connections closed: %u\n"
                  "This login is shown once, and cannot be shown again:\n"
@@ -96,8 +97,8 @@ rotate_done_cb(uv_work_t *work, int cancelled)
     uint64_t batch = 0;
     enum status st = cancelled != 0 ? ST_CLOSED : r->status;
     if (n->control == NULL)
-        st = ST_CLOSED; /* the node is stopping */
-    if (st == ST_OK && !command_may_decide(command)) {
+        st = ST_CLOSED; /* The node is stopping. */
+    if (st == ST_OK && !command_may_propose(command)) {
         mem_free_secret(r);
         return;
     }
@@ -115,7 +116,7 @@ rotate_done_cb(uv_work_t *work, int cancelled)
         describe(r, closed);
         command_wait_batch(command, batch);
     } else {
-        command_fail_status(command, st, "the queue is gone");
+        command_fail_status(command, st, "the queue no longer exists");
     }
     mem_free_secret(r);
 }
@@ -129,8 +130,7 @@ run_login_rotate(struct command *command)
                            &args))
         return;
     if (args.is_close && args.keep_secs > 0) {
-        command_fail(command, EXIT_USAGE,
-                     "--close ends what --keep lets live on: give one of them");
+        command_fail(command, EXIT_USAGE, "--close and --keep cannot be combined");
         return;
     }
     while (role < ROLE_COUNT &&
@@ -139,7 +139,7 @@ run_login_rotate(struct command *command)
         role++;
     if (role == ROLE_COUNT) {
         command_fail(command, EXIT_USAGE,
-                     "whose login: publisher, subscriber or admin?");
+                     "the role must be publisher, subscriber or admin");
         return;
     }
     const struct queue *q = command_find_queue(command, &args);
@@ -155,7 +155,7 @@ run_login_rotate(struct command *command)
     (void)snprintf(r->queue, sizeof r->queue, "%s", q->name);
     if (old->username_size > 0)
         memcpy(r->username, old->username, old->username_size);
-    else /* made by the pull API, without logins */
+    else /* A queue created through SQS or SMQ has no credentials yet. */
         command_login_name(q->name, r->role, r->username);
     (void)uv_queue_work(&command->node->loop, &r->work, rotate_work_cb, rotate_done_cb);
 }

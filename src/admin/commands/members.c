@@ -1,9 +1,10 @@
-/* Commands: who belongs to the cluster: cluster members, add, remove, invite.
+/* Implements the membership commands: cluster members, add, remove, format-version and
+ * invite.
  *
- * A change is a row of steps (raft/change.h), and each command takes the next one and
- * says what is so; who wants the whole change asks again until done is true
- * (holdfastctl does). Nothing is remembered in between: after a change of leaders, or
- * when it was interrupted, it is asked for again. */
+ * A membership change is a sequence of steps (raft/change.h). Each command performs the
+ * next step and returns the current state. The client repeats the command until "done"
+ * is true, as holdfastctl does. The node stores nothing between commands, so repeating
+ * the command also resumes a change after an interruption or a leader change. */
 #include "node/members.h"
 #include "admin/args.h"
 #include "admin/commands/table.h"
@@ -33,7 +34,8 @@ is_up(const struct node *n, uint64_t id)
            (cluster_peer(n->cluster, id, &info) == ST_OK && info.is_connected);
 }
 
-/* Of a node that was not taken in yet all others are what its configuration says. */
+/* Returns a member's role for display. A node that is still joining knows the other
+ * nodes only from its configuration file, so their roles are unknown. */
 static const char *
 role_of(const struct node *n, const struct rlog_status *s, const struct rlog_member *m)
 {
@@ -90,14 +92,14 @@ run_members(struct command *command)
     json_array_end(&w);
     if (node_is_joining(n))
         (void)snprintf(note, sizeof note,
-                       "node %llu is no member yet: it waits to be added (cluster add "
-                       "%llu)",
+                       "node %llu is not a member yet: add it with 'cluster add %llu'",
                        (unsigned long long)n->config->node_id,
                        (unsigned long long)n->config->node_id);
     if (n->is_removed)
-        (void)snprintf(note, sizeof note,
-                       "node %llu is no member any more: this is the last that it knew",
-                       (unsigned long long)n->config->node_id);
+        (void)snprintf(
+            note, sizeof note,
+            "node %llu is no longer a member: this is the last membership known to it",
+            (unsigned long long)n->config->node_id);
     if (note[0] != '\0')
         json_put_string(&w, "note", note);
     json_object_end(&w);
@@ -105,7 +107,7 @@ run_members(struct command *command)
         const struct rlog_member *m = &members.members[i];
         bytes_printf(&command->text, "%s%llu  %-9s %-12s %s", i > 0 ? "\n" : "",
                      (unsigned long long)m->id, role_of(n, &s.log, m),
-                     is_up(n, m->id) ? "up" : "not reached", m->address);
+                     is_up(n, m->id) ? "connected" : "disconnected", m->address);
     }
     if (note[0] != '\0')
         bytes_printf(&command->text, "\n%s", note);
@@ -115,7 +117,7 @@ run_members(struct command *command)
 /* --- changes --- */
 
 static const char *
-state_word(enum rlog_change_state state)
+state_name(enum rlog_change_state state)
 {
     static const char *const words[] = {"done",   "proposed",    "settling",
                                         "apart",  "catching-up", "too-few",
@@ -137,7 +139,7 @@ print_change(struct command *command,
     json_object_begin(&w, NULL);
     json_put_u64(&w, "id", change->id);
     json_put_bool(&w, "done", state == RLOG_CHANGE_DONE);
-    json_put_string(&w, "state", state_word(state));
+    json_put_string(&w, "state", state_name(state));
     json_put_string(&w, "detail", rlog_change_name(state));
     json_put_bool(&w, "connected", is_connected);
     json_put_bool(&w, "caught_up", is_connected && lag <= RLOG_CHANGE_NEAR);
@@ -146,7 +148,7 @@ print_change(struct command *command,
     json_object_end(&w);
     if (state == RLOG_CHANGE_DONE)
         bytes_printf(&command->text, "node %llu is %s", (unsigned long long)change->id,
-                     change->target == RLOG_TARGET_REMOVED   ? "no member"
+                     change->target == RLOG_TARGET_REMOVED   ? "not a member"
                      : change->target == RLOG_TARGET_STANDBY ? "a member"
                                                              : "a voter");
     else
@@ -163,20 +165,22 @@ refuse_change(struct command *command,
     unsigned long long id = (unsigned long long)change->id;
     bool is_member = rlog_members_find(now, change->id) != NULL;
     if (change->target == RLOG_TARGET_REMOVED)
-        command_fail(command, EXIT_REFUSED, "node %llu is the last voter", id);
+        command_fail(command, EXIT_REFUSED,
+                     "cannot remove node %llu: it is the last voter", id);
     else if (!is_member && change->address == NULL)
         command_fail(command, EXIT_USAGE,
-                     "node %llu is not a member yet: its HOST:PORT is wanted", id);
+                     "node %llu is not a member yet: specify its HOST:PORT", id);
     else if (!is_member && now->count == RLOG_MEMBERS_MAX)
-        command_fail(command, EXIT_REFUSED,
-                     "node %llu cannot be added: there are %d members already", id,
-                     RLOG_MEMBERS_MAX);
+        command_fail(
+            command, EXIT_REFUSED,
+            "node %llu cannot be added: the cluster has the maximum of %d members", id,
+            RLOG_MEMBERS_MAX);
     else
         command_fail(command, EXIT_REFUSED,
                      "node %llu cannot be added: another member has that address", id);
 }
 
-/* Takes the next step towards it. */
+/* Performs the next step of the change and replies with its state. */
 static void
 take_step(struct command *command, const struct rlog_change *change)
 {
@@ -200,7 +204,7 @@ take_step(struct command *command, const struct rlog_change *change)
             state = RLOG_CHANGE_BUSY;
         else if (st != ST_OK) {
             command_fail(command, st == ST_NOTLEADER ? EXIT_NO_LEADER : EXIT_FAILED,
-                         "the change was refused: %s", status_name(st));
+                         "the membership change failed: %s", status_name(st));
             return;
         } else
             log_event(LOG_INFO, "cluster.change", "node=%llu index=%llu members=%u",
@@ -210,7 +214,8 @@ take_step(struct command *command, const struct rlog_change *change)
     print_change(command, &s, change, state);
 }
 
-/* It goes into lists and log lines, and is dialled. */
+/* Validates a peer address. The address is dialled and appears in lists and log lines,
+ * so it must not contain separators or control characters. */
 static bool
 is_address(const char *text)
 {
@@ -232,7 +237,7 @@ run_add(struct command *command)
         if (strcmp(command->argv[i], "--stand-by") == 0)
             change.target = RLOG_TARGET_STANDBY;
         else if (strcmp(command->argv[i], "--no-wait") == 0)
-            continue; /* holdfastctl's: the node never waits */
+            continue; /* Only holdfastctl uses this option. The node never waits. */
         else if (i == 3 && is_address(command->argv[i]))
             change.address = command->argv[i];
         else
@@ -363,7 +368,8 @@ put_peers(struct json_writer *w, const struct node *n, uint64_t id, const char *
     bytes_fini(&text);
 }
 
-/* What a new node must know; its certificate is holdfastctl's to add. */
+/* Replies with the information that a new node needs to join. holdfastctl adds the
+ * certificate. */
 static void
 run_invite(struct command *command)
 {
@@ -379,7 +385,7 @@ run_invite(struct command *command)
     if (st != ST_OK) {
         bytes_fini(&ca);
         command_fail(command, EXIT_FAILED, "%s: %s", n->config->cluster_ca,
-                     st == ST_RANGE ? "too long" : strerror(errno));
+                     st == ST_RANGE ? "the file is too large" : strerror(errno));
         return;
     }
     json_write_begin(&w, &command->json);

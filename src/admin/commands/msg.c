@@ -1,5 +1,5 @@
-/* Commands: the noun msg: what holdfastctl asks of a node about messages that are not
- * dead. (Reading and adding them is an administrator's: queue_request.c.) */
+/* Implements msg purge, msg move and msg history. Reading and adding messages uses the
+ * admin requests of the base protocol, which queue_request.c handles. */
 #include "admin/authz.h"
 #include "admin/commands/bulk.h"
 #include "admin/commands/table.h"
@@ -18,7 +18,7 @@ run_msg_purge(struct command *command)
                            &args))
         return;
     if (args.positional != NULL) {
-        command_fail(command, EXIT_USAGE, "'%s' cannot stand here", args.positional);
+        command_fail(command, EXIT_USAGE, "unexpected argument '%s'", args.positional);
         return;
     }
     command_bulk(command, &args, false,
@@ -34,7 +34,7 @@ put_event(struct command *command,
     char time[COMMAND_TIME_BYTES] = "-";
     if (e->at_ms != 0)
         command_time(e->at_ms, time);
-    message_history_put_event(w, e);
+    message_history_write_event(w, e);
     bytes_printf(&command->text, "\n%-24s  %s", time, e->name);
     if (e->reason[0] != '\0')
         bytes_printf(&command->text, " (%s)", e->reason);
@@ -63,8 +63,8 @@ put_history_report(struct command *command,
     for (uint32_t i = 0; i < history_report->count; i++) {
         put_event(command, &w, &history_report->events[i]);
         if (history_report->dropped > 0 && i == MSG_HISTORY_FIRST)
-            bytes_printf(&command->text, "\n%-24s  (%u events are not kept)", "...",
-                         history_report->dropped);
+            bytes_printf(&command->text, "\n%-24s  (%u events were not retained)",
+                         "...", history_report->dropped);
     }
     json_array_end(&w);
     if (history_report->lease_until_ms != 0) {
@@ -93,7 +93,7 @@ run_msg_history(struct command *command)
     if (!command_read_args(command, COMMAND_QUEUE, &args))
         return;
     if (args.positional == NULL || !command_read_id(args.positional, &id)) {
-        command_fail(command, EXIT_USAGE, "the id of a message is wanted");
+        command_fail(command, EXIT_USAGE, "a valid message id is required");
         return;
     }
     const struct queue *q = command_find_queue(command, &args);
@@ -108,7 +108,8 @@ run_msg_history(struct command *command)
     }
     message_history_report(q, m, broker_cluster_time_ms(b), &history_report);
     put_history_report(command, q, &history_report);
-    command_wait_batch(command, broker_barrier(b)); /* this node still leads */
+    /* The barrier confirms that this node is still the leader. */
+    command_wait_batch(command, broker_barrier(b));
 }
 
 static void
@@ -120,9 +121,9 @@ run_msg_move(struct command *command)
     if (!command_read_args(command, options, &args))
         return;
     if (args.positional != NULL)
-        command_fail(command, EXIT_USAGE, "'%s' cannot stand here", args.positional);
+        command_fail(command, EXIT_USAGE, "unexpected argument '%s'", args.positional);
     else if (args.to == NULL ||
-             caller_needs(command, ACCESS_PUBLISH | ACCESS_MANAGE, args.to))
+             caller_require(command, ACCESS_PUBLISH | ACCESS_MANAGE, args.to))
         command_bulk_task(command, &args, TASK_MOVE);
 }
 

@@ -1,4 +1,5 @@
-/* Commands: the list of all queues; showing and deleting a queue, topic or subscription. */
+/* Implements queue list, and the show and delete commands for queues, topics and
+ * subscriptions. */
 #include "admin/authz.h"
 #include "admin/commands/settings.h"
 #include "admin/commands/table.h"
@@ -7,8 +8,8 @@
 #include "queue/subscription.h"
 #include "queue/topic.h"
 
-/* An answer goes from node to node in one frame: the settings of more queues are left to
- * queue show. */
+/* If there are more queues than this, queue list omits their settings, because a
+ * forwarded reply must fit in one frame. queue show still returns them. */
 #define SETTINGS_LISTED_MAX 1000
 
 static void
@@ -58,14 +59,15 @@ run_queue_list(struct command *command)
     json_array_begin(&w, "queues");
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (!caller_sees(command, q))
+        if (!caller_may_see(command, q))
             continue;
         json_object_begin(&w, NULL);
         put_queue(&w, command, q);
         if (s->queue_count <= SETTINGS_LISTED_MAX)
             put_settings(&w, command, q);
         json_object_end(&w);
-        bytes_printf(&command->text, "%s%-24s %10llu messages %8llu held %8llu dead",
+        bytes_printf(&command->text,
+                     "%s%-24s %10llu messages %8llu in flight %8llu dead",
                      command->text.size > 0 ? "\n" : "", q->name,
                      (unsigned long long)q->counts.messages,
                      (unsigned long long)q->counts.in_flight,
@@ -82,8 +84,8 @@ describe_counts(struct command *command, const struct queue *q)
     struct queue_live live;
     broker_queue_live(replica_broker(command->node->replica), q, &live);
     bytes_printf(&command->text,
-                 "\nmessages %llu, held %llu, dead letters %llu, memory %llu bytes"
-                 "\nheld under a lease %llu, waiting polls %llu",
+                 "\nmessages %llu, in flight %llu, dead letters %llu, memory %llu "
+                 "bytes\nleased %llu, waiting polls %llu",
                  (unsigned long long)q->counts.messages,
                  (unsigned long long)q->counts.in_flight,
                  (unsigned long long)dead_letters_count(
@@ -135,7 +137,7 @@ run_delete(struct command *command)
     enum queue_kind kind = command_kind_of(command, q);
     bool has_topic = kind == KIND_SUBSCRIPTION &&
                      caller_has(command, ACCESS_ADMIN, q->subscription->topic->name);
-    if (!has_topic && !caller_needs(command, ACCESS_ADMIN, name))
+    if (!has_topic && !caller_require(command, ACCESS_ADMIN, name))
         return;
     enum status st = broker_delete_queue(replica_broker(command->node->replica),
                                          slice_from_text(name), &batch);
@@ -147,11 +149,13 @@ run_delete(struct command *command)
                        "topic %s still has subscriptions (%u): delete them first", name,
                        q->topic->subscription_count);
     } else if (st == ST_CONFLICT) {
-        command_refuse(
-            command, FAILURE_IN_USE,
-            "%s has the dead letters of a subscription, and is deleted with it", name);
+        command_refuse(command, FAILURE_IN_USE,
+                       "%s is the dead-letter queue of a subscription: delete the "
+                       "subscription instead",
+                       name);
     } else {
-        command_fail(command, EXIT_NO_LEADER, "not deleted: %s", status_name(st));
+        command_fail(command, EXIT_NO_LEADER, "the deletion failed: %s",
+                     status_name(st));
     }
 }
 

@@ -1,6 +1,7 @@
-/* Commands: whoever may use the control socket is an administrator of every queue, and a key of
- * those that it has rights on. What one asks over wss is asked here in the same words, and the
- * reply is the same. */
+/* Runs the admin requests of the base protocol as admin commands, with the same
+ * request and reply formats as over WebSocket. A user of the control socket is an
+ * administrator of every queue. An access key is limited to the queues on which it
+ * has permissions. */
 #include "admin/args.h"
 #include "admin/commands/table.h"
 #include "broker/authz.h"
@@ -10,18 +11,19 @@
 
 #include <string.h>
 
-/* text is UTF-8, as all words of commands are. NULL: no memory. */
+/* Parses an admin request. text must be valid UTF-8, as all command arguments are.
+ * Returns NULL if memory is exhausted. */
 static struct request *
 parse(struct slice text)
 {
-    struct request_source speaker = {.role = ROLE_ADMIN, .type = QUEUE_DISTRIBUTE};
+    struct request_source source = {.role = ROLE_ADMIN, .type = QUEUE_DISTRIBUTE};
     struct request_parser *parser = request_parser_new();
-    struct request *r = request_parse(parser, &speaker, true, text);
+    struct request *r = request_parse(parser, &source, true, text);
     request_parser_free(parser);
     return r;
 }
 
-/* One of them is enough. */
+/* Returns a set of permissions, any one of which allows the request. */
 static uint8_t
 permissions_for(const struct request *r)
 {
@@ -29,7 +31,8 @@ permissions_for(const struct request *r)
                                     : ACCESS_TO_SEE;
 }
 
-/* NULL: the command has failed and is gone. */
+/* Finds the queue and checks the request's size against its limit. On failure, sends an
+ * error reply, frees the command and returns NULL. */
 static const struct queue *
 find_queue(struct command *command, const struct command_args *args, size_t size)
 {
@@ -37,8 +40,7 @@ find_queue(struct command *command, const struct command_args *args, size_t size
     if (q == NULL || size <= q->settings[SETTING_MAX_WS_MSG_LEN])
         return q;
     command_fail(command, EXIT_USAGE,
-                 "a request has at most %llu bytes "
-                 "(max-ws-msg-len of queue %s)",
+                 "the request exceeds %llu bytes (max-ws-msg-len of queue %s)",
                  (unsigned long long)q->settings[SETTING_MAX_WS_MSG_LEN], q->name);
     return NULL;
 }
@@ -68,7 +70,7 @@ run_ask(struct command *command)
         command_fail_status(command, st, "there is no such queue");
 }
 
-/* The requests audit and notices, about the whole cluster. */
+/* Handles the audit and notifications requests for the entire cluster. */
 static void
 run_events(struct command *command)
 {

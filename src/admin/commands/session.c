@@ -1,12 +1,13 @@
-/* Commands: the noun session: subscribers' sessions, connected and saved. A session is
- * named by its number: its id is what a subscriber resumes it with, and is shown to
- * nobody. */
+/* Implements the session commands for connected and saved consumer sessions. The
+ * commands identify a session by its number. The session id is never shown, because a
+ * consumer can resume the session with it. */
 #include "admin/args.h"
 #include "admin/commands/table.h"
 #include "base/json.h"
 #include "broker/operate.h"
 
-#define SESSIONS_MAX 20000 /* in one answer, which has LIMIT_CONTROL_LINE_BYTES */
+/* The limit per queue in one reply, which must fit in LIMIT_CONTROL_LINE_BYTES. */
+#define SESSIONS_MAX 20000
 
 static void
 put_session(struct command *command, struct json_writer *w, const struct session *x)
@@ -25,7 +26,8 @@ put_session(struct command *command, struct json_writer *w, const struct session
     json_put_u64(w, "held", x->unacked_count);
     json_put_u64(w, "capacity", x->capacity);
     json_object_end(w);
-    bytes_printf(&command->text, "%s%-24s %8llu  %-7s  %-9s since %s  holds %u of %u",
+    bytes_printf(&command->text,
+                 "%s%-24s %8llu  %-7s  %-9s since %s  in flight %u of %u",
                  command->text.size > 0 ? "\n" : "", x->queue->name,
                  (unsigned long long)x->number, kind, is_live ? "connected" : "saved",
                  since, x->unacked_count, x->capacity);
@@ -60,7 +62,7 @@ run_session_end(struct command *command)
         return;
     if (args.positional == NULL || !command_read_number(args.positional, &number)) {
         command_fail(command, EXIT_USAGE,
-                     "the number of a session is wanted: see 'session list'");
+                     "a session number is required: see 'session list'");
         return;
     }
     const struct queue *q = command_find_queue(command, &args);
@@ -81,8 +83,7 @@ run_session_end(struct command *command)
     json_put_u64(&w, "returned", held);
     json_object_end(&w);
     bytes_printf(&command->text,
-                 "session %llu of queue %s is ended; messages "
-                 "returned: %u",
+                 "ended session %llu of queue %s; messages requeued: %u",
                  (unsigned long long)number, q->name, held);
     command_wait_batch(command, batch);
 }

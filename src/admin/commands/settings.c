@@ -1,6 +1,7 @@
-/* Commands: the verb set, which changes the limits and other settings of a queue, topic or
- * subscription, also those that an administrator can only read. Nothing that a queue has
- * is taken away by a lower limit: the answer says what it means for what is there. */
+/* Implements the set commands for queues, topics and subscriptions. They can also
+ * change settings that are read-only in the base protocol. Lowering a limit never
+ * removes existing messages or connections. The reply explains the effect if a limit is
+ * already exceeded. */
 #include "admin/commands/settings.h"
 
 #include "admin/authz.h"
@@ -15,7 +16,7 @@
 
 #define OF_ARCHIVES     (BIT(ARCHIVE_DAYS) | BIT(ARCHIVE_MAX_BYTES))
 #define OF_DAYS         (BIT(MAX_REPLAYS_PER_DAY) | BIT(MAX_REDRIVES_PER_DAY))
-/* They would part a subscription from its dead letters or its topic. */
+/* These settings would separate a subscription from its dead letters or its topic. */
 #define OF_PLAIN_QUEUES (BIT(DEAD_LETTER_QUEUE) | BIT(DELETE_UNUSED_SECS))
 #define OF_CONNECTIONS                                                                 \
     (BIT(MAX_WS_MSG_LEN) | BIT(NO_REPLY_TIMEOUT_SECS) | BIT(MAX_TASKS) |               \
@@ -74,26 +75,28 @@ command_put_setting(struct json_writer *w,
 
 /* --- reading --- */
 
-/* argv[2] is the queue that the settings are for. */
+/* Resolves the value of dead-letter-queue to a queue number, or to 0 if name is empty.
+ * argv[2] names the queue being configured. On failure, sends an error reply, frees the
+ * command and returns false. */
 static bool
 read_target(struct command *command, const char *name, uint64_t *ret_number)
 {
     const struct state *s = replica_state(command->node->replica);
     const struct queue *q = state_queue_by_name(s, slice_from_text(name));
-    if (name[0] != '\0' && !caller_needs(command, ACCESS_PUBLISH | ACCESS_MANAGE, name))
+    if (name[0] != '\0' &&
+        !caller_require(command, ACCESS_PUBLISH | ACCESS_MANAGE, name))
         return false;
     if (name[0] != '\0' && (q == NULL || strcmp(name, command->argv[2]) == 0)) {
         command_fail(command, q == NULL ? EXIT_NOT_FOUND : EXIT_USAGE,
-                     q == NULL
-                         ? "dead-letter-queue: there is no queue '%s'"
-                         : "dead-letter-queue: '%s' is the queue itself; its dead "
-                           "letters stay with it when nothing is given",
+                     q == NULL ? "dead-letter-queue: there is no queue '%s'"
+                               : "dead-letter-queue: '%s' is the queue itself; use an "
+                                 "empty value to keep dead letters in the queue",
                      name);
         return false;
     }
     if (q != NULL && q->topic != NULL) {
         command_refuse(command, FAILURE_IS_TOPIC,
-                       "dead-letter-queue: '%s' is a topic, which holds no messages",
+                       "dead-letter-queue: '%s' is a topic, but a queue is required",
                        name);
         return false;
     }
@@ -101,7 +104,8 @@ read_target(struct command *command, const char *name, uint64_t *ret_number)
     return true;
 }
 
-/* False: the command has failed and is gone. */
+/* Parses a setting's value. On failure, sends an error reply, frees the command and
+ * returns false. */
 static bool
 read_value(struct command *command,
            enum setting_id id,
@@ -142,13 +146,14 @@ command_read_settings(struct command *command,
         enum setting_id id = setting_find(slice_of(word, size));
         uint64_t value = 0;
         if (equals == NULL)
-            command_fail(command, EXIT_USAGE, "'%s' is no SETTING=VALUE", word);
+            command_fail(command, EXIT_USAGE, "'%s' is not of the form SETTING=VALUE",
+                         word);
         else if (id == SETTING_COUNT)
             command_fail(command, EXIT_USAGE,
-                         "there is no setting '%.*s': %s show lists them", (int)size,
-                         word, command->argv[0]);
+                         "there is no setting '%.*s': '%s show' lists the settings",
+                         (int)size, word, command->argv[0]);
         else if (!command_has_setting(kind, id))
-            command_fail(command, EXIT_USAGE, "%s is no setting of a %s",
+            command_fail(command, EXIT_USAGE, "the setting %s does not apply to a %s",
                          setting_info(id)->name, command_kind_name(kind));
         else if (has_setting(&set, id))
             command_fail(command, EXIT_USAGE, "%s is given twice",
@@ -164,7 +169,7 @@ command_read_settings(struct command *command,
     return true;
 }
 
-/* False: it is too long. */
+/* Copies given to out unless it is NULL. Returns false if it does not fit. */
 static bool
 copy_given(const char *given, char *out, size_t size)
 {
@@ -180,17 +185,18 @@ command_read_filter(struct command *command,
         copy_given(args->prefix, filter->prefix, sizeof filter->prefix) &&
         filter_is_valid(filter))
         return true;
-    command_refuse(
-        command, FAILURE_TOPIC_FILTER,
-        "a kind has 1 to %d characters, all kinds with their commas at most %d, and a "
-        "prefix at most %d: printable ASCII without blank, comma, quote and backslash",
-        LIMIT_KIND_BYTES, LIMIT_KINDS_BYTES, LIMIT_PATH_BYTES);
+    command_refuse(command, FAILURE_TOPIC_FILTER,
+                   "invalid filter: each kind must have 1 to %d characters, the list "
+                   "of kinds at most %d, and the prefix at most %d; use printable "
+                   "ASCII except space, comma, quote and backslash",
+                   LIMIT_KIND_BYTES, LIMIT_KINDS_BYTES, LIMIT_PATH_BYTES);
     return false;
 }
 
 /* --- set --- */
 
-/* What is there is above the new limit: what that means. */
+/* Appends a note if the queue already exceeds the new limit, or if the setting has no
+ * effect. */
 static void
 put_note(struct bytes *out,
          const struct queue *q,
@@ -200,24 +206,23 @@ put_note(struct bytes *out,
 {
     if (id == SETTING_MAX_MESSAGES && q->counts.messages >= value)
         bytes_printf(out,
-                     "\nthe queue has %llu messages: they stay, and publishers are "
-                     "refused (%d) until it has fewer than %llu",
+                     "\nthe queue has %llu messages: they are retained, but publishes "
+                     "are rejected (%d) until it has fewer than %llu",
                      (unsigned long long)q->counts.messages, FAILURE_QUEUE_FULL,
                      (unsigned long long)value);
     else if (id == SETTING_MAX_MESSAGES_MEMORY && q->counts.memory_bytes >= value)
         bytes_printf(out,
-                     "\nits messages take %llu bytes: they stay, and publishers are "
-                     "refused (%d) until they take less",
+                     "\nthe queue's messages use %llu bytes: they are retained, but "
+                     "publishes are rejected (%d) until usage is below the limit",
                      (unsigned long long)q->counts.memory_bytes, FAILURE_QUEUE_MEMORY);
     else if (id == SETTING_MAX_TASKS && tasks >= value)
         bytes_printf(out,
-                     "\nthere are %llu connections: they stay, and no other can log in "
-                     "until there are fewer than %llu",
+                     "\nthe queue has %llu connections: they stay open, but new logins "
+                     "are rejected until there are fewer than %llu",
                      (unsigned long long)tasks, (unsigned long long)value);
     else if (id == SETTING_LOG_LEVEL)
-        bytes_put_text(out,
-                       "\nthis log-level is what cfg get shows; what a node logs is "
-                       "set in its holdfast.conf");
+        bytes_put_text(out, "\nthis log-level is only reported to clients; each node's "
+                            "logging is configured in its holdfast.conf");
 }
 
 static void
@@ -232,7 +237,8 @@ describe_filter(struct command *command,
                  now->kinds, old->kinds, "prefix", now->prefix, old->prefix);
 }
 
-/* Before the change is made: it tells the old values too. filter: NULL if it stays. */
+/* Writes the reply. It includes the old values, so this must run before the change.
+ * filter is NULL if the filter does not change. */
 static void
 describe(struct command *command,
          const struct queue *q,
@@ -274,8 +280,8 @@ describe(struct command *command,
     bytes_fini(&notes);
 }
 
-/* How much of the nodes a name may use is for who makes names, and how often a
- * subscription may ask for runs is for who has its topic. */
+/* Resource quotas require the admin permission, as creating a queue does. A
+ * subscription's daily task limits require a permission on its topic. */
 struct setting_permission
 command_setting_permission(const struct queue *q, enum setting_id id)
 {
@@ -286,7 +292,8 @@ command_setting_permission(const struct queue *q, enum setting_id id)
                                        owner->name};
 }
 
-/* The settings go first: a filter that was read is not refused. */
+/* Changes the settings first, because only that step can be rejected. The filter has
+ * already been validated. */
 static void
 change(struct command *command,
        const struct queue *q,
@@ -324,7 +331,7 @@ run_change(struct command *command)
     for (uint32_t i = 0; i < set.count; i++) {
         struct setting_permission needed =
             command_setting_permission(q, set.items[i].id);
-        if (!caller_needs(command, needed.permissions, needed.name))
+        if (!caller_require(command, needed.permissions, needed.name))
             return;
     }
     if (args.kinds == NULL && args.prefix == NULL) {
@@ -332,7 +339,7 @@ run_change(struct command *command)
         return;
     }
     struct filter filter = q->subscription->fields.filter;
-    if (caller_needs(command, ACCESS_TO_SET, q->subscription->topic->name) &&
+    if (caller_require(command, ACCESS_TO_SET, q->subscription->topic->name) &&
         command_read_filter(command, &args, &filter))
         change(command, q, &set, &filter);
 }

@@ -1,36 +1,44 @@
-/* Settings on a command line: NAME=VALUE words. For src/admin/commands alone. */
+/* Parses and formats the NAME=VALUE settings of admin commands. Only for use in
+ * src/admin/commands. */
 #ifndef HF_ADMIN_COMMANDS_SETTINGS_H
 #define HF_ADMIN_COMMANDS_SETTINGS_H
 
 #include "admin/args.h"
 
-/* Whether the setting means anything for that kind. */
+/* Returns true if the setting applies to that kind of object. */
 bool command_has_setting(enum queue_kind kind, enum setting_id id);
-/* Changing a setting that q has needs one of these rights on that name. */
+/* Changing a setting requires one of these permissions on this name. */
 struct setting_permission {
     uint8_t permissions;
     const char *name;
 };
+
+/* Returns the permissions needed to change a setting, which must apply to q. The name
+ * is borrowed from q or its topic. */
 struct setting_permission command_setting_permission(const struct queue *q,
                                                      enum setting_id id);
-/* Those of args: each one of that kind, at most once and in its range. False: the command
- * has failed and is gone. */
+/* Parses args->settings into ret_set. Each setting must apply to the kind, appear at
+ * most once and be in range. On failure, sends an error reply, frees the command and
+ * returns false. */
 bool command_read_settings(struct command *command,
                            const struct command_args *args,
                            enum queue_kind kind,
                            struct record_settings_set *ret_set) MUST_USE;
-/* Changes what --kinds and --prefix give. False: the same. */
+/* Updates filter from --kinds and --prefix, where present, and validates it. On
+ * failure, sends an error reply, frees the command and returns false. */
 bool command_read_filter(struct command *command,
                          const struct command_args *args,
                          struct filter *filter) MUST_USE;
-/* A value as people write it: a word, a number, or the queue of dead-letter-queue ("": they
- * stay). */
 #define COMMAND_SETTING_BYTES (LIMIT_QUEUE_NAME_BYTES + 1)
+
+/* Formats a setting's value as a keyword, a number or a queue name. For
+ * dead-letter-queue, an empty string means that dead letters stay in their own
+ * queue. */
 void command_format_setting(const struct state *s,
                             enum setting_id id,
                             uint64_t value,
                             char ret_text[COMMAND_SETTING_BYTES]);
-/* The same as a member of an object. */
+/* Writes a setting as a member of a JSON object. */
 void command_put_setting(struct json_writer *w,
                          const struct state *s,
                          enum setting_id id,

@@ -27,10 +27,19 @@ extern const struct command_info COMMANDS_SESSION[];
 extern const struct command_info COMMANDS_SETTINGS[];
 extern const struct command_info COMMANDS_TOPIC[];
 
-/* These functions are hooks of the groups. See struct command_group. */
+/* Updates the health monitor and requests health reports from peers. This is a tick
+ * hook. */
 void diagnostics_tick(struct node *n, uint64_t now_ms);
+
+/* Advances the backup in progress, if there is one. This is a tick hook. */
 void backup_tick(struct node *n, uint64_t now_ms);
+
+/* Fails the backup in progress, unless it is waiting for the leader. The dispatcher
+ * fails that case. This is a stop hook. */
 void backup_stop(struct node *n);
+
+/* Replies with success and returns true if the command is "cluster remove" for this
+ * node, which has already been removed. Returns false for any other command. */
 bool members_reply_removed(struct command *command);
 
 #endif

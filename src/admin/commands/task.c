@@ -1,6 +1,7 @@
-/* Commands: the noun run; and the noun replay, which is the same for replays alone. Each
- * answers at once with the run as it is; holdfastctl waits by asking again. No answer says
- * who started a run: who has only the topic sees them too. */
+/* Implements the task commands, and the replay commands that do the same for replays
+ * only. Each command returns the task's current state without waiting for it to end,
+ * and holdfastctl polls. Replies omit the user that started a task, because callers
+ * with permissions only on the topic can see them too. */
 #include "admin/commands/task.h"
 
 #include "admin/authz.h"
@@ -8,8 +9,9 @@
 
 #include <string.h>
 
-/* A replay takes as long as its dry run took to read the archive, or as its rate says.
- * What its consumers add is not known. */
+/* Estimates a replay's duration from its dry run. The result is the time needed to read
+ * the archive or the time that the rate limit implies, whichever is longer. Delays
+ * caused by consumers are not included. */
 static uint64_t
 estimate_ms(const struct queue_task *task)
 {
@@ -40,7 +42,7 @@ put_replay(struct bytes *text,
     if (!is_dry || task->state != TASK_FINISHED)
         return;
     json_put_u64(w, "estimate_ms", estimate_ms(task));
-    bytes_printf(text, "; that takes at least %.1f s",
+    bytes_printf(text, "; estimated time: at least %.1f s",
                  (double)estimate_ms(task) / 1000);
 }
 
@@ -64,7 +66,7 @@ command_put_task(struct command *command,
     json_put_u64(w, "started_ms", task->started_ms);
     if (task->state != TASK_RUNNING)
         json_put_u64(w, "ended_ms", task->ended_ms);
-    if (task->kind == TASK_REDRIVE) /* as in every other answer of dlq redrive */
+    if (task->kind == TASK_REDRIVE) /* Every reply of dlq redrive has this field. */
         json_put_u64(w, "redriven", task->moved);
     if (task->rate != 0)
         json_put_u64(w, "rate", task->rate);
@@ -72,7 +74,7 @@ command_put_task(struct command *command,
         json_put_string(w, "to", task->target_name);
     if (task->state == TASK_FAILED)
         json_put_string(w, "failure", failure_text(task->failure));
-    bytes_printf(text, "%srun %s %s: %llu", text->size > 0 ? "\n" : "", id,
+    bytes_printf(text, "%stask %s %s: %llu", text->size > 0 ? "\n" : "", id,
                  task_state_name(task->state), (unsigned long long)task->moved);
     if (task_is_replay(task->kind))
         put_replay(text, w, q, task);
@@ -85,7 +87,7 @@ command_put_task(struct command *command,
         broker_task_waits_for(replica_broker(command->node->replica), q, task);
     if (waits_for != NULL) {
         json_put_string(w, "waits_for", waits_for);
-        bytes_printf(text, ". It waits for %s", waits_for);
+        bytes_printf(text, ". It is waiting for %s", waits_for);
     }
     json_object_end(w);
     if (task->state == TASK_FAILED)
@@ -111,7 +113,7 @@ command_reply_start(struct command *command,
         reply(command, q, task_by_age(q, 0));
     else if (code == FAILURE_TASK_RUNNING)
         command_refuse(command, code,
-                       "a %s of queue %s is running already: see 'task list'",
+                       "a %s of queue %s is already running: see 'task list'",
                        task_kind_name(spec->kind), q->name);
     else if (code == FAILURE_NO_TARGET)
         command_refuse(command, code, "--to: there is no other queue '%.*s'",
@@ -119,8 +121,7 @@ command_reply_start(struct command *command,
     else if (code == FAILURE_DAY_LIMIT)
         command_refuse(
             command, code,
-            "%s has had all the runs that max-%ss-per-day allows: the next "
-            "day begins at 00:00 UTC",
+            "%s has reached its max-%ss-per-day limit, which resets at 00:00 UTC",
             q->name,
             task_kind_name(spec->kind == TASK_REPLAY ? TASK_REPLAY : TASK_REDRIVE));
     else
@@ -133,25 +134,25 @@ is_of_noun(const struct command *command, const struct queue_task *task)
     return task_is_replay(task->kind) || strcmp(command->argv[0], "task") == 0;
 }
 
-/* The queue of the run that the command names. NULL: the command has failed and is
- * gone. */
+/* Returns the queue of the task that the command names, and the task's id in ret_id. On
+ * failure, sends an error reply, frees the command and returns NULL. */
 static const struct queue *
-find_run(struct command *command, struct uuid *ret_id)
+find_task(struct command *command, struct uuid *ret_id)
 {
     const struct state *s = replica_state(command->node->replica);
     if (!command_read_id(command->argv[2], ret_id)) {
         command_fail(command, EXIT_USAGE,
-                     "'%s' is not the id of a run: see 'task list'", command->argv[2]);
+                     "'%s' is not a valid task id: see 'task list'", command->argv[2]);
         return NULL;
     }
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         const struct queue_task *task = task_by_id(q, ret_id);
-        if (task != NULL && is_of_noun(command, task) && caller_sees(command, q))
+        if (task != NULL && is_of_noun(command, task) && caller_may_see(command, q))
             return q;
     }
     command_refuse(command, FAILURE_NO_TASK,
-                   "there is no such %s: a queue keeps its last %d runs",
+                   "there is no such %s: a queue retains only its last %d tasks",
                    command->argv[0], TASKS_RETAINED);
     return NULL;
 }
@@ -160,7 +161,7 @@ static void
 run_task_show(struct command *command)
 {
     struct uuid id;
-    const struct queue *q = find_run(command, &id);
+    const struct queue *q = find_task(command, &id);
     if (q != NULL)
         reply(command, q, task_by_id(q, &id));
 }
@@ -169,17 +170,18 @@ static void
 run_task_cancel(struct command *command)
 {
     struct uuid id;
-    const struct queue *q = find_run(command, &id);
-    if (q == NULL || !caller_needs(command, ACCESS_MANAGE, q->name))
+    const struct queue *q = find_task(command, &id);
+    if (q == NULL || !caller_require(command, ACCESS_MANAGE, q->name))
         return;
     if (broker_cancel_task(replica_broker(command->node->replica), q, &id) == 0)
         reply(command, q, task_by_id(q, &id));
     else
-        command_fail(command, EXIT_REFUSED, "the run has ended already: %s",
+        command_fail(command, EXIT_REFUSED, "the task has already ended: %s",
                      task_state_name(task_by_id(q, &id)->state));
 }
 
-/* An answer has LIMIT_CONTROL_LINE_BYTES: where it grows long, only those that run. */
+/* Lists a queue's tasks. The reply must fit in LIMIT_CONTROL_LINE_BYTES, so only
+ * running tasks are added once it is large. */
 static void
 list_of_queue(struct command *command, struct json_writer *w, const struct queue *q)
 {

@@ -1,17 +1,20 @@
-/* Runs in the answers of commands. For src/admin/commands alone. */
+/* Formats background tasks in the replies of admin commands. Only for use in
+ * src/admin/commands. */
 #ifndef HF_ADMIN_COMMANDS_TASK_H
 #define HF_ADMIN_COMMANDS_TASK_H
 
 #include "admin/args.h"
 #include "broker/task.h"
 
-/* An object under that key (NULL in an array), and a line of text. */
+/* Writes a task to w as an object under key, which is NULL inside an array. Also
+ * appends a line to the command's text. */
 void command_put_task(struct command *command,
                       struct json_writer *w,
                       const char *key,
                       const struct queue *q,
                       const struct queue_task *task);
-/* Answers with the new run, or fails, by what broker_start_task() gave. */
+/* Replies with the new task if code, the result of broker_start_task(), is 0. Otherwise
+ * fails the command. Takes ownership of the command. */
 void command_reply_start(struct command *command,
                          const struct queue *q,
                          const struct task_spec *spec,

@@ -1,5 +1,6 @@
-/* Commands: what only topics and subscriptions have: their lists, pause and resume, and
- * the start of a replay. They are made, shown, set and deleted as queues are. */
+/* Implements the commands that are specific to topics and subscriptions: list, pause,
+ * resume and replay start. The create, show, set and delete commands are shared with
+ * queues. */
 #include "admin/commands/topic.h"
 
 #include "admin/authz.h"
@@ -145,14 +146,15 @@ run_subscription_list(struct command *command)
     command_list(command, COMMAND_TOPIC, "subscriptions", list_subscription);
 }
 
-/* Both are for who has the topic: a pause is how a subscription is revoked. */
+/* Pauses or resumes a subscription. Both require a permission on the topic, because the
+ * topic's owner revokes a subscription by pausing it. */
 static void
 run_pause_or_resume(struct command *command)
 {
     const struct queue *q = command_find(command, KIND_SUBSCRIPTION, command->argv[2]);
     struct json_writer w;
     if (q == NULL ||
-        !caller_needs(command, ACCESS_TO_SET, q->subscription->topic->name))
+        !caller_require(command, ACCESS_TO_SET, q->subscription->topic->name))
         return;
     bool is_pause = strcmp(command->argv[1], "pause") == 0;
     unsigned code =
@@ -180,8 +182,8 @@ command_refuse_range(struct command *command,
     char from[COMMAND_TIME_BYTES], since[COMMAND_TIME_BYTES], now[COMMAND_TIME_BYTES];
     const char *wrong = from_ms > now_ms(command)       ? "in the future"
                         : to_ms != 0 && to_ms < from_ms ? "after its end"
-                        : to_ms == from_ms              ? "also its end"
-                                                        : "before the archive";
+                        : to_ms == from_ms              ? "the same as its end"
+                                           : "before the start of the archive";
     command_time(from_ms, from);
     command_time(topic->topic->since_ms, since);
     command_time(now_ms(command), now);
@@ -204,7 +206,7 @@ run_replay_start(struct command *command)
     const char *name =
         args.subscription != NULL ? args.subscription : command->own_queue;
     if (name == NULL || args.from == NULL) {
-        command_fail(command, EXIT_USAGE, "a replay needs --%s",
+        command_fail(command, EXIT_USAGE, "a replay requires --%s",
                      name == NULL ? "subscription NAME" : "from TIME");
         return;
     }
@@ -214,7 +216,7 @@ run_replay_start(struct command *command)
         .key = slice_from_text(args.key != NULL ? args.key : ""),
     };
     const struct queue *q = command_find(command, KIND_SUBSCRIPTION, name);
-    if (q == NULL || !caller_needs(command, ACCESS_MANAGE, name) ||
+    if (q == NULL || !caller_require(command, ACCESS_MANAGE, name) ||
         !command_read_time(command, args.from, &spec.from_ms) ||
         !command_read_time(command, args.to, &spec.before_ms))
         return;

@@ -1,13 +1,16 @@
-/* Topics and subscriptions in the answers of commands. For src/admin/commands alone. */
+/* Formats topics and subscriptions in the replies of admin commands. Only for use in
+ * src/admin/commands. */
 #ifndef HF_ADMIN_COMMANDS_TOPIC_H
 #define HF_ADMIN_COMMANDS_TOPIC_H
 
 #include "admin/args.h"
 
-/* What show says of them beside what it says of any queue: members, and lines of text. */
+/* These functions append the JSON members and text lines that the show command adds for
+ * a topic or a subscription. */
 command_put_cb command_show_topic;
 command_put_cb command_show_subscription;
-/* Fails with FAILURE_RANGE, and says what the topic's archive has. to_ms: 0 for none. */
+/* Fails and frees the command with FAILURE_RANGE. The message gives the time range of
+ * the topic's archive. to_ms is 0 if the requested range has no end. */
 void command_refuse_range(struct command *command,
                           const struct queue *topic,
                           uint64_t from_ms,

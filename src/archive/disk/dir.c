@@ -1,4 +1,4 @@
-/* Folder: archive/files.h by system calls. */
+/* Implements archive/files.h with system calls. */
 #include "archive/disk/dir.h"
 
 #include "base/log.h"
@@ -14,18 +14,18 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-/* Each stretch of a file starts on its way to the disk when it is full, so that a sync
- * finds little to do, and the log's syncs wait for little. The stretches before it
- * leave the page cache: they are seldom read, and their pages serve the next writes. */
+/* Writeback starts whenever a range of this size is full, so that an fsync has little
+ * to do and barely delays the log's fsyncs. Earlier ranges are dropped from the page
+ * cache, because they are rarely read. */
 #define WRITE_BACK_BYTES (2u << 20)
-/* From here on the page cache costs more processor time than waiting for the disk does. */
+/* From this write size on, the page cache costs more CPU time than direct I/O. */
 #define DIRECT_BYTES     (128u << 10)
 
 struct path {
     char text[PATH_MAX];
 };
 
-/* Of the folder itself when name is NULL. */
+/* Returns the path of a segment file, or of the directory if name is NULL. */
 static const char *
 path_of(struct path *path, const char *data_dir, const struct segment_name *name)
 {
@@ -36,7 +36,8 @@ path_of(struct path *path, const char *data_dir, const struct segment_name *name
     return path->text;
 }
 
-/* Ends an operation: closes fd unless it is negative, and says what errno says. */
+/* Ends an operation and closes fd unless it is negative. If is_done is false, logs
+ * errno and returns ST_FULL or ST_IO. */
 static enum status
 finish(int fd, bool is_done, const char *doing, const char *path)
 {
@@ -50,7 +51,7 @@ finish(int fd, bool is_done, const char *doing, const char *path)
     return error == ENOSPC || error == EDQUOT ? ST_FULL : ST_IO;
 }
 
-/* Neither through a link, nor waiting for the other end of a pipe. */
+/* Opens a file without following a symbolic link or blocking on a FIFO. */
 static int
 open_file(const char *path, int flags)
 {
@@ -106,8 +107,9 @@ read_file(void *ctx,
     return n == 0 ? ST_NOTFOUND : st;
 }
 
-/* XFS keeps as much room again past the end of a file that grows, for minutes, unless it is told
- * where the end is. The archives would be dropped for that room. */
+/* Releases speculative preallocation. XFS reserves up to the file's size again past the
+ * end of a growing file, for minutes, unless the file is truncated. That apparent usage
+ * would cause archives to be trimmed. */
 static bool
 free_beyond_end(int fd)
 {
@@ -117,7 +119,8 @@ free_beyond_end(int fd)
             ftruncate(fd, s.st_size) == 0);
 }
 
-/* Gives how many bytes it has written; errno says why not all. */
+/* Returns the number of bytes written. If it is less than requested, errno has the
+ * cause. */
 static size_t
 write_all(int fd, struct slice bytes, size_t offset)
 {
@@ -132,8 +135,9 @@ write_all(int fd, struct slice bytes, size_t offset)
     return done;
 }
 
-/* The start of a long write, up to the end of its last whole page; the pages go past the page
- * cache. Gives how many bytes that were: fewer where the file system will not. */
+/* Writes a large, suitably aligned buffer up to its last page boundary, with O_DIRECT
+ * for the complete pages. Returns the number of bytes written, which is smaller if the
+ * file system does not support O_DIRECT. */
 static size_t
 write_pages(int fd, struct slice bytes, size_t offset)
 {
@@ -179,7 +183,7 @@ write_file(void *ctx, struct segment_name name, uint32_t offset, struct slice by
 }
 
 static enum status
-cut_file(void *ctx, struct segment_name name, uint32_t size_bytes)
+truncate_file(void *ctx, struct segment_name name, uint32_t size_bytes)
 {
     struct path path;
     (void)path_of(&path, ctx, &name);
@@ -196,7 +200,8 @@ sync_file(void *ctx, struct segment_name name)
     struct path path;
     int fd = open_file(path_of(&path, ctx, &name), O_RDONLY);
     bool is_done = fd >= 0 && fdatasync(fd) == 0;
-    /* Also after a failure: else pages that were not written would be read as good. */
+    /* Drop the cached pages even after a failure. Otherwise pages that never reached
+     * the disk would be read back as valid. */
     if (fd >= 0)
         (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
     return finish(fd, is_done, "sync", path.text);
@@ -217,7 +222,7 @@ sync_names(void *ctx)
     return st == ST_OK ? sync_directory(ctx) : st;
 }
 
-/* The folder may be a file system of its own. */
+/* The archive directory may be a separate file system. */
 static struct archive_space
 space_of(void *ctx)
 {
@@ -239,7 +244,7 @@ archive_dir(const char *data_dir)
         .size = size_of,
         .read = read_file,
         .write = write_file,
-        .truncate = cut_file,
+        .truncate = truncate_file,
         .sync = sync_file,
         .sync_names = sync_names,
         .space = space_of,

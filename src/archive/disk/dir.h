@@ -1,16 +1,19 @@
-/* Folder: the archive files of a data directory, in archive/ there. It is made with the
- * first file.
+/* Stores archive files in the archive/ subdirectory of a data directory, which is
+ * created with the first file.
  *
- * Each operation opens its file and closes it again. Operations are large and few, so that
- * costs little; any number of topics need one descriptor, a file that an operator has
- * replaced is seen at once, and any thread may read. */
+ * Each operation opens and closes its file, which is cheap because operations are large
+ * and infrequent. As a result, any number of topics need only one descriptor, a file
+ * that an operator replaces is used immediately, and any thread may read. */
 #ifndef HF_ARCHIVE_DISK_DIR_H
 #define HF_ARCHIVE_DISK_DIR_H
 
 #include "archive/files.h"
 
-/* Borrows data_dir for as long as the table is used. */
+/* Returns the file operations for data_dir, which is borrowed for as long as they are
+ * used. */
 struct archive_files archive_dir(const char *data_dir);
+
+/* Returns true if data_dir has an archive directory. */
 bool archive_dir_exists(const char *data_dir);
 
 #endif

@@ -1,4 +1,5 @@
-/* The keeper's thread: jobs first, then a step of its own work, then sleep. */
+/* Runs the archive thread, which handles its jobs, performs one step of background work
+ * and then sleeps. */
 #include "archive/disk/thread.h"
 
 #include "archive/disk/dir.h"
@@ -15,7 +16,7 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#define WAIT_MS 1 /* of a core that can do nothing before a job is back */
+#define WAIT_MS 1 /* The polling interval of a core thread that is blocked on a job. */
 
 struct archive_thread {
     const char *data_dir;
@@ -28,13 +29,13 @@ struct archive_thread {
     void *wakeup_ctx;
 };
 
-/* True: the box was empty. */
+/* Posts a job and returns true if the mailbox was empty. */
 static bool
 put(struct mailbox *box, struct archive_job *job)
 {
-    struct mail_list chain = {0};
-    mail_list_add(&chain, &job->mail);
-    return mailbox_put(box, &chain);
+    struct mail_list list = {0};
+    mail_list_add(&list, &job->mail);
+    return mailbox_put(box, &list);
 }
 
 static void
@@ -92,7 +93,7 @@ run(void *ctx)
     return NULL;
 }
 
-/* Signals are for the core. */
+/* Starts the thread with all signals blocked, so that the core thread receives them. */
 static bool
 start(struct archive_thread *t)
 {
@@ -125,7 +126,7 @@ archive_thread_open(const char *data_dir,
         return ST_OK;
     }
     log_event(LOG_ERROR, "archive.failed", "doing=start detail=%s consequence=exiting",
-              log_quote("no thread or no descriptor"));
+              log_quote("cannot create the archive thread or its eventfd"));
     if (t->wake_fd >= 0)
         (void)close(t->wake_fd);
     mem_free(t);
@@ -154,7 +155,7 @@ post(void *ctx, struct archive_job *job)
 }
 
 static struct mail *
-take(void *ctx, bool is_waiting)
+collect_done(void *ctx, bool is_waiting)
 {
     struct archive_thread *t = ctx;
     if (is_waiting)
@@ -165,5 +166,6 @@ take(void *ctx, bool is_waiting)
 struct archive_worker
 archive_thread_worker(struct archive_thread *t)
 {
-    return (struct archive_worker){post, take, t, archive_dir_exists(t->data_dir)};
+    return (struct archive_worker){post, collect_done, t,
+                                   archive_dir_exists(t->data_dir)};
 }

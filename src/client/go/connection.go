@@ -18,39 +18,40 @@ import (
 )
 
 const (
-	deadAfterBeats = 3
-	firstPause     = 100 * time.Millisecond
-	longestPause   = 3 * time.Second
-	stableAfter    = 5 * time.Second
+	maxIdleIntervals = 3
+	minBackoff       = 100 * time.Millisecond
+	maxBackoff       = 3 * time.Second
+	stableAfter      = 5 * time.Second
 )
 
-// A frame is a reply, or without a Status a message or a notice.
+// A frame is a reply if it has a Status. Otherwise it is a delivery or another push from the server.
 type frame struct {
 	Message
 	Status, Reason, SessionID, Body string
 	Code, Type                      int
 }
 
-// A link makes one connection after the other, for a single goroutine.
-type link struct {
+// A reconnector opens a new connection whenever the previous one ends. Only one goroutine may use it.
+type reconnector struct {
 	*connection
 	queue    *Queue
-	patience time.Duration // with an outage
-	deadline time.Time     // of this outage
+	timeout  time.Duration // the maximum duration of an outage
+	deadline time.Time     // the time at which the current outage becomes an error
 	attempt  int
-	pause    time.Duration
+	delay    time.Duration
 	random   *rand.Rand
 }
 
-func (q *Queue) newLink(patience time.Duration) *link {
+func (q *Queue) newReconnector(timeout time.Duration) *reconnector {
 	r := rand.New(rand.NewSource(time.Now().UnixNano()))
-	return &link{queue: q, patience: patience, deadline: time.Now().Add(patience), attempt: r.Intn(1 << 16), random: r}
+	return &reconnector{queue: q, timeout: timeout, deadline: time.Now().Add(timeout), attempt: r.Intn(1 << 16), random: r}
 }
 
-// connect tries until it is logged in or refused. Without a login it only opens a connection.
-func (l *link) connect(ctx context.Context, login any) (*frame, *Error) {
+// connect retries until the login succeeds, a permanent error occurs or the deadline passes. If login is nil, it only
+// opens a connection.
+func (l *reconnector) connect(ctx context.Context, login any) (*frame, *Error) {
 	if l.connection != nil && l.isLoggedIn {
-		l.deadline = time.Now().Add(l.patience)
+		l.deadline = time.Now().Add(l.timeout)
 	}
 	ctx, cancel := context.WithDeadline(ctx, l.deadline)
 	defer cancel()
@@ -71,36 +72,36 @@ func (l *link) connect(ctx context.Context, login any) (*frame, *Error) {
 			return nil, l.err
 		}
 	}
-	return nil, &Error{CodeTimeout, "no connection in time: " + l.err.Reason, ctx.Err()}
+	return nil, &Error{CodeTimeout, "timed out while connecting: " + l.err.Reason, ctx.Err()}
 }
 
-// isBusy: the server itself has failed, or the queue has as many clients as it allows.
+// isBusy reports whether code means a server error or that the queue has reached its client limit.
 func isBusy(code int) bool { return code/100 == 5 || code == 620 }
 
-// backOff is false if ctx ends first.
-func (l *link) backOff(ctx context.Context) bool {
+// backOff waits before the next attempt, with exponential backoff and jitter. It returns false if ctx ends first.
+func (l *reconnector) backOff(ctx context.Context) bool {
 	if ctx.Err() == nil {
 		l.queue.options.Listener(Event{"disconnected", l.url, l.err})
 	}
-	if l.pause *= 2; l.pause == 0 || l.wasAnswered || time.Since(l.began) > stableAfter {
-		l.pause = firstPause
-	} else if l.pause > longestPause {
-		l.pause = longestPause
+	if l.delay *= 2; l.delay == 0 || l.hasReply || time.Since(l.began) > stableAfter {
+		l.delay = minBackoff
+	} else if l.delay > maxBackoff {
+		l.delay = maxBackoff
 	}
-	return !receive(ctx, time.After(l.pause/2+time.Duration(l.random.Int63n(int64(l.pause/2))))).IsZero()
+	return !receive(ctx, time.After(l.delay/2+time.Duration(l.random.Int63n(int64(l.delay/2))))).IsZero()
 }
 
-func (q *Queue) open(ctx context.Context, url string, turn int) (*websocket.Conn, *Error) {
-	ctx, cancel := context.WithTimeout(ctx, deadAfterBeats*q.options.Heartbeat)
+func (q *Queue) open(ctx context.Context, url string, rotation int) (*websocket.Conn, *Error) {
+	ctx, cancel := context.WithTimeout(ctx, maxIdleIntervals*q.options.Heartbeat)
 	defer cancel()
-	// One name may stand for all nodes: each turn begins with another of its addresses.
+	// One host name may cover all nodes, so the value of rotation selects the address to try first.
 	dial := func(_ context.Context, network, address string) (conn net.Conn, err error) {
 		host, port, _ := net.SplitHostPort(address)
 		dialer := tls.Dialer{Config: &tls.Config{RootCAs: q.roots, ServerName: host}}
 		found, err := net.DefaultResolver.LookupHost(ctx, host)
 		sort.Strings(found)
 		for i := 0; i < len(found) && conn == nil && !isBadCertificate(err); i++ {
-			conn, err = dialer.DialContext(ctx, network, net.JoinHostPort(found[(turn+i)%len(found)], port))
+			conn, err = dialer.DialContext(ctx, network, net.JoinHostPort(found[(rotation+i)%len(found)], port))
 		}
 		return conn, err
 	}
@@ -111,29 +112,30 @@ func (q *Queue) open(ctx context.Context, url string, turn int) (*websocket.Conn
 	case err == nil:
 		return ws, nil
 	case response != nil && response.StatusCode == http.StatusBadRequest:
-		return nil, errorf(CodeNoSuchQueue, "%s: there is no such queue", url)
+		return nil, errorf(CodeNoSuchQueue, "%s: the queue does not exist", url)
 	case isBadCertificate(err):
-		return nil, errorf(CodeCertificate, "%w; see the option CA", err)
+		return nil, errorf(CodeCertificate, "%w (check the CA option)", err)
 	}
 	return nil, errorf(CodeConnection, "%w", err)
 }
 
 func isBadCertificate(err error) bool { return err != nil && strings.Contains(err.Error(), "x509:") }
 
-// A connection is one WebSocket. When it has ended, frames is closed and err says why.
+// A connection is one WebSocket. When it ends, frames is closed and err holds the reason.
 type connection struct {
-	url                     string
-	began                   time.Time
-	ws                      *websocket.Conn
-	frames                  chan *frame
-	err                     *Error
-	silentBeats             atomic.Int32
-	isLoggedIn, wasAnswered bool
+	url                  string
+	began                time.Time
+	ws                   *websocket.Conn
+	frames               chan *frame
+	err                  *Error
+	idleIntervals        atomic.Int32
+	isLoggedIn, hasReply bool
 }
 
-// logIn returns the reply, or nil if the connection has ended.
+// logIn sends the login request and returns the reply. It returns nil if the login failed or the connection ended.
 func (c *connection) logIn(ctx context.Context, login any, heartbeat time.Duration) (reply *frame) {
-	c.frames = make(chan *frame, 4096) // more than the server leaves unanswered: a blocked send stops no reading
+	// The buffer exceeds the server's limit on pending requests, so a blocked send never stops the reader.
+	c.frames = make(chan *frame, 4096)
 	go c.read(heartbeat)
 	c.send(ctx, toJSON(login))
 	reply = receive(ctx, c.frames)
@@ -146,7 +148,7 @@ func (c *connection) logIn(ctx context.Context, login any, heartbeat time.Durati
 	return nil
 }
 
-// send leaves a failure to the reader, which also learns the reason.
+// send writes a frame. It ignores errors because the reader detects the failure and its reason.
 func (c *connection) send(ctx context.Context, text []byte) {
 	_ = c.ws.Write(ctx, websocket.MessageText, text)
 }
@@ -166,12 +168,12 @@ func (c *connection) read(heartbeat time.Duration) {
 	for c.err == nil {
 		var f frame
 		switch err := wsjson.Read(context.Background(), c.ws, &f); {
-		case c.silentBeats.Swap(0) > deadAfterBeats:
-			c.err = errorf(CodeConnection, "%s: no sign of life", c.url)
+		case c.idleIntervals.Swap(0) > maxIdleIntervals:
+			c.err = errorf(CodeConnection, "%s: heartbeat timeout", c.url)
 		case websocket.CloseStatus(err) == websocket.StatusMessageTooBig:
 			c.err = errorf(CodeTooLarge, "the message is longer than the queue's max-ws-msg-len")
 		case err != nil:
-			c.err = &Error{CodeConnection, c.url + ": the connection has ended", err}
+			c.err = &Error{CodeConnection, c.url + ": the connection was closed", err}
 		default:
 			c.frames <- &f
 		}
@@ -180,19 +182,19 @@ func (c *connection) read(heartbeat time.Duration) {
 
 func (c *connection) watch(ctx context.Context, heartbeat time.Duration) {
 	for !receive(ctx, time.After(heartbeat)).IsZero() {
-		if beats := c.silentBeats.Add(1); beats > deadAfterBeats {
+		if intervals := c.idleIntervals.Add(1); intervals > maxIdleIntervals {
 			c.ws.CloseNow()
-		} else if beats > 1 {
+		} else if intervals > 1 {
 			go func() {
 				if c.ws.Ping(ctx) == nil {
-					c.silentBeats.Store(0)
+					c.idleIntervals.Store(0)
 				}
 			}()
 		}
 	}
 }
 
-// receive waits for the channel, and gives the zero value if ctx ends first.
+// receive returns the next value from the channel, or the zero value if ctx ends first.
 func receive[T any](ctx context.Context, channel <-chan T) (value T) {
 	select {
 	case value = <-channel:
@@ -201,16 +203,16 @@ func receive[T any](ctx context.Context, channel <-chan T) (value T) {
 	return value
 }
 
-// toJSON is json.Marshal without the escapes for HTML, which would make a message up to six times as long.
+// toJSON is like json.Marshal without HTML escaping, which could make a message up to six times as long.
 func toJSON(request any) []byte {
 	var text bytes.Buffer
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(request) // strings and whole numbers cannot fail
+	_ = encoder.Encode(request) // encoding strings and integers cannot fail
 	return text.Bytes()
 }
 
-// put waits for room in the channel, and is false if ctx ends first.
+// put sends the value on the channel. It returns false if ctx ends first.
 func put[T any](ctx context.Context, channel chan<- T, value T) bool {
 	select {
 	case channel <- value:

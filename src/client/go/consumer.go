@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	cannotResume, notHeld, cannotBeDeadLetter = 109, 301, 305 // the server's codes
+	cannotResume, notInFlight, cannotBeDeadLetter = 109, 301, 305 // server error codes
 
-	resumePatience   = 5 * time.Second
-	longestRetrySecs = 300
-	reasonBytes      = 256
+	resumeTimeout     = 5 * time.Second
+	maxRetryDelaySecs = 300
+	reasonBytes       = 256
 )
 
-// Message is what a handler gets. The fields from SequenceNumber on are those of a topic's messages.
+// Message is a delivered message. SequenceNumber and the fields after it apply to messages published to a topic.
 type Message struct {
 	ID             string
 	Body           []byte
@@ -37,45 +37,46 @@ type Message struct {
 	DeadAtMs       int64  `json:"dead_at"`
 }
 
-// Handler acknowledges by returning nil. An error gives the message back for later.
-// Its context ends when Consume has returned.
+// Handler processes a message. Returning nil acknowledges the message, and returning an error retries it later. The
+// handler's context is cancelled when Consume returns.
 type Handler func(context.Context, Message) error
 
-// ConsumeOptions are those of Consume. Both are 1 if left out.
+// ConsumeOptions configures Consume. Both fields default to 1.
 type ConsumeOptions struct{ Capacity, RetryDelaySecs int }
 
 type rejection struct{ error }
 
-// Reject makes the error with which a handler turns its message into a dead letter.
+// Reject returns an error that a handler can return to dead-letter its message.
 func Reject(reason string) error { return rejection{errors.New(reason)} }
 
-// A delivery is in hand until the server confirms our answer.
+// A delivery is a message that is in flight until the server confirms its settlement, which is an ack or a nack.
 type delivery struct {
 	*frame
-	answer map[string]any
-	again  *frame // the same message, if it has come since the answer was sent
+	settlement map[string]any
+	redelivery *frame // a delivery of the same message that arrived after the settlement was sent
 }
 
-// cameBack says that f is the next delivery after our give-back, and no replay. Either may be nil.
-func (d *delivery) cameBack(f *frame) bool {
-	return d != nil && f != nil && d.answer["retry"] != nil && f.Deliveries > d.Deliveries
+// isRetry reports whether f is the new attempt after a requested retry, as opposed to a replay after a resume. Both d
+// and f may be nil.
+func (d *delivery) isRetry(f *frame) bool {
+	return d != nil && f != nil && d.settlement["retry"] != nil && f.Deliveries > d.Deliveries
 }
 
 type consumer struct {
-	*link
+	*reconnector
 	retryDelay  float64
 	handler     Handler
 	stop, abort context.Context
-	inHand      map[string]*delivery
-	slots       chan struct{} // one for each running handler: those of a lost session count too
+	inFlight    map[string]*delivery
+	slots       chan struct{} // one element per running handler, including the handlers of a lost session
 	handled     chan *delivery
-	unconfirmed []*delivery          // in the order of their answers
-	toRepeat    map[string]*delivery // answers of a lost connection, until the replay shows which have counted
+	unconfirmed []*delivery          // in the order in which their settlements were sent
+	toResend    map[string]*delivery // settlements from a lost connection, resent after the replay
 	hasReceived bool
 }
 
-// Consume calls the handler, up to Capacity times at once. After Close, or when ctx has ended,
-// it finishes what is in hand, logs out and returns nil.
+// Consume calls the handler for each message, with up to Capacity calls running concurrently. After Close is called or
+// ctx ends, it finishes the in-flight messages, logs out and returns nil.
 func (q *Queue) Consume(ctx context.Context, options ConsumeOptions, handler Handler) error {
 	if q.closing.Err() != nil || !q.consuming.TryRLock() {
 		return errorf(CodeClosed, "the queue is closed")
@@ -91,8 +92,8 @@ func (q *Queue) Consume(ctx context.Context, options ConsumeOptions, handler Han
 		abortNow()
 	}()
 	c := consumer{
-		link: q.newLink(q.options.OutageTimeout), handler: handler, stop: stop, abort: abort, toRepeat: map[string]*delivery{},
-		retryDelay: float64(orDefault(options.RetryDelaySecs, 1)), inHand: map[string]*delivery{},
+		reconnector: q.newReconnector(q.options.OutageTimeout), handler: handler, stop: stop, abort: abort, toResend: map[string]*delivery{},
+		retryDelay: float64(orDefault(options.RetryDelaySecs, 1)), inFlight: map[string]*delivery{},
 		slots: make(chan struct{}, orDefault(options.Capacity, 1)), handled: make(chan *delivery),
 	}
 	return c.run()
@@ -102,9 +103,9 @@ func (c *consumer) run() error {
 	login := c.queue.options.Subscriber.request("subscriber")
 	login["capacity"], login["replay"] = cap(c.slots), true
 	var refusedAt time.Time
-	for c.stop.Err() == nil || len(c.inHand) > 0 {
-		ctx := c.abort // only what is in hand is worth waiting for after a stop
-		if len(c.inHand) == 0 {
+	for c.stop.Err() == nil || len(c.inFlight) > 0 {
+		ctx := c.abort // after a stop, reconnect only to settle in-flight messages
+		if len(c.inFlight) == 0 {
 			ctx = c.stop
 		} else if c.stop.Err() != nil {
 			login["capacity"] = 1
@@ -116,14 +117,15 @@ func (c *consumer) run() error {
 				return err
 			}
 		case c.abort.Err() != nil:
-			return errorf(CodeTimeout, "stopped with messages in hand, which may come again")
-		case ctx.Err() != nil: // stopped with nothing in hand
+			return errorf(CodeTimeout, "stopped with unacknowledged messages, which may be redelivered")
+		case ctx.Err() != nil: // stopped with no messages in flight
 		case err.Code != cannotResume:
 			return err
-		// The server may still take the old connection for open. It keeps no session that has had no message.
+		// The server may not have noticed yet that the old connection is closed, so retry for a while. The server does
+		// not save a session that never received a message, so such a session is abandoned immediately.
 		case c.hasReceived && refusedAt.IsZero():
 			refusedAt = time.Now()
-		case time.Since(refusedAt) > resumePatience:
+		case time.Since(refusedAt) > resumeTimeout:
 			delete(login, "sessionid")
 			c.queue.options.Listener(Event{"session-lost", c.url, err})
 		}
@@ -131,38 +133,39 @@ func (c *consumer) run() error {
 	return nil
 }
 
-// serve returns when the connection has ended, with an error if another one is of no use.
+// serve processes frames until the connection ends. It returns an error if reconnecting would not help.
 func (c *consumer) serve(capacity any) error {
 	defer c.end()
 	for _, d := range c.unconfirmed {
-		c.toRepeat[d.ID] = d
+		c.toResend[d.ID] = d
 	}
-	if c.unconfirmed = nil; len(c.toRepeat) > 0 {
-		c.send(c.abort, toJSON(map[string]any{"capacity": capacity})) // its reply comes after the replay
+	if c.unconfirmed = nil; len(c.toResend) > 0 {
+		c.send(c.abort, toJSON(map[string]any{"capacity": capacity})) // its reply marks the end of the replay
 	}
 	for stop, isLoggedOut := c.stop.Done(), false; c.abort.Err() == nil; {
-		if stop == nil && !isLoggedOut && len(c.inHand) == len(c.unconfirmed) {
+		if stop == nil && !isLoggedOut && len(c.inFlight) == len(c.unconfirmed) {
 			c.send(c.abort, []byte(`{"logout":true}`))
 			isLoggedOut = true
 		}
 		select {
 		case <-stop:
-			// There is no capacity 0. With 1, nothing new comes until the last ack, which the logout follows.
+			// The protocol has no capacity 0. With capacity 1, no new message arrives until the last ack, and the
+			// logout follows that ack immediately.
 			c.send(c.abort, []byte(`{"capacity":1}`))
 			stop = nil
 		case d := <-c.handled:
-			c.sendAnswer(d)
+			c.sendSettlement(d)
 		case f := <-c.frames:
 			if f == nil || isBusy(f.Code) {
 				return nil
-			} else if f.Code != 0 && f.Code != notHeld && f.Code != cannotBeDeadLetter {
+			} else if f.Code != 0 && f.Code != notInFlight && f.Code != cannotBeDeadLetter {
 				return errorf(f.Code, "%s", f.Reason)
 			} else if f.Status != "" && (f.ID != "" || f.Code != 0) && len(c.unconfirmed) > 0 {
 				f = c.confirm(f.Code) // the replies to capacity and logout have no id
 			} else if f.Status != "" {
-				for id, d := range c.toRepeat {
-					delete(c.toRepeat, id)
-					c.sendAnswer(d)
+				for id, d := range c.toResend {
+					delete(c.toResend, id)
+					c.sendSettlement(d)
 				}
 			}
 			if f != nil && f.Type != 0 && !isLoggedOut {
@@ -176,13 +179,13 @@ func (c *consumer) serve(capacity any) error {
 
 func (c *consumer) deliver(f *frame) {
 	c.hasReceived, f.Deliveries = true, orDefault(f.Deliveries, 1)
-	if known := c.inHand[f.ID]; known != nil && !c.toRepeat[f.ID].cameBack(f) {
-		known.again = f
+	if known := c.inFlight[f.ID]; known != nil && !c.toResend[f.ID].isRetry(f) {
+		known.redelivery = f
 		return
 	}
-	delete(c.toRepeat, f.ID)
-	c.inHand[f.ID] = &delivery{frame: f, answer: map[string]any{"id": f.ID, "ack": 1}}
-	go c.handle(c.inHand[f.ID])
+	delete(c.toResend, f.ID)
+	c.inFlight[f.ID] = &delivery{frame: f, settlement: map[string]any{"id": f.ID, "ack": 1}}
+	go c.handle(c.inFlight[f.ID])
 }
 
 func (c *consumer) handle(d *delivery) {
@@ -192,16 +195,16 @@ func (c *consumer) handle(d *delivery) {
 	message := d.Message
 	message.Body, message.Traceparent = []byte(d.Body), d.Attributes["traceparent"]
 	if message.Binary = d.Type == 2; message.Binary {
-		message.Body, _ = base64.StdEncoding.DecodeString(d.Body) // the server has checked it
+		message.Body, _ = base64.StdEncoding.DecodeString(d.Body) // the server has validated the encoding
 	}
 	if err := c.handler(c.abort, message); err != nil {
 		line := strings.Join(strings.FieldsFunc(err.Error(), unicode.IsControl), " ")
 		if len(line) > reasonBytes {
 			line = line[:reasonBytes]
 		}
-		d.answer["ack"], d.answer["reason"] = 0, strings.ToValidUTF8(line, "")
+		d.settlement["ack"], d.settlement["reason"] = 0, strings.ToValidUTF8(line, "")
 		if !errors.As(err, &rejection{}) {
-			d.answer["retry"] = math.Max(c.retryDelay, math.Min(math.Ldexp(c.retryDelay, d.Deliveries-1), longestRetrySecs))
+			d.settlement["retry"] = math.Max(c.retryDelay, math.Min(math.Ldexp(c.retryDelay, d.Deliveries-1), maxRetryDelaySecs))
 		}
 		c.queue.options.Listener(Event{"handler-failed", "", err})
 	}
@@ -209,24 +212,25 @@ func (c *consumer) handle(d *delivery) {
 	put(c.abort, c.handled, d)
 }
 
-func (c *consumer) sendAnswer(d *delivery) {
-	d.again, c.unconfirmed = nil, append(c.unconfirmed, d)
-	c.send(c.abort, toJSON(d.answer))
+func (c *consumer) sendSettlement(d *delivery) {
+	d.redelivery, c.unconfirmed = nil, append(c.unconfirmed, d)
+	c.send(c.abort, toJSON(d.settlement))
 }
 
-// confirm takes the reply to the oldest answer. A delivery that has crossed the answer is a mere replay,
-// unless the answer did not end it: then it is returned.
+// confirm handles the reply to the oldest settlement. A delivery that arrived while the settlement was pending is only
+// a replay, unless the server rejected the settlement or the delivery is the requested retry. In those two cases
+// confirm returns the delivery.
 func (c *consumer) confirm(code int) *frame {
 	d := c.unconfirmed[0]
-	c.unconfirmed, c.wasAnswered = c.unconfirmed[1:], true
+	c.unconfirmed, c.hasReply = c.unconfirmed[1:], true
 	if code == cannotBeDeadLetter {
-		d.answer = map[string]any{"id": d.ID, "ack": 1}
-		c.sendAnswer(d)
+		d.settlement = map[string]any{"id": d.ID, "ack": 1}
+		c.sendSettlement(d)
 		return nil
 	}
-	delete(c.inHand, d.ID)
-	if code == notHeld || d.cameBack(d.again) {
-		return d.again
+	delete(c.inFlight, d.ID)
+	if code == notInFlight || d.isRetry(d.redelivery) {
+		return d.redelivery
 	}
 	return nil
 }

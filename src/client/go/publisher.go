@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	alwaysFits, neverFitsAbove = 1024, 1 << 20 // the range of a queue's max-ws-msg-len
-	// InMemory is the Durability that the protocol calls 0.
+	minSizeLimit, maxSizeLimit = 1024, 1 << 20 // the minimum and maximum of max-ws-msg-len
+	// InMemory selects durability 0. The Durability field cannot use 0 for it, because zero selects the default.
 	InMemory = -1
 )
 
-// PublishOptions are those of one message. Zero stands for the default.
+// PublishOptions configures one message. A zero field selects the default.
 type PublishOptions struct {
 	Key         string            `json:"publisherkey,omitempty"`
 	Attributes  map[string]string `json:"attributes,omitempty"`
@@ -26,7 +26,7 @@ type PublishOptions struct {
 	DedupID     string            `json:"dedupid,omitempty"`
 	Kind        string            `json:"kind,omitempty"`
 	Topic       string            `json:"topic,omitempty"`
-	Binary      bool              `json:"-"` // also if the body is valid UTF-8
+	Binary      bool              `json:"-"` // send the body as binary even if it is valid UTF-8
 }
 
 // Result is the outcome of a publish.
@@ -42,37 +42,39 @@ type publish struct {
 	result    chan Result
 }
 
-// Publish returns the message's id when the cluster has confirmed it. If ctx ends first, it may be stored or not.
+// Publish sends a message and returns its id when the cluster has confirmed it. If ctx ends first, the message may or
+// may not be stored.
 func (q *Queue) Publish(ctx context.Context, body []byte, options PublishOptions) (string, error) {
 	result := <-q.Submit(ctx, body, options)
 	return result.ID, result.Err
 }
 
-// Submit is Publish, but waits only until fewer than MaxPending messages are unconfirmed.
+// Submit starts a publish and returns a channel for its result. It blocks only while MaxPending messages are
+// unconfirmed.
 func (q *Queue) Submit(ctx context.Context, body []byte, options PublishOptions) <-chan Result {
 	p, result := &publish{ctx: ctx, text: encode(body, options), result: make(chan Result, 1)}, make(chan Result, 1)
-	if len(p.text) > neverFitsAbove {
+	if len(p.text) > maxSizeLimit {
 		result <- Result{Err: errorf(CodeTooLarge, "the message is longer than 1 MiB")}
-	} else if err := q.offer(ctx, q.room, p); err != nil {
+	} else if err := q.offer(ctx, q.pendingSlots, p); err != nil {
 		result <- Result{Err: err}
 	} else {
-		_ = q.offer(ctx, q.publishes, p) // what stops this also ends the wait below
+		_ = q.offer(ctx, q.publishes, p) // the select below reports any failure
 		go func() {
 			select {
-			case answer := <-p.result:
-				result <- answer
+			case outcome := <-p.result:
+				result <- outcome
 			case <-ctx.Done():
 				result <- Result{Err: errorf(CodeTimeout, "publish: %w", ctx.Err())}
 			case <-q.closed.Done():
 				result <- Result{Err: errorf(CodeClosed, "closed before the message was confirmed")}
 			}
-			<-q.room
+			<-q.pendingSlots
 		}()
 	}
 	return result
 }
 
-// offer waits for room in the channel.
+// offer sends p on the channel. It returns an error if ctx ends or the queue is closed first.
 func (q *Queue) offer(ctx context.Context, channel chan *publish, p *publish) error {
 	select {
 	case channel <- p:
@@ -105,16 +107,16 @@ func encode(body []byte, options PublishOptions) []byte {
 		request.Durability = 0
 	} else if options.DedupID == "" {
 		id := make([]byte, 16)
-		_, _ = rand.Read(id) // which never fails
+		_, _ = rand.Read(id) // never fails
 		request.DedupID = hex.EncodeToString(id)
 	}
 	return toJSON(request)
 }
 
-// runPublisher keeps every publish until it is answered, and sends the unanswered ones again after each login.
+// runPublisher stores every publish until its reply arrives, and resends unconfirmed publishes after each login.
 func (q *Queue) runPublisher() {
 	for first := receive(q.closed, q.publishes); first != nil; first = receive(q.closed, q.publishes) {
-		l, pending := q.newLink(q.options.OutageTimeout), []*publish{first}
+		l, pending := q.newReconnector(q.options.OutageTimeout), []*publish{first}
 		var err *Error
 		for err == nil {
 			if _, err = l.connect(q.closed, q.options.Publisher.request("publisher")); err == nil {
@@ -130,14 +132,15 @@ func (q *Queue) runPublisher() {
 	}
 }
 
-// publishOn returns what is unanswered when the connection has ended.
+// publishOn sends publishes on c until the connection ends, and returns those that are still unconfirmed.
 func (q *Queue) publishOn(c *connection, unsent []*publish) (sent []*publish) {
 	defer c.end()
-	for fitted := alwaysFits; q.closed.Err() == nil; {
-		// The server closes the connection over an oversize message without saying which one it was. So nothing
-		// is sent after a message that is longer than any that has fitted, until it is answered.
-		isOnTrial := len(sent) > 0 && len(sent[len(sent)-1].text) > fitted
-		if len(unsent) > 0 && !isOnTrial && len(sent) < cap(c.frames) {
+	for maxAccepted := minSizeLimit; q.closed.Err() == nil; {
+		// The server closes the connection on an oversize message without identifying the message. A message that is
+		// larger than every message accepted so far is therefore a size probe: nothing is sent after it until its reply
+		// arrives.
+		isProbing := len(sent) > 0 && len(sent[len(sent)-1].text) > maxAccepted
+		if len(unsent) > 0 && !isProbing && len(sent) < cap(c.frames) {
 			if unsent[0].maySend(q.options.DedupWindow) {
 				c.send(q.closed, unsent[0].text)
 				sent = append(sent, unsent[0])
@@ -149,7 +152,7 @@ func (q *Queue) publishOn(c *connection, unsent []*publish) (sent []*publish) {
 		case p := <-q.publishes:
 			unsent = append(unsent, p)
 		case reply := <-c.frames:
-			if reply == nil && c.err.Code == CodeTooLarge && isOnTrial {
+			if reply == nil && c.err.Code == CodeTooLarge && isProbing {
 				return fail(append(sent, unsent...), len(sent[len(sent)-1].text), c.err)
 			} else if reply == nil || len(sent) == 0 {
 				return append(sent, unsent...)
@@ -158,10 +161,10 @@ func (q *Queue) publishOn(c *connection, unsent []*publish) (sent []*publish) {
 			} else {
 				sent[0].result <- Result{ID: reply.ID}
 			}
-			if len(sent[0].text) > fitted {
-				fitted = len(sent[0].text)
+			if len(sent[0].text) > maxAccepted {
+				maxAccepted = len(sent[0].text)
 			}
-			sent, c.wasAnswered = sent[1:], true
+			sent, c.hasReply = sent[1:], true
 		case <-q.closed.Done():
 		}
 	}
@@ -170,9 +173,9 @@ func (q *Queue) publishOn(c *connection, unsent []*publish) (sent []*publish) {
 
 func (p *publish) maySend(dedupWindow time.Duration) bool {
 	if p.firstSent.IsZero() {
-		p.firstSent = time.Now().Round(0) // the wall clock goes on while the machine sleeps
-	} else if time.Since(p.firstSent) > dedupWindow/10*9 { // it also needs time to arrive
-		p.result <- Result{Err: errorf(CodeUncertain, "it may be stored or not: the outage was longer than the dedup window")}
+		p.firstSent = time.Now().Round(0) // use the wall clock, which also advances during suspend
+	} else if time.Since(p.firstSent) > dedupWindow/10*9 { // the last tenth allows time for the retry to arrive
+		p.result <- Result{Err: errorf(CodeUncertain, "the message may or may not be stored: the outage was longer than the deduplication window")}
 		return false
 	}
 	return p.ctx.Err() == nil

@@ -1,4 +1,4 @@
-// Package holdfast is the client of the Holdfast message queue: it publishes and consumes through failovers.
+// Package holdfast is a client library for the Holdfast message queue, with automatic failover.
 package holdfast
 
 import (
@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// Values of Error.Code. FAILURE CODES in holdfast-protocol(7) has the server's others.
+// Values of Error.Code. The server's other codes are listed under FAILURE CODES in holdfast-protocol(7).
 const (
 	CodeWrongLogin      = 107
 	CodeQueueFull       = 210
@@ -43,50 +43,50 @@ func errorf(code int, format string, args ...any) *Error {
 	return &Error{code, cause.Error(), cause}
 }
 
-// Event is what a listener is told.
+// Event is a connection event or handler failure that is passed to Options.Listener.
 type Event struct {
 	Type string // "connected", "disconnected", "session-lost" or "handler-failed"
 	URL  string
 	Err  error
 }
 
-// Login is a name with its password.
+// Login holds the credentials for one role.
 type Login struct{ Username, Password string }
 
 func (l Login) request(role string) map[string]any {
 	return map[string]any{"username": l.Username, "password": l.Password, "role": role, "queuetype": "distribute"}
 }
 
-// Options are those of Connect. Zero stands for the default.
+// Options configures Connect. A zero field selects the default.
 type Options struct {
-	Login                 string        // the path of a JSON file of logins
-	Publisher, Subscriber Login         // in place of that file
-	CA                    string        // the path of the certificate authority; else the system's
-	Listener              func(Event)   // is called by several goroutines, and must not block
-	ConnectTimeout        time.Duration // 15 s
-	OutageTimeout         time.Duration // none
-	CloseTimeout          time.Duration // 30 s
-	MaxPending            int           // 1000
-	DedupWindow           time.Duration // 300 s
-	Heartbeat             time.Duration // 2 s
+	Login                 string        // the path of a JSON credentials file
+	Publisher, Subscriber Login         // credentials, as an alternative to that file
+	CA                    string        // the path of the CA certificate (default: the system's CAs)
+	Listener              func(Event)   // called from several goroutines and must not block
+	ConnectTimeout        time.Duration // how long Connect tries to reach the queue (default: 15 s)
+	OutageTimeout         time.Duration // how long to try to reconnect (default: no limit)
+	CloseTimeout          time.Duration // how long Close waits (default: 30 s)
+	MaxPending            int           // the maximum number of unconfirmed publishes (default: 1000)
+	DedupWindow           time.Duration // the queue's dedup-window-secs (default: 300 s)
+	Heartbeat             time.Duration // the heartbeat interval (default: 2 s)
 }
 
-// Queue is a queue, a topic or a subscription. Goroutines may share it.
+// Queue is a client for a queue, topic or subscription. It is safe for concurrent use.
 type Queue struct {
 	options              Options
 	urls                 []string
 	roots                *x509.CertPool
-	room                 chan *publish // has an element for each unconfirmed publish
-	publishes            chan *publish // to runPublisher
-	consuming            sync.RWMutex  // each Consume holds it for reading
+	pendingSlots         chan *publish // a semaphore with one element per unconfirmed publish
+	publishes            chan *publish // read by runPublisher
+	consuming            sync.RWMutex  // each running Consume holds a read lock
 	closing, closed      context.Context
 	beginClose, endClose context.CancelFunc
 	closeOnce            sync.Once
 	closeErr             error
 }
 
-// Connect returns when one of the addresses, separated by commas, leads to the queue.
-// Publish and Consume log in when first used. ctx is for this call only.
+// Connect returns a Queue when it is reachable at one of the comma-separated addresses. Publish and Consume log in on
+// first use. ctx applies only to this call.
 func Connect(ctx context.Context, addresses string, options Options) (*Queue, error) {
 	options.OutageTimeout = orDefault(options.OutageTimeout, 100*365*24*time.Hour)
 	options.CloseTimeout = orDefault(options.CloseTimeout, 30*time.Second)
@@ -103,14 +103,14 @@ func Connect(ctx context.Context, addresses string, options Options) (*Queue, er
 		}
 	}
 	if err := q.readFiles(); err != nil {
-		return nil, errorf(CodeInvalid, "bad Login or CA: %w", err)
+		return nil, errorf(CodeInvalid, "invalid Login or CA: %w", err)
 	}
-	probe := q.newLink(orDefault(options.ConnectTimeout, 15*time.Second))
+	probe := q.newReconnector(orDefault(options.ConnectTimeout, 15*time.Second))
 	if _, err := probe.connect(ctx, nil); err != nil {
 		return nil, err
 	}
 	probe.ws.CloseNow()
-	q.room, q.publishes = make(chan *publish, options.MaxPending), make(chan *publish, options.MaxPending)
+	q.pendingSlots, q.publishes = make(chan *publish, options.MaxPending), make(chan *publish, options.MaxPending)
 	q.closing, q.beginClose = context.WithCancel(context.Background())
 	q.closed, q.endClose = context.WithCancel(context.Background())
 	go q.runPublisher()
@@ -129,7 +129,7 @@ func (q *Queue) readFiles() error {
 	if q.options.Login == "" {
 		return nil
 	}
-	// The file has one login for any role, or one for each, which may stand under "logins".
+	// The file contains one login for all roles or one login per role. The roles may be nested under "logins".
 	roles := struct{ Publisher, Subscriber *Login }{&q.options.Publisher, &q.options.Subscriber}
 	text, err := os.ReadFile(q.options.Login)
 	for _, form := range []any{roles.Publisher, roles.Subscriber, &roles, &struct{ Logins any }{&roles}} {
@@ -140,19 +140,19 @@ func (q *Queue) readFiles() error {
 	return err
 }
 
-// Close waits for handlers, acks and publishes, and logs out. So a handler must not wait for it.
+// Close waits for running handlers, acks and publishes, then logs out. A handler must not wait for Close.
 func (q *Queue) Close() error {
 	q.closeOnce.Do(func() {
 		defer q.endClose()
 		deadline := time.AfterFunc(q.options.CloseTimeout, q.endClose)
 		q.beginClose()
-		q.consuming.Lock() // consumers first: their handlers may still publish
+		q.consuming.Lock() // stop the consumers first, because their handlers may still publish
 		defer q.consuming.Unlock()
-		for i := 0; i < cap(q.room); i++ {
-			put(q.closed, q.room, nil) // when all the room is ours, nothing is unconfirmed
+		for i := 0; i < cap(q.pendingSlots); i++ {
+			put(q.closed, q.pendingSlots, nil) // once Close holds every slot, no publish is unconfirmed
 		}
 		if !deadline.Stop() {
-			q.closeErr = errorf(CodeTimeout, "closed before everything was confirmed")
+			q.closeErr = errorf(CodeTimeout, "close timed out before all messages were confirmed")
 		}
 	})
 	return q.closeErr

@@ -1,18 +1,19 @@
-// One subscriber's session. A message is in hand from its delivery until the server confirms our answer.
-import { Code, HoldfastError, refusal } from "./errors.js";
-import { Link, after } from "./connection.js";
+// One consumer session. A message is in flight from its delivery until the server confirms its settlement, which is an
+// ack or a nack.
+import { Code, HoldfastError, serverError } from "./errors.js";
+import { Reconnector, after } from "./connection.js";
 
 const CANNOT_RESUME = 109;
-const NOT_HELD = 301;
+const NOT_IN_FLIGHT = 301;
 const CANNOT_BE_DEAD_LETTER = 305;
-const RESUME_PATIENCE_MS = 5000;
-const LONGEST_RETRY_SECS = 300;
+const RESUME_TIMEOUT_MS = 5000;
+const MAX_RETRY_DELAY_SECS = 300;
 const REASON_BYTES = 256;
 
 class Rejection extends Error {}
 export const reject = (reason) => new Rejection(reason);
 
-/** What the server keeps of a reason: one short line of valid UTF-8. */
+/** Converts an error to a reason that the server accepts: one line of valid UTF-8 with at most REASON_BYTES bytes. */
 function reasonOf(error) {
   const line = String(error?.message || error).replace(/\p{Cc}/gu, " ");
   const bytes = Buffer.alloc(REASON_BYTES);
@@ -37,26 +38,28 @@ const decode = (frame) => ({
   deadAt: frame.dead_at && new Date(frame.dead_at),
 });
 
-/** The delivery is the next one after our give-back, and no replay. */
-const cameBack = ({ answer, message }, again) => answer?.retry !== undefined && again.deliveries > message.deliveries;
+/** Returns true if a delivery is the new attempt after a requested retry, as opposed to a replay after a resume. */
+const isRetry = ({ settlement, message }, redelivery) =>
+  settlement?.retry !== undefined && redelivery.deliveries > message.deliveries;
 
 export class Consumer {
   #options;
-  #link;
-  #connection; // from the login until the logout
+  #reconnector;
+  #connection; // set from login until logout or disconnection
   #session;
-  #inHand = new Map(); // by id: { message, answer, again }
-  #waiting = []; // for a handler, while those of a lost session use up the capacity
+  // Maps message ids to { message, settlement, redelivery }.
+  #inFlight = new Map();
+  #waiting = []; // entries that wait for a handler because the handlers of a lost session still use the capacity
   #running = 0;
   #isStopping = false;
-  #isCatchingUp = false; // answers wait until the replay has shown which of them have counted
+  #isCatchingUp = false; // true while settlements are deferred until the replay shows which of them took effect
   #deadline;
 
   constructor(options) {
     this.#options = options;
-    this.#link = new Link(options, this);
-    /** Resolves with the error that has ended the consumer, or with null. */
-    this.done = this.#link.done.finally(() => {
+    this.#reconnector = new Reconnector(options, this);
+    /** Resolves with the error that stopped the consumer, or with null after a normal stop. */
+    this.done = this.#reconnector.done.finally(() => {
       this.#waiting = [];
       clearTimeout(this.#deadline);
     });
@@ -65,9 +68,10 @@ export class Consumer {
   stop() {
     if (this.#isStopping) return;
     this.#isStopping = true;
-    const late = new HoldfastError(Code.TIMEOUT, "stopped with messages in hand, which may come again");
-    this.#deadline = after(this.#options.closeTimeout, () => this.#link.stop(late))?.unref();
-    // There is no capacity 0. With 1, nothing new comes until the last ack, which the logout follows.
+    const late = new HoldfastError(Code.TIMEOUT, "stopped with unacknowledged messages, which may be redelivered");
+    this.#deadline = after(this.#options.closeTimeout, () => this.#reconnector.stop(late))?.unref();
+    // The protocol has no capacity 0. With capacity 1, no new message arrives until the last ack, and the logout
+    // follows that ack immediately.
     this.#connection?.request('{"capacity":1}');
     this.#advance();
   }
@@ -82,41 +86,44 @@ export class Consumer {
     this.#connection = connection;
     this.#session = { id: reply.sessionid, hasReceived: this.#session !== undefined };
     connection.onPush = (frame) => frame.body !== undefined && this.#deliver(decode(frame));
-    // The reply comes after the replay. And stop() may have come during the login.
-    this.#isCatchingUp = this.#isStopping || [...this.#inHand.values()].some((entry) => entry.answer);
+    // The reply to a capacity request marks the end of the replay. The request is also needed if stop() was called
+    // during the login.
+    this.#isCatchingUp = this.#isStopping || [...this.#inFlight.values()].some((entry) => entry.settlement);
     if (this.#isCatchingUp) connection.request(`{"capacity":${this.login().capacity}}`, () => this.#caughtUp());
   }
 
   #caughtUp() {
     this.#isCatchingUp = false;
-    for (const entry of this.#inHand.values()) if (entry.answer) this.#sendAnswer(entry);
+    for (const entry of this.#inFlight.values()) if (entry.settlement) this.#sendSettlement(entry);
     this.#advance();
   }
 
   lost(error) {
     this.#connection = undefined;
-    for (const { message } of this.#waiting.splice(0)) this.#inHand.delete(message.id); // they come again
+    // the server redelivers these messages
+    for (const { message } of this.#waiting.splice(0)) this.#inFlight.delete(message.id);
     if (error.code === CANNOT_RESUME) {
-      // The server may still take the old connection for open. It keeps no session that has had no message.
+      // The server may not have noticed yet that the old connection is closed, so retry for a while. The server does
+      // not save a session that never received a message, so such a session is abandoned immediately.
       const since = (this.#session.refusedAt ??= performance.now());
-      if (!this.#session.hasReceived || performance.now() - since > RESUME_PATIENCE_MS) {
+      if (!this.#session.hasReceived || performance.now() - since > RESUME_TIMEOUT_MS) {
         this.#session = undefined;
-        this.#link.tell("session-lost", { error });
+        this.#reconnector.emit("session-lost", { error });
       }
     }
-    if (this.#isStopping && this.#inHand.size === 0) this.#link.stop();
+    if (this.#isStopping && this.#inFlight.size === 0) this.#reconnector.stop();
   }
 
   #deliver(message) {
-    if (!this.#connection) return; // the logout gives it back
+    if (!this.#connection) return; // the logout requeues the message
     this.#session.hasReceived = true;
-    const known = this.#inHand.get(message.id);
-    if (known && !(this.#isCatchingUp && cameBack(known, message))) {
-      known.again = message;
+    const known = this.#inFlight.get(message.id);
+    if (known && !(this.#isCatchingUp && isRetry(known, message))) {
+      known.redelivery = message;
       return;
     }
     const entry = { message };
-    this.#inHand.set(message.id, entry);
+    this.#inFlight.set(message.id, entry);
     this.#waiting.push(entry);
     this.#advance();
   }
@@ -124,8 +131,8 @@ export class Consumer {
   #advance() {
     while (this.#waiting.length > 0 && this.#running < this.#options.capacity) this.#handle(this.#waiting.shift());
     if (!this.#isStopping || this.#running > 0 || (this.#connection && this.#isCatchingUp)) return;
-    if (this.#connection) this.#connection.request('{"logout":true}', () => this.#link.stop());
-    else if (this.#inHand.size === 0) this.#link.stop();
+    if (this.#connection) this.#connection.request('{"logout":true}', () => this.#reconnector.stop());
+    else if (this.#inFlight.size === 0) this.#reconnector.stop();
     this.#connection = undefined;
   }
 
@@ -134,38 +141,39 @@ export class Consumer {
     const { handler, retryDelay } = this.#options;
     this.#running++;
     try {
-      await Promise.resolve(entry.message).then(handler); // later, so that it may call the library
-      entry.answer = { id, ack: 1 };
+      await Promise.resolve(entry.message).then(handler); // deferred, so that the handler can safely call the library
+      entry.settlement = { id, ack: 1 };
     } catch (error) {
       const doubled = retryDelay * 2 ** Math.min(deliveries - 1, 10);
-      const retry = Math.max(retryDelay, Math.min(doubled, LONGEST_RETRY_SECS));
-      entry.answer = {
+      const retry = Math.max(retryDelay, Math.min(doubled, MAX_RETRY_DELAY_SECS));
+      entry.settlement = {
         id,
         ack: 0,
         reason: reasonOf(error),
         retry: error instanceof Rejection ? undefined : retry,
       };
-      this.#link.tell("handler-failed", { error });
+      this.#reconnector.emit("handler-failed", { error });
     }
     this.#running--;
-    if (!this.#isCatchingUp) this.#sendAnswer(entry);
+    if (!this.#isCatchingUp) this.#sendSettlement(entry);
     this.#advance();
   }
 
-  #sendAnswer(entry) {
-    entry.again = undefined;
-    this.#connection?.request(JSON.stringify(entry.answer), (reply) => this.#answered(entry, reply));
+  #sendSettlement(entry) {
+    entry.redelivery = undefined;
+    this.#connection?.request(JSON.stringify(entry.settlement), (reply) => this.#onReply(entry, reply));
   }
 
-  #answered(entry, reply) {
-    const { answer, again } = entry;
+  #onReply(entry, reply) {
+    const { settlement, redelivery } = entry;
     if (reply.code === CANNOT_BE_DEAD_LETTER) {
-      entry.answer = { id: answer.id, ack: 1 };
-      return this.#sendAnswer(entry);
+      entry.settlement = { id: settlement.id, ack: 1 };
+      return this.#sendSettlement(entry);
     }
-    if (reply.code && reply.code !== NOT_HELD) return this.#connection?.end(refusal(reply));
-    this.#inHand.delete(answer.id);
-    // A delivery that has crossed our answer is a mere replay, unless the answer did not end it.
-    if (again && (reply.code === NOT_HELD || cameBack(entry, again))) this.#deliver(again);
+    if (reply.code && reply.code !== NOT_IN_FLIGHT) return this.#connection?.end(serverError(reply));
+    this.#inFlight.delete(settlement.id);
+    // A delivery that arrived while the settlement was pending is only a replay, unless the server rejected the
+    // settlement or the delivery is the requested retry.
+    if (redelivery && (reply.code === NOT_IN_FLIGHT || isRetry(entry, redelivery))) this.#deliver(redelivery);
   }
 }

@@ -22,7 +22,7 @@ export class HoldfastError extends Error {
   }
 }
 
-export const refusal = (reply) => new HoldfastError(reply.code, reply.reason);
+export const serverError = (reply) => new HoldfastError(reply.code, reply.reason);
 
 export function check(condition, reason) {
   if (!condition) throw new HoldfastError(Code.INVALID, reason);

@@ -1,35 +1,47 @@
 // All times are in seconds.
 
-/** Resolves when one of the addresses leads to the queue. Publish and consume log in when first used. */
+/** Resolves when the queue is reachable at one of the addresses. publish() and consume() log in on first use. */
 export function connect(addresses: string | string[], options: ConnectOptions): Promise<Queue>;
 
-/** For a handler to throw: the message becomes a dead letter. */
+/** Returns an error that a handler can throw to dead-letter its message. */
 export function reject(reason: string): Error;
 
 export interface Queue {
-  /** Resolves with the message's id when the cluster has confirmed it. Stores in the order of the calls. */
+  /** Resolves with the message id when the cluster confirms the message. Messages are stored in call order. */
   publish(body: string | Uint8Array, options?: PublishOptions): Promise<string>;
-  /** Resolves when fewer than maxPending publishes are unconfirmed: back-pressure. */
+  /** Resolves when fewer than maxPending publishes are unconfirmed. Await it to apply back-pressure. */
   ready(): Promise<void>;
-  /** Runs until close() or the signal. A handler that returns acknowledges; one that throws gives back. */
+  /**
+   * Calls the handler for each message until close() is called or the signal aborts. If the handler returns, the
+   * message is acknowledged. If it throws, the message is retried later.
+   */
   consume(options: ConsumeOptions, handler: (message: Message) => unknown): Promise<void>;
-  /** Waits for handlers, acks and publishes, and logs out. A handler may call it, but not await it. */
+  /**
+   * Waits for running handlers, acks and publishes, then logs out. A handler may call close() but must not await it.
+   */
   close(): Promise<void>;
 }
 
 export type Login = { username: string; password: string };
 
 export interface ConnectOptions {
-  /** The path of a JSON file of logins, or what such a file has. */
+  /** The path of a JSON credentials file, or the parsed contents of such a file. */
   login: string | Login | { publisher?: Login; subscriber?: Login };
-  /** The certificate authority to trust: the path of a PEM file, or its bytes. */
+  /** The certificate authority to trust, as the path or the contents of a PEM file. */
   ca?: string | Uint8Array;
+  /** Receives connection events and handler failures. */
   listener?: (event: QueueEvent) => void;
+  /** How long connect() tries to reach the queue. The default is 15. */
   connectTimeout?: number;
+  /** How long publishers and consumers try to reconnect before they fail. The default is no limit. */
   outageTimeout?: number;
+  /** How long close() waits for handlers and confirmations. The default is 30. */
   closeTimeout?: number;
+  /** The maximum number of publishes that are sent but not confirmed. The default is 1000. */
   maxPending?: number;
+  /** The queue's dedup-window-secs, which limits how long a publish is retried. The default is 300. */
   dedupWindow?: number;
+  /** The heartbeat interval. A connection is closed after three intervals without input. The default is 2. */
   heartbeat?: number;
 }
 
@@ -44,7 +56,7 @@ export interface PublishOptions {
   dedupid?: string;
   kind?: string;
   topic?: string;
-  /** Gives up with Code.TIMEOUT. The message is not sent any more, but may be stored already. */
+  /** Aborts the publish with Code.TIMEOUT. The message is not resent, but it may already be stored. */
   signal?: AbortSignal;
 }
 
@@ -58,7 +70,7 @@ export interface Message {
   traceparent?: string;
   deliveries: number;
   receivedAt: Date;
-  // Of messages that came through a topic:
+  // The remaining fields apply to messages that were published to a topic.
   sequenceNumber?: number;
   kind?: string;
   topic?: string;
@@ -77,7 +89,7 @@ export interface QueueEvent {
 
 export class HoldfastError extends Error {
   constructor(code: number, reason: string);
-  /** One of Code, or another of FAILURE CODES in holdfast-protocol(7). */
+  /** A value of Code, or another code from FAILURE CODES in holdfast-protocol(7). */
   code: number;
   reason: string;
 }

@@ -1,8 +1,8 @@
-// The public interface; index.d.ts describes it.
+// The public API, which index.d.ts documents.
 import { readFile } from "node:fs/promises";
 import { Consumer } from "./consumer.js";
 import { Code, HoldfastError, check } from "./errors.js";
-import { Link, after } from "./connection.js";
+import { Reconnector, after } from "./connection.js";
 import { Publisher } from "./publisher.js";
 
 export { reject } from "./consumer.js";
@@ -21,7 +21,7 @@ export async function connect(addresses, given = {}) {
   const options = await readOptions(addresses, given).catch((error) => {
     throw new HoldfastError(Code.INVALID, error.reason ?? error.message);
   });
-  const error = await new Link({ ...options, outageTimeout: options.connectTimeout }).done;
+  const error = await new Reconnector({ ...options, outageTimeout: options.connectTimeout }).done;
   if (error) throw error;
   return new Queue(options);
 }
@@ -33,19 +33,19 @@ async function readOptions(addresses, given) {
   const options = { urls, ca, logins: await readLogins(given.login), listener: given.listener, ...DEFAULTS };
   for (const name in DEFAULTS) {
     options[name] = given[name] ?? DEFAULTS[name];
-    check(options[name] > 0, `${name} must be above 0`);
+    check(options[name] > 0, `${name} must be greater than 0`);
   }
   return options;
 }
 
-/** The login requests, by role. */
+/** Returns the login request for each role that has credentials. */
 async function readLogins(login) {
   if (typeof login === "string") {
     const text = await readFile(login, "utf8");
     try {
       login = JSON.parse(text);
     } catch {
-      throw new Error(`${login} is not JSON`); // the parser's own words may quote a password
+      throw new Error(`${login} is not valid JSON`); // the parser's error message could quote a password
     }
   }
   const logins = {};
@@ -53,7 +53,7 @@ async function readLogins(login) {
     const { username, password } = login?.logins?.[role] ?? login?.[role] ?? login ?? {};
     if (username) logins[role] = { username, password, role, queuetype: "distribute" };
   }
-  check(Object.keys(logins).length > 0, "login has no username of a publisher or a subscriber");
+  check(Object.keys(logins).length > 0, "login must contain a username for a publisher or a subscriber");
   return logins;
 }
 
@@ -62,7 +62,7 @@ class Queue {
   #publisher;
   #consumers = new Set();
   #closing;
-  #takesPublishes = true;
+  #acceptsPublishes = true;
 
   constructor(options) {
     this.#options = options;
@@ -70,8 +70,8 @@ class Queue {
   }
 
   async publish(body, options) {
-    if (!this.#takesPublishes) throw new HoldfastError(Code.CLOSED, "the queue is closed");
-    check(this.#options.logins.publisher, "there is no login for a publisher");
+    if (!this.#acceptsPublishes) throw new HoldfastError(Code.CLOSED, "the queue is closed");
+    check(this.#options.logins.publisher, "login has no publisher credentials");
     return this.#publisher.publish(body, options);
   }
 
@@ -81,9 +81,12 @@ class Queue {
 
   async consume({ capacity = 1, retryDelay = 1, signal = undefined }, handler) {
     if (this.#closing) throw new HoldfastError(Code.CLOSED, "the queue is closed");
-    check(this.#options.logins.subscriber, "there is no login for a subscriber");
-    check(typeof handler === "function", "consume takes options and a handler");
-    check(Number.isInteger(retryDelay) && retryDelay >= 0, "retryDelay must be whole seconds");
+    check(this.#options.logins.subscriber, "login has no subscriber credentials");
+    check(typeof handler === "function", "consume requires options and a handler function");
+    check(
+      Number.isInteger(retryDelay) && retryDelay >= 0,
+      "retryDelay must be a non-negative integer number of seconds",
+    );
     if (signal?.aborted) return;
     const consumer = new Consumer({ ...this.#options, capacity, retryDelay, handler });
     const stop = () => consumer.stop();
@@ -92,7 +95,7 @@ class Queue {
     const error = await consumer.done;
     this.#consumers.delete(consumer);
     signal?.removeEventListener("abort", stop);
-    if (error && !this.#closing) throw error; // else close() tells it
+    if (error && !this.#closing) throw error; // during a close, close() reports the error
   }
 
   close() {
@@ -102,12 +105,12 @@ class Queue {
   async #close() {
     let timer;
     const late = new Promise((resolve) => (timer = after(this.#options.closeTimeout, resolve))).then(
-      () => new HoldfastError(Code.TIMEOUT, "closed before everything was confirmed"),
+      () => new HoldfastError(Code.TIMEOUT, "close timed out before all messages were confirmed"),
     );
-    // Consumers first: their handlers may still publish.
+    // Stop the consumers first, because their handlers may still publish.
     for (const consumer of this.#consumers) consumer.stop();
     const errors = await Promise.all([...this.#consumers].map((consumer) => consumer.done));
-    this.#takesPublishes = false;
+    this.#acceptsPublishes = false;
     errors.push(await Promise.race([this.#publisher.flush(), late]));
     clearTimeout(timer);
     await this.#publisher.stop();

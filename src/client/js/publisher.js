@@ -1,19 +1,19 @@
-// Keeps every publish until it is answered, and sends the unanswered ones again, in order, after each login.
+// Stores every publish until its reply arrives, and resends the unconfirmed publishes in order after each login.
 import { randomUUID } from "node:crypto";
-import { Code, HoldfastError, check, refusal } from "./errors.js";
-import { Link } from "./connection.js";
+import { Code, HoldfastError, check, serverError } from "./errors.js";
+import { Reconnector } from "./connection.js";
 
-// The range of a queue's max-ws-msg-len.
-const ALWAYS_FITS = 1024;
-const NEVER_FITS_ABOVE = 1024 * 1024;
-// A repeated publish needs time to arrive, so the end of the dedup window is not used.
+// The minimum and maximum of the queue setting max-ws-msg-len.
+const MIN_SIZE_LIMIT = 1024;
+const MAX_SIZE_LIMIT = 1024 * 1024;
+// The fraction of the deduplication window in which a publish is retried. The rest allows time for it to arrive.
 const USABLE_WINDOW = 0.9;
 
 function encode(body, options) {
   const { key, attributes, traceparent, dedupid, delay, durability, priority, ttl, kind, topic, ...unknown } = options;
   const isText = typeof body === "string";
   check(isText || body instanceof Uint8Array, "the body must be a string or a Uint8Array");
-  check(Object.keys(unknown).length === 0, `publish has no option ${Object.keys(unknown)}`);
+  check(Object.keys(unknown).length === 0, `unknown publish option: ${Object.keys(unknown)}`);
   const fields = {
     body: isText ? body : Buffer.from(body).toString("base64"),
     type: isText ? 1 : 2,
@@ -30,15 +30,15 @@ function encode(body, options) {
 
 export class Publisher {
   #options;
-  #link;
+  #reconnector;
   #connection;
   #unsent = new Set();
   #sent = new Set();
-  #roomWaiters = [];
-  // The server closes the connection over an oversize message without saying which one it was. So nothing
-  // is sent after a message that is longer than any that has fitted, until it is answered.
-  #fittedSize = ALWAYS_FITS;
-  #onTrial;
+  #readyWaiters = [];
+  // The server closes the connection on an oversize message without identifying the message. A message that is larger
+  // than every message accepted so far is therefore a size probe: nothing is sent after it until its reply arrives.
+  #maxAcceptedSize = MIN_SIZE_LIMIT;
+  #sizeProbe;
 
   constructor(options) {
     this.#options = options;
@@ -48,19 +48,19 @@ export class Publisher {
     const text = encode(body, options);
     const entry = { text, size: Buffer.byteLength(text) };
     const cancelled = () => new HoldfastError(Code.TIMEOUT, `publish was cancelled: ${signal.reason}`);
-    if (entry.size > NEVER_FITS_ABOVE) throw new HoldfastError(Code.TOO_LARGE, "the message is longer than 1 MiB");
+    if (entry.size > MAX_SIZE_LIMIT) throw new HoldfastError(Code.TOO_LARGE, "the message is longer than 1 MiB");
     if (signal?.aborted) throw cancelled();
     const cancel = () => this.#finish(entry, cancelled());
     signal?.addEventListener("abort", cancel);
     entry.result = new Promise((resolve, reject) => Object.assign(entry, { resolve, reject }));
     this.#unsent.add(entry);
-    if (!this.#link) this.#start();
+    if (!this.#reconnector) this.#start();
     this.#send();
     return entry.result.finally(() => signal?.removeEventListener("abort", cancel));
   }
 
   async ready() {
-    if (this.#isFull()) await new Promise((resolve) => this.#roomWaiters.push(resolve));
+    if (this.#isFull()) await new Promise((resolve) => this.#readyWaiters.push(resolve));
   }
 
   async flush() {
@@ -68,8 +68,8 @@ export class Publisher {
   }
 
   async stop() {
-    this.#link?.stop(new HoldfastError(Code.CLOSED, "closed before the message was confirmed"));
-    await this.#link?.done;
+    this.#reconnector?.stop(new HoldfastError(Code.CLOSED, "closed before the message was confirmed"));
+    await this.#reconnector?.done;
   }
 
   login() {
@@ -83,12 +83,12 @@ export class Publisher {
 
   lost(error) {
     if (error.code === Code.TOO_LARGE) {
-      // Without a trial the limit was lowered, and the next connection's trials will show to what.
-      const tooLong = this.#onTrial?.size ?? Infinity;
+      // If no probe was pending, the limit has been lowered. Probes on the next connection will find the new limit.
+      const tooLong = this.#sizeProbe?.size ?? Infinity;
       for (const entry of this.#pending()) if (entry.size >= tooLong) this.#finish(entry, error);
-      this.#fittedSize = ALWAYS_FITS;
+      this.#maxAcceptedSize = MIN_SIZE_LIMIT;
     }
-    this.#connection = this.#onTrial = undefined;
+    this.#connection = this.#sizeProbe = undefined;
     this.#unsent = new Set(this.#pending());
     this.#sent.clear();
   }
@@ -102,33 +102,33 @@ export class Publisher {
   }
 
   async #start() {
-    this.#link = new Link(this.#options, this);
-    const error = await this.#link.done;
-    this.#link = undefined; // the next publish tries anew
+    this.#reconnector = new Reconnector(this.#options, this);
+    const error = await this.#reconnector.done;
+    this.#reconnector = undefined; // the next publish reconnects
     for (const entry of this.#pending()) this.#finish(entry, error);
   }
 
   #send() {
     for (const entry of this.#unsent) {
-      if (!this.#connection || this.#onTrial || this.#sent.size >= this.#options.maxPending) return;
+      if (!this.#connection || this.#sizeProbe || this.#sent.size >= this.#options.maxPending) return;
       entry.firstSent ??= Date.now();
       if (Date.now() - entry.firstSent > USABLE_WINDOW * this.#options.dedupWindow * 1000) {
-        const reason = "the message may be stored or not: the outage was longer than the dedup window";
+        const reason = "the message may or may not be stored: the outage was longer than the deduplication window";
         this.#finish(entry, new HoldfastError(Code.UNCERTAIN, reason));
         continue;
       }
       this.#unsent.delete(entry);
       this.#sent.add(entry);
-      if (entry.size > this.#fittedSize) this.#onTrial = entry;
-      this.#connection.request(entry.text, (reply) => this.#answered(entry, reply));
+      if (entry.size > this.#maxAcceptedSize) this.#sizeProbe = entry;
+      this.#connection.request(entry.text, (reply) => this.#onReply(entry, reply));
     }
   }
 
-  #answered(entry, reply) {
-    if (entry === this.#onTrial) this.#onTrial = undefined;
-    this.#fittedSize = Math.max(this.#fittedSize, entry.size);
-    this.#finish(entry, reply.code && refusal(reply), reply.id);
-    if (this.#sent.size <= this.#options.maxPending / 2) this.#send(); // in batches
+  #onReply(entry, reply) {
+    if (entry === this.#sizeProbe) this.#sizeProbe = undefined;
+    this.#maxAcceptedSize = Math.max(this.#maxAcceptedSize, entry.size);
+    this.#finish(entry, reply.code && serverError(reply), reply.id);
+    if (this.#sent.size <= this.#options.maxPending / 2) this.#send(); // refill in batches
   }
 
   #finish(entry, error, id) {
@@ -136,6 +136,6 @@ export class Publisher {
     this.#unsent.delete(entry);
     if (error) entry.reject(error);
     else entry.resolve(id);
-    if (!this.#isFull()) for (const wake of this.#roomWaiters.splice(0)) wake();
+    if (!this.#isFull()) for (const wake of this.#readyWaiters.splice(0)) wake();
   }
 }

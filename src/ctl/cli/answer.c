@@ -1,4 +1,4 @@
-/* Answer: members by their names, arrays element by element. */
+/* Reads members and array elements from JSON replies. */
 #include "ctl/cli/answer.h"
 
 #include "base/text.h"
@@ -39,12 +39,12 @@ reply_next(struct slice *rest, struct slice *ret_element)
     int depth = 0;
     bool is_text = false;
     at += at < end && (*at == '[' || *at == ',');
-    while (at < end && *at == ' ') /* bound: the text */
+    while (at < end && *at == ' ')
         at++;
     const uint8_t *begin = at;
     for (; at < end; at++) {
         if (is_text && *at == '\\' && at + 1 < end) {
-            at++; /* whatever it is, it does not end the text */
+            at++; /* An escaped character cannot end the string. */
             continue;
         }
         if (is_text) {

@@ -1,4 +1,4 @@
-/* Exit: each kind of failure has one function that knows its code. */
+/* Maps each kind of failure to an exit code and an error message. */
 #include "ctl/cli/exit.h"
 
 #include "base/text.h"
@@ -64,12 +64,13 @@ exit_of_connect(enum status status)
     switch ((unsigned)status) {
     case ST_OK:
         return CTL_DONE;
-    case ST_CORRUPT: /* the authority's file */
+    case ST_CORRUPT: /* The CA file is invalid. */
         return CTL_FAILED;
-    case ST_NOTLEADER: /* taken, and ended before a word was said */
+    /* The node accepted the connection and closed it without a response. */
+    case ST_NOTLEADER:
         return CTL_NO_LEADER;
-    case ST_NOTFOUND: /* no such queue */
-    case ST_DENIED:   /* an answer, but no WebSocket */
+    case ST_NOTFOUND: /* The queue does not exist. */
+    case ST_DENIED:   /* The server rejected the WebSocket upgrade. */
         return CTL_REFUSED;
     case ST_TIMEOUT:
         return CTL_TIMEOUT;
@@ -100,8 +101,8 @@ enum ctl_exit
 ctl_fail_code(const struct options *o, uint16_t code, struct slice reason)
 {
     return ctl_fail(o, code == 0 ? CTL_FAILED : exit_of_reply(code),
-                    "the queue refused with code %u: %.*s", code, (int)reason.size,
-                    (const char *)reason.data);
+                    "the queue rejected the request with code %u: %.*s", code,
+                    (int)reason.size, (const char *)reason.data);
 }
 
 enum ctl_exit
@@ -125,7 +126,7 @@ ctl_fail_reply(const struct options *o,
 {
     enum ctl_exit exit = exit_of_close(close_code);
     if (status == ST_TIMEOUT)
-        return ctl_fail(o, CTL_TIMEOUT, "no answer in time: %s", unsure);
+        return ctl_fail(o, CTL_TIMEOUT, "timed out waiting for a reply: %s", unsure);
     return ctl_fail(o, exit, "the server closed the connection (code %u): %s%s%s",
                     close_code, wsclient_close_text(close_code),
                     exit == CTL_REFUSED ? "" : "; ", exit == CTL_REFUSED ? "" : unsure);
@@ -135,15 +136,15 @@ void
 ctl_note_outage(const struct options *o, const char *reason)
 {
     if (o->reconnect_secs != 0)
-        ctl_note(o, "the connection broke: %s; connecting again, for %llu s at most",
-                 reason, (unsigned long long)o->reconnect_secs);
+        ctl_note(o, "connection lost: %s; reconnecting for up to %llu s", reason,
+                 (unsigned long long)o->reconnect_secs);
 }
 
 enum ctl_exit
 ctl_fail_outage(const struct options *o, enum ctl_exit code, const char *reason)
 {
     if (o->reconnect_secs == 0)
-        return ctl_fail(o, code, "the connection broke: %s", reason);
+        return ctl_fail(o, code, "connection lost: %s", reason);
     return ctl_fail(o, code, "no connection for %llu s (--reconnect): %s",
                     (unsigned long long)o->reconnect_secs, reason);
 }

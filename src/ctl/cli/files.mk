@@ -1,4 +1,4 @@
-# What every command of holdfastctl stands on: options, output, exit codes, the terminal.
+# Code shared by all holdfastctl commands: options, output, exit codes and terminal handling.
 noinst_LIBRARIES += src/ctl/cli/libcli.a
 src_ctl_cli_libcli_a_SOURCES = \
 	src/ctl/cli/answer.c src/ctl/cli/answer.h \

@@ -1,4 +1,5 @@
-/* Interrupt: a handler that sets a flag; poll() and the like end with it. */
+/* The signal handler sets a flag. It is installed without SA_RESTART, so it interrupts
+ * blocking calls. */
 #include "ctl/cli/interrupt.h"
 
 #include "client/holdfast.h"
@@ -27,13 +28,13 @@ interrupt_catch(void)
 }
 
 void
-interrupt_stops(struct holdfast *client)
+interrupt_set_client(struct holdfast *client)
 {
     to_stop = client;
 }
 
 bool
-interrupt_came(void)
+interrupt_is_pending(void)
 {
     return has_come != 0;
 }

@@ -1,5 +1,6 @@
-/* Interrupt: a signal that asks to end, for commands that end with a word to the queue.
- * The first one is noted, the second ends the program. */
+/* Handles termination signals for commands that must log out before they exit. The
+ * first signal sets a flag, and a second signal of the same kind terminates the
+ * program. */
 #ifndef HF_CTL_CLI_INTERRUPT_H
 #define HF_CTL_CLI_INTERRUPT_H
 
@@ -7,9 +8,12 @@
 
 struct holdfast;
 
-void interrupt_catch(void); /* SIGINT, SIGTERM and SIGHUP from now on */
-bool interrupt_came(void);
-/* The signal also stops this client; NULL: none any more. */
-void interrupt_stops(struct holdfast *client);
+void interrupt_catch(void); /* Installs the handler for SIGINT, SIGTERM and SIGHUP. */
+
+/* Returns true if a termination signal has arrived. */
+bool interrupt_is_pending(void);
+/* Makes the signal handler also call holdfast_stop() on client. Pass NULL to unregister
+ * the client. */
+void interrupt_set_client(struct holdfast *client);
 
 #endif

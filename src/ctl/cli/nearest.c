@@ -1,5 +1,5 @@
-/* Nearest: the distance counts letters that were left out, put in, taken for another or
- * swapped with their neighbour (Damerau and Levenshtein). */
+/* Finds the closest word by Damerau-Levenshtein distance, which counts deletions,
+ * insertions, substitutions and swaps of adjacent letters. */
 #include "ctl/cli/nearest.h"
 
 #include <string.h>
@@ -34,9 +34,9 @@ distance(struct slice a, struct slice b)
 void
 nearest_begin(struct nearest *n, struct slice typed)
 {
-    /* One slip in a short word, more in a long one. */
-    size_t slips = typed.size < 8 ? 1 : 2;
-    *n = (struct nearest){.typed = typed, .distance = slips};
+    /* Allow one typo in a short word and two in a long word. */
+    size_t typos = typed.size < 8 ? 1 : 2;
+    *n = (struct nearest){.typed = typed, .distance = typos};
 }
 
 void

@@ -1,4 +1,4 @@
-/* Nearest: what somebody may have meant who mistyped a word. */
+/* Suggests a correction for a mistyped command, option or setting. */
 #ifndef HF_CTL_CLI_NEAREST_H
 #define HF_CTL_CLI_NEAREST_H
 
@@ -6,14 +6,18 @@
 
 #define NEAREST_WORD_MAX 32
 
-/* Looks at one word after the other and keeps the best. */
+/* The best match among the candidates considered so far. */
 struct nearest {
     struct slice typed;
-    char best[NEAREST_WORD_MAX + 1]; /* empty: none is near */
+    char best[NEAREST_WORD_MAX + 1]; /* Empty if no candidate is close enough. */
     size_t distance;
 };
 
+/* Starts a search for typed, which is borrowed. */
 void nearest_begin(struct nearest *n, struct slice typed);
+
+/* Copies word to n->best if it is close enough and better than all earlier
+ * candidates. */
 void nearest_consider(struct nearest *n, struct slice word);
 
 #endif

@@ -1,4 +1,4 @@
-/* Options: the rows, and reading words by them. */
+/* Builds the option table and parses the command line with it. */
 #include "ctl/cli/options.h"
 
 #include "ctl/cli/nearest.h"
@@ -32,7 +32,7 @@ option_number(const struct options *o, enum option_id id)
     return value;
 }
 
-/* "a|b|c" has text as one of its words. */
+/* Returns true if text is one of the alternatives in choices, such as "a|b|c". */
 static bool
 is_choice(const char *choices, const char *text)
 {
@@ -56,7 +56,7 @@ set_number(struct options *o, const struct option_info *info, const char *text)
     unsigned long long v = strtoull(text, &end, 10);
     if (text[0] < '0' || text[0] > '9' || errno != 0 || *end != '\0' || v < info->min ||
         v > info->max)
-        return ctl_fail(o, CTL_USAGE, "--%s takes a whole number from %llu to %llu%s",
+        return ctl_fail(o, CTL_USAGE, "--%s takes an integer from %llu to %llu%s",
                         info->name, (unsigned long long)info->min,
                         (unsigned long long)info->max,
                         strcmp(info->value, "SECS") == 0 ? ", in seconds" : "");
@@ -64,8 +64,8 @@ set_number(struct options *o, const struct option_info *info, const char *text)
     return CTL_DONE;
 }
 
-/* "NAME,..." and "NAME ...": what is given again is added, with a comma or a blank
- * between. 0: no list. */
+/* Returns the separator of a list option, which is a comma for "NAME,..." and a space
+ * for "NAME ...". Returns 0 if the option is not a list. */
 static char
 list_separator(const struct option_info *info)
 {
@@ -84,7 +84,8 @@ add_to_list(struct options *o, const struct option_info *info, const char *text)
     size_t left = sizeof s->lists - s->lists_used;
     int size = snprintf(joined, left, "%s%c%s", *field, list_separator(info), text);
     if (size < 0 || (size_t)size >= left)
-        return ctl_fail(o, CTL_USAGE, "all --%s together are too long", info->name);
+        return ctl_fail(o, CTL_USAGE, "the combined values of --%s are too long",
+                        info->name);
     s->lists_used += (size_t)size + 1;
     *field = joined;
     return CTL_DONE;
@@ -123,15 +124,15 @@ refuse(const struct options *o, const char *dashes, struct slice name)
         nearest_consider(&n, slice_from_text(TABLE[i].name));
     return ctl_fail(
         o, CTL_USAGE,
-        "there is no option %s%.*s%s%s%s: --help after a command lists those "
-        "it takes",
+        "there is no option %s%.*s%s%s%s: add --help to a command to list its options",
         dashes, (int)name.size, (const char *)name.data,
         n.best[0] != '\0' ? " (--" : "", n.best, n.best[0] != '\0' ? "?)" : "");
 }
 
-/* One option: word is after its "--", next the word after it or NULL. */
+/* Parses one option. word is the text after "--", and next is the following argument or
+ * NULL. Returns the number of arguments consumed in ret_used. */
 static enum ctl_exit
-take(struct options *o, const char *word, const char *next, int *ret_used)
+parse_option(struct options *o, const char *word, const char *next, int *ret_used)
 {
     size_t size = strcspn(word, "=");
     const char *value = word[size] == '=' ? word + size + 1 : NULL;
@@ -162,7 +163,7 @@ options_parse(int argc,
               int *ret_count)
 {
     struct options *o = ret_options;
-    bool is_over = false; /* "--" was there */
+    bool is_over = false; /* True after "--". */
     int count = 0;
     *o = (struct options){
         .state = state,
@@ -178,9 +179,10 @@ options_parse(int argc,
         .reconnect_secs = 60,
     };
     for (int i = 1; i < argc && strcmp(argv[i], "--") != 0; i++)
-        if (strcmp(argv[i], "--json") == 0) /* also when what is ahead is wrong */
+        /* Detect --json even if an earlier option is invalid. */
+        if (strcmp(argv[i], "--json") == 0)
             o->is_json = true;
-    for (int i = 1; i < argc;) { /* bound: each word once */
+    for (int i = 1; i < argc;) {
         int used = 1;
         enum ctl_exit code = CTL_DONE;
         if (is_over || argv[i][0] != '-' || argv[i][1] == '\0')
@@ -188,7 +190,8 @@ options_parse(int argc,
         else if (strcmp(argv[i], "--") == 0)
             is_over = true;
         else if (argv[i][1] == '-')
-            code = take(o, argv[i] + 2, i + 1 < argc ? argv[i + 1] : NULL, &used);
+            code =
+                parse_option(o, argv[i] + 2, i + 1 < argc ? argv[i + 1] : NULL, &used);
         else
             code = refuse(o, "-", slice_from_text(argv[i] + 1));
         if (code != CTL_DONE)

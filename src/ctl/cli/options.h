@@ -1,95 +1,97 @@
-/* Options: the one table of what holdfastctl understands, and the reader of a command
- * line. Which command accepts which option stands in table.c. */
+/* Defines and parses all holdfastctl options. table.c specifies the options that each
+ * command accepts. */
 #ifndef HF_CTL_CLI_OPTIONS_H
 #define HF_CTL_CLI_OPTIONS_H
 
 #include "ctl/cli/output.h"
 
-/* Every option, in the order of help and completions: X(ID, type, field in struct options,
- * name, what help calls its value, least and most of a number, who has it, help).
+/* Lists every option, in the order used by help and completions. A row is X(ID, type,
+ * field in struct options, name, placeholder for the value, minimum, maximum, scope,
+ * help).
  *
- * Types: FLAG, TEXT, FILE (a text that shells complete as a file's name) and NUMBER.
- * A value "a|b" is one of these; "A,..." and "A ..." are lists, also when it is given
- * more than once.
- * Who has it: OWN, the command here; NODE, the node to which the command line goes; ALL,
- * every command. */
+ * The type is FLAG, TEXT, FILE or NUMBER. FILE is text that shells complete as a file
+ * name. The placeholder "a|b" defines a choice. "A,..." and "A ..." define lists, and
+ * repeating the option appends to the list.
+ *
+ * The scope is OWN if holdfastctl handles the option, NODE if it is passed to the node,
+ * and ALL if every command accepts it. */
 /* clang-format off */
 #define OPTIONS(X) \
-    X(JSON, FLAG, is_json, "json", NULL, 0, 0, ALL, "one JSON document on standard output") \
+    X(JSON, FLAG, is_json, "json", NULL, 0, 0, ALL, "print the result as JSON") \
     X(SOCKET, FILE, socket, "socket", "FILE", 0, 0, OWN, "control socket of a node") \
-    X(TIMEOUT, NUMBER, timeout_secs, "timeout", "SECS", 1, 86400, OWN, "how long to wait for an answer (10)") \
+    X(TIMEOUT, NUMBER, timeout_secs, "timeout", "SECS", 1, 86400, OWN, "time to wait for a reply (default 10)") \
     X(URL, TEXT, url, "url", "URL,...", 0, 0, OWN, "wss:// or https://HOST:PORT of each node") \
-    X(LOGIN_FILE, FILE, login_file, "login-file", "FILE", 0, 0, OWN, "what queue create or login rotate printed") \
-    X(KEY_FILE, FILE, key_file, "key-file", "FILE", 0, 0, OWN, "for https: what key create printed") \
+    X(LOGIN_FILE, FILE, login_file, "login-file", "FILE", 0, 0, OWN, "output of queue create or login rotate") \
+    X(KEY_FILE, FILE, key_file, "key-file", "FILE", 0, 0, OWN, "output of key create, for https") \
     X(CA, FILE, ca, "ca", "FILE", 0, 0, OWN, "certificate authority of the server") \
-    X(HOST, TEXT, host, "host", "NAME", 0, 0, OWN, "the server's host name, if URL has another") \
-    X(CONTEXT, TEXT, context, "context", "NAME", 0, 0, OWN, "address and secrets kept by context set") \
-    X(YES, FLAG, is_sure, "yes", NULL, 0, 0, OWN, "do not ask") \
-    X(DRY_RUN, FLAG, is_dry_run, "dry-run", NULL, 0, 0, NODE, "say what would be done, and do nothing") \
-    X(CONFIG, FILE, config, "config", "FILE", 0, 0, OWN, "configuration of the node") \
-    X(TOPIC, TEXT, topic, "topic", "NAME", 0, 0, NODE, "the topic") \
-    X(SUBSCRIPTION, TEXT, subscription, "subscription", "NAME", 0, 0, NODE, "the subscription") \
-    X(KINDS, TEXT, kinds, "kinds", "KIND,...", 0, 0, NODE, "only messages of these kinds; empty: all") \
-    X(PREFIX, TEXT, prefix, "prefix", "PATH", 0, 0, NODE, "only paths that begin so; empty: all") \
-    X(FROM, TEXT, from, "from", "TIME", 0, 0, NODE, "like 2026-11-09T10:00Z, or 2h ago") \
-    X(TO, TEXT, to, "to", "TARGET", 0, 0, NODE, "the node, or the queue, that takes over") \
-    X(RATE, NUMBER, rate, "rate", "N", 1, 1000000, NODE, "so many messages a second at most") \
-    X(TIER, TEXT, tier, "tier", "standard|dev", 0, 0, NODE, "size of the queue") \
-    X(ALL, FLAG, is_all, "all", NULL, 0, 0, NODE, "all of them") \
-    X(COUNT, NUMBER, count, "count", "N", 1, 1000000000, NODE, "so many of them, and no more") \
-    X(FILTER, TEXT, filter, "filter", "NAME=VALUE,...", 0, 0, NODE, "only those that fit") \
-    X(QUEUE, TEXT, queue, "queue", "NAME", 0, 0, NODE, "the queue") \
-    X(NO_WAIT, FLAG, has_no_wait, "no-wait", NULL, 0, 0, NODE, "do not wait until it is done") \
-    X(CLOSE, FLAG, is_close, "close", NULL, 0, 0, NODE, "close the connections that use it, too") \
-    X(KEEP, NUMBER, keep_secs, "keep", "SECS", 1, 1000000000, NODE, "the old password is good for so long, too") \
-    X(ALLOW, TEXT, allow, "allow", "QUEUES:RIGHT,... ...", 0, 0, NODE, "what the key may do") \
-    X(WITH_ARCHIVE, FLAG, has_archive, "with-archive", NULL, 0, 0, OWN, "with the archives of the topics") \
-    X(NO_SECRETS, FLAG, has_no_secrets, "no-secrets", NULL, 0, 0, OWN, "leave out the secrets of access keys") \
-    X(INDEX, NUMBER, index, "index", "N", 1, 1000000000000000000, OWN, "the log entry that data check names") \
-    X(REJOIN, FLAG, is_rejoin, "rejoin", NULL, 0, 0, OWN, "quarantine the data if its snapshot includes the entry") \
-    X(INVITE, FILE, invite, "invite", "FILE", 0, 0, OWN, "what cluster invite printed") \
-    X(CA_CERT, FILE, ca_cert, "ca-cert", "FILE", 0, 0, OWN, "certificate of the authority") \
-    X(CA_KEY, FILE, ca_key, "ca-key", "FILE", 0, 0, OWN, "key of the authority") \
-    X(OUT, FILE, out, "out", "FILE", 0, 0, OWN, "where to write") \
-    X(DAYS, NUMBER, days, "days", "N", 1, 36500, OWN, "for how long it holds") \
+    X(HOST, TEXT, host, "host", "NAME", 0, 0, OWN, "server host name, if it differs from the URL") \
+    X(CONTEXT, TEXT, context, "context", "NAME", 0, 0, OWN, "use a saved address and credentials") \
+    X(YES, FLAG, is_sure, "yes", NULL, 0, 0, OWN, "do not ask for confirmation") \
+    X(DRY_RUN, FLAG, is_dry_run, "dry-run", NULL, 0, 0, NODE, "show the effect without changing anything") \
+    X(CONFIG, FILE, config, "config", "FILE", 0, 0, OWN, "configuration file of the node") \
+    X(TOPIC, TEXT, topic, "topic", "NAME", 0, 0, NODE, "name of the topic") \
+    X(SUBSCRIPTION, TEXT, subscription, "subscription", "NAME", 0, 0, NODE, "name of the subscription") \
+    X(KINDS, TEXT, kinds, "kinds", "KIND,...", 0, 0, NODE, "only messages of these kinds (empty: all)") \
+    X(PREFIX, TEXT, prefix, "prefix", "PATH", 0, 0, NODE, "only subjects with this prefix (empty: all)") \
+    X(FROM, TEXT, from, "from", "TIME", 0, 0, NODE, "start, such as 2026-11-09T10:00Z or '2h ago'") \
+    X(TO, TEXT, to, "to", "TARGET", 0, 0, NODE, "target node or queue") \
+    X(RATE, NUMBER, rate, "rate", "N", 1, 1000000, NODE, "maximum number of messages per second") \
+    X(TIER, TEXT, tier, "tier", "standard|dev", 0, 0, NODE, "set of default limits") \
+    X(ALL, FLAG, is_all, "all", NULL, 0, 0, NODE, "select all messages") \
+    X(COUNT, NUMBER, count, "count", "N", 1, 1000000000, NODE, "maximum number of items") \
+    X(FILTER, TEXT, filter, "filter", "NAME=VALUE,...", 0, 0, NODE, "select only matching messages") \
+    X(QUEUE, TEXT, queue, "queue", "NAME", 0, 0, NODE, "name of the queue") \
+    X(NO_WAIT, FLAG, has_no_wait, "no-wait", NULL, 0, 0, NODE, "do not wait for completion") \
+    X(CLOSE, FLAG, is_close, "close", NULL, 0, 0, NODE, "also close the role's connections") \
+    X(KEEP, NUMBER, keep_secs, "keep", "SECS", 1, 1000000000, NODE, "keep the old secret valid for this long") \
+    X(ALLOW, TEXT, allow, "allow", "QUEUES:RIGHT,... ...", 0, 0, NODE, "permissions of the access key") \
+    X(WITH_ARCHIVE, FLAG, has_archive, "with-archive", NULL, 0, 0, OWN, "include the topic archives") \
+    X(NO_SECRETS, FLAG, has_no_secrets, "no-secrets", NULL, 0, 0, OWN, "omit the secrets of access keys") \
+    X(INDEX, NUMBER, index, "index", "N", 1, 1000000000000000000, OWN, "log entry reported by data check") \
+    X(REJOIN, FLAG, is_rejoin, "rejoin", NULL, 0, 0, OWN, "quarantine data whose snapshot has the entry") \
+    X(INVITE, FILE, invite, "invite", "FILE", 0, 0, OWN, "output of cluster invite") \
+    X(CA_CERT, FILE, ca_cert, "ca-cert", "FILE", 0, 0, OWN, "certificate of the CA") \
+    X(CA_KEY, FILE, ca_key, "ca-key", "FILE", 0, 0, OWN, "private key of the CA") \
+    X(OUT, FILE, out, "out", "FILE", 0, 0, OWN, "output path") \
+    X(DAYS, NUMBER, days, "days", "N", 1, 36500, OWN, "validity period in days") \
     X(DNS, TEXT, dns, "dns", "NAME,...", 0, 0, OWN, "host names and addresses") \
-    X(AFTER, TEXT, after, "after", "ID", 0, 0, NODE, "those after this one") \
-    X(BEFORE, TEXT, before, "before", "ID", 0, 0, OWN, "those ahead of this message") \
-    X(FOLLOW, FLAG, is_follow, "follow", NULL, 0, 0, OWN, "wait for new ones") \
-    X(AVERAGE, FLAG, is_average, "average", NULL, 0, 0, OWN, "one line of averages") \
-    X(TOTALS, FLAG, is_totals, "totals", NULL, 0, 0, OWN, "one line for the whole day") \
-    X(INTERVAL, NUMBER, interval_secs, "interval", "SECS", 1, 3600, OWN, "between two looks (1)") \
-    X(DURABILITY, NUMBER, durability, "durability", "0|1|2", 0, 2, OWN, "what a confirm stands for (1)") \
-    X(DELAY, NUMBER, delay_secs, "delay", "SECS", 0, 172800, OWN, "until it is ready") \
-    X(PRIORITY, NUMBER, priority, "priority", "N", 1, 16, OWN, "1 goes first, 16 last (8)") \
-    X(TTL, NUMBER, ttl_secs, "ttl", "SECS", 1, 4294967, OWN, "until it expires") \
-    X(KEY, TEXT, key, "key", "KEY", 0, 0, NODE, "the publisher's key") \
-    X(KIND, TEXT, kind, "kind", "KIND", 0, 0, OWN, "for a topic: the kind of the message") \
-    X(BINARY, FLAG, is_binary, "binary", NULL, 0, 0, OWN, "any bytes rather than text") \
-    X(COPY, FLAG, is_copy, "copy", NULL, 0, 0, OWN, "the copy queue") \
-    X(CAPACITY, NUMBER, capacity, "capacity", "N", 1, 1024, OWN, "how many may be held (256)") \
-    X(NO_ACK, FLAG, has_no_ack, "no-ack", NULL, 0, 0, OWN, "leave them unacknowledged") \
-    X(PUBLISHERS, NUMBER, publishers, "publishers", "N", 0, 10000, OWN, "connections that publish (4)") \
-    X(SUBSCRIBERS, NUMBER, subscribers, "subscribers", "N", 0, 10000, OWN, "connections that consume (4)") \
-    X(WINDOW, NUMBER, window, "window", "N", 1, 2000, OWN, "unconfirmed publishes of each (256)") \
-    X(SIZE, NUMBER, size_bytes, "size", "BYTES", 0, 1000000, OWN, "of a body (1024)") \
-    X(SECONDS, NUMBER, seconds, "seconds", "N", 1, 3600, OWN, "end after so long (10)") \
-    X(RECONNECT, NUMBER, reconnect_secs, "reconnect", "SECS", 0, 86400, OWN, "how long after a break (60); 0: not") \
-    X(HELP, FLAG, is_help, "help", NULL, 0, 0, ALL, "what there is") \
-    X(VERSION, FLAG, is_version, "version", NULL, 0, 0, OWN, "the version")
+    X(AFTER, TEXT, after, "after", "ID", 0, 0, NODE, "list only items after this id") \
+    X(BEFORE, TEXT, before, "before", "ID", 0, 0, OWN, "list only messages before this id") \
+    X(FOLLOW, FLAG, is_follow, "follow", NULL, 0, 0, OWN, "wait for new events") \
+    X(AVERAGE, FLAG, is_average, "average", NULL, 0, 0, OWN, "print one line of averages") \
+    X(TOTALS, FLAG, is_totals, "totals", NULL, 0, 0, OWN, "print one line of totals for the day") \
+    X(INTERVAL, NUMBER, interval_secs, "interval", "SECS", 1, 3600, OWN, "refresh interval (default 1)") \
+    X(DURABILITY, NUMBER, durability, "durability", "0|1|2", 0, 2, OWN, "0 memory, 1 written (default), 2 fsynced") \
+    X(DELAY, NUMBER, delay_secs, "delay", "SECS", 0, 172800, OWN, "delay before the message is delivered") \
+    X(PRIORITY, NUMBER, priority, "priority", "N", 1, 16, OWN, "1 is highest, 16 is lowest (default 8)") \
+    X(TTL, NUMBER, ttl_secs, "ttl", "SECS", 1, 4294967, OWN, "time until the message expires") \
+    X(KEY, TEXT, key, "key", "KEY", 0, 0, NODE, "message key") \
+    X(KIND, TEXT, kind, "kind", "KIND", 0, 0, OWN, "kind of the message (topics only)") \
+    X(BINARY, FLAG, is_binary, "binary", NULL, 0, 0, OWN, "treat bodies as binary instead of text") \
+    X(COPY, FLAG, is_copy, "copy", NULL, 0, 0, OWN, "use copy mode (broadcast)") \
+    X(CAPACITY, NUMBER, capacity, "capacity", "N", 1, 1024, OWN, "maximum in-flight messages (default 256)") \
+    X(NO_ACK, FLAG, has_no_ack, "no-ack", NULL, 0, 0, OWN, "do not acknowledge the messages") \
+    X(PUBLISHERS, NUMBER, publishers, "publishers", "N", 0, 10000, OWN, "number of publishers (default 4)") \
+    X(SUBSCRIBERS, NUMBER, subscribers, "subscribers", "N", 0, 10000, OWN, "number of consumers (default 4)") \
+    X(WINDOW, NUMBER, window, "window", "N", 1, 2000, OWN, "unconfirmed publishes per publisher (256)") \
+    X(SIZE, NUMBER, size_bytes, "size", "BYTES", 0, 1000000, OWN, "body size (default 1024)") \
+    X(SECONDS, NUMBER, seconds, "seconds", "N", 1, 3600, OWN, "duration of the benchmark (default 10)") \
+    X(RECONNECT, NUMBER, reconnect_secs, "reconnect", "SECS", 0, 86400, OWN, "time to keep reconnecting (default 60)") \
+    X(HELP, FLAG, is_help, "help", NULL, 0, 0, ALL, "show help") \
+    X(VERSION, FLAG, is_version, "version", NULL, 0, 0, OWN, "print the version")
 /* clang-format on */
 
 enum option_id {
 #define X(id, ...) OPTION_##id,
     OPTIONS(X)
 #undef X
-        OPTION_IDS, /* how many; at most 64 */
+        OPTION_IDS, /* The number of options, at most 64. */
 };
 
-/* OPT(TO) | OPT(TIER): a set of options. */
+/* Returns an option's bit, for sets such as OPT(TO) | OPT(TIER). */
 #define OPT(name) (UINT64_C(1) << OPTION_##name)
 
-/* What a message is published with. */
+/* The options that set the properties of a published message. */
 #define MESSAGE_OPTIONS                                                                \
     (OPT(DURABILITY) | OPT(DELAY) | OPT(PRIORITY) | OPT(TTL) | OPT(KEY) | OPT(KIND) |  \
      OPT(TOPIC) | OPT(BINARY))
@@ -108,14 +110,14 @@ enum option_reach {
 };
 
 struct option_info {
-    const char *name; /* without -- */
+    const char *name; /* The name without the leading "--". */
     enum option_type type;
-    const char *value; /* what help calls it; NULL: flag */
+    const char *value; /* The placeholder in help, or NULL for a flag. */
     const char *help;
-    size_t offset; /* of its field in struct options */
+    size_t offset; /* The offset of the field in struct options. */
     uint64_t min;
     uint64_t max;
-    enum option_reach reach;
+    enum option_reach scope;
 };
 
 #define OPTION_VALUE_FLAG   bool
@@ -124,21 +126,23 @@ struct option_info {
 #define OPTION_VALUE_NUMBER uint64_t
 
 struct options {
-    uint64_t given; /* OPT(..) of those on the command line */
+    uint64_t given; /* The OPT() bits of the options on the command line. */
     struct ctl_state *state;
 #define X(id, type, field, ...) OPTION_VALUE_##type field;
     OPTIONS(X)
 #undef X
 };
 
+/* Returns the static definition of an option. */
 const struct option_info *option_info(enum option_id id);
-/* The value of one that takes a number. */
+
+/* Returns the value of a NUMBER option. */
 uint64_t option_number(const struct options *o, enum option_id id);
 
-/* Takes options out of argv wherever they stand, up to "--"; what is left (nouns,
- * verbs, values) is moved to the front and counted in ret_count. ret_options is filled
- * with what was read, also when it fails: ret_options->is_json is right in any case.
- * Says what is wrong (ctl_fail). */
+/* Parses the options anywhere in argv before "--". Moves the remaining arguments to the
+ * front of argv and returns their number in ret_count. On failure, prints an error and
+ * returns the exit code. Even then, ret_options contains the options parsed so far, and
+ * its is_json is correct. */
 enum ctl_exit options_parse(int argc,
                             char **argv,
                             struct ctl_state *state,

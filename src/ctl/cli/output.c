@@ -1,4 +1,4 @@
-/* Output: the only file that writes what a command answers or complains of. */
+/* Prints the results, errors and confirmation prompts of holdfastctl commands. */
 #include "ctl/cli/output.h"
 
 #include "base/json.h"
@@ -79,7 +79,9 @@ ctl_confirm(const struct options *o, const char *question)
     if (o->is_sure)
         return true;
     if (isatty(STDIN_FILENO) == 0) {
-        (void)ctl_fail(o, CTL_USAGE, "%s Nobody can be asked: give --yes", question);
+        (void)ctl_fail(o, CTL_USAGE,
+                       "%s Cannot ask for confirmation without a terminal: use --yes",
+                       question);
         return false;
     }
     (void)fprintf(stderr, "%s [y/N] ", question);
@@ -101,7 +103,9 @@ ctl_end(const struct options *o, bool is_stream, enum ctl_exit code)
     if (code != CTL_DONE) {
         size_t size = strlen(o->state->error);
         struct slice error = slice_of(o->state->error, size);
-        while (!utf8_is_valid(error)) /* bound: size; cut or echoed bytes */
+        /* Trim the message to valid UTF-8. It may be truncated or quote invalid
+         * input. */
+        while (!utf8_is_valid(error))
             error.size--;
         json_put_text(&w, "error", error);
         json_put_u64(&w, "exit", code);

@@ -1,71 +1,76 @@
-/* Output: data on standard output, all else on standard error. With --json standard
- * output is one document whatever happens: what fails is remembered here, and ctl_run
- * writes the document of it when the command wrote none. */
+/* Writes results to standard output and everything else to standard error. With --json,
+ * standard output is a single document, except for streaming commands. The first error
+ * is saved, and ctl_end() writes it as that document if the command wrote none. */
 #ifndef HF_CTL_CLI_OUTPUT_H
 #define HF_CTL_CLI_OUTPUT_H
 
 #include "base/bytes.h"
 
-/* Exit codes by kind of failure: holdfastctl(8); exit.h says which kind is which. 0
- * to 5, 7 and 8 are the control socket's too. */
+/* The exit codes documented in holdfastctl(8). exit.h maps failures to them. The
+ * control socket uses the same values for 0 to 5, 7 and 8. */
 enum ctl_exit {
     CTL_DONE = 0,
     CTL_FAILED = 1,
-    CTL_USAGE = 2, /* or not confirmed: nothing was done */
+    CTL_USAGE = 2, /* Invalid usage or no confirmation. Nothing changed. */
     CTL_NO_LEADER = 3,
     CTL_NOT_FOUND = 4,
     CTL_EXISTS = 5,
-    CTL_UNREACHABLE = 6, /* no connection, or it broke */
-    CTL_REFUSED = 7,     /* understood, and not done: by the queue or the node */
-    CTL_DENIED = 8,      /* no right: a file's mode, a wrong login */
-    CTL_TIMEOUT = 9,     /* no answer in time: it may have been done */
+    CTL_UNREACHABLE = 6, /* The connection failed or was lost. */
+    CTL_REFUSED = 7,     /* The queue or node rejected a valid request. */
+    CTL_DENIED = 8,      /* Missing permissions or invalid credentials. */
+    CTL_TIMEOUT = 9,     /* No reply in time. The outcome is unknown. */
 };
 
 struct control_reply;
 struct https_target;
 struct options;
 
-/* Of one run. */
+/* The mutable state of one invocation. */
 struct ctl_state {
-    bool has_document;   /* the one of --json is written */
-    bool is_client;      /* the command talks to a queue, not to a node or files */
-    bool is_silenced;    /* ctl_silence */
-    char error[1024];    /* the first failure */
-    char silenced[1024]; /* the last one that was not said */
-    char lists[2048];    /* options that were given more than once, joined */
+    bool has_document;   /* True once the --json document is written. */
+    bool is_client;      /* True if the command uses WebSocket. */
+    bool is_silenced;    /* See ctl_silence(). */
+    char error[1024];    /* The first error message. */
+    char silenced[1024]; /* The last suppressed error message. */
+    char lists[2048];    /* Storage for the joined values of list options. */
     size_t lists_used;
-    char username[129]; /* from a prompt; wiped at the end */
+    char username[129]; /* Credentials from the prompt, wiped at exit. */
     char password[129];
-    struct https_target *https; /* asked in place of the control socket; or NULL */
-    /* Does the work of control_request() where no control socket is asked; or NULL. */
-    enum ctl_exit (*ask_cb)(const struct options *o,
-                            int argc,
-                            const char *const *argv,
-                            struct control_reply *ret_reply);
+    /* The admin port that replaces the control socket, or NULL. */
+    struct https_target *https;
+    /* If it is set, control_request() calls this function instead of using the control
+     * socket. */
+    enum ctl_exit (*request_cb)(const struct options *o,
+                                int argc,
+                                const char *const *argv,
+                                struct control_reply *ret_reply);
 };
 
-/* "holdfastctl: ..." on standard error; the first becomes the "error" of --json.
- * Returns code. */
+/* Prints "holdfastctl: MESSAGE" to standard error and returns code. The first message
+ * becomes the "error" field of the --json document. */
 enum ctl_exit
 ctl_fail(const struct options *o, enum ctl_exit code, const char *format, ...)
     PRINTF_LIKE(3, 4);
 
-/* Failures are not said until it ends, but kept in state->hushed: of a try that another
- * one follows. */
+/* Turns suppression of errors and notes on or off, for attempts that will be retried.
+ * The last suppressed error is saved in state->silenced. */
 void ctl_silence(const struct options *o, bool is_silenced);
-/* "holdfastctl: ..." on standard error, of what is no failure. */
+/* Prints an informational "holdfastctl: MESSAGE" to standard error. */
 void ctl_note(const struct options *o, const char *format, ...) PRINTF_LIKE(2, 3);
 
-/* The answer: json, an object, with --json, else text (a final newline is added to what
- * is not empty). */
+/* Prints the command's result, which is the object json with --json and text otherwise.
+ * Appends a newline unless the text is empty. */
 void ctl_reply(const struct options *o, struct slice json, struct slice text);
-/* One of many: json, or text, as one line more. For the streams of the table. */
+/* Prints and flushes one line of a streaming command, which is json with --json and
+ * text otherwise. */
 void ctl_reply_line(const struct options *o, struct slice json, struct slice text);
-/* Asks on the terminal; true when the answer was yes or --yes was given. Without a
- * terminal it says that --yes is needed. */
+/* Returns true if --yes was given or the user confirms the question on the terminal.
+ * Otherwise prints an error and returns false. */
 bool ctl_confirm(const struct options *o, const char *question);
 
-/* Ends a run: with --json and a failure, the document {"error":..., "exit":N}. */
+/* Completes the --json output if the command wrote no document. Prints
+ * {"error":...,"exit":N} after a failure, or {} after the success of a command that is
+ * not a stream. */
 void ctl_end(const struct options *o, bool is_stream, enum ctl_exit code);
 
 #endif

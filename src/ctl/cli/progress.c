@@ -1,5 +1,4 @@
-/* Progress: a line is put together (ctl_progress_format) and shown when its time has
- * come. */
+/* Formats progress lines and limits how often they are shown. */
 #include "ctl/cli/progress.h"
 
 #include "base/now.h"
@@ -26,7 +25,7 @@ put_amount(enum progress_unit unit, uint64_t n, struct bytes *out)
                      unit == PROGRESS_BYTES ? " bytes" : "");
         return;
     }
-    while (value >= 1024 && i < 3) { /* bound: units */
+    while (value >= 1024 && i < 3) {
         value /= 1024;
         i++;
     }

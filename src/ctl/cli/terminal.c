@@ -1,5 +1,5 @@
-/* Terminal: a column is a code point: wide characters are rare in names of queues and
- * ids. */
+/* Formats tables for the terminal. Each code point counts as one column, because wide
+ * characters are rare in queue names and ids. */
 #include "ctl/cli/terminal.h"
 
 #include <stdio.h>
@@ -11,7 +11,7 @@
 #define WIDTH_DEFAULT 80
 #define YEAR_10000    UINT64_C(253402300800)
 #define GAP           2
-#define CELL_MIN      6 /* a column that is cut keeps so many */
+#define CELL_MIN      6 /* The minimum width of a truncated column. */
 #define ELLIPSIS      "\xe2\x80\xa6"
 
 size_t
@@ -44,7 +44,7 @@ terminal_duration(uint64_t secs, char ret_text[TERMINAL_TIME_BYTES])
         const char *name;
     } units[] = {{86400, "d"}, {3600, "h"}, {60, "m"}, {1, "s"}};
     size_t i = 0;
-    while (i < 3 && secs < units[i].secs) /* bound: units */
+    while (i < 3 && secs < units[i].secs)
         i++;
     unsigned long long first = secs / units[i].secs;
     unsigned long long second = i < 3 ? secs % units[i].secs / units[i + 1].secs : 0;
@@ -123,14 +123,15 @@ measure(const struct grid *g, size_t *widths)
     }
 }
 
-/* Takes columns from the widest text columns until the line fits, or cannot. */
+/* Narrows the widest text columns until the line fits or no column can shrink
+ * further. */
 static void
 shrink(const struct grid *g, size_t *widths, size_t width)
 {
     size_t total = (g->columns - 1) * GAP;
     for (size_t i = 0; i < g->columns; i++)
         total += widths[i];
-    while (total > width) { /* bound: total */
+    while (total > width) {
         size_t widest = g->columns;
         for (size_t i = 0; i < g->columns; i++)
             if ((g->right_mask & 1u << i) == 0 && widths[i] > CELL_MIN &&
@@ -143,9 +144,10 @@ shrink(const struct grid *g, size_t *widths, size_t width)
     }
 }
 
-/* At most columns code points; the last is an ellipsis when something is missing. */
+/* Appends at most columns code points. If the text is truncated, the last one is an
+ * ellipsis. */
 static void
-put_cut(struct bytes *out, struct slice text, size_t columns)
+put_truncated(struct bytes *out, struct slice text, size_t columns)
 {
     size_t all = columns_of(text);
     size_t keep = all <= columns ? all : columns > 0 ? columns - 1 : 0;
@@ -161,7 +163,7 @@ put_cut(struct bytes *out, struct slice text, size_t columns)
 }
 
 static void
-put_blanks(struct bytes *out, size_t count)
+put_spaces(struct bytes *out, size_t count)
 {
     for (size_t i = 0; i < count; i++)
         bytes_put_u8(out, ' ');
@@ -177,12 +179,12 @@ put_cell(const struct grid *g,
     size_t used = columns_of(cell) < width ? columns_of(cell) : width;
     bool is_right = (g->right_mask & 1u << column) != 0;
     if (column > 0)
-        put_blanks(line, GAP);
+        put_spaces(line, GAP);
     if (is_right)
-        put_blanks(line, width - used);
-    put_cut(line, cell, width);
+        put_spaces(line, width - used);
+    put_truncated(line, cell, width);
     if (!is_right && column + 1 < g->columns)
-        put_blanks(line, width - used);
+        put_spaces(line, width - used);
 }
 
 void
@@ -205,17 +207,17 @@ grid_write(const struct grid *g, size_t width, struct bytes *out)
         at += size;
         if (column + 1 < g->columns)
             continue;
-        while (line.size > 0 && line.data[line.size - 1] == ' ') /* bound: the line */
+        while (line.size > 0 && line.data[line.size - 1] == ' ')
             line.size--;
         if (width > 0)
-            put_cut(out, slice_of(line.data, line.size), width);
+            put_truncated(out, slice_of(line.data, line.size), width);
         else
             bytes_put_slice(out, slice_of(line.data, line.size));
         if (remark_at == i + 1) {
             bytes_put_u8(out, '\n');
-            put_blanks(out, GAP);
-            put_cut(out, read_block(&remarks, SIZE_MAX),
-                    width > GAP ? width - GAP : SIZE_MAX);
+            put_spaces(out, GAP);
+            put_truncated(out, read_block(&remarks, SIZE_MAX),
+                          width > GAP ? width - GAP : SIZE_MAX);
             remark_at = read_u64(&remarks);
         }
         if (i + 1 < g->cells)

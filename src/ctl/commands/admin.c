@@ -1,5 +1,5 @@
-/* Admin: asking, and the commands that are one question: messages and settings. Lists
- * are in admin_list.c, what takes many questions in admin_bulk.c. */
+/* Sends admin requests, and implements the commands for single messages and settings.
+ * Lists are in admin_list.c, and multi-step operations are in admin_bulk.c. */
 #include "ctl/commands/admin.h"
 
 #include "base/text.h"
@@ -23,7 +23,8 @@ admin_begin(struct admin *a, const struct options *o)
         return CTL_DONE;
     if (o->queue != NULL)
         return ctl_fail(o, CTL_USAGE,
-                        "--queue goes with --socket: a login has one queue");
+                        "--queue requires --socket, because a WebSocket login is bound "
+                        "to one queue");
     return login_connect(o, "admin", "", &a->client);
 }
 
@@ -37,9 +38,9 @@ admin_end(struct admin *a)
 }
 
 static enum ctl_exit
-ask_node(struct admin *a, struct slice request)
+send_to_node(struct admin *a, struct slice request)
 {
-    struct options only = *a->options; /* of the options, the node gets the queue */
+    struct options only = *a->options; /* Pass only --queue to the node. */
     struct bytes text = {0};
     only.given &= OPT(QUEUE);
     bytes_put_slice(&text, request);
@@ -56,7 +57,7 @@ ask_node(struct admin *a, struct slice request)
 }
 
 static enum ctl_exit
-ask_queue(struct admin *a, struct slice request)
+send_to_queue(struct admin *a, struct slice request)
 {
     const struct options *o = a->options;
     wsclient_send(a->client, request, true);
@@ -64,7 +65,7 @@ ask_queue(struct admin *a, struct slice request)
     if (st == ST_OK)
         return CTL_DONE;
     return ctl_fail_reply(o, st, wsclient_close_code(a->client),
-                          "it may have been done");
+                          "the request may have taken effect");
 }
 
 enum ctl_exit
@@ -72,11 +73,11 @@ admin_exchange(struct admin *a, struct slice request)
 {
     const struct options *o = a->options;
     enum ctl_exit code =
-        a->client != NULL ? ask_queue(a, request) : ask_node(a, request);
+        a->client != NULL ? send_to_queue(a, request) : send_to_node(a, request);
     if (code != CTL_DONE)
         return code;
     if (!reply_parse(a->reply, &a->fields))
-        return ctl_fail(o, CTL_FAILED, "the reply cannot be read");
+        return ctl_fail(o, CTL_FAILED, "cannot parse the reply");
     return CTL_DONE;
 }
 
@@ -88,7 +89,7 @@ admin_send_request(struct admin *a, struct slice request)
     if (code != CTL_DONE)
         return code;
     if (reply_code(&a->fields) == FAILURE_NEEDS_TASK) {
-        o->state->ask_cb = admin_ask_remote;
+        o->state->request_cb = admin_request_remote;
         return CTL_REFUSED;
     }
     if (reply_code(&a->fields) == FAILURE_NO_MESSAGE)
@@ -104,10 +105,10 @@ admin_check_id(const struct options *o, const char *id)
     struct uuid parsed;
     if (id == NULL || uuid_parse(slice_from_text(id), &parsed) == ST_OK)
         return CTL_DONE;
-    return ctl_fail(o, CTL_USAGE, "'%s' is not the id of a message", id);
+    return ctl_fail(o, CTL_USAGE, "'%s' is not a valid message id", id);
 }
 
-/* Fields of a reply, one a line; nested values as they are. */
+/* Formats a reply with one field per line. Nested values remain JSON. */
 static void
 put_fields(const struct json_object *fields, struct bytes *out)
 {
@@ -123,20 +124,20 @@ put_fields(const struct json_object *fields, struct bytes *out)
     }
 }
 
-/* A field of a message, for people. */
+/* Formats one message field, with readable times and durations. */
 static void
 put_message_field(const struct json_member *m, struct bytes *out)
 {
     char text[TERMINAL_TIME_BYTES];
     int64_t secs = 0;
-    bool is_complete = json_plain_integer(m->value, &secs) == ST_OK && secs > 0;
+    bool is_integer = json_plain_integer(m->value, &secs) == ST_OK && secs > 0;
     bytes_printf(out, "%-12.*s ", (int)m->key.size, (const char *)m->key.data);
     bool is_ms = slice_equal(m->key, slice_from_text("accepted_at")) ||
                  slice_equal(m->key, slice_from_text("dead_at"));
-    if (is_complete && (is_ms || slice_equal(m->key, slice_from_text("recdat")))) {
+    if (is_integer && (is_ms || slice_equal(m->key, slice_from_text("recdat")))) {
         terminal_time((uint64_t)secs / (is_ms ? 1000 : 1), text);
         bytes_printf(out, "%s UTC\n", text);
-    } else if (is_complete && slice_equal(m->key, slice_from_text("delay"))) {
+    } else if (is_integer && slice_equal(m->key, slice_from_text("delay"))) {
         terminal_duration((uint64_t)secs, text);
         bytes_printf(out, "%s\n", text);
     } else {
@@ -144,7 +145,7 @@ put_message_field(const struct json_member *m, struct bytes *out)
     }
 }
 
-/* The message of a getmsg: its fields, and the body after an empty line. */
+/* Formats a getmsg reply as the message's fields, an empty line and the body. */
 static void
 put_message(const struct json_object *fields, struct bytes *out)
 {
@@ -185,7 +186,7 @@ put_request(const char *cmd, const char *id, struct bytes *out)
 
 typedef void put_reply_cb(const struct json_object *fields, struct bytes *out);
 
-/* One question and its answer printed. */
+/* Sends one request and prints the reply. */
 static enum ctl_exit
 run_request(const struct options *o,
             struct slice request,
@@ -289,7 +290,8 @@ ctl_dlq_delete(const struct options *o, int argc, char **argv)
 
 /* --- settings --- */
 
-/* ["w",60] as "60", or with its letter. */
+/* Formats a setting such as ["w",60] as "60", preceded by its access letter if
+ * has_letter is set. */
 static void
 put_setting(const struct json_member *m, bool has_letter, struct bytes *out)
 {
@@ -318,7 +320,8 @@ put_settings(const struct json_object *fields, struct bytes *out)
     }
 }
 
-/* a has all there are. */
+/* Reports an unknown setting and suggests a correction. a must contain a getcfg
+ * reply. */
 static enum ctl_exit
 refuse_setting(const struct admin *a, const char *name)
 {
@@ -328,7 +331,7 @@ refuse_setting(const struct admin *a, const char *name)
         if (a->fields.members[i].type == JSON_ARRAY)
             nearest_consider(&n, a->fields.members[i].key);
     return ctl_fail(a->options, CTL_NOT_FOUND,
-                    "there is no setting %s%s%s%s: 'cfg get' has them all", name,
+                    "there is no setting %s%s%s%s: 'cfg get' lists the settings", name,
                     n.best[0] != '\0' ? " (" : "", n.best,
                     n.best[0] != '\0' ? "?)" : "");
 }
@@ -369,23 +372,23 @@ ctl_cfg_get(const struct options *o, int argc, char **argv)
     return code;
 }
 
-/* NAME=VALUE as a member; text is cut at the name's end. */
+/* Writes a NAME=VALUE argument as a JSON member, and truncates text to the name. */
 static enum ctl_exit
 add_setting(const struct options *o, char *text, struct json_writer *w)
 {
     char *value = strchr(text, '=');
     int64_t number;
     if (value == NULL || value == text)
-        return ctl_fail(o, CTL_USAGE, "'%s' is no NAME=VALUE", text);
+        return ctl_fail(o, CTL_USAGE, "'%s' is not of the form NAME=VALUE", text);
     *value++ = '\0';
     if (json_plain_integer(slice_from_text(value), &number) != ST_OK)
-        return ctl_fail(o, CTL_USAGE, "%s: '%s' is no whole number", text, value);
+        return ctl_fail(o, CTL_USAGE, "%s: '%s' is not an integer", text, value);
     json_put_raw(w, text, slice_from_text(value));
     return CTL_DONE;
 }
 
-/* The queue leaves names out that it does not know; somebody who typed one does not
- * want that. names: how add_setting left them. */
+/* Validates the names before sending the change, because the server silently ignores
+ * unknown settings. names contains the arguments as truncated by add_setting(). */
 static enum ctl_exit
 change_settings(const struct options *o, struct slice request, int count, char **names)
 {
@@ -397,12 +400,12 @@ change_settings(const struct options *o, struct slice request, int count, char *
         const struct json_member *m = json_find(&a.fields, names[i]);
         if (m == NULL || m->type != JSON_ARRAY)
             code = refuse_setting(&a, names[i]);
-        else if (m->value.size > 2 && m->value.data[2] == 'r') /* ["r",value] */
-            code =
-                ctl_fail(o, CTL_REFUSED,
-                         "an administrator cannot change %s: the operator does, with "
-                         "'queue set'",
-                         names[i]);
+        /* A read-only setting is ["r",value]. */
+        else if (m->value.size > 2 && m->value.data[2] == 'r')
+            code = ctl_fail(o, CTL_REFUSED,
+                            "a queue administrator cannot change %s: use 'queue set' "
+                            "as the operator",
+                            names[i]);
     }
     if (code == CTL_DONE)
         code = admin_send_request(&a, request);

@@ -1,5 +1,5 @@
-/* Admin: redrive, purge and history over wss: what the node does in one command over
- * its control socket is asked for here in steps, each of one reply. */
+/* Implements redrive, purge and history over WebSocket. A bulk operation is a single
+ * command on the control socket, but here it needs one request per step. */
 #include "base/limits.h"
 #include "base/text.h"
 #include "ctl/cli/answer.h"
@@ -14,21 +14,21 @@
 #include <string.h>
 #include <time.h>
 
-/* Of many messages, from --all, --count, --filter and --dry-run. */
+/* A bulk operation defined by --all, --count, --filter and --dry-run. */
 struct bulk {
     const struct options *o;
-    const char *cmd;     /* "redrive", "purge" */
-    const char *target;  /* of a purge */
-    const char *done;    /* "redriven", "purged" */
-    struct bytes filter; /* members, each with a comma ahead */
-    uint64_t left;       /* 0: all */
+    const char *cmd;     /* "redrive" or "purge". */
+    const char *target;  /* The state to purge, or NULL for a redrive. */
+    const char *done;    /* "redriven" or "purged". */
+    struct bytes filter; /* JSON members, each preceded by a comma. */
+    uint64_t left;       /* The remainder of --count, or 0 for no limit. */
     uint64_t count;
     uint64_t records;
 };
 
-/* One step, after last unless that is empty. */
+/* Requests one step. It starts after the message id last, unless that is empty. */
 static enum ctl_exit
-ask_step(struct bulk *b, struct admin *a, const char *last)
+request_step(struct bulk *b, struct admin *a, const char *last)
 {
     struct bytes request = {0};
     uint64_t max =
@@ -73,8 +73,8 @@ run_steps(struct bulk *b, struct admin *a)
     enum ctl_exit code = CTL_DONE;
     bool has_more = true;
     ctl_progress_begin(&progress, b->cmd, PROGRESS_COUNT);
-    while (code == CTL_DONE && has_more) { /* bound: the messages of the queue */
-        code = ask_step(b, a, last);
+    while (code == CTL_DONE && has_more) { /* Bounded by the queue's length. */
+        code = request_step(b, a, last);
         if (code != CTL_DONE)
             break;
         uint64_t count = reply_u64(&a->fields, "count");
@@ -124,7 +124,7 @@ run_bulk(struct bulk *b)
     return code;
 }
 
-/* With --dry-run it is looked at instead. */
+/* Redrives one dead letter. With --dry-run, only checks that it exists. */
 static enum ctl_exit
 redrive_one(struct bulk *b, const char *id)
 {
@@ -157,10 +157,9 @@ ctl_dlq_redrive(const struct options *o, int argc, char **argv)
     struct bulk b = {.o = o, .cmd = "redrive", .done = "redriven"};
     bool has_count = (o->given & OPT(COUNT)) != 0;
     if ((argc > 0) + o->is_all + has_count != 1 || (argc > 0 && o->filter != NULL))
-        return ctl_fail(
-            o, CTL_USAGE,
-            "one of ID, --all and --count is wanted; --filter goes with the "
-            "latter two");
+        return ctl_fail(o, CTL_USAGE,
+                        "specify exactly one of ID, --all and --count; --filter "
+                        "requires --all or --count");
     return argc == 0 ? run_bulk(&b) : redrive_one(&b, argv[0]);
 }
 
@@ -183,14 +182,15 @@ ctl_msg_purge(const struct options *o, int argc, char **argv)
     return run_bulk(&b);
 }
 
-/* --- the question ahead of a purge --- */
+/* --- purge confirmation --- */
 
-/* How many a purge would be, of the queue that is named. */
+/* Gets the number of affected messages and the queue's name from a dry run on the
+ * node. */
 static enum ctl_exit
-count_here(const struct options *o,
-           const char *noun,
-           uint64_t *ret_count,
-           struct bytes *name)
+count_via_node(const struct options *o,
+               const char *noun,
+               uint64_t *ret_count,
+               struct bytes *name)
 {
     const char *words[] = {noun, "purge"};
     struct control_reply a;
@@ -213,10 +213,10 @@ count_here(const struct options *o,
 }
 
 static enum ctl_exit
-count_there(const struct options *o,
-            const char *target,
-            uint64_t *ret_count,
-            struct bytes *name)
+count_via_websocket(const struct options *o,
+                    const char *target,
+                    uint64_t *ret_count,
+                    struct bytes *name)
 {
     struct bulk b = {.o = o, .cmd = "purge", .target = target};
     enum ctl_exit code = count_bulk(&b);
@@ -227,22 +227,22 @@ count_there(const struct options *o,
 }
 
 static enum ctl_exit
-ask_purge(const struct options *o,
-          bool is_wss,
-          const char *noun,
-          const char *target,
-          const char *what,
-          struct bytes *ret_question)
+build_purge_prompt(const struct options *o,
+                   bool is_wss,
+                   const char *noun,
+                   const char *target,
+                   const char *what,
+                   struct bytes *ret_question)
 {
     struct options dry = *o;
     struct bytes name = {0};
     uint64_t count = 0;
     dry.is_dry_run = true;
     dry.given |= OPT(DRY_RUN);
-    enum ctl_exit code = is_wss ? count_there(&dry, target, &count, &name)
-                                : count_here(&dry, noun, &count, &name);
+    enum ctl_exit code = is_wss ? count_via_websocket(&dry, target, &count, &name)
+                                : count_via_node(&dry, noun, &count, &name);
     if (code == CTL_DONE)
-        bytes_printf(ret_question, "Delete %llu %s%s of %.*s?",
+        bytes_printf(ret_question, "Delete %llu %s%s from %.*s?",
                      (unsigned long long)count, what, count == 1 ? "" : "s",
                      (int)name.size, (const char *)name.data);
     bytes_fini(&name);
@@ -252,20 +252,20 @@ ask_purge(const struct options *o,
 enum ctl_exit
 ctl_msg_purge_question(const struct options *o, bool is_wss, struct bytes *ret_question)
 {
-    return ask_purge(o, is_wss, "msg", o->is_all ? "all" : "waiting",
-                     o->is_all ? "waiting or held message" : "waiting message",
-                     ret_question);
+    return build_purge_prompt(
+        o, is_wss, "msg", o->is_all ? "all" : "waiting",
+        o->is_all ? "waiting or in-flight message" : "waiting message", ret_question);
 }
 
 enum ctl_exit
 ctl_dlq_purge_question(const struct options *o, bool is_wss, struct bytes *ret_question)
 {
-    return ask_purge(o, is_wss, "dlq", "dlq", "dead letter", ret_question);
+    return build_purge_prompt(o, is_wss, "dlq", "dlq", "dead letter", ret_question);
 }
 
 /* --- history --- */
 
-/* The next of a line's cells; *rest is moved past it. */
+/* Returns the next cell of a CSV line and advances *rest past it. */
 static struct slice
 next_cell(struct slice *rest)
 {
@@ -293,7 +293,8 @@ put_time(struct slice ms_text, struct bytes *out)
     bytes_printf(out, "\n%-24s  ", text);
 }
 
-/* time, event, reason, session: those that are not known are empty. */
+/* Formats a CSV line with the cells time, event, reason and session. Unknown values are
+ * empty. */
 static void
 put_event(struct slice line, struct json_writer *w, struct bytes *text)
 {
@@ -340,7 +341,7 @@ print_history(const struct admin *a)
                  (unsigned long long)reply_u64(&a->fields, "deliveries"));
     if (json_unescape(reply_text(&a->fields, "csv"), &csv) != ST_OK)
         bytes_clear(&csv);
-    for (size_t at = 0; at < csv.size;) { /* bound: the csv */
+    for (size_t at = 0; at < csv.size;) {
         const uint8_t *end = memchr(csv.data + at, '\n', csv.size - at);
         size_t size = end != NULL ? (size_t)(end - csv.data) - at : csv.size - at;
         put_event(slice_of(csv.data + at, size), &w, &text);
@@ -353,10 +354,11 @@ print_history(const struct admin *a)
         put_time(until->value, &text);
         bytes_put_text(&text, "the lease will end");
     }
-    char said[LIMIT_REASON_BYTES + 1] = "";
-    if (reply_copy_text(&a->fields, "text", said, sizeof said) && said[0] != '\0') {
-        json_put_string(&w, "text", said);
-        bytes_printf(&text, "\nlast reason given: %s", said);
+    char reason[LIMIT_REASON_BYTES + 1] = "";
+    if (reply_copy_text(&a->fields, "text", reason, sizeof reason) &&
+        reason[0] != '\0') {
+        json_put_string(&w, "text", reason);
+        bytes_printf(&text, "\nlast reason given: %s", reason);
     }
     json_object_end(&w);
     ctl_reply(a->options, slice_of(json.data, json.size),

@@ -1,4 +1,5 @@
-/* Admin: what comes as lines of csv: lists of messages, counters, statistics, usage. */
+/* Implements the commands whose replies contain CSV: message lists, counters,
+ * statistics and usage. */
 #include "base/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/terminal.h"
@@ -10,22 +11,22 @@
 #include <time.h>
 #include <unistd.h>
 
-#define PAGE_MAX      1600 /* messages of one reply */
+#define PAGE_MAX      1600 /* The maximum number of messages in one reply. */
 #define COUNT_DEFAULT 100
 #define ID_BYTES      36
-#define YEAR_BYTES    5 /* "2026-": left out, so that a line has 80 columns */
+/* The length of "2026-", which is omitted so that a row fits in 80 columns. */
+#define YEAR_BYTES    5
 #define CELLS_MAX     GRID_COLUMNS_MAX
 
-/* How a csv is shown: the names of its columns in the document, in order, and their
- * heads in the table. */
+/* Describes the columns of a CSV reply, with their JSON names and table headers. */
 struct columns {
-    const char *member; /* of the rows in the document */
+    const char *member; /* The name of the JSON array of rows. */
     size_t count;
-    uint32_t text_mask;     /* bit i: column i is text; all else are numbers */
-    uint32_t time_mask;     /* seconds since 1970: a date and time in the table */
-    uint32_t duration_mask; /* seconds */
+    uint32_t text_mask;     /* Bit i is set if column i is text, not a number. */
+    uint32_t time_mask;     /* Columns with seconds since 1970. */
+    uint32_t duration_mask; /* Columns with a duration in seconds. */
     const char *names[CELLS_MAX];
-    const char *headers[CELLS_MAX]; /* NULL: only in the document */
+    const char *headers[CELLS_MAX]; /* NULL if a column appears only in JSON. */
 };
 
 static const struct columns MESSAGES = {
@@ -66,7 +67,7 @@ static const struct columns USAGE = {"records",
                                      {"time (UTC)", "sent", "received", "written",
                                       "read", "held", "type", "region", "ipv4"}};
 
-/* A list that is being made: rows as JSON and as a table. */
+/* A list under construction, as both JSON and a table. */
 struct listing {
     const struct columns *columns;
     struct bytes json;
@@ -116,13 +117,13 @@ put_cell(struct listing *l, size_t column, struct slice cell)
     char text[TERMINAL_TIME_BYTES];
     uint32_t bit = 1u << column;
     int64_t secs = 0;
-    bool is_complete = json_plain_integer(cell, &secs) == ST_OK && secs >= 0;
-    if (is_complete && secs > 0 && (l->columns->time_mask & bit) != 0) {
+    bool is_integer = json_plain_integer(cell, &secs) == ST_OK && secs >= 0;
+    if (is_integer && secs > 0 && (l->columns->time_mask & bit) != 0) {
         terminal_time((uint64_t)secs, text);
         grid_put_text(&l->grid, text + YEAR_BYTES);
         return;
     }
-    if (is_complete && (l->columns->duration_mask & bit) != 0) {
+    if (is_integer && (l->columns->duration_mask & bit) != 0) {
         terminal_duration((uint64_t)secs, text);
         grid_put_text(&l->grid, text);
         return;
@@ -130,7 +131,7 @@ put_cell(struct listing *l, size_t column, struct slice cell)
     grid_put(&l->grid, cell);
 }
 
-/* One line; cells that are missing are empty, and the last one may have commas. */
+/* Adds one CSV line. Missing cells are empty, and the last cell may contain commas. */
 static void
 listing_put(struct listing *l, struct slice line)
 {
@@ -158,16 +159,17 @@ listing_put(struct listing *l, struct slice line)
     l->rows++;
 }
 
-/* The csv of a reply, line by line. Returns the lines; ret_last is the last's id. */
+/* Adds the CSV lines of a reply and returns their number. Copies the last line's
+ * message id to ret_last unless that is NULL. */
 static size_t
-take_csv(struct listing *l, const struct json_object *fields, char *ret_last)
+add_csv_rows(struct listing *l, const struct json_object *fields, char *ret_last)
 {
     const struct json_member *csv = json_find(fields, "csv");
     struct bytes text = {0};
     size_t count = 0;
     if (csv == NULL || json_unescape(csv->value, &text) != ST_OK)
         bytes_clear(&text);
-    for (size_t at = 0; at < text.size;) { /* bound: the csv */
+    for (size_t at = 0; at < text.size;) {
         const uint8_t *end = memchr(text.data + at, '\n', text.size - at);
         size_t size = end != NULL ? (size_t)(end - text.data) - at : text.size - at;
         listing_put(l, slice_of(text.data + at, size));
@@ -182,17 +184,18 @@ take_csv(struct listing *l, const struct json_object *fields, char *ret_last)
     return count;
 }
 
-/* Messages that are asked for, page by page. */
-struct endpoints {
+/* The position in a paged list of messages. */
+struct page_cursor {
     const char *cmd;
-    bool is_before;          /* else after */
-    char edge[ID_BYTES + 1]; /* the message ahead of the page, or after it; or empty */
+    bool is_before; /* True to list the messages before edge instead of after it. */
+    char edge[ID_BYTES + 1]; /* The id next to the page, or an empty string. */
     bool is_dead;
-    struct bytes filter; /* of dead letters: members, each with a comma ahead */
+    /* The dead-letter filter as JSON members, each preceded by a comma. */
+    struct bytes filter;
 };
 
 static enum ctl_exit
-ask_page(struct admin *a, const struct endpoints *p, uint64_t count)
+request_page(struct admin *a, const struct page_cursor *p, uint64_t count)
 {
     struct bytes request = {0};
     struct json_writer w;
@@ -210,47 +213,50 @@ ask_page(struct admin *a, const struct endpoints *p, uint64_t count)
     return code;
 }
 
-/* Whether a page follows this one, on which got of wanted came; p is after it then. */
+/* Advances p and returns true if another page follows. got of the wanted messages were
+ * on the current page. */
 static bool
-next_page(struct endpoints *p, const struct admin *a, uint64_t got, uint64_t wanted)
+next_page(struct page_cursor *p, const struct admin *a, uint64_t got, uint64_t wanted)
 {
     struct slice seen = reply_text(&a->fields, "last");
     if (p->is_before)
         return false;
-    if (json_find(&a->fields, "more") == NULL) /* no details: take_csv has moved p */
+    /* In a reply without details, add_csv_rows() has already advanced p. */
+    if (json_find(&a->fields, "more") == NULL)
         return got == wanted;
     if (seen.size != ID_BYTES)
         return false;
-    memcpy(p->edge, seen.data, ID_BYTES); /* it may have fitted nothing */
+    /* Advance even if no message matched the filter. */
+    memcpy(p->edge, seen.data, ID_BYTES);
     return reply_bool(&a->fields, "more");
 }
 
 static enum ctl_exit
-take_pages(struct listing *l, struct endpoints *p, struct admin *a, uint64_t left)
+fetch_pages(struct listing *l, struct page_cursor *p, struct admin *a, uint64_t left)
 {
     enum ctl_exit code = CTL_DONE;
     bool has_more = true;
-    while (code == CTL_DONE && has_more && left > 0) { /* bound: the queue's messages */
+    /* Bounded by the queue's length. */
+    while (code == CTL_DONE && has_more && left > 0) {
         uint64_t wanted = left < PAGE_MAX ? left : PAGE_MAX;
-        code = ask_page(a, p, wanted);
+        code = request_page(a, p, wanted);
         if (code != CTL_DONE)
             break;
         if (p->filter.size > 0 && json_find(&a->fields, "more") == NULL)
-            return ctl_fail(
-                a->options, CTL_REFUSED,
-                "the leader's version cannot choose dead letters for a list: "
-                "leave --filter out");
-        uint64_t got = take_csv(l, &a->fields, p->edge);
+            return ctl_fail(a->options, CTL_REFUSED,
+                            "the leader's version cannot filter a list of dead "
+                            "letters: omit --filter");
+        uint64_t got = add_csv_rows(l, &a->fields, p->edge);
         has_more = next_page(p, a, got, wanted);
         left -= got;
     }
     return code;
 }
 
-/* --count messages after --after (all: from the begin), in pages; or the one page that
- * ends at --before. */
+/* Lists up to --count messages in pages, starting after --after or at the beginning.
+ * With --before, lists the single page that ends there. */
 static enum ctl_exit
-list_messages(const struct options *o, struct endpoints *p)
+list_messages(const struct options *o, struct page_cursor *p)
 {
     struct admin a;
     struct listing l;
@@ -258,11 +264,13 @@ list_messages(const struct options *o, struct endpoints *p)
     const char *edge = o->before != NULL ? o->before : o->after;
     p->is_before = o->before != NULL;
     if (o->before != NULL && o->after != NULL)
-        return ctl_fail(o, CTL_USAGE, "--after or --before, not both");
+        return ctl_fail(o, CTL_USAGE, "--after and --before cannot be combined");
     if (p->is_before && o->filter != NULL)
-        return ctl_fail(o, CTL_USAGE, "--filter goes with --after, not with --before");
+        return ctl_fail(o, CTL_USAGE,
+                        "--filter and --before cannot be combined: use --after");
     if (p->is_before && count > PAGE_MAX)
-        return ctl_fail(o, CTL_USAGE, "--before goes with --count up to %d", PAGE_MAX);
+        return ctl_fail(o, CTL_USAGE, "with --before, --count must be at most %d",
+                        PAGE_MAX);
     enum ctl_exit code = admin_check_id(o, edge);
     if (code != CTL_DONE)
         return code;
@@ -270,7 +278,7 @@ list_messages(const struct options *o, struct endpoints *p)
     code = admin_begin(&a, o);
     listing_begin(&l, p->is_dead ? &DEAD_LETTERS : &MESSAGES);
     if (code == CTL_DONE)
-        code = take_pages(&l, p, &a, count);
+        code = fetch_pages(&l, p, &a, count);
     listing_end(&l, o, code);
     admin_end(&a);
     return code;
@@ -279,7 +287,7 @@ list_messages(const struct options *o, struct endpoints *p)
 enum ctl_exit
 ctl_msg_list(const struct options *o, int argc, char **argv)
 {
-    struct endpoints pages = {.cmd = "getmsgs"};
+    struct page_cursor pages = {.cmd = "getmsgs"};
     (void)argc;
     (void)argv;
     return list_messages(o, &pages);
@@ -288,7 +296,7 @@ ctl_msg_list(const struct options *o, int argc, char **argv)
 enum ctl_exit
 ctl_dlq_list(const struct options *o, int argc, char **argv)
 {
-    struct endpoints pages = {.cmd = "getdlqmsgs", .is_dead = true};
+    struct page_cursor pages = {.cmd = "getdlqmsgs", .is_dead = true};
     (void)argc;
     (void)argv;
     enum ctl_exit code = filter_put(o, true, &pages.filter);
@@ -298,7 +306,7 @@ ctl_dlq_list(const struct options *o, int argc, char **argv)
     return code;
 }
 
-/* The live counters: one object, without a time. */
+/* Prints the live counters as one object without a timestamp. */
 static void
 print_live(const struct options *o, const struct json_object *fields)
 {
@@ -341,7 +349,7 @@ ctl_stats_live(const struct options *o, int argc, char **argv)
     return code;
 }
 
-/* YYYY-MM-DD, or today in UTC. */
+/* Parses YYYY-MM-DD, or returns today's UTC date if text is NULL. */
 static bool
 read_day(const char *text, unsigned *ret_year, unsigned *ret_month, unsigned *ret_day)
 {
@@ -375,7 +383,7 @@ run_day(const struct options *o,
     struct bytes request = {0};
     unsigned year = 0, month = 0, day = 0;
     if (!read_day(date, &year, &month, &day))
-        return ctl_fail(o, CTL_USAGE, "'%s' is no day: YYYY-MM-DD is wanted", date);
+        return ctl_fail(o, CTL_USAGE, "invalid date '%s': use YYYY-MM-DD", date);
     bytes_printf(&request, "{%s:%s,\"year\":%u,\"month\":%u,\"day\":%u}", header,
                  flag ? "true" : "false", year, month, day);
     enum ctl_exit code = admin_begin(&a, o);
@@ -383,7 +391,7 @@ run_day(const struct options *o,
         code = admin_send_request(&a, slice_of(request.data, request.size));
     listing_begin(&l, columns);
     if (code == CTL_DONE)
-        (void)take_csv(&l, &a.fields, NULL);
+        (void)add_csv_rows(&l, &a.fields, NULL);
     listing_end(&l, o, code);
     admin_end(&a);
     bytes_fini(&request);

@@ -1,5 +1,6 @@
-/* Admin: a node's command over wss. The command line becomes a request of two words
- * (holdfast-protocol(7)), and the reply what the control socket would have answered. */
+/* Runs a node command over WebSocket. The command line becomes a request with
+ * "cmd":"NOUN VERB" (holdfast-protocol(7)), and the reply is converted to the control
+ * socket's format. */
 #include "base/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
@@ -13,7 +14,7 @@ put_options(const struct options *o, struct json_writer *w)
     for (enum option_id id = 0; id < OPTION_IDS; id++) {
         const struct option_info *info = option_info(id);
         const void *field = (const char *)o + info->offset;
-        if (info->reach != OPTION_REACH_NODE || (o->given >> id & 1) == 0)
+        if (info->scope != OPTION_REACH_NODE || (o->given >> id & 1) == 0)
             continue;
         if (info->type == OPTION_TYPE_FLAG)
             json_put_bool(w, info->name, true);
@@ -40,7 +41,8 @@ put_request(const struct options *o,
         char name[64] = "";
         size_t size = strspn(argv[i], "abcdefghijklmnopqrstuvwxyz-");
         if (argv[i][size] != '=' || size >= sizeof name)
-            return ctl_fail(o, CTL_USAGE, "'%s' is no SETTING=VALUE", argv[i]);
+            return ctl_fail(o, CTL_USAGE, "'%s' is not of the form SETTING=VALUE",
+                            argv[i]);
         memcpy(name, argv[i], size);
         json_put_string(&w, name, argv[i] + size + 1);
     }
@@ -68,15 +70,15 @@ reply_of(const struct json_object *reply)
 }
 
 enum ctl_exit
-admin_ask_remote(const struct options *o,
-                 int argc,
-                 const char *const *argv,
-                 struct control_reply *ret_reply)
+admin_request_remote(const struct options *o,
+                     int argc,
+                     const char *const *argv,
+                     struct control_reply *ret_reply)
 {
     struct options login = *o;
     struct bytes request = {0};
     struct admin a;
-    login.queue = NULL; /* the request names it */
+    login.queue = NULL; /* The request carries the queue name. */
     enum ctl_exit code = admin_begin(&a, &login);
     if (code == CTL_DONE)
         code = put_request(o, argc, argv, &request);

@@ -1,6 +1,6 @@
-/* backup, backup verify, restore. The node streams a backup over its control socket; it
- * is written beside FILE, made durable and examined, and only then gets its name. The
- * formats are holdfastd's to know. */
+/* Implements backup, backup verify and restore. The node streams a backup, which is
+ * written to FILE.partial, fsynced, verified and only then renamed to FILE. All work
+ * that depends on the file format is delegated to holdfastd. */
 #include "base/json.h"
 #include "ctl/cli/exit.h"
 #include "ctl/cli/progress.h"
@@ -23,13 +23,15 @@ struct download {
     const struct options *o;
     const char *file;
     char partial[PATH_MAX];
-    char cut[PATH_MAX]; /* one queue of it, or without secrets */
+    /* The temporary file for a backup that is reduced to one queue or has its secrets
+     * removed. */
+    char filtered[PATH_MAX];
     struct control_call call;
-    int fd;              /* partial */
-    struct bytes buffer; /* read, not yet used */
+    int fd;              /* The open partial file. */
+    struct bytes buffer; /* Received bytes that are not yet processed. */
     struct control_reply reply;
     struct progress progress;
-    int64_t node; /* that has answered first; 0: none, or it did not say */
+    int64_t node; /* The id of the node that replied first, or 0 if it is unknown. */
 };
 
 /* --- reading from the node --- */
@@ -39,10 +41,10 @@ read_more(struct download *d)
 {
     enum status st = control_read(d->o, &d->call, &d->buffer);
     if (st == ST_TIMEOUT)
-        return ctl_fail(d->o, CTL_TIMEOUT, "the node does not answer");
+        return ctl_fail(d->o, CTL_TIMEOUT, "timed out waiting for the node");
     if (st != ST_OK)
         return ctl_fail(d->o, CTL_UNREACHABLE,
-                        "the node hung up: the backup is not whole");
+                        "the node closed the connection: the backup is incomplete");
     return CTL_DONE;
 }
 
@@ -53,11 +55,11 @@ drop(struct bytes *b, size_t size)
     b->size -= size;
 }
 
-/* The next line of the node; ret_size is without its end. */
+/* Reads until the buffer contains a complete line. ret_size excludes the newline. */
 static enum ctl_exit
 read_line(struct download *d, size_t *ret_size)
 {
-    for (;;) { /* bound: LINE_MAX_BYTES */
+    for (;;) { /* Bounded by LINE_MAX_BYTES. */
         const uint8_t *end =
             d->buffer.size == 0 ? NULL : memchr(d->buffer.data, '\n', d->buffer.size);
         if (end != NULL) {
@@ -65,7 +67,7 @@ read_line(struct download *d, size_t *ret_size)
             return CTL_DONE;
         }
         if (d->buffer.size > LINE_MAX_BYTES)
-            return ctl_fail(d->o, CTL_FAILED, "the node's answer cannot be read");
+            return ctl_fail(d->o, CTL_FAILED, "cannot parse the node's reply");
         enum ctl_exit code = read_more(d);
         if (code != CTL_DONE)
             return code;
@@ -75,7 +77,7 @@ read_line(struct download *d, size_t *ret_size)
 static enum ctl_exit
 read_reply(struct download *d)
 {
-    for (;;) { /* bound: each line within the time */
+    for (;;) { /* Each line must arrive within --timeout. */
         size_t size = 0;
         enum ctl_exit code = read_line(d, &size);
         if (code != CTL_DONE)
@@ -85,7 +87,7 @@ read_reply(struct download *d)
         d->reply = (struct control_reply){.exit = CTL_FAILED};
         if (is_reply &&
             control_read_reply(slice_of(d->buffer.data, size), &d->reply) != ST_OK)
-            return ctl_fail(d->o, CTL_FAILED, "the node's answer cannot be read");
+            return ctl_fail(d->o, CTL_FAILED, "cannot parse the node's reply");
         drop(&d->buffer, size + 1);
         if (is_reply)
             return CTL_DONE;
@@ -108,7 +110,7 @@ open_partial(struct download *d)
     if (d->fd < 0)
         return fail_file(d, d->partial);
     if (flock(d->fd, LOCK_EX | LOCK_NB) != 0)
-        return ctl_fail(d->o, CTL_EXISTS, "%s: another backup writes to it",
+        return ctl_fail(d->o, CTL_EXISTS, "%s: another backup is writing to this file",
                         d->partial);
     if (ftruncate(d->fd, 0) != 0)
         return fail_file(d, d->partial);
@@ -119,7 +121,7 @@ static enum ctl_exit
 write_out(struct download *d, size_t size)
 {
     size_t done = 0;
-    while (done < size) { /* bound: size */
+    while (done < size) {
         ssize_t n = write(d->fd, d->buffer.data + done, size - done);
         if (n < 0 && errno == EINTR)
             continue;
@@ -136,7 +138,7 @@ receive(struct download *d)
 {
     uint64_t total = d->reply.stream_bytes;
     uint64_t left = total;
-    while (left > 0) { /* bound: what was announced */
+    while (left > 0) {
         size_t part = d->buffer.size < left ? d->buffer.size : (size_t)left;
         enum ctl_exit code = part > 0 ? write_out(d, part) : read_more(d);
         if (code != CTL_DONE)
@@ -147,7 +149,8 @@ receive(struct download *d)
     return CTL_DONE;
 }
 
-/* The last line: without it the node had not read all of it. */
+/* Reads the final line, which confirms that the stream is complete, and fsyncs the
+ * file. */
 static enum ctl_exit
 receive_end(struct download *d)
 {
@@ -157,13 +160,15 @@ receive_end(struct download *d)
         return code;
     if (!slice_equal(slice_of(d->reply.json.data, d->reply.json.size),
                      slice_from_text(complete)))
-        return ctl_fail(d->o, CTL_FAILED, "the node did not say that it was whole");
+        return ctl_fail(d->o, CTL_FAILED,
+                        "the node did not confirm that the backup is complete");
     if (fsync(d->fd) != 0)
         return fail_file(d, d->partial);
     return CTL_DONE;
 }
 
-/* Behind one name there may be several, and another one may lack the newest segments. */
+/* Checks that the state and the archives come from the same node. One host name may
+ * resolve to several nodes, and another node may lack the newest segments. */
 static enum ctl_exit
 check_node(struct download *d)
 {
@@ -176,8 +181,8 @@ check_node(struct download *d)
     json_object_fini(&o);
     if (is_known && d->node != 0 && node != d->node)
         return ctl_fail(d->o, CTL_FAILED,
-                        "node %lld gave the state and node %lld the archives: name one "
-                        "node in --url",
+                        "the state came from node %lld but the archives from node "
+                        "%lld: specify a single node in --url",
                         (long long)d->node, (long long)node);
     d->node = node;
     return CTL_DONE;
@@ -195,14 +200,15 @@ download(struct download *d, const struct options *o, const char *const words[2]
     if (d->reply.exit != CTL_DONE)
         return control_print(d->o, &d->reply);
     if (!d->reply.has_stream)
-        return ctl_fail(d->o, CTL_FAILED, "the node's answer cannot be read");
+        return ctl_fail(d->o, CTL_FAILED, "cannot parse the node's reply");
     code = check_node(d);
     if (code == CTL_DONE)
         code = receive(d);
     return code == CTL_DONE ? receive_end(d) : code;
 }
 
-/* Appended to the backup, which may be another file since it was cut. */
+/* Appends the archives to the backup. The file is reopened because filter_backup() may
+ * have replaced it. */
 static enum ctl_exit
 download_archives(struct download *d)
 {
@@ -210,8 +216,8 @@ download_archives(struct download *d)
     d->fd = open(d->partial, O_WRONLY | O_APPEND | O_NOFOLLOW | O_CLOEXEC);
     enum ctl_exit code = d->fd < 0 ? fail_file(d, d->partial) : CTL_DONE;
     if (code == CTL_DONE) {
-        (void)flock(d->fd,
-                    LOCK_EX | LOCK_NB); /* fails if it is the same: that is locked */
+        /* This fails harmlessly if it is the same file, which is already locked. */
+        (void)flock(d->fd, LOCK_EX | LOCK_NB);
         ctl_progress_begin(&d->progress, "archives", PROGRESS_BYTES);
         code = download(d, d->o, (const char *[]){"backup", "archive"});
         ctl_progress_end(&d->progress);
@@ -221,13 +227,13 @@ download_archives(struct download *d)
     return code;
 }
 
-/* --- examining and naming --- */
+/* --- verifying and renaming --- */
 
 static enum ctl_exit
-cut(struct download *d)
+filter_backup(struct download *d)
 {
     struct bytes out = {0};
-    const char *arguments[8] = {"holdfastd", "--backup-cut", d->partial, d->cut};
+    const char *arguments[8] = {"holdfastd", "--backup-extract", d->partial, d->filtered};
     int count = 4;
     if (d->o->has_no_secrets)
         arguments[count++] = "--no-secrets";
@@ -235,19 +241,20 @@ cut(struct download *d)
         arguments[count++] = "--queue";
         arguments[count++] = d->o->queue;
     }
-    (void)unlink(d->cut);
+    (void)unlink(d->filtered);
     enum ctl_exit code = daemon_run(d->o, arguments, &out);
     bytes_fini(&out);
-    if (code == CTL_DONE && rename(d->cut, d->partial) != 0)
-        code = fail_file(d, d->cut);
+    if (code == CTL_DONE && rename(d->filtered, d->partial) != 0)
+        code = fail_file(d, d->filtered);
     if (code == CTL_NOT_FOUND)
         return ctl_fail(d->o, code, "there is no queue '%s'", d->o->queue);
     return code;
 }
 
-/* Never over what is there, unless --yes was given. */
+/* Renames the backup to its final name and fsyncs the directory. Replaces an existing
+ * file only with --yes. */
 static enum ctl_exit
-give_name(struct download *d)
+rename_into_place(struct download *d)
 {
     char dir[PATH_MAX];
     unsigned flags = d->o->is_sure ? 0 : RENAME_NOREPLACE;
@@ -269,7 +276,7 @@ print(const struct options *o, const struct bytes *out)
 {
     size_t size = out->size;
     if (size > 0 && out->data[size - 1] == '\n')
-        size--; /* ctl_reply puts it */
+        size--; /* ctl_reply() adds the newline. */
     if (size > 0)
         ctl_reply(o, slice_of(out->data, size), slice_of(out->data, size));
 }
@@ -283,18 +290,20 @@ finish(struct download *d)
                                d->file,     d->o->is_json ? "--json" : NULL,
                                NULL};
     bool is_part = d->o->queue != NULL || d->o->has_no_secrets;
-    enum ctl_exit code = is_part ? cut(d) : CTL_DONE;
+    enum ctl_exit code = is_part ? filter_backup(d) : CTL_DONE;
     if (code == CTL_DONE && d->o->has_archive)
         code = download_archives(d);
     if (code != CTL_DONE)
         return code;
     code = daemon_run(d->o, arguments, &out);
     if (code == CTL_DONE)
-        code = give_name(d);
+        code = rename_into_place(d);
     if (code == CTL_DONE)
         print(d->o, &out);
     else if (d->o->state->error[0] == '\0')
-        code = ctl_fail(d->o, code, "%s was not made: what came is not good", d->file);
+        code = ctl_fail(d->o, code,
+                        "%s was not created: the received backup failed verification",
+                        d->file);
     bytes_fini(&out);
     return code;
 }
@@ -306,14 +315,15 @@ ctl_backup(const struct options *o, int argc, char **argv)
     (void)argc;
     if (snprintf(d.partial, sizeof d.partial, "%s.partial", d.file) >=
             (int)sizeof d.partial ||
-        snprintf(d.cut, sizeof d.cut, "%s.part", d.file) >= (int)sizeof d.cut)
-        return ctl_fail(o, CTL_USAGE, "the file's name is too long");
+        snprintf(d.filtered, sizeof d.filtered, "%s.part", d.file) >=
+            (int)sizeof d.filtered)
+        return ctl_fail(o, CTL_USAGE, "the file name is too long");
     if (!o->is_sure && access(d.file, F_OK) == 0)
         return ctl_fail(o, CTL_EXISTS, "%s exists: --yes replaces it", d.file);
     enum ctl_exit code = open_partial(&d);
     bool is_ours = code == CTL_DONE;
     struct options plain = *o;
-    plain.given &= ~OPT(QUEUE); /* the node gives all of it */
+    plain.given &= ~OPT(QUEUE); /* The node always sends all queues. */
     ctl_progress_begin(&d.progress, "backup", PROGRESS_BYTES);
     if (code == CTL_DONE)
         code = download(&d, &plain,
@@ -324,7 +334,7 @@ ctl_backup(const struct options *o, int argc, char **argv)
         code = finish(&d);
     if (is_ours && code != CTL_DONE) {
         (void)unlink(d.partial);
-        (void)unlink(d.cut);
+        (void)unlink(d.filtered);
     }
     control_end(&d.call);
     if (d.fd >= 0)

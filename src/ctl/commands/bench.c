@@ -1,6 +1,7 @@
-/* bench: publishers with a window and subscribers that acknowledge, in one thread with
- * poll(); prints rates and the latency from publish to confirm. Bounded by --count
- * messages or --seconds. */
+/* Implements bench, which runs publishers and acknowledging consumers in one thread
+ * with poll(). Each publisher has a window of unconfirmed messages. The benchmark ends
+ * after --count messages or --seconds, and prints the rates and the latency from
+ * publish to confirmation. */
 #include "base/mem.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
@@ -14,8 +15,9 @@
 #include <string.h>
 #include <time.h>
 
-#define CLOSE_NONE     1006 /* a connection that ended without a code */
-#define HISTOGRAM_BITS 4    /* sixteen steps to a doubling: within 6 % */
+#define CLOSE_NONE     1006 /* The close code of a connection that ended without one. */
+/* Sixteen buckets per doubling give a precision of about 6%. */
+#define HISTOGRAM_BITS 4
 #define HISTOGRAM_SIZE (64 << HISTOGRAM_BITS)
 
 struct worker {
@@ -23,11 +25,12 @@ struct worker {
     bool is_publisher;
     bool is_broken;
     uint64_t in_flight;
-    uint64_t oldest; /* ring of send times: replies come in order */
+    /* The oldest entry in sent_us, a ring of send times. Replies arrive in order. */
+    uint64_t oldest;
     uint64_t *sent_us;
 };
 
-/* What of a queue's live counters matters here, in their order. */
+/* The first columns of a getlivestats reply, in order. */
 enum live {
     LIVE_MESSAGES,
     LIVE_PUBLISHERS,
@@ -41,8 +44,8 @@ struct bench {
     struct worker *workers;
     struct pollfd *fds;
     size_t count;
-    struct bytes publish; /* the one request */
-    uint64_t limit;       /* messages to publish */
+    struct bytes publish; /* The encoded request that every publish reuses. */
+    uint64_t limit;       /* The number of messages to publish. */
     uint64_t published;
     uint64_t confirmed;
     uint64_t refused;
@@ -110,7 +113,7 @@ fill_window(struct bench *b, struct worker *w, uint64_t now)
 }
 
 static void
-take_confirm(struct bench *b, struct worker *w, struct slice frame, uint64_t now)
+handle_confirm(struct bench *b, struct worker *w, struct slice frame, uint64_t now)
 {
     static const char valid[] = "\"status\":\"Success.\"";
     if (memmem(frame.data, frame.size, valid, sizeof valid - 1) != NULL)
@@ -128,9 +131,10 @@ take_confirm(struct bench *b, struct worker *w, struct slice frame, uint64_t now
     b->last_confirm_us = now;
 }
 
-/* A subscriber's frame: {"id":"36 characters",.. with a body is a message. */
+/* Handles a consumer's frame. A frame that starts with an id and has a body is a
+ * delivery. Any other frame confirms an ack. */
 static void
-take_delivery(struct bench *b, struct worker *w, struct slice frame, uint64_t now)
+handle_delivery(struct bench *b, struct worker *w, struct slice frame, uint64_t now)
 {
     char ack[64];
     if (frame.size > 60 && memcmp(frame.data, "{\"id\":\"", 7) == 0 &&
@@ -154,9 +158,9 @@ serve(struct bench *b, struct worker *w)
     uint64_t now = now_us();
     while ((st = wsclient_receive(w->client, &frame)) == ST_OK) {
         if (w->is_publisher)
-            take_confirm(b, w, frame, now);
+            handle_confirm(b, w, frame, now);
         else
-            take_delivery(b, w, frame, now);
+            handle_delivery(b, w, frame, now);
     }
     if (st == ST_CLOSED)
         w->is_broken = true;
@@ -186,7 +190,7 @@ run(struct bench *b)
     for (size_t i = 0; i < b->count; i++)
         if (b->workers[i].is_publisher)
             fill_window(b, &b->workers[i], b->begin_us);
-    while (!is_finished(b, now_us())) { /* bound: --seconds and --timeout */
+    while (!is_finished(b, now_us())) { /* Bounded by --seconds plus --timeout. */
         for (size_t i = 0; i < b->count; i++) {
             enum status st = wsclient_flush(b->workers[i].client);
             b->fds[i] = (struct pollfd){
@@ -292,8 +296,8 @@ read_counters(struct admin *a, uint64_t counters[LIVE_COUNTERS])
     return code;
 }
 
-/* Consumes what is there and publishes to those who are: not a queue in use, unless
- * somebody says so. */
+/* Requires confirmation if the queue is in use, because the benchmark would consume its
+ * messages and deliver test messages to its consumers. */
 static enum ctl_exit
 check_queue(const struct options *o)
 {
@@ -306,8 +310,8 @@ check_queue(const struct options *o)
     admin_end(&a);
     if (code == CTL_USAGE || code == CTL_DENIED)
         return ctl_fail(o, code,
-                        "whether the queue is in use cannot be seen without the "
-                        "administrator's login: --yes does not look");
+                        "cannot check whether the queue is in use without the admin "
+                        "login: use --yes to skip the check");
     if (code != CTL_DONE)
         return code;
     uint64_t others = n[LIVE_SUBSCRIBERS] + n[LIVE_SAVED];
@@ -329,7 +333,7 @@ ctl_bench(const struct options *o, int argc, char **argv)
     bool is_broken = false;
     uint16_t close_code = CLOSE_NONE;
     bool is_left =
-        false; /* a logout without an answer: the session's time limit ends it */
+        false; /* True if a logout got no reply. That session ends when it times out. */
     (void)argc;
     (void)argv;
     b->options = o;
@@ -356,12 +360,12 @@ ctl_bench(const struct options *o, int argc, char **argv)
         mem_free(w->sent_us);
     }
     if (code == CTL_DONE && is_left)
-        (void)fprintf(stderr, "holdfastctl: a logout was not answered\n");
+        (void)fprintf(stderr, "holdfastctl: a logout request got no reply\n");
     if (code == CTL_DONE && is_broken)
         code = ctl_fail_reply(o, ST_CLOSED, close_code,
-                              "what was not confirmed is not known");
+                              "the outcome of unconfirmed publishes is unknown");
     if (code == CTL_DONE && b->refused > 0)
-        code = ctl_fail(o, CTL_REFUSED, "the queue refused %llu messages",
+        code = ctl_fail(o, CTL_REFUSED, "the queue rejected %llu messages",
                         (unsigned long long)b->refused);
     bytes_fini(&b->publish);
     mem_free(b->workers);

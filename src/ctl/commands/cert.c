@@ -1,4 +1,5 @@
-/* Certificates: what is asked for is checked first, then made and signed in memory. */
+/* Validates a certificate request, and then creates and signs the certificate in
+ * memory. */
 #include "ctl/commands/cert.h"
 
 #include "base/file.h"
@@ -17,13 +18,14 @@
 
 #define FILE_BYTES_MAX (1u << 20)
 #define DAY_SECS       86400
-#define EARLY_SECS     3600 /* valid so long before now: clocks differ */
+/* Certificates are backdated by this time to allow for clock skew. */
+#define EARLY_SECS     3600
 #define SERIAL_BITS    127
 #define NAMES_BYTES    4096
 
 struct maker {
     const struct cert_request *request;
-    X509 *ca; /* NULL: it signs itself */
+    X509 *ca; /* NULL for a self-signed certificate. */
     EVP_PKEY *ca_key;
     EVP_PKEY *key;
     X509 *cert;
@@ -31,9 +33,9 @@ struct maker {
 };
 
 static enum status
-complain(char why[CERT_REASON_MAX], const char *what)
+set_error(char why[CERT_REASON_MAX], const char *what)
 {
-    unsigned long code = ERR_peek_error(); /* the first one is the cause */
+    unsigned long code = ERR_peek_error(); /* The first error is the root cause. */
     const char *reason = code == 0 ? NULL : ERR_reason_error_string(code);
     (void)snprintf(why, CERT_REASON_MAX, "%.160s%s%.80s", what,
                    reason == NULL ? "" : ": ", reason == NULL ? "" : reason);
@@ -41,7 +43,7 @@ complain(char why[CERT_REASON_MAX], const char *what)
     return ST_INVALID;
 }
 
-/* An encrypted key must fail, not ask on the terminal. */
+/* Makes an encrypted key fail instead of prompting on the terminal. */
 static int
 no_password(char *out, int size, int is_write, void *ctx)
 {
@@ -58,15 +60,17 @@ read_ca(struct maker *m, const char *cert_pem, const char *key_pem)
     m->ca = PEM_read_bio_X509(cert, NULL, no_password, NULL);
     m->ca_key = PEM_read_bio_PrivateKey(key, NULL, no_password, NULL);
     if (m->ca == NULL)
-        st = complain(m->reason, "the CA's certificate cannot be read");
+        st = set_error(m->reason, "the CA's certificate cannot be read");
     else if (m->ca_key == NULL)
-        st = complain(m->reason, "the CA's key cannot be read, or is encrypted");
+        st = set_error(m->reason, "the CA's key cannot be read, or is encrypted");
     else if (X509_check_ca(m->ca) != 1)
-        st = complain(m->reason, "that is no CA's certificate: it may not sign others");
+        st = set_error(
+            m->reason,
+            "the certificate is not a CA certificate, so it cannot sign others");
     else if (X509_check_private_key(m->ca, m->ca_key) != 1)
-        st = complain(m->reason, "the CA's key is not that of its certificate");
+        st = set_error(m->reason, "the CA's key does not match its certificate");
     else if (X509_cmp_current_time(X509_get0_notAfter(m->ca)) < 0)
-        st = complain(m->reason, "the CA's certificate has expired");
+        st = set_error(m->reason, "the CA's certificate has expired");
     BIO_free(cert);
     BIO_free(key);
     return st;
@@ -79,7 +83,7 @@ is_address(const char *text)
     return inet_pton(AF_INET, text, &a) == 1 || inet_pton(AF_INET6, text, &a) == 1;
 }
 
-/* Letters, digits, '-', '.', '_', and one wildcard in front. */
+/* Accepts letters, digits, '-', '.' and '_', with an optional leading wildcard. */
 static bool
 is_host_name(const char *text)
 {
@@ -98,8 +102,9 @@ check_request(const struct cert_request *r, char reason[CERT_REASON_MAX])
     if (r->name_count > CERT_NAMES_MAX || r->days > CERT_DAYS_MAX ||
         (r->kind == CERT_NODE && (r->node_id == 0 || r->node_id > CERT_NODE_ID_MAX)) ||
         (r->kind == CERT_SERVER && r->name_count == 0)) {
-        (void)snprintf(reason, CERT_REASON_MAX,
-                       "too many names, none, or no such node id");
+        (void)snprintf(
+            reason, CERT_REASON_MAX,
+            "the number of names, the validity or the node id is out of range");
         return ST_RANGE;
     }
     if (r->common != NULL && strlen(r->common) > CERT_COMMON_BYTES) {
@@ -116,8 +121,8 @@ check_request(const struct cert_request *r, char reason[CERT_REASON_MAX])
     return ST_OK;
 }
 
-/* The names of the certificate as OpenSSL's configuration text: "DNS:a,IP:b". All were
- * checked, so none of them can add to it. */
+/* Formats the SANs in OpenSSL's configuration syntax, such as "DNS:a,IP:b". The names
+ * have been validated, so they cannot inject further entries. */
 static bool
 put_names(const struct cert_request *r, char *out, size_t size)
 {
@@ -184,7 +189,7 @@ set_subject(struct maker *m)
     else if (r->kind == CERT_NODE)
         (void)snprintf(common, sizeof common, "holdfast-node-%llu",
                        (unsigned long long)r->node_id);
-    else /* the SANs count; a name that is too long is cut here */
+    else /* Clients check the SANs, so truncating the common name is harmless. */
         (void)snprintf(common, sizeof common, "%s", r->names[0]);
     return X509_NAME_add_entry_by_NID(subject, NID_commonName, MBSTRING_UTF8,
                                       (const unsigned char *)common, -1, -1, 0) == 1 &&
@@ -192,7 +197,7 @@ set_subject(struct maker *m)
                                                        : subject) == 1;
 }
 
-/* From an hour ago on; never longer than the CA. */
+/* Sets a validity period that starts an hour ago and ends no later than the CA's. */
 static bool
 set_validity(struct maker *m)
 {
@@ -220,7 +225,7 @@ set_serial(X509 *cert)
 }
 
 static char *
-take_text(BIO *bio)
+copy_bio_text(BIO *bio)
 {
     char *data = NULL;
     long size = BIO_get_mem_data(bio, &data);
@@ -238,10 +243,10 @@ write_pair(struct maker *m, struct cert_pair *ret_pair)
     enum status st = ST_OK;
     if (cert == NULL || key == NULL || PEM_write_bio_X509(cert, m->cert) != 1 ||
         PEM_write_bio_PrivateKey(key, m->key, NULL, NULL, 0, NULL, NULL) != 1) {
-        st = complain(m->reason, "writing PEM");
+        st = set_error(m->reason, "cannot encode the certificate as PEM");
     } else {
-        ret_pair->cert_pem = take_text(cert);
-        ret_pair->key_pem = take_text(key);
+        ret_pair->cert_pem = copy_bio_text(cert);
+        ret_pair->key_pem = copy_bio_text(key);
     }
     BIO_free(cert);
     BIO_free(key);
@@ -257,7 +262,7 @@ make(struct maker *m, struct cert_pair *ret_pair)
         X509_set_pubkey(m->cert, m->key) != 1 || !set_serial(m->cert) ||
         !set_subject(m) || !set_validity(m) || !add_extensions(m) ||
         X509_sign(m->cert, m->ca != NULL ? m->ca_key : m->key, EVP_sha256()) == 0)
-        return complain(m->reason, "the certificate cannot be made");
+        return set_error(m->reason, "cannot create the certificate");
     return write_pair(m, ret_pair);
 }
 
@@ -320,7 +325,7 @@ cert_is_trusted(const char *ca_cert_pem, const char *trusted_pem)
     X509 *ca = PEM_read_bio_X509(one, NULL, no_password, NULL);
     X509 *trusted = NULL;
     bool is_trusted = false;
-    while (ca != NULL && !is_trusted && /* bound: the text */
+    while (ca != NULL && !is_trusted &&
            (trusted = PEM_read_bio_X509(all, NULL, no_password, NULL)) != NULL) {
         is_trusted = is_same_authority(ca, trusted);
         X509_free(trusted);

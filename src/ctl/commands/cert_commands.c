@@ -1,6 +1,5 @@
-/* cert ca, cert node, cert server, cert show: certificates for those who have no CA
- * of their own. Keys are readable by their owner alone, and nothing is written over
- * without --yes. */
+/* Implements cert ca, cert node, cert server and cert show. Private keys are readable
+ * only by their owner, and existing files are replaced only with --yes. */
 #include "base/json.h"
 #include "base/mem.h"
 #include "base/text.h"
@@ -20,7 +19,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define CA_NAME_BYTES 48 /* of its folder, in the common name */
+/* The longest directory name that is included in a CA's common name. */
+#define CA_NAME_BYTES 48
 
 struct paths {
     char cert[PATH_MAX];
@@ -58,7 +58,7 @@ static bool
 write_text(int fd, const char *text)
 {
     size_t left = strlen(text);
-    while (left > 0) { /* bound: the text */
+    while (left > 0) {
         ssize_t n = write(fd, text, left);
         if (n < 0 && errno == EINTR)
             continue;
@@ -70,7 +70,7 @@ write_text(int fd, const char *text)
     return true;
 }
 
-/* The whole file or none; not over another unless --yes. */
+/* Writes a file atomically. Replaces an existing file only with --yes. */
 static enum ctl_exit
 write_file(const struct options *o, const char *path, const char *text, mode_t mode)
 {
@@ -115,7 +115,7 @@ reply(const struct options *o, const struct paths *p, const char *pem)
     bytes_fini(&about);
 }
 
-/* Makes, writes and shows it. */
+/* Creates a certificate, writes it and its key, and prints a description. */
 static enum ctl_exit
 make(const struct options *o,
      const struct cert_request *request,
@@ -139,7 +139,7 @@ make(const struct options *o,
 
 /* --- commands --- */
 
-/* names borrows from copy, which is cut at the commas. */
+/* Splits copy in place at commas and spaces. r->names then points into copy. */
 static enum ctl_exit
 split_names(const struct options *o, char *copy, struct cert_request *r)
 {
@@ -149,7 +149,8 @@ split_names(const struct options *o, char *copy, struct cert_request *r)
         if (name[0] == '\0')
             continue;
         if (r->name_count == CERT_NAMES_MAX)
-            return ctl_fail(o, CTL_USAGE, "more than %d names", CERT_NAMES_MAX);
+            return ctl_fail(o, CTL_USAGE, "--dns accepts at most %d names",
+                            CERT_NAMES_MAX);
         r->names[r->name_count++] = name;
     }
     return CTL_DONE;
@@ -166,7 +167,7 @@ make_signed(const struct options *o, struct cert_request *r, const char *name)
     enum ctl_exit code = CTL_DONE;
     r->days = o->days;
     if (o->ca_cert == NULL || o->ca_key == NULL || o->out == NULL)
-        code = ctl_fail(o, CTL_USAGE, "--ca-cert, --ca-key and --out are wanted");
+        code = ctl_fail(o, CTL_USAGE, "--ca-cert, --ca-key and --out are required");
     if (code == CTL_DONE)
         code = split_names(o, names, r);
     if (code == CTL_DONE)
@@ -218,7 +219,8 @@ ctl_cert_node(const struct options *o, int argc, char **argv)
     request.node_id = strtoull(argv[0], &end, 10);
     if (argv[0][0] < '1' || argv[0][0] > '9' || *end != '\0' || errno != 0 ||
         request.node_id > CERT_NODE_ID_MAX)
-        return ctl_fail(o, CTL_USAGE, "'%s' is no node id", argv[0]);
+        return ctl_fail(o, CTL_USAGE,
+                        "'%s' is not a valid node id: use a positive integer", argv[0]);
     (void)snprintf(name, sizeof name, "node-%llu", (unsigned long long)request.node_id);
     return make_signed(o, &request, name);
 }
@@ -231,7 +233,7 @@ ctl_cert_server(const struct options *o, int argc, char **argv)
     (void)argv;
     if (o->dns == NULL)
         return ctl_fail(o, CTL_USAGE,
-                        "--dns is wanted: the names that clients connect to");
+                        "--dns is required: specify the names that clients connect to");
     return make_signed(o, &request, "server");
 }
 
@@ -255,7 +257,7 @@ ctl_cert_show(const struct options *o, int argc, char **argv)
     size_t count = cert_describe(pem, "certificates", &w, &text);
     json_object_end(&w);
     if (count == 0)
-        code = ctl_fail(o, CTL_FAILED, "%s: there is no certificate in it", argv[0]);
+        code = ctl_fail(o, CTL_FAILED, "%s: the file contains no certificate", argv[0]);
     else
         ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&json);

@@ -1,4 +1,4 @@
-/* What a certificate says: as lines for people and as JSON, in one walk. */
+/* Describes certificates as text and JSON in a single pass. */
 #include "ctl/commands/cert_show.h"
 
 #include <openssl/err.h>
@@ -32,7 +32,8 @@ name_text(const X509_NAME *name, char out[TEXT_BYTES])
     BIO_free(bio);
 }
 
-/* "2026-11-30T12:00:00Z", and how many days from now; false: it cannot be read. */
+/* Formats a time as "2026-11-30T12:00:00Z" and returns its distance from now in
+ * ret_days. Returns false if the time is invalid. */
 static bool
 time_text(const ASN1_TIME *t, char out[32], int64_t *ret_days)
 {

@@ -1,7 +1,7 @@
-/* cluster add, remove, replace, invite: a change of members is a row of steps, and the
- * node takes one at each question (src/admin/commands/members.c). Here the question
- * is asked until it says that it is done. An interrupted one goes on when it is given
- * again. */
+/* Implements cluster add, remove, replace and invite. A membership change is a sequence
+ * of steps, and the node performs one step per request (src/admin/commands/members.c).
+ * This file repeats the request until the change is done. Running an interrupted
+ * command again resumes the change. */
 #include "base/file.h"
 #include "base/json.h"
 #include "base/mem.h"
@@ -20,32 +20,33 @@
 #include <string.h>
 #include <time.h>
 
-#define ASK_EVERY_MS 200
-#define WORDS_MAX    6
+#define POLL_INTERVAL_MS 200
+#define WORDS_MAX        6
 
 struct change {
     const struct options *o;
     const char *words[WORDS_MAX];
     int count;
-    bool must_catch_up; /* also when the node says that it is done */
+    /* True to wait for the new node to catch up, even after the change is done. */
+    bool must_catch_up;
     struct progress progress;
-    /* the last answer */
+    /* The latest reply, followed by the values parsed from it. */
     struct control_reply reply;
     char state[32];
-    uint64_t leader; /* who answered */
+    uint64_t leader; /* The id of the leader that replied. */
     uint64_t lag;
     uint64_t max_lag;
     uint64_t min_lag;
     bool is_done;
     bool is_up;
     bool has_caught_up;
-    uint64_t moved_ms; /* when something had changed */
+    uint64_t moved_ms; /* The time of the last progress. */
 };
 
 static void
 pause_a_while(void)
 {
-    const struct timespec t = {.tv_nsec = ASK_EVERY_MS * 1000000L};
+    const struct timespec t = {.tv_nsec = POLL_INTERVAL_MS * 1000000L};
     (void)nanosleep(&t, NULL);
 }
 
@@ -74,9 +75,9 @@ is_over(const struct change *c)
     return c->is_done && (!c->must_catch_up || c->has_caught_up);
 }
 
-/* One question. False: nothing more to ask. */
+/* Sends the request once. Returns true if it must be repeated. */
 static bool
-ask(struct change *c, enum ctl_exit *ret_code)
+request_step(struct change *c, enum ctl_exit *ret_code)
 {
     char state[sizeof c->state];
     memcpy(state, c->state, sizeof state);
@@ -97,41 +98,42 @@ ask(struct change *c, enum ctl_exit *ret_code)
     return !is_over(c) && !c->o->has_no_wait;
 }
 
-/* Nothing changed for --timeout: what it waits for, and what to look at. */
+/* Reports that the change made no progress for --timeout seconds, with the likely
+ * cause. */
 static enum ctl_exit
-give_up(struct change *c)
+fail_stalled(struct change *c)
 {
     const struct options *o = c->o;
     unsigned long long secs = (unsigned long long)o->timeout_secs;
     if (c->reply.exit == CTL_NO_LEADER)
         return control_print(o, &c->reply);
     if (strcmp(c->state, "apart") == 0 || (c->must_catch_up && !c->is_up))
-        return ctl_fail(o, CTL_TIMEOUT,
-                        "node %s is not reached%s%s for %llu s: does holdfastd run "
-                        "there (its log says what is wrong), is that its "
-                        "cluster-listen, can the leader, node %llu, connect to it, and "
-                        "is its certificate that of node %s? Then give this command "
-                        "again: it goes on where it was",
-                        c->words[2], c->count > 3 ? " at " : "",
-                        c->count > 3 ? c->words[3] : "", secs,
-                        (unsigned long long)c->leader, c->words[2]);
-    return ctl_fail(o, CTL_TIMEOUT,
-                    "%.*s; nothing changed for %llu s: see to it, then give this "
-                    "command again",
-                    (int)c->reply.text.size, (const char *)c->reply.text.data, secs);
+        return ctl_fail(
+            o, CTL_TIMEOUT,
+            "node %s has not connected%s%s for %llu s. Check that holdfastd is running "
+            "there (see its log), that the address matches its cluster-listen, that "
+            "the leader, node %llu, can connect to it, and that its certificate is for "
+            "node %s. Then run this command again to resume",
+            c->words[2], c->count > 3 ? " at " : "", c->count > 3 ? c->words[3] : "",
+            secs, (unsigned long long)c->leader, c->words[2]);
+    return ctl_fail(
+        o, CTL_TIMEOUT,
+        "%.*s; no progress for %llu s: fix the cause, then run this command again",
+        (int)c->reply.text.size, (const char *)c->reply.text.data, secs);
 }
 
-/* Until it is done. What the last answer said is printed when is_last, or failed. */
+/* Repeats the request until the change is done. Prints the final reply if it is an
+ * error or is_last is set. */
 static enum ctl_exit
 drive(struct change *c, bool is_last)
 {
     enum ctl_exit code = CTL_DONE;
     c->moved_ms = now_monotonic_ms();
     ctl_progress_begin(&c->progress, c->words[1], PROGRESS_COUNT);
-    while (ask(c, &code)) { /* bound: it moves on, or --timeout */
+    while (request_step(c, &code)) { /* Ends after --timeout without progress. */
         if (now_monotonic_ms() - c->moved_ms > c->o->timeout_secs * 1000) {
             ctl_progress_end(&c->progress);
-            code = give_up(c);
+            code = fail_stalled(c);
             control_reply_fini(&c->reply);
             return code;
         }
@@ -161,8 +163,8 @@ ctl_cluster_remove(const struct options *o, int argc, char **argv)
     return drive(&c, true);
 }
 
-/* The new one has everything before the old one goes: only one step is made with fewer
- * voters. */
+/* Adds the new node as a standby and lets it catch up before removing the old node, so
+ * that the cluster has fewer voters for only one step. */
 enum ctl_exit
 ctl_cluster_replace(const struct options *o, int argc, char **argv)
 {
@@ -176,7 +178,7 @@ ctl_cluster_replace(const struct options *o, int argc, char **argv)
     (void)argc;
     if (strcmp(argv[0], argv[1]) == 0)
         return ctl_fail(o, CTL_USAGE,
-                        "the new node needs an id of its own (the old one has %s)",
+                        "the new node needs a different id from the old node (%s)",
                         argv[0]);
     enum ctl_exit code = drive(&in, false);
     if (code == CTL_DONE)
@@ -186,8 +188,8 @@ ctl_cluster_replace(const struct options *o, int argc, char **argv)
 
 /* --- invite --- */
 
-/* The node's cluster-ca is in the invitation, and all nodes have the same: one whose
- * certificate another authority signed would be turned away by all of them. */
+/* Checks that --ca-cert is in the cluster-ca that the invitation contains. All nodes
+ * use the same cluster-ca, and would reject a certificate from another CA. */
 static enum ctl_exit
 check_authority(const struct options *o, const struct bytes *json)
 {
@@ -204,8 +206,8 @@ check_authority(const struct options *o, const struct bytes *json)
         code = ctl_fail(o, CTL_FAILED, "%s", reason);
     else if (st != ST_OK || !cert_is_trusted(ca_cert, (const char *)trusted.data))
         code = ctl_fail(o, CTL_FAILED,
-                        "%s is not among the authorities of the node's cluster-ca: the "
-                        "other nodes would turn the new one away",
+                        "%s is not among the authorities in the node's cluster-ca, so "
+                        "the cluster would reject the new node",
                         o->ca_cert);
     mem_free(ca_cert);
     json_object_fini(&invite);
@@ -219,7 +221,7 @@ add_certificate(const struct options *o, const char *id, struct bytes *json)
     struct cert_pair pair = {0};
     char reason[CERT_REASON_MAX];
     struct json_writer w = {.out = json, .need_comma = true};
-    /* The node has looked at the id. */
+    /* The node has already validated the id. */
     enum ctl_exit code = ctl_check_file(o, o->ca_cert);
     if (code == CTL_DONE)
         code = ctl_check_file(o, o->ca_key);
@@ -230,7 +232,7 @@ add_certificate(const struct options *o, const char *id, struct bytes *json)
     if (cert_make_node(strtoull(id, NULL, 10), o->ca_cert, o->ca_key, reason, &pair) !=
         ST_OK)
         return ctl_fail(o, CTL_FAILED, "%s", reason);
-    json->size--; /* the closing brace */
+    json->size--; /* Remove the closing brace. */
     json_put_string(&w, "cert", pair.cert_pem);
     json_put_string(&w, "key", pair.key_pem);
     json_object_end(&w);
@@ -252,10 +254,12 @@ write_invite(const struct options *o, const struct bytes *json)
     json_put_string(&w, "invite", o->out);
     json_object_end(&w);
     bytes_printf(&text,
-                 "%s is written%s. On the new machine:\n"
-                 "  holdfastctl cluster join --config FILE --invite %s",
+                 "wrote %s%s. On the new machine, run:\n  holdfastctl cluster join "
+                 "--config FILE --invite %s",
                  o->out,
-                 o->ca_key != NULL ? "; it holds a private key: keep it as one" : "",
+                 o->ca_key != NULL
+                     ? ", which contains a private key and must be kept secret"
+                     : "",
                  o->out);
     ctl_reply(o, slice_of(reply.data, reply.size), slice_of(text.data, text.size));
     bytes_fini(&text);
@@ -270,11 +274,11 @@ ctl_cluster_invite(const struct options *o, int argc, char **argv)
     struct control_reply reply;
     (void)argc;
     if ((o->ca_cert == NULL) != (o->ca_key == NULL))
-        return ctl_fail(o, CTL_USAGE, "--ca-cert and --ca-key go together");
+        return ctl_fail(o, CTL_USAGE, "--ca-cert and --ca-key must be used together");
     if (o->out == NULL && o->ca_key != NULL)
         return ctl_fail(o, CTL_USAGE,
-                        "--out is needed: an invitation with a private key is not for "
-                        "a terminal");
+                        "--out is required, because an invitation with a private key "
+                        "is not printed to the terminal");
     enum ctl_exit code = control_request(o, 4, words, &reply);
     if (code != CTL_DONE)
         return code;

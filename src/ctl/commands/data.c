@@ -1,5 +1,5 @@
-/* data: holdfastd works on data directories, since it knows the formats, and goes on in
- * this process. */
+/* Implements the commands that operate on a data directory. They run holdfastd, which
+ * contains the code for the file formats. */
 #include "ctl/cli/exit.h"
 #include "ctl/commands/commands.h"
 #include "ctl/transport/holdfastd.h"
@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* option: holdfastd's; dir: its value, or NULL. */
+/* Runs holdfastd with option, followed by dir unless that is NULL. */
 static enum ctl_exit
 run_data(const struct options *o, const char *option, const char *dir)
 {

@@ -1,7 +1,7 @@
-/* Events: audit and notices, page after page.
+/* Implements audit and notifications, which read events page by page.
  *
- * Following is asking again for what is after the last page. The numbers of events are the
- * cluster's, so it does not matter which leader answers, or how often a question is lost. */
+ * --follow polls for the events after the last page. Event numbers are the same on all
+ * nodes, so a leader change or a lost request causes no gaps or duplicates. */
 #include "ctl/commands/admin.h"
 
 #include "base/calendar.h"
@@ -17,18 +17,19 @@
 #include <time.h>
 
 #define AFTER_NEWEST    INT64_MAX
-#define AGAIN_MS        100 /* after a break; doubled with each try */
-#define AGAIN_MAX_MS    2000
+/* The first delay before reconnecting. It doubles with each attempt. */
+#define RETRY_MS        100
+#define RETRY_MAX_MS    2000
 #define FOLLOW_PAUSE_MS 1000
 
 struct reading {
     struct admin admin;
     const char *cmd;
-    const char *name; /* or NULL */
+    const char *name; /* The name to filter by, or NULL. */
     uint64_t from_ms;
     uint64_t to_ms;
     int64_t after;
-    uint64_t left; /* of --count */
+    uint64_t left; /* The remainder of --count. */
 };
 
 static bool
@@ -50,7 +51,7 @@ read_options(const struct options *o, struct reading *r)
     if (o->after != NULL &&
         (json_plain_integer(slice_from_text(o->after), &r->after) != ST_OK ||
          r->after < 0))
-        return ctl_fail(o, CTL_USAGE, "--after takes the number of an event");
+        return ctl_fail(o, CTL_USAGE, "--after takes an event number");
     if (r->name != NULL && !utf8_is_valid(slice_from_text(r->name)))
         return ctl_fail(o, CTL_USAGE, "the name is not UTF-8 text");
     if (o->is_follow && o->after == NULL && o->from == NULL)
@@ -66,13 +67,14 @@ put_time(struct bytes *out, uint64_t ms)
 {
     char text[TERMINAL_TIME_BYTES];
     terminal_time(ms / 1000, text);
-    char *blank = strchr(text, ' ');
-    if (blank != NULL)
-        *blank = 'T';
+    char *space = strchr(text, ' ');
+    if (space != NULL)
+        *space = 'T';
     bytes_printf(out, "%sZ", text);
 }
 
-/* Texts stay escaped as in JSON, so an event is one line whatever a client has put in. */
+/* Appends NAME=VALUE. Strings keep their JSON escapes, so client-supplied text cannot
+ * break an event into several lines. */
 static void
 put_member(struct bytes *out, const struct json_member *m)
 {
@@ -90,7 +92,7 @@ put_member(struct bytes *out, const struct json_member *m)
                      (const char *)m->value.data, quote);
 }
 
-/* Uses up event. */
+/* Formats an event as one line. Overwrites event while parsing its details. */
 static void
 put_line(struct bytes *out, struct json_object *event)
 {
@@ -127,14 +129,15 @@ print_page(const struct options *o, struct reading *r)
     json_object_fini(&event);
     uint64_t last = reply_u64(&r->admin.fields, "last");
     if (r->after == AFTER_NEWEST)
-        ctl_note(o, "waiting for notices after number %llu", (unsigned long long)last);
+        ctl_note(o, "waiting for notifications after number %llu",
+                 (unsigned long long)last);
     r->after = (int64_t)last;
 }
 
-/* --- Asking --- */
+/* --- Requests --- */
 
 static enum ctl_exit
-ask_page(struct reading *r)
+request_page(struct reading *r)
 {
     struct bytes request = {0};
     struct json_writer w;
@@ -154,54 +157,56 @@ ask_page(struct reading *r)
     return code;
 }
 
-/* Says nothing of a failure, also not as a document of --json. */
+/* Requests a page, after reconnecting if must_reconnect is set. Prints neither an error
+ * nor a JSON error document. */
 static enum ctl_exit
-try_page(const struct options *o, struct reading *r, bool is_anew)
+try_page(const struct options *o, struct reading *r, bool must_reconnect)
 {
     struct options quiet = *o;
     enum ctl_exit code = CTL_DONE;
     quiet.is_json = false;
     ctl_silence(o, true);
     r->admin.options = &quiet;
-    if (is_anew) {
+    if (must_reconnect) {
         admin_end(&r->admin);
         code = admin_begin(&r->admin, &quiet);
     }
     if (code == CTL_DONE)
-        code = ask_page(r);
+        code = request_page(r);
     r->admin.options = o;
     ctl_silence(o, false);
     return code;
 }
 
-/* A wrong login stays wrong; all else may be because the cluster is not whole. */
+/* Returns true if the failure may be caused by a temporary cluster outage. Invalid
+ * credentials are permanent. */
 static bool
-may_pass(enum ctl_exit code)
+is_transient(enum ctl_exit code)
 {
     return code == CTL_UNREACHABLE || code == CTL_NO_LEADER || code == CTL_TIMEOUT ||
            code == CTL_REFUSED;
 }
 
-/* Through a failover, or a restart of the node that is asked. */
+/* Requests the next page, and retries during a failover or a node restart. */
 static enum ctl_exit
 next_page(const struct options *o, struct reading *r)
 {
     if (try_page(o, r, false) == CTL_DONE)
         return CTL_DONE;
     uint64_t end_ms = now_monotonic_ms() + 1000 * o->reconnect_secs;
-    uint64_t pause_ms = AGAIN_MS;
+    uint64_t pause_ms = RETRY_MS;
     enum ctl_exit code = CTL_UNREACHABLE;
     ctl_note_outage(o, o->state->silenced);
     while (now_monotonic_ms() + pause_ms < end_ms) {
         (void)poll(NULL, 0, (int)pause_ms);
-        pause_ms = 2 * pause_ms < AGAIN_MAX_MS ? 2 * pause_ms : AGAIN_MAX_MS;
+        pause_ms = 2 * pause_ms < RETRY_MAX_MS ? 2 * pause_ms : RETRY_MAX_MS;
         code = try_page(o, r, true);
         if (code == CTL_DONE)
             return CTL_DONE;
-        if (code == CTL_FAILED) /* what a node says while it stops */
+        if (code == CTL_FAILED) /* A stopping node returns CTL_FAILED. */
             code = CTL_UNREACHABLE;
-        if (!may_pass(code))
-            return ctl_fail(o, code, "cannot connect again: %s", o->state->silenced);
+        if (!is_transient(code))
+            return ctl_fail(o, code, "cannot reconnect: %s", o->state->silenced);
     }
     return ctl_fail_outage(o, code, o->state->silenced);
 }
@@ -215,8 +220,8 @@ run(const struct options *o, const char *cmd, const char *name)
         return code;
     code = admin_begin(&r.admin, o);
     if (code == CTL_DONE)
-        code = ask_page(&r);
-    while (code == CTL_DONE) { /* bound: the events, or whoever reads them */
+        code = request_page(&r);
+    while (code == CTL_DONE) { /* Ends after the last event or when output fails. */
         bool has_more = reply_bool(&r.admin.fields, "more");
         print_page(o, &r);
         if (ferror(stdout) != 0)

@@ -1,4 +1,4 @@
-/* Filter: each NAME=VALUE becomes a member of the request. */
+/* Converts each NAME=VALUE term of --filter into a member of a request. */
 #include "ctl/commands/filter.h"
 
 #include "base/json.h"
@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A duration as people write it, "90m"; 0: it is none. */
+/* Converts a duration such as "90m" to seconds. Returns 0 if text is not a duration. */
 static uint64_t
 seconds_of(struct slice text)
 {
@@ -29,7 +29,7 @@ seconds_of(struct slice text)
 static enum ctl_exit
 put_older(const struct options *o, struct slice value, struct bytes *out)
 {
-    char hint[48] = "as older=3600 for an hour";
+    char hint[48] = "such as older=3600 for an hour";
     uint64_t meant = seconds_of(value);
     int64_t secs = 0;
     if (json_plain_integer(value, &secs) == ST_OK && secs > 0) {
@@ -37,9 +37,10 @@ put_older(const struct options *o, struct slice value, struct bytes *out)
         return CTL_DONE;
     }
     if (meant > 0)
-        (void)snprintf(hint, sizeof hint, "that is older=%llu",
+        (void)snprintf(hint, sizeof hint, "in this case older=%llu",
                        (unsigned long long)meant);
-    return ctl_fail(o, CTL_USAGE, "--filter older=%.*s: whole seconds are wanted, %s",
+    return ctl_fail(o, CTL_USAGE,
+                    "--filter older=%.*s: use a positive number of seconds, %s",
                     (int)value.size, (const char *)value.data, hint);
 }
 
@@ -53,10 +54,10 @@ put_reason(const struct options *o, struct slice value, struct bytes *out)
         bytes_printf(out, ",\"reason\":\"%s\"", reasons[i]);
         return CTL_DONE;
     }
-    return ctl_fail(o, CTL_USAGE,
-                    "--filter reason=%.*s: there is reason=nack, reason=moved and "
-                    "reason=damaged",
-                    (int)value.size, (const char *)value.data);
+    return ctl_fail(
+        o, CTL_USAGE,
+        "--filter reason=%.*s: the reason must be nack, moved, damaged or attempts",
+        (int)value.size, (const char *)value.data);
 }
 
 static enum ctl_exit
@@ -71,7 +72,7 @@ put_key(const struct options *o, struct slice value, struct bytes *out)
 
 static const struct {
     const char *name;
-    bool is_of_dead; /* only dead letters have it */
+    bool is_of_dead; /* True if the term applies only to dead letters. */
     enum ctl_exit (*put)(const struct options *o,
                          struct slice value,
                          struct bytes *out);
@@ -81,7 +82,7 @@ static const struct {
     {"key", false, put_key},
 };
 
-/* One NAME=VALUE; seen has a bit for each name that was there. */
+/* Converts one NAME=VALUE term. seen has a bit for each name, to detect duplicates. */
 static enum ctl_exit
 put_pair(const struct options *o,
          bool is_dead,
@@ -96,17 +97,17 @@ put_pair(const struct options *o,
             !slice_equal(slice_of(pair.data, size), slice_from_text(NAMES[i].name)))
             continue;
         if ((*seen & 1u << i) != 0)
-            return ctl_fail(o, CTL_USAGE, "--filter has %s= twice", NAMES[i].name);
+            return ctl_fail(o, CTL_USAGE, "--filter contains %s= twice", NAMES[i].name);
         *seen |= 1u << i;
         return NAMES[i].put(o, slice_of(equals + 1, pair.size - size - 1), out);
     }
-    return ctl_fail(o, CTL_USAGE,
-                    is_dead ? "--filter %.*s: dead letters are chosen by "
-                              "reason=nack|moved|damaged|attempts, older=SECS and "
-                              "key=PUBLISHERKEY, with commas between"
-                            : "--filter %.*s: these messages are chosen by "
-                              "key=PUBLISHERKEY",
-                    (int)pair.size, (const char *)pair.data);
+    return ctl_fail(
+        o, CTL_USAGE,
+        is_dead
+            ? "--filter %.*s: filter dead letters with a comma-separated list of "
+              "reason=nack|moved|damaged|attempts, older=SECS and key=PUBLISHERKEY"
+            : "--filter %.*s: these messages can be filtered only by key=PUBLISHERKEY",
+        (int)pair.size, (const char *)pair.data);
 }
 
 enum ctl_exit
@@ -117,7 +118,7 @@ filter_put(const struct options *o, bool is_dead, struct bytes *out)
     enum ctl_exit code = CTL_DONE;
     if (at != NULL && !utf8_is_valid(slice_from_text(at)))
         return ctl_fail(o, CTL_USAGE, "--filter is not UTF-8 text");
-    while (at != NULL && code == CTL_DONE) { /* bound: the filter */
+    while (at != NULL && code == CTL_DONE) {
         size_t size = strcspn(at, ",");
         code = put_pair(o, is_dead, slice_of(at, size), &seen, out);
         at = at[size] == ',' ? at + size + 1 : NULL;

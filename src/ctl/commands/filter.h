@@ -1,12 +1,12 @@
-/* Filter: what --filter says, taken apart once for all commands. */
+/* Parses the --filter option for all commands. */
 #ifndef HF_CTL_COMMANDS_FILTER_H
 #define HF_CTL_COMMANDS_FILTER_H
 
 #include "ctl/cli/options.h"
 
-/* Puts "--filter NAME=VALUE,..." after a request's members, each with a comma ahead:
- * key= of every message, reason= and older= of dead letters (is_dead). CTL_USAGE: what
- * is wrong was said. Without --filter nothing is put. */
+/* Appends the terms of --filter to a request as JSON members, each preceded by a comma.
+ * key= is always allowed, and reason= and older= require is_dead. Appends nothing
+ * without --filter. Prints an error and returns CTL_USAGE if the filter is invalid. */
 enum ctl_exit
 filter_put(const struct options *o, bool is_dead, struct bytes *out) MUST_USE;
 

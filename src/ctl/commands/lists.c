@@ -1,5 +1,5 @@
-/* Lists of a node: queues, members, sessions and so on, as tables that fit the terminal.
- */
+/* Prints a node's lists of queues, members, sessions and other objects as tables that
+ * fit the terminal. */
 #include "ctl/cli/answer.h"
 #include "ctl/cli/terminal.h"
 #include "ctl/commands/commands.h"
@@ -10,9 +10,9 @@
 
 enum cell {
     CELL_TEXT,
-    CELL_NUMBER, /* "-": it is not there */
-    CELL_YES,    /* a boolean */
-    CELL_TIME,   /* milliseconds since 1970; "-" too */
+    CELL_NUMBER, /* Shown as "-" if it is missing. */
+    CELL_YES,    /* A boolean. */
+    CELL_TIME,   /* Milliseconds since 1970, or "-" if missing. */
 };
 
 struct column {
@@ -25,7 +25,7 @@ struct column {
 
 struct list {
     const char *words[2];
-    const char *array; /* in the node's answer */
+    const char *array; /* The name of the array in the node's reply. */
     struct column columns[COLUMNS_MAX];
     size_t count;
 };
@@ -35,7 +35,7 @@ static const struct list QUEUES = {{"queue", "list"},
                                    {{"name", "queue", CELL_TEXT},
                                     {"tier", "tier", CELL_TEXT},
                                     {"messages", "messages", CELL_NUMBER},
-                                    {"held", "unacknowledged", CELL_NUMBER},
+                                    {"unacked", "unacknowledged", CELL_NUMBER},
                                     {"dead", "dead_letter", CELL_NUMBER},
                                     {"publishers", "publishers", CELL_NUMBER},
                                     {"subscribers", "subscribers", CELL_NUMBER},
@@ -46,7 +46,7 @@ static const struct list MEMBERS = {{"cluster", "members"},
                                     "members",
                                     {{"node", "id", CELL_NUMBER},
                                      {"role", "role", CELL_TEXT},
-                                     {"reached", "connected", CELL_YES},
+                                     {"connected", "connected", CELL_YES},
                                      {"lag", "lag", CELL_NUMBER},
                                      {"address", "address", CELL_TEXT}},
                                     5};
@@ -57,7 +57,7 @@ static const struct list SESSIONS = {{"session", "list"},
                                       {"kind", "kind", CELL_TEXT},
                                       {"state", "state", CELL_TEXT},
                                       {"since (UTC)", "since_ms", CELL_TIME},
-                                      {"holds", "held", CELL_NUMBER},
+                                      {"unacked", "held", CELL_NUMBER},
                                       {"capacity", "capacity", CELL_NUMBER}},
                                      7};
 static const struct list LOGINS = {{"login", "list"},
@@ -83,7 +83,7 @@ static const struct list TASKS = {{"task", "list"},
                                    {"kind", "kind", CELL_TEXT},
                                    {"state", "state", CELL_TEXT},
                                    {"moved", "moved", CELL_NUMBER},
-                                   {"of", "total", CELL_NUMBER},
+                                   {"total", "total", CELL_NUMBER},
                                    {"started (UTC)", "started_ms", CELL_TIME}},
                                   7};
 
@@ -144,38 +144,40 @@ put_cell(struct grid *g, const struct json_object *row, const struct column *c)
     }
 }
 
-/* The node's own text when there are no rows. */
+/* Replaces the reply's text with a table. Keeps the node's text if there are no
+ * rows. */
 static void
 make_table(const struct list *l, struct control_reply *a)
 {
-    struct json_object complete;
+    struct json_object document;
     struct json_object row;
     struct slice element;
     struct grid g;
     uint32_t right_mask = 0;
-    json_object_init(&complete);
+    json_object_init(&document);
     json_object_init(&row);
     for (size_t i = 0; i < l->count; i++)
         right_mask |= l->columns[i].kind == CELL_NUMBER ? 1u << i : 0;
     grid_init(&g, l->count, right_mask);
     for (size_t i = 0; i < l->count; i++)
         grid_put_text(&g, l->columns[i].header);
-    (void)json_parse(&complete, slice_of(a->json.data, a->json.size));
-    struct slice rest = reply_array(&complete, l->array);
-    while (reply_next(&rest, &element)) /* bound: the array */
+    (void)json_parse(&document, slice_of(a->json.data, a->json.size));
+    struct slice rest = reply_array(&document, l->array);
+    while (reply_next(&rest, &element))
         if (json_parse(&row, element) == JSON_IS_OBJECT)
             for (size_t i = 0; i < l->count; i++)
                 put_cell(&g, &row, &l->columns[i]);
     if (g.cells > l->count) {
         bytes_clear(&a->text);
         grid_write(&g, terminal_width(STDOUT_FILENO), &a->text);
-        struct slice note = reply_text(&complete, "note"); /* plain text */
+        /* The note contains no escapes. */
+        struct slice note = reply_text(&document, "note");
         if (note.size > 0)
             bytes_printf(&a->text, "\n%.*s", (int)note.size, (const char *)note.data);
     }
     grid_fini(&g);
     json_object_fini(&row);
-    json_object_fini(&complete);
+    json_object_fini(&document);
 }
 
 static enum ctl_exit

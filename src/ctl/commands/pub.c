@@ -1,5 +1,6 @@
-/* pub: one message, or a line each of standard input, by hand or from a script. Each is
- * confirmed before the next is sent, so that nothing after a line that failed is stored. */
+/* Implements pub, which publishes its argument or each line of standard input. Each
+ * message is confirmed before the next is sent, so no line after a failed one is
+ * stored. */
 #include "base/text.h"
 #include "client/message.h"
 #include "client/publisher.h"
@@ -14,7 +15,7 @@
 struct pub {
     const struct options *o;
     struct library library;
-    uint64_t count; /* confirmed ones */
+    uint64_t count; /* The number of confirmed messages. */
 };
 
 static struct holdfast_publication
@@ -50,19 +51,19 @@ publish_text(const struct options *o,
     json_object_end(&w);
 }
 
-/* The id, or how many got a copy; with --json as the queue has said it. */
+/* Prints the message id, or the number of recipients in copy mode. The JSON form
+ * matches the server's reply. */
 static void
-print_logged_reply(const struct options *o,
-                   const struct holdfast_publish_result *logged_reply)
+print_result(const struct options *o, const struct holdfast_publish_result *result)
 {
     char text[HOLDFAST_ID_SIZE];
     char json[128];
     if (o->is_copy) {
-        (void)snprintf(text, sizeof text, "%u", logged_reply->subscribers);
+        (void)snprintf(text, sizeof text, "%u", result->subscribers);
         (void)snprintf(json, sizeof json,
                        "{\"status\":\"Success.\",\"subscribers\":%s}", text);
     } else {
-        (void)snprintf(text, sizeof text, "%s", logged_reply->id);
+        (void)snprintf(text, sizeof text, "%s", result->id);
         (void)snprintf(json, sizeof json, "{\"id\":\"%s\",\"status\":\"Success.\"}",
                        text);
     }
@@ -73,23 +74,24 @@ static enum ctl_exit
 publish_body(struct pub *p, struct slice body)
 {
     struct holdfast_publication m = publication_of(p->o, body);
-    struct holdfast_publish_result logged_reply;
+    struct holdfast_publish_result result;
     struct holdfast_error error;
     if (!p->o->is_binary && !utf8_is_valid(body))
         return ctl_fail(p->o, CTL_USAGE, "the body is not UTF-8 text: use --binary");
-    int failure = holdfast_publish(p->library.client, &m, &logged_reply, &error);
+    int failure = holdfast_publish(p->library.client, &m, &result, &error);
     if (failure == 0) {
-        print_logged_reply(p->o, &logged_reply);
+        print_result(p->o, &result);
         p->count++;
         return CTL_DONE;
     }
     enum ctl_exit code = library_fail(&p->library, &error);
     if (failure == HOLDFAST_TIMEOUT)
-        ctl_note(p->o, "whether the last message was published is not known");
+        ctl_note(p->o, "the last message may or may not have been published");
     return code;
 }
 
-/* Says where it ended, so that the rest can be published later. */
+/* Publishes each line of standard input. Reports the number of a failed line, so that
+ * the user can resume there. */
 static enum ctl_exit
 publish_lines(struct pub *p)
 {
@@ -104,8 +106,9 @@ publish_lines(struct pub *p)
     }
     free(line);
     if (code != CTL_DONE)
-        ctl_note(p->o, "line %llu is not confirmed%s", (unsigned long long)p->count + 1,
-                 p->count > 0 ? "; those before it are" : "");
+        ctl_note(p->o, "line %llu was not confirmed%s",
+                 (unsigned long long)p->count + 1,
+                 p->count > 0 ? "; all earlier lines were confirmed" : "");
     return code;
 }
 
@@ -117,12 +120,12 @@ ctl_pub(const struct options *o, int argc, char **argv)
     uint64_t count = o->count == 0 ? 1 : o->count;
     enum ctl_exit code = library_open(&p.library, o, "publisher");
     if (code == CTL_DONE && publisher_log_in(p.library.client, &error) != 0)
-        code = library_fail(&p.library, &error); /* before anybody types a line */
+        code = library_fail(&p.library, &error); /* Fail before reading any input. */
     if (code == CTL_DONE && (argc == 0 || strcmp(argv[0], "-") == 0))
         code = publish_lines(&p);
     else
         for (uint64_t i = 0; i < count && code == CTL_DONE; i++)
             code = publish_body(&p, slice_from_text(argv[0]));
-    (void)holdfast_close(p.library.client, NULL); /* nothing is pending */
+    (void)holdfast_close(p.library.client, NULL); /* No publishes are pending. */
     return code;
 }

@@ -1,4 +1,5 @@
-/* sub: prints messages and acknowledges them, for as long as somebody wants them. */
+/* Implements sub, which prints and acknowledges messages until it is interrupted,
+ * reaches --count or cannot write its output. */
 #include "base/text.h"
 #include "ctl/cli/interrupt.h"
 #include "ctl/commands/commands.h"
@@ -14,7 +15,7 @@ struct sub {
     enum ctl_exit code;
 };
 
-/* False: standard output did not take it. */
+/* Prints a message. Returns false if writing to standard output fails. */
 static bool
 print_message(const struct options *o, const struct holdfast_message *m)
 {
@@ -31,13 +32,14 @@ print_message(const struct options *o, const struct holdfast_message *m)
     return fflush(stdout) == 0 && !ferror(stdout);
 }
 
-/* What is kept goes back to the queue when this ends. */
+/* Handles a delivery. Messages for which it returns HOLDFAST_KEEP are requeued when the
+ * command ends. */
 static enum holdfast_verdict
 message_cb(struct holdfast_message *m, void *context)
 {
     struct sub *s = context;
     const struct options *o = s->library.o;
-    if (s->code != CTL_DONE || interrupt_came())
+    if (s->code != CTL_DONE || interrupt_is_pending())
         return HOLDFAST_KEEP;
     if (!print_message(o, m)) {
         s->code = ctl_fail(o, CTL_FAILED,
@@ -64,10 +66,10 @@ consume(struct sub *s, const struct options *o)
         return s->code;
     if (failure != 0)
         return library_fail(&s->library, &error);
-    if (s->library.is_broken && interrupt_came())
+    if (s->library.is_broken && interrupt_is_pending())
         return library_fail_outage(&s->library);
-    if (s->printed < o->count && !interrupt_came())
-        return ctl_fail(o, CTL_TIMEOUT, "no message in time");
+    if (s->printed < o->count && !interrupt_is_pending())
+        return ctl_fail(o, CTL_TIMEOUT, "timed out waiting for a message");
     return CTL_DONE;
 }
 
@@ -79,14 +81,16 @@ ctl_sub(const struct options *o, int argc, char **argv)
     (void)argv;
     if (o->has_no_ack && o->count > o->capacity)
         return ctl_fail(o, CTL_USAGE,
-                        "with --no-ack all are held: --count up to --capacity");
+                        "with --no-ack, all messages stay in flight, so --count must "
+                        "not exceed --capacity");
     enum ctl_exit code = library_open(&s.library, o, "subscriber");
     if (code != CTL_DONE)
         return code;
-    interrupt_stops(s.library.client);
+    interrupt_set_client(s.library.client);
     interrupt_catch();
     code = consume(&s, o);
-    interrupt_stops(NULL);
-    (void)holdfast_close(s.library.client, NULL); /* consume has told what is undone */
+    interrupt_set_client(NULL);
+    /* consume() has already reported any failure. */
+    (void)holdfast_close(s.library.client, NULL);
     return code;
 }

@@ -1,5 +1,6 @@
-/* top: queues and nodes, asked for again and again. On a terminal a live view that q
- * ends; else one picture after the other. With --json a document a look. */
+/* Implements top, which polls the state of nodes and queues. On a terminal it shows a
+ * full-screen view until the user presses q. Otherwise it prints one report per poll,
+ * which is a JSON document with --json. */
 #include "base/limits.h"
 #include "base/mem.h"
 #include "base/now.h"
@@ -18,14 +19,14 @@
 #include <time.h>
 #include <unistd.h>
 
-#define KEY_QUIT    'q'
-#define HOME_CLEAR  "\033[H"
-#define CLEAR_BELOW "\033[J"
-#define CLEAR_LINE  "\033[K"
-#define OTHER_ON    "\033[?1049h\033[?25l"
-#define OTHER_OFF   "\033[?25h\033[?1049l"
+#define KEY_QUIT       'q'
+#define HOME_CLEAR     "\033[H"
+#define CLEAR_BELOW    "\033[J"
+#define CLEAR_LINE     "\033[K"
+#define ALT_SCREEN_ON  "\033[?1049h\033[?25l"
+#define ALT_SCREEN_OFF "\033[?25h\033[?1049l"
 
-/* What a queue's totals were at the last look. */
+/* A queue's totals at the previous poll. */
 struct past {
     char name[LIMIT_QUEUE_NAME_BYTES + 1];
     uint64_t received;
@@ -34,13 +35,13 @@ struct past {
 
 struct top {
     const struct options *o;
-    struct past *past; /* by name */
+    struct past *past; /* Sorted by name. */
     size_t past_count;
-    struct past *next; /* being filled */
+    struct past *next; /* The totals of the current poll. */
     size_t next_count;
-    uint64_t past_ms; /* when; 0: there was none */
+    uint64_t past_ms; /* The time of the previous poll, or 0 if there was none. */
     uint64_t now_ms;
-    bool is_view; /* on a terminal, in its other screen */
+    bool is_view; /* True if the terminal's alternate screen is in use. */
     struct control_reply status;
     struct control_reply members;
     struct control_reply queues;
@@ -62,14 +63,15 @@ forget(struct top *t)
     t->status = t->members = t->queues = (struct control_reply){.exit = CTL_FAILED};
 }
 
-/* The node itself must answer; the rest may have no leader to answer it. */
+/* Fetches the status, members and queues. Only the status must succeed, because the
+ * other requests may need a leader. */
 static enum ctl_exit
-look(struct top *t)
+poll_cluster(struct top *t)
 {
     static const char *const status[] = {"cluster", "status"};
     static const char *const members[] = {"cluster", "members"};
     static const char *const queues[] = {"queue", "list"};
-    struct options plain = *t->o; /* --count is ours, not the node's */
+    struct options plain = *t->o; /* Do not pass --count to the node. */
     plain.given = 0;
     forget(t);
     enum ctl_exit code = control_request(&plain, 2, status, &t->status);
@@ -83,7 +85,8 @@ look(struct top *t)
 
 /* --- rates --- */
 
-/* What grew since the last look, a second; no number: not known. */
+/* Calculates the increase per second since the previous poll. Returns false if the rate
+ * is unknown. */
 static bool
 rate(const struct top *t, uint64_t before, uint64_t now, uint64_t *ret_rate)
 {
@@ -127,7 +130,7 @@ rates_of(struct top *t, const struct json_object *q)
 }
 
 static void
-turn_past(struct top *t)
+rotate_totals(struct top *t)
 {
     struct past *old = t->past;
     qsort(t->next, t->next_count, sizeof *t->next, compare_names);
@@ -138,7 +141,7 @@ turn_past(struct top *t)
     t->next_count = 0;
 }
 
-/* --- the picture --- */
+/* --- rendering --- */
 
 static void
 put_rate(struct grid *g, bool is_known, uint64_t value)
@@ -152,25 +155,25 @@ put_rate(struct grid *g, bool is_known, uint64_t value)
 static void
 put_queues(struct top *t, size_t width, struct bytes *out)
 {
-    static const char *const headers[] = {"queue", "messages", "held",   "dead",
+    static const char *const headers[] = {"queue", "messages", "unacked", "dead",
                                           "in/s",  "acked/s",  "clients"};
     static const char *const counts[] = {"messages", "unacknowledged", "dead_letter"};
-    struct json_object complete, q;
+    struct json_object document, q;
     struct grid g;
     struct slice element;
-    json_object_init(&complete);
+    json_object_init(&document);
     json_object_init(&q);
     grid_init(&g, 7, 0x7e);
     for (size_t i = 0; i < 7; i++)
         grid_put_text(&g, headers[i]);
-    bool is_there = parse(&t->queues, &complete);
-    struct slice rest = reply_array(&complete, "queues");
-    while (is_there && reply_next(&rest, &element)) { /* bound: the array */
+    bool is_there = parse(&t->queues, &document);
+    struct slice rest = reply_array(&document, "queues");
+    while (is_there && reply_next(&rest, &element)) {
         if (json_parse(&q, element) != JSON_IS_OBJECT)
             continue;
         struct slice kind = reply_text(&q, "kind");
         if (slice_equal(kind, slice_from_text("dlq")))
-            continue; /* its subscription's row has them */
+            continue; /* The subscription's row includes its dead letters. */
         bool is_topic = slice_equal(kind, slice_from_text("topic"));
         struct top_rates r = rates_of(t, &q);
         grid_put(&g, reply_text(&q, "queue"));
@@ -191,10 +194,11 @@ put_queues(struct top *t, size_t width, struct bytes *out)
                      (const char *)t->queues.text.data);
     grid_fini(&g);
     json_object_fini(&q);
-    json_object_fini(&complete);
+    json_object_fini(&document);
 }
 
-/* "full", "slow" or "good" of a node; empty: this node does not know. */
+/* Returns "full", "slow" or "ok" for a node's disk, or "" if the queried node has no
+ * information. */
 static const char *
 disk_of(const struct json_object *status, uint64_t id)
 {
@@ -206,14 +210,14 @@ disk_of(const struct json_object *status, uint64_t id)
     if (id == reply_u64(status, "node"))
         return reply_bool(status, "disk_full")   ? "full"
                : reply_bool(status, "disk_slow") ? "slow"
-                                                 : "good";
+                                                 : "ok";
     json_object_init(&peer);
-    while (is_leader && reply_next(&rest, &element)) /* bound: the array */
+    while (is_leader && reply_next(&rest, &element))
         if (json_parse(&peer, element) == JSON_IS_OBJECT &&
             reply_u64(&peer, "id") == id)
             word = reply_bool(&peer, "disk_full")   ? "full"
                    : reply_bool(&peer, "disk_slow") ? "slow"
-                                                    : "good";
+                                                    : "ok";
     json_object_fini(&peer);
     return word;
 }
@@ -226,17 +230,17 @@ put_nodes(const struct top *t,
 {
     static const char *const headers[] = {"node", "role", "up",
                                           "lag",  "disk", "address"};
-    struct json_object complete, m;
+    struct json_object document, m;
     struct grid g;
     struct slice element;
-    json_object_init(&complete);
+    json_object_init(&document);
     json_object_init(&m);
     grid_init(&g, 6, 1u << 0 | 1u << 3);
     for (size_t i = 0; i < 6; i++)
         grid_put_text(&g, headers[i]);
-    bool is_there = parse(&t->members, &complete);
-    struct slice rest = reply_array(&complete, "members");
-    while (is_there && reply_next(&rest, &element)) { /* bound: the array */
+    bool is_there = parse(&t->members, &document);
+    struct slice rest = reply_array(&document, "members");
+    while (is_there && reply_next(&rest, &element)) {
         if (json_parse(&m, element) != JSON_IS_OBJECT)
             continue;
         uint64_t id = reply_u64(&m, "id");
@@ -254,11 +258,11 @@ put_nodes(const struct top *t,
                      (const char *)t->members.text.data);
     grid_fini(&g);
     json_object_fini(&m);
-    json_object_fini(&complete);
+    json_object_fini(&document);
 }
 
 static void
-put_snapshot_reader(struct top *t, size_t width, struct bytes *out)
+put_screen(struct top *t, size_t width, struct bytes *out)
 {
     struct json_object status;
     struct slice role;
@@ -272,7 +276,7 @@ put_snapshot_reader(struct top *t, size_t width, struct bytes *out)
                  (unsigned long long)reply_u64(&status, "term"),
                  (unsigned long long)reply_u64(&status, "applied_index"));
     if (t->is_view)
-        bytes_put_text(out, "; q ends");
+        bytes_put_text(out, "; press q to quit");
     bytes_put_text(out, "\n\n");
     put_nodes(t, &status, width, out);
     bytes_put_text(out, "\n\n");
@@ -281,9 +285,10 @@ put_snapshot_reader(struct top *t, size_t width, struct bytes *out)
     json_object_fini(&status);
 }
 
-/* The lines that fit, each cleared to its end, so that nothing flickers. */
+/* Draws the lines that fit the terminal. Clearing each line's remainder instead of the
+ * screen avoids flicker. */
 static void
-draw(const struct bytes *snapshot_reader)
+draw(const struct bytes *screen)
 {
     struct winsize size = {0};
     size_t lines = 24;
@@ -291,12 +296,10 @@ draw(const struct bytes *snapshot_reader)
     if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_row > 0)
         lines = size.ws_row;
     (void)fputs(HOME_CLEAR, stdout);
-    for (size_t i = 0; i + 1 < lines && at < snapshot_reader->size; i++) {
-        const uint8_t *end =
-            memchr(snapshot_reader->data + at, '\n', snapshot_reader->size - at);
-        size_t stop =
-            end != NULL ? (size_t)(end - snapshot_reader->data) : snapshot_reader->size;
-        (void)fwrite(snapshot_reader->data + at, 1, stop - at, stdout);
+    for (size_t i = 0; i + 1 < lines && at < screen->size; i++) {
+        const uint8_t *end = memchr(screen->data + at, '\n', screen->size - at);
+        size_t stop = end != NULL ? (size_t)(end - screen->data) : screen->size;
+        (void)fwrite(screen->data + at, 1, stop - at, stdout);
         (void)fputs(CLEAR_LINE "\r\n", stdout);
         at = stop + 1;
     }
@@ -325,19 +328,19 @@ show(struct top *t)
         json_object_end(&w);
         ctl_reply_line(t->o, slice_of(out.data, out.size), slice_of(NULL, 0));
     } else {
-        put_snapshot_reader(t, t->is_view ? terminal_width(STDOUT_FILENO) : 0, &out);
+        put_screen(t, t->is_view ? terminal_width(STDOUT_FILENO) : 0, &out);
         if (t->is_view)
             draw(&out);
         else
             ctl_reply_line(t->o, slice_of(NULL, 0), slice_of(out.data, out.size));
-        turn_past(t);
+        rotate_totals(t);
     }
     bytes_fini(&out);
 }
 
 /* --- the terminal --- */
 
-/* A signal that ends us is held back, so that the screen is put back first. */
+/* Blocks termination signals, so that the terminal can be restored before exit. */
 static void
 hold_signals(void)
 {
@@ -358,12 +361,13 @@ is_signalled(void)
            sigismember(&set, SIGHUP) == 1;
 }
 
-/* Waits until the next look is due; true: q, or a signal. */
+/* Waits until the next poll is due. Returns true if the user pressed q or a termination
+ * signal is pending. */
 static bool
 wait_for_quit(const struct top *t, uint64_t due_ms)
 {
     struct pollfd p = {.fd = STDIN_FILENO, .events = POLLIN};
-    for (;;) { /* bound: due_ms */
+    for (;;) {
         uint64_t now = now_monotonic_ms();
         char key;
         if (is_signalled())
@@ -385,9 +389,10 @@ run(struct top *t)
     uint64_t every_ms = t->o->interval_secs * 1000;
     uint64_t count = t->o->count;
     enum ctl_exit code = CTL_DONE;
-    for (uint64_t i = 0; count == 0 || i < count; i++) { /* bound: --count, or q */
+    /* Ends after --count polls or when the user quits. */
+    for (uint64_t i = 0; count == 0 || i < count; i++) {
         uint64_t begin_ms = now_monotonic_ms();
-        code = look(t);
+        code = poll_cluster(t);
         if (code != CTL_DONE)
             return code;
         if (t->status.exit != CTL_DONE)
@@ -415,14 +420,15 @@ ctl_top(const struct options *o, int argc, char **argv)
         struct termios raw = old;
         raw.c_lflag &= ~(tcflag_t)(ICANON | ECHO);
         (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &raw);
-        (void)fputs(OTHER_ON, stdout);
+        (void)fputs(ALT_SCREEN_ON, stdout);
     }
     enum ctl_exit code = run(&t);
     if (t.is_view) {
-        (void)fputs(OTHER_OFF, stdout);
+        (void)fputs(ALT_SCREEN_OFF, stdout);
         (void)fflush(stdout);
         (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &old);
-        if (code != CTL_DONE) /* said on the screen that is gone */
+        /* Repeat the error, because it was printed on the alternate screen. */
+        if (code != CTL_DONE)
             (void)fprintf(stderr, "holdfastctl: %s\n", o->state->error);
     }
     forget(&t);

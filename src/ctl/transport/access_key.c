@@ -1,4 +1,4 @@
-/* Admin key: its three written forms. */
+/* Parses the three formats of an access key. */
 #include "ctl/transport/access_key.h"
 
 #include "base/file.h"
@@ -59,8 +59,8 @@ admin_key_read(const struct options *o, const char *path, struct admin_key *ret_
         code = ctl_fail_file(o, path);
     else if (st != ST_OK || !admin_key_parse(slice_of(text.data, text.size), ret_key))
         code = ctl_fail(o, CTL_FAILED,
-                        "%s: there is no access key in it: what 'key create' or "
-                        "'key rotate' printed is wanted",
+                        "%s: the file contains no access key: use the output of 'key "
+                        "create' or 'key rotate'",
                         path);
     bytes_fini(&text);
     return code;

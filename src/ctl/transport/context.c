@@ -1,5 +1,5 @@
-/* Context: the one in use is named in the file `current` beside the folder of contexts.
- * Files are written whole: a new one, renamed over the old. */
+/* Stores contexts. The file `current`, next to the contexts directory, names the
+ * current context. Files are replaced atomically by renaming a temporary file. */
 #include "ctl/transport/context.h"
 
 #include "base/json.h"
@@ -44,11 +44,11 @@ context_check_secret(const struct options *o, const char *urls)
     bool is_https = urls != NULL && dial_is_https(urls);
     if (is_https && o->login_file != NULL)
         return ctl_fail(o, CTL_USAGE,
-                        "--login-file is for a queue (wss://): an admin port "
-                        "(https://) wants an access key, --key-file");
+                        "--login-file is for a queue (wss://): for an admin port "
+                        "(https://), use an access key with --key-file");
     if (!is_https && o->key_file != NULL)
         return ctl_fail(o, CTL_USAGE,
-                        "--key-file is for an admin port: --url https://HOST:PORT");
+                        "--key-file is for an admin port: use --url https://HOST:PORT");
     return CTL_DONE;
 }
 
@@ -62,11 +62,12 @@ check_name(const struct options *o, const char *name)
         strspn(name, letters) == size)
         return CTL_DONE;
     return ctl_fail(o, CTL_USAGE,
-                    "a context's name has up to 64 letters, digits, dots, dashes and "
-                    "underscores, and begins with no dot");
+                    "a context name must have 1 to 64 letters, digits, dots, dashes or "
+                    "underscores, and must not start with a dot");
 }
 
-/* "~/.config/holdfast" and what is under it; empty: there is no home. */
+/* Writes the configuration directory, normally ~/.config/holdfast, followed by under.
+ * Writes an empty string if there is no home directory or the path is too long. */
 static void
 dir_path(const char *under, char *out, size_t size)
 {
@@ -89,7 +90,7 @@ context_path(const char *name, char *out, size_t size)
     dir_path(under, out, size);
 }
 
-/* A file that nobody else may read or write. */
+/* Reads a file, provided that this user owns it and no other user has access. */
 static enum ctl_exit
 read_private(const struct options *o, const char *path, struct bytes *out)
 {
@@ -100,10 +101,11 @@ read_private(const struct options *o, const char *path, struct bytes *out)
                         strerror(errno));
     enum ctl_exit code = CTL_DONE;
     if (fstat(fd, &st) != 0 || !S_ISREG(st.st_mode) || st.st_size > FILE_MAX)
-        code = ctl_fail(o, CTL_FAILED, "%s: is no file of a context", path);
+        code = ctl_fail(o, CTL_FAILED, "%s: not a context file", path);
     else if ((st.st_mode & 077) != 0 || st.st_uid != geteuid())
         code = ctl_fail(o, CTL_DENIED,
-                        "%s: others may read its passwords: chmod 600 it, and own it",
+                        "%s: other users may be able to read its passwords: make sure "
+                        "that you own the file, and run chmod 600 on it",
                         path);
     if (code == CTL_DONE) {
         bytes_reserve(out, FILE_MAX);
@@ -121,7 +123,7 @@ make_dirs(const struct options *o)
     dir_path("/contexts", path, sizeof path);
     if (path[0] == '\0')
         return ctl_fail(o, CTL_FAILED, "HOME is not set");
-    for (char *p = path + 1; p != NULL;) { /* bound: the path's parts */
+    for (char *p = path + 1; p != NULL;) {
         p = strchr(p, '/');
         if (p != NULL)
             *p = '\0';
@@ -140,7 +142,7 @@ write_private(const struct options *o, const char *path, struct slice text)
     int size = snprintf(temporary, sizeof temporary, "%s.new", path);
     if (size < 0 || (size_t)size >= sizeof temporary)
         return ctl_fail(o, CTL_FAILED, "%s: the name is too long", path);
-    (void)unlink(temporary); /* of a run that was cut short */
+    (void)unlink(temporary); /* An interrupted invocation may have left this file. */
     int fd = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         return ctl_fail(o, CTL_DENIED, "%s: %s", temporary, strerror(errno));
@@ -154,7 +156,7 @@ write_private(const struct options *o, const char *path, struct slice text)
     return ctl_fail(o, CTL_FAILED, "%s: %s", path, strerror(error));
 }
 
-/* The name of the one in use; empty: none. */
+/* Reads the name of the current context, or an empty string if there is none. */
 static void
 read_current(char *out, size_t size)
 {
@@ -197,13 +199,12 @@ context_load(const struct options *o, const char *name, struct context *ret_cont
     context_path(c.name, path, sizeof path);
     if (access(path, F_OK) != 0 && errno == ENOENT)
         return ctl_fail(o, CTL_NOT_FOUND,
-                        "there is no context '%s': 'context list' has those there are",
-                        c.name);
+                        "there is no context '%s': see 'context list'", c.name);
     code = read_private(o, path, &text);
     json_object_init(&parsed);
     if (code == CTL_DONE) {
-        struct slice complete = slice_of(text.data, text.size);
-        bool is_valid = reply_parse(complete, &parsed);
+        struct slice contents = slice_of(text.data, text.size);
+        bool is_valid = reply_parse(contents, &parsed);
         is_valid = is_valid && reply_copy_text(&parsed, "url", c.url, sizeof c.url) &&
                    c.url[0] != '\0';
         is_valid = is_valid && reply_copy_text(&parsed, "ca", c.ca, sizeof c.ca);
@@ -214,7 +215,7 @@ context_load(const struct options *o, const char *name, struct context *ret_cont
         const struct json_member *key = json_find(&parsed, "key");
         is_valid = is_valid && (key == NULL || admin_key_parse(key->value, &c.key));
         if (!is_valid)
-            code = ctl_fail(o, CTL_FAILED, "%s: is no context", path);
+            code = ctl_fail(o, CTL_FAILED, "%s: malformed context file", path);
     }
     json_object_fini(&parsed);
     bytes_fini(&text);
@@ -225,9 +226,10 @@ context_load(const struct options *o, const char *name, struct context *ret_cont
     return code;
 }
 
-/* is_complete: with the secrets; without: "logins" has the roles only, "key" its id. */
+/* Writes a context as JSON members. Unless with_secrets is set, "logins" lists only the
+ * roles and "key" has only the id. */
 static void
-put_context(struct json_writer *w, const struct context *c, bool is_complete)
+put_context(struct json_writer *w, const struct context *c, bool with_secrets)
 {
     struct client_login login;
     json_put_string(w, "url", c->url);
@@ -238,13 +240,13 @@ put_context(struct json_writer *w, const struct context *c, bool is_complete)
     if (c->key.id[0] != '\0') {
         json_object_begin(w, "key");
         json_put_string(w, "id", c->key.id);
-        if (is_complete)
+        if (with_secrets)
             json_put_string(w, "secret", c->key.secret);
         json_object_end(w);
     }
-    if (is_complete && c->logins.size > 0)
+    if (with_secrets && c->logins.size > 0)
         json_put_raw(w, "logins", slice_of(c->logins.data, c->logins.size));
-    if (is_complete)
+    if (with_secrets)
         return;
     json_array_begin(w, "logins");
     for (size_t i = 0; i < LOGIN_ROLES; i++)
@@ -261,7 +263,8 @@ compare_names(const void *a, const void *b)
     return strcmp(a, b);
 }
 
-/* Names of all contexts, sorted, 65 bytes each. */
+/* Appends the sorted names of all contexts in 65-byte slots, and returns their
+ * number. */
 static size_t
 list_names(struct bytes *out)
 {
@@ -270,7 +273,7 @@ list_names(struct bytes *out)
     dir_path("/contexts", path, sizeof path);
     DIR *dir = path[0] != '\0' ? opendir(path) : NULL;
     const struct dirent *entry;
-    while (dir != NULL && (entry = readdir(dir)) != NULL) { /* bound: its files */
+    while (dir != NULL && (entry = readdir(dir)) != NULL) {
         size_t size = strlen(entry->d_name);
         if (size < 6 || size - 5 > NAME_MAX_BYTES || entry->d_name[0] == '.' ||
             strcmp(entry->d_name + size - 5, ".json") != 0)
@@ -297,7 +300,7 @@ list_one(const struct options *o,
     struct context c;
     bool is_used = strcmp(name, current) == 0;
     if (context_load(o, name, &c) != CTL_DONE)
-        return; /* it was said why */
+        return; /* context_load() has printed the error. */
     json_object_begin(w, NULL);
     json_put_string(w, "context", name);
     json_put_bool(w, "used", is_used);
@@ -413,7 +416,7 @@ ctl_context_use(const struct options *o, int argc, char **argv)
     return code;
 }
 
-/* Copies what was given; false: it is too long. */
+/* Copies text to out. Returns false if it is too long or not valid UTF-8. */
 static bool
 copy_text(const char *text, char *out, size_t size)
 {
@@ -424,7 +427,7 @@ copy_text(const char *text, char *out, size_t size)
     return true;
 }
 
-/* Puts what was given into c. */
+/* Applies the command's options to c. */
 static enum ctl_exit
 change_context(const struct options *o, struct context *c)
 {
@@ -433,13 +436,13 @@ change_context(const struct options *o, struct context *c)
     if (code != CTL_DONE)
         return code;
     if (o->url != NULL && !copy_text(o->url, c->url, sizeof c->url))
-        return ctl_fail(o, CTL_USAGE, "--url is too long, or no text");
+        return ctl_fail(o, CTL_USAGE, "--url is too long or is not UTF-8 text");
     if (o->host != NULL && !copy_text(o->host, c->host, sizeof c->host))
-        return ctl_fail(o, CTL_USAGE, "--host is too long, or no text");
+        return ctl_fail(o, CTL_USAGE, "--host is too long or is not UTF-8 text");
     if (o->ca != NULL && realpath(o->ca, path) == NULL)
         return ctl_fail_file(o, o->ca);
     if (o->ca != NULL && !copy_text(path, c->ca, sizeof c->ca))
-        return ctl_fail(o, CTL_USAGE, "--ca is too long, or no text");
+        return ctl_fail(o, CTL_USAGE, "--ca is too long or is not UTF-8 text");
     code = context_check_secret(o, c->url);
     if (code == CTL_DONE && o->login_file != NULL)
         code = login_merge_file(o, o->login_file, &c->logins);
@@ -486,7 +489,7 @@ ctl_context_set(const struct options *o, int argc, char **argv)
 }
 
 static void
-say_deleted(const struct options *o, const char *name, bool was_used)
+print_deleted(const struct options *o, const char *name, bool was_used)
 {
     struct bytes json = {0};
     struct bytes text = {0};
@@ -498,7 +501,7 @@ say_deleted(const struct options *o, const char *name, bool was_used)
     json_put_bool(&w, "used", was_used);
     json_object_end(&w);
     bytes_printf(&text, "context %s is deleted%s", name,
-                 was_used ? "; none is in use now" : "");
+                 was_used ? "; no context is in use now" : "");
     ctl_reply(o, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&json);
     bytes_fini(&text);
@@ -522,6 +525,6 @@ ctl_context_delete(const struct options *o, int argc, char **argv)
     dir_path("/current", path, sizeof path);
     if (strcmp(current, argv[0]) == 0 && unlink(path) != 0 && errno != ENOENT)
         return ctl_fail(o, CTL_DENIED, "%s: %s", path, strerror(errno));
-    say_deleted(o, argv[0], strcmp(current, argv[0]) == 0);
+    print_deleted(o, argv[0], strcmp(current, argv[0]) == 0);
     return CTL_DONE;
 }

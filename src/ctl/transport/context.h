@@ -1,6 +1,6 @@
-/* Context: a queue's address and logins, or an admin port's address and access key,
- * under a name, in ~/.config/holdfast/contexts/NAME.json, which only its owner
- * may read. */
+/* Manages contexts. A context is a named connection profile with either a queue's URL
+ * and credentials or an admin port's URL and access key. It is stored in
+ * ~/.config/holdfast/contexts/NAME.json, which only its owner may read. */
 #ifndef HF_CTL_TRANSPORT_CONTEXT_H
 #define HF_CTL_TRANSPORT_CONTEXT_H
 
@@ -8,33 +8,46 @@
 #include "ctl/cli/options.h"
 #include "ctl/transport/access_key.h"
 
-/* Each text of it is empty when it is not there. */
+/* A loaded context. Strings that are not set are empty. */
 struct context {
     char name[65];
-    char url[DIAL_URLS_MAX]; /* more after commas */
+    char url[DIAL_URLS_MAX]; /* One or more comma-separated URLs. */
     char ca[1024];
     char host[256];
-    struct bytes logins; /* {"publisher":{..},..} as it was, or empty */
+    struct bytes logins; /* The raw JSON {"publisher":{...},...}, or empty. */
     struct admin_key key;
 };
 
-void context_fini(struct context *c); /* wipes the secrets */
-/* name NULL: the one in use. CTL_NOT_FOUND without a message when there is none in use;
- * every other failure was said. */
+void context_fini(struct context *c); /* Wipes the secrets and frees the credentials. */
+/* Loads the named context, or the current one if name is NULL. Returns CTL_NOT_FOUND
+ * silently if there is no current context. Prints an error for any other failure. The
+ * caller releases the result with context_fini(). */
 enum ctl_exit context_load(const struct options *o,
                            const char *name,
                            struct context *ret_context) MUST_USE;
 
+/* Returns true if a current context is selected. */
 bool context_is_in_use(void);
-/* CTL_USAGE, which was said: one of them is no URL of a queue or an admin port. */
+/* Validates comma-separated URLs of queues or admin ports. Prints an error and returns
+ * CTL_USAGE if any is invalid. */
 enum ctl_exit context_check_urls(const struct options *o, const char *urls) MUST_USE;
-/* The same: --login-file or --key-file does not go with these URLs, which may be NULL. */
+/* Prints an error and returns CTL_USAGE if --login-file is combined with https URLs, or
+ * --key-file with other URLs. urls may be NULL. */
 enum ctl_exit context_check_secret(const struct options *o, const char *urls) MUST_USE;
 
+/* Lists all contexts. */
 enum ctl_exit ctl_context_list(const struct options *o, int argc, char **argv);
+
+/* Prints the named or current context without its secrets. */
 enum ctl_exit ctl_context_show(const struct options *o, int argc, char **argv);
+
+/* Selects the current context. */
 enum ctl_exit ctl_context_use(const struct options *o, int argc, char **argv);
+
+/* Creates a context, or updates the fields given as options. */
 enum ctl_exit ctl_context_set(const struct options *o, int argc, char **argv);
+
+/* Deletes a context, and deselects it if it is the current one. */
 enum ctl_exit ctl_context_delete(const struct options *o, int argc, char **argv);
 
 #endif

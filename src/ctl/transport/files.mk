@@ -1,4 +1,4 @@
-# The ways in which holdfastctl reaches a node.
+# The transports through which holdfastctl connects to a node.
 noinst_LIBRARIES += src/ctl/transport/libctl_transport.a
 src_ctl_transport_libctl_transport_a_SOURCES = \
 	src/ctl/transport/access_key.c src/ctl/transport/access_key.h \

@@ -1,4 +1,4 @@
-/* Daemon: finding holdfastd, becoming it, or running it and reading what it says. */
+/* Locates and runs holdfastd, and collects its output. */
 #include "ctl/transport/holdfastd.h"
 
 #include "base/json.h"
@@ -18,13 +18,13 @@
 #define CHUNK_BYTES     65536
 #define ERROR_BYTES_MAX 4096
 
-/* "…/bin/holdfastctl" -> the first of "…/bin/holdfastd", "…/sbin/holdfastd" and (build
- * tree) "…/../server/holdfastd" that is there. */
+/* Looks for holdfastd in the directory of holdfastctl, in ../sbin, and in ../server for
+ * the build tree. Returns false if it is in none of them. */
 static bool
 find_daemon(char *out, size_t size)
 {
-    static const char *const places[] = {"holdfastd", "../sbin/holdfastd",
-                                         "../server/holdfastd"};
+    static const char *const candidates[] = {"holdfastd", "../sbin/holdfastd",
+                                             "../server/holdfastd"};
     char self[PATH_MAX];
     ssize_t n = readlink("/proc/self/exe", self, sizeof self - 1);
     if (n <= 0)
@@ -34,15 +34,15 @@ find_daemon(char *out, size_t size)
     if (slash == NULL)
         return false;
     slash[1] = '\0';
-    for (size_t i = 0; i < sizeof places / sizeof places[0]; i++) {
-        int length = snprintf(out, size, "%s%s", self, places[i]);
+    for (size_t i = 0; i < sizeof candidates / sizeof candidates[0]; i++) {
+        int length = snprintf(out, size, "%s%s", self, candidates[i]);
         if (length > 0 && (size_t)length < size && access(out, X_OK) == 0)
             return true;
     }
     return false;
 }
 
-/* Comes back only with a failure, in errno. */
+/* Executes holdfastd. Returns only on failure, with errno set. */
 static void
 execute(const char *const *arguments)
 {
@@ -62,13 +62,14 @@ daemon_exec(const struct options *o, const char *const *arguments)
 
 struct run {
     pid_t child;
-    int out; /* what it writes to; -1: it has ended */
+    int out; /* The pipe from the child's standard output, or -1 after it closes. */
     int errors;
-    struct bytes *text; /* from out */
-    struct bytes said;  /* from errors: the begin of it */
+    struct bytes *text;      /* The collected standard output. */
+    struct bytes error_text; /* The beginning of the standard error output. */
 };
 
-/* -1 when that end is over. */
+/* Reads from a pipe. Returns fd, or closes it and returns -1 at end of file or on
+ * error. */
 static int
 read_chunk(int fd, struct bytes *to)
 {
@@ -84,17 +85,17 @@ read_chunk(int fd, struct bytes *to)
     return -1;
 }
 
-/* What it says to people goes where it would have gone, at once. */
+/* Forwards the child's standard error immediately, and retains its beginning. */
 static int
 pass_errors(struct run *r)
 {
-    size_t begin = r->said.size;
-    int fd = read_chunk(r->errors, &r->said);
-    if (r->said.size > begin)
-        (void)fwrite(r->said.data + begin, 1, r->said.size - begin, stderr);
+    size_t begin = r->error_text.size;
+    int fd = read_chunk(r->errors, &r->error_text);
+    if (r->error_text.size > begin)
+        (void)fwrite(r->error_text.data + begin, 1, r->error_text.size - begin, stderr);
     (void)fflush(stderr);
-    if (r->said.size > ERROR_BYTES_MAX)
-        r->said.size = ERROR_BYTES_MAX;
+    if (r->error_text.size > ERROR_BYTES_MAX)
+        r->error_text.size = ERROR_BYTES_MAX;
     return fd;
 }
 
@@ -117,20 +118,22 @@ collect(struct run *r)
         (void)close(r->errors);
 }
 
-/* The first line of what it said is the error, for --json. */
+/* Saves the first line of the child's standard error as the error for --json. */
 static void
-note_error(const struct options *o, struct slice said)
+save_error(const struct options *o, struct slice error_text)
 {
     static const char begin[] = "holdfastd: ";
-    const uint8_t *end = said.size > 0 ? memchr(said.data, '\n', said.size) : NULL;
+    const uint8_t *end =
+        error_text.size > 0 ? memchr(error_text.data, '\n', error_text.size) : NULL;
     if (end != NULL)
-        said.size = (size_t)(end - said.data);
-    if (said.size >= sizeof begin - 1 &&
-        memcmp(said.data, begin, sizeof begin - 1) == 0)
-        said = slice_of(said.data + sizeof begin - 1, said.size - (sizeof begin - 1));
-    if (o->state->error[0] == '\0' && said.size > 0)
-        (void)snprintf(o->state->error, sizeof o->state->error, "%.*s", (int)said.size,
-                       (const char *)said.data);
+        error_text.size = (size_t)(end - error_text.data);
+    if (error_text.size >= sizeof begin - 1 &&
+        memcmp(error_text.data, begin, sizeof begin - 1) == 0)
+        error_text = slice_of(error_text.data + sizeof begin - 1,
+                              error_text.size - (sizeof begin - 1));
+    if (o->state->error[0] == '\0' && error_text.size > 0)
+        (void)snprintf(o->state->error, sizeof o->state->error, "%.*s",
+                       (int)error_text.size, (const char *)error_text.data);
 }
 
 static enum ctl_exit
@@ -141,12 +144,12 @@ end_run(const struct options *o, struct run *r)
         if (errno != EINTR)
             return ctl_fail(o, CTL_FAILED, "holdfastd: %s", strerror(errno));
     if (!WIFEXITED(how))
-        return ctl_fail(o, CTL_FAILED, "holdfastd was ended by signal %d",
+        return ctl_fail(o, CTL_FAILED, "holdfastd was killed by signal %d",
                         WIFSIGNALED(how) ? WTERMSIG(how) : 0);
     if (WEXITSTATUS(how) == 127)
         return ctl_fail(o, CTL_FAILED, "holdfastd cannot be run");
     if (WEXITSTATUS(how) != 0)
-        note_error(o, slice_of(r->said.data, r->said.size));
+        save_error(o, slice_of(r->error_text.data, r->error_text.size));
     return (enum ctl_exit)WEXITSTATUS(how);
 }
 
@@ -179,19 +182,20 @@ daemon_run(const struct options *o, const char *const *arguments, struct bytes *
     }
     collect(&r);
     enum ctl_exit code = end_run(o, &r);
-    bytes_fini(&r.said);
+    bytes_fini(&r.error_text);
     return code;
 }
 
-/* What holdfastd said neither as a document nor on standard error. */
+/* Derives an error message from the exit code if holdfastd printed none. */
 static void
-note_failure(const struct options *o, enum ctl_exit code)
+save_default_error(const struct options *o, enum ctl_exit code)
 {
     static const char *const words[] = {
-        [CTL_FAILED] = "it failed",
-        [CTL_USAGE] = "wrong usage, or not confirmed: nothing was done",
+        [CTL_FAILED] = "holdfastd failed",
+        [CTL_USAGE] = "invalid usage or no confirmation: nothing was done",
         [CTL_NOT_FOUND] = "there is no data",
-        [CTL_EXISTS] = "there is data already, or a node has it open",
+        [CTL_EXISTS] =
+            "the data directory already contains data or is in use by a node",
     };
     if (o->state->error[0] != '\0')
         return;
@@ -209,14 +213,14 @@ daemon_command(const struct options *o, const char *const *arguments)
         return daemon_exec(o, arguments);
     enum ctl_exit code = daemon_run(o, arguments, &out);
     struct slice text = slice_of(out.data, out.size);
-    while (text.size > 0 && text.data[text.size - 1] == '\n') /* bound: its size */
+    while (text.size > 0 && text.data[text.size - 1] == '\n')
         text.size--;
     json_object_init(&parsed);
     if (text.size > 0 && utf8_is_valid(text) &&
         json_parse(&parsed, text) == JSON_IS_OBJECT)
         ctl_reply(o, text, text);
     else if (code != CTL_DONE)
-        note_failure(o, code);
+        save_default_error(o, code);
     json_object_fini(&parsed);
     bytes_fini(&out);
     return code;

@@ -1,5 +1,5 @@
-/* Daemon: holdfastd as a helper of holdfastctl: it knows the formats of what lies on
- * disks. It is looked for beside holdfastctl, then on PATH. */
+/* Runs holdfastd for operations that depend on the on-disk formats. The program is
+ * searched for relative to holdfastctl first, and then on PATH. */
 #ifndef HF_CTL_TRANSPORT_HOLDFASTD_H
 #define HF_CTL_TRANSPORT_HOLDFASTD_H
 
@@ -7,15 +7,17 @@
 
 #define DAEMON_ARGUMENTS_MAX 12
 
-/* Becomes holdfastd; comes back only when that failed. arguments end with NULL, and the
- * first is the program's name. */
+/* Replaces this process with holdfastd. Returns only on failure, after printing an
+ * error. arguments starts with the program name and ends with NULL. */
 enum ctl_exit daemon_exec(const struct options *o, const char *const *arguments);
-/* Runs it beside; what it wrote to standard output is appended to out, the rest goes
- * where ours does. What it exited with. */
+/* Runs holdfastd as a child process and returns its exit code. Appends its standard
+ * output to out and forwards its standard error. Returns CTL_FAILED if it cannot start
+ * or is killed. */
 enum ctl_exit
 daemon_run(const struct options *o, const char *const *arguments, struct bytes *out);
-/* A whole command: becomes holdfastd; with --json runs it and prints the object that it
- * printed, or makes one of its exit code. */
+/* Delegates an entire command to holdfastd. Without --json, this calls daemon_exec().
+ * With --json, it runs a child process and prints its JSON object. If there is none,
+ * the error is derived from its standard error or exit code. */
 enum ctl_exit daemon_command(const struct options *o, const char *const *arguments);
 
 #endif

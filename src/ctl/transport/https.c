@@ -1,5 +1,6 @@
-/* HTTPS: as much of a client as one POST needs. A node sends its answer in chunks and a
- * refusal with a length; a proxy in between may turn either into the other. */
+/* A minimal HTTPS client for a single POST request. A node sends replies with chunked
+ * encoding and errors with Content-Length, but a proxy may convert either form to the
+ * other. */
 #include "ctl/transport/https.h"
 
 #include "base/mem.h"
@@ -24,11 +25,11 @@
 
 struct https {
     SSL *ssl;
-    struct bytes in; /* read, and not yet used */
+    struct bytes in; /* Received bytes that are not yet processed. */
     unsigned long status;
     bool is_chunked;
     struct http_chunks chunks;
-    uint64_t left_bytes; /* of the body; UINT64_MAX as long as that is not known */
+    uint64_t left_bytes; /* The remaining body size, or UINT64_MAX if it is unknown. */
 };
 
 void
@@ -42,7 +43,8 @@ https_free(struct https *h)
     mem_free(h);
 }
 
-/* After an SSL_read() or SSL_write() that did nothing. ST_OK: try it again. */
+/* Waits after an SSL_read() or SSL_write() that made no progress. Returns ST_OK if the
+ * call should be retried. */
 static enum status
 wait_for_socket(struct https *h, int rc, uint64_t deadline_ms)
 {
@@ -58,7 +60,7 @@ read_more(struct https *h, uint64_t deadline_ms)
 {
     enum status st = ST_OK;
     bytes_reserve(&h->in, RECORD_BYTES);
-    while (st == ST_OK) { /* bound: the deadline */
+    while (st == ST_OK) { /* Bounded by the deadline. */
         ERR_clear_error();
         int n = SSL_read(h->ssl, h->in.data + h->in.size, RECORD_BYTES);
         if (n > 0) {
@@ -112,14 +114,14 @@ send_request(struct https *h,
 
 /* --- The response --- */
 
-/* ST_INVALID: it is no HTTP. */
+/* Reads and parses the response header. Returns ST_INVALID if it is not HTTP/1.1. */
 static enum status
 read_header(struct https *h, uint64_t deadline_ms)
 {
     static const char version[] = "HTTP/1.1 ";
     static const char length_field[] = "\r\nContent-Length:";
     char *end = NULL;
-    while (end == NULL) { /* bound: HEADER_MAX */
+    while (end == NULL) { /* Bounded by HEADER_MAX. */
         enum status st = read_more(h, deadline_ms);
         if (st != ST_OK)
             return st;
@@ -141,9 +143,9 @@ read_header(struct https *h, uint64_t deadline_ms)
     return ST_OK;
 }
 
-/* Moves what has come of the body to out. Chunks that are malformed end it. */
+/* Decodes the received part of the body into out. A malformed chunk ends the body. */
 static void
-take_body(struct https *h, struct bytes *out)
+decode_body(struct https *h, struct bytes *out)
 {
     struct slice data = slice_of(h->in.data, h->in.size);
     if (!h->is_chunked) {
@@ -162,8 +164,8 @@ https_read(struct https *h, uint64_t timeout_ms, struct bytes *out)
     uint64_t deadline_ms = now_monotonic_ms() + timeout_ms;
     size_t before = out->size;
     enum status st = ST_OK;
-    while (st == ST_OK) { /* bound: the deadline */
-        take_body(h, out);
+    while (st == ST_OK) { /* Bounded by the deadline. */
+        decode_body(h, out);
         if (out->size > before)
             break;
         st = h->left_bytes == 0 ? ST_CLOSED : read_more(h, deadline_ms);
@@ -174,14 +176,14 @@ https_read(struct https *h, uint64_t timeout_ms, struct bytes *out)
 static enum ctl_exit
 fail_port(const struct options *o, const char *sign)
 {
-    return ctl_fail(
-        o, CTL_UNREACHABLE,
-        "%s: what answers there is no admin port of a node (%s): an https "
-        "URL wants the port of admin-listen; that of websocket-listen takes wss",
-        o->state->https->name, sign);
+    return ctl_fail(o, CTL_UNREACHABLE,
+                    "%s: the server is not a Holdfast admin port (%s): use https for "
+                    "the admin-listen port, and wss for the websocket-listen port",
+                    o->state->https->name, sign);
 }
 
-/* An admin port refuses with {"error":"sentence","exit":N}; other servers do not. */
+/* Reports an HTTP error. A body of the form {"error":"...","exit":N} distinguishes an
+ * admin port from other servers. */
 static enum ctl_exit
 fail_refused(const struct options *o, struct https *h)
 {
@@ -206,13 +208,13 @@ fail_refused(const struct options *o, struct https *h)
     if (h->status == 401)
         return ctl_fail(
             o, CTL_DENIED,
-            "%s does not accept the access key '%s': there is no such key, "
-            "or it has another secret ('key list' and 'key rotate' on a node)",
+            "%s does not accept the access key '%s': the key does not exist or the "
+            "secret is wrong (see 'key list' and 'key rotate' on a node)",
             target->name, target->key.id);
     return ctl_fail(o, (enum ctl_exit)code, "%s", error);
 }
 
-/* --- Asking --- */
+/* --- Connecting and sending --- */
 
 static enum ctl_exit
 connect_to(const struct options *o, struct https_target *target, SSL **ret_ssl)
@@ -251,14 +253,17 @@ https_post(const struct options *o, struct slice line, struct https **ret_https)
     *h = (struct https){.ssl = ssl, .left_bytes = UINT64_MAX};
     uint64_t deadline_ms = now_monotonic_ms() + (o->timeout_secs + 1) * 1000;
     enum status st = send_request(h, target, line, deadline_ms);
-    if (st != ST_TIMEOUT) /* a node that did not read it all may have said why */
+    /* The node may have sent an error before reading the entire request. */
+    if (st != ST_TIMEOUT)
         st = read_header(h, deadline_ms);
     if (st == ST_TIMEOUT)
-        code = ctl_fail(o, CTL_TIMEOUT, "%s: the node does not answer", target->name);
+        code = ctl_fail(o, CTL_TIMEOUT, "%s: timed out waiting for the node",
+                        target->name);
     else if (st == ST_INVALID)
-        code = fail_port(o, "it speaks no HTTP/1.1");
+        code = fail_port(o, "its response is not HTTP/1.1");
     else if (st != ST_OK)
-        code = ctl_fail(o, CTL_UNREACHABLE, "%s: the node hung up", target->name);
+        code = ctl_fail(o, CTL_UNREACHABLE, "%s: the node closed the connection",
+                        target->name);
     else if (h->status != 200)
         code = fail_refused(o, h);
     if (code == CTL_DONE)

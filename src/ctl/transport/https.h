@@ -1,34 +1,37 @@
-/* HTTPS: the control socket from afar. The line that the socket would get is posted to
- * /v1/control of a node's admin port, and the body of the response is what the socket
- * would send (holdfast-admin(7)).
+/* Sends control socket commands over HTTPS. The request line is posted to /v1/control
+ * on a node's admin port, and the response body contains the bytes that the socket
+ * would send. See holdfast-admin(7).
  *
- * Each request has a connection of its own. One that was kept open could end just as a
- * command is sent, and nobody would know whether that may be repeated. */
+ * Each request uses a new connection. A reused connection could close just as a command
+ * is sent, and the client could not know whether a retry is safe. */
 #ifndef HF_CTL_TRANSPORT_HTTPS_H
 #define HF_CTL_TRANSPORT_HTTPS_H
 
 #include "ctl/transport/access_key.h"
 
-/* Whom a run asks, and with which key. The texts are borrowed. */
+/* The admin ports and the access key for this invocation. The strings are borrowed. */
 struct https_target {
     const char *urls;
-    const char *ca;   /* NULL: the system's authorities */
-    const char *host; /* in the certificate; NULL: that of each URL */
+    const char *ca;   /* The CA file, or NULL for the system's CAs. */
+    const char *host; /* The name to verify, or NULL to use each URL's host. */
     struct admin_key key;
-    size_t next_address; /* the node that answered last is asked first */
-    char name[272];      /* its "HOST:PORT" */
+    /* The address to try first, which is the last one that responded. */
+    size_t next_address;
+    char name[272]; /* That address as "HOST:PORT". */
 };
 
 struct https;
 
-/* Connects to o->state->https, posts the line and reads the head of the response.
- * CTL_DONE: the node has taken the command. Anything else was said. */
+/* Connects to o->state->https, posts the line and reads the response header. Returns
+ * CTL_DONE if the node accepted the command, and the caller then frees *ret_https. On
+ * failure, prints an error and returns the exit code. */
 enum ctl_exit https_post(const struct options *o,
                          struct slice line,
                          struct https **ret_https) MUST_USE;
-/* Appends at least one more byte of the body. ST_TIMEOUT; ST_CLOSED: no more will come. */
+/* Appends at least one byte of the response body to out. Returns ST_TIMEOUT on a
+ * timeout, or ST_CLOSED if the body or the connection has ended. */
 enum status
 https_read(struct https *h, uint64_t timeout_ms, struct bytes *out) MUST_USE;
-void https_free(struct https *h); /* closes; NULL is fine */
+void https_free(struct https *h); /* Closes the connection and frees h. Accepts NULL. */
 
 #endif

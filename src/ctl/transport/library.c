@@ -1,4 +1,5 @@
-/* Library: an outage is told once, however many attempts it takes. */
+/* Adapts libholdfast to holdfastctl. An outage is reported once, regardless of the
+ * number of reconnection attempts. */
 #include "ctl/transport/library.h"
 
 #include "client/client.h"
@@ -7,7 +8,8 @@
 #include "ctl/transport/login.h"
 
 #define CLOSE_MS   2000
-#define SILENCE_MS 4000 /* holdfast-protocol(7), "Silence": three heartbeats */
+/* The duration of three heartbeats. See holdfast-protocol(7). */
+#define SILENCE_MS 4000
 
 static void
 listener_cb(enum holdfast_event event,
@@ -18,7 +20,7 @@ listener_cb(enum holdfast_event event,
     switch (event) {
     case HOLDFAST_CONNECTED:
         if (atomic_exchange(&l->is_broken, false))
-            ctl_note(l->o, "connected again");
+            ctl_note(l->o, "reconnected");
         break;
     case HOLDFAST_DISCONNECTED:
         if (reason->code != HOLDFAST_TOO_LARGE && !atomic_exchange(&l->is_broken, true))
@@ -30,7 +32,7 @@ listener_cb(enum holdfast_event event,
     }
 }
 
-/* Takes ws. */
+/* Creates the library client. Takes ownership of ws, also on failure. */
 static enum ctl_exit
 adopt(struct library *l, const struct login_target *t, struct wsclient *ws)
 {
@@ -43,7 +45,7 @@ adopt(struct library *l, const struct login_target *t, struct wsclient *ws)
         .publisher = login,
         .subscriber = login,
         .is_copy = o->is_copy,
-        /* To the library 0 is for ever. */
+        /* The library treats 0 as no timeout. */
         .outage_timeout_ms =
             o->reconnect_secs != 0 ? (uint32_t)o->reconnect_secs * 1000 : 1,
         .answer_timeout_ms = (uint32_t)o->timeout_secs * 1000,
@@ -69,7 +71,7 @@ library_open(struct library *l, const struct options *o, const char *role)
     struct login_target t = {.role = role};
     struct wsclient *ws = NULL;
     *l = (struct library){.o = o};
-    enum ctl_exit code = login_reach(o, &t, &ws);
+    enum ctl_exit code = login_dial(o, &t, &ws);
     if (code == CTL_DONE)
         code = adopt(l, &t, ws);
     login_target_fini(&t);
@@ -83,9 +85,8 @@ library_fail_outage(struct library *l)
     enum ctl_exit code = exit_of_connect(l->client->last_status);
     struct holdfast_error last = l->client->last_failure;
     client_unlock(l->client);
-    if (interrupt_came())
-        return ctl_fail(l->o, code, "ended while there was no connection: %s",
-                        last.reason);
+    if (interrupt_is_pending())
+        return ctl_fail(l->o, code, "interrupted while disconnected: %s", last.reason);
     return ctl_fail_outage(l->o, code, last.reason);
 }
 
@@ -102,7 +103,7 @@ library_fail(struct library *l, const struct holdfast_error *error)
         return ctl_fail(l->o, CTL_UNREACHABLE, "no reply to the login: %s",
                         error->reason);
     case HOLDFAST_TOO_LARGE:
-        return ctl_fail(l->o, CTL_REFUSED, "refused (close code %d): %s",
+        return ctl_fail(l->o, CTL_REFUSED, "rejected (close code %d): %s",
                         WSCLIENT_TOO_LONG, error->reason);
     case HOLDFAST_INVALID:
         return ctl_fail(l->o, CTL_USAGE, "%s", error->reason);

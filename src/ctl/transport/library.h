@@ -1,8 +1,10 @@
-/* Library: libholdfast as pub and sub use it. It takes them through a failover; here are
- * its options by the command line, and its events and errors in this program's words.
+/* Connects pub and sub to libholdfast, which handles failovers for them. This module
+ * derives the library's options from the command line and reports its events and
+ * errors.
  *
- * Unlike an application, a command does not wait for a queue that is not there when it
- * starts: the first connection is made as for any other command, and handed over. */
+ * Unlike an application, a command must fail immediately if the queue is unreachable at
+ * startup. The first connection is therefore opened as for any other command, and then
+ * passed to the library. */
 #ifndef HF_CTL_TRANSPORT_LIBRARY_H
 #define HF_CTL_TRANSPORT_LIBRARY_H
 
@@ -11,16 +13,18 @@
 
 struct library {
     const struct options *o;
-    struct holdfast *client; /* for the caller to close; NULL after a failure */
-    _Atomic bool is_broken;  /* it was said that the connection is */
+    /* The client, which the caller closes. NULL if opening failed. */
+    struct holdfast *client;
+    _Atomic bool is_broken; /* True while a reported outage continues. */
 };
 
-/* role: "publisher" or "subscriber". CTL_DONE, or it was said. */
+/* Connects and creates a client for role, which is "publisher" or "subscriber". On
+ * failure, prints an error and returns the exit code. */
 enum ctl_exit
 library_open(struct library *l, const struct options *o, const char *role) MUST_USE;
-/* Says the error, and returns what to exit with. */
+/* Prints a library error and returns the exit code. */
 enum ctl_exit library_fail(struct library *l, const struct holdfast_error *error);
-/* The same when the command ends while is_broken. */
+/* Reports that the command ended during an outage, and returns the exit code. */
 enum ctl_exit library_fail_outage(struct library *l);
 
 #endif

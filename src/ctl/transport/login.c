@@ -1,5 +1,5 @@
-/* Login: first the place, then who asks, then the connection; each is looked for in the
- * order that login_connect() promises. */
+/* Resolves the address, then the credentials, and then connects. login_connect()
+ * documents the order in which sources are searched. */
 #include "ctl/transport/login.h"
 
 #include "base/text.h"
@@ -14,9 +14,10 @@
 #include <termios.h>
 #include <unistd.h>
 
-/* A line from the terminal; false at its end. */
+/* Prompts for a line on the terminal. Returns false at end of input or if the line is
+ * empty. */
 static bool
-ask(const char *what, bool is_secret, char *out, size_t size)
+prompt(const char *what, bool is_secret, char *out, size_t size)
 {
     struct termios old;
     bool has_old = is_secret && tcgetattr(STDIN_FILENO, &old) == 0;
@@ -38,23 +39,22 @@ ask(const char *what, bool is_secret, char *out, size_t size)
     return out[0] != '\0';
 }
 
-/* From a prompt, once a run. */
+/* Prompts for credentials, at most once per invocation. */
 static enum ctl_exit
 login_from_prompt(const struct options *o, const char *role, struct client_login *login)
 {
     struct ctl_state *s = o->state;
     if (s->password[0] == '\0') {
         if (isatty(STDIN_FILENO) == 0 || isatty(STDERR_FILENO) == 0)
-            return ctl_fail(
-                o, CTL_USAGE,
-                "no login for the role %s: give --login-file, --context, or "
-                "HOLDFAST_USERNAME and HOLDFAST_PASSWORD",
-                role);
+            return ctl_fail(o, CTL_USAGE,
+                            "no login for the role %s: use --login-file, --context, or "
+                            "HOLDFAST_USERNAME and HOLDFAST_PASSWORD",
+                            role);
         if (login->username[0] != '\0')
             (void)snprintf(s->username, sizeof s->username, "%s", login->username);
-        else if (!ask("Username", false, s->username, sizeof s->username))
+        else if (!prompt("Username", false, s->username, sizeof s->username))
             return ctl_fail(o, CTL_USAGE, "no user name was given");
-        if (!ask("Password", true, s->password, sizeof s->password))
+        if (!prompt("Password", true, s->password, sizeof s->password))
             return ctl_fail(o, CTL_USAGE, "no password was given");
     }
     (void)snprintf(login->username, sizeof login->username, "%s", s->username);
@@ -67,11 +67,11 @@ find_login(const struct options *o, const char *role, struct login_target *t)
 {
     const char *username = getenv("HOLDFAST_USERNAME");
     const char *password = getenv("HOLDFAST_PASSWORD");
-    struct slice kept =
+    struct slice stored =
         slice_of(t->target.context.logins.data, t->target.context.logins.size);
     if (o->login_file != NULL)
         return login_of_file(o, o->login_file, role, &t->login);
-    if (o->context != NULL && login_of_role(kept, role, &t->login))
+    if (o->context != NULL && login_of_role(stored, role, &t->login))
         return CTL_DONE;
     if (username != NULL && username[0] != '\0') {
         (void)snprintf(t->login.username, sizeof t->login.username, "%s", username);
@@ -80,20 +80,19 @@ find_login(const struct options *o, const char *role, struct login_target *t)
         (void)snprintf(t->login.password, sizeof t->login.password, "%s", password);
         return CTL_DONE;
     }
-    if (kept.size > 0 && login_of_role(kept, role, &t->login))
+    if (stored.size > 0 && login_of_role(stored, role, &t->login))
         return CTL_DONE;
     return login_from_prompt(o, role, &t->login);
 }
 
 static enum ctl_exit
-find_place(const struct options *o, struct login_target *t)
+find_target(const struct options *o, struct login_target *t)
 {
     enum ctl_exit code = target_find(o, &t->target);
     if (code == CTL_DONE && t->target.url == NULL)
-        return ctl_fail(
-            o, CTL_USAGE,
-            "where is the queue? Give --url, --context or HOLDFAST_URL; what "
-            "administrators ask, root can ask a node (--socket)");
+        return ctl_fail(o, CTL_USAGE,
+                        "the queue's address is required: use --url, --context or "
+                        "HOLDFAST_URL. For admin commands, root can also use --socket");
     return code;
 }
 
@@ -101,7 +100,7 @@ void
 login_put_target(const struct options *o, struct bytes *out)
 {
     struct login_target t = {.role = NULL};
-    enum ctl_exit code = find_place(o, &t);
+    enum ctl_exit code = find_target(o, &t);
     if (code == CTL_DONE && t.target.context.name[0] != '\0')
         bytes_printf(out, "the queue of the context %s", t.target.context.name);
     else if (code == CTL_DONE)
@@ -135,7 +134,7 @@ log_in(struct wsclient *c,
     json_object_init(&parsed);
     enum ctl_exit code = CTL_DONE;
     if (!reply_parse(reply, &parsed))
-        code = ctl_fail(o, CTL_FAILED, "the reply to the login cannot be read");
+        code = ctl_fail(o, CTL_FAILED, "cannot parse the reply to the login");
     else if (reply_code(&parsed) != 0)
         code = ctl_fail_refused(o, &parsed);
     json_object_fini(&parsed);
@@ -168,11 +167,11 @@ connect_to(const struct options *o,
 }
 
 enum ctl_exit
-login_reach(const struct options *o,
-            struct login_target *t,
-            struct wsclient **ret_client)
+login_dial(const struct options *o,
+           struct login_target *t,
+           struct wsclient **ret_client)
 {
-    enum ctl_exit code = find_place(o, t);
+    enum ctl_exit code = find_target(o, t);
     if (code == CTL_DONE)
         code = find_login(o, t->role, t);
     return code == CTL_DONE ? connect_to(o, t, ret_client) : code;
@@ -193,7 +192,7 @@ login_connect(const struct options *o,
 {
     struct login_target t = {.role = role};
     struct wsclient *c = NULL;
-    enum ctl_exit code = login_reach(o, &t, &c);
+    enum ctl_exit code = login_dial(o, &t, &c);
     if (code == CTL_DONE)
         code = log_in(c, o, &t, extra);
     login_target_fini(&t);

@@ -1,5 +1,5 @@
-/* Login: where the queue is and who asks, and the login itself. Names and passwords
- * come from a file, a context, the environment or a prompt, never from argv. */
+/* Finds a queue's address and credentials, connects and logs in. Credentials come from
+ * a file, a context, the environment or a prompt, and never from the command line. */
 #ifndef HF_CTL_TRANSPORT_LOGIN_H
 #define HF_CTL_TRANSPORT_LOGIN_H
 
@@ -7,30 +7,36 @@
 #include "client/wsclient.h"
 #include "ctl/transport/target.h"
 
-/* Where the queue is and who asks. */
+/* A queue's address and the credentials for one role. */
 struct login_target {
     const char *role;
     struct target target;
     struct client_login login;
-    size_t next_address; /* the address that answered */
+    size_t next_address; /* The index of the address that responded. */
 };
 
-/* Where login_connect() goes, in words: "the queue at HOST", "the queue of the context
- * NAME". */
+/* Appends a description of the queue that login_connect() would use, such as "the queue
+ * at HOST". */
 void login_put_target(const struct options *o, struct bytes *out);
-/* Connects and logs in; extra is put after the login's fields (",\"capacity\":5" or
- * ""). Address and login are the first that is there of: options, --context, the
- * environment (HOLDFAST_URL, _CA, _HOST, _USERNAME, _PASSWORD), the context in use, a
- * prompt. CTL_DONE, or what to exit with; it was said then. */
+/* Connects and logs in. extra is appended to the fields of the login request, for
+ * example ",\"capacity\":5", and may be empty. The caller frees *ret_client. On
+ * failure, prints an error and returns the exit code.
+ *
+ * The address and credentials come from the first of these sources that has them: the
+ * options, --context, the environment (HOLDFAST_URL, _CA, _HOST, _USERNAME and
+ * _PASSWORD), the current context, and a prompt. */
 enum ctl_exit login_connect(const struct options *o,
                             const char *role,
                             const char *extra,
                             struct wsclient **ret_client) MUST_USE;
-/* The same up to the login, which is found but not sent. Of t only the role is set
- * before; login_target_fini() is due in any case. */
-enum ctl_exit login_reach(const struct options *o,
-                          struct login_target *t,
-                          struct wsclient **ret_client) MUST_USE;
+/* Finds the credentials and connects like login_connect(), but does not send the login
+ * request. On entry, t must be zero except for role. Call login_target_fini()
+ * afterwards, also on failure. */
+enum ctl_exit login_dial(const struct options *o,
+                         struct login_target *t,
+                         struct wsclient **ret_client) MUST_USE;
+
+/* Releases the target and wipes the credentials. */
 void login_target_fini(struct login_target *t);
 
 #endif

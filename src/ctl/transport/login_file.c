@@ -1,4 +1,5 @@
-/* Login file: mistakes in it are named, because people write such files by hand. */
+/* Reads credential files. Users write these files by hand, so errors identify the
+ * specific mistake. */
 #include "ctl/transport/login_file.h"
 
 #include "ctl/cli/answer.h"
@@ -6,7 +7,7 @@
 
 #include <string.h>
 
-/* --- What is wrong with a file --- */
+/* --- Validation --- */
 
 static const char *const FIELDS[] = {"username", "password", "role"};
 
@@ -28,7 +29,8 @@ is_role(struct slice key)
     return false;
 }
 
-/* role: as the file names it. */
+/* Describes a missing username or password in reason. role is spelled as in the
+ * file. */
 static void
 find_missing(struct slice role, const struct json_object *login, struct bytes *reason)
 {
@@ -38,7 +40,7 @@ find_missing(struct slice role, const struct json_object *login, struct bytes *r
                          (const char *)role.data, FIELDS[i]);
 }
 
-/* {"username":..,"password":..} of a role. */
+/* Validates one role's {"username":...,"password":...} object. */
 static void
 find_in_login(struct slice role, struct slice text, struct bytes *reason)
 {
@@ -49,8 +51,8 @@ find_in_login(struct slice role, struct slice text, struct bytes *reason)
     for (size_t i = 0; i < o.count && reason->size == 0; i++)
         if (!is_field(o.members[i].key))
             bytes_printf(reason,
-                         "the login of the %.*s has '%.*s': username and password are "
-                         "wanted",
+                         "the login of the %.*s has the unknown field '%.*s': use "
+                         "username and password",
                          (int)role.size, (const char *)role.data,
                          (int)o.members[i].key.size,
                          (const char *)o.members[i].key.data);
@@ -58,9 +60,9 @@ find_in_login(struct slice role, struct slice text, struct bytes *reason)
     json_object_fini(&o);
 }
 
-/* A mistyped role or field anywhere in text, a JSON object as login_of_role() takes it:
- * true, and one line in why. Texts beside the logins (the queue's name, its host) do not
- * matter. */
+/* Looks for a mistyped role or field in text, a JSON object in the format of
+ * login_of_role(). If there is one, describes it in reason and returns true. Other
+ * members, such as the queue's name and host, are ignored. */
 static bool
 find_fault(struct slice text, struct bytes *reason)
 {
@@ -81,10 +83,11 @@ find_fault(struct slice text, struct bytes *reason)
             find_in_login(m->key, m->value, reason);
         else
             bytes_printf(reason,
-                         "'%.*s' is no role: there are publisher, subscriber and admin",
+                         "'%.*s' is not a role: use publisher, subscriber or admin",
                          (int)m->key.size, (const char *)m->key.data);
     }
-    m = json_find(&o, "role"); /* one login, among other texts */
+    /* The file may contain a single login at the top level. */
+    m = json_find(&o, "role");
     if (m != NULL && reason->size == 0)
         find_missing(m->value, &o, reason);
     json_object_fini(&inner);
@@ -92,7 +95,7 @@ find_fault(struct slice text, struct bytes *reason)
     return reason->size > 0;
 }
 
-/* The roles that text has logins of, with commas between. */
+/* Appends a comma-separated list of the roles for which text has credentials. */
 static void
 put_roles(struct slice text, struct bytes *out)
 {
@@ -115,8 +118,8 @@ read_file(const struct options *o, const char *path, struct bytes *out)
     enum ctl_exit code = CTL_DONE;
     if (st != ST_OK)
         code = ctl_fail(o, CTL_FAILED,
-                        "%s: there is no login in it: what 'queue create' or "
-                        "'login rotate' printed is wanted",
+                        "%s: the file contains no login: use the output of 'queue "
+                        "create' or 'login rotate'",
                         path);
     else if (find_fault(slice_of(out->data, out->size), &reason))
         code = ctl_fail(o, CTL_FAILED, "%s: %.*s", path, (int)reason.size,
@@ -125,7 +128,8 @@ read_file(const struct options *o, const char *path, struct bytes *out)
     return code;
 }
 
-/* Those of text, and of old what text has none for. False: there is none in text. */
+/* Writes the credentials in text to out, and uses old for the missing roles. Returns
+ * false if text contains no credentials. */
 static bool
 merge(struct slice text, struct slice old, struct bytes *out)
 {
@@ -157,7 +161,7 @@ login_merge_file(const struct options *o, const char *path, struct bytes *logins
     enum ctl_exit code = read_file(o, path, &text);
     if (code == CTL_DONE && !merge(slice_of(text.data, text.size),
                                    slice_of(logins->data, logins->size), &merged))
-        code = ctl_fail(o, CTL_USAGE, "%s: no login in it", path);
+        code = ctl_fail(o, CTL_USAGE, "%s: the file contains no login", path);
     if (code == CTL_DONE) {
         bytes_fini(logins);
         *logins = merged;
@@ -177,12 +181,12 @@ login_of_file(const struct options *o,
     struct bytes text = {0};
     enum ctl_exit code = read_file(o, path, &text);
     struct bytes roles = {0};
-    struct slice complete = slice_of(text.data, text.size);
-    if (code == CTL_DONE && !login_of_role(complete, role, ret_login)) {
-        put_roles(complete, &roles);
-        code = ctl_fail(o, CTL_USAGE, "%s: no login for the role %s in it%s%.*s", path,
-                        role, roles.size > 0 ? ", but for " : "", (int)roles.size,
-                        (const char *)roles.data);
+    struct slice contents = slice_of(text.data, text.size);
+    if (code == CTL_DONE && !login_of_role(contents, role, ret_login)) {
+        put_roles(contents, &roles);
+        code = ctl_fail(o, CTL_USAGE, "%s: no login for the role %s in the file%s%.*s",
+                        path, role, roles.size > 0 ? ", only for " : "",
+                        (int)roles.size, (const char *)roles.data);
     }
     bytes_fini(&roles);
     bytes_fini(&text);

@@ -1,17 +1,19 @@
-/* Login file: the logins of a queue as 'queue create' and 'login rotate' print them, for
- * programs or for people, and as a context keeps them. */
+/* Reads queue credentials from a file. The file contains the text or JSON output of
+ * 'queue create' or 'login rotate', or the format that contexts use. */
 #ifndef HF_CTL_TRANSPORT_LOGIN_FILE_H
 #define HF_CTL_TRANSPORT_LOGIN_FILE_H
 
 #include "client/logins.h"
 #include "ctl/cli/options.h"
 
-/* Puts the logins of a file into logins (as under "logins", or empty): those of the
- * other roles stay. On a failure, which was said, all stay. */
+/* Merges a file's credentials into logins, which is empty or a JSON object keyed by
+ * role. Roles that the file lacks are preserved. On failure, prints an error and
+ * returns the exit code. logins is unchanged in that case. */
 enum ctl_exit login_merge_file(const struct options *o,
                                const char *path,
                                struct bytes *logins) MUST_USE;
-/* The login of a role in a file. CTL_DONE; else it was said what is wrong with it. */
+/* Reads the credentials for one role from a file. On failure, prints an error and
+ * returns the exit code. */
 enum ctl_exit login_of_file(const struct options *o,
                             const char *path,
                             const char *role,

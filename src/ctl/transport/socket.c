@@ -1,5 +1,5 @@
-/* The control socket's client: a request is the command's words with those options that
- * are for the node; an answer is one line of JSON. */
+/* The client of the control socket. A request contains the command's arguments and the
+ * options meant for the node. A reply is one line of JSON. */
 #include "ctl/transport/socket.h"
 
 #include "base/json.h"
@@ -42,7 +42,7 @@ static enum status
 send_request(int fd, const struct bytes *request)
 {
     size_t sent = 0;
-    while (sent < request->size) { /* bound: the request */
+    while (sent < request->size) {
         ssize_t n = send(fd, request->data + sent, request->size - sent, MSG_NOSIGNAL);
         if (n <= 0)
             return ST_CLOSED;
@@ -58,9 +58,9 @@ control_is_progress(const struct bytes *b)
     return b->size >= sizeof begin - 1 && memcmp(b->data, begin, sizeof begin - 1) == 0;
 }
 
-/* Shows such lines, and takes them away. */
+/* Displays the progress lines at the start of the buffer and removes them. */
 static void
-take_progress(struct bytes *reply, struct progress *progress)
+consume_progress(struct bytes *reply, struct progress *progress)
 {
     const uint8_t *end;
     while (control_is_progress(reply) &&
@@ -115,7 +115,7 @@ receive_reply(const struct options *o,
             reply->size > REPLY_MAX ? ST_CLOSED : control_read(o, call, reply);
         if (st != ST_OK)
             return st;
-        take_progress(reply, progress);
+        consume_progress(reply, progress);
     }
     return ST_OK;
 }
@@ -127,7 +127,6 @@ control_reply_fini(struct control_reply *a)
     bytes_fini(&a->text);
 }
 
-/* {"exit":N,"json":{...},"text":"..."} taken apart. */
 enum status
 control_read_reply(struct slice line, struct control_reply *a)
 {
@@ -156,7 +155,7 @@ control_read_reply(struct slice line, struct control_reply *a)
     return st;
 }
 
-/* The options given that are for the node, as words. */
+/* Writes the options meant for the node as elements of the argv array. */
 static void
 put_options(const struct options *o, struct json_writer *w)
 {
@@ -164,7 +163,7 @@ put_options(const struct options *o, struct json_writer *w)
     for (int i = 0; i < OPTION_IDS; i++) {
         const struct option_info *info = option_info((enum option_id)i);
         const void *field = (const char *)o + info->offset;
-        if (info->reach != OPTION_REACH_NODE || (o->given & UINT64_C(1) << i) == 0)
+        if (info->scope != OPTION_REACH_NODE || (o->given & UINT64_C(1) << i) == 0)
             continue;
         (void)snprintf(text, sizeof text, "--%s", info->name);
         json_put_string(w, NULL, text);
@@ -208,28 +207,28 @@ control_socket_exists(const struct options *o)
     return access(socket_path(o), W_OK) == 0;
 }
 
-/* By errno. The advice stands first, and the file with its cause last. */
+/* Reports a failed connection according to errno. The message gives advice first,
+ * followed by the path and the cause. */
 static enum ctl_exit
 refuse_socket(const struct options *o, const char *path)
 {
     int error = errno;
     if (error == EACCES || error == EPERM)
-        return ctl_fail(
-            o, CTL_DENIED,
-            "only root and the group of the control socket may ask this node "
-            "(sudo): %s: %s",
-            path, strerror(error));
-    return ctl_fail(
-        o, CTL_UNREACHABLE,
-        "no node answers here: holdfastd does not run, or its control-socket "
-        "is another one (--socket); --url https://HOST:PORT asks one elsewhere: %s: %s",
-        path, strerror(error));
+        return ctl_fail(o, CTL_DENIED,
+                        "only root and members of its group may use the control socket "
+                        "(try sudo): %s: %s",
+                        path, strerror(error));
+    return ctl_fail(o, CTL_UNREACHABLE,
+                    "cannot connect to a local node: check that holdfastd is running "
+                    "and that --socket matches its control-socket, or use --url "
+                    "https://HOST:PORT for a remote node: %s: %s",
+                    path, strerror(error));
 }
 
 static enum ctl_exit
-ask_socket(const struct options *o,
-           const struct bytes *request,
-           struct control_call *ret_call)
+send_to_socket(const struct options *o,
+               const struct bytes *request,
+               struct control_call *ret_call)
 {
     const char *path = socket_path(o);
     int fd = dial(path);
@@ -237,7 +236,7 @@ ask_socket(const struct options *o,
         return refuse_socket(o, path);
     if (send_request(fd, request) != ST_OK) {
         (void)close(fd);
-        return ctl_fail(o, CTL_UNREACHABLE, "%s: the node hung up", path);
+        return ctl_fail(o, CTL_UNREACHABLE, "%s: the node closed the connection", path);
     }
     *ret_call = (struct control_call){.has_socket = true, .fd = fd};
     return CTL_DONE;
@@ -252,12 +251,12 @@ control_begin(const struct options *o,
     struct bytes request = {0};
     for (int i = 0; i < argc; i++)
         if (!utf8_is_valid(slice_from_text(argv[i])))
-            return ctl_fail(o, CTL_USAGE, "the argument %d is not UTF-8 text", i + 1);
+            return ctl_fail(o, CTL_USAGE, "argument %d is not UTF-8 text", i + 1);
     put_request(o, argc, argv, &request);
     enum ctl_exit code =
         o->state->https != NULL
             ? https_post(o, slice_of(request.data, request.size), &ret_call->https)
-            : ask_socket(o, &request, ret_call);
+            : send_to_socket(o, &request, ret_call);
     bytes_fini(&request);
     return code;
 }
@@ -268,8 +267,8 @@ control_request(const struct options *o,
                 const char *const *argv,
                 struct control_reply *ret_reply)
 {
-    if (o->state->ask_cb != NULL)
-        return o->state->ask_cb(o, argc, argv, ret_reply);
+    if (o->state->request_cb != NULL)
+        return o->state->request_cb(o, argc, argv, ret_reply);
     struct control_call call = {.https = NULL};
     struct bytes reply = {0};
     struct control_reply answer = {.exit = CTL_FAILED};
@@ -282,11 +281,11 @@ control_request(const struct options *o,
     ctl_progress_end(&progress);
     const char *node = call.https != NULL ? o->state->https->name : socket_path(o);
     if (st == ST_TIMEOUT)
-        code = ctl_fail(o, CTL_TIMEOUT, "%s: the node does not answer", node);
+        code = ctl_fail(o, CTL_TIMEOUT, "%s: timed out waiting for the node", node);
     else if (st != ST_OK)
-        code = ctl_fail(o, CTL_UNREACHABLE, "%s: the node hung up", node);
+        code = ctl_fail(o, CTL_UNREACHABLE, "%s: the node closed the connection", node);
     else if (control_read_reply(slice_of(reply.data, reply.size), &answer) != ST_OK)
-        code = ctl_fail(o, CTL_FAILED, "the node's answer cannot be read");
+        code = ctl_fail(o, CTL_FAILED, "cannot parse the node's reply");
     bytes_fini(&reply);
     control_end(&call);
     if (code == CTL_DONE)
@@ -296,7 +295,8 @@ control_request(const struct options *o,
     return code;
 }
 
-/* A node does not know a command that this program does. */
+/* Returns true if the node does not know the command, which means that it runs an older
+ * version. */
 static bool
 is_unknown(const struct control_reply *a)
 {
@@ -310,8 +310,8 @@ control_print(const struct options *o, const struct control_reply *a)
 {
     if (is_unknown(a))
         return ctl_fail(o, CTL_REFUSED,
-                        "the node that was asked, or the one that leads, runs an older "
-                        "version, which cannot do this: upgrade all nodes first");
+                        "this node or the leader runs an older version that does not "
+                        "support this command: upgrade all nodes first");
     if (a->exit != CTL_DONE)
         (void)ctl_fail(o, a->exit, "%.*s", (int)a->text.size,
                        (const char *)a->text.data);

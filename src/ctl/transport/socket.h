@@ -1,55 +1,61 @@
-/* The control socket's client: one line out, one line back. Where the run has an admin
- * port (state->https), that stands for --socket in all that follows. */
+/* The client of the control socket, which sends a request line and reads a reply line.
+ * If state->https is set, all requests use that admin port instead of the socket. */
 #ifndef HF_CTL_TRANSPORT_SOCKET_H
 #define HF_CTL_TRANSPORT_SOCKET_H
 
 #include "ctl/cli/options.h"
 
-/* What a node answered. */
+/* A node's reply to a command. */
 struct control_reply {
     enum ctl_exit exit;
-    struct bytes json; /* an object, or empty */
+    struct bytes json; /* A JSON object, or empty. */
     struct bytes text;
-    bool has_stream; /* so many bytes follow, and a line that says {"whole":true} */
+    /* True if stream_bytes bytes and a line with {"complete":true} follow. */
+    bool has_stream;
     uint64_t stream_bytes;
 };
 
-/* A request whose answer is being read. All zero: none. */
+/* A request whose reply is being read. A zeroed struct means that there is none. */
 struct control_call {
     bool has_socket;
     int fd;
     struct https *https;
 };
 
-/* --socket is there, and this user may write to it. */
+/* Returns true if the control socket exists and this user may write to it. */
 bool control_socket_exists(const struct options *o);
+
+/* Frees the reply's buffers. */
 void control_reply_fini(struct control_reply *a);
-/* Asks --socket. The words are passed on with those options given that are for the
- * node. CTL_DONE: there is an answer, good or bad. Anything else was said (ctl_fail).
- */
+/* Sends argv and the node options to the node, and waits for the reply. Returns
+ * CTL_DONE if any reply arrived, even an error reply. The caller then releases it with
+ * control_reply_fini(). On failure, prints an error and returns the exit code. */
 enum ctl_exit control_request(const struct options *o,
                               int argc,
                               const char *const *argv,
                               struct control_reply *ret_reply) MUST_USE;
-/* Opens --socket and asks as above; what is answered is the caller's to read. CTL_DONE,
- * or it was said. */
+/* Sends a request like control_request(), but leaves the caller to read the reply and
+ * call control_end(). On failure, prints an error and returns the exit code. */
 enum ctl_exit control_begin(const struct options *o,
                             int argc,
                             const char *const *argv,
                             struct control_call *ret_call) MUST_USE;
-/* Appends what the node says next. ST_TIMEOUT after --timeout; ST_CLOSED. */
+/* Appends the next bytes from the node to out. Returns ST_TIMEOUT after --timeout plus
+ * one second, or ST_CLOSED if the connection has ended. */
 enum status control_read(const struct options *o,
                          struct control_call *call,
                          struct bytes *out) MUST_USE;
-void control_end(struct control_call *call); /* hangs up, and leaves none */
-/* What has been read begins with a line that says how far the command is. */
+
+/* Closes the connection, if there is one, and zeroes call. */
+void control_end(struct control_call *call);
+/* Returns true if the buffer starts with a progress line. */
 bool control_is_progress(const struct bytes *b);
-/* An answer's line taken apart. ST_INVALID: it is none. */
+/* Parses a reply line into a. Returns ST_INVALID if it is malformed. */
 enum status control_read_reply(struct slice line, struct control_reply *a) MUST_USE;
-/* Asks and prints what was answered. */
+/* Sends a request, prints the reply and returns the exit code. */
 enum ctl_exit
 ctl_control(const struct options *o, int argc, const char *const *argv) MUST_USE;
-/* Prints an answer that was got, and returns its exit code. */
+/* Prints a reply and returns its exit code. */
 enum ctl_exit control_print(const struct options *o, const struct control_reply *a);
 
 #endif

@@ -1,12 +1,13 @@
-/* Place: a context is looked at when it is named, or when nothing else says where to
- * go. So its secrets never go to an address that is not its own unless both were named. */
+/* Resolves a command's target. A context is loaded only if --context names it or no
+ * other source gives a URL. Its secrets are therefore sent to a different address only
+ * if the user specifies both explicitly. */
 #include "ctl/transport/target.h"
 
 #include "ctl/cli/exit.h"
 
 #include <stdlib.h>
 
-/* "" is NULL. */
+/* Returns NULL for an empty string. */
 static const char *
 or_null(const char *text)
 {
@@ -62,11 +63,13 @@ find_key(const struct options *o,
         return CTL_DONE;
     }
     if (variable == NULL)
-        return ctl_fail(o, CTL_USAGE,
-                        "an admin port wants an access key: give --key-file, --context "
-                        "or HOLDFAST_ACCESS_KEY ('key create' on a node makes one)");
+        return ctl_fail(
+            o, CTL_USAGE,
+            "an admin port requires an access key: use --key-file, --context or "
+            "HOLDFAST_ACCESS_KEY (create a key with 'key create' on a node)");
     if (!admin_key_parse(slice_from_text(variable), ret_key))
-        return ctl_fail(o, CTL_USAGE, "HOLDFAST_ACCESS_KEY: ID:SECRET is wanted");
+        return ctl_fail(o, CTL_USAGE,
+                        "HOLDFAST_ACCESS_KEY must have the form ID:SECRET");
     return CTL_DONE;
 }
 

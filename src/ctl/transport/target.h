@@ -1,28 +1,34 @@
-/* Place: where a command goes that does not ask the control socket: to a queue (wss) or
- * to an admin port (https). */
+/* Resolves the remote target of a command, which is a queue (wss) or an admin port
+ * (https). */
 #ifndef HF_CTL_TRANSPORT_TARGET_H
 #define HF_CTL_TRANSPORT_TARGET_H
 
 #include "ctl/transport/context.h"
 #include "ctl/transport/https.h"
 
-/* The texts are borrowed from options, environment or context; NULL: not given. */
+/* The strings are borrowed from the options, the environment or the context, and are
+ * NULL if they are not set. */
 struct target {
     const char *url;
     const char *ca;
     const char *host;
-    struct context context; /* empty unless it was looked at */
+    struct context context; /* Empty unless a context was loaded. */
 };
 
-/* Each part is the first that is there of: options, --context, the environment, the
- * context in use. place is all zero before, and its url stays NULL when nothing names
- * one. Anything but CTL_DONE was said. */
+/* Fills in each field from the first source that has it: the options, --context, the
+ * environment, or the current context. target must be zeroed on entry. Its url remains
+ * NULL if no source has one. On failure, prints an error and returns the exit code. */
 enum ctl_exit target_find(const struct options *o, struct target *target) MUST_USE;
+
+/* Releases the target's context and wipes its secrets. */
 void target_fini(struct target *target);
-/* Its URLs are well formed, and the authority's file can be read; else it was said. */
+/* Checks that the URLs are well formed and the CA file is readable. On failure, prints
+ * an error and returns the exit code. */
 enum ctl_exit target_check(const struct options *o,
                            const struct target *target) MUST_USE;
-/* Of a place with https URLs. The access key is looked for in the same order. */
+/* Fills in https for a target with https URLs. The access key is searched for in the
+ * same order as in target_find(). On failure, prints an error and returns the exit
+ * code. */
 enum ctl_exit target_get_https(const struct options *o,
                                const struct target *target,
                                struct https_target *https) MUST_USE;

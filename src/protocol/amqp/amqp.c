@@ -1,9 +1,10 @@
-/* Door: from bytes to protocol headers and frames (sections 2.2 and 2.3), from parcels
- * to links, and what happens when time passes.
+/* Splits the input into protocol headers and frames (sections 2.2 and 2.3), routes the
+ * broker's RPC messages to links, and runs the connection's timers.
  *
- * A frame that is not whole stays with the sockets. So does a detach, end or close until
- * the broker has answered all that came before it: whoever has our answer to one of these
- * knows that its outcomes are committed, and no answer finds its link gone. */
+ * An incomplete frame stays in the input buffer of src/net. A detach, end or close also
+ * stays there until the broker has replied to all earlier requests. A client that
+ * receives the reply to such a frame therefore knows that its outcomes are committed,
+ * and no broker reply arrives for a link that has been freed. */
 #include "protocol/amqp/amqp.h"
 
 #include "base/mem.h"
@@ -24,9 +25,10 @@ send_header(struct stream *s, const char *header)
     bytes_put(output_begin(&s->out), header, AMQP_FRAME_HEADER_BYTES);
 }
 
-/* --- Time --- */
+/* --- Timers --- */
 
-/* Twice what the client was told, as section 2.4.5 advises. */
+/* Returns the time at which a silent connection is closed. The timeout is twice the
+ * advertised idle-time-out, as section 2.4.5 advises. */
 static uint64_t
 idle_deadline_ms(const struct amqp *a)
 {
@@ -39,7 +41,7 @@ heartbeat_deadline_ms(const struct amqp *a)
     return a->heartbeat_ms == 0 ? UINT64_MAX : a->sent_ms + a->heartbeat_ms;
 }
 
-/* After each call of the sockets. */
+/* Schedules the next tick(). Must run after every parse, deliver and tick callback. */
 static void
 set_due(struct amqp *a)
 {
@@ -51,8 +53,8 @@ set_due(struct amqp *a)
     if (a->is_due) {
         s->due_ms = s->tick->now_ms;
     } else if (a->phase == AMQP_PHASE_OPEN) {
-        uint64_t idle_ms = idle_deadline_ms(a), beat_ms = heartbeat_deadline_ms(a);
-        s->due_ms = idle_ms < beat_ms ? idle_ms : beat_ms;
+        uint64_t idle_ms = idle_deadline_ms(a), heartbeat_ms = heartbeat_deadline_ms(a);
+        s->due_ms = idle_ms < heartbeat_ms ? idle_ms : heartbeat_ms;
     }
 }
 
@@ -62,11 +64,15 @@ keep_alive(struct amqp *a)
     struct stream *s = a->stream;
     uint64_t now_ms = s->tick->now_ms;
     if (!stream_may_request(s) || s->partial.max_bytes > 0)
-        a->received_ms = now_ms; /* it may be waiting for us; the sockets have limits */
+        /* The client may be waiting for the server. src/net has its own timeouts for
+         * this case. */
+        a->received_ms = now_ms;
     if (now_ms >= idle_deadline_ms(a)) {
-        amqp_close(a, ENDING_REFUSED,
-                   AMQP_ERROR_OF("resource-limit-exceeded",
-                                 "Nothing came for twice the idle-time-out."));
+        amqp_close(
+            a, ENDING_REFUSED,
+            AMQP_ERROR_OF(
+                "resource-limit-exceeded",
+                "No frame arrived for twice the idle-time-out. Send heartbeats."));
     } else if (now_ms >= heartbeat_deadline_ms(a)) {
         if (output_unsent_bytes(&s->out) == 0)
             send_header(s, EMPTY_FRAME);
@@ -74,15 +80,18 @@ keep_alive(struct amqp *a)
     }
 }
 
-/* While a detach waits nothing is sent: it would count as a delivery that nobody has
- * looked at. But where links come and go all the time, one always waits. */
+/* Returns true if transfers are paused because a detach, end or close is waiting. A
+ * message sent now would count as delivered although the client never processes it. The
+ * number of consecutive pauses is limited, because a client that constantly opens and
+ * closes links always has a detach waiting. */
 static bool
 is_paused(const struct amqp *a)
 {
-    return a->is_leaving && a->leavings <= PAUSES_IN_A_ROW;
+    return a->is_detach_waiting && a->detach_wait_count <= PAUSES_IN_A_ROW;
 }
 
-/* Sessions take turns at the room in the output. */
+/* Sends pending dispositions and transfers. Sessions share the output space
+ * round-robin. */
 static void
 send_due(struct amqp *a)
 {
@@ -115,7 +124,8 @@ tick(struct stream *s)
 
 /* --- From the client --- */
 
-/* A header that we do not take is answered with one that we would. */
+/* Handles a protocol header. If the header is not acceptable, replies with an
+ * acceptable header and closes the connection. */
 static void
 on_header(struct amqp *a, const uint8_t *header)
 {
@@ -126,11 +136,11 @@ on_header(struct amqp *a, const uint8_t *header)
     send_header(a->stream, ours);
     if (memcmp(header, ours, AMQP_FRAME_HEADER_BYTES) != 0) {
         bool is_amqp = memcmp(header, HEADER_AMQP, AMQP_FRAME_HEADER_BYTES) == 0;
-        amqp_close(
-            a, ENDING_REFUSED,
-            AMQP_ERROR_OF("not-allowed", is_amqp ? "This listener wants a login."
-                                                 : "The client does not speak AMQP 1.0 "
-                                                   "(0-9-1 is another protocol)."));
+        amqp_close(a, ENDING_REFUSED,
+                   AMQP_ERROR_OF("not-allowed",
+                                 is_amqp ? "This listener requires SASL authentication."
+                                         : "The client does not use AMQP 1.0. AMQP "
+                                           "0-9-1 is not supported."));
         return;
     }
     a->phase = is_sasl ? AMQP_PHASE_SASL : AMQP_PHASE_OPENING;
@@ -154,7 +164,8 @@ is_valid_header(const struct amqp *a, const uint8_t *header)
            offset <= frame_size(header) && header[5] == (a->phase == AMQP_PHASE_SASL);
 }
 
-/* False: it has to wait, and comes again. */
+/* Handles a complete frame. Returns false if the frame must wait and be parsed again
+ * later. */
 static bool
 on_frame(struct amqp *a, const uint8_t *frame)
 {
@@ -162,7 +173,7 @@ on_frame(struct amqp *a, const uint8_t *frame)
         slice_of(frame + 4u * frame[4], frame_size(frame) - 4u * frame[4]);
     struct amqp_value performative;
     if (body.size == 0)
-        return true; /* a heartbeat */
+        return true; /* An empty frame is a heartbeat. */
     if (!amqp_read(&body, &performative) || performative.type != AMQP_LIST) {
         amqp_close(a, ENDING_MALFORMED,
                    AMQP_ERROR_OF("decode-error",
@@ -171,10 +182,10 @@ on_frame(struct amqp *a, const uint8_t *frame)
     }
     uint8_t kind = performative.descriptor;
     if (kind == AMQP_DETACH || kind == AMQP_END || kind == AMQP_CLOSE) {
-        a->is_leaving = a->stream->is_busy = a->stream->pending_requests > 0;
-        if (a->is_leaving)
+        a->is_detach_waiting = a->stream->is_busy = a->stream->pending_requests > 0;
+        if (a->is_detach_waiting)
             return false;
-        a->is_due = !list_is_empty(&a->due); /* the others go on */
+        a->is_due = !list_is_empty(&a->due); /* Resume sending on the other links. */
     }
     if (a->phase == AMQP_PHASE_SASL)
         amqp_on_sasl(a, &performative);
@@ -184,9 +195,10 @@ on_frame(struct amqp *a, const uint8_t *frame)
     return a->settling_end == 0;
 }
 
-/* Takes a header or a frame, and gives its size; 0: not now. */
+/* Handles one protocol header or frame and returns its size. Returns 0 if the frame is
+ * incomplete, is invalid or must wait. */
 static size_t
-take_one(struct amqp *a, struct slice data)
+parse_one(struct amqp *a, struct slice data)
 {
     if (data.size < AMQP_FRAME_HEADER_BYTES)
         return 0;
@@ -197,16 +209,16 @@ take_one(struct amqp *a, struct slice data)
     if (!is_valid_header(a, data.data)) {
         amqp_close(a, ENDING_MALFORMED,
                    AMQP_ERROR_OF("connection:framing-error",
-                                 "A frame has a bad size, offset or type."));
+                                 "A frame has an invalid size, offset or type."));
         return 0;
     }
     size_t size = frame_size(data.data);
     return size <= data.size && on_frame(a, data.data) ? size : 0;
 }
 
-/* Tells the sockets of a frame or a message that is not whole. rest: what was left. */
+/* Reports an incomplete frame or message to src/net. rest is the unconsumed input. */
 static void
-note_partial(struct amqp *a, struct slice rest, bool took_any)
+report_partial(struct amqp *a, struct slice rest, bool consumed_any)
 {
     struct stream *s = a->stream;
     bool is_long = a->partial != NULL || (rest.size >= AMQP_FRAME_HEADER_BYTES &&
@@ -216,12 +228,12 @@ note_partial(struct amqp *a, struct slice rest, bool took_any)
         is_long ? LIMIT_AMQP_MESSAGE_BYTES + LIMIT_AMQP_FRAME_BYTES : 0;
     if (a->partial == NULL && rest.size == 0)
         s->partial.since_ms = 0;
-    else if (s->partial.since_ms == 0 || (took_any && !s->partial.continues))
+    else if (s->partial.since_ms == 0 || (consumed_any && !s->partial.continues))
         s->partial.since_ms = s->tick->now_ms;
 }
 
 static size_t
-take(struct stream *s, uint8_t *data, size_t size)
+parse(struct stream *s, uint8_t *data, size_t size)
 {
     struct amqp *a = s->state;
     size_t at = 0;
@@ -230,10 +242,10 @@ take(struct stream *s, uint8_t *data, size_t size)
     s->partial.continues = a->partial != NULL;
     amqp_check_login(a);
     while (stream_may_request(s) &&
-           (used = take_one(a, slice_of(data + at, size - at))) > 0)
+           (used = parse_one(a, slice_of(data + at, size - at))) > 0)
         at += used;
-    a->leavings = a->is_leaving ? a->leavings + 1 : 0;
-    note_partial(a, slice_of(data + at, size - at), at > 0);
+    a->detach_wait_count = a->is_detach_waiting ? a->detach_wait_count + 1 : 0;
+    report_partial(a, slice_of(data + at, size - at), at > 0);
     amqp_account(a);
     set_due(a);
     return at;
@@ -252,21 +264,22 @@ on_reply(struct amqp *a, struct amqp_link *link, const struct request *r)
     else if (r->rpc.kind == RPC_LOGIN)
         amqp_attach_replied(a, link, &r->reply);
     if (amqp_link_has_failed(link))
-        amqp_link_fail(a, link, link->error); /* this may have been the last */
+        /* A failed link detaches after its last reply. */
+        amqp_link_fail(a, link, link->error);
     if (r->rpc.kind == RPC_LOGIN || amqp_link_has_failed(link))
         amqp_account(a);
     if (a->stream->pending_requests == 0)
         a->stream->is_busy = false;
 }
 
-/* What it did not ask for. */
+/* Handles an RPC message from the broker that is neither a reply nor a delivery. */
 static void
-on_news(struct amqp *a, struct amqp_link *link, const struct rpc_msg *rpc)
+on_broker_event(struct amqp *a, struct amqp_link *link, const struct rpc_msg *rpc)
 {
     if (rpc->kind == RPC_DRAINED)
         amqp_drained(a, link, CONTAINER_OF(rpc, struct drained, rpc)->drain);
     else if (rpc->kind == RPC_REVOCATION)
-        amqp_withdraw(a, link, &CONTAINER_OF(rpc, struct revocation, rpc)->id);
+        amqp_revoke(a, link, &CONTAINER_OF(rpc, struct revocation, rpc)->id);
     else if (rpc->kind == RPC_CLOSE)
         amqp_link_fail(
             a, link,
@@ -276,9 +289,10 @@ on_news(struct amqp *a, struct amqp_link *link, const struct rpc_msg *rpc)
     amqp_account(a);
 }
 
-/* A probe is for no link, and AMQP has no question that all clients answer. */
+/* Routes an RPC message to its link. RPC_PROBE is ignored, because AMQP has no ping
+ * that all clients reply to. */
 static void
-give(struct stream *s, struct rpc_msg *rpc)
+deliver(struct stream *s, struct rpc_msg *rpc)
 {
     struct amqp *a = s->state;
     struct amqp_entry *entry = amqp_index_find(&a->links, rpc_client(rpc->conn));
@@ -291,15 +305,15 @@ give(struct stream *s, struct rpc_msg *rpc)
     } else if (link != NULL && rpc->kind <= RPC_REFUSED) {
         on_reply(a, link, CONTAINER_OF(rpc, struct request, rpc));
     } else if (is_attached) {
-        on_news(a, link, rpc);
+        on_broker_event(a, link, rpc);
     } else if (rpc->kind == RPC_CLOSE && rpc_client(rpc->conn) == 0) {
-        s->ending = ENDING_SILENT; /* answers that it waits for will never come */
+        s->ending = ENDING_SILENT; /* The pending replies will never arrive. */
     }
     rpc_free(rpc);
     set_due(a);
 }
 
-/* --- The table --- */
+/* --- Protocol table --- */
 
 static void *
 thread_new(const void *options)
@@ -354,19 +368,20 @@ end(struct stream *s, enum close_reason reason)
     case CLOSE_REASON_STOPPING:
         amqp_close(a, ENDING_SILENT,
                    AMQP_ERROR_OF("connection:forced",
-                                 "This node stops. Connect again, to any node."));
+                                 "This node is shutting down. Reconnect to any node."));
         break;
     case CLOSE_REASON_TOO_SLOW:
-        amqp_close(a, ENDING_REFUSED,
-                   AMQP_ERROR_OF("resource-limit-exceeded",
-                                 "A frame or a message was not whole in time."));
+        amqp_close(
+            a, ENDING_REFUSED,
+            AMQP_ERROR_OF("resource-limit-exceeded",
+                          "A frame or message was not received completely in time."));
         break;
     case CLOSE_REASON_NO_MEMORY:
         amqp_close(a, ENDING_FAILED, amqp_error_of(FAILURE_NO_MEMORY));
         break;
     case CLOSE_REASON_NO_TLS:
         send_header(s, HEADER_TLS);
-        s->close_detail = "This listener wants TLS.";
+        s->close_detail = "This listener requires TLS.";
         break;
     }
 }
@@ -382,8 +397,8 @@ amqp_protocol(void)
         .thread_free = thread_free,
         .open = open_state,
         .close = close_state,
-        .parse = take,
-        .deliver = give,
+        .parse = parse,
+        .deliver = deliver,
         .tick = tick,
         .end = end,
     };

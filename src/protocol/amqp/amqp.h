@@ -1,5 +1,6 @@
-/* Door: AMQP 1.0 as a protocol that the sockets can speak (holdfast-amqp(7)). Pure: what
- * it needs of the machine comes from the program. */
+/* Implements AMQP 1.0 as a struct protocol. See holdfast-amqp(7). The code is
+ * deterministic: the caller supplies the wall clock and the access keys through
+ * callbacks. */
 #ifndef HF_PROTOCOL_AMQP_AMQP_H
 #define HF_PROTOCOL_AMQP_AMQP_H
 
@@ -7,16 +8,17 @@
 #include "rpc/access.h"
 
 struct amqp_options {
-    bool needs_login; /* else a client without one may use every queue */
-    bool may_create;  /* queues, by attaching to them */
-    uint32_t idle_ms; /* the idle-time-out that clients are told; not 0 */
-    /* The program's, called on all network threads: */
+    bool needs_login; /* If false, anonymous clients may use every queue. */
+    bool may_create;  /* Attaching to a missing queue creates it. */
+    uint32_t idle_ms; /* The idle-time-out that is sent to clients. Must not be 0. */
+    /* All network threads call these callbacks. */
     uint64_t (*wall_ms_cb)(void *context);
-    struct access_keys *(*keys_cb)(void *context); /* a reference to the newest set */
+    /* Returns a reference to the current access keys. */
+    struct access_keys *(*keys_cb)(void *context);
     void *context;
 };
 
-/* Its options are a struct amqp_options. */
+/* Returns the AMQP protocol table. Its thread_new() expects a struct amqp_options. */
 const struct protocol *amqp_protocol(void);
 
 #endif

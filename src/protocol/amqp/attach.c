@@ -1,15 +1,17 @@
-/* Attach: a link to queues/NAME or topics/NAME begins (sections 2.6.3, 2.7.3, 3.5).
+/* Attaches a link to queues/NAME or topics/NAME (sections 2.6.3, 2.7.3 and 3.5).
  *
- * The answer waits for the broker, which may have to make the queue. A refusal is an
- * answer without our end of the link, and then a detach that says why.
+ * The attach reply waits for the broker, which may have to create the queue. To reject
+ * a link, the server sends an attach without its own terminus, followed by a detach
+ * with the error.
  *
- * Nothing of a link outlives it, so our answer never has an unsettled map: by section
- * 3.4.6 a client that resumes sends again what it has not seen settled. */
+ * No link state outlives the link, so the reply never has an unsettled map. According
+ * to section 3.4.6, a resuming client then resends every delivery that it has not seen
+ * settled. */
 #include "protocol/amqp/internal.h"
 
 #include <string.h>
 
-#define PREFIX_BYTES 7 /* of "queues/" and of "topics/" */
+#define PREFIX_BYTES 7 /* The length of "queues/" and of "topics/". */
 
 #define SEND_UNSETTLED 0
 #define SEND_SETTLED   1
@@ -21,13 +23,15 @@ struct attach {
     bool is_producer;
     uint32_t send_mode;
     uint32_t receive_mode;
-    struct amqp_value ours;   /* a producer's target, a consumer's source */
-    struct amqp_value theirs; /* the other one */
+    /* The server's terminus: a producer's target or a consumer's source. */
+    struct amqp_value ours;
+    struct amqp_value theirs; /* The client's terminus. */
     uint32_t delivery_count;
     uint64_t max_message_bytes;
 };
 
-/* Gives the fields' cursor, which says whether one was bad. */
+/* Parses an attach performative. Returns the field cursor, in which is_bad is set if a
+ * field was invalid. */
 static struct amqp_fields
 read_attach(const struct amqp_value *performative, struct attach *ret)
 {
@@ -48,9 +52,10 @@ read_attach(const struct amqp_value *performative, struct attach *ret)
     return f;
 }
 
-/* --- The answer --- */
+/* --- Attach reply --- */
 
-/* Only what is true of a queue, whatever the client wished for. */
+/* Writes the server's terminus. It describes the queue's real behaviour and does not
+ * echo the options that the client requested. */
 static void
 put_our_end(struct bytes *out,
             const struct amqp_link *link,
@@ -75,7 +80,7 @@ send_attach_reply(struct amqp *a,
     struct amqp_frame f = amqp_frame_begin(a, link->session, AMQP_ATTACH);
     amqp_put_value(f.out, &attach->name);
     amqp_put_uint(f.out, attach->handle);
-    amqp_put_bool(f.out, link->is_producer); /* our role is receiver */
+    amqp_put_bool(f.out, link->is_producer); /* The role, where true means receiver. */
     amqp_put_ubyte(f.out, link->is_presettled ? SEND_SETTLED : SEND_UNSETTLED);
     amqp_put_ubyte(f.out, RECEIVE_FIRST);
     if (link->is_producer)
@@ -97,9 +102,8 @@ send_attach_reply(struct amqp *a,
         f.out->size = f.begin;
         amqp_close(
             a, ENDING_REFUSED,
-            AMQP_ERROR_OF(
-                "frame-size-too-small",
-                "The answer to an attach does not fit the client's max-frame-size."));
+            AMQP_ERROR_OF("frame-size-too-small",
+                          "The attach reply exceeds the client's max-frame-size."));
     }
     if (error.condition != NULL)
         amqp_link_fail(a, link, error);
@@ -111,7 +115,8 @@ amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct reply *
     struct slice stored = blob_slice(link->attach);
     struct amqp_value performative;
     struct attach attach;
-    (void)!amqp_read(&stored, &performative); /* it was read before */
+    /* This cannot fail, because the performative was parsed before. */
+    (void)!amqp_read(&stored, &performative);
     (void)read_attach(&performative, &attach);
     if (link->is_producer)
         link->max_message_bytes = reply->number;
@@ -126,7 +131,7 @@ amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct reply *
         amqp_send_flow(a, link->session, link);
 }
 
-/* --- The question --- */
+/* --- Attach request --- */
 
 static struct amqp_error
 read_address(struct slice address, struct amqp_link *link)
@@ -134,7 +139,8 @@ read_address(struct slice address, struct amqp_link *link)
     link->is_topic = slice_begins_with(address, "topics/");
     if (!(link->is_topic || slice_begins_with(address, "queues/")) ||
         address.size == PREFIX_BYTES)
-        return AMQP_ERROR_OF("not-found", "An address is queues/NAME or topics/NAME.");
+        return AMQP_ERROR_OF("not-found",
+                             "The address must be queues/NAME or topics/NAME.");
     struct slice name =
         slice_of(address.data + PREFIX_BYTES, address.size - PREFIX_BYTES);
     if (name.size > LIMIT_QUEUE_NAME_BYTES || memchr(name.data, 0, name.size) != NULL)
@@ -143,36 +149,37 @@ read_address(struct slice address, struct amqp_link *link)
     return AMQP_NO_ERROR;
 }
 
-/* Finds the link's queue, or what is asked for that queues do not have. */
+/* Stores the name of the addressed queue in the link. Returns an error if the address
+ * is invalid or the client requests an unsupported feature. */
 static struct amqp_error
 read_our_end(const struct attach *attach, struct amqp_link *link)
 {
     struct amqp_fields f = amqp_fields_of(&attach->ours);
     if (attach->ours.descriptor == AMQP_COORDINATOR)
-        return AMQP_ERROR_OF("not-implemented", "There are no transactions.");
+        return AMQP_ERROR_OF("not-implemented", "Transactions are not supported.");
     if (attach->receive_mode != RECEIVE_FIRST)
-        return AMQP_ERROR_OF("not-implemented", "The only rcv-settle-mode is first.");
+        return AMQP_ERROR_OF("not-implemented", "The rcv-settle-mode must be first.");
     struct amqp_value address = amqp_next(&f);
     amqp_skip(&f, 3); /* durable, expiry-policy, timeout */
     if (amqp_next_bool(&f))
-        return AMQP_ERROR_OF("not-implemented", "There are no dynamic nodes.");
+        return AMQP_ERROR_OF("not-implemented", "Dynamic nodes are not supported.");
     if (!link->is_producer) {
         amqp_skip(&f, 1); /* dynamic-node-properties */
         struct amqp_value mode = amqp_next(&f);
         if (mode.type != AMQP_NULL && !amqp_is_text(&mode, "move"))
             return AMQP_ERROR_OF("invalid-field",
-                                 "The distribution-mode of a queue is move.");
+                                 "The distribution-mode must be move.");
         if (amqp_next_of(&f, AMQP_MAP).number > 0)
             return AMQP_ERROR_OF("not-implemented",
-                                 "Queues have no filters or selectors.");
+                                 "Filters and selectors are not supported.");
     }
     if (f.is_bad)
         return AMQP_ERROR_OF("decode-error", "The source or target is malformed.");
     return read_address(address.data, link);
 }
 
-/* The door never learns which half of a verdict the broker went by, so a link ends when
- * either becomes stricter. */
+/* The protocol never learns which of the two verdict flags the broker applied, so the
+ * link fails when either flag becomes stricter. */
 struct amqp_error
 amqp_check_permission(const struct amqp *a, struct amqp_link *link)
 {
@@ -192,11 +199,11 @@ amqp_check_permission(const struct amqp *a, struct amqp_link *link)
     return AMQP_ERROR_OF("unauthorized-access",
                          link->is_producer
                              ? "The access key may not publish to this queue."
-                             : "The access key may not consume this queue.");
+                             : "The access key may not consume from this queue.");
 }
 
 static void
-ask_broker(struct amqp *a, struct amqp_link *link, struct slice performative)
+send_broker_login(struct amqp *a, struct amqp_link *link, struct slice performative)
 {
     struct request *r = amqp_link_request(a, link, RPC_LOGIN, slice_of(NULL, 0), 0);
     if (r == NULL)
@@ -211,7 +218,9 @@ ask_broker(struct amqp *a, struct amqp_link *link, struct slice performative)
     fields->is_topic = link->is_topic;
     fields->may_create = a->context->options.may_create;
     fields->is_presettled = link->is_presettled;
-    link->login->reports_all = link->is_presettled; /* until then it fills its queue */
+    /* A presettled message counts against its queue's limits until it is reported as
+     * sent. */
+    link->login->reports_all = link->is_presettled;
     link->attach = blob_copy(performative);
     a->accounted_bytes += performative.size;
 }
@@ -221,7 +230,7 @@ check_handle(const struct amqp *a, const struct amqp_session *session, uint32_t 
 {
     if (handle >= LIMIT_AMQP_LINKS)
         return AMQP_ERROR_OF("connection:framing-error",
-                             "A handle is above handle-max.");
+                             "The link handle exceeds handle-max.");
     if (amqp_index_find(&session->links, handle) != NULL)
         return AMQP_ERROR_OF("session:handle-in-use", "Another link has this handle.");
     if (a->links.count == LIMIT_AMQP_LINKS)
@@ -257,7 +266,7 @@ amqp_on_attach(struct amqp *a,
     if (error.condition == NULL)
         error = amqp_check_permission(a, link);
     if (error.condition == NULL)
-        ask_broker(a, link, performative->encoded);
+        send_broker_login(a, link, performative->encoded);
     else
         send_attach_reply(a, link, &attach, error);
 }

@@ -1,15 +1,16 @@
-/* Consumers: from the broker's deliveries to transfers (sections 2.5.6, 2.6.7, 2.6.14).
+/* Converts the broker's deliveries to transfers (sections 2.5.6, 2.6.7 and 2.6.14).
  *
- * A delivery waits at its link as a parcel, which shares the body with the queue. It
- * becomes frames at the end of a turn, as far as the link's credit, the session's window
- * and the room in the output allow. The broker knows the credit too, but the client may
- * take it back while deliveries are on their way here: these go back unseen. */
+ * A delivery waits at its link as an RPC message that shares the body with the queue.
+ * It is encoded as frames at the end of an event loop iteration, as far as the link
+ * credit, the session window and the output space allow. The broker also tracks the
+ * credit, but the client may revoke credit while deliveries are in transit to this
+ * thread. Such deliveries are requeued with OUTCOME_UNSEEN. */
 #include "protocol/amqp/internal.h"
 
 #include "base/mem.h"
 #include "protocol/amqp/message.h"
 
-/* Of a frame without its payload, at most. */
+/* The maximum size of a transfer frame without its payload. */
 #define TRANSFER_HEADER_BYTES (56 + AMQP_HEADER_BYTES)
 
 static struct delivery *
@@ -19,7 +20,8 @@ first_waiting(const struct amqp_link *link)
     return node == NULL ? NULL : CONTAINER_OF(node, struct delivery, rpc.in_queue);
 }
 
-/* The broker hears that it has left, when all that is in the output has. */
+/* Arranges for the delivery to be reported to the broker as sent once the current
+ * output has been written to the socket. */
 static void
 count_as_sent(struct amqp *a, struct amqp_link *link, const struct delivery *d)
 {
@@ -30,10 +32,11 @@ count_as_sent(struct amqp *a, struct amqp_link *link, const struct delivery *d)
     link->sent_end = output_end(&a->stream->out);
 }
 
-/* One that waits is not sent after all. Where the output has a mark of the link, that one
- * will tell the broker: a client that reads nothing is not to heap them up. */
+/* Discards a waiting delivery and counts it as sent. If the output still has a mark for
+ * this link, that mark triggers the report to the broker and no new mark is added.
+ * Otherwise a client that does not read could accumulate marks without limit. */
 static void
-pass_over(struct amqp *a, struct amqp_link *link, struct delivery *d)
+skip_delivery(struct amqp *a, struct amqp_link *link, struct delivery *d)
 {
     amqp_link_unqueue(link, d);
     if (output_is_sent(&a->stream->out, link->sent_end))
@@ -47,7 +50,7 @@ pass_over(struct amqp *a, struct amqp_link *link, struct delivery *d)
 /* --- Credit --- */
 
 static void
-give_back_waiting(struct amqp *a, struct amqp_link *link)
+requeue_waiting(struct amqp *a, struct amqp_link *link)
 {
     struct delivery *d;
     while ((d = first_waiting(link)) != NULL) {
@@ -57,7 +60,7 @@ give_back_waiting(struct amqp *a, struct amqp_link *link)
             return;
         r->settle = (struct settle_fields){
             .id = d->id, .has_id = true, .outcome = OUTCOME_UNSEEN};
-        pass_over(a, link, d);
+        skip_delivery(a, link, d);
     }
 }
 
@@ -70,14 +73,15 @@ end_drain(struct amqp *a, struct amqp_link *link)
     link->is_draining = link->is_drained = false;
 }
 
-/* Its credit has changed, or what waits. What is presettled cannot go back: it is no
- * longer in the queue, and waits here for credit. */
+/* Updates the link after its credit or its waiting deliveries have changed. Without
+ * credit, the waiting deliveries are requeued. Presettled deliveries are no longer in
+ * the queue, so they stay here until there is credit. */
 static void
 update(struct amqp *a, struct amqp_link *link)
 {
     struct amqp_session *session = link->session;
     if (link->credit == 0 && !link->is_presettled)
-        give_back_waiting(a, link);
+        requeue_waiting(a, link);
     if (link->credit > 0 && !list_is_empty(&link->waiting)) {
         if (!list_is_linked(&link->in_ready))
             list_push_back(&session->ready, &link->in_ready);
@@ -118,13 +122,15 @@ amqp_deliver(struct amqp *a, struct amqp_link *link, struct delivery *d)
 void
 amqp_drained(struct amqp *a, struct amqp_link *link, uint64_t drain)
 {
-    link->is_drained = drain == link->reported.drain; /* else a later flow counts */
+    /* Ignore a drain that a later flow has superseded. */
+    link->is_drained = drain == link->reported.drain;
     update(a, link);
 }
 
-/* So a link never keeps more than the broker lets it hold. */
+/* Dropping the link's record of the message ensures that the link never stores more
+ * deliveries than the broker allows it to have in flight. */
 void
-amqp_withdraw(struct amqp *a, struct amqp_link *link, const struct uuid *message)
+amqp_revoke(struct amqp *a, struct amqp_link *link, const struct uuid *message)
 {
     amqp_account_sending(a, link, message);
     LIST_FOREACH (node, &link->unsettled) {
@@ -139,15 +145,17 @@ amqp_withdraw(struct amqp *a, struct amqp_link *link, const struct uuid *message
         struct delivery *d = CONTAINER_OF(node, struct delivery, rpc.in_queue);
         if (uuid_compare(&d->id, message) != 0)
             continue;
-        pass_over(a, link, d);
-        amqp_set_credit(a, link, link->credit, link->is_draining); /* it used none */
+        skip_delivery(a, link, d);
+        /* The skipped delivery used no credit. */
+        amqp_set_credit(a, link, link->credit, link->is_draining);
         return;
     }
 }
 
 /* --- To the client --- */
 
-/* The next frame of what the session is sending. header: in the first one, else NULL. */
+/* Sends the next frame of the session's current delivery. header is the message header
+ * for the first frame, and NULL for later frames. */
 static void
 send_transfer(struct amqp *a,
               struct amqp_session *session,
@@ -155,13 +163,14 @@ send_transfer(struct amqp *a,
 {
     struct amqp_sending *sending = &session->sending;
     struct amqp_link *link = sending->link;
-    size_t room = a->max_frame_bytes - TRANSFER_HEADER_BYTES;
-    bool has_more = sending->rest.size > room;
-    size_t size = has_more ? room : sending->rest.size;
+    size_t max_payload = a->max_frame_bytes - TRANSFER_HEADER_BYTES;
+    bool has_more = sending->rest.size > max_payload;
+    size_t size = has_more ? max_payload : sending->rest.size;
     struct amqp_frame f = amqp_frame_begin(a, session, AMQP_TRANSFER);
     amqp_put_uint(f.out, (uint32_t)link->in_session.number);
     amqp_put_uint(f.out, (uint32_t)(session->next_delivery - 1));
-    amqp_put_binary(f.out, slice_of(sending->delivery->id.b, UUID_SIZE)); /* the tag */
+    /* delivery-tag */
+    amqp_put_binary(f.out, slice_of(sending->delivery->id.b, UUID_SIZE));
     amqp_put_uint(f.out, 0); /* message-format */
     amqp_put_bool(f.out, link->is_presettled);
     amqp_put_bool(f.out, has_more);
@@ -180,7 +189,7 @@ send_transfer(struct amqp *a,
     update(a, link);
 }
 
-/* False: no memory. */
+/* Records the next delivery as unsettled. Returns false if out of memory. */
 static bool
 await_outcome(struct amqp_link *link, const struct uuid *message)
 {
@@ -210,7 +219,8 @@ begin_delivery(struct amqp *a, struct amqp_link *link)
     struct slice rest = amqp_message_split(d, &header);
     if (link->max_message_bytes != 0 &&
         AMQP_HEADER_BYTES + rest.size > link->max_message_bytes) {
-        pass_over(a, link, d); /* it counts as given, or it would block the queue */
+        /* Count it as delivered. Otherwise it would block the queue. */
+        skip_delivery(a, link, d);
         amqp_link_fail(
             a, link,
             AMQP_ERROR_OF(
@@ -228,7 +238,8 @@ begin_delivery(struct amqp *a, struct amqp_link *link)
     send_transfer(a, session, &header);
 }
 
-/* For the next delivery of a session that has a consumer ready. */
+/* Returns true if there is enough memory to convert the session's next delivery. The
+ * session must have a ready consumer. */
 static bool
 has_memory(struct amqp *a, const struct amqp_session *session)
 {

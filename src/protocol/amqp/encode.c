@@ -1,13 +1,15 @@
-/* Encode: the numbers here are the standard's constructors. Lists and maps always have
- * the long form, whose size can be filled in when their items are written. */
+/* Encodes AMQP values. The hexadecimal constants are the constructors from the
+ * standard. Lists and maps always use the long form, so that their size can be filled
+ * in after their items have been written. */
 #include "protocol/amqp/encode.h"
 
 #include <string.h>
 
-#define LONG_FORM             0x10 /* added to the constructor of a short one */
-#define COMPOUND_HEADER_BYTES 8    /* size and count */
+/* The bit that turns a short-form constructor into the long form. */
+#define LONG_FORM             0x10
+#define COMPOUND_HEADER_BYTES 8 /* The size and count fields. */
 
-/* A constructor, and a number of so many bytes. */
+/* Appends a constructor followed by a big-endian number of size bytes. */
 static inline void
 put_fixed(struct bytes *out, uint8_t code, uint64_t value, size_t size)
 {

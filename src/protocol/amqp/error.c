@@ -1,4 +1,5 @@
-/* Errors: the condition follows from what a client can do about the failure. */
+/* Maps failure codes to AMQP errors. The condition is chosen by how a client can react
+ * to the failure. */
 #include "protocol/amqp/error.h"
 
 #include "rpc/error.h"

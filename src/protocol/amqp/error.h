@@ -1,20 +1,20 @@
-/* Errors: what a client is told in a close, a detach or a rejected outcome (AMQP 1.0,
- * sections 2.8.14 to 2.8.18). */
+/* Defines the errors that a client receives in a close, a detach or a rejected outcome
+ * (AMQP 1.0, sections 2.8.14 to 2.8.18). */
 #ifndef HF_PROTOCOL_AMQP_ERROR_H
 #define HF_PROTOCOL_AMQP_ERROR_H
 
 #include <stddef.h>
 
-/* Both static. */
+/* An error condition and its description. Both strings are static. */
 struct amqp_error {
-    const char *condition; /* NULL: there is none */
+    const char *condition; /* NULL if there is no error. */
     const char *text;
 };
 
 #define AMQP_NO_ERROR                  ((struct amqp_error){NULL, NULL})
 #define AMQP_ERROR_OF(condition, text) ((struct amqp_error){"amqp:" condition, text})
 
-/* Of a code of rpc/error.h. */
+/* Returns the AMQP error for a failure code from rpc/error.h. */
 struct amqp_error amqp_error_of(unsigned code);
 
 #endif

@@ -1,4 +1,4 @@
-# The AMQP 1.0 door; internal.h says what is where.
+# The AMQP 1.0 protocol. internal.h describes the files.
 noinst_LIBRARIES += src/protocol/amqp/libamqp.a
 src_protocol_amqp_libamqp_a_SOURCES = \
 	src/protocol/amqp/amqp.c src/protocol/amqp/amqp.h \

@@ -1,13 +1,13 @@
-/* Frames: what we say (sections 2.3 and 2.7).
+/* Writes outgoing frames (sections 2.3 and 2.7).
  *
  *   offset size
- *   0      4    size of the whole frame, big-endian
- *   4      1    where the performative begins, in words of 4 bytes
+ *   0      4    size of the entire frame, big-endian
+ *   4      1    offset of the performative, in units of 4 bytes
  *   5      1    type: 0 AMQP, 1 SASL
  *   6      2    channel
- *   8      ...  the performative, a described list; after a transfer its payload
+ *   8      ...  performative (a described list), then a transfer's payload
  *
- * All that is written here fits AMQP_MIN_FRAME_BYTES. */
+ * Every frame that this file builds fits in AMQP_MIN_FRAME_BYTES. */
 #include "protocol/amqp/internal.h"
 
 struct amqp_frame
@@ -56,7 +56,8 @@ put_error(struct bytes *out, struct amqp_error error)
 void
 amqp_send_open(struct amqp *a)
 {
-    /* Without it JMS refuses to send a message with a delivery delay. */
+    /* Without this capability, JMS clients refuse to send a message with a delivery
+     * delay. */
     static const char *const offered[] = {"DELAYED_DELIVERY"};
     struct amqp_frame f = amqp_frame_begin(a, NULL, AMQP_OPEN);
     amqp_put_string(f.out, slice_from_text("holdfast")); /* container-id */
@@ -109,7 +110,8 @@ send_disposition(struct amqp *a,
                  struct amqp_error error)
 {
     struct amqp_frame f = amqp_frame_begin(a, session, AMQP_DISPOSITION);
-    amqp_put_bool(f.out, range->is_producers); /* our role is receiver */
+    /* The role, where true means receiver. */
+    amqp_put_bool(f.out, range->is_producers);
     amqp_put_uint(f.out, range->first);
     amqp_put_uint(f.out, range->first + range->count - 1);
     amqp_put_bool(f.out, true); /* settled */
@@ -149,7 +151,8 @@ amqp_mark_due(struct amqp *a, struct amqp_session *session)
     a->is_due = true;
 }
 
-/* A range never wraps: not all clients would follow it. */
+/* A range never wraps around the 32-bit delivery id, because some clients cannot handle
+ * that. */
 void
 amqp_settle(struct amqp *a, const struct amqp_link *link, uint32_t id, uint8_t outcome)
 {
@@ -164,7 +167,7 @@ amqp_settle(struct amqp *a, const struct amqp_link *link, uint32_t id, uint8_t o
     amqp_mark_due(a, link->session);
 }
 
-/* --- The end --- */
+/* --- Closing --- */
 
 void
 amqp_close(struct amqp *a, enum ending ending, struct amqp_error error)
@@ -177,7 +180,7 @@ amqp_close(struct amqp *a, enum ending ending, struct amqp_error error)
     if (a->phase < AMQP_PHASE_OPENING)
         return;
     if (a->phase == AMQP_PHASE_OPENING)
-        amqp_send_open(a); /* no other frame may be the first */
+        amqp_send_open(a); /* The first frame must be an open. */
     LIST_FOREACH (node, &a->due)
         amqp_send_settled(a, CONTAINER_OF(node, struct amqp_session, in_due));
     struct amqp_frame f = amqp_frame_begin(a, NULL, AMQP_CLOSE);

@@ -1,20 +1,22 @@
-/* Inside: a connection, its sessions and their links. For src/protocol/amqp alone.
+/* Declares the private types and functions of the AMQP protocol: a connection, its
+ * sessions and their links. All functions run on the connection's network thread.
  *
- * Each link is a client of the broker (broker/link.h). A producer is a link on which the
- * client sends, a consumer one on which it receives. We use the client's numbers for
- * channels and handles. Each file calls only those below it:
+ * Each link is a separate client of the broker (broker/link.h). A producer is a link on
+ * which the client sends, and a consumer is a link on which the client receives. The
+ * server uses the client's channel and handle numbers as its own. Each file calls only
+ * the files below it:
  *
- *   amqp.c      bytes to frames; parcels to links; time
- *   login.c     SASL, and whether the key is still good
- *   session.c   open, begin, flow, end, close; other performatives go on to:
- *   attach.c    what a link may be attached to, and the answer
- *   producer.c  transfers that come, and their outcomes
- *   consumer.c  transfers that go: credit, windows, drain
- *   outcome.c   what becomes of these
- *   link.c      a link's requests to the broker, and its end
- *   frames.c    frames that several of them send
+ *   amqp.c      frame parsing, routing of RPC messages to links, timers
+ *   login.c     SASL and revalidation of the access key
+ *   session.c   open, begin, flow, end, close, dispatch of other performatives
+ *   attach.c    address and permission checks, the attach reply
+ *   producer.c  incoming transfers and their outcomes
+ *   consumer.c  outgoing transfers: credit, windows, drain
+ *   outcome.c   outcomes of outgoing transfers
+ *   link.c      a link's requests to the broker, and its teardown
+ *   frames.c    frames that several files send
  *
- * Numbers of sections are those of the standard, OASIS AMQP 1.0 (2012). */
+ * Section numbers refer to the OASIS AMQP 1.0 standard (2012). */
 #ifndef HF_PROTOCOL_AMQP_INTERNAL_H
 #define HF_PROTOCOL_AMQP_INTERNAL_H
 
@@ -23,12 +25,14 @@
 #include "protocol/amqp/encode.h"
 #include "protocol/amqp/error.h"
 
-#define AMQP_FRAME_HEADER_BYTES 8 /* of a frame, and a protocol header */
+#define AMQP_FRAME_HEADER_BYTES 8 /* Also the size of a protocol header. */
 #define AMQP_MIN_FRAME_BYTES    512
-/* Our windows of sessions hold nobody back: credit and the socket do. */
+/* The server's session windows are effectively unlimited. Link credit and TCP provide
+ * flow control. */
 #define AMQP_WINDOW             INT32_MAX
 
-/* HEADER ──► SASL ──► HEADER ──► OPENING ──► OPEN; the first two may be left out. */
+/* A connection passes through HEADER, SASL, HEADER, OPENING and OPEN. Without SASL, it
+ * skips the first two phases. */
 enum amqp_phase {
     AMQP_PHASE_HEADER,
     AMQP_PHASE_SASL,
@@ -36,7 +40,7 @@ enum amqp_phase {
     AMQP_PHASE_OPEN,
 };
 
-/* What is found by a number, in a tree of amqp_index_init(). */
+/* A node in a tree that is keyed by number. See amqp_index_init(). */
 struct amqp_entry {
     struct tree_node node;
     uint64_t number;
@@ -44,7 +48,8 @@ struct amqp_entry {
 
 /* A delivery that was sent to a consumer and has no outcome yet. */
 struct amqp_unsettled {
-    struct amqp_entry in_session; /* by its delivery-id, which does not wrap here */
+    /* Keyed by the delivery-id, extended to 64 bits so that it does not wrap. */
+    struct amqp_entry in_session;
     struct list_node in_link;
     struct amqp_link *link;
     struct uuid message;
@@ -53,88 +58,97 @@ struct amqp_unsettled {
 /* A producer's delivery, from its first frame to its outcome. */
 struct amqp_transfer {
     uint32_t id;
-    bool is_settled; /* the client wants no outcome */
+    bool is_settled; /* The client does not want an outcome. */
     bool is_resumed;
 };
 
-/* attaching ──the broker's answer──► attached ──the client's detach──► (freed)
- *     └────────────────┬────────────────┘                                ▲
- *                      ▼ error                                           │
- *                   failing ──all its requests are answered──► detached ─┘ */
+/* A producer or consumer link. Its states are:
+ *
+ *   attaching ──broker replies──► attached ──client detaches──► (freed)
+ *       └──────────────┬─────────────┘                            ▲
+ *                      ▼ error                                    │
+ *                   failing ──no pending requests──► detached ────┘ */
 struct amqp_link {
-    struct amqp_entry in_session;    /* by handle */
-    struct amqp_entry in_connection; /* by its number as a client of the broker */
+    struct amqp_entry in_session;    /* Keyed by handle. */
+    struct amqp_entry in_connection; /* Keyed by the link's client id at the broker. */
     struct amqp_session *session;
-    struct login *login;     /* NULL: the broker does not know it */
-    struct blob *attach;     /* attaching: the client's performative */
-    struct amqp_error error; /* failing, detached */
+    struct login *login; /* NULL if the link is not logged in at the broker. */
+    struct blob *attach; /* The client's performative, while the link is attaching. */
+    struct amqp_error error; /* Set if the link is failing or detached. */
     bool is_detached;
-    bool is_topic; /* by its address */
+    bool is_topic; /* The address begins with "topics/". */
     bool is_producer;
     bool is_presettled;
-    bool owes_echo;            /* attaching: a flow was asked for */
-    uint32_t pending_requests; /* requests that the broker has not answered */
+    bool owes_echo; /* The client requested a flow while the link was attaching. */
+    /* The number of requests that await the broker's reply. */
+    uint32_t pending_requests;
     uint32_t delivery_count;
     uint32_t credit;
-    uint64_t max_message_bytes; /* that its receiving end takes; 0: any */
+    uint64_t max_message_bytes; /* The receiving end's size limit, or 0 for no limit. */
     char queue[LIMIT_QUEUE_NAME_BYTES + 1];
-    struct access_verdict verdict; /* with which the broker was asked */
+    /* The permissions that were sent in the broker login. */
+    struct access_verdict verdict;
 
-    /* A producer's. */
-    bool is_in_transfer; /* more frames of a transfer are to come */
+    /* Producers only. */
+    bool is_in_transfer; /* More frames of the current transfer will follow. */
     struct amqp_transfer transfer;
     struct bytes parts;
 
-    /* A consumer's. */
-    struct list waiting; /* deliveries of the broker that are not begun */
+    /* Consumers only. */
+    struct list waiting; /* Deliveries from the broker whose transfer has not begun. */
     struct list unsettled;
-    struct list_node in_ready;     /* linked: one waits, and there is credit */
-    uint64_t handled;              /* deliveries of the broker that wait no more */
-    uint64_t sent_end;             /* where the last of them ends in the output */
-    struct credit_fields reported; /* to the broker, last */
+    /* Linked if a delivery is waiting and there is credit. */
+    struct list_node in_ready;
+    uint64_t handled;  /* The number of deliveries removed from the waiting list. */
+    uint64_t sent_end; /* The output position at which the last delivery ends. */
+    struct credit_fields reported; /* The credit that was last sent to the broker. */
     bool is_draining;
-    bool is_drained; /* the broker has no more for this drain */
+    bool is_drained; /* The broker has no more messages for the current drain. */
 };
 
-/* The one delivery of a session whose frames are being written. */
+/* The delivery whose frames a session is currently writing. */
 struct amqp_sending {
-    struct amqp_link *link; /* NULL: none */
+    struct amqp_link *link; /* NULL if no delivery is in progress. */
     struct delivery *delivery;
     struct slice rest;
-    size_t accounted_bytes; /* counted in the connection's */
+    size_t accounted_bytes; /* This delivery's share of amqp.accounted_bytes. */
 };
 
-/* Deliveries in a row that are settled alike, in one frame at the end of the turn. */
+/* Consecutive deliveries with the same outcome. One disposition settles them at the end
+ * of the event loop iteration. */
 struct amqp_range {
     uint32_t first;
     uint32_t count;
-    uint8_t outcome; /* a descriptor; 0: none */
+    uint8_t outcome; /* The outcome's descriptor, or 0 for no outcome. */
     bool is_producers;
 };
 
 struct amqp_session {
-    struct amqp_entry in_connection; /* by channel */
+    struct amqp_entry in_connection; /* Keyed by channel. */
     struct list_node in_due;
     struct tree links;
     struct tree unsettled;
-    struct list ready; /* consumers, which take turns */
+    struct list ready; /* Consumers that can send, served round-robin. */
     struct amqp_sending sending;
     struct amqp_range settled;
     uint64_t next_delivery;
-    /* These count frames of transfers. */
+    /* These three fields count transfer frames. */
     uint32_t next_incoming;
     uint32_t next_outgoing;
     uint32_t remote_window;
 };
 
-/* Who has logged in. */
+/* The identity with which the client authenticated. */
 struct amqp_identity {
-    uint8_t id_size; /* of its access key; 0: anonymous */
+    /* The length of the access key id, or 0 for an anonymous client. */
+    uint8_t id_size;
     char id[ACCESS_ID_BYTES];
-    bool has_secret; /* else a certificate */
+    bool has_secret; /* False if the client authenticated with a certificate. */
     uint8_t secret_hash[32];
-    uint64_t keys_version; /* of the keys with which it was last found good, */
-    uint64_t until_ms;     /* and until when: monotonic; UINT64_MAX */
+    /* The version of the access keys at the last verification. */
+    uint64_t keys_version;
+    /* The monotonic time at which the secret expires, or UINT64_MAX. */
+    uint64_t until_ms;
 };
 
 struct amqp {
@@ -143,87 +157,116 @@ struct amqp {
     enum amqp_phase phase;
     bool is_logged_in;
     struct amqp_identity identity;
-    uint32_t max_frame_bytes; /* the client's */
-    uint32_t heartbeat_ms;    /* 0: it wants none */
+    uint32_t max_frame_bytes; /* The size limit for frames to the client. */
+    uint32_t heartbeat_ms;    /* 0 if the client does not want heartbeats. */
     uint64_t received_ms;
     uint64_t sent_ms;
-    uint64_t sent_position; /* the end of the output then */
+    uint64_t sent_position; /* The value of output_end() at sent_ms. */
     struct tree sessions;
     struct tree links;
-    struct list due;   /* sessions that may have something to send */
-    bool is_due;       /* at the end of this turn */
-    bool is_leaving;   /* a detach, end or close waits to be taken */
-    uint32_t leavings; /* so many of these have waited, one after the other */
-    /* Not 0: a disposition is not done, and comes again. Its session's next_delivery when
-     * it first came. */
+    struct list due; /* Sessions that may have frames to send. */
+    bool is_due;     /* tick() must run at the end of this event loop iteration. */
+    bool is_detach_waiting; /* A detach, end or close is waiting for pending replies. */
+    /* The number of consecutive parse calls that ended with is_detach_waiting set. */
+    uint32_t detach_wait_count;
+    /* Nonzero while a disposition is partly processed and will be parsed again. The
+     * value is the session's next_delivery when the disposition first arrived. */
     uint64_t settling_end;
-    uint32_t logins; /* links that have one */
+    uint32_t logins; /* The number of links that are logged in at the broker. */
     uint32_t last_client;
     uint64_t last_drain;
-    /* The producer for whose unfinished message the sockets keep room, or NULL. */
+    /* The producer for whose incomplete message src/net reserves memory, or NULL. */
     struct amqp_link *partial;
-    size_t parts_bytes;     /* of all unfinished messages */
-    size_t accounted_bytes; /* of sessions, links and what they keep: amqp_account() */
+    size_t parts_bytes; /* The total size of all incomplete messages. */
+    /* The memory of sessions, links and their data. See amqp_account(). */
+    size_t accounted_bytes;
 };
 
-/* What the connections of a thread share. */
+/* The state that all connections of a network thread share. */
 struct amqp_thread_context {
     struct amqp_options options;
-    struct access_keys *keys; /* the newest that were seen, or NULL */
-    uint64_t keys_version;    /* grows when they are others */
+    struct access_keys *keys; /* The most recently fetched access keys, or NULL. */
+    uint64_t keys_version;    /* Incremented whenever keys changes. */
 };
 
 /* --- login.c --- */
 
+/* Sends the sasl-mechanisms frame with the mechanisms that this client may use. */
 void amqp_offer_mechanisms(struct amqp *a);
+
+/* Handles a SASL frame and sends the outcome. Closes the connection if authentication
+ * fails. */
 void amqp_on_sasl(struct amqp *a, const struct amqp_value *performative);
-/* Ends the connection when its key or secret is no more, and links that the key does not
- * allow any more. Cheap while no key changes. */
+/* Closes the connection if its access key or secret is no longer valid, and detaches
+ * the links that the key no longer permits. The call is cheap if no access key has
+ * changed. */
 void amqp_check_login(struct amqp *a);
 
 /* --- session.c --- */
 
-/* payload: the rest of the frame. */
+/* Handles a performative on the given channel. payload is the rest of the frame. Closes
+ * the connection on a protocol violation. */
 void amqp_on_performative(struct amqp *a,
                           uint16_t channel,
                           const struct amqp_value *performative,
                           struct slice payload);
+
+/* Frees the session and all its links. */
 void amqp_session_free(struct amqp *a, struct amqp_session *session);
 
 /* --- attach.c --- */
 
+/* Handles an attach by creating the link and logging it in at the broker. Rejects the
+ * link if its address, options or permissions are not acceptable. Closes the connection
+ * if the frame or handle is invalid, or if there are too many links. */
 void amqp_on_attach(struct amqp *a,
                     struct amqp_session *session,
                     const struct amqp_value *performative);
+
+/* Completes or rejects an attach when the broker has replied to the link's login. */
 void
 amqp_attach_replied(struct amqp *a, struct amqp_link *link, const struct reply *reply);
-/* Why the connection's key may not have this link, if it may not. */
+/* Returns AMQP_NO_ERROR if the connection is anonymous or its access key permits the
+ * link. Otherwise returns an unauthorized-access error. Sets link->verdict if the link
+ * has not logged in yet. */
 struct amqp_error amqp_check_permission(const struct amqp *a, struct amqp_link *link);
 
 /* --- producer.c --- */
 
-/* f: the transfer's fields after the handle. */
+/* Handles a transfer frame from a producer, and publishes the message when it is
+ * complete. f is positioned after the handle field. */
 void amqp_on_transfer(struct amqp *a,
                       struct amqp_link *link,
                       struct amqp_fields *f,
                       struct slice payload);
+
+/* Accepts or rejects a producer's delivery according to the broker's reply in r, and
+ * renews the link's credit. */
 void
 amqp_publish_replied(struct amqp *a, struct amqp_link *link, const struct request *r);
-/* Gives it more when half is used. */
+/* Restores a producer's credit when at least half of LIMIT_AMQP_CREDIT has been used.
+ * Publishes that await a reply count towards the limit. */
 void amqp_grant_credit(struct amqp *a, struct amqp_link *link);
 
 /* --- consumer.c --- */
 
+/* Sets a consumer's credit and drain flag, and sends any change to the broker. */
 void
 amqp_set_credit(struct amqp *a, struct amqp_link *link, uint32_t credit, bool is_drain);
-/* Takes the delivery. */
+/* Queues a delivery for sending on the link. Takes ownership of d. */
 void amqp_deliver(struct amqp *a, struct amqp_link *link, struct delivery *d);
+
+/* Handles RPC_DRAINED, which reports that the broker has no more messages for the drain
+ * with the given id. */
 void amqp_drained(struct amqp *a, struct amqp_link *link, uint64_t drain);
-/* A message that it was given has expired, or an administrator took it. */
-void amqp_withdraw(struct amqp *a, struct amqp_link *link, const struct uuid *message);
-/* Writes what its window allows. False: there is more, and no room for it. */
+/* Settles or discards the delivery of a message that has expired or that an
+ * administrator has removed. */
+void amqp_revoke(struct amqp *a, struct amqp_link *link, const struct uuid *message);
+/* Writes as many transfers as the session window allows. Returns false if transfers
+ * remain because output space or memory is short. */
 bool amqp_send(struct amqp *a, struct amqp_session *session);
 
+/* Returns true if the unsent output has reached LIMIT_AMQP_UNSENT_BYTES. */
 static inline bool
 amqp_is_output_full(const struct amqp *a)
 {
@@ -232,48 +275,69 @@ amqp_is_output_full(const struct amqp *a)
 
 /* --- outcome.c --- */
 
+/* Handles a disposition by sending the outcome of each unsettled delivery in its range
+ * to the broker. Sets a->settling_end if the frame must be parsed again to finish the
+ * range. */
 void amqp_on_disposition(struct amqp *a,
                          struct amqp_session *session,
                          struct amqp_fields *f);
+
+/* Settles a consumer's delivery after the broker's reply in r, if the client is waiting
+ * for that settlement. */
 void
 amqp_settle_replied(struct amqp *a, struct amqp_link *link, const struct request *r);
 
 /* --- link.c --- */
 
+/* Initializes an empty tree of struct amqp_entry, ordered by number. */
 void amqp_index_init(struct tree *index);
-/* NULL: there is none with that number; none with it or above. */
+/* Returns the entry with the given number, or NULL. */
 struct amqp_entry *amqp_index_find(const struct tree *index, uint64_t number);
+
+/* Returns the first entry whose number is at least the given number, or NULL. */
 struct amqp_entry *amqp_index_from(const struct tree *index, uint64_t number);
 
-/* Where these give NULL there was no memory, and the connection ends. */
+/* Creates a link in the session. If out of memory, ends the connection and returns
+ * NULL. */
 struct amqp_link *
 amqp_link_new(struct amqp *a, struct amqp_session *session, uint32_t handle);
-/* A request that is on its way when the turn ends: the caller fills it in. size: of what
- * it will own. */
+/* Creates a request that goes to the broker at the end of the event loop iteration. The
+ * caller fills in its fields. size is the number of bytes that the request will own. If
+ * out of memory, ends the connection and returns NULL. */
 struct request *amqp_link_request(struct amqp *a,
                                   struct amqp_link *link,
                                   enum rpc_kind kind,
                                   struct slice context,
                                   size_t size);
 
-/* Detaches it once the broker has answered all that it asked. The first error stays. */
+/* Stops the link, and detaches it with an error once the broker has replied to all its
+ * requests. If the link has already failed, the first error is used. */
 void amqp_link_fail(struct amqp *a, struct amqp_link *link, struct amqp_error error);
-/* The broker gives back all that it held. */
+/* Frees the link. The broker requeues the link's unacknowledged messages. */
 void amqp_link_free(struct amqp *a, struct amqp_link *link);
+
+/* Frees the link's stored attach performative, if there is one. */
 void amqp_link_forget_attach(struct amqp *a, struct amqp_link *link);
+
+/* Discards the frames that a producer has sent for its current message. */
 void amqp_link_forget_parts(struct amqp *a, struct amqp_link *link);
-/* Takes the delivery out of those that wait; it is the caller's. */
+/* Removes d from the link's waiting list. The caller takes ownership of d. */
 void amqp_link_unqueue(struct amqp_link *link, struct delivery *d);
+
+/* Removes an unsettled delivery from its session and link, and frees it. */
 void amqp_unsettled_free(struct amqp_unsettled *u);
-/* Tells the sockets of the memory that no limit of the broker covers. */
+/* Sets stream.stored_bytes to the connection's memory that no broker limit covers. */
 void amqp_account(struct amqp *a);
-/* If that message is being sent on the link, its body is in memory for this connection
- * alone from now on. */
+/* Charges the message's body to this connection if the link is currently sending that
+ * message. Call it when the queue no longer shares the body. */
 void amqp_account_sending(struct amqp *a,
                           const struct amqp_link *link,
                           const struct uuid *message);
+
+/* Frees the delivery that was being sent, and resets sending. */
 void amqp_sending_fini(struct amqp *a, struct amqp_sending *sending);
 
+/* Returns true if the link is failing or was detached with an error. */
 static inline bool
 amqp_link_has_failed(const struct amqp_link *link)
 {
@@ -282,40 +346,56 @@ amqp_link_has_failed(const struct amqp_link *link)
 
 /* --- frames.c --- */
 
-/* A frame that is being written: its fields go to out. */
+/* A frame that is being written. The caller appends its fields to out. */
 struct amqp_frame {
     struct bytes *out;
     size_t begin;
     size_t list;
 };
 
-/* session NULL: of the connection. */
+/* Begins a frame on the session's channel, or on channel 0 if session is NULL. */
 struct amqp_frame amqp_frame_begin(struct amqp *a,
                                    const struct amqp_session *session,
                                    uint8_t performative);
+
+/* Completes the frame. fields is the number of fields that were appended. */
 void amqp_frame_end(const struct amqp_frame *frame, uint32_t fields);
-/* A payload was appended to it. */
+/* Updates the frame's size after a payload has been appended. */
 void amqp_frame_extend(const struct amqp_frame *frame);
 
+/* Sends the server's open frame. */
 void amqp_send_open(struct amqp *a);
-/* link NULL: of the session alone. */
+/* Sends a flow frame with the state of the session and, unless link is NULL, of the
+ * link. */
 void amqp_send_flow(struct amqp *a,
                     const struct amqp_session *session,
                     const struct amqp_link *link);
+
+/* Sends the session's pending disposition, and then a detach with the link's error, if
+ * any. */
 void amqp_send_detach(struct amqp *a, const struct amqp_link *link, bool is_closed);
+
+/* Sends the session's pending disposition, and then rejects the producer's delivery
+ * with the given id. */
 void amqp_send_rejected(struct amqp *a,
                         struct amqp_session *session,
                         uint32_t id,
                         struct amqp_error error);
-/* Settles a delivery of the link by the end of the turn, or by amqp_send_settled(). */
+/* Settles a delivery with an outcome descriptor, or with no outcome if outcome is 0.
+ * The disposition is sent by amqp_send_settled(), at the latest at the end of the event
+ * loop iteration. */
 void
 amqp_settle(struct amqp *a, const struct amqp_link *link, uint32_t id, uint8_t outcome);
+
+/* Sends the session's pending disposition, if there is one. */
 void amqp_send_settled(struct amqp *a, struct amqp_session *session);
-/* The session is looked at when the turn ends. */
+/* Schedules the session for sending at the end of the event loop iteration. */
 void amqp_mark_due(struct amqp *a, struct amqp_session *session);
-/* Ends the connection, with a close where the phase has one. */
+/* Ends the connection, and sends a close frame if the AMQP headers have been exchanged.
+ * Does nothing if the connection is already ending. */
 void amqp_close(struct amqp *a, enum ending ending, struct amqp_error error);
-/* False: a field of the performative was bad, and the connection is closed for it. */
+/* Returns true if all fields read through f were valid. Otherwise closes the connection
+ * and returns false. */
 bool amqp_check_fields(struct amqp *a, const struct amqp_fields *f) MUST_USE;
 
 #endif

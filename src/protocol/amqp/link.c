@@ -1,15 +1,16 @@
-/* Link: its place in the connection, its requests, and its end.
+/* Manages the lifetime of a link, its requests to the broker and its memory accounting.
  *
- * We never detach a link while the broker owes it an answer, so a producer hears the
- * outcome of every message that was stored. */
+ * The server never detaches a link while a broker reply is pending, so a producer
+ * receives the outcome of every message that was stored. */
 #include "protocol/amqp/internal.h"
 
 #include "base/mem.h"
 
-#define REPLY_BYTES          48   /* about a disposition */
-#define FREE_ACCOUNTED_BYTES 8192 /* a few sessions and links weigh nothing */
+#define REPLY_BYTES          48 /* The approximate size of a disposition frame. */
+/* Memory up to this size is not reported to src/net. */
+#define FREE_ACCOUNTED_BYTES 8192
 
-/* --- Finding by number --- */
+/* --- Index by number --- */
 
 static int
 compare_number(const void *key, const struct tree_node *node)
@@ -34,7 +35,7 @@ amqp_index_init(struct tree *index)
 struct amqp_entry *
 amqp_index_from(const struct tree *index, uint64_t number)
 {
-    struct tree_node *node = index->first; /* mostly it is the one */
+    struct tree_node *node = index->first; /* Usually the first entry matches. */
     if (node != NULL && compare_number(&number, node) > 0)
         node = tree_lower(index, &number, false, compare_number);
     return node == NULL ? NULL : CONTAINER_OF(node, struct amqp_entry, node);
@@ -47,14 +48,14 @@ amqp_index_find(const struct tree *index, uint64_t number)
     return entry != NULL && entry->number == number ? entry : NULL;
 }
 
-/* --- Life --- */
+/* --- Lifetime --- */
 
-/* From 1 on. A number comes again after half a million links, long after the last
- * parcel for the link that had it. */
+/* Returns an unused client id, starting at 1. An id is reused only after half a million
+ * links, long after the last RPC message for its previous link. */
 static uint32_t
 next_client(struct amqp *a)
 {
-    do /* bound: LIMIT_AMQP_LINKS */
+    do /* At most LIMIT_AMQP_LINKS ids are in use. */
         a->last_client = a->last_client % (RPC_CLIENTS - 1) + 1;
     while (amqp_index_find(&a->links, a->last_client) != NULL);
     return a->last_client;
@@ -138,8 +139,9 @@ amqp_unsettled_free(struct amqp_unsettled *u)
     mem_free(u);
 }
 
-/* The broker's limit of links has room for a session with each. Were they weighed, an
- * idle connection with many would be dropped for what others do not read. */
+/* The broker's link limit covers the memory of each logged-in link and of one session
+ * per link. If that memory were reported, an idle connection with many links could be
+ * evicted because other clients do not read their output. */
 void
 amqp_account(struct amqp *a)
 {
@@ -171,7 +173,7 @@ amqp_sending_fini(struct amqp *a, struct amqp_sending *sending)
     *sending = (struct amqp_sending){0};
 }
 
-/* Nothing more comes in by it, or goes out. */
+/* Stops all transfers on the link and discards its deliveries. */
 static void
 stop(struct amqp *a, struct amqp_link *link)
 {
@@ -189,7 +191,8 @@ stop(struct amqp *a, struct amqp_link *link)
         amqp_unsettled_free(CONTAINER_OF(node, struct amqp_unsettled, in_link));
 }
 
-/* When the connection ends the sockets do it, once they know what the client was sent. */
+/* Logs the link out at the broker. If the connection is ending, src/net does this
+ * instead, once it knows which deliveries were sent. */
 static void
 leave_broker(struct amqp *a, struct amqp_link *link)
 {

@@ -1,8 +1,9 @@
-/* Login: SASL (section 5.3) with ANONYMOUS (RFC 4505), PLAIN (RFC 4616) and EXTERNAL (RFC
- * 4422). The last two name an access key. A connection has one try.
+/* Authenticates clients with SASL (section 5.3). The mechanisms are ANONYMOUS (RFC
+ * 4505), PLAIN (RFC 4616) and EXTERNAL (RFC 4422). PLAIN and EXTERNAL identify an
+ * access key. A connection has one attempt.
  *
- * A login lasts as long as what it was made with: the connection remembers a hash of the
- * secret, and is held against the keys again whenever these have changed. */
+ * A login is valid only as long as its credentials are. The connection stores a hash of
+ * the secret, and is verified again whenever the access keys change. */
 #include "protocol/amqp/internal.h"
 
 #include <openssl/crypto.h>
@@ -22,50 +23,54 @@ renew_keys(struct amqp_thread_context *t)
 }
 
 static bool
-has_secret(const struct amqp_identity *who, const struct access_key *key, int which)
+has_secret(const struct amqp_identity *identity,
+           const struct access_key *key,
+           int which)
 {
-    uint8_t hash[sizeof who->secret_hash];
+    uint8_t hash[sizeof identity->secret_hash];
     return key->secret_size[which] > 0 &&
            SHA256((const uint8_t *)key->secret[which], key->secret_size[which], hash) !=
                NULL &&
-           CRYPTO_memcmp(hash, who->secret_hash, sizeof hash) == 0;
+           CRYPTO_memcmp(hash, identity->secret_hash, sizeof hash) == 0;
 }
 
-/* Holds the identity against the thread's keys, and notes for how long that counts. */
+/* Returns true if the connection's identity matches the thread's access keys. Records
+ * the version of the keys and the time at which the result expires. */
 static bool
 verify(struct amqp *a)
 {
     const struct amqp_thread_context *t = a->context;
-    struct amqp_identity *who = &a->identity;
+    struct amqp_identity *identity = &a->identity;
     const struct access_key *key =
-        access_key_find(t->keys, slice_of(who->id, who->id_size));
-    who->keys_version = t->keys_version;
-    who->until_ms = UINT64_MAX;
+        access_key_find(t->keys, slice_of(identity->id, identity->id_size));
+    identity->keys_version = t->keys_version;
+    identity->until_ms = UINT64_MAX;
     if (key == NULL)
         return false;
-    if (!who->has_secret || has_secret(who, key, 0))
+    if (!identity->has_secret || has_secret(identity, key, 0))
         return true;
     uint64_t wall_ms = t->options.wall_ms_cb(t->options.context);
-    if (!has_secret(who, key, 1) || wall_ms >= key->until_ms)
+    if (!has_secret(identity, key, 1) || wall_ms >= key->until_ms)
         return false;
-    who->until_ms = a->stream->tick->now_ms + (key->until_ms - wall_ms);
+    identity->until_ms = a->stream->tick->now_ms + (key->until_ms - wall_ms);
     return true;
 }
 
 void
 amqp_check_login(struct amqp *a)
 {
-    const struct amqp_identity *who = &a->identity;
-    if (who->id_size == 0)
+    const struct amqp_identity *identity = &a->identity;
+    if (identity->id_size == 0)
         return;
     renew_keys(a->context);
-    if (who->keys_version == a->context->keys_version &&
-        a->stream->tick->now_ms < who->until_ms)
+    if (identity->keys_version == a->context->keys_version &&
+        a->stream->tick->now_ms < identity->until_ms)
         return;
     if (!verify(a)) {
-        amqp_close(a, ENDING_REFUSED,
-                   AMQP_ERROR_OF("unauthorized-access",
-                                 "The access key was deleted, or has another secret."));
+        amqp_close(
+            a, ENDING_REFUSED,
+            AMQP_ERROR_OF("unauthorized-access",
+                          "The access key was deleted, or its secret has changed."));
         return;
     }
     for (struct tree_node *n = tree_first(&a->links); n != NULL; n = tree_next(n)) {
@@ -78,12 +83,13 @@ amqp_check_login(struct amqp *a)
 
 /* --- SASL --- */
 
-/* wanted: whom it wants to act as; nobody may be another. */
+/* Authenticates as the access key id. authzid is the SASL authorization identity, which
+ * must be empty or equal to id. */
 static bool
-log_in_as(struct amqp *a, struct slice id, struct slice wanted)
+log_in_as(struct amqp *a, struct slice id, struct slice authzid)
 {
     if (id.size == 0 || id.size > ACCESS_ID_BYTES ||
-        (wanted.size > 0 && !slice_equal(wanted, id)))
+        (authzid.size > 0 && !slice_equal(authzid, id)))
         return false;
     memcpy(a->identity.id, id.data, id.size);
     a->identity.id_size = (uint8_t)id.size;
@@ -91,7 +97,8 @@ log_in_as(struct amqp *a, struct slice id, struct slice wanted)
     return verify(a);
 }
 
-/* What stands before the next NUL. Without one there is nothing left. */
+/* Consumes and returns the bytes before the next NUL. If there is no NUL, empties rest
+ * and returns an empty slice. */
 static struct slice
 next_part(struct slice *rest)
 {
@@ -106,11 +113,11 @@ next_part(struct slice *rest)
 static bool
 log_in_plain(struct amqp *a, struct slice response)
 {
-    struct slice wanted = next_part(&response);
+    struct slice authzid = next_part(&response);
     struct slice id = next_part(&response);
     a->identity.has_secret = true;
     return SHA256(response.data, response.size, a->identity.secret_hash) != NULL &&
-           log_in_as(a, id, wanted);
+           log_in_as(a, id, authzid);
 }
 
 static void
@@ -124,8 +131,9 @@ conclude(struct amqp *a, bool is_valid)
     if (!is_valid)
         amqp_close(
             a, ENDING_REFUSED,
-            AMQP_ERROR_OF("unauthorized-access",
-                          "A login failed: no such access key, secret or mechanism."));
+            AMQP_ERROR_OF(
+                "unauthorized-access",
+                "Authentication failed: invalid access key, secret or mechanism."));
 }
 
 void

@@ -1,4 +1,5 @@
-/* Message: holdfast-amqp(7) has the table of what becomes what. */
+/* Converts between AMQP messages and stored messages. holdfast-amqp(7) has the mapping
+ * table. */
 #include "protocol/amqp/message.h"
 
 #include "base/json.h"
@@ -11,11 +12,12 @@
 #include <string.h>
 
 #define DEFAULT_PRIORITY 4
-#define PRIORITY_SUM     12 /* of AMQP's, where more goes first, and the engine's */
-#define SUBJECT_FIELD    3  /* of the properties */
+/* The sum of an AMQP priority (higher first) and its queue priority (lower first). */
+#define PRIORITY_SUM     12
+#define SUBJECT_FIELD    3 /* Field indexes in the properties section. */
 #define GROUP_ID_FIELD   10
 
-/* False: a field has the wrong type. */
+/* Parses a header section. Returns false if a field is invalid. */
 static bool
 read_header(const struct amqp_value *section, struct amqp_header *ret_header)
 {
@@ -27,9 +29,10 @@ read_header(const struct amqp_value *section, struct amqp_header *ret_header)
     return !f.is_bad && priority <= UINT8_MAX;
 }
 
-/* --- Coming in --- */
+/* --- Incoming messages --- */
 
-/* time: milliseconds since from_ms. The longest of several delays counts. */
+/* Raises *delay_ms to time minus from_ms, so that the longest of several delays
+ * applies. Returns false if time is not an integer or the delay is too long. */
 static bool
 read_delay(const struct amqp_value *time, uint64_t from_ms, uint64_t *delay_ms)
 {
@@ -66,14 +69,15 @@ read_annotations(const struct amqp_options *options,
         if (is_time || amqp_is_text(&key, "x-opt-delivery-delay")) {
             uint64_t from_ms = is_time ? options->wall_ms_cb(options->context) : 0;
             if (!read_delay(&value, from_ms, &delay_ms))
-                return AMQP_ERROR_OF("invalid-field",
-                                     "A delivery delay or time is whole milliseconds, "
-                                     "at most a hundred years from now.");
-        } else if (amqp_is_text(&key, "x-opt-dedup-id")) {
-            if (!is_dedup_id(&value))
                 return AMQP_ERROR_OF(
                     "invalid-field",
-                    "x-opt-dedup-id is a string, binary or UUID of 1 to 128 bytes.");
+                    "x-opt-delivery-delay and x-opt-delivery-time must be integers in "
+                    "milliseconds, at most 100 years from now.");
+        } else if (amqp_is_text(&key, "x-opt-dedup-id")) {
+            if (!is_dedup_id(&value))
+                return AMQP_ERROR_OF("invalid-field",
+                                     "x-opt-dedup-id must be a string, binary or UUID "
+                                     "of 1 to 128 bytes.");
             *ret_dedup = value.data;
         }
     }
@@ -82,9 +86,10 @@ read_annotations(const struct amqp_options *options,
     return AMQP_NO_ERROR;
 }
 
-/* A group id that cannot be a key still names its group: by its hash, in room. */
+/* Returns the group-id as the message key. If the group-id is too long or is not UTF-8,
+ * returns its base64 SHA-256 hash in key_buffer instead. */
 static struct slice
-read_key(const struct amqp_value *properties, uint8_t room[LIMIT_KEY_BYTES])
+read_key(const struct amqp_value *properties, uint8_t key_buffer[LIMIT_KEY_BYTES])
 {
     uint8_t hash[SHA256_DIGEST_LENGTH] = {0};
     struct amqp_fields f = amqp_fields_of(properties);
@@ -95,8 +100,8 @@ read_key(const struct amqp_value *properties, uint8_t room[LIMIT_KEY_BYTES])
     if (group.size <= LIMIT_KEY_BYTES && utf8_is_valid(group))
         return group;
     (void)SHA256(group.data, group.size, hash);
-    base64_encode(slice_of(hash, sizeof hash), room);
-    return slice_of(room, base64_encoded_size(sizeof hash));
+    base64_encode(slice_of(hash, sizeof hash), key_buffer);
+    return slice_of(key_buffer, base64_encoded_size(sizeof hash));
 }
 
 static void
@@ -120,7 +125,7 @@ read_labels(const struct amqp_sections *sections, struct labels *labels)
         if (amqp_is_text(&name, "kind"))
             read_label(&value, &labels->kind);
         else if (amqp_is_text(&name, "topic"))
-            read_label(&value, &labels->path);
+            read_label(&value, &labels->subject);
     }
 }
 
@@ -131,9 +136,9 @@ amqp_message_publish(const struct amqp_options *options,
                      bool is_for_topic,
                      struct publish_fields *ret_publish)
 {
-    uint8_t room[LIMIT_KEY_BYTES];
+    uint8_t key_buffer[LIMIT_KEY_BYTES];
     struct publish_parts parts = {.body = message,
-                                  .key = read_key(&sections->properties, room)};
+                                  .key = read_key(&sections->properties, key_buffer)};
     struct message_fields *fields = &ret_publish->fields;
     struct amqp_header header;
     if (!read_header(&sections->header, &header))
@@ -154,7 +159,7 @@ amqp_message_publish(const struct amqp_options *options,
     return error;
 }
 
-/* --- Going out --- */
+/* --- Outgoing messages --- */
 
 void
 amqp_put_header(struct bytes *out,
@@ -187,18 +192,18 @@ amqp_message_split(const struct delivery *d, struct amqp_header *ret_header)
 }
 
 static void
-put_fact(struct bytes *out, const struct system_attribute *fact)
+put_system_attribute(struct bytes *out, const struct system_attribute *attribute)
 {
-    amqp_put_symbol(out, system_attribute_info(fact->id)->amqp);
-    switch (system_attribute_info(fact->id)->type) {
+    amqp_put_symbol(out, system_attribute_info(attribute->id)->amqp);
+    switch (system_attribute_info(attribute->id)->type) {
     case SYSTEM_ATTRIBUTE_IS_NUMBER:
-        amqp_put_long(out, (int64_t)fact->number);
+        amqp_put_long(out, (int64_t)attribute->number);
         break;
     case SYSTEM_ATTRIBUTE_IS_TIME:
-        amqp_put_timestamp(out, fact->number);
+        amqp_put_timestamp(out, attribute->number);
         break;
     case SYSTEM_ATTRIBUTE_IS_TEXT:
-        amqp_put_string(out, fact->text);
+        amqp_put_string(out, attribute->text);
         break;
     case SYSTEM_ATTRIBUTE_IS_TRUE:
         amqp_put_bool(out, true);
@@ -207,7 +212,7 @@ put_fact(struct bytes *out, const struct system_attribute *fact)
 }
 
 static bool
-names_fact(const struct amqp_value *key)
+is_system_attribute_name(const struct amqp_value *key)
 {
     for (enum system_attribute_id id = 0; id < SYSTEM_ATTRIBUTE_COUNT; id++)
         if (amqp_is_text(key, system_attribute_info(id)->amqp))
@@ -215,23 +220,25 @@ names_fact(const struct amqp_value *key)
     return false;
 }
 
-/* The facts, and the publisher's own annotations but those that would pass for one. */
+/* Writes the system attributes as message annotations, followed by the publisher's
+ * annotations. Omits any publisher annotation that has the name of a system
+ * attribute. */
 static void
 put_annotations(struct bytes *out,
                 const struct delivery *d,
                 const struct amqp_value *own)
 {
-    struct system_attribute facts[SYSTEM_ATTRIBUTE_COUNT];
+    struct system_attribute attributes[SYSTEM_ATTRIBUTE_COUNT];
     size_t count =
-        system_attributes_of(d->body, &d->fields, delivery_dead_letter(d), facts);
+        system_attributes_of(d->body, &d->fields, delivery_dead_letter(d), attributes);
     amqp_put_descriptor(out, AMQP_MESSAGE_ANNOTATIONS);
     size_t map = amqp_begin_map(out);
     for (size_t i = 0; i < count; i++)
-        put_fact(out, &facts[i]);
+        put_system_attribute(out, &attributes[i]);
     for (struct amqp_fields f = amqp_fields_of(own); f.left > 0;) {
         struct amqp_value key = amqp_next(&f);
         struct amqp_value value = amqp_next(&f);
-        if (names_fact(&key))
+        if (is_system_attribute_name(&key))
             continue;
         amqp_put_value(out, &key);
         amqp_put_value(out, &value);
@@ -240,7 +247,8 @@ put_annotations(struct bytes *out,
     amqp_end(out, map, (uint32_t)(2 * count));
 }
 
-/* Of BODY_AMQP: its sections as they are, around other message annotations. */
+/* Copies the sections of a BODY_AMQP message, adding the system attributes to its
+ * message annotations. */
 static void
 put_annotated(struct bytes *out, const struct delivery *d)
 {
@@ -281,7 +289,8 @@ put_properties(struct bytes *out,
     amqp_end(out, list, GROUP_ID_FIELD + (key.size > 0));
 }
 
-/* A number that is no long stays text: a double would round it. */
+/* Writes the attributes as application properties. A number that is not a 64-bit
+ * integer is written as a string, because a double could round it. */
 static void
 put_attributes(struct bytes *out, const struct content *c)
 {

@@ -1,6 +1,9 @@
-/* Message: between AMQP's sections and the engine's fields. A message that came by AMQP
- * is kept as it came, and leaves so but for the counts in its header and, from a
- * topic, for the annotations that say so (protocol/content/system_attributes.h). Pure. */
+/* Converts between AMQP message sections and the queue's message fields.
+ *
+ * A message that was published with AMQP is stored in its original encoding. It is
+ * delivered unchanged, except for the delivery count and first-acquirer flag in its
+ * header. A message from a topic also gets annotations with its system attributes
+ * (protocol/content/system_attributes.h). */
 #ifndef HF_PROTOCOL_AMQP_MESSAGE_H
 #define HF_PROTOCOL_AMQP_MESSAGE_H
 
@@ -8,10 +11,11 @@
 #include "protocol/amqp/error.h"
 #include "protocol/content/amqp_sections.h"
 
-#define AMQP_HEADER_BYTES 32 /* the most that amqp_put_header() writes */
+#define AMQP_HEADER_BYTES 32 /* The maximum size that amqp_put_header() writes. */
 
-/* A publish of the message, whose sections were read; its body is the caller's. With an
- * error there is none. */
+/* Builds the publish fields for a message that was parsed into sections. On success,
+ * the caller owns ret_publish->body. Returns an error and allocates no body if the
+ * header or an annotation is invalid, or if out of memory. */
 struct amqp_error amqp_message_publish(const struct amqp_options *options,
                                        struct slice message,
                                        const struct amqp_sections *sections,
@@ -21,22 +25,26 @@ struct amqp_error amqp_message_publish(const struct amqp_options *options,
 struct amqp_header {
     bool is_durable;
     uint8_t priority;
-    uint32_t ttl_ms; /* 0: none */
+    uint32_t ttl_ms; /* 0 if the message has no time to live. */
 };
 
-/* It came by another door, or through a topic. */
+/* Returns true if the delivery needs amqp_message_convert(), because it was published
+ * with another protocol or through a topic. */
 static inline bool
 amqp_message_needs_copy(const struct delivery *d)
 {
     return d->fields.type != BODY_AMQP || d->fields.envelope_size > 0;
 }
 
-/* Gives such a delivery the BODY_AMQP that is to be sent. False: no memory. */
+/* Replaces the delivery's body with the BODY_AMQP encoding to send. Returns false and
+ * leaves d unchanged if out of memory. */
 bool amqp_message_convert(struct delivery *d) MUST_USE;
-/* Of BODY_AMQP: its header, and all after it, borrowed from the delivery. */
+/* Parses the header of a BODY_AMQP delivery into ret_header, using defaults if there is
+ * no header. Returns the remaining sections, which are borrowed from d. */
 struct slice amqp_message_split(const struct delivery *d,
                                 struct amqp_header *ret_header);
-/* deliveries: with this one. */
+/* Appends a header section. deliveries is the delivery count including this
+ * delivery. */
 void amqp_put_header(struct bytes *out,
                      const struct amqp_header *header,
                      uint32_t deliveries);

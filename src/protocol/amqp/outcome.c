@@ -1,18 +1,21 @@
-/* Outcomes: what a consumer says of its deliveries (sections 2.7.6 and 3.4).
+/* Handles the outcomes that a consumer sends for its deliveries (sections 2.7.6 and
+ * 3.4).
  *
- * A client that gives an outcome without settling is answered when the outcome is
- * committed: so it can know that a message will not come again. */
+ * If a client sends an outcome without settling, the server settles the delivery once
+ * the outcome is committed. The client can thus confirm that a message will not be
+ * redelivered. */
 #include "protocol/amqp/internal.h"
 
 #include <string.h>
 
-/* The context of a request whose client waits for us to settle. */
+/* The context of a settle request whose client waits for the server to settle. */
 struct awaited {
     uint32_t id;
     uint8_t outcome;
 };
 
-/* The description of its error, or else the condition. */
+/* Returns the description of the error in a rejected outcome, or its condition if there
+ * is no description. */
 static struct blob *
 reason_of(const struct amqp_value *rejected)
 {
@@ -24,7 +27,8 @@ reason_of(const struct amqp_value *rejected)
     return reason_new(description.size > 0 ? description : condition);
 }
 
-/* What is not known gives the message back: it is never dropped for that. */
+/* Maps a delivery state to an outcome. An unknown state requeues the message, so that
+ * the message is not lost. */
 static enum outcome
 outcome_of(const struct amqp_value *state)
 {
@@ -34,8 +38,9 @@ outcome_of(const struct amqp_value *state)
     return state->descriptor == AMQP_REJECTED ? OUTCOME_REJECT : OUTCOME_RELEASE;
 }
 
-/* All that are unsettled from first to last, as numbers of the session's index. They may be
- * millions: it stops where the client has to wait, and the frame comes again. */
+/* Settles the unsettled deliveries from range[0] to range[1], which are keys of
+ * session->unsettled. A range can cover millions of deliveries, so the function stops
+ * at LIMIT_PENDING_REQUESTS and continues when the frame is parsed again. */
 static void
 settle_range(struct amqp *a,
              const struct amqp_session *session,
@@ -85,10 +90,13 @@ amqp_on_disposition(struct amqp *a, struct amqp_session *session, struct amqp_fi
     bool is_settled = amqp_next_bool(f);
     struct amqp_value state = amqp_next(f);
     if (!amqp_check_fields(a, f) || !is_receiver)
-        return; /* what the client sent is settled by us, first */
+        /* Ignore a sender's disposition, because the server settles incoming deliveries
+         * first. */
+        return;
     if (!is_settled && (state.type == AMQP_NULL || state.descriptor == AMQP_RECEIVED))
-        return; /* no outcome yet */
-    /* Delivery ids wrap: first is the latest delivery that had this id. */
+        return; /* The client has no outcome yet. */
+    /* Delivery ids wrap around, so first refers to the most recent delivery with that
+     * id. */
     uint32_t age = (uint32_t)session->next_delivery - first;
     bool is_backwards = last < first && last - first > INT32_MAX;
     if (age > session->next_delivery || is_backwards)
@@ -98,7 +106,8 @@ amqp_on_disposition(struct amqp *a, struct amqp_session *session, struct amqp_fi
     settle_range(a, session, range, &state, is_settled);
 }
 
-/* An outcome that the broker refused is not confirmed: the message was not held. */
+/* If the broker rejected the request, the message was not in flight on this link. The
+ * delivery is then settled without an outcome. */
 void
 amqp_settle_replied(struct amqp *a, struct amqp_link *link, const struct request *r)
 {

@@ -1,7 +1,8 @@
-/* Producers: from transfers to publishes, and from the broker's answers to outcomes
+/* Converts incoming transfers to publishes, and the broker's replies to outcomes
  * (sections 2.6.12 to 2.6.14). A message is accepted when it is committed.
  *
- * A message in one frame is copied once, from the frame to where the queue keeps it. */
+ * A single-frame message is copied only once, from the frame into the blob that the
+ * queue stores. */
 #include "protocol/amqp/internal.h"
 
 #include "protocol/amqp/message.h"
@@ -28,9 +29,9 @@ reject(struct amqp *a,
         amqp_send_rejected(a, link->session, transfer->id, error);
 }
 
-/* The message, and the link with it. */
+/* Rejects the current delivery and fails the link. */
 static void
-refuse(struct amqp *a, struct amqp_link *link, struct amqp_error error)
+reject_and_detach(struct amqp *a, struct amqp_link *link, struct amqp_error error)
 {
     reject(a, link, &link->transfer, error);
     amqp_link_fail(a, link, error);
@@ -42,7 +43,8 @@ publish(struct amqp *a, struct amqp_link *link, struct slice message)
     const struct amqp_transfer *transfer = &link->transfer;
     struct amqp_sections sections;
     struct publish_fields fields;
-    if (transfer->is_resumed && message.size == 0) { /* we know no earlier link */
+    /* The server has no state from an earlier link to resume. */
+    if (transfer->is_resumed && message.size == 0) {
         if (!transfer->is_settled)
             amqp_settle(a, link, transfer->id, AMQP_RELEASED);
         return;
@@ -50,13 +52,14 @@ publish(struct amqp *a, struct amqp_link *link, struct slice message)
     if (!amqp_sections_read(message, &sections)) {
         reject(a, link, transfer,
                AMQP_ERROR_OF("decode-error",
-                             "The payload is not the sections of a message."));
+                             "The transfer payload is not a valid AMQP message."));
         return;
     }
     if (sections.body.descriptor == AMQP_SEQUENCE) {
-        refuse(a, link,
-               AMQP_ERROR_OF("not-implemented",
-                             "A body is Data or an AmqpValue, not an AmqpSequence."));
+        reject_and_detach(a, link,
+                          AMQP_ERROR_OF("not-implemented",
+                                        "The body must be Data or an AmqpValue. "
+                                        "AmqpSequence is not supported."));
         return;
     }
     struct amqp_error error = amqp_message_publish(&a->context->options, message,
@@ -86,10 +89,13 @@ amqp_publish_replied(struct amqp *a, struct amqp_link *link, const struct reques
 }
 
 static void
-take_part(struct amqp *a, struct amqp_link *link, struct slice part, bool has_more)
+receive_payload(struct amqp *a,
+                struct amqp_link *link,
+                struct slice part,
+                bool has_more)
 {
     if (link->parts.size + part.size > link->max_message_bytes) {
-        refuse(
+        reject_and_detach(
             a, link,
             AMQP_ERROR_OF("link:message-size-exceeded",
                           "The message is longer than the queue's max-message-bytes."));
@@ -100,9 +106,11 @@ take_part(struct amqp *a, struct amqp_link *link, struct slice part, bool has_mo
         return;
     }
     if (a->parts_bytes + part.size > LIMIT_AMQP_PARTS_BYTES) {
-        refuse(a, link,
-               AMQP_ERROR_OF("resource-limit-exceeded",
-                             "Too many messages of this connection are unfinished."));
+        reject_and_detach(
+            a, link,
+            AMQP_ERROR_OF(
+                "resource-limit-exceeded",
+                "The incomplete messages on this connection exceed the size limit."));
         return;
     }
     if (!link->is_in_transfer && a->partial == NULL)
@@ -138,7 +146,7 @@ amqp_on_transfer(struct amqp *a,
         if (link->credit == 0) {
             amqp_link_fail(a, link,
                            AMQP_ERROR_OF("link:transfer-limit-exceeded",
-                                         "A transfer came without credit."));
+                                         "A transfer was sent without link credit."));
             return;
         }
         link->credit--;
@@ -147,17 +155,22 @@ amqp_on_transfer(struct amqp *a,
     }
     link->transfer.is_settled = link->transfer.is_settled || is_settled;
     if (id != link->transfer.id)
-        refuse(a, link,
-               AMQP_ERROR_OF("invalid-field",
-                             "A delivery began before the last one had ended."));
+        reject_and_detach(
+            a, link,
+            AMQP_ERROR_OF(
+                "invalid-field",
+                "A delivery began before the previous delivery was complete."));
     else if (is_aborted)
         amqp_link_forget_parts(a, link);
     else if (format != 0 || is_transactional)
-        refuse(
+        reject_and_detach(
             a, link,
-            AMQP_ERROR_OF("not-implemented",
-                          "There are no transactions, and no message-format but 0."));
+            AMQP_ERROR_OF(
+                "not-implemented",
+                "Transactions and message formats other than 0 are not supported."));
     else
-        take_part(a, link, payload, has_more);
-    amqp_grant_credit(a, link); /* for those that the broker will not answer */
+        receive_payload(a, link, payload, has_more);
+    /* Rejected and aborted deliveries get no broker reply that would renew the
+     * credit. */
+    amqp_grant_credit(a, link);
 }

@@ -1,14 +1,15 @@
-/* Sessions, and the way of each performative to whom it is for (sections 2.4, 2.5, 2.7).
+/* Manages AMQP sessions and dispatches each performative to its handler (sections 2.4,
+ * 2.5 and 2.7).
  *
- * What is wrong with a message rejects the message, and what is wrong with a link
- * detaches the link. A client that breaks the rules of sessions has lost count of its own
- * state: its connection is closed. */
+ * An error in a message rejects that message, and an error on a link detaches that
+ * link. A session error means that the client has lost track of its own state, so it
+ * closes the connection. */
 #include "protocol/amqp/internal.h"
 
 #include "base/mem.h"
 
 static void
-break_off(struct amqp *a, struct amqp_error error)
+close_malformed(struct amqp *a, struct amqp_error error)
 {
     amqp_close(a, ENDING_MALFORMED, error);
 }
@@ -18,12 +19,14 @@ on_open(struct amqp *a, struct amqp_fields *f)
 {
     amqp_skip(f, 2); /* container-id, hostname */
     uint32_t frame_bytes = amqp_next_uint(f, UINT32_MAX);
-    amqp_skip(f, 1); /* channel-max: we begin no session */
+    /* channel-max is irrelevant, because the server never initiates a session. */
+    amqp_skip(f, 1);
     uint32_t idle_ms = amqp_next_uint(f, 0);
     if (!amqp_check_fields(a, f))
         return;
     if (frame_bytes < AMQP_MIN_FRAME_BYTES)
-        frame_bytes = AMQP_MIN_FRAME_BYTES; /* every peer has to take these */
+        /* Every peer must accept frames of this size. */
+        frame_bytes = AMQP_MIN_FRAME_BYTES;
     a->max_frame_bytes =
         frame_bytes < LIMIT_AMQP_FRAME_BYTES ? frame_bytes : LIMIT_AMQP_FRAME_BYTES;
     if (idle_ms > 0)
@@ -87,7 +90,8 @@ on_end(struct amqp *a, struct amqp_session *session)
     amqp_session_free(a, session);
 }
 
-/* NULL: there is none, or a field so far was bad; the connection is closed then. */
+/* Returns the link with the given handle. If there is no such link or a field read so
+ * far was invalid, closes the connection and returns NULL. */
 static struct amqp_link *
 need_link(struct amqp *a,
           const struct amqp_session *session,
@@ -99,12 +103,13 @@ need_link(struct amqp *a,
         return NULL;
     if (entry != NULL)
         return CONTAINER_OF(entry, struct amqp_link, in_session);
-    break_off(a,
-              AMQP_ERROR_OF("session:unattached-handle", "No link has this handle."));
+    close_malformed(
+        a, AMQP_ERROR_OF("session:unattached-handle", "No link has this handle."));
     return NULL;
 }
 
-/* What is left of a window or of credit that was granted when the count was at seen. */
+/* Returns the remainder of a window or credit that was granted when the counter had the
+ * value seen. */
 static uint32_t
 left_of(uint32_t granted, uint32_t seen, uint32_t count)
 {
@@ -123,7 +128,8 @@ on_link_flow(struct amqp *a, struct amqp_link *link, struct amqp_fields *f)
     if (!amqp_check_fields(a, f))
         return;
     if (link->is_producer && count - link->delivery_count <= link->credit) {
-        link->credit -= count - link->delivery_count; /* it gives up so much */
+        /* The sender discards this much credit. */
+        link->credit -= count - link->delivery_count;
         link->delivery_count = count;
         amqp_grant_credit(a, link);
     } else if (!link->is_producer && credit.type != AMQP_NULL) {
@@ -151,7 +157,7 @@ on_flow(struct amqp *a, struct amqp_session *session, struct amqp_fields *f)
             on_link_flow(a, link, f);
         return;
     }
-    amqp_skip(f, 4); /* those of a link */
+    amqp_skip(f, 4); /* delivery-count, link-credit, available, drain */
     bool wants_echo = amqp_next_bool(f);
     if (amqp_check_fields(a, f) && wants_echo)
         amqp_send_flow(a, session, NULL);
@@ -166,11 +172,13 @@ on_transfer(struct amqp *a,
     struct amqp_link *link = need_link(a, session, amqp_need_uint(f), f);
     session->next_incoming++;
     if (link == NULL || amqp_link_has_failed(link))
-        return; /* it was on its way when we detached */
+        return; /* The transfer was already in transit when the link failed. */
     if (link->is_producer)
         amqp_on_transfer(a, link, f, payload);
     else
-        break_off(a, AMQP_ERROR_OF("not-allowed", "A receiver has sent a transfer."));
+        close_malformed(a,
+                        AMQP_ERROR_OF("not-allowed",
+                                      "A transfer is not allowed on a receiver link."));
 }
 
 static void
@@ -213,8 +221,8 @@ on_session_frame(struct amqp *a,
         on_end(a, session);
         break;
     default:
-        break_off(a,
-                  AMQP_ERROR_OF("illegal-state", "The channel has a session already."));
+        close_malformed(
+            a, AMQP_ERROR_OF("illegal-state", "The channel already has a session."));
     }
 }
 
@@ -228,9 +236,12 @@ amqp_on_performative(struct amqp *a,
     struct amqp_fields f = amqp_fields_of(performative);
     uint8_t kind = performative->descriptor;
     if (kind < AMQP_OPEN || kind > AMQP_CLOSE)
-        break_off(a, AMQP_ERROR_OF("decode-error", "There is no such performative."));
+        close_malformed(a,
+                        AMQP_ERROR_OF("decode-error", "The performative is unknown."));
     else if ((kind == AMQP_OPEN) != (a->phase == AMQP_PHASE_OPENING))
-        break_off(a, AMQP_ERROR_OF("illegal-state", "An open comes first, and once."));
+        close_malformed(
+            a, AMQP_ERROR_OF("illegal-state",
+                             "The open frame must be sent first, and only once."));
     else if (kind == AMQP_OPEN)
         on_open(a, &f);
     else if (kind == AMQP_CLOSE)
@@ -239,10 +250,11 @@ amqp_on_performative(struct amqp *a,
         on_session_frame(a, CONTAINER_OF(entry, struct amqp_session, in_connection),
                          performative, payload);
     else if (channel >= LIMIT_AMQP_SESSIONS)
-        break_off(a, AMQP_ERROR_OF("connection:framing-error",
-                                   "A channel is above channel-max."));
+        close_malformed(a, AMQP_ERROR_OF("connection:framing-error",
+                                         "The channel number exceeds channel-max."));
     else if (kind == AMQP_BEGIN)
         on_begin(a, channel, &f);
     else
-        break_off(a, AMQP_ERROR_OF("illegal-state", "The channel has no session."));
+        close_malformed(a,
+                        AMQP_ERROR_OF("illegal-state", "The channel has no session."));
 }

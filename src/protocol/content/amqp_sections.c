@@ -1,5 +1,6 @@
-/* AMQP sections: the header comes first. The others may come in any order, because some
- * clients write the footer ahead of the body. */
+/* Parses the sections of an AMQP message. The header must come first. The other
+ * sections may come in any order, because some clients write the footer before the
+ * body. */
 #include "protocol/content/amqp_sections.h"
 
 #include <limits.h>
@@ -22,7 +23,7 @@ is_well_formed(const struct amqp_value *section)
     return section->type == (is_list ? AMQP_LIST : AMQP_MAP) && !items.is_bad;
 }
 
-/* The sections that may not have come before one of this kind. */
+/* Returns the bit mask of the sections that must not precede a section of this kind. */
 static unsigned
 excluded_by(uint8_t kind)
 {

@@ -1,20 +1,25 @@
-/* AMQP sections: the parts of a message (AMQP 1.0, section 3.2). Pure; any thread. */
+/* Splits an AMQP message into its sections (AMQP 1.0, section 3.2). May be used on any
+ * thread. */
 #ifndef HF_PROTOCOL_CONTENT_AMQP_SECTIONS_H
 #define HF_PROTOCOL_CONTENT_AMQP_SECTIONS_H
 
 #include "protocol/content/amqp_value.h"
 
-/* Those that a server looks at, borrowed from the message; nulls where there is none. */
+/* The sections that the server inspects, borrowed from the message. A missing section
+ * is a null value. */
 struct amqp_sections {
     struct amqp_value header;
-    struct amqp_value annotations; /* of the message, not of the delivery */
+    /* The message annotations, not the delivery annotations. */
+    struct amqp_value annotations;
     struct amqp_value properties;
     struct amqp_value application_properties;
-    struct amqp_value body; /* the first: its descriptor is DATA, SEQUENCE or VALUE */
+    /* The first body section: AMQP_DATA, AMQP_SEQUENCE or AMQP_VALUE. */
+    struct amqp_value body;
 };
 
-/* False: it is no message. The items of lists and maps are checked to be values; what is
- * inside of these, and of the body, is the business of who reads them. */
+/* Parses the sections of a message. Returns false if the message is malformed. The
+ * direct items of list and map sections are checked to be complete values. Nested
+ * values and the contents of the body are not validated. */
 bool amqp_sections_read(struct slice message, struct amqp_sections *ret) MUST_USE;
 
 #endif

@@ -1,11 +1,13 @@
-/* AMQP values: the high half of a constructor's byte says how long the value is.
+/* Decodes AMQP values. The high four bits of the constructor determine the length of
+ * the value:
  *
  *   4 to 9   0, 1, 2, 4, 8 or 16 bytes
- *   a, b     a size of 1 or 4 bytes, and so many
- *   c to f   the same, of which the first 1 or 4 are a count */
+ *   a, b     a size of 1 or 4 bytes, followed by that many bytes
+ *   c to f   like a and b, but the data begins with a count of 1 or 4 bytes */
 #include "protocol/content/amqp_value.h"
 
-/* The type of each constructor, plus one; 0: the standard has none with this byte. */
+/* The table holds the type of each constructor plus one, or 0 if the standard does not
+ * define the constructor. */
 #define IS(type) (AMQP_##type + 1)
 static const uint8_t types[256] = {
     [0x40] = IS(NULL),     [0x41] = IS(BOOLEAN),  [0x42] = IS(BOOLEAN),
@@ -43,7 +45,7 @@ get_big_endian(const uint8_t *at, size_t size, bool is_signed)
     return number;
 }
 
-/* Type, number and data of a value without a descriptor. */
+/* Decodes the type, number and data of a value without a descriptor. */
 static inline bool
 read_primitive(struct slice *rest, struct amqp_value *v)
 {
@@ -72,7 +74,7 @@ read_primitive(struct slice *rest, struct amqp_value *v)
         return false;
     v->number = get_big_endian(v->data.data, width, false);
     v->data = after(v->data, width);
-    /* An item takes a byte at least, but in an array. */
+    /* Except in an array, each item occupies at least one byte. */
     return v->type == AMQP_OTHER ||
            (v->number <= v->data.size && (v->type == AMQP_LIST || v->number % 2 == 0));
 }
@@ -128,7 +130,7 @@ amqp_fields_of(const struct amqp_value *value)
     return (struct amqp_fields){.is_bad = value->type != AMQP_NULL};
 }
 
-/* False: there is none. */
+/* Reads the next field. Returns false at the end or if the field is malformed. */
 static inline bool
 read_field(struct amqp_fields *f, struct amqp_value *v)
 {
@@ -141,7 +143,8 @@ read_field(struct amqp_fields *f, struct amqp_value *v)
     return false;
 }
 
-/* False: there is none of that type. */
+/* Reads the next field. Returns false if the field is missing, null or of another
+ * type. */
 static inline bool
 read_field_of(struct amqp_fields *f, enum amqp_type type, struct amqp_value *v)
 {

@@ -1,14 +1,16 @@
-/* AMQP values: reading the type system of AMQP 1.0 (part 1 of the standard).
+/* Decodes values of the AMQP 1.0 type system (part 1 of the standard).
  *
- * Every encoding says how long it is, so a value is read in constant time without a
- * look inside: nothing recurses, however deep a client nests. Nothing is copied: slices
- * are borrowed from what is read. Pure; any thread. */
+ * Every encoding specifies its length, so a value is read in constant time without
+ * inspecting its contents. The decoder therefore never recurses, however deeply a
+ * client nests values. Slices are borrowed from the input. All functions may be called
+ * on any thread. */
 #ifndef HF_PROTOCOL_CONTENT_AMQP_VALUE_H
 #define HF_PROTOCOL_CONTENT_AMQP_VALUE_H
 
 #include "base/bytes.h"
 
-/* The described types that a server meets: X(name here, code, symbolic name). */
+/* The described types that the server uses, as X(constant, numeric descriptor, symbolic
+ * descriptor). */
 /* clang-format off */
 #define AMQP_DESCRIPTORS(X)                                                            \
     X(OPEN, 0x10, "open:list")                                                         \
@@ -54,51 +56,59 @@ enum amqp_type {
     AMQP_NULL,
     AMQP_BOOLEAN,
     AMQP_UNSIGNED,
-    AMQP_SIGNED, /* timestamps too */
-    AMQP_FLOAT,  /* of 4 bytes or 8 */
+    AMQP_SIGNED, /* Includes timestamps. */
+    AMQP_FLOAT,  /* 4 or 8 bytes. */
     AMQP_UUID,
     AMQP_BINARY,
-    AMQP_STRING, /* not checked to be UTF-8 */
+    AMQP_STRING, /* Not validated as UTF-8. */
     AMQP_SYMBOL,
     AMQP_LIST,
     AMQP_MAP,
-    AMQP_OTHER, /* decimals, char, arrays, and what is described twice */
+    AMQP_OTHER, /* Decimals, char, arrays, and values with several descriptors. */
 };
 
-/* All zero is a null. */
+/* A decoded value. A zeroed struct is a null. */
 struct amqp_value {
     enum amqp_type type;
     uint8_t descriptor;
-    uint64_t number;      /* the bits of a number; the count of a list or map */
-    struct slice data;    /* after constructor, size and count */
-    struct slice encoded; /* all of its encoding */
+    uint64_t number;   /* The bits of a number, or the item count of a list or map. */
+    struct slice data; /* The bytes after the constructor, size and count. */
+    struct slice encoded; /* The complete encoding. */
 };
 
-/* Takes one value from the front of rest. False: there is no whole one. */
+/* Decodes one value from the front of rest and advances rest. Returns false if the
+ * value is incomplete or malformed. */
 bool amqp_read(struct slice *rest, struct amqp_value *ret_value) MUST_USE;
-/* A string or symbol with this text. */
+/* Returns true if the value is a string or symbol that equals text. */
 bool amqp_is_text(const struct amqp_value *value, const char *text);
 
-/* A cursor over the fields of a list, or the keys and values of a map. After the last
- * one come nulls. What is malformed or of another type than asked for reads as a null and
- * sets is_bad, so a caller checks once, at the end. */
+/* A cursor over the fields of a list, or the keys and values of a map. Reading past the
+ * end returns nulls. A field that is malformed or has an unexpected type reads as a
+ * null and sets is_bad, so the caller needs to check only once, at the end. */
 struct amqp_fields {
     struct slice rest;
     uint64_t left;
     bool is_bad;
 };
 
-/* A null has no fields; what is neither that, a list nor a map is bad. */
+/* Returns a cursor over a list or map. A null gives an empty cursor. Any other type
+ * gives an empty cursor with is_bad set. */
 struct amqp_fields amqp_fields_of(const struct amqp_value *value);
+
+/* Returns the next field, which may have any type. */
 struct amqp_value amqp_next(struct amqp_fields *f);
-/* Of that type, or a null. */
+/* Returns the next field if it has the given type, and otherwise a null. */
 struct amqp_value amqp_next_of(struct amqp_fields *f, enum amqp_type type);
+
+/* Skips up to count fields. */
 void amqp_skip(struct amqp_fields *f, unsigned count);
-/* A null is false. */
+/* Returns the next field as a boolean, or false if the field is null. */
 bool amqp_next_bool(struct amqp_fields *f);
-/* Unsigned and at most 32 bits; a null is if_null. */
+/* Returns the next field as an unsigned 32-bit integer, or if_null if the field is
+ * null. A larger number sets is_bad. */
 uint32_t amqp_next_uint(struct amqp_fields *f, uint32_t if_null);
-/* The same of a mandatory field: a null is bad. */
+/* Returns the next field as a mandatory unsigned 32-bit integer. Any other value,
+ * including a null, sets is_bad and returns 0. */
 uint32_t amqp_need_uint(struct amqp_fields *f);
 
 #endif

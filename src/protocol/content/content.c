@@ -1,5 +1,6 @@
-/* Content: one reader for each encoding. The room for texts is reserved before the first
- * is written, so that it does not move under the slices that point into it. */
+/* Implements one reader for each stored encoding. Each reader reserves all of
+ * text_buffer before it writes the first text, because a reallocation would invalidate
+ * the slices that point into the buffer. */
 #include "protocol/content/content.h"
 
 #include "base/json_walk.h"
@@ -14,8 +15,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define NUMBER_BYTES   40 /* of a number or a UUID as text */
-#define UNESCAPE_BYTES 64 /* that unescaping may reserve beyond its text */
+#define NUMBER_BYTES   40 /* The maximum size of a number or UUID as text. */
+#define UNESCAPE_BYTES 64 /* The extra space that unescaping may reserve. */
 
 static bool
 has_capacity(const struct content *c)
@@ -35,7 +36,7 @@ add(struct content *c, struct slice name, struct slice value, enum attribute_typ
     c->attributes[c->attribute_count++] = (struct attribute){name, value, type};
 }
 
-/* --- Of WebSocket and SQS --- */
+/* --- WebSocket and SQS messages --- */
 
 static struct slice
 unescape(struct content *c, struct slice raw)
@@ -74,7 +75,7 @@ read_sqs(struct content *c, struct slice block)
     }
 }
 
-/* --- Of AMQP --- */
+/* --- AMQP messages --- */
 
 static void
 set_binary(struct content *c, struct slice bytes)
@@ -119,7 +120,8 @@ read_amqp_body(struct content *c, struct slice message, const struct amqp_value 
         set_encoded(c, body->encoded);
 }
 
-/* With few digits if these say it exactly, as for 0.1. False: it is not finite. */
+/* Formats a float or double, using the shorter precision if that preserves the value,
+ * as for 0.1. Returns false if the number is not finite. */
 static bool
 format_float(const struct amqp_value *v, char out[NUMBER_BYTES])
 {
@@ -209,7 +211,7 @@ read_amqp(struct content *c, struct slice message)
                   : slice_from_text("");
 }
 
-/* --- Of all --- */
+/* --- All messages --- */
 
 static int
 compare_names(const void *a, const void *b)
@@ -269,7 +271,7 @@ void
 content_add_labels(struct content *c, const struct labels *labels)
 {
     add_label(c, slice_from_text("kind"), labels->kind);
-    add_label(c, slice_from_text("topic"), labels->path);
+    add_label(c, slice_from_text("topic"), labels->subject);
 }
 
 void
@@ -277,7 +279,7 @@ content_fini(struct content *c)
 {
     if (c->attributes == NULL && c->body_buffer.data == NULL &&
         c->text_buffer.data == NULL)
-        return; /* most messages: three calls less */
+        return; /* This saves three calls for most messages. */
     mem_free(c->attributes);
     bytes_fini(&c->body_buffer);
     bytes_fini(&c->text_buffer);

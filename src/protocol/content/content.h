@@ -1,49 +1,58 @@
-/* Content: a message that came in at any door, in a form that every door can send.
+/* Converts a stored message to a neutral form that every protocol can send.
  *
- * A message is kept in the encoding of the door that it came by, so that it leaves there
- * unchanged and at no cost. Only a door that sends another one's message converts, on
- * its own thread, by way of this form. holdfast-amqp(7) has the table. Pure. */
+ * A message is stored in the encoding of the protocol that published it, so that
+ * protocol can deliver it unchanged and without conversion. Any other protocol converts
+ * the message through this form, on its own network thread. holdfast-amqp(7) has the
+ * mapping table. */
 #ifndef HF_PROTOCOL_CONTENT_CONTENT_H
 #define HF_PROTOCOL_CONTENT_CONTENT_H
 
 #include "base/blob.h"
 #include "rpc/rpc.h"
 
-#define CONTENT_ATTRIBUTES 1024 /* so many are converted: the first ones */
+#define CONTENT_ATTRIBUTES 1024 /* Attributes beyond this count are not converted. */
 
 enum attribute_type {
     ATTRIBUTE_TEXT,   /* UTF-8 */
-    ATTRIBUTE_NUMBER, /* decimal */
+    ATTRIBUTE_NUMBER, /* A decimal number. */
     ATTRIBUTE_BINARY,
 };
 
 struct attribute {
-    struct slice name; /* UTF-8, not empty */
+    struct slice name; /* Non-empty UTF-8. */
     struct slice value;
     enum attribute_type type;
 };
 
-/* Slices are borrowed from the message, or lie in the rooms. */
+/* A message in neutral form. The slices point into the message or into the two
+ * buffers. */
 struct content {
     struct slice body;
     uint8_t type; /* BODY_TEXT or BODY_BINARY */
     struct slice key;
-    struct slice own; /* attributes of the reader's own kind, as they are kept */
-    struct attribute *attributes; /* those of another kind: by name, each once */
+    /* The stored attributes, if they already have the caller's encoding. */
+    struct slice own;
+    /* The converted attributes, sorted by name and without duplicates. */
+    struct attribute *attributes;
     size_t attribute_count;
     struct bytes body_buffer;
     struct bytes text_buffer;
 };
 
-/* message, fields: as in struct message. Never fails: what cannot be read is passed on
- * as bytes. Allocates only where it converts; content_fini() frees that. */
+/* Initializes c from a message's blob and fields, as stored in struct message. own is
+ * the attribute encoding that the caller can use without conversion. Never fails: a
+ * body that cannot be parsed is passed on as bytes. Allocates memory only if a
+ * conversion is needed. */
 void content_init(struct content *c,
                   const struct blob *message,
                   const struct message_fields *fields,
                   enum attributes_kind own);
-/* For doors whose publishers give labels as the attributes kind and topic: adds these to
- * the converted attributes, unless there is one of that name. */
+/* Adds the labels to the converted attributes under the names "kind" and "topic",
+ * unless an attribute already has that name. Used by protocols whose publishers set
+ * labels through these attributes. */
 void content_add_labels(struct content *c, const struct labels *labels);
+
+/* Frees the memory that the conversion allocated. */
 void content_fini(struct content *c);
 
 #endif

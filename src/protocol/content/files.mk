@@ -1,4 +1,4 @@
-# The encodings in which messages are kept, and what other doors make of them.
+# The stored encodings of messages, and their conversion between protocols.
 noinst_LIBRARIES += src/protocol/content/libcontent.a
 src_protocol_content_libcontent_a_SOURCES = \
 	src/protocol/content/amqp_sections.c src/protocol/content/amqp_sections.h \

@@ -1,4 +1,5 @@
-/* SQS block: it comes from disks and peers too, so reading trusts no size in it. */
+/* Encodes and decodes SQS blocks. Blocks also come from disk and from other nodes, so
+ * the decoder checks every size. */
 #include "protocol/content/sqs_block.h"
 
 #define MD5_BYTES 16

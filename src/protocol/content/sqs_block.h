@@ -1,16 +1,17 @@
-/* SQS block: what the SQS door keeps with a message, and gives back as it came.
+/* Encodes and decodes the metadata that the SQS API stores with a message.
  *
- * One block after the message's body and key (ATTRIBUTES_SQS); other doors read it
- * with kept_read() and convert it:
+ * The block follows the message's body and key, and has the kind ATTRIBUTES_SQS. The
+ * SQS API returns its contents unchanged. Other protocols parse it with
+ * sqs_block_read() and convert the attributes.
  *
- *   0   16  MD5 of the body as text, so that a reader can tell whether it is whole
- *   16  u8  size of the sender's access key id, and the id
- *       u8  size of MessageDeduplicationId (0: none), and the id
- *       u16 size of the AWSTraceHeader (0: none), and the text
+ *   0   16  MD5 of the body as text, so that a consumer can verify the body
+ *   16  u8  size of the sender's access key id, then the id
+ *       u8  size of MessageDeduplicationId (0 if absent), then the id
+ *       u16 size of AWSTraceHeader (0 if absent), then the text
  *       u8  number of message attributes
- *       ... the attributes, by name, each as it goes into MD5OfMessageAttributes:
- *           u32 size of the name, name, u32 size of the data type, data type,
- *           1 (text) or 2 (binary), u32 size of the value, value; sizes big-endian */
+ *       ... attributes sorted by name, encoded as for MD5OfMessageAttributes:
+ *           u32 name size, name, u32 data type size, data type,
+ *           1 (text) or 2 (binary), u32 value size, value (sizes are big-endian) */
 #ifndef HF_PROTOCOL_CONTENT_SQS_BLOCK_H
 #define HF_PROTOCOL_CONTENT_SQS_BLOCK_H
 
@@ -20,7 +21,7 @@
 #define SQS_BLOCK_BINARY 2
 
 struct sqs_block {
-    const uint8_t *body_md5; /* NULL: not known */
+    const uint8_t *body_md5; /* NULL if unknown. */
     struct slice sender;
     struct slice dedup;
     struct slice trace;
@@ -32,16 +33,20 @@ struct sqs_block_attribute {
     struct slice name;
     struct slice type;
     struct slice value;
-    struct slice encoded; /* all of it, as it is hashed */
+    /* The complete encoded attribute, which is the input to the MD5. */
+    struct slice encoded;
     bool is_binary;
 };
 
-/* Appends the block; sizes are within those of the parameters. */
+/* Appends the encoded block to out. Each size must fit its length field, and body_md5
+ * must not be NULL. */
 void sqs_block_put(const struct sqs_block *sqs_block, struct bytes *out);
-/* ST_INVALID: this is no such block. Borrowed from it. */
+/* Parses a block. The slices in the result are borrowed from block. Returns ST_INVALID
+ * if the block is truncated. */
 enum status sqs_block_read(struct slice block,
                            struct sqs_block *ret_sqs_block) MUST_USE;
-/* The next attribute; false at the end, or where it is damaged. */
+/* Parses the next attribute and advances rest. Returns false at the end or if the
+ * attribute is corrupt. */
 bool sqs_block_next(struct slice *rest, struct sqs_block_attribute *ret);
 
 #endif

@@ -1,4 +1,5 @@
-/* Facts: their names at each door, and which of them a message has. */
+/* Lists the name of each system attribute in each protocol, and selects the attributes
+ * of a message. */
 #include "protocol/content/system_attributes.h"
 
 #include <assert.h>
@@ -27,7 +28,7 @@ size_t
 system_attributes_of(
     const struct blob *message,
     const struct message_fields *fields,
-    const struct dead_letter_info *death,
+    const struct dead_letter_info *dead_letter,
     struct system_attribute ret_system_attributes[SYSTEM_ATTRIBUTE_COUNT])
 {
     if (fields->envelope_size == 0)
@@ -39,21 +40,21 @@ system_attributes_of(
     if (envelope.labels.kind.size > 0)
         *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_KIND,
                                             .text = envelope.labels.kind};
-    if (envelope.labels.path.size > 0)
+    if (envelope.labels.subject.size > 0)
         *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_PATH,
-                                            .text = envelope.labels.path};
+                                            .text = envelope.labels.subject};
     *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_ACCEPTED,
                                         .number = fields->received_ms};
     if (fields->is_replayed != 0)
         *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_REPLAYED,
                                             .text = slice_from_text("true")};
-    if (death->reason != NULL) {
+    if (dead_letter->reason != NULL) {
         *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_DEAD_DELIVERIES,
-                                            .number = death->deliveries};
-        *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_DEAD_REASON,
-                                            .text = slice_from_text(death->reason)};
+                                            .number = dead_letter->deliveries};
+        *next++ = (struct system_attribute){
+            SYSTEM_ATTRIBUTE_DEAD_REASON, .text = slice_from_text(dead_letter->reason)};
         *next++ = (struct system_attribute){SYSTEM_ATTRIBUTE_DEAD_TIME,
-                                            .number = death->at_ms};
+                                            .number = dead_letter->at_ms};
     }
     return (size_t)(next - ret_system_attributes);
 }

@@ -1,6 +1,6 @@
-/* Facts: what the server tells a consumer about a message of a topic, beside what its
- * publisher wrote. Every door tells the same ones, each under names of its own style.
- * Pure. */
+/* Defines the system attributes, which are metadata that the server adds when it
+ * delivers a message from a topic. All protocols deliver the same attributes, each
+ * under names in its own style. */
 #ifndef HF_PROTOCOL_CONTENT_SYSTEM_ATTRIBUTES_H
 #define HF_PROTOCOL_CONTENT_SYSTEM_ATTRIBUTES_H
 
@@ -20,19 +20,23 @@ enum system_attribute_id {
 
 enum system_attribute_type {
     SYSTEM_ATTRIBUTE_IS_NUMBER,
-    SYSTEM_ATTRIBUTE_IS_TIME, /* a number: milliseconds since 1970 */
+    SYSTEM_ATTRIBUTE_IS_TIME, /* A number of milliseconds since 1970. */
     SYSTEM_ATTRIBUTE_IS_TEXT,
-    SYSTEM_ATTRIBUTE_IS_TRUE, /* the text "true" */
+    SYSTEM_ATTRIBUTE_IS_TRUE, /* The text "true". */
 };
 
+/* Returns the type of a system attribute and its name in each protocol. */
 struct system_attribute_info {
     enum system_attribute_type type;
     const char *websocket;
-    const char *sqs; /* SQS and SMQ; NULL: they tell it of every message anyway */
+    /* The name in SQS and SMQ, or NULL if these APIs already report the value for every
+     * message. */
+    const char *sqs;
     const char *amqp;
 };
 
-/* A number or a text; the other one is zero. */
+/* A system attribute's value, which is either number or text. The unused field is
+ * zero. */
 struct system_attribute {
     enum system_attribute_id id;
     uint64_t number;
@@ -40,12 +44,13 @@ struct system_attribute {
 };
 
 const struct system_attribute_info *system_attribute_info(enum system_attribute_id id);
-/* Gives how many there are: none for a message of no topic. message, fields: as in
- * struct message; texts are borrowed from it. */
+/* Fills in a message's system attributes and returns their count, which is 0 if the
+ * message did not come from a topic. message and fields are as stored in struct
+ * message. Texts are borrowed from the arguments. */
 size_t system_attributes_of(
     const struct blob *message,
     const struct message_fields *fields,
-    const struct dead_letter_info *death,
+    const struct dead_letter_info *dead_letter,
     struct system_attribute ret_system_attributes[SYSTEM_ATTRIBUTE_COUNT]);
 
 #endif

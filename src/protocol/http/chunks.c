@@ -1,5 +1,5 @@
-/* Chunks: a byte at a time but for the data itself.
- *
+/* Decodes chunked bodies with a state machine. It reads one byte at a time, except for
+ * chunk data.
  *   SIZE ──CR──► SIZE_LF ──LF──► DATA ──all──► DATA_CR ──► DATA_LF ──► SIZE
  *    │ ; │                  │ size 0
  *   EXTENSION               ▼
@@ -7,8 +7,8 @@
  *                         │ ▲
  *                        NAME ──:──► VALUE ──CR──► LINE_LF (a trailer)
  *
- * A size that is too long, a blank after it or a bare LF is what readers disagree
- * about, so it is refused. */
+ * An overlong size, a space after the size and a bare LF are rejected, because HTTP
+ * parsers interpret them differently. */
 #include "protocol/http/chunks.h"
 
 #include "base/limits.h"
@@ -18,7 +18,8 @@
 
 enum state {
     SIZE,
-    SIZE_BLANK, /* a blank, which may stand before an extension alone */
+    /* Whitespace after the size, which is allowed only before an extension. */
+    SIZE_BLANK,
     EXTENSION,
     SIZE_LF,
     DATA,
@@ -60,7 +61,7 @@ after_size(struct http_chunks *c, uint8_t b)
     return b == ';' ? EXTENSION : b == '\r' ? SIZE_LF : BAD;
 }
 
-/* In a line whose text does not matter: an extension, the value of a trailer. */
+/* Consumes one byte of an extension or a trailer value, whose text is ignored. */
 static enum state
 in_text(struct http_chunks *c, uint8_t b, enum state here, enum state end)
 {

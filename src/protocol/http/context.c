@@ -1,4 +1,5 @@
-/* Site: the doors and their tools, numbers for exchanges, and the date. */
+/* Manages a network thread's HTTP handlers, its request id generator and its cached
+ * date. */
 #include "protocol/http/context.h"
 
 #include "protocol/http/date.h"
@@ -45,7 +46,7 @@ http_context_date(struct http_context *context, uint64_t wall_ms)
     return slice_of(context->date.data, context->date.size);
 }
 
-/* SplitMix64. */
+/* The algorithm is SplitMix64. */
 uint64_t
 http_context_random(struct http_context *context)
 {

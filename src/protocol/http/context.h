@@ -1,4 +1,5 @@
-/* Site: what the connections of one network thread share. Pure. */
+/* Holds the state that all HTTP connections of one network thread share. Only that
+ * thread may use it. */
 #ifndef HF_PROTOCOL_HTTP_CONTEXT_H
 #define HF_PROTOCOL_HTTP_CONTEXT_H
 
@@ -8,31 +9,36 @@
 
 struct http_context {
     const struct http_handler *handlers[HTTP_HANDLERS];
-    void *state[HTTP_HANDLERS]; /* of each door */
+    void *state[HTTP_HANDLERS]; /* The per-thread state of each handler. */
     size_t handler_count;
     size_t max_body_bytes;
-    const char *cors_origin; /* NULL: off; else a page's origin, or "*" */
-    uint64_t random;         /* ids of requests follow from it */
-    size_t pending_bytes;    /* in long calls that are with the core */
-    struct bytes date;       /* as responses have it, of this second: */
+    /* The allowed origin or "*", or NULL if CORS is disabled. */
+    const char *cors_origin;
+    uint64_t random;      /* The state of the generator for request ids. */
+    size_t pending_bytes; /* The total size of the large requests that await a reply. */
+    struct bytes date;    /* The cached Date header value for the second date_secs. */
     uint64_t date_secs;
 };
 
-/* The doors, 1 to HTTP_HANDLERS, are asked in order whether a request is theirs. random:
- * any number, another one for each site. cors_origin is borrowed. */
+/* Initializes a context with 1 to HTTP_HANDLERS handlers, which are matched against
+ * each request in order. random seeds the request ids and should differ for each
+ * context. cors_origin is borrowed. */
 void http_context_init(struct http_context *context,
                        const struct http_handler *const *handlers,
                        size_t handler_count,
                        const char *cors_origin,
                        uint64_t random);
-void
-http_context_fini(struct http_context *context); /* when its connections are closed */
 
-/* The next number for an exchange. */
+/* Frees the context's resources. All its connections must be closed. */
+void http_context_fini(struct http_context *context);
+
+/* Returns the next pseudorandom number. It is not suitable for cryptography. */
 uint64_t http_context_random(struct http_context *context);
-/* "Sun, 06 Nov 1994 08:49:37 GMT". Borrowed until the next call. */
+/* Returns wall_ms in the form "Sun, 06 Nov 1994 08:49:37 GMT". The slice is valid until
+ * the next call. */
 struct slice http_context_date(struct http_context *context, uint64_t wall_ms);
-/* Its place among the doors; HTTP_HANDLERS: it is nobody's. */
+/* Returns the index of the first handler that accepts the request, or HTTP_HANDLERS if
+ * no handler does. */
 size_t http_context_find(const struct http_context *context,
                          const struct http_request *request);
 

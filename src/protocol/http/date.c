@@ -1,5 +1,5 @@
-/* Dates: days are counted in eras of 400 years that begin on 1 March, so that a leap
- * day is the last one of its year. */
+/* Converts between dates and Unix time. Days are counted in eras of 400 years that
+ * begin on 1 March, so that a leap day is the last day of its year. */
 #include "protocol/http/date.h"
 
 #include "base/calendar.h"
@@ -8,7 +8,7 @@
 
 #define DAY_SECS     86400
 #define ERA_DAYS     146097
-#define DAYS_TO_1970 719468 /* from 1 March of the year 0 */
+#define DAYS_TO_1970 719468 /* The days from 1 March of the year 0 to 1 January 1970. */
 #define MIN_YEAR     1970
 
 static const char weekdays[] = "SunMonTueWedThuFriSat";
@@ -32,7 +32,7 @@ date_of(uint64_t secs)
         (of_era - of_era / 1460 + of_era / 36524 - of_era / 146096) / 365;
     uint64_t of_year =
         of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    uint64_t month = (5 * of_year + 2) / 153; /* 0 is March */
+    uint64_t month = (5 * of_year + 2) / 153; /* Month 0 is March. */
     bool is_next_year = month >= 10;
     return (struct date){
         .year = (unsigned)(days / ERA_DAYS * 400 + year_of_era + is_next_year),
@@ -56,12 +56,13 @@ http_date_format(uint64_t unix_ms, struct bytes *out)
 {
     uint64_t secs = unix_ms / 1000;
     struct date d = date_of(secs);
-    uint64_t weekday = (secs / DAY_SECS + 4) % 7; /* 1970 began on a Thursday */
+    uint64_t weekday = (secs / DAY_SECS + 4) % 7; /* 1970 began on a Thursday. */
     bytes_printf(out, "%.3s, %02u %.3s %04u %02u:%02u:%02u GMT", &weekdays[weekday * 3],
                  d.day, &months[(d.month - 1) * 3], d.year, d.hour, d.minute, d.second);
 }
 
-/* Fits text a pattern in which 0 is any digit, A any letter and all else itself? */
+/* Returns true if text matches pattern, in which 0 matches any digit, A matches any
+ * letter and every other character matches itself. */
 static bool
 has_form(struct slice text, const char *pattern)
 {
@@ -88,7 +89,8 @@ number_at(struct slice text, size_t at, size_t digits)
     return value;
 }
 
-/* A month that is none gives 0. */
+/* Returns the month (1 to 12) whose name is at the given offset, or 0 if the name is
+ * invalid. */
 static unsigned
 month_at(struct slice text, size_t at)
 {
@@ -98,14 +100,15 @@ month_at(struct slice text, size_t at)
     return 0;
 }
 
-/* Only a date that comes back the same is one. */
+/* Validates a date and converts it to Unix time. A round trip through date_of() detects
+ * days that the month does not have. */
 static enum status
 check(struct date d, uint64_t *ret_unix_ms)
 {
     if (d.year < MIN_YEAR || d.month < 1 || d.month > 12 || d.day < 1 || d.hour > 23 ||
         d.minute > 59 || d.second > 60)
         return ST_INVALID;
-    if (d.second == 60) /* a leap second: the one before, here */
+    if (d.second == 60) /* Treat a leap second as the preceding second. */
         d.second = 59;
     uint64_t secs = secs_of(&d);
     if (date_of(secs).day != d.day)

@@ -1,4 +1,4 @@
-/* Exchange: what both doors need to read a request. */
+/* Provides header lookup and query decoding for HTTP handlers. */
 #include "protocol/http/exchange.h"
 
 #include "protocol/http/header.h"

@@ -1,14 +1,15 @@
-/* Exchange: one HTTP request and its response, between the server (server.c), which
- * knows connections and bytes, and a door (src/protocol/sqs, smq), which knows what
- * requests mean. Pure.
+/* Defines the interface between the HTTP server (server.c), which handles connections
+ * and framing, and the HTTP handlers (src/protocol/sqs, src/protocol/smq and
+ * src/admin), which interpret requests. An exchange is one request and its response.
  *
- *   bytes ──► request ──door->ask()──► response at once, or a call to the core
- *                                                        │ its reply
- *   bytes ◄── response ◄──────────door->answer()─────────┘
+ *   bytes ──► request ──build_request()──► immediate response, or API request
+ *                                                                    │ reply
+ *   bytes ◄── response ◄──────────build_response()───────────────────┘
  *
- * A connection has one exchange at a time; requests after it wait in its input. HEAD
- * and OPTIONS are answered by the server: here GET changes things. The admin port
- * (src/admin) has door->step() instead. */
+ * A connection has one exchange at a time, and pipelined requests wait in its input.
+ * The server itself responds to HEAD and OPTIONS, because a GET can change state in
+ * these APIs. The admin API (src/admin) implements step() instead of the two functions
+ * above. Handlers run on the connection's network thread. */
 #ifndef HF_PROTOCOL_HTTP_EXCHANGE_H
 #define HF_PROTOCOL_HTTP_EXCHANGE_H
 
@@ -18,84 +19,99 @@
 #include "rpc/api_request.h"
 
 struct http_header {
-    struct slice name;  /* as it came */
-    struct slice value; /* without the blanks around it */
+    struct slice name;  /* In its original case. */
+    struct slice value; /* Without surrounding whitespace. */
 };
 
-/* Borrowed from the connection's input: valid during ask() alone. */
+/* A parsed request. Its slices point into the connection's input and are valid only
+ * during the handler call that receives the request. */
 struct http_request {
     struct slice method;
-    struct slice target; /* as it came; path and query are its parts, still encoded */
+    /* The raw target. path and query are its parts and are still percent-encoded. */
+    struct slice target;
     struct slice path;
-    struct slice query; /* without the ? */
+    struct slice query; /* Without the question mark. */
     struct http_header headers[LIMIT_HTTP_HEADERS];
     size_t header_count;
-    struct slice body; /* whole, and not in chunks any more */
-    bool is_tls;       /* between the client and whoever it sees */
+    struct slice body; /* The complete body, with any chunked coding removed. */
+    bool is_tls;       /* The client uses TLS, either to this server or to a proxy. */
 };
 
-/* The value of a header that stands once; its name in any case. Empty with data NULL:
- * there is none, or it stands twice. */
+/* Returns the value of a header. name must be in lower case and matches any case.
+ * Returns an empty slice with NULL data if the header is missing or occurs more than
+ * once. */
 struct slice http_header(const struct http_request *r, const char *name);
 
 struct http_response {
     unsigned status;
-    struct bytes headers; /* "Name: value\r\n" of each; not Date, Content-Length and
-                           * Connection, which the server adds */
+    /* "Name: value\r\n" lines. The server adds Date, Content-Length and Connection. */
+    struct bytes headers;
     struct bytes body;
 };
 
 struct http_exchange {
-    const struct http_request *request; /* NULL in answer() */
+    const struct http_request *request; /* NULL in build_response(). */
     const struct access_keys *keys;
-    uint64_t now_ms; /* wall clock, since 1970: for signatures that are too old */
+    /* The wall clock in milliseconds since 1970, for detecting expired signatures. */
+    uint64_t now_ms;
     uint64_t conn;
-    uint64_t random; /* another one for each exchange: for request ids */
-    void *state;     /* of the door on this thread: tools_new() */
+    uint64_t random; /* A new number for each exchange, for request ids. */
+    void *state;     /* The handler's per-thread state from state_new(). */
     struct http_response response;
-    /* What the door wants to know again in answer(): any bytes, its own. */
+    /* Opaque bytes that the handler saves for build_response(). */
     struct bytes saved_state;
-    /* See http_handler.step(): */
+    /* The remaining fields are set by http_handler.step(). */
     bool is_delayed;
     uint32_t delay_ms;
-    bool is_chunked; /* also if the response is whole at once */
-    bool closes;     /* the connection, after this response */
+    bool is_chunked; /* Use chunked coding even if the response is already complete. */
+    bool closes;     /* Close the connection after this response. */
 };
 
 struct http_handler {
     const char *name;
-    size_t
-        max_body_bytes; /* 0: LIMIT_HTTP_BODY_BYTES; the first door's counts for its site */
-    /* What a door keeps on each network thread from one exchange to the next: hash
-     * contexts, remembered keys, room to work in. NULL: nothing. */
+    /* 0 selects LIMIT_HTTP_BODY_BYTES. The first handler's value applies to all
+     * handlers. */
+    size_t max_body_bytes;
+    /* Create and free the handler's per-thread state, such as hash contexts, cached
+     * keys and scratch buffers. Both are NULL if the handler has no such state. */
     void *(*state_new)(void);
     void (*state_free)(void *state);
     bool (*is_for)(const struct http_request *r);
-    /* The call to make, or NULL: the response is there already. */
+    /* Returns the API request to send to the core thread, or NULL if x->response is
+     * already complete. */
     struct api_request *(*build_request)(struct http_exchange *x);
-    /* Makes the response of a call that came back. It may take the call's bodies apart,
-     * and need not free it. */
+    /* Builds the response from a completed API request. The function may take over the
+     * message bodies in api_request. The server frees api_request. */
     void (*build_response)(struct http_exchange *x, struct api_request *api_request);
-    /* Instead of these two, for a door whose responses may come in pieces; it gets HEAD and
-     * OPTIONS too. First it is called with the request and NULL. The inquiry that it returns
-     * goes to the core or, with x->rests, lies for delay_ms and until the client has taken its
-     * output; then the next step takes it. NULL ends the exchange. The response begins with
-     * the first step that sets a status, and each step's body is a chunk of it. */
+    /* Replaces build_request() and build_response() in a handler that can stream its
+     * responses. Such a handler also receives HEAD and OPTIONS.
+     *
+     * The first call has x->request set and a NULL admin_request. A returned admin
+     * request goes to the core thread. If x->is_delayed is set, the connection instead
+     * stores it until x->delay_ms has passed and the client has read its output. In
+     * both cases, the next call takes ownership of it. Returning NULL ends the
+     * exchange.
+     *
+     * The response begins with the first call that sets a status, and the body of each
+     * call is one chunk. */
     struct admin_request *(*step)(struct http_exchange *x,
                                   struct admin_request *admin_request);
-    /* The server has refused the request, with the status that the response has: makes
-     * an error of this protocol of it, and may choose another status. 503: the core
-     * could not answer; request is NULL then. No such function: the server's own words.
-     */
+    /* Builds this API's error response for a request that the server has rejected with
+     * x->response.status. The function may change the status. If the core thread could
+     * not reply, the status is 503 and x->request is NULL. If this pointer is NULL, the
+     * server sends a plain-text error. */
     void (*refuse)(struct http_exchange *x);
 };
 
 extern const struct http_handler http_handler_sqs;
 extern const struct http_handler http_handler_smq;
 
-/* "%2F" and so on; form: a + is a blank. ST_INVALID: a % without two digits. */
+/* Appends the percent-decoded text to out. If is_form is true, a plus sign decodes to a
+ * space. Returns ST_INVALID and appends nothing if a percent sign is not followed by
+ * two hexadecimal digits. */
 enum status http_decode(struct slice text, bool is_form, struct bytes *out) MUST_USE;
-/* The next item of a query or form, still encoded; false at the end. */
+/* Returns the next name and value of a query or form, still encoded, and advances rest.
+ * Returns false at the end. */
 bool
 http_next_item(struct slice *rest, struct slice *ret_name, struct slice *ret_value);
 

@@ -1,4 +1,4 @@
-# HTTP/1.1 as the pull API's doors need it, and XML.
+# The HTTP/1.1 server and XML support for the SQS, SMQ and admin APIs.
 noinst_LIBRARIES += src/protocol/http/libhttp.a
 src_protocol_http_libhttp_a_SOURCES = \
 	src/protocol/http/chunks.c src/protocol/http/chunks.h \

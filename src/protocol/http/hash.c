@@ -1,7 +1,8 @@
-/* Hash: OpenSSL's digests without its costs: algorithms are looked up once, and one
- * context serves all, one after the other.
+/* Wraps OpenSSL's digests and avoids their setup costs. The algorithms are fetched
+ * once, and one context is reused for every digest.
  *
- * HMAC is written out (RFC 2104), since OpenSSL's own makes a context for each key. */
+ * HMAC (RFC 2104) is implemented here because OpenSSL's version creates a context for
+ * each key. */
 #include "protocol/http/hash.h"
 
 #include <assert.h>
@@ -30,7 +31,7 @@ hasher_fini(struct hasher *h)
     *h = (struct hasher){0};
 }
 
-/* Of both, one after the other. */
+/* Computes the digest of first followed by second. */
 static void
 digest(struct hasher *h,
        const EVP_MD *md,
@@ -42,7 +43,8 @@ digest(struct hasher *h,
                     EVP_DigestUpdate(h->context, first.data, first.size) == 1 &&
                     EVP_DigestUpdate(h->context, second.data, second.size) == 1 &&
                     EVP_DigestFinal_ex(h->context, out, NULL) == 1;
-    assert(is_valid); /* the context has served before, and nothing can be missing */
+    /* The context and the algorithms already exist, so no step should fail. */
+    assert(is_valid);
 }
 
 void

@@ -1,4 +1,5 @@
-/* Hash: MD5, SHA-1, SHA-256 and HMAC with contexts that are made once for a thread. */
+/* Computes MD5, SHA-256 and HMAC digests with an OpenSSL context that is created once
+ * per thread. A hasher must not be shared between threads. */
 #ifndef HF_PROTOCOL_HTTP_HASH_H
 #define HF_PROTOCOL_HTTP_HASH_H
 
@@ -17,23 +18,35 @@ struct hasher {
     EVP_MD_CTX *context;
 };
 
-/* False: no memory, or the machine's OpenSSL is set up without MD5. */
+/* Initializes a hasher. Returns false if out of memory or if OpenSSL is configured
+ * without one of the algorithms, such as MD5. Call hasher_fini() also after a
+ * failure. */
 bool hasher_init(struct hasher *h);
+
+/* Frees the hasher's OpenSSL objects. */
 void hasher_fini(struct hasher *h);
 
+/* Computes the MD5 of data. */
 void hash_md5(struct hasher *h, struct slice data, uint8_t out[MD5_BYTES]);
+
+/* Computes the SHA-256 of data. */
 void hash_sha256(struct hasher *h, struct slice data, uint8_t out[SHA256_BYTES]);
-/* HMAC; the key has at most 64 bytes, the size of a block. */
+/* Computes the HMAC-SHA1 of data. The key must be at most 64 bytes long. */
 void hash_hmac_sha1(struct hasher *h,
                     struct slice key,
                     struct slice data,
                     uint8_t out[SHA1_BYTES]);
+
+/* Computes the HMAC-SHA256 of data. The key must be at most 64 bytes long. */
 void hash_hmac(struct hasher *h,
                struct slice key,
                struct slice data,
                uint8_t out[SHA256_BYTES]);
-/* Two lower-case digits a byte, into out, or appended to it. */
+/* Writes two lower-case hexadecimal digits per byte to out, without a terminating
+ * NUL. */
 void hash_write_hex(struct slice digest, uint8_t *out);
+
+/* Appends two lower-case hexadecimal digits per byte to out. */
 void hash_put_hex(struct bytes *out, struct slice digest);
 
 #endif

@@ -1,5 +1,5 @@
-/* Head: reading the parts of an HTTP request's head. What they mean is for handshake.c and
- * src/protocol/http. */
+/* Parses the syntax of HTTP header lines. request.c and
+ * src/protocol/websocket/handshake.c interpret them. */
 #include "protocol/http/header.h"
 
 #include "base/text.h"
@@ -20,7 +20,7 @@ header_is_token_char(uint8_t c)
 bool
 header_token_equal(struct slice word, const char *lower_case)
 {
-    for (size_t i = 0; i < word.size; i++) { /* mostly the first one differs */
+    for (size_t i = 0; i < word.size; i++) { /* Usually the first character differs. */
         uint8_t c = word.data[i];
         if (c >= 'A' && c <= 'Z')
             c = (uint8_t)(c + ('a' - 'A'));
@@ -55,8 +55,8 @@ header_next_line(struct slice *text)
     return line;
 }
 
-/* Visible characters, blanks and bytes above ASCII: no control characters. Runs in large
- * steps over what JSON would not escape. */
+/* Returns true if s contains no control characters other than tabs. json_plain_size()
+ * skips ordinary characters quickly. */
 static bool
 is_field_value(struct slice s)
 {
@@ -78,7 +78,8 @@ header_split_line(struct slice line, struct slice *ret_name, struct slice *ret_v
     while (size < line.size && header_is_token_char(line.data[size]))
         size++;
     if (size == 0 || size == line.size || line.data[size] != ':')
-        return false; /* a folded line begins with a blank, which is no name */
+        /* This also rejects a folded line, which begins with whitespace. */
+        return false;
     struct slice value =
         header_trim(slice_of(line.data + size + 1, line.size - size - 1));
     if (!is_field_value(value))

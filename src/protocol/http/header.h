@@ -1,29 +1,36 @@
-/* Head: the grammar of an HTTP request's head, read strictly (RFC 9112). Pure.
+/* Parses the header section of an HTTP request strictly (RFC 9112).
  *
- * Bare LF, folded lines, blanks before a colon, NUL and other controls are refused,
- * because a proxy in front of us may read a loose text in another way than we do. */
+ * Bare LFs, folded lines, whitespace before a colon, NULs and other control characters
+ * are rejected, because a proxy in front of the server might interpret such input
+ * differently. */
 #ifndef HF_PROTOCOL_HTTP_HEADER_H
 #define HF_PROTOCOL_HTTP_HEADER_H
 
 #include "base/bytes.h"
 
-/* A token's characters (RFC 9110 section 5.6.2). */
+/* Returns true if c may occur in a token (RFC 9110 section 5.6.2). */
 bool header_is_token_char(uint8_t c);
-/* ASCII letters of any case are the same. */
+/* Returns true if word equals lower_case, ignoring the case of ASCII letters in
+ * word. */
 bool header_token_equal(struct slice word, const char *lower_case);
-/* Without the blanks around it. */
+/* Returns s without leading and trailing spaces and tabs. */
 struct slice header_trim(struct slice s);
-/* Takes the next line, without its CR LF; text ends with one, and is not hopeless. */
+/* Consumes the next line and returns it without its CR LF. text must end with CR LF,
+ * and header_is_invalid() must be false for it. */
 struct slice header_next_line(struct slice *text);
-/* "Name: value" of a line; false: it is none. */
+/* Splits a "Name: value" line and trims the value. Returns false if the line is
+ * malformed. */
 bool
 header_split_line(struct slice line, struct slice *ret_name, struct slice *ret_value);
-/* Is word (in lower case) one of the items of a comma-separated list? */
+/* Returns true if the comma-separated list contains word in any case. word must be in
+ * lower case. */
 bool header_list_has(struct slice list, const char *word);
-/* Host's value = name [ ":" port ] or "[" IPv6 "]" [ ":" port ]; the name goes out. */
+/* Extracts the name from a Host value of the form name[:port] or [IPv6][:port]. An IPv6
+ * address includes its brackets. Returns false if the value is malformed. */
 bool header_split_host(struct slice value, struct slice *ret_name);
-/* Can data not be the begin of any HTTP request? A method, then a blank; no NUL, and LF
- * only after CR. */
+/* Returns true if data cannot be the beginning of an HTTP header section. A valid
+ * section starts with a method and a space, contains no NUL, and has an LF only after a
+ * CR. */
 bool header_is_invalid(struct slice data);
 
 #endif

@@ -1,8 +1,10 @@
-/* Door: a stream (protocol/stream.h) around a connection of the server.
+/* Adapts a connection of the HTTP server (server.h) to the stream interface
+ * (protocol/stream.h).
  *
- * While an exchange waits the socket is read on, so that a client that hangs up is seen.
- * The socket is left alone until the answer only when a request has come after it, or
- * when the call or its reply is long: its memory has to count, though its client hangs up. */
+ * While an exchange waits for its reply, the socket is still read, so that a client's
+ * disconnect is detected. Reading pauses until the reply arrives in only two cases: a
+ * pipelined request has arrived, or the API request or its reply is large. The memory
+ * of a large request must remain accounted for even if its client disconnects. */
 #include "protocol/http/http.h"
 
 #include "base/mem.h"
@@ -11,7 +13,7 @@
 struct http_thread_context {
     struct http_options options;
     struct http_context context;
-    struct mail_list rpcs; /* for options.put_cb */
+    struct mail_list rpcs; /* RPC messages for options.put_cb. */
 };
 
 static void *
@@ -66,7 +68,7 @@ begin(struct stream *s, struct access_keys **ret_keys)
 }
 
 static void
-tell_memory(struct stream *s)
+report_memory(struct stream *s)
 {
     struct http_memory memory = http_conn_memory(s->state);
     s->pending_bytes = memory.pending_bytes;
@@ -79,7 +81,8 @@ tell_memory(struct stream *s)
         s->partial.since_ms = s->tick->now_ms;
 }
 
-/* has_rest: something was left. */
+/* Copies the connection's state to the stream at the end of a callback. has_rest is
+ * true if some input was not consumed. */
 static void
 finish(struct stream *s, struct access_keys *keys, bool has_rest)
 {
@@ -87,13 +90,14 @@ finish(struct stream *s, struct access_keys *keys, bool has_rest)
     bool is_waiting = http_conn_is_waiting(c);
     access_keys_put(keys);
     put_rpcs(s->thread_context);
-    /* Only who signed well can make the core do something. */
+    /* A handler sends a request to the core thread only if the request is correctly
+     * signed. */
     s->is_authenticated = http_conn_has_requested(c);
     s->wants_output_space = http_conn_wants_output_space(c);
     s->pending_requests = !is_waiting ? 0 : has_rest ? LIMIT_PENDING_REQUESTS : 1;
-    tell_memory(s);
+    report_memory(s);
     s->due_ms = http_conn_deadline(c);
-    if (http_conn_is_over(c) && s->ending == ENDING_NONE)
+    if (http_conn_has_ended(c) && s->ending == ENDING_NONE)
         s->ending = ENDING_CLOSE_HANDSHAKE;
 }
 
@@ -134,7 +138,7 @@ large_reply_bytes(const struct rpc_msg *rpc)
 }
 
 static size_t
-take(struct stream *s, uint8_t *data, size_t size)
+parse(struct stream *s, uint8_t *data, size_t size)
 {
     struct access_keys *keys;
     struct mail_list pending = {NULL, NULL};
@@ -147,7 +151,7 @@ take(struct stream *s, uint8_t *data, size_t size)
         struct rpc_msg *request = CONTAINER_OF(pending.first, struct rpc_msg, mail);
         size_t reply_bytes = large_reply_bytes(request);
         if (reply_bytes > 0)
-            stream_ask_large(s, request, reply_bytes);
+            stream_send_large_request(s, request, reply_bytes);
         else
             mail_list_add(to_core(s), &request->mail);
     }
@@ -156,7 +160,7 @@ take(struct stream *s, uint8_t *data, size_t size)
 }
 
 static void
-give(struct stream *s, struct rpc_msg *rpc)
+deliver(struct stream *s, struct rpc_msg *rpc)
 {
     struct access_keys *keys;
     struct http_io io = begin(s, &keys);
@@ -199,8 +203,8 @@ end(struct stream *s, enum close_reason reason)
     case CLOSE_REASON_NO_TLS:
         bytes_put_text(output_begin(&s->out),
                        "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\n"
-                       "Connection: close\r\nContent-Length: 26\r\n\r\n"
-                       "This port wants https://.\n");
+                       "Connection: close\r\nContent-Length: 29\r\n\r\n"
+                       "This port requires https://.\n");
         break;
     }
 }
@@ -214,8 +218,8 @@ http_protocol(void)
         .thread_free = thread_free,
         .open = open_state,
         .close = close_state,
-        .parse = take,
-        .deliver = give,
+        .parse = parse,
+        .deliver = deliver,
         .tick = tick,
         .end = end,
     };

@@ -1,5 +1,5 @@
-/* Door: HTTP as a protocol that the sockets can speak. Pure: what it needs of the
- * machine comes from the program. */
+/* Implements HTTP as a struct protocol. The code is deterministic: the caller supplies
+ * the wall clock, random numbers and the access keys through callbacks. */
 #ifndef HF_PROTOCOL_HTTP_HTTP_H
 #define HF_PROTOCOL_HTTP_HTTP_H
 
@@ -7,21 +7,23 @@
 #include "protocol/protocol.h"
 
 struct http_options {
-    const struct http_handler *const *handlers; /* see http_context_init() */
+    const struct http_handler *const *handlers; /* See http_context_init(). */
     size_t handler_count;
-    const char *cors_origin; /* NULL: off */
+    const char *cors_origin; /* NULL if CORS is disabled. */
     bool has_tls;
-    /* The program's, called on all network threads: */
+    /* All network threads call these callbacks. */
     uint64_t (*wall_ms_cb)(void *context);
     uint64_t (*random_cb)(void *context);
-    struct access_keys *(*keys_cb)(void *context); /* a reference to the newest set */
+    /* Returns a reference to the current access keys. */
+    struct access_keys *(*keys_cb)(void *context);
     void *context;
-    /* Takes what is for the core. NULL: that goes to the broker. */
+    /* Takes ownership of the RPC messages for the core thread. If NULL, they go to the
+     * broker. */
     void (*put_cb)(void *put_context, struct mail_list *rpcs);
     void *put_context;
 };
 
-/* Its options are a struct http_options. */
+/* Returns the HTTP protocol table. Its thread_new() expects a struct http_options. */
 const struct protocol *http_protocol(void);
 
 #endif

@@ -1,4 +1,4 @@
-/* Request: reading a head (RFC 9112 sections 3 to 7). */
+/* Parses the request line and the headers (RFC 9112 sections 3 to 7). */
 #include "protocol/http/request.h"
 
 #include "protocol/http/header.h"
@@ -7,12 +7,12 @@
 
 #define LENGTH_DIGITS 15
 
-/* What the headers said of the connection and the body. */
+/* A summary of the headers that affect the connection and the body. */
 struct seen {
     unsigned hosts;
     unsigned lengths;
     unsigned codings;
-    bool is_chunked; /* the coding is the one that we take */
+    bool is_chunked; /* The transfer coding is "chunked", the only supported coding. */
     bool has_close;
     bool has_keep_alive;
     bool has_other_expect;
@@ -28,19 +28,21 @@ is_visible(struct slice s)
     return s.size > 0;
 }
 
-/* The piece up to the next blank, which goes with it. */
+/* Consumes the text up to and including the next space. Returns false if there is no
+ * space, or if the token is empty or is not visible ASCII. */
 static bool
-take_word(struct slice *line, struct slice *ret_word)
+next_token(struct slice *line, struct slice *ret_token)
 {
     const uint8_t *blank = line->size == 0 ? NULL : memchr(line->data, ' ', line->size);
     if (blank == NULL)
         return false;
-    *ret_word = slice_of(line->data, (size_t)(blank - line->data));
-    *line = slice_of(blank + 1, line->size - ret_word->size - 1);
-    return is_visible(*ret_word);
+    *ret_token = slice_of(line->data, (size_t)(blank - line->data));
+    *line = slice_of(blank + 1, line->size - ret_token->size - 1);
+    return is_visible(*ret_token);
 }
 
-/* "/path?query", "http://host/path?query" as proxies are asked, or "*" of OPTIONS. */
+/* Splits the target into path and query. Accepts "/path?query", the proxy form
+ * "http://host/path?query", and the "*" of OPTIONS. */
 static bool
 split_target(struct http_request *r)
 {
@@ -79,11 +81,11 @@ read_version(struct slice text, struct http_framing *framing)
     return 0;
 }
 
-/* METHOD target HTTP/1.1, with one blank between them. */
+/* Parses "METHOD target HTTP/1.1" with single spaces. Returns 0 or an error status. */
 static unsigned
 read_first_line(struct slice line, struct http_request *r, struct http_framing *framing)
 {
-    if (!take_word(&line, &r->method) || !take_word(&line, &r->target))
+    if (!next_token(&line, &r->method) || !next_token(&line, &r->target))
         return 400;
     unsigned status = read_version(line, framing);
     return status != 0 || split_target(r) ? status : 400;
@@ -159,7 +161,7 @@ decide(const struct http_request *r, const struct seen *s, struct http_framing *
         return 501;
     if (s->has_other_expect)
         return 417;
-    /* An old client's body could go on until it hangs up. */
+    /* Without a length, an HTTP/1.0 body could extend until the client disconnects. */
     return framing->is_http_1_0 && s->lengths == 0 && has_body(r) ? 411 : 0;
 }
 

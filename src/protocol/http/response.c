@@ -1,4 +1,5 @@
-/* Response: the status line, the headers that the server adds, and the body. */
+/* Writes the status line, the headers that the server adds, and the body of a
+ * response. */
 #include "protocol/http/response.h"
 
 #define METHODS "GET, HEAD, POST, PUT, DELETE, OPTIONS"
@@ -35,7 +36,7 @@ phrase_of(unsigned status)
     for (size_t i = 0; i < sizeof(phrases) / sizeof(phrases[0]); i++)
         if (phrases[i].status == status)
             return phrases[i].phrase;
-    return "Other"; /* a phrase means nothing to clients */
+    return "Other"; /* Clients ignore the reason phrase. */
 }
 
 static void
@@ -48,7 +49,7 @@ put_cors(const char *origin, struct bytes *out)
 
 void
 http_response_write(const struct http_response *r,
-                    const struct http_response_style *manner,
+                    const struct http_response_style *style,
                     struct bytes *out)
 {
     bytes_put_text(out, "HTTP/1.1 ");
@@ -56,27 +57,27 @@ http_response_write(const struct http_response *r,
     bytes_put_u8(out, ' ');
     bytes_put_text(out, phrase_of(r->status));
     bytes_put_text(out, "\r\nDate: ");
-    bytes_put_slice(out, manner->date);
+    bytes_put_slice(out, style->date);
     bytes_put_text(out, "\r\n");
     bytes_put(out, r->headers.data, r->headers.size);
-    if (manner->cors_origin != NULL)
-        put_cors(manner->cors_origin, out);
-    if (!manner->keeps_alive)
+    if (style->cors_origin != NULL)
+        put_cors(style->cors_origin, out);
+    if (!style->keeps_alive)
         bytes_put_text(out, "Connection: close\r\n");
-    else if (manner->is_http_1_0)
+    else if (style->is_http_1_0)
         bytes_put_text(out, "Connection: keep-alive\r\n");
-    if (manner->is_open) {
-        bytes_put_text(out, manner->is_http_1_0 ? "\r\n"
-                                                : "Transfer-Encoding: chunked\r\n\r\n");
+    if (style->is_streamed) {
+        bytes_put_text(out, style->is_http_1_0 ? "\r\n"
+                                               : "Transfer-Encoding: chunked\r\n\r\n");
         return;
     }
-    if (r->status != 204) { /* which has no body, and may not speak of one */
+    if (r->status != 204) { /* A 204 response must not have a Content-Length. */
         bytes_put_text(out, "Content-Length: ");
         bytes_put_decimal(out, r->body.size);
         bytes_put_text(out, "\r\n");
     }
     bytes_put_text(out, "\r\n");
-    if (!manner->is_header && r->status != 204)
+    if (!style->is_head_request && r->status != 204)
         bytes_put(out, r->body.data, r->body.size);
 }
 
@@ -119,7 +120,7 @@ http_response_options(struct http_response *r,
         return;
     bytes_put_text(&r->headers, "Access-Control-Allow-Methods: " METHODS "\r\n"
                                 "Access-Control-Max-Age: 600\r\n");
-    /* A * would not stand for Authorization. */
+    /* Echo the requested headers, because a wildcard does not cover Authorization. */
     struct slice wanted = http_header(request, "access-control-request-headers");
     if (wanted.size == 0)
         return;

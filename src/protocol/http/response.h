@@ -1,29 +1,33 @@
-/* Response: a door's response as bytes. Private to the server. Pure. */
+/* Serializes HTTP responses. Private to the HTTP server. */
 #ifndef HF_PROTOCOL_HTTP_RESPONSE_H
 #define HF_PROTOCOL_HTTP_RESPONSE_H
 
 #include "protocol/http/exchange.h"
 
 struct http_response_style {
-    bool is_http_1_0; /* to HTTP/1.0: keeping alive has to be said */
+    bool is_http_1_0; /* The client uses HTTP/1.0, so keep-alive must be announced. */
     bool keeps_alive;
-    bool is_header; /* the body stays here */
-    bool is_open;   /* the head alone: http_response_write_chunk() has the body */
-    const char *cors_origin; /* NULL: none */
-    struct slice date;       /* as in http_date_format() */
+    bool is_head_request;    /* The request was HEAD, so the body is omitted. */
+    bool is_streamed;        /* The body follows through http_response_write_chunk(). */
+    const char *cors_origin; /* NULL if CORS is disabled. */
+    struct slice date;       /* In the format of http_date_format(). */
 };
 
+/* Appends the status line, the headers and, if the style allows it, the body to out. */
 void http_response_write(const struct http_response *r,
-                         const struct http_response_style *manner,
+                         const struct http_response_style *style,
                          struct bytes *out);
-/* A chunk; HTTP/1.0 has none, and sees the end when the connection closes. */
+/* Appends one chunk of a body, followed by the terminating chunk if is_last is true.
+ * For HTTP/1.0, appends the raw bytes, and closing the connection marks the end. */
 void http_response_write_chunk(struct slice chunk,
                                bool is_last,
                                bool is_http_1_0,
                                struct bytes *out);
-/* The phrase is the body: of errors that no door tells. */
+/* Replaces r with a plain-text response whose body is the reason phrase of the status.
+ * Used when no handler builds the response. */
 void http_response_plain(struct http_response *r, unsigned status);
-/* What OPTIONS is answered with. */
+/* Builds the response to an OPTIONS request, with CORS preflight headers if has_cors is
+ * true. */
 void http_response_options(struct http_response *r,
                            const struct http_request *request,
                            bool has_cors);

@@ -1,15 +1,16 @@
-/* Server: the states of a connection.
+/* Implements the state machine of an HTTP connection.
  *
- *          head whole          body whole           no call
- *   HEAD ─────────────► BODY ─────────────► (ask) ──────────► HEAD
- *    │  ▲                │                    │ a call
- *    │  └──── its reply ─┼────────────────────┴──► WAITS ◄──► RESTS
- *    ▼                   ▼
- *   OVER ◄───────────────┘
+ *           header complete     body complete            immediate response
+ *   HEADER ───────────────► BODY ───────────► dispatch() ────────────► HEADER
+ *     │  ▲                   │                    │ request to the core
+ *     │  └────── reply ──────┼────────────────────┴──► WAITING ◄──► DELAYED
+ *     ▼                      ▼
+ *   OVER ◄───────────────────┘
  *
- * A request that came whole is read where it lies; only what came in parts is copied. An
- * error that leaves unread bytes is told at once, and nothing more is read: what two
- * readers could read in two ways is not looked at again. */
+ * A request that arrives complete is parsed in place. Only a request whose body arrives
+ * later or in chunks is copied. If an error leaves unread input, the server responds
+ * immediately and parses nothing further, because the start of the next request would
+ * be ambiguous. */
 #include "protocol/http/server.h"
 
 #include "base/mem.h"
@@ -21,38 +22,45 @@
 #include <assert.h>
 #include <string.h>
 
-#define NOTES_STORED_BYTES 256
-#define PREAUTH_UNIT_BYTES 1024 /* of a response count as one more request */
-#define NO_HANDLER         HTTP_HANDLERS
+#define SAVED_STATE_RETAINED_BYTES 256
+/* Each such amount of response body counts as one more unauthenticated request. */
+#define PREAUTH_UNIT_BYTES         1024
+#define NO_HANDLER                 HTTP_HANDLERS
 
 enum conn_state {
     CONN_HEADER,
     CONN_BODY,
-    CONN_WAITS, /* a call is with the core */
-    CONN_RESTS, /* an inquiry lies here: http_handler.step() */
+    CONN_WAITING, /* A request is with the core thread. */
+    CONN_DELAYED, /* An admin request is delayed. See http_handler.step(). */
     CONN_OVER,
 };
 
 struct http_conn {
-    struct signal closed; /* first: the core gets the connection itself when it ends */
+    /* Must be first, because the core thread frees the connection through this RPC
+     * message. */
+    struct signal closed;
     struct http_context *context;
-    size_t handler; /* of the exchange, by its place in the site; NO_HANDLER */
+    size_t handler; /* The index of the current exchange's handler, or NO_HANDLER. */
     enum conn_state state;
     bool is_tls;
-    bool has_begun; /* the first byte of a request is there */
-    bool has_called;
-    bool has_left_call; /* the core may still have something of it */
-    bool is_open;       /* a response in pieces has begun */
-    uint32_t delay_ms;  /* LIMIT_STREAM_STUCK_MS: only until its output is taken */
-    struct admin_request *resting;
+    bool has_begun; /* The first byte of a request has arrived. */
+    bool has_requested;
+    bool
+        needs_close_signal; /* The core thread may still have state for this connection. */
+    bool is_open;           /* A streamed response has begun. */
+    /* LIMIT_STREAM_STUCK_MS means: wait only until the client reads its output. */
+    uint32_t delay_ms;
+    struct admin_request *delayed;
     struct http_framing framing;
     struct http_chunks chunks;
-    size_t header_size;        /* in partial */
-    size_t pending_bytes;      /* of the call that is with the core, if it is long */
-    unsigned preauth_requests; /* that were answered before the first call */
-    uint64_t begun_ms;         /* the request, or the state */
-    struct bytes partial;      /* the head, and the body so far */
-    struct bytes notes;
+    size_t header_size; /* The size of the header section in partial. */
+    /* The size of the pending request if it is large, otherwise 0. */
+    size_t pending_bytes;
+    /* The responses sent so far. Limited until has_requested is set. */
+    unsigned preauth_requests;
+    uint64_t begun_ms;    /* The time at which the current request or state began. */
+    struct bytes partial; /* The header section and the body received so far. */
+    struct bytes saved_state;
 };
 
 struct http_conn *
@@ -87,7 +95,8 @@ set_state(struct http_conn *c, enum conn_state state, const struct http_io *io)
 
 /* --- Exchanges --- */
 
-/* request: NULL when it means nothing, or is gone. */
+/* Prepares an exchange for a handler call. request is NULL if it could not be parsed or
+ * is no longer available. */
 static struct http_exchange
 exchange_of(struct http_conn *c, const struct http_request *request, struct http_io *io)
 {
@@ -100,46 +109,47 @@ exchange_of(struct http_conn *c, const struct http_request *request, struct http
         .conn = c->closed.rpc.conn,
         .random = http_context_random(c->context),
         .state = c->handler == NO_HANDLER ? NULL : c->context->state[c->handler],
-        .saved_state = c->notes,
+        .saved_state = c->saved_state,
     };
-    c->notes = (struct bytes){0};
+    c->saved_state = (struct bytes){0};
     return x;
 }
 
-/* The response goes out, or a piece of it while an inquiry rests; the notes go back to
- * the connection. */
+/* Writes the response, or one chunk of it if an admin request is delayed. Returns the
+ * saved_state buffer to the connection. */
 static void
 finish(struct http_conn *c, struct http_exchange *x, struct http_io *io)
 {
     const struct http_request *request = x->request;
-    struct http_response_style manner = {
+    struct http_response_style style = {
         .is_http_1_0 = c->framing.is_http_1_0,
         .keeps_alive = c->framing.keeps_alive,
-        .is_header =
+        .is_head_request =
             request != NULL && slice_equal(request->method, slice_of("HEAD", 4)),
         .cors_origin = c->context->cors_origin,
         .date = http_context_date(c->context, io->wall_ms),
     };
-    bool is_last = c->resting == NULL;
-    manner.is_open = c->is_open || x->is_chunked || !is_last;
-    if (manner.is_open && manner.is_http_1_0)
-        manner.keeps_alive = c->framing.keeps_alive = false;
+    bool is_last = c->delayed == NULL;
+    style.is_streamed = c->is_open || x->is_chunked || !is_last;
+    if (style.is_streamed && style.is_http_1_0)
+        style.keeps_alive = c->framing.keeps_alive = false;
     if (!c->is_open)
-        http_response_write(&x->response, &manner, io->out);
-    if (manner.is_open)
+        http_response_write(&x->response, &style, io->out);
+    if (style.is_streamed)
         http_response_write_chunk(
             slice_of(x->response.body.data, x->response.body.size), is_last,
-            manner.is_http_1_0, io->out);
+            style.is_http_1_0, io->out);
     c->is_open = !is_last;
     bytes_fini(&x->response.headers);
     bytes_fini(&x->response.body);
-    if (x->saved_state.capacity > NOTES_STORED_BYTES)
+    if (x->saved_state.capacity > SAVED_STATE_RETAINED_BYTES)
         bytes_fini(&x->saved_state);
     bytes_clear(&x->saved_state);
-    c->notes = x->saved_state;
+    c->saved_state = x->saved_state;
 }
 
-/* request: NULL when it means nothing, or is gone. The connection ends. */
+/* Sends an error response and ends the connection. request is NULL if it could not be
+ * parsed or is no longer available. */
 static void
 refuse(struct http_conn *c,
        const struct http_request *request,
@@ -163,14 +173,15 @@ static void
 reply_now(struct http_conn *c, struct http_exchange *x, struct http_io *io)
 {
     c->preauth_requests += 1 + (unsigned)(x->response.body.size / PREAUTH_UNIT_BYTES);
-    if (!c->has_called && c->preauth_requests >= LIMIT_HTTP_PREAUTH_REQUESTS)
+    if (!c->has_requested && c->preauth_requests >= LIMIT_HTTP_PREAUTH_REQUESTS)
         c->framing.keeps_alive = false;
     finish(c, x, io);
     c->handler = NO_HANDLER;
     set_state(c, c->framing.keeps_alive ? CONN_HEADER : CONN_OVER, io);
 }
 
-/* HEAD tells whether somebody is here; what GET would do, it must not. */
+/* Responds to OPTIONS and HEAD, and returns false for other methods. HEAD serves only
+ * as a liveness check, because it must not have the side effects of GET. */
 static bool
 reply_by_server(const struct http_context *context, struct http_exchange *x)
 {
@@ -185,12 +196,14 @@ reply_by_server(const struct http_context *context, struct http_exchange *x)
     return true;
 }
 
-/* What a long call keeps in memory until it is answered; else 0. A poll is never long:
- * others would wait for its room. */
+/* Returns the memory that a large API request occupies until its reply, or 0 for a
+ * small request. A receive never counts as large, because a long poll would make other
+ * requests wait for its memory. */
 static size_t
-long_call_bytes(const struct api_request *api_request, const struct bytes *notes)
+large_request_bytes(const struct api_request *api_request,
+                    const struct bytes *saved_state)
 {
-    size_t size = notes->size;
+    size_t size = saved_state->size;
     for (unsigned i = 0; api_request->send != NULL && i < api_request->entries; i++)
         size += api_request->send[i].publish.body->size;
     return size > LIMIT_HTTP_SMALL_BYTES && api_request->operation != API_RECEIVE ? size
@@ -200,47 +213,47 @@ long_call_bytes(const struct api_request *api_request, const struct bytes *notes
 static void
 send_to_core(struct http_conn *c,
              struct rpc_msg *rpc,
-             size_t long_bytes,
+             size_t large_bytes,
              struct http_io *io)
 {
-    set_state(c, CONN_WAITS, io);
-    c->has_called = true;
-    c->pending_bytes = long_bytes;
+    set_state(c, CONN_WAITING, io);
+    c->has_requested = true;
+    c->pending_bytes = large_bytes;
     c->context->pending_bytes += c->pending_bytes;
     mail_list_add(io->to_core, &rpc->mail);
 }
 
-/* One step of a door that has them. Takes the inquiry. */
+/* Calls the handler's step() and acts on the result. Takes ownership of q. */
 static void
 step_handler(struct http_conn *c,
              struct http_exchange *x,
              struct admin_request *q,
              struct http_io *io)
 {
-    c->resting = NULL;
+    c->delayed = NULL;
     q = c->context->handlers[c->handler]->step(x, q);
     if (q == NULL) {
         c->framing.keeps_alive = c->framing.keeps_alive && !x->closes;
         reply_now(c, x, io);
     } else if (x->is_delayed) {
-        c->resting = q;
+        c->delayed = q;
         c->delay_ms = x->delay_ms;
         if (c->is_open || x->response.status != 0)
             finish(c, x, io);
-        set_state(c, CONN_RESTS, io);
+        set_state(c, CONN_DELAYED, io);
     } else {
-        c->has_left_call = true;
+        c->needs_close_signal = true;
         send_to_core(c, &q->rpc,
                      q->text.size > LIMIT_HTTP_SMALL_BYTES ? q->text.size : 0, io);
     }
 }
 
-/* The request is whole. */
+/* Passes a complete request to its handler. */
 static void
-ask(struct http_conn *c, const struct http_request *request, struct http_io *io)
+dispatch(struct http_conn *c, const struct http_request *request, struct http_io *io)
 {
-    /* The sockets make known clients wait long before this. They cannot do that with the
-     * first request of a connection. */
+    /* src/net applies backpressure to authenticated clients long before this limit is
+     * reached. It cannot do so for the first request of a connection. */
     if (c->context->pending_bytes >= LIMIT_HTTP_PENDING_BYTES &&
         request->body.size > LIMIT_HTTP_SMALL_BYTES) {
         refuse(c, request, 503, io);
@@ -263,13 +276,14 @@ ask(struct http_conn *c, const struct http_request *request, struct http_io *io)
     }
     bytes_fini(&x.response.headers);
     bytes_fini(&x.response.body);
-    c->notes = x.saved_state;
-    send_to_core(c, &api_request->rpc, long_call_bytes(api_request, &c->notes), io);
+    c->saved_state = x.saved_state;
+    send_to_core(c, &api_request->rpc,
+                 large_request_bytes(api_request, &c->saved_state), io);
 }
 
-/* --- Bytes --- */
+/* --- Parsing --- */
 
-/* The way by which the client came, also when TLS ends in front of us. */
+/* Returns true if the client uses TLS, including when a proxy terminates it. */
 static bool
 has_tls(const struct http_conn *c, const struct http_request *r)
 {
@@ -280,12 +294,12 @@ has_tls(const struct http_conn *c, const struct http_request *r)
 static void
 skip(struct slice *data, size_t size)
 {
-    if (size > 0) /* there may be no data at all */
+    if (size > 0) /* data->data may be NULL. */
         *data = slice_of(data->data + size, data->size - size);
 }
 
-/* The body is not there yet, or in chunks: the head is kept, and the body comes after
- * it. */
+/* Copies the header section of a request whose body is incomplete or chunked. The body
+ * is later appended to the copy. */
 static void
 begin_body(struct http_conn *c, struct slice header, bool is_first, struct http_io *io)
 {
@@ -297,7 +311,8 @@ begin_body(struct http_conn *c, struct slice header, bool is_first, struct http_
     set_state(c, CONN_BODY, io);
 }
 
-/* head: with the CR LF of its last line; data: what comes after its empty one. */
+/* Processes a complete header section. header includes the CR LF of its last line, and
+ * data is the input after the empty line. */
 static void
 use_header(struct http_conn *c,
            struct slice header,
@@ -318,18 +333,19 @@ use_header(struct http_conn *c,
     } else {
         request.body = slice_of(data->data, (size_t)c->framing.length);
         skip(data, request.body.size);
-        ask(c, &request, io);
+        dispatch(c, &request, io);
     }
 }
 
-/* False: it has to wait for more. */
+/* Parses a header section. Returns false if it must wait for more input or for output
+ * space. */
 static bool
 step_header(struct http_conn *c, struct slice *data, struct http_io *io)
 {
     if (io->unsent + io->out->size - io->begin > LIMIT_HTTP_UNSENT_BYTES)
         return false;
     while (data->size >= 2 && memcmp(data->data, "\r\n", 2) == 0)
-        skip(data, 2); /* old clients put it after a body */
+        skip(data, 2); /* Old clients send an extra CR LF after a body. */
     if (data->size == 0 || (data->size == 1 && data->data[0] == '\r'))
         return false;
     if (!c->has_begun) {
@@ -354,29 +370,31 @@ step_header(struct http_conn *c, struct slice *data, struct http_io *io)
     return true;
 }
 
-/* Asks what came in parts, or refuses it with a status that is not 0. */
+/* Dispatches the buffered request if status is 0, and otherwise rejects it with that
+ * status. */
 static void
 use_partial(struct http_conn *c, unsigned status, struct http_io *io)
 {
-    /* The request lies in what set_state() would free. */
+    /* Take over the buffer, because the request points into it and set_state() would
+     * free it. */
     struct bytes partial = c->partial;
     struct slice header = slice_of(partial.data, c->header_size);
     struct http_request request;
     struct http_framing framing;
     unsigned before = http_request_read(header, &request, &framing);
-    assert(before == 0); /* as it was when the head came */
+    assert(before == 0); /* The same header section was parsed successfully before. */
     request.is_tls = has_tls(c, &request);
     request.body = slice_of(slice_end(header), partial.size - header.size);
     c->partial = (struct bytes){0};
     if (status == 0)
-        ask(c, &request, io);
+        dispatch(c, &request, io);
     else
         refuse(c, &request, status, io);
     bytes_fini(&partial);
 }
 
 static enum status
-take_body(struct http_conn *c, struct slice *data)
+parse_body(struct http_conn *c, struct slice *data)
 {
     size_t have = c->partial.size - c->header_size;
     if (c->framing.is_chunked)
@@ -405,7 +423,7 @@ status_of_body(enum status status)
 static bool
 step_body(struct http_conn *c, struct slice *data, struct http_io *io)
 {
-    enum status status = take_body(c, data);
+    enum status status = parse_body(c, data);
     if (status == ST_AGAIN)
         return false;
     use_partial(c, status_of_body(status), io);
@@ -420,8 +438,8 @@ step(struct http_conn *c, struct slice *data, struct http_io *io)
         return step_header(c, data, io);
     case CONN_BODY:
         return step_body(c, data, io);
-    case CONN_WAITS:
-    case CONN_RESTS:
+    case CONN_WAITING:
+    case CONN_DELAYED:
         return false;
     case CONN_OVER:
         skip(data, data->size);
@@ -441,19 +459,20 @@ http_conn_parse(struct http_conn *c, struct slice data, struct http_io *io)
 }
 
 static void
-drop_resting(struct http_conn *c)
+drop_delayed(struct http_conn *c)
 {
-    if (c->resting != NULL)
-        rpc_free(&c->resting->rpc);
-    c->resting = NULL;
+    if (c->delayed != NULL)
+        rpc_free(&c->delayed->rpc);
+    c->delayed = NULL;
 }
 
-/* A response that has begun is cut short, and so is seen not to be whole. */
+/* A streamed response ends without its terminating chunk, so the client can detect that
+ * it is incomplete. */
 void
 http_conn_end(struct http_conn *c, unsigned status, struct http_io *io)
 {
-    c->has_left_call = c->has_left_call || c->state == CONN_WAITS;
-    drop_resting(c);
+    c->needs_close_signal = c->needs_close_signal || c->state == CONN_WAITING;
+    drop_delayed(c);
     if (c->state == CONN_BODY)
         use_partial(c, status, io);
     else if ((http_conn_is_waiting(c) && !c->is_open) ||
@@ -465,12 +484,12 @@ http_conn_end(struct http_conn *c, unsigned status, struct http_io *io)
 void
 http_conn_deliver(struct http_conn *c, struct rpc_msg *rpc, struct http_io *io)
 {
-    if (rpc->kind == RPC_ADMIN_REQUEST && c->state == CONN_WAITS) {
+    if (rpc->kind == RPC_ADMIN_REQUEST && c->state == CONN_WAITING) {
         struct http_exchange x = exchange_of(c, NULL, io);
         step_handler(c, &x, CONTAINER_OF(rpc, struct admin_request, rpc), io);
         return;
     }
-    if (rpc->kind == RPC_API_REQUEST && c->state == CONN_WAITS) {
+    if (rpc->kind == RPC_API_REQUEST && c->state == CONN_WAITING) {
         struct http_exchange x = exchange_of(c, NULL, io);
         c->context->handlers[c->handler]->build_response(
             &x, (struct api_request *)(void *)rpc);
@@ -485,11 +504,11 @@ void
 http_conn_tick(struct http_conn *c, bool has_capacity, struct http_io *io)
 {
     bool is_due = io->now_ms >= http_conn_deadline(c);
-    bool wanted_room = http_conn_wants_output_space(c);
-    if (c->state == CONN_RESTS && has_capacity && (is_due || wanted_room)) {
+    bool wanted_space = http_conn_wants_output_space(c);
+    if (c->state == CONN_DELAYED && has_capacity && (is_due || wanted_space)) {
         struct http_exchange x = exchange_of(c, NULL, io);
-        step_handler(c, &x, c->resting, io);
-    } else if (c->state == CONN_RESTS && is_due && !wanted_room) {
+        step_handler(c, &x, c->delayed, io);
+    } else if (c->state == CONN_DELAYED && is_due && !wanted_space) {
         c->delay_ms = LIMIT_STREAM_STUCK_MS;
     } else if (is_due) {
         http_conn_end(c, 408, io);
@@ -499,7 +518,7 @@ http_conn_tick(struct http_conn *c, bool has_capacity, struct http_io *io)
 bool
 http_conn_wants_output_space(const struct http_conn *c)
 {
-    return c->state == CONN_RESTS && c->delay_ms == LIMIT_STREAM_STUCK_MS;
+    return c->state == CONN_DELAYED && c->delay_ms == LIMIT_STREAM_STUCK_MS;
 }
 
 uint64_t
@@ -510,9 +529,9 @@ http_conn_deadline(const struct http_conn *c)
         return c->begun_ms + (c->has_begun ? LIMIT_HTTP_HEADER_MS : LIMIT_HTTP_IDLE_MS);
     case CONN_BODY:
         return c->begun_ms + LIMIT_HTTP_REQUEST_MS;
-    case CONN_RESTS:
+    case CONN_DELAYED:
         return c->begun_ms + c->delay_ms;
-    case CONN_WAITS:
+    case CONN_WAITING:
     case CONN_OVER:
         break;
     }
@@ -522,13 +541,13 @@ http_conn_deadline(const struct http_conn *c)
 bool
 http_conn_is_waiting(const struct http_conn *c)
 {
-    return c->state == CONN_WAITS || c->state == CONN_RESTS;
+    return c->state == CONN_WAITING || c->state == CONN_DELAYED;
 }
 
 bool
 http_conn_has_requested(const struct http_conn *c)
 {
-    return c->has_called;
+    return c->has_requested;
 }
 
 struct http_memory
@@ -538,14 +557,14 @@ http_conn_memory(const struct http_conn *c)
         c->framing.is_chunked ? c->context->max_body_bytes : (size_t)c->framing.length;
     return (struct http_memory){
         .held_bytes =
-            c->resting != NULL ? c->resting->text.capacity : c->partial.capacity,
+            c->delayed != NULL ? c->delayed->text.capacity : c->partial.capacity,
         .max_bytes = c->state == CONN_BODY ? c->header_size + body_size : 0,
         .pending_bytes = c->pending_bytes,
     };
 }
 
 bool
-http_conn_is_over(const struct http_conn *c)
+http_conn_has_ended(const struct http_conn *c)
 {
     return c->state == CONN_OVER;
 }
@@ -553,10 +572,10 @@ http_conn_is_over(const struct http_conn *c)
 void
 http_conn_close(struct http_conn *c, struct http_io *io)
 {
-    bool is_with_core = c->state == CONN_WAITS || c->has_left_call;
+    bool is_with_core = c->state == CONN_WAITING || c->needs_close_signal;
     set_state(c, CONN_OVER, io);
-    drop_resting(c);
-    bytes_fini(&c->notes);
+    drop_delayed(c);
+    bytes_fini(&c->saved_state);
     if (is_with_core)
         mail_list_add(io->to_core, &c->closed.rpc.mail);
     else

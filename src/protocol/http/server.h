@@ -1,63 +1,78 @@
-/* Server: one connection of HTTP, from bytes to exchanges and back. Pure: the
- * socket side brings the time and carries the bytes, a door knows what requests mean.
+/* Implements one HTTP server connection, which parses requests and writes responses. It
+ * performs no I/O: the caller supplies the time and moves the bytes, and HTTP handlers
+ * interpret the requests. All functions run on the connection's network thread.
  *
- * A connection has one exchange at a time. What a client sends after it is left to the
- * socket side, who gives it again when the exchange is over. A waiting exchange costs
- * this struct and its call, no buffer. */
+ * A connection has one exchange at a time. Pipelined input stays with the caller, which
+ * passes it again when the exchange has finished. A waiting exchange needs no I/O
+ * buffer, only struct http_conn and its API request. */
 #ifndef HF_PROTOCOL_HTTP_SERVER_H
 #define HF_PROTOCOL_HTTP_SERVER_H
 
 #include "protocol/http/context.h"
 
-/* What the socket side gives to each call, and gets. */
+/* The inputs and outputs of each call. */
 struct http_io {
-    uint64_t now_ms;  /* goes only forward; deadlines are named in it */
-    uint64_t wall_ms; /* since 1970 */
+    uint64_t now_ms;  /* The monotonic time, on which deadlines are based. */
+    uint64_t wall_ms; /* The wall clock in milliseconds since 1970. */
     const struct access_keys *keys;
-    size_t unsent;             /* of earlier output, not yet taken by the socket */
-    struct bytes *out;         /* appended to: for the socket */
-    size_t begin;              /* the connection's own: of what it appends */
-    struct mail_list *to_core; /* appended to: calls, and RPC_CLOSED */
+    size_t unsent; /* The bytes of earlier output that the socket has not accepted. */
+    struct bytes *out; /* Receives the output for the socket. */
+    size_t begin;      /* Internal: the size of out when parsing began. */
+    /* Receives requests and RPC_CLOSED for the core thread. */
+    struct mail_list *to_core;
 };
 
-/* What a connection occupies, for the budgets of the socket side. */
+/* A connection's memory use, for the budgets of src/net. */
 struct http_memory {
-    size_t held_bytes;    /* of a request whose body is not whole */
-    size_t max_bytes;     /* as long as that one can become; 0: there is none */
-    size_t pending_bytes; /* of a long call that is with the core */
+    /* The buffer of an incomplete request or a delayed admin request. */
+    size_t held_bytes;
+    /* The maximum size of the incomplete request, or 0 if there is none. */
+    size_t max_bytes;
+    size_t pending_bytes; /* The size of a large request that awaits its reply. */
 };
 
 struct http_conn;
 
-/* The site must outlive it. NULL: no memory. */
+/* Creates a connection with the id number. context must outlive the connection. Returns
+ * NULL if out of memory. */
 struct http_conn *http_conn_new(struct http_context *context,
                                 uint64_t number,
                                 bool is_tls,
                                 uint64_t now_ms) MUST_USE;
-/* Bytes from the socket. Returns how many it took. What it leaves comes again, with
- * more at its end, or after http_conn_deliver(), or when output has left: the begin of a
- * request, or all after one that waits. */
+/* Parses input and returns the number of bytes consumed. An incomplete header section
+ * and any input after a waiting request are not consumed. The caller must pass those
+ * bytes again when more input arrives, after http_conn_deliver(), or when output has
+ * been sent. */
 size_t http_conn_parse(struct http_conn *c, struct slice data, struct http_io *io);
-/* A call that came back, or RPC_CLOSE: the core is another one now. Takes it. */
+/* Handles a completed request from the core thread, or RPC_CLOSE, which ends the
+ * connection with status 503. Takes ownership of rpc. */
 void http_conn_deliver(struct http_conn *c, struct rpc_msg *rpc, struct http_io *io);
-/* An exchange is under way. */
+/* Returns true if an exchange is waiting for a reply or for its next step. */
 bool http_conn_is_waiting(const struct http_conn *c);
-/* A door has let one of its requests through to the core. */
+/* Returns true if a handler has ever sent one of this connection's requests to the core
+ * thread. */
 bool http_conn_has_requested(const struct http_conn *c);
-/* Does what is due: the next step after a rest, or the end with 408. has_room: the client has
- * taken most of its output. */
+/* Runs the next step of a delayed exchange, or ends a connection that has timed out
+ * with status 408. has_capacity is true if the client has read most of its output. */
 void http_conn_tick(struct http_conn *c, bool has_capacity, struct http_io *io);
-/* http_conn_tick() is also due as soon as there is room. */
+/* Returns true if http_conn_tick() must also be called as soon as there is output
+ * space. */
 bool http_conn_wants_output_space(const struct http_conn *c);
-/* When http_conn_tick() is due, in now_ms; UINT64_MAX: never. */
+/* Returns the monotonic time at which http_conn_tick() is due, or UINT64_MAX if there
+ * is no deadline. */
 uint64_t http_conn_deadline(const struct http_conn *c);
-/* The connection has to end: a request that has begun, or waits, is told the status. */
+/* Ends the connection. A request that is partly received or waiting gets an error
+ * response with the given status. */
 void http_conn_end(struct http_conn *c, unsigned status, struct http_io *io);
+
+/* Returns the connection's current memory use. */
 struct http_memory http_conn_memory(const struct http_conn *c);
-/* All was said: when the output has left, the socket is to be closed, and what still comes
- * is thrown away until then. */
-bool http_conn_is_over(const struct http_conn *c);
-/* The socket is gone, or will be. Frees it; the core is told if a call is with it. */
+/* Returns true if the connection has ended. The caller must close the socket once the
+ * output has been sent. Further input is discarded. */
+bool http_conn_has_ended(const struct http_conn *c);
+/* Frees the connection when its socket closes. If the core thread may still have one of
+ * its requests, the connection itself is sent to the core thread as RPC_CLOSED and is
+ * freed there. */
 void http_conn_close(struct http_conn *c, struct http_io *io);
 
 #endif

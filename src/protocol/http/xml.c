@@ -1,7 +1,8 @@
-/* XML: writing values. Reading is in xml_read.c. */
+/* Writes XML values. The reader is in xml_read.c. */
 #include "protocol/http/xml.h"
 
-/* U+FFFE and U+FFFF: valid UTF-8, and no characters of XML. */
+/* Returns true for U+FFFE and U+FFFF, which are valid UTF-8 but are not allowed in
+ * XML. */
 static bool
 is_noncharacter(const uint8_t *at, size_t left)
 {
@@ -16,7 +17,7 @@ is_ordinary(uint8_t c)
     return c >= 0x20 && c < 0xef;
 }
 
-/* Without a branch, so that the compiler looks at many bytes at once. */
+/* The loop has no branches, so that the compiler can vectorize it. */
 static bool
 is_block_ordinary(const uint8_t *block)
 {
@@ -26,8 +27,9 @@ is_block_ordinary(const uint8_t *block)
     return others == 0;
 }
 
-/* How many bytes at the start of text XML can carry. It does not look beyond them: a
- * text may be full of what cannot be carried. */
+/* Returns the length of the longest prefix that XML can represent. The scan stops at
+ * the first invalid character, so that a text full of such characters is still
+ * processed in linear time. */
 static size_t
 carried_size(struct slice text)
 {
@@ -63,7 +65,7 @@ escape_of(uint8_t c)
         return "&gt;";
     case '"':
         return "&quot;";
-    case '\r': /* a reader makes LF of a bare one */
+    case '\r': /* An XML parser would convert a literal CR to LF. */
         return "&#13;";
     default:
         return NULL;

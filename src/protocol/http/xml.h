@@ -1,9 +1,11 @@
-/* XML: a writer for responses, and a strict reader for what clients send. Pure.
+/* Provides an XML writer for responses and a strict XML reader for requests. All
+ * functions may be called on any thread.
  *
- * Writing is text: the tags are written as they are, values with these functions.
- * Reading is libexpat's, on a short leash: no DOCTYPE, so no entities but the five and
- * character references; few levels and elements, and no attributes that mean anything;
- * UTF-8 whatever the document says of itself. */
+ * Callers write tags as literal text and use these functions for values. The reader is
+ * a restricted libexpat. It rejects a DOCTYPE, so only the five predefined entities and
+ * character references are available. It limits the depth and the number of elements,
+ * and ignores attributes. It always reads UTF-8, regardless of the encoding that the
+ * document declares. */
 #ifndef HF_PROTOCOL_HTTP_XML_H
 #define HF_PROTOCOL_HTTP_XML_H
 
@@ -11,34 +13,47 @@
 
 #define XML_LEVELS     16
 #define XML_ELEMENTS   1024
-#define XML_ATTRIBUTES 1024 /* of all elements together */
+#define XML_ATTRIBUTES 1024 /* The limit for all elements together. */
 
-/* Can XML carry this text at all? Not control characters but tab, LF and CR. */
+/* Returns true if XML can represent the text. XML cannot represent U+FFFE, U+FFFF, or
+ * control characters other than tab, LF and CR. */
 bool xml_can_carry(struct slice text);
-/* Appends valid UTF-8 as the text of an element or the value of an attribute; a CR too
- * comes back as it was. What XML cannot carry becomes U+FFFD. */
+/* Appends valid UTF-8, escaped for use as element text or an attribute value. A CR is
+ * escaped so that it survives parsing. Characters that XML cannot represent become
+ * U+FFFD. */
 void xml_put_text(struct bytes *out, struct slice text);
-/* <name>text</name> */
+/* Appends <name>text</name>, with the text escaped. */
 void xml_put_element(struct bytes *out, const char *name, struct slice text);
+
+/* Appends an element that contains a decimal number. */
 void xml_put_number(struct bytes *out, const char *name, uint64_t value);
 
 struct xml_element {
-    uint8_t depth;     /* 0: the root */
-    bool is_mixed;     /* text stands beside elements in it: text is not all of it */
-    struct slice name; /* without a namespace's prefix */
-    struct slice text; /* unescaped, with its blanks; of a parent: what means nothing */
+    uint8_t depth; /* The root has depth 0. */
+    /* The element has both child elements and text, so text may be incomplete. */
+    bool is_mixed;
+    struct slice name; /* Without the namespace prefix. */
+    /* Unescaped and untrimmed. Not meaningful if the element has children. */
+    struct slice text;
 };
 
-/* All elements in the order in which they begin. All zero is an empty document. */
+/* The elements of a document in the order of their start tags. A zeroed struct is an
+ * empty document. */
 struct xml_document {
     struct xml_element *elements;
     size_t count;
-    struct bytes text; /* what the slices lie in */
+    struct bytes text; /* The storage for the elements' slices. */
 };
 
-/* ST_INVALID: not well formed, a DOCTYPE, more than XML_LEVELS or XML_ATTRIBUTES, a tag
- * or comment of tens of KiB; ST_RANGE: more than XML_ELEMENTS; ST_NOMEM. The document is empty then. */
+/* Parses a document, which the caller frees with xml_document_fini(). On failure, the
+ * document is empty and the result is:
+ * - ST_INVALID if the text is not well formed, has a DOCTYPE, exceeds XML_LEVELS or
+ *   XML_ATTRIBUTES, or has a tag or comment of tens of KiB.
+ * - ST_RANGE if there are more than XML_ELEMENTS elements.
+ * - ST_NOMEM if out of memory. */
 enum status xml_read(struct slice text, struct xml_document *ret_document) MUST_USE;
+
+/* Frees the document's memory and leaves it empty. */
 void xml_document_fini(struct xml_document *document);
 
 #endif

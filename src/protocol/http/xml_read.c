@@ -1,11 +1,11 @@
-/* XML: reading a small document into a flat list, with libexpat.
+/* Parses a small XML document into a flat list of elements, using libexpat.
  *
- * Expat checks that the text is well formed and calls back; here the parse is stopped
- * at whatever a client of ours has no reason to send. Text that stands between the
- * elements of a parent means nothing when it is blank, and is_mixed when it is not.
+ * Expat checks that the text is well formed. The callbacks abort parsing on any
+ * construct that a legitimate client has no reason to send. Whitespace between child
+ * elements is ignored, and any other text there sets is_mixed.
  *
- * Invariant: of UTF-8, names and texts are never longer than what they were read from,
- * so the one buffer that they lie in is made at once and does not move. */
+ * Invariant: with UTF-8 input, the decoded names and texts are never longer than the
+ * input. Their buffer is therefore allocated once and never moves. */
 #include "protocol/http/xml.h"
 
 #include "base/mem.h"
@@ -22,11 +22,11 @@
 struct reading {
     XML_Parser parser;
     struct xml_document *document;
-    size_t capacity;            /* of the document's elements */
-    size_t parents[XML_LEVELS]; /* the open elements, by their places in the list */
-    unsigned depth;             /* so many */
+    size_t capacity;            /* The capacity of document->elements. */
+    size_t parents[XML_LEVELS]; /* The indexes of the open elements. */
+    unsigned depth;             /* The number of open elements. */
     size_t attribute_count;
-    unsigned idle_chunks; /* since the last element or text */
+    unsigned idle_chunks; /* The chunks parsed since the last start tag or text. */
     enum status status;
 };
 
@@ -39,7 +39,7 @@ stop(struct reading *r, enum status reason)
 }
 
 static bool
-make_room(struct reading *r)
+reserve_element(struct reading *r)
 {
     struct xml_document *d = r->document;
     if (d->count < r->capacity)
@@ -55,7 +55,7 @@ make_room(struct reading *r)
 }
 
 static struct slice
-keep(struct reading *r, const char *text, size_t size)
+store_text(struct reading *r, const char *text, size_t size)
 {
     struct bytes *b = &r->document->text;
     assert(size <= b->capacity - b->size);
@@ -88,7 +88,7 @@ begin_cb(void *context, const XML_Char *name, const XML_Char **attributes)
         stop(r, ST_INVALID);
         return;
     }
-    if (d->count == XML_ELEMENTS || !make_room(r)) {
+    if (d->count == XML_ELEMENTS || !reserve_element(r)) {
         stop(r, d->count == XML_ELEMENTS ? ST_RANGE : ST_NOMEM);
         return;
     }
@@ -100,7 +100,7 @@ begin_cb(void *context, const XML_Char *name, const XML_Char **attributes)
     const char *local = colon == NULL || colon[1] == 0 ? name : colon + 1;
     struct xml_element *e = &d->elements[d->count];
     *e = (struct xml_element){.depth = (uint8_t)r->depth};
-    e->name = keep(r, local, strlen(local));
+    e->name = store_text(r, local, strlen(local));
     e->text = slice_of(slice_end(e->name), 0);
     r->parents[r->depth++] = d->count++;
 }
@@ -122,10 +122,11 @@ text_cb(void *context, const XML_Char *text, int size)
         return;
     struct xml_document *d = r->document;
     r->idle_chunks = 0;
-    size_t place = r->parents[r->depth - 1];
-    struct xml_element *e = &d->elements[place];
-    if (place + 1 == d->count) { /* no element in it yet: its text is the newest */
-        keep(r, text, (size_t)size);
+    size_t index = r->parents[r->depth - 1];
+    struct xml_element *e = &d->elements[index];
+    /* The element has no child yet, so its text is at the end of the buffer. */
+    if (index + 1 == d->count) {
+        store_text(r, text, (size_t)size);
         e->text.size += (size_t)size;
     } else {
         e->is_mixed = e->is_mixed || !is_blank(slice_of(text, (size_t)size));
@@ -146,8 +147,9 @@ doctype_cb(void *context,
     stop(context, ST_INVALID);
 }
 
-/* In pieces, since expat makes a table of all attributes of a tag before it calls back:
- * a tag that is too long must not come to its end. */
+/* Feeds the text to expat in chunks. Expat builds a table of all attributes of a tag
+ * before it calls back, so an overlong tag must be rejected before expat reaches its
+ * end. */
 static enum status
 parse(struct reading *r, struct slice text)
 {
@@ -175,7 +177,7 @@ xml_read(struct slice text, struct xml_document *ret_document)
     static const XML_Memory_Handling_Suite memory = {mem_try_alloc, mem_try_realloc,
                                                      mem_free};
     *ret_document = (struct xml_document){0};
-    /* A NUL, or a mark of the byte order, would make UTF-16 of it. */
+    /* A NUL or a byte order mark would make expat switch to UTF-16. */
     if (text.size == 0 || memchr(text.data, 0, text.size) != NULL ||
         !utf8_is_valid(text))
         return ST_INVALID;

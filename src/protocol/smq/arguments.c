@@ -1,4 +1,4 @@
-/* Arguments: what the query says, numbers, and receipt handles. */
+/* Parses the query parameters, numbers and receipt handles of SMQ requests. */
 #include "protocol/smq/internal.h"
 
 #include "base/uuid.h"
@@ -33,7 +33,8 @@ smq_query_read(struct slice query, struct bytes *text, struct smq_query *ret)
     struct slice name;
     struct slice value;
     bytes_clear(text);
-    bytes_reserve(text, query.size + 1); /* so that it does not move */
+    /* A reallocation would invalidate the slices. */
+    bytes_reserve(text, query.size + 1);
     while (http_next_item(&query, &name, &value)) {
         struct slice *item = item_of(&read, name);
         size_t begin = text->size;

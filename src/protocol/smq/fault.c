@@ -1,4 +1,4 @@
-/* Fault: the table, and what the core's failures are to SMQ. */
+/* Holds the table of SMQ errors and maps the broker's failure codes to them. */
 #include "protocol/smq/fault.h"
 
 #include "rpc/error.h"

@@ -1,5 +1,5 @@
-/* Fault: what an SMQ client is told when something is wrong: a code, which client
- * libraries make an exception of, and words for people. */
+/* Defines the SMQ errors. Each error has a code, which client libraries map to an
+ * exception, and a human-readable text. */
 #ifndef HF_PROTOCOL_SMQ_FAULT_H
 #define HF_PROTOCOL_SMQ_FAULT_H
 
@@ -18,26 +18,26 @@
     X(KEY, "InvalidAccessKeyId", 403, "The AccessKey ID does not exist.")              \
     X(SIGNATURE, "SignatureDoesNotMatch", 403,                                         \
       "The signature does not match. Check the AccessKey secret and what is signed.")  \
-    X(DENIED, "AccessDenied", 403, "The access key may not do this.")                  \
+    X(DENIED, "AccessDenied", 403, "The access key lacks the permission.")             \
     X(DIGEST, "InvalidDegist", 400, "The Content-MD5 header does not match the body.") \
-    X(URL, "InvalidRequestURL", 400, "There is nothing at this path for this method.") \
+    X(URL, "InvalidRequestURL", 400, "No operation matches this method and path.")     \
     X(QUERY, "InvalidQueryString", 400,                                                \
-      "The query has an item that is unknown, twice there or not well formed.")        \
+      "A query parameter is unknown, repeated or malformed.")                          \
     X(XML, "MalformedXML", 400, "The body is not the XML that this request needs.")    \
     X(ARGUMENT, "InvalidArgument", 400, "An argument is invalid.")                     \
     X(NO_HANDLE, "MissingReceiptHandle", 400, "The ReceiptHandle is missing.")         \
     X(NO_TIMEOUT, "MissingVisibilityTimeout", 400,                                     \
       "The VisibilityTimeout is missing.")                                             \
     X(HANDLE, "ReceiptHandleError", 400,                                               \
-      "The receipt handle is not one of this service.")                                \
+      "The receipt handle is malformed.")                                              \
     X(NO_QUEUE, "QueueNotExist", 404, "The queue does not exist.")                     \
     X(NO_MESSAGE, "MessageNotExist", 404, "Message not exist.")                        \
     X(OTHER_QUEUE, "QueueAlreadyExist", 409,                                           \
       "The queue exists with other attributes.")                                       \
     X(QUEUE_NAME, "InvalidQueueName", 400,                                             \
-      "A new queue's name has letters, digits and -, and does not begin with -.")      \
+      "A queue name must have only letters, digits and -, and not begin with -.")      \
     X(QUEUE_LENGTH, "QueueNameLengthError", 400,                                       \
-      "A queue's name has 1 to 120 characters.")                                       \
+      "A queue name must have 1 to 120 characters.")                                   \
     X(REQUEST, "BadRequest", 400, "The request cannot be answered.")                   \
     X(INTERNAL, "InternalError", 500, "Internal error.")
 /* clang-format on */
@@ -48,22 +48,29 @@ enum smq_code { SMQ_FAULTS(SMQ_FAULT_NAME) };
 
 struct smq_fault {
     enum smq_code code;
-    char text[160]; /* "": that of the code */
+    char text[160]; /* If empty, the code's default text is used. */
 };
 
+/* Returns the code's name as it appears in responses, such as "QueueNotExist". */
 const char *smq_code_name(enum smq_code code);
+
+/* Returns the HTTP status for the code. */
 unsigned smq_code_status(enum smq_code code);
+
+/* Returns the fault's own text, or the default text of its code. */
 const char *smq_fault_text(const struct smq_fault *fault);
-/* Of an argument. */
+/* The valid range of a numeric argument. */
 struct smq_range {
     const char *name;
     uint32_t min;
     uint32_t max;
-    const char *unit; /* " seconds", or "" */
+    const char *unit; /* " seconds" or "". */
 };
-/* "The value of NAME should between LEAST and MOST UNIT." */
+/* Returns an InvalidArgument fault with the text that SMQ uses: "The value of NAME
+ * should between MIN and MAX UNIT." */
 struct smq_fault smq_fault_range(const struct smq_range *range);
-/* What the core refused a call with, or an entry of it; 0 is no fault. */
+/* Returns the SMQ fault for the failure code of an API request or batch entry. Code 0
+ * maps to SMQ_NONE. */
 struct smq_fault smq_fault_of(uint16_t failure);
 
 #endif

@@ -1,4 +1,4 @@
-# The door for clients of SMQ (MNS).
+# The Alibaba Cloud SMQ (MNS) API.
 noinst_LIBRARIES += src/protocol/smq/libsmq.a
 src_protocol_smq_libsmq_a_SOURCES = \
 	src/protocol/smq/arguments.c \

@@ -1,11 +1,12 @@
-/* Door: what the files of the SMQ door share. Pure.
+/* Declares the private types and functions of the SMQ API. All functions run on a
+ * network thread.
  *
- *   smq.c        which operation a request is, and who may do it
- *   signature.c  who sent it
- *   arguments.c  what its query says: numbers, handles
- *   message.c    operations on messages, there and back
- *   queue.c      the same on queues
- *   reply.c      what all responses have in common
+ *   smq.c        request routing and authorization
+ *   signature.c  authentication
+ *   arguments.c  query parameters, numbers and receipt handles
+ *   message.c    requests and responses of message operations
+ *   queue.c      requests and responses of queue operations
+ *   reply.c      the parts that all responses share
  *   fault.c      errors */
 #ifndef HF_PROTOCOL_SMQ_INTERNAL_H
 #define HF_PROTOCOL_SMQ_INTERNAL_H
@@ -33,15 +34,16 @@ enum smq_operation {
     SMQ_OP_COUNT
 };
 
-/* One a thread. */
+/* The state that all SMQ requests of a network thread share. */
 struct smq_thread_context {
-    bool is_valid; /* else there is no hasher, and nothing can be done */
+    /* False if the hasher could not be initialized. Every request then fails. */
+    bool is_valid;
     struct hasher hasher;
-    struct bytes text;  /* to sign, or of a message */
-    struct bytes query; /* what the query's slices lie in */
+    struct bytes text;  /* Scratch space for the string to sign or for a message. */
+    struct bytes query; /* The storage for the slices in struct smq_query. */
 };
 
-/* Items of a query, decoded; data NULL: not there. */
+/* The decoded query parameters. A missing parameter has NULL data. */
 struct smq_query {
     struct slice peekonly;
     struct slice waitseconds;
@@ -51,16 +53,16 @@ struct smq_query {
     struct slice metaoverride;
 };
 
-/* What answer() needs to know of the request. After it in the notes come the host and
- * what the operation keeps. */
+/* The request details that build_response() needs. In http_exchange.saved_state, this
+ * struct is followed by the host and then by operation-specific data. */
 struct smq_saved {
     uint64_t random;
     uint8_t operation;
     uint8_t host_size;
     bool is_tls;
     bool is_batch;
-    /* An argument was wrong: told when the queue turns out to be there. Its words are
-     * what the operation keeps. */
+    /* The code of an argument error, which is reported only if the queue exists. The
+     * error text is saved as the operation-specific data. */
     uint8_t fault;
 };
 
@@ -70,7 +72,7 @@ struct smq_request_state {
     const struct access_key *key;
     enum smq_operation operation;
     bool is_batch;
-    struct slice queue; /* empty: a list of them */
+    struct slice queue; /* Empty for a request that lists queues. */
     char queue_name[API_NAME_BYTES];
     struct smq_query query;
     struct access_verdict verdict;
@@ -82,57 +84,101 @@ struct smq_response_state {
     struct smq_thread_context *thread_context;
     struct smq_saved saved;
     struct slice host;
-    struct slice stored; /* by the operation */
+    struct slice stored; /* The operation-specific data. */
 };
 
 /* --- arguments.c --- */
 
-/* SMQ_NONE, or what is wrong. */
+/* Decodes the query parameters into ret, whose slices point into text. Returns
+ * SMQ_NONE, or SMQ_QUERY if a parameter is unknown, repeated or malformed. */
 enum smq_code
 smq_query_read(struct slice query, struct bytes *text, struct smq_query *ret) MUST_USE;
-/* A whole number within a range, blanks around it. False: *ret_fault says so. */
+/* Parses a decimal integer, ignoring surrounding whitespace. Returns false and sets
+ * *ret_fault if the text is not an integer within the range. */
 bool smq_read_number(struct slice text,
                      const struct smq_range *range,
                      uint32_t *ret_value,
                      struct smq_fault *ret_fault) MUST_USE;
-/* "ID-LEASE", both as they are shown. */
+/* Appends a receipt handle in the form "UUID-LEASE", where LEASE is a decimal
+ * number. */
 void smq_handle_put(const struct api_receipt_handle *handle, struct bytes *out);
+
+/* Parses a receipt handle that smq_handle_put() wrote. Returns ST_INVALID if it is
+ * malformed. */
 enum status smq_handle_read(struct slice text, struct api_receipt_handle *ret) MUST_USE;
 
-/* --- message.c, queue.c: NULL with no fault is no memory --- */
+/* --- message.c, queue.c ---
+ *
+ * The *_request() functions return an API request that the caller owns, or NULL on
+ * failure. a->fault then holds the error, or is SMQ_NONE if out of memory. */
 
+/* Builds the API request that sends one message or a batch. */
 struct api_request *smq_send_request(struct smq_request_state *a);
-struct api_request *smq_receive_request(struct smq_request_state *a); /* and peek */
+
+/* Builds the API request that receives or peeks at messages. */
+struct api_request *smq_receive_request(struct smq_request_state *a);
+
+/* Builds the API request that deletes one message or a batch. */
 struct api_request *smq_delete_request(struct smq_request_state *a);
+
+/* Builds the API request that changes a message's visibility timeout. */
 struct api_request *smq_change_request(struct smq_request_state *a);
-struct api_request *smq_queue_create_request(struct smq_request_state *a); /* and set */
-struct api_request *smq_queue_get_request(struct smq_request_state *a); /* and delete */
+
+/* Builds the API request that creates a queue or sets its attributes. */
+struct api_request *smq_queue_create_request(struct smq_request_state *a);
+
+/* Builds the API request that reads a queue's attributes or deletes the queue. */
+struct api_request *smq_queue_get_request(struct smq_request_state *a);
+
+/* Builds the API request that lists queues. */
 struct api_request *smq_queue_list_request(struct smq_request_state *a);
 
+/* Writes the response to a send. */
 void smq_send_respond(struct smq_response_state *a, struct api_request *api_request);
+
+/* Writes the response to a receive or peek. */
 void smq_receive_respond(struct smq_response_state *a, struct api_request *api_request);
+
+/* Writes the response to a message deletion. */
 void smq_delete_respond(struct smq_response_state *a, struct api_request *api_request);
+
+/* Writes the response to a change of the visibility timeout. */
 void smq_change_respond(struct smq_response_state *a, struct api_request *api_request);
+
+/* Writes the response to CreateQueue. */
 void smq_queue_create_respond(struct smq_response_state *a,
                               struct api_request *api_request);
+
+/* Writes the response to SetQueueAttributes. */
 void smq_queue_set_respond(struct smq_response_state *a,
                            struct api_request *api_request);
+
+/* Writes the response to GetQueueAttributes. */
 void smq_queue_get_respond(struct smq_response_state *a,
                            struct api_request *api_request);
+
+/* Writes the response to DeleteQueue. */
 void smq_queue_delete_respond(struct smq_response_state *a,
                               struct api_request *api_request);
+
+/* Writes the response to ListQueue. */
 void smq_queue_list_respond(struct smq_response_state *a,
                             struct api_request *api_request);
 
 /* --- reply.c --- */
 
-/* Status and headers; an XML body's first line if there is one to come. */
+/* Sets the status and the common headers. If has_body is true, also writes the XML
+ * declaration. */
 void smq_reply_begin(struct smq_response_state *a, unsigned status, bool has_body);
-/* <name xmlns="...">, and the end of it. */
+/* Writes the start tag of the root element, with the SMQ namespace. */
 void smq_reply_open(struct smq_response_state *a, const char *name);
+
+/* Writes the end tag of the root element. */
 void smq_reply_close(struct smq_response_state *a, const char *name);
+
+/* Writes a complete error response. */
 void smq_reply_fault(struct smq_response_state *a, const struct smq_fault *fault);
-/* "http://host", as the client sees it. */
+/* Appends the base URL that the client used, such as "http://host". */
 void smq_reply_put_host(const struct smq_response_state *a, struct bytes *out);
 
 #endif

@@ -1,4 +1,5 @@
-/* Messages: sending, receiving, peeking, deleting, and more time. */
+/* Implements the SMQ message operations: send, receive, peek, delete and change
+ * visibility. */
 #include "protocol/smq/internal.h"
 
 #include "base/mem.h"
@@ -23,7 +24,8 @@ is_named(const struct xml_element *e, const char *name)
     return slice_equal(e->name, slice_from_text(name));
 }
 
-/* Reads the body; false: the fault is set, or there is no memory. */
+/* Parses the request body. Returns false on failure, and sets a->fault unless the cause
+ * is a lack of memory. */
 static bool
 read_xml(struct smq_request_state *a, struct xml_document *ret)
 {
@@ -35,7 +37,8 @@ read_xml(struct smq_request_state *a, struct xml_document *ret)
     return status == ST_OK;
 }
 
-/* How many elements of that name the root has. 1 to API_ENTRIES, or 0 and a fault. */
+/* Returns the number of the root's children with the given name. If that number is not
+ * 1 to API_ENTRIES, sets a->fault and returns 0. */
 static uint8_t
 count_entries(struct smq_request_state *a,
               const struct xml_document *d,
@@ -56,18 +59,21 @@ count_entries(struct smq_request_state *a,
 
 /* --- Sending --- */
 
-/* The body as the core has it: the inside of a JSON string. */
+/* Returns the body in its stored form, which is escaped like the contents of a JSON
+ * string. The result may point into buffer. */
 static struct slice
-body_of(struct slice text, struct bytes *room)
+body_of(struct slice text, struct bytes *buffer)
 {
     if (json_plain_size(text) == text.size)
         return text;
-    bytes_clear(room);
-    json_escape(room, text);
-    return slice_of(room->data, room->size);
+    bytes_clear(buffer);
+    json_escape(buffer, text);
+    return slice_of(buffer->data, buffer->size);
 }
 
-/* False: the fault is set, or there is no memory. */
+/* Validates the body and copies the message into send. Saves the body's MD5 for the
+ * response. Returns false on failure, and sets a->fault unless the cause is a lack of
+ * memory. */
 static bool
 use_body(struct smq_request_state *a,
          const struct xml_element *e,
@@ -77,12 +83,12 @@ use_body(struct smq_request_state *a,
     uint8_t md5[MD5_BYTES];
     if (e == NULL || e->is_mixed) {
         a->fault = (struct smq_fault){
-            SMQ_ARGUMENT, "A message needs a MessageBody, without elements in it."};
+            SMQ_ARGUMENT, "A message must have a MessageBody without child elements."};
         return false;
     }
     if (parts->key.size > LIMIT_KEY_BYTES) {
-        a->fault =
-            (struct smq_fault){SMQ_ARGUMENT, "A MessageGroupId has at most 128 bytes."};
+        a->fault = (struct smq_fault){SMQ_ARGUMENT,
+                                      "MessageGroupId must be at most 128 bytes."};
         return false;
     }
     send->publish.fields.type = 1;
@@ -93,17 +99,17 @@ use_body(struct smq_request_state *a,
     return publish_set_parts(&send->publish, parts);
 }
 
-/* The element at place begins a message. */
+/* Converts the Message element at the given index into send. Fails like use_body(). */
 static bool
 use_message(struct smq_request_state *a,
             const struct xml_document *d,
-            size_t place,
+            size_t index,
             struct api_send *send)
 {
     const struct xml_element *body = NULL;
     struct publish_parts parts = {0};
-    uint8_t depth = d->elements[place].depth;
-    for (size_t i = place + 1; i < d->count && d->elements[i].depth > depth; i++) {
+    uint8_t depth = d->elements[index].depth;
+    for (size_t i = index + 1; i < d->count && d->elements[i].depth > depth; i++) {
         const struct xml_element *e = &d->elements[i];
         uint32_t value;
         if (e->depth != depth + 1)
@@ -115,7 +121,7 @@ use_message(struct smq_request_state *a,
         } else if (is_named(e, "Kind")) {
             parts.labels.kind = e->is_mixed ? LABEL_BAD : e->text;
         } else if (is_named(e, "Topic")) {
-            parts.labels.path = e->is_mixed ? LABEL_BAD : e->text;
+            parts.labels.subject = e->is_mixed ? LABEL_BAD : e->text;
         } else if (is_named(e, delay.name)) {
             if (!smq_read_number(e->text, &delay, &value, &a->fault))
                 return false;
@@ -131,7 +137,7 @@ use_message(struct smq_request_state *a,
 }
 
 static struct api_request *
-make_send(struct smq_request_state *a, const struct xml_document *d)
+build_send(struct smq_request_state *a, const struct xml_document *d)
 {
     a->is_batch = is_named(&d->elements[0], "Messages");
     if (!a->is_batch && !is_named(&d->elements[0], "Message")) {
@@ -146,12 +152,12 @@ make_send(struct smq_request_state *a, const struct xml_document *d)
     if (api_request == NULL)
         return NULL;
     api_request->flags = API_IS_ATOMIC;
-    size_t place = 0;
-    for (unsigned i = 0; i < entries; i++, place++) {
-        while (a->is_batch && (d->elements[place].depth != 1 ||
-                               !is_named(&d->elements[place], "Message")))
-            place++;
-        if (!use_message(a, d, place, &api_request->send[i])) {
+    size_t index = 0;
+    for (unsigned i = 0; i < entries; i++, index++) {
+        while (a->is_batch && (d->elements[index].depth != 1 ||
+                               !is_named(&d->elements[index], "Message")))
+            index++;
+        if (!use_message(a, d, index, &api_request->send[i])) {
             rpc_free(&api_request->rpc);
             return NULL;
         }
@@ -165,7 +171,7 @@ smq_send_request(struct smq_request_state *a)
     struct xml_document d;
     if (!read_xml(a, &d))
         return NULL;
-    struct api_request *api_request = make_send(a, &d);
+    struct api_request *api_request = build_send(a, &d);
     xml_document_fini(&d);
     return api_request;
 }
@@ -235,8 +241,8 @@ smq_receive_request(struct smq_request_state *a)
     a->is_batch = q->count.data != NULL;
     if (q->peekonly.data != NULL && a->operation != SMQ_OP_PEEK &&
         !slice_equal(q->peekonly, slice_of("false", 5))) {
-        a->fault =
-            (struct smq_fault){SMQ_ARGUMENT, "The value of peekonly is true or false."};
+        a->fault = (struct smq_fault){SMQ_ARGUMENT,
+                                      "The value of peekonly must be true or false."};
         return NULL;
     }
     if ((a->is_batch && !smq_read_number(q->count, &count, &entries, &a->fault)) ||
@@ -248,14 +254,14 @@ smq_receive_request(struct smq_request_state *a)
                         a->x->conn, a->queue, (uint8_t)entries);
     if (api_request == NULL)
         return NULL;
-    bool is_peek = a->operation == SMQ_OP_PEEK; /* which never waits */
+    bool is_peek = a->operation == SMQ_OP_PEEK; /* A peek never waits. */
     api_request->has_wait = is_peek || q->waitseconds.data != NULL;
     api_request->wait_secs = is_peek ? 0 : secs;
     return api_request;
 }
 
-/* The text that the client gets, and its MD5. What XML cannot carry comes in base64,
- * with an element that says so. */
+/* Writes the message body and its MD5. A body that XML cannot represent is sent as
+ * base64, which the MessageBodyEncoding element indicates. */
 static void
 put_body(struct smq_response_state *a, const struct api_message *m)
 {
@@ -289,16 +295,17 @@ put_body(struct smq_response_state *a, const struct api_message *m)
 }
 
 static void
-put_facts(const struct api_message *m, struct bytes *out)
+put_system_attributes(const struct api_message *m, struct bytes *out)
 {
-    struct system_attribute facts[SYSTEM_ATTRIBUTE_COUNT];
-    size_t fact_count =
-        system_attributes_of(m->body, &m->fields, &m->dead_letter, facts);
+    struct system_attribute attributes[SYSTEM_ATTRIBUTE_COUNT];
+    size_t attribute_count =
+        system_attributes_of(m->body, &m->fields, &m->dead_letter, attributes);
     struct slice key =
         slice_of(m->body->data + m->fields.body_size, m->fields.key_size);
-    if (fact_count > 0 && key.size > 0 && xml_can_carry(key))
+    if (attribute_count > 0 && key.size > 0 && xml_can_carry(key))
         xml_put_element(out, "MessageGroupId", key);
-    for (const struct system_attribute *f = facts; f < facts + fact_count; f++) {
+    for (const struct system_attribute *f = attributes;
+         f < attributes + attribute_count; f++) {
         const char *name = system_attribute_info(f->id)->sqs;
         if (name != NULL && f->text.size > 0)
             xml_put_element(out, name, f->text);
@@ -325,7 +332,7 @@ put_message(struct smq_response_state *a, const struct api_message *m)
                    m->first_ms == 0 ? m->fields.received_ms : m->first_ms);
     xml_put_number(out, "DequeueCount", m->deliveries);
     xml_put_number(out, "Priority", m->fields.priority);
-    put_facts(m, out);
+    put_system_attributes(m, out);
 }
 
 void
@@ -346,11 +353,12 @@ smq_receive_respond(struct smq_response_state *a, struct api_request *api_reques
     smq_reply_close(a, a->saved.is_batch ? "Messages" : "Message");
 }
 
-/* --- Handles --- */
+/* --- Receipt handles --- */
 
-/* Of a query: one that cannot be ours is a fault. */
+/* Creates an API request for the receipt handle in the query. Sets a->fault and returns
+ * NULL if the handle is missing or malformed. */
 static struct api_request *
-call_by_handle(struct smq_request_state *a, enum api_operation verb)
+request_by_handle(struct smq_request_state *a, enum api_operation operation)
 {
     struct api_receipt_handle handle;
     if (a->query.handle.size == 0)
@@ -359,14 +367,16 @@ call_by_handle(struct smq_request_state *a, enum api_operation verb)
         a->fault.code = SMQ_HANDLE;
     if (a->fault.code != SMQ_NONE)
         return NULL;
-    struct api_request *api_request = api_request_new(verb, a->x->conn, a->queue, 1);
+    struct api_request *api_request =
+        api_request_new(operation, a->x->conn, a->queue, 1);
     if (api_request != NULL)
         api_request->handles[0] = handle;
     return api_request;
 }
 
-/* Kept for the answer: u8 whether it can be ours, u8 size, the text. One that cannot
- * stays zero in the call, which no message has. */
+/* Parses one receipt handle of a batch and saves it for the response as: u8 whether it
+ * is well formed, u8 size, text. A malformed handle stays zero in the API request, so
+ * it matches no message. */
 static void
 use_handle(struct smq_request_state *a,
            struct slice text,
@@ -381,7 +391,7 @@ use_handle(struct smq_request_state *a,
 }
 
 static struct api_request *
-make_delete(struct smq_request_state *a, const struct xml_document *d)
+build_delete(struct smq_request_state *a, const struct xml_document *d)
 {
     if (!is_named(&d->elements[0], "ReceiptHandles")) {
         a->fault.code = SMQ_XML;
@@ -404,12 +414,12 @@ struct api_request *
 smq_delete_request(struct smq_request_state *a)
 {
     if (a->query.handle.data != NULL || a->x->request->body.size == 0)
-        return call_by_handle(a, API_DELETE);
+        return request_by_handle(a, API_DELETE);
     struct xml_document d;
     a->is_batch = true;
     if (!read_xml(a, &d))
         return NULL;
-    struct api_request *api_request = make_delete(a, &d);
+    struct api_request *api_request = build_delete(a, &d);
     xml_document_fini(&d);
     return api_request;
 }
@@ -420,12 +430,12 @@ put_delete_errors(struct smq_response_state *a, const struct api_request *api_re
     struct bytes *body = &a->x->response.body;
     struct reader stored = reader_of(a->stored);
     for (unsigned i = 0; i < api_request->entries; i++) {
-        bool can_be_ours = read_u8(&stored) != 0;
+        bool is_well_formed = read_u8(&stored) != 0;
         struct slice text = read_slice(&stored, read_u8(&stored));
         struct smq_fault fault = smq_fault_of(api_request->results[i].code);
         if (fault.code == SMQ_NONE)
             continue;
-        if (!can_be_ours)
+        if (!is_well_formed)
             fault.code = SMQ_HANDLE;
         bytes_put_text(body, "<Error>");
         put_error(&fault, body);
@@ -463,7 +473,7 @@ smq_change_request(struct smq_request_state *a)
     if (a->fault.code != SMQ_NONE ||
         (has_both && !smq_read_number(a->query.timeout, &timeout, &secs, &a->fault)))
         return NULL;
-    struct api_request *api_request = call_by_handle(a, API_EXTEND);
+    struct api_request *api_request = request_by_handle(a, API_EXTEND);
     if (api_request == NULL)
         return NULL;
     api_request->flags = API_RENEWS;

@@ -1,4 +1,5 @@
-/* Queues: making, changing, showing, deleting and listing them. */
+/* Implements the SMQ queue operations: create, set attributes, get attributes, delete
+ * and list. */
 #include "protocol/smq/internal.h"
 
 #include <string.h>
@@ -8,7 +9,7 @@
 static const struct {
     struct smq_range range;
     enum setting_id id;
-    uint32_t standard;
+    uint32_t default_value;
 } attributes[] = {
     {{"DelaySeconds", 0, 604800, " seconds"}, SETTING_DELAY_SECS, 0},
     {{"MaximumMessageSize", 1024, 65536, " bytes"}, SETTING_MAX_MESSAGE_BYTES, 65536},
@@ -20,9 +21,10 @@ static const struct {
 };
 #define ATTRIBUTE_COUNT (sizeof(attributes) / sizeof(attributes[0]))
 
-/* --- Making and changing --- */
+/* --- Creating and changing --- */
 
-/* Fills values of those that are named, and says which. False: the fault is set. */
+/* Stores each attribute of the request in values and flags it in is_named. Returns
+ * false and sets a->fault if the XML or a value is invalid. */
 static bool
 read_attributes(struct smq_request_state *a,
                 const struct xml_document *d,
@@ -65,7 +67,8 @@ read_body(struct smq_request_state *a,
     return is_valid;
 }
 
-/* A queue that is made has all five, so that one that is there is compared by them. */
+/* CreateQueue sends all five settings, including defaults, so that an existing queue is
+ * compared against all of them. */
 struct api_request *
 smq_queue_create_request(struct smq_request_state *a)
 {
@@ -73,7 +76,7 @@ smq_queue_create_request(struct smq_request_state *a)
     uint32_t values[ATTRIBUTE_COUNT];
     bool is_named[ATTRIBUTE_COUNT] = {false};
     for (size_t i = 0; i < ATTRIBUTE_COUNT; i++)
-        values[i] = attributes[i].standard;
+        values[i] = attributes[i].default_value;
     if (!read_body(a, values, is_named))
         return NULL;
     struct api_request *api_request = api_request_new(
@@ -106,7 +109,7 @@ smq_queue_set_respond(struct smq_response_state *a, struct api_request *api_requ
     smq_reply_begin(a, 204, false);
 }
 
-/* --- Showing and deleting --- */
+/* --- Reading and deleting --- */
 
 struct api_request *
 smq_queue_get_request(struct smq_request_state *a)
@@ -146,7 +149,8 @@ smq_queue_delete_respond(struct smq_response_state *a, struct api_request *api_r
 
 /* --- Listing --- */
 
-/* Into out[API_NAME_BYTES]; longer than any name is a fault. */
+/* Copies a header value to out, which has API_NAME_BYTES bytes. Returns false and sets
+ * a->fault if the value is too long. */
 static bool
 use_name(struct smq_request_state *a, const char *header, char *out, uint8_t *ret_size)
 {
@@ -162,9 +166,10 @@ use_name(struct smq_request_state *a, const char *header, char *out, uint8_t *re
     return true;
 }
 
-/* Only queues that the key may do something with. */
+/* Builds a list request that covers only the queues on which the access key has a
+ * permission. */
 static struct api_request *
-make_list(struct smq_request_state *a, uint32_t max)
+build_list(struct smq_request_state *a, uint32_t max)
 {
     struct api_request *api_request =
         api_request_new(API_QUEUE_LIST, a->x->conn, slice_of(NULL, 0), 0);
@@ -188,10 +193,10 @@ smq_queue_list_request(struct smq_request_state *a)
     uint32_t max = LIST_COUNT;
     if (value.data != NULL && !smq_read_number(value, &range, &max, &a->fault))
         return NULL;
-    return make_list(a, max);
+    return build_list(a, max);
 }
 
-/* The marker is the last name: the next page begins after it. */
+/* NextMarker is the last name on the page. The next page begins after that name. */
 void
 smq_queue_list_respond(struct smq_response_state *a, struct api_request *api_request)
 {

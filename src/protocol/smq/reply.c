@@ -1,4 +1,5 @@
-/* Reply: headers, the root element with its namespace, and errors. */
+/* Writes the common parts of SMQ responses: the headers, the root element with its
+ * namespace, and errors. */
 #include "protocol/smq/internal.h"
 
 void
@@ -8,7 +9,8 @@ smq_reply_put_host(const struct smq_response_state *a, struct bytes *out)
     xml_put_text(out, a->host);
 }
 
-/* 24 digits: of the number that this exchange alone has, and of the connection. */
+/* Appends the request id, which is 24 hexadecimal digits: the exchange's random number
+ * followed by the connection id. */
 static void
 put_request_id(const struct smq_response_state *a, struct bytes *out)
 {

@@ -1,9 +1,9 @@
-/* Signature: HMAC-SHA-1 with the key's secret, of
+/* Verifies SMQ signatures. A signature is the HMAC-SHA1 of the following text, keyed
+ * with the access key's secret:
  *
  *   METHOD \n Content-MD5 \n Content-Type \n Date \n
- *   x-mns-...:value \n          each such header, in lower case and sorted
- *   path?query                  byte for byte as they came
- */
+ *   x-mns-...:value \n          one line per header, lower-case names, sorted
+ *   path?query                  exactly as received */
 #include "protocol/smq/signature.h"
 
 #include "base/text.h"
@@ -13,9 +13,9 @@
 #include <string.h>
 
 #define SKEW_MS         (15 * 60 * 1000)
-#define SIGNATURE_BYTES 28 /* SHA-1 in base64 */
-#define MD5_TEXT_BYTES  24 /* MD5 in base64 */
-#define HEX_TEXT_BYTES  44 /* its 32 hex digits in base64 */
+#define SIGNATURE_BYTES 28 /* A SHA-1 digest in base64. */
+#define MD5_TEXT_BYTES  24 /* An MD5 digest in base64. */
+#define HEX_TEXT_BYTES  44 /* The 32 hexadecimal digits of an MD5 digest in base64. */
 
 struct authorization {
     struct slice id;
@@ -103,11 +103,13 @@ put_text_to_sign(const struct http_request *r, struct slice date, struct bytes *
         bytes_put_u8(out, '\n');
     }
     put_signed_headers(r, out);
-    /* A proxy's client signs what it means, not "http://host" before it. */
+    /* A client behind a proxy signs only the path and query, without the "http://host"
+     * prefix of the target. */
     bytes_put(out, r->path.data, (size_t)(slice_end(r->target) - r->path.data));
 }
 
-/* With one of the secrets that are good now. */
+/* Returns true if the signature matches the key's current secret or its unexpired
+ * previous secret. */
 static bool
 is_signed(struct hasher *hasher,
           const struct access_key *key,
@@ -115,22 +117,24 @@ is_signed(struct hasher *hasher,
           struct slice text,
           struct slice signature)
 {
-    bool fits = false;
+    bool matches = false;
     for (unsigned i = 0; i < 2; i++) {
         uint8_t hash[SHA1_BYTES];
-        uint8_t wanted[SIGNATURE_BYTES];
+        uint8_t expected[SIGNATURE_BYTES];
         if (key->secret_size[i] == 0 || (i == 1 && now_ms >= key->until_ms))
             continue;
         hash_hmac_sha1(hasher, slice_of(key->secret[i], key->secret_size[i]), text,
                        hash);
-        base64_encode(slice_of(hash, sizeof(hash)), wanted);
-        fits = fits || (signature.size == SIGNATURE_BYTES &&
-                        CRYPTO_memcmp(signature.data, wanted, SIGNATURE_BYTES) == 0);
+        base64_encode(slice_of(hash, sizeof(hash)), expected);
+        matches =
+            matches || (signature.size == SIGNATURE_BYTES &&
+                        CRYPTO_memcmp(signature.data, expected, SIGNATURE_BYTES) == 0);
     }
-    return fits;
+    return matches;
 }
 
-/* Two forms are in use: base64 of the 16 bytes, and of their hex digits. */
+/* Returns true if value is the Content-MD5 of body. Clients send the base64 of either
+ * the 16 digest bytes or their hexadecimal digits. */
 static bool
 is_digest_of(struct hasher *hasher, struct slice value, struct slice body)
 {

@@ -1,4 +1,4 @@
-/* Signature: who sent a request to the SMQ door, and whether it is as it was sent. */
+/* Authenticates SMQ requests and verifies their integrity. */
 #ifndef HF_PROTOCOL_SMQ_SIGNATURE_H
 #define HF_PROTOCOL_SMQ_SIGNATURE_H
 
@@ -6,9 +6,10 @@
 #include "protocol/http/hash.h"
 #include "protocol/smq/fault.h"
 
-/* Checks all that is not in the XML: Authorization, Date, signature, Content-MD5, in
- * the order in which the faults are told. text: room to work in, cleared. ret_key:
- * borrowed from the exchange's keys. */
+/* Verifies the Authorization and Date headers, the signature and Content-MD5, in
+ * that order. Returns the first error, or SMQ_NONE on success. text is scratch space
+ * and is overwritten. On success, *ret_key is the signer's access key, borrowed from
+ * x->keys. */
 enum smq_code smq_signature_check(const struct http_exchange *x,
                                   struct hasher *hasher,
                                   struct bytes *text,

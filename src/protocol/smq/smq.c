@@ -1,8 +1,9 @@
-/* SMQ: the door for clients of Alibaba's SMQ, which was MNS (holdfast-smq(7)).
+/* Implements the HTTP handler for Alibaba Cloud SMQ, formerly MNS. See holdfast-smq(7).
  *
- * A request is checked from the outside in: signature, path, rights, query, XML, queue,
- * arguments. The queue is the core's to know; so a wrong argument becomes a question
- * whether the queue is there, and is told only if it is. */
+ * A request is checked in this order: signature, path, query, permissions, XML,
+ * existence of the queue, arguments. Only the core thread knows whether the queue
+ * exists. A request with an invalid argument is therefore replaced by a queue lookup,
+ * and the argument error is reported only if the queue exists. */
 #include "protocol/smq/internal.h"
 
 #include "base/mem.h"
@@ -12,13 +13,13 @@
 #include <string.h>
 
 #define STORED_BYTES (256u << 10)
-#define ANY_RIGHT                                                                      \
+#define ANY_PERMISSION                                                                 \
     (ACCESS_PUBLISH | ACCESS_CONSUME | ACCESS_INSPECT | ACCESS_MANAGE | ACCESS_ADMIN)
 
 static const struct {
     struct api_request *(*request)(struct smq_request_state *a);
     void (*respond)(struct smq_response_state *a, struct api_request *api_request);
-    uint8_t permissions; /* one of them is enough */
+    uint8_t permissions; /* Any one of these permissions is sufficient. */
 } operations[SMQ_OP_COUNT] = {
     [SMQ_OP_SEND] = {smq_send_request, smq_send_respond, ACCESS_PUBLISH},
     [SMQ_OP_RECEIVE] = {smq_receive_request, smq_receive_respond, ACCESS_CONSUME},
@@ -30,15 +31,16 @@ static const struct {
                              ACCESS_ADMIN},
     [SMQ_OP_QUEUE_SET] = {smq_queue_create_request, smq_queue_set_respond,
                           ACCESS_MANAGE | ACCESS_ADMIN},
-    [SMQ_OP_QUEUE_GET] = {smq_queue_get_request, smq_queue_get_respond, ANY_RIGHT},
+    [SMQ_OP_QUEUE_GET] = {smq_queue_get_request, smq_queue_get_respond, ANY_PERMISSION},
     [SMQ_OP_QUEUE_DELETE] = {smq_queue_get_request, smq_queue_delete_respond,
                              ACCESS_ADMIN},
     [SMQ_OP_QUEUE_LIST] = {smq_queue_list_request, smq_queue_list_respond, 0},
 };
 
-/* --- Which operation --- */
+/* --- Routing --- */
 
-/* A path can be any door's; x-amz-target is SQS's alone. */
+/* Returns true for an SMQ request. An SQS request can have the same path, but only SQS
+ * uses x-amz-target. */
 static bool
 is_for(const struct http_request *r)
 {
@@ -49,7 +51,8 @@ is_for(const struct http_request *r)
            http_header(r, "x-mns-version").data != NULL;
 }
 
-/* "/queues", "/queues/NAME" or "/queues/NAME/messages". */
+/* Parses "/queues", "/queues/NAME" or "/queues/NAME/messages". Returns false for any
+ * other path. */
 static bool
 split_path(struct slice path, struct slice *ret_queue, bool *ret_is_messages)
 {
@@ -69,7 +72,7 @@ split_path(struct slice path, struct slice *ret_queue, bool *ret_is_messages)
                                         slice_from_text("/messages"));
 }
 
-/* SMQ_OP_COUNT: there is none. */
+/* Returns the operation for the method and path, or SMQ_OP_COUNT if there is none. */
 static enum smq_operation
 operation_of(const struct http_request *r, bool has_queue, bool is_messages)
 {
@@ -99,7 +102,9 @@ is_name_char(uint8_t c, bool is_new)
            c == '-' || (!is_new && (c == '_' || c == '.'));
 }
 
-/* Queues that were made elsewhere can be used by any name that they may have. */
+/* Decodes and validates the queue name. A new name must follow SMQ's rules. Other
+ * operations also accept _ and . so that they can address queues that were created
+ * through other interfaces. */
 static enum smq_code
 read_queue(struct smq_request_state *a, struct slice encoded)
 {
@@ -126,7 +131,8 @@ is_true(struct slice value)
     return header_token_equal(value, "true");
 }
 
-/* What the query makes of an operation. */
+/* Parses the query. The parameters metaoverride and peekonly select a different
+ * operation. */
 static enum smq_code
 read_query(struct smq_request_state *a)
 {
@@ -139,9 +145,10 @@ read_query(struct smq_request_state *a)
     return code;
 }
 
-/* All that comes before the XML. */
+/* Performs all checks that precede the XML: signature, path, query, queue name and
+ * permissions. */
 static enum smq_code
-understand(struct smq_request_state *a)
+authorize(struct smq_request_state *a)
 {
     const struct http_request *r = a->x->request;
     struct slice queue;
@@ -166,7 +173,7 @@ understand(struct smq_request_state *a)
     return code;
 }
 
-/* --- There and back --- */
+/* --- Requests and responses --- */
 
 static void
 saved_init(struct http_exchange *x, struct smq_saved *saved)
@@ -184,7 +191,7 @@ saved_init(struct http_exchange *x, struct smq_saved *saved)
 }
 
 static struct smq_response_state
-respond_of(struct http_exchange *x)
+response_state_of(struct http_exchange *x)
 {
     struct smq_response_state a = {.x = x, .thread_context = x->state};
     struct slice saved = slice_of(x->saved_state.data, x->saved_state.size);
@@ -195,7 +202,8 @@ respond_of(struct http_exchange *x)
     return a;
 }
 
-/* The argument's fault waits for what the core says of the queue. */
+/* Saves an argument error and returns a queue lookup, whose reply determines whether
+ * that error is reported. */
 static struct api_request *
 request_for_queue(struct smq_request_state *a, struct smq_saved *saved)
 {
@@ -206,9 +214,9 @@ request_for_queue(struct smq_request_state *a, struct smq_saved *saved)
 }
 
 static struct api_request *
-make_call(struct smq_request_state *a, struct smq_saved *saved)
+build_api_request(struct smq_request_state *a, struct smq_saved *saved)
 {
-    a->fault.code = a->thread_context->is_valid ? understand(a) : SMQ_INTERNAL;
+    a->fault.code = a->thread_context->is_valid ? authorize(a) : SMQ_INTERNAL;
     if (a->fault.code != SMQ_NONE)
         return NULL;
     struct api_request *api_request = operations[a->operation].request(a);
@@ -219,15 +227,15 @@ make_call(struct smq_request_state *a, struct smq_saved *saved)
         a->queue.size > 0 && a->operation != SMQ_OP_QUEUE_CREATE)
         api_request = request_for_queue(a, saved);
     if (api_request == NULL && a->fault.code == SMQ_NONE)
-        a->fault.code = SMQ_INTERNAL; /* no memory */
+        a->fault.code = SMQ_INTERNAL; /* Out of memory. */
     if (api_request != NULL)
         api_request->verdict = a->verdict;
     return api_request;
 }
 
-/* Room for a long message is not kept. */
+/* Frees the scratch buffer if a large message has enlarged it. */
 static void
-tidy(struct smq_thread_context *thread_context)
+trim_scratch(struct smq_thread_context *thread_context)
 {
     if (thread_context->text.capacity > STORED_BYTES)
         bytes_fini(&thread_context->text);
@@ -239,20 +247,20 @@ request(struct http_exchange *x)
     struct smq_saved saved;
     struct smq_request_state a = {.x = x, .thread_context = x->state};
     saved_init(x, &saved);
-    struct api_request *api_request = make_call(&a, &saved);
+    struct api_request *api_request = build_api_request(&a, &saved);
     memcpy(x->saved_state.data, &saved, sizeof saved);
-    tidy(x->state);
+    trim_scratch(x->state);
     if (api_request != NULL)
         return api_request;
-    struct smq_response_state answer = respond_of(x);
-    smq_reply_fault(&answer, &a.fault);
+    struct smq_response_state response = response_state_of(x);
+    smq_reply_fault(&response, &a.fault);
     return NULL;
 }
 
 static void
 respond(struct http_exchange *x, struct api_request *api_request)
 {
-    struct smq_response_state a = respond_of(x);
+    struct smq_response_state a = response_state_of(x);
     struct smq_fault fault = smq_fault_of(api_request->code);
     if (a.saved.fault != 0 && fault.code == SMQ_NONE) {
         size_t size = a.stored.size < sizeof fault.text ? a.stored.size : 0;
@@ -265,7 +273,7 @@ respond(struct http_exchange *x, struct api_request *api_request)
         operations[a.saved.operation].respond(&a, api_request);
     else
         smq_reply_fault(&a, &fault);
-    tidy(x->state);
+    trim_scratch(x->state);
 }
 
 static void
@@ -275,7 +283,7 @@ refuse(struct http_exchange *x)
     struct smq_saved saved;
     if (x->saved_state.size < sizeof saved)
         saved_init(x, &saved);
-    struct smq_response_state a = respond_of(x);
+    struct smq_response_state a = response_state_of(x);
     struct smq_fault fault = {.code = status >= 500 ? SMQ_INTERNAL : SMQ_REQUEST};
     smq_reply_fault(&a, &fault);
     x->response.status = status;

@@ -1,7 +1,7 @@
-/* Attributes: checking what came, and the block that is kept.
+/* Validates message attributes and encodes them for storage.
  *
- * Attributes are kept as their MD5 wants them, so the hash of all is one run over bytes
- * that lie there. */
+ * Attributes are stored in the encoding that their MD5 is computed from, so hashing
+ * them needs no conversion. */
 #include "protocol/sqs/attributes.h"
 
 #include "base/text.h"
@@ -31,12 +31,13 @@ is_name(struct slice name)
     return name.size > 0 && name.size <= NAME_BYTES;
 }
 
-/* "Number", or "Number.anything". */
+/* Returns true if type is the given base type, with or without a suffix, such as
+ * "Number" or "Number.float". */
 static bool
-is_type(struct slice type, const char *word)
+is_type(struct slice type, const char *base)
 {
-    size_t size = strlen(word);
-    return type.size >= size && memcmp(type.data, word, size) == 0 &&
+    size_t size = strlen(base);
+    return type.size >= size && memcmp(type.data, base, size) == 0 &&
            (type.size == size || type.data[size] == '.');
 }
 
@@ -55,7 +56,7 @@ skip_sign(struct slice s, size_t at)
     return at < s.size && (s.data[at] == '-' || s.data[at] == '+') ? at + 1 : at;
 }
 
-/* -42.5, 007, .5, 1e-9 */
+/* Returns true for a decimal number such as -42.5, 007, .5 or 1e-9. */
 static bool
 is_number(struct slice s)
 {
@@ -78,27 +79,28 @@ is_number(struct slice s)
 }
 
 static const char *
-find_wrong(const struct sqs_attribute *a)
+find_error(const struct sqs_attribute *a)
 {
     bool is_binary = is_type(a->type, "Binary");
     bool is_counted = is_type(a->type, "Number");
     if (!is_name(a->name))
-        return "The name of a message attribute is 1 to 256 letters, digits, _, - and "
-               "periods.";
+        return "A message attribute name must be 1 to 256 letters, digits, "
+               "underscores, hyphens and periods.";
     if ((!is_binary && !is_counted && !is_type(a->type, "String")) ||
         a->type.size > TYPE_BYTES || !is_message_text(a->type))
-        return "The DataType of a message attribute is String, Number or Binary, with "
-               "or without a period and a label after it.";
+        return "The DataType of a message attribute must be String, Number or Binary, "
+               "optionally followed by a period and a label.";
     if (is_binary ? a->base64.size == 0 || !base64_is_valid(a->base64)
                   : a->text.size == 0 || !is_message_text(a->text))
-        return "A message attribute has a value that fits its DataType, and is not "
-               "empty.";
+        return "A message attribute must have a non-empty value that matches its "
+               "DataType.";
     if (is_counted && !is_number(a->text))
-        return "A message attribute of type Number has a number as its value.";
+        return "A message attribute of type Number must have a numeric value.";
     return NULL;
 }
 
-/* There are few, and mostly they are in order. */
+/* Uses insertion sort, because there are few attributes and they are usually sorted
+ * already. */
 static void
 sort_by_name(struct sqs_attribute *items, size_t count)
 {
@@ -115,11 +117,11 @@ struct sqs_error
 attributes_check(struct sqs_attributes *set)
 {
     if (set->has_more)
-        return sqs_refuse(FAULT_PARAMETER, "A message has at most 10 attributes.");
+        return sqs_refuse(FAULT_PARAMETER, "A message can have at most 10 attributes.");
     for (size_t i = 0; i < set->count; i++) {
-        const char *wrong = find_wrong(&set->items[i]);
-        if (wrong != NULL)
-            return sqs_refuse(FAULT_PARAMETER, wrong);
+        const char *error = find_error(&set->items[i]);
+        if (error != NULL)
+            return sqs_refuse(FAULT_PARAMETER, error);
     }
     sort_by_name(set->items, set->count);
     for (size_t i = 1; i < set->count; i++)
@@ -135,7 +137,8 @@ is_binary(const struct sqs_attribute *a)
     return is_type(a->type, "Binary");
 }
 
-/* Of valid base64; of other text some number near it. */
+/* Returns the decoded size of base64 text. The result is approximate if the text is
+ * invalid. */
 static size_t
 decoded_size(struct slice base64)
 {
@@ -187,7 +190,8 @@ attributes_put(const struct sqs_attributes *set, struct bytes *out)
             continue;
         }
         bytes_put_u32be(out, (uint32_t)decoded_size(a->base64));
-        (void)!base64_decode(a->base64, out); /* it was looked at */
+        /* attributes_check() has validated the text. */
+        (void)!base64_decode(a->base64, out);
     }
 }
 

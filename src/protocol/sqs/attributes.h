@@ -1,4 +1,5 @@
-/* Attributes: those that clients send, and those of messages from other doors. */
+/* Validates and encodes SQS message attributes, and converts the attributes of messages
+ * from other protocols. */
 #ifndef HF_PROTOCOL_SQS_ATTRIBUTES_H
 #define HF_PROTOCOL_SQS_ATTRIBUTES_H
 
@@ -7,19 +8,25 @@
 #include "protocol/http/hash.h"
 #include "protocol/sqs/input.h"
 
-/* Names, types and values; puts the attributes in the order of their names. */
+/* Validates the count, names, types and values of the attributes, and sorts them by
+ * name. Returns FAULT_PARAMETER if an attribute is invalid or duplicated. */
 struct sqs_error attributes_check(struct sqs_attributes *set);
-/* What they count towards the size of the message; also before they were checked. */
+/* Returns the bytes that the attributes add to the message size. May be called before
+ * attributes_check(). */
 size_t attributes_counted_size(const struct sqs_attributes *set);
-/* The value of the one with this name, as a label; empty: there is none. */
+/* Returns the value of the named attribute for use as a label. Returns an empty slice
+ * if there is no such attribute, and LABEL_BAD if it is binary. */
 struct slice attributes_label(const struct sqs_attributes *set, const char *name);
-/* Appends checked attributes as they are hashed. */
+/* Appends validated attributes in the encoding that MD5OfMessageAttributes is computed
+ * from. */
 void attributes_put(const struct sqs_attributes *set, struct bytes *out);
-/* The same for those of another door. A text that XML cannot carry is Binary then; one
- * with such a name is left out. */
+/* Appends the attributes of a message from another protocol, encoded as by
+ * attributes_put(). A value that XML cannot represent gets the type Binary. An
+ * attribute whose name XML cannot represent is omitted. */
 void attributes_put_converted(const struct content *content, struct bytes *out);
 
-/* May it stand in a message? Valid UTF-8, and what XML 1.0 can carry. */
+/* Returns true if SQS allows the text in a message. It must be valid UTF-8 that XML 1.0
+ * can represent. */
 bool is_message_text(struct slice text);
 
 #endif

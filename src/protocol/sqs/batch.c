@@ -1,5 +1,6 @@
-/* Batch: entries, each with a fate of its own. A single call is a batch of one whose
- * fate is the answer's. */
+/* Handles batch actions, in which each entry succeeds or fails independently. A
+ * single-message action is a batch of one entry, whose result becomes the result of the
+ * request. */
 #include "protocol/sqs/internal.h"
 #include "rpc/api_request.h"
 
@@ -42,28 +43,28 @@ batch_check(const struct sqs_input *in)
 
 void
 batch_save_entry(struct request_state *a,
-                 struct saved_entry *note,
+                 struct saved_entry *saved,
                  const struct sqs_entry *e)
 {
     if (sqs_action_is_batch(a->in->action)) {
-        note->id_size = (uint8_t)e->id.size;
-        memcpy(note->id, e->id.data, e->id.size);
+        saved->id_size = (uint8_t)e->id.size;
+        memcpy(saved->id, e->id.data, e->id.size);
     }
-    bytes_put(&a->more, note, sizeof *note);
+    bytes_put(&a->more, saved, sizeof *saved);
 }
 
 struct sqs_request_result
 batch_request(struct request_state *a, struct api_request *api_request, uint8_t count)
 {
-    struct saved_entry note;
+    struct saved_entry saved;
     api_request->entries = count;
     if (count > 0)
         return sqs_request_ok(api_request);
     rpc_free(&api_request->rpc);
     if (sqs_action_is_batch(a->in->action))
         return (struct sqs_request_result){sqs_no_error(), NULL};
-    memcpy(&note, a->more.data, sizeof(note));
-    return (struct sqs_request_result){note.error, NULL};
+    memcpy(&saved, a->more.data, sizeof(saved));
+    return (struct sqs_request_result){saved.error, NULL};
 }
 
 static bool
@@ -98,20 +99,20 @@ error_of_result(const struct response_state *b, uint16_t code)
 
 static void
 put_sent(struct response_state *b,
-         const struct saved_entry *note,
+         const struct saved_entry *saved,
          const struct api_request *api_request,
          size_t at)
 {
     char id[UUID_TEXT_SIZE];
     uuid_format(&api_request->results[at].id, id);
     output_text(&b->out, "MessageId", slice_of(id, sizeof(id)));
-    output_hex(&b->out, "MD5OfMessageBody", slice_of(note->body_md5, MD5_BYTES));
-    if (note->has_attributes)
+    output_hex(&b->out, "MD5OfMessageBody", slice_of(saved->body_md5, MD5_BYTES));
+    if (saved->has_attributes)
         output_hex(&b->out, "MD5OfMessageAttributes",
-                   slice_of(note->attributes_md5, MD5_BYTES));
-    if (note->has_system)
+                   slice_of(saved->attributes_md5, MD5_BYTES));
+    if (saved->has_system)
         output_hex(&b->out, "MD5OfMessageSystemAttributes",
-                   slice_of(note->system_md5, MD5_BYTES));
+                   slice_of(saved->system_md5, MD5_BYTES));
     if (b->is_fifo && api_request->results[at].sequence != 0)
         sqs_put_sequence(&b->out, NULL, api_request->results[at].sequence);
 }
@@ -125,19 +126,20 @@ put_failed(struct response_state *b, struct sqs_error error)
     output_bool(&b->out, "SenderFault", info->status < 500);
 }
 
-/* The entries that went well, or the others. A list without any is left out. */
+/* Writes the list of successful entries if is_valid is true, and otherwise the list of
+ * failed entries. An empty list is omitted. */
 static void
 put_list(struct response_state *b, const struct api_request *api_request, bool is_valid)
 {
     char item[ENTRY_NAME_BYTES] = "BatchResultErrorEntry";
-    struct saved_entry note;
-    size_t at = 0; /* in the call */
+    struct saved_entry saved;
+    size_t at = 0; /* The index in api_request->results. */
     size_t count = 0;
     if (is_valid)
         snprintf(item, sizeof(item), "%sResultEntry", sqs_action_name(b->saved.action));
-    for (size_t i = 0; i < b->more.size / sizeof(note); i++) {
-        memcpy(&note, b->more.data + i * sizeof(note), sizeof(note));
-        struct sqs_error error = note.error;
+    for (size_t i = 0; i < b->more.size / sizeof(saved); i++) {
+        memcpy(&saved, b->more.data + i * sizeof(saved), sizeof(saved));
+        struct sqs_error error = saved.error;
         size_t mine = at;
         if (error.fault == FAULT_NONE)
             error = error_of_result(b, api_request->results[at++].code);
@@ -146,11 +148,11 @@ put_list(struct response_state *b, const struct api_request *api_request, bool i
         if (count++ == 0)
             output_list_begin(&b->out, is_valid ? "Successful" : "Failed");
         output_item_begin(&b->out, item);
-        output_text(&b->out, "Id", slice_of(note.id, note.id_size));
+        output_text(&b->out, "Id", slice_of(saved.id, saved.id_size));
         if (!is_valid)
             put_failed(b, error);
         else if (is_send(b))
-            put_sent(b, &note, api_request, mine);
+            put_sent(b, &saved, api_request, mine);
         output_item_end(&b->out, item);
     }
     if (count > 0)
@@ -160,7 +162,7 @@ put_list(struct response_state *b, const struct api_request *api_request, bool i
 struct sqs_error
 batch_respond(struct response_state *b, struct api_request *api_request)
 {
-    struct saved_entry note;
+    struct saved_entry saved;
     if (api_request != NULL && api_request->code != 0)
         return fault_of_code(api_request->code);
     if (sqs_action_is_batch(b->saved.action)) {
@@ -168,11 +170,11 @@ batch_respond(struct response_state *b, struct api_request *api_request)
         put_list(b, api_request, false);
         return sqs_no_error();
     }
-    assert(api_request != NULL && b->more.size == sizeof(note));
+    assert(api_request != NULL && b->more.size == sizeof(saved));
     struct sqs_error error = error_of_result(b, api_request->results[0].code);
     if (error.fault != FAULT_NONE || !is_send(b))
         return error;
-    memcpy(&note, b->more.data, sizeof(note));
-    put_sent(b, &note, api_request, 0);
+    memcpy(&saved, b->more.data, sizeof(saved));
+    put_sent(b, &saved, api_request, 0);
     return sqs_no_error();
 }

@@ -1,8 +1,9 @@
-/* Canonical: method, path, query and headers, each in the form that all clients agree
- * on, whatever they sent.
+/* Normalizes the method, path, query and headers of a request to the form that
+ * clients sign.
  *
- * A blank is sent as + or %20 and signed as %20; so items of a query are decoded and
- * encoded anew. The path is encoded once more as it came. */
+ * A space may be sent as + or %20 but is always signed as %20, so query parameters
+ * are decoded and encoded again. The path is encoded a second time without being
+ * decoded. */
 #include "protocol/sqs/canonical.h"
 
 #include "protocol/http/header.h"
@@ -31,7 +32,8 @@ put_encoded(struct bytes *out, uint8_t c)
     at[2] = (uint8_t)digits[c & 15];
 }
 
-/* Back to just after the / before the last segment; begin has one. */
+/* Removes the last path segment from out, but not the slash before it. The byte at
+ * offset begin is the leading slash. */
 static void
 drop_segment(struct bytes *out, size_t begin)
 {
@@ -41,7 +43,7 @@ drop_segment(struct bytes *out, size_t begin)
         out->size--;
 }
 
-/* Without "//", "/./" and "/../", as the clients sign it. */
+/* Writes the path with "//", "/./" and "/../" resolved, as clients sign it. */
 static void
 put_path(struct slice path, struct bytes *out)
 {
@@ -67,11 +69,12 @@ put_path(struct slice path, struct bytes *out)
 }
 
 struct item {
-    struct slice name; /* encoded; name.data is an offset while the buffer grows */
+    struct slice name; /* Percent-encoded. */
     struct slice value;
 };
 
-/* By name, then by value: never by the joined text. */
+/* Compares by name and then by value. Comparing the joined "name=value" texts would
+ * give a different order. */
 static int
 compare_items(const void *a, const void *b)
 {
@@ -80,9 +83,10 @@ compare_items(const void *a, const void *b)
     return order != 0 ? order : slice_compare(x->value, y->value);
 }
 
-/* Three bytes for one at most. text has room, so it does not move. */
+/* Decodes part and appends its canonical encoding to text, which takes at most three
+ * bytes per input byte. The caller has reserved that space, so text does not move. */
 static struct slice
-encode_anew(struct slice part, struct bytes *scratch, struct bytes *text)
+reencode(struct slice part, struct bytes *scratch, struct bytes *text)
 {
     size_t begin = text->size;
     bytes_clear(scratch);
@@ -103,8 +107,8 @@ put_query(struct slice query, struct bytes *out)
     bytes_reserve(&text, 3 * query.size + 1);
     while (count < CANONICAL_ITEMS && http_next_item(&query, &name, &value))
         if (!slice_equal(name, slice_from_text(CANONICAL_SIGNATURE)))
-            items[count++] = (struct item){encode_anew(name, &scratch, &text),
-                                           encode_anew(value, &scratch, &text)};
+            items[count++] = (struct item){reencode(name, &scratch, &text),
+                                           reencode(value, &scratch, &text)};
     qsort(items, count, sizeof(items[0]), compare_items);
     for (size_t i = 0; i < count; i++) {
         if (i > 0)
@@ -118,7 +122,7 @@ put_query(struct slice query, struct bytes *out)
     return query.size == 0;
 }
 
-/* Several blanks within a value count as one. */
+/* Writes a header value, collapsing consecutive spaces into one. */
 static void
 put_value(struct slice value, struct bytes *out)
 {
@@ -130,7 +134,8 @@ put_value(struct slice value, struct bytes *out)
     out->size -= value.size - size;
 }
 
-/* "name:value\n", the values of all headers of that name; false: there is none. */
+/* Writes "name:value\n", joining the values of all headers with that name. Returns
+ * false if there is no such header. */
 static bool
 put_header(const struct http_request *r, struct slice name, struct bytes *out)
 {
@@ -150,7 +155,8 @@ put_header(const struct http_request *r, struct slice name, struct bytes *out)
     return is_present;
 }
 
-/* Who could change these on the way would make another request of it. */
+/* Returns true if the named header is present. Used for a header that an attacker could
+ * change to alter the meaning of the request. */
 static bool
 must_be_signed(const char *name, const struct http_request *r)
 {
@@ -170,7 +176,7 @@ put_headers(const struct http_request *r, struct slice names, struct bytes *out)
         const uint8_t *end = memchr(names.data, ';', names.size);
         size_t size = end == NULL ? names.size : (size_t)(end - names.data);
         struct slice name = slice_of(names.data, size);
-        /* More than the head itself has: one of them stands here again and again. */
+        /* The output can exceed the header limit only if the list repeats a name. */
         if (size == 0 || !put_header(r, name, out) ||
             out->size - begin > LIMIT_HTTP_HEADER_BYTES)
             return false;
@@ -196,8 +202,8 @@ canonical_put(const struct http_request *r,
     bytes_put_u8(out, '\n');
     if (!put_headers(r, signed_headers, out))
         return sqs_refuse(FAULT_SIGNATURE,
-                          "host, and x-amz-target where it is there, must be among the "
-                          "signed headers, and all that are signed must be there.");
+                          "SignedHeaders must include host and, if present, "
+                          "x-amz-target. Every signed header must be in the request.");
     bytes_put_u8(out, '\n');
     bytes_put_slice(out, signed_headers);
     bytes_put_u8(out, '\n');

@@ -1,17 +1,19 @@
-/* Canonical: a request in the one form in which both sides sign it (signature
- * version 4), but for the hash of the body, which comes last. */
+/* Builds the canonical request of AWS Signature Version 4, except for its last line,
+ * which is the hash of the body. */
 #ifndef HF_PROTOCOL_SQS_CANONICAL_H
 #define HF_PROTOCOL_SQS_CANONICAL_H
 
 #include "protocol/http/exchange.h"
 #include "protocol/sqs/fault.h"
 
-/* The item of a query that holds the signature, and is not signed itself. */
+/* The query parameter that holds the signature. It is excluded from the signed text. */
 #define CANONICAL_SIGNATURE "X-Amz-Signature"
-#define CANONICAL_ITEMS     512 /* of a query; a head has 8 KiB */
+/* The maximum number of query parameters. The header section is at most 8 KiB. */
+#define CANONICAL_ITEMS     512
 
-/* signed_headers: "host;x-amz-date", as the client says. Refused when one of them is
- * not there, or when one that decides what the request means is not signed. */
+/* Appends the canonical request to out. signed_headers is the client's list, such as
+ * "host;x-amz-date". Returns FAULT_SIGNATURE if a listed header is missing, if host or
+ * a present x-amz-target is not listed, or if the query has too many parameters. */
 struct sqs_error canonical_put(const struct http_request *r,
                                struct slice signed_headers,
                                struct bytes *out);

@@ -1,4 +1,4 @@
-/* Faults: the table, and what the core's codes become. */
+/* Holds the table of SQS errors and maps the broker's failure codes to them. */
 #include "protocol/sqs/fault.h"
 
 #include "rpc/api_request.h"
@@ -15,15 +15,15 @@ static const struct fault_info table[FAULT_COUNT] = {
     [FAULT_UNKNOWN_KEY] = {"InvalidClientTokenId", "InvalidClientTokenId", 403,
         "There is no such access key."},
     [FAULT_SIGNATURE] = {"SignatureDoesNotMatch", "SignatureDoesNotMatch", 403,
-        "The signature does not fit the request: is the secret right?"},
+        "The signature does not match the request. Check the secret access key."},
     [FAULT_EXPIRED] = {"RequestExpired", "RequestExpired", 403,
-        "The request was signed more than 15 minutes before or after now, or its signature has expired."},
+        "The signature has expired, or its date is more than 15 minutes from the server's time."},
     [FAULT_INCOMPLETE] = {"IncompleteSignature", "IncompleteSignature", 400,
-        "The signature lacks a part, or is malformed."},
+        "The signature is incomplete or malformed."},
     [FAULT_DENIED] = {"AccessDeniedException", "AccessDenied", 403,
-        "The access key does not have the right to do this with this queue."},
+        "The access key does not have permission for this action on this queue."},
     [FAULT_ACTION] = {"InvalidAction", "InvalidAction", 400,
-        "There is no such action here."},
+        "The action is unknown or not supported."},
     [FAULT_SERIALIZATION] = {"SerializationException", "SerializationException", 400,
         "The request is not a JSON object, or a member has the wrong type."},
     [FAULT_PARAMETER] = {"InvalidParameterValueException", "InvalidParameterValue", 400,
@@ -33,25 +33,25 @@ static const struct fault_info table[FAULT_COUNT] = {
     [FAULT_CONTENTS] = {"InvalidMessageContents", "InvalidMessageContents", 400,
         "A message may have only tab, LF, CR, and U+0020 to U+D7FF, U+E000 to U+FFFD, U+10000 to U+10FFFF in it."},
     [FAULT_ATTRIBUTE_NAME] = {"InvalidAttributeName", "InvalidAttributeName", 400,
-        "A queue has no such attribute here."},
+        "The queue attribute is unknown or cannot be set."},
     [FAULT_ATTRIBUTE_VALUE] = {"InvalidAttributeValue", "InvalidAttributeValue", 400,
-        "An attribute of the queue cannot have this value."},
+        "The value of a queue attribute is not valid."},
     [FAULT_HANDLE] = {"ReceiptHandleIsInvalid", "ReceiptHandleIsInvalid", 400,
-        "This is no receipt handle of this queue."},
+        "The receipt handle is not valid for this queue."},
     [FAULT_EMPTY_BATCH] = {"EmptyBatchRequest", OLD "EmptyBatchRequest", 400,
         "The batch has no entries."},
     [FAULT_BATCH_COUNT] = {"TooManyEntriesInBatchRequest", OLD "TooManyEntriesInBatchRequest", 400,
-        "A batch has at most 10 entries."},
+        "A batch can have at most 10 entries."},
     [FAULT_BATCH_IDS] = {"BatchEntryIdsNotDistinct", OLD "BatchEntryIdsNotDistinct", 400,
         "Two entries of the batch have the same Id."},
     [FAULT_BATCH_ID] = {"InvalidBatchEntryId", OLD "InvalidBatchEntryId", 400,
-        "The Id of an entry is 1 to 80 letters, digits, - and _."},
+        "The Id of a batch entry must be 1 to 80 letters, digits, hyphens and underscores."},
     [FAULT_BATCH_SIZE] = {"BatchRequestTooLong", OLD "BatchRequestTooLong", 400,
-        "The messages of a batch have at most 1048576 bytes together."},
+        "The messages of a batch must not exceed 1048576 bytes in total."},
     [FAULT_NO_QUEUE] = {"QueueDoesNotExist", OLD "NonExistentQueue", 400,
         "The specified queue does not exist."},
     [FAULT_QUEUE_EXISTS] = {"QueueNameExists", "QueueAlreadyExists", 400,
-        "A queue of this name exists, with other attributes."},
+        "A queue with this name already exists with different attributes."},
     [FAULT_PURGE] = {"PurgeQueueInProgress", OLD "PurgeQueueInProgress", 403,
         "The queue was purged less than 60 seconds ago."},
     [FAULT_NO_RESOURCE] = {"ResourceNotFoundException", "ResourceNotFoundException", 404,
@@ -59,11 +59,11 @@ static const struct fault_info table[FAULT_COUNT] = {
     [FAULT_UNSUPPORTED] = {"UnsupportedOperation", OLD "UnsupportedOperation", 400,
         "The queue does not support this operation."},
     [FAULT_OVER_LIMIT] = {"OverLimit", "OverLimit", 403,
-        "There are as many as there may be."},
+        "The limit on queues or in-flight messages has been reached."},
     [FAULT_THROTTLED] = {"RequestThrottled", "RequestThrottled", 403,
-        "The queue is full: send it again when messages were taken."},
+        "The queue is full. Retry after messages have been consumed."},
     [FAULT_UNAVAILABLE] = {"ServiceUnavailable", "ServiceUnavailable", 503,
-        "This cannot be done at the moment: send it again."},
+        "The service is temporarily unavailable. Retry the request."},
 };
 /* clang-format on */
 
@@ -74,7 +74,8 @@ fault_info(enum sqs_fault fault)
     return &table[fault];
 }
 
-/* By what the client can do, for all that is not of calls alone. */
+/* Maps a failure that has no specific SQS error, according to how the client can react
+ * to it. */
 static struct sqs_error
 fault_of_kind(enum failure_kind kind)
 {
@@ -123,16 +124,16 @@ fault_of_code(uint16_t code)
         return sqs_refuse(FAULT_NO_RESOURCE, NULL);
     case FAILURE_TASK_RUNNING:
         return sqs_refuse(FAULT_PARAMETER,
-                          "A message move task from this queue is running already.");
+                          "A message move task is already running for this queue.");
     case FAILURE_NO_DEDUP:
         return sqs_refuse(FAULT_PARAMETER,
-                          "The queue has no ContentBasedDeduplication: "
-                          "give a MessageDeduplicationId.");
+                          "MessageDeduplicationId is required, because the queue does "
+                          "not have ContentBasedDeduplication enabled.");
     case FAILURE_PURGED:
         return sqs_refuse(FAULT_PURGE, NULL);
     case FAILURE_NO_SOURCE:
         return sqs_refuse(FAULT_PARAMETER,
-                          "The source is no queue's dead letter queue.");
+                          "The source is not the dead letter queue of any queue.");
     case FAILURE_IS_TOPIC:
     case FAILURE_IN_USE:
     case FAILURE_PAUSED:

@@ -1,6 +1,5 @@
-/* Faults: what a request can be refused with, as the clients know it: each has a class
- * of its own in the SDKs, found by the name (JSON) or by the old code (query protocol).
- */
+/* Defines the SQS errors. The AWS SDKs have an exception class for each error, which
+ * they select by its name (JSON protocol) or its legacy code (query protocol). */
 #ifndef HF_PROTOCOL_SQS_FAULT_H
 #define HF_PROTOCOL_SQS_FAULT_H
 
@@ -9,14 +8,14 @@
 
 enum sqs_fault {
     FAULT_NONE,
-    /* login */
+    /* Authentication and authorization errors. */
     FAULT_NO_TOKEN,
     FAULT_UNKNOWN_KEY,
     FAULT_SIGNATURE,
     FAULT_EXPIRED,
     FAULT_INCOMPLETE,
     FAULT_DENIED,
-    /* the request */
+    /* Request errors. */
     FAULT_ACTION,
     FAULT_SERIALIZATION,
     FAULT_PARAMETER,
@@ -30,7 +29,7 @@ enum sqs_fault {
     FAULT_BATCH_IDS,
     FAULT_BATCH_ID,
     FAULT_BATCH_SIZE,
-    /* the queue */
+    /* Queue and service errors. */
     FAULT_NO_QUEUE,
     FAULT_QUEUE_EXISTS,
     FAULT_PURGE,
@@ -42,35 +41,40 @@ enum sqs_fault {
     FAULT_COUNT
 };
 
-/* A refusal, or none: fault 0. text is static; NULL: the fault's own. */
+/* An error, or success if fault is FAULT_NONE. text is a static string, or NULL for the
+ * fault's default text. */
 struct sqs_error {
     enum sqs_fault fault;
     const char *text;
 };
 
+/* Returns the names, HTTP status and default text of a fault other than FAULT_NONE. */
 struct fault_info {
-    const char *name; /* in __type */
-    const char *code; /* in the header and in XML */
+    const char *name; /* Sent in the JSON field __type. */
+    const char *code; /* Sent in the x-amzn-query-error header and in XML. */
     uint16_t status;
     const char *text;
 };
 
 const struct fault_info *fault_info(enum sqs_fault fault);
 
+/* Returns an error with the given fault and static text, which may be NULL. */
 static inline struct sqs_error
 sqs_refuse(enum sqs_fault fault, const char *text)
 {
     return (struct sqs_error){fault, text};
 }
 
+/* Returns the value that means success. */
 static inline struct sqs_error
 sqs_no_error(void)
 {
     return (struct sqs_error){FAULT_NONE, 0};
 }
 
-/* Of a code that the core answers with (rpc/api_request.h); 0: none. What only some actions
- * see otherwise is theirs to say. */
+/* Returns the SQS error for the failure code of an API request (rpc/api_request.h).
+ * Code 0 maps to FAULT_NONE. An action that needs a different mapping handles those
+ * codes first. */
 struct sqs_error fault_of_code(uint16_t code);
 
 #endif

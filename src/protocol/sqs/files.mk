@@ -1,4 +1,4 @@
-# The SQS door: signature version 4, two protocols in and out, and the actions.
+# The Amazon SQS API: Signature Version 4, the JSON and query protocols, and the actions.
 noinst_LIBRARIES += src/protocol/sqs/libsqs.a
 src_protocol_sqs_libsqs_a_SOURCES = \
 	src/protocol/sqs/attributes.c src/protocol/sqs/attributes.h \

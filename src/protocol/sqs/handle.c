@@ -1,4 +1,4 @@
-/* Handles: 24 bytes as 32 characters of base64, without any that a URL would encode. */
+/* Encodes a receipt handle's 24 bytes as 32 characters of URL-safe base64. */
 #include "protocol/sqs/handle.h"
 
 #include "base/crc32c.h"
@@ -35,8 +35,8 @@ enum status
 handle_parse(struct slice text, struct slice queue, struct api_receipt_handle *ret)
 {
     uint8_t plain[HANDLE_TEXT_BYTES];
-    uint8_t room[HANDLE_BYTES];
-    struct bytes bytes = {.data = room, .capacity = sizeof(room)};
+    uint8_t decoded[HANDLE_BYTES];
+    struct bytes bytes = {.data = decoded, .capacity = sizeof(decoded)};
     if (text.size != HANDLE_TEXT_BYTES)
         return ST_INVALID;
     for (int i = 0; i < HANDLE_TEXT_BYTES; i++) {
@@ -46,10 +46,10 @@ handle_parse(struct slice text, struct slice queue, struct api_receipt_handle *r
         plain[i] = c == '-' ? '+' : c == '_' ? '/' : c;
     }
     if (base64_decode(slice_of(plain, sizeof(plain)), &bytes) != ST_OK ||
-        get_u32(room + UUID_SIZE + 4) != check_of(room, queue))
+        get_u32(decoded + UUID_SIZE + 4) != check_of(decoded, queue))
         return ST_INVALID;
-    memcpy(ret->id.b, room, UUID_SIZE);
-    ret->lease = get_u32(room + UUID_SIZE);
+    memcpy(ret->id.b, decoded, UUID_SIZE);
+    ret->lease = get_u32(decoded + UUID_SIZE);
     return ST_OK;
 }
 

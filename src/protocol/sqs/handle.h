@@ -1,8 +1,10 @@
-/* Handles: what clients get in place of numbers of ours, and give back.
+/* Encodes and decodes the receipt handles and task handles that SQS clients use in
+ * place of internal ids.
  *
- * A receipt handle is a message's id, its lease's number, and a check over both and the
- * queue's name: so one of another queue, or one that was cut off, is told from one that
- * is merely over. The check is not a secret: a request needs the permission to consume. */
+ * A receipt handle contains a message id, a lease number, and a checksum over both and
+ * the queue name. The checksum distinguishes a truncated handle or another queue's
+ * handle from a handle that has merely expired. It is not a secret, because a request
+ * also needs the consume permission. */
 #ifndef HF_PROTOCOL_SQS_HANDLE_H
 #define HF_PROTOCOL_SQS_HANDLE_H
 
@@ -10,16 +12,23 @@
 
 #define HANDLE_TEXT_BYTES 32
 
+/* Writes the receipt handle for a message of the named queue to out, without a
+ * terminating NUL. */
 void handle_format(const struct api_receipt_handle *handle,
                    struct slice queue,
                    uint8_t out[HANDLE_TEXT_BYTES]);
-/* ST_INVALID: it was never given for a message of this queue. */
+/* Parses a receipt handle. Returns ST_INVALID if it is malformed or was not issued for
+ * this queue. */
 enum status handle_parse(struct slice text,
                          struct slice queue,
                          struct api_receipt_handle *ret) MUST_USE;
 
-/* A move task's: its id and, after a colon, the queue that it empties. */
+/* Appends the handle of a move task, which is the task id, a colon and the name of the
+ * source queue. */
 void task_format(const struct uuid *id, const char *queue, struct bytes *out);
+
+/* Parses a task handle. *ret_queue is borrowed from text. Returns ST_INVALID if the
+ * handle is malformed. */
 enum status
 task_parse(struct slice text, struct uuid *ret_id, struct slice *ret_queue) MUST_USE;
 

@@ -1,4 +1,5 @@
-/* Input: the tables of actions and parameters, and the places that values go to. */
+/* Holds the tables of SQS actions and parameters, and the functions that both parsers
+ * use to store values. */
 #include "protocol/sqs/input.h"
 
 #include "protocol/sqs/members.h"
@@ -6,8 +7,8 @@
 #include <assert.h>
 #include <string.h>
 
-/* More than this is not kept from one request to the next. */
-#define ROOM_STORED_BYTES (256u << 10)
+/* A larger buffer is not reused for the next request. */
+#define BUFFER_RETAINED_BYTES (256u << 10)
 
 #define ACTION(text, is_batch)                                                         \
     {                                                                                  \
@@ -49,7 +50,7 @@ static const struct {
         text, sizeof(text) - 1, true, kind, offsetof(struct sqs_entry, field)          \
     }
 
-/* The frequent ones first. */
+/* The lookup is linear, so frequent parameters come first. */
 static const struct member members[] = {
     OF_ENTRY("Id", MEMBER_TEXT, id),
     OF_ENTRY("MessageBody", MEMBER_BODY, body),
@@ -130,15 +131,15 @@ begin_entry(struct sqs_entry *e, uint64_t number)
 }
 
 void
-input_begin(struct sqs_input *in, size_t room_bytes)
+input_begin(struct sqs_input *in, size_t buffer_bytes)
 {
-    struct bytes room = in->buffer;
-    if (room.capacity > ROOM_STORED_BYTES)
-        bytes_fini(&room);
-    bytes_clear(&room);
-    bytes_reserve(&room, room_bytes);
+    struct bytes buffer = in->buffer;
+    if (buffer.capacity > BUFFER_RETAINED_BYTES)
+        bytes_fini(&buffer);
+    bytes_clear(&buffer);
+    bytes_reserve(&buffer, buffer_bytes);
     memset(in, 0, offsetof(struct sqs_input, names));
-    in->buffer = room;
+    in->buffer = buffer;
     in->names.count = in->message_names.count = 0;
     in->attribute_count = in->entry_count = 0;
     in->has_more_entries = false;
@@ -172,11 +173,13 @@ input_entry(struct sqs_input *in, uint64_t number)
     return e;
 }
 
-/* The one with this number among count, or a new one after them; NULL: no room. */
+/* Returns the attribute with the given number, appending it if it does not exist.
+ * Returns NULL if the array is full. */
 static struct sqs_attribute *
 find_or_add(struct sqs_attribute *items, uint8_t *count, unsigned max, uint64_t number)
 {
-    for (unsigned i = *count; i > 0; i--) /* its other parts came just before */
+    /* Search backwards, because an attribute's parameters are usually adjacent. */
+    for (unsigned i = *count; i > 0; i--)
         if (items[i - 1].number == number)
             return &items[i - 1];
     if (*count == max)
@@ -208,7 +211,9 @@ input_add_name(struct sqs_names *names, struct slice name)
         names->items[names->count++] = name;
 }
 
-/* Whatever stands before the name: an address by which a client came once, or none. */
+/* Returns the text after the last separator, or all of it if there is no separator. The
+ * part of a queue URL before the name is ignored, because it may hold any address that
+ * the client once used. */
 static struct slice
 after_last(struct slice text, uint8_t separator)
 {

@@ -1,20 +1,21 @@
-/* Input: the parameters of a request, the same whichever of the two protocols they came
- * by. Reading checks their form alone; what an action makes of them is in its own file.
+/* Parses the parameters of an SQS request into one structure for both the JSON protocol
+ * and the query protocol. Parsing checks only the syntax. Each action validates the
+ * values in its own file.
  *
- * A single call and a batch are one thing as well: a single one has one entry.
+ * A single-message action is represented as a batch with one entry.
  *
- * Texts are plain, and borrowed: from the request, or from the input's own room where
- * they had to be decoded. A text that is not there has data NULL. */
+ * Texts are unescaped. They are borrowed from the request, or from sqs_input.buffer if
+ * they had to be decoded. A missing text has NULL data. */
 #ifndef HF_PROTOCOL_SQS_INPUT_H
 #define HF_PROTOCOL_SQS_INPUT_H
 
 #include "protocol/http/exchange.h"
 #include "protocol/sqs/fault.h"
 
-#define SQS_ENTRIES            10 /* of a batch */
-#define SQS_MESSAGE_ATTRIBUTES 10 /* of a message */
+#define SQS_ENTRIES            10 /* Per batch. */
+#define SQS_MESSAGE_ATTRIBUTES 10 /* Per message. */
 #define SQS_QUEUE_ATTRIBUTES   32
-#define SQS_NAMES              64 /* of attributes that are wanted */
+#define SQS_NAMES              64 /* Per list of requested attribute names. */
 
 enum sqs_action {
     SQS_CREATE_QUEUE,
@@ -38,7 +39,8 @@ enum sqs_action {
     SQS_ACTION_COUNT
 };
 
-/* What is no whole number, or too large, is out of every range: it counts as this. */
+/* Represents a value that is not an integer or is too large. It is outside every valid
+ * range. */
 #define SQS_NO_NUMBER INT64_MIN
 
 struct sqs_number {
@@ -47,16 +49,16 @@ struct sqs_number {
 };
 
 struct sqs_attribute {
-    uint64_t number; /* forms: the N that its parts share */
+    uint64_t number; /* The index N that the attribute's form parameters share. */
     struct slice name;
-    struct slice type;   /* message attributes */
-    struct slice text;   /* StringValue; the value of a queue's attribute */
-    struct slice base64; /* BinaryValue */
+    struct slice type;   /* The DataType of a message attribute. */
+    struct slice text;   /* The StringValue, or the value of a queue attribute. */
+    struct slice base64; /* The BinaryValue. */
 };
 
 struct sqs_attributes {
     uint8_t count;
-    bool has_more; /* than there is room for */
+    bool has_more; /* The request had more attributes than items can hold. */
     struct sqs_attribute items[SQS_MESSAGE_ATTRIBUTES];
 };
 
@@ -64,24 +66,25 @@ struct sqs_entry {
     uint64_t number;
     struct slice id;
     struct slice body;
-    struct slice wire; /* the body as the inside of a JSON string, when it came so */
+    struct slice wire; /* The body with its JSON escapes, if the request was JSON. */
     struct slice group;
     struct slice dedup;
     struct slice handle;
     struct sqs_number delay;
     struct sqs_number visibility;
     struct sqs_attributes attributes;
-    struct sqs_attributes system; /* MessageSystemAttributes */
+    struct sqs_attributes system; /* The MessageSystemAttributes. */
 };
 
 struct sqs_names {
     uint8_t count;
-    struct slice items[SQS_NAMES]; /* more are ignored */
+    struct slice items[SQS_NAMES]; /* Further names are ignored. */
 };
 
 struct sqs_input {
     enum sqs_action action;
-    struct slice queue; /* the name: after the last / of QueueUrl, or of the path */
+    /* The queue name, which follows the last slash of QueueUrl or the path. */
+    struct slice queue;
     struct slice queue_name;
     struct slice prefix;
     struct slice next;
@@ -92,23 +95,35 @@ struct sqs_input {
     struct sqs_number max_messages;
     struct sqs_number wait;
     struct sqs_number rate;
-    struct sqs_names names;         /* of the queue's or the system's attributes */
-    struct sqs_names message_names; /* of message attributes */
+    struct sqs_names names; /* The requested queue attributes or system attributes. */
+    struct sqs_names message_names; /* The requested message attributes. */
     uint8_t attribute_count;
-    struct sqs_attribute attributes[SQS_QUEUE_ATTRIBUTES]; /* of a queue */
+    struct sqs_attribute attributes[SQS_QUEUE_ATTRIBUTES]; /* The queue attributes. */
     uint8_t entry_count;
-    bool has_more_entries; /* than SQS_ENTRIES */
+    bool has_more_entries; /* The request had more than SQS_ENTRIES entries. */
     struct sqs_entry *entries[SQS_ENTRIES];
-    struct sqs_entry pool[SQS_ENTRIES + 1]; /* what entries are; the last: the call's */
-    struct bytes buffer;                    /* texts that had to be decoded */
+    /* The storage for entries. The last slot holds the top-level parameters. */
+    struct sqs_entry pool[SQS_ENTRIES + 1];
+    struct bytes buffer; /* The storage for decoded texts. */
 };
 
-/* About 30 KiB, all zero at first: one a thread. Reading empties it before. */
+/* Frees the input's buffer. Each thread has one struct sqs_input of about 30 KiB, which
+ * starts zeroed and is reused for every request. */
 void input_fini(struct sqs_input *in);
+
+/* Resets in and parses a JSON protocol request into it. Returns FAULT_ACTION for an
+ * unknown action, and FAULT_SERIALIZATION for a malformed body. */
 struct sqs_error input_read_json(struct sqs_input *in, const struct http_request *r);
+
+/* Resets in and parses a query protocol request into it. Returns FAULT_ACTION for an
+ * unknown action, FAULT_PARAMETER for malformed or too many parameters, and
+ * FAULT_NO_QUEUE if the path cannot be decoded. */
 struct sqs_error input_read_form(struct sqs_input *in, const struct http_request *r);
 
+/* Returns the name of an action, such as "SendMessage". */
 const char *sqs_action_name(enum sqs_action action);
+
+/* Returns true if the action takes a list of entries. */
 bool sqs_action_is_batch(enum sqs_action action);
 
 #endif

@@ -1,5 +1,6 @@
-/* Input from a form: flat names, as "SendMessageBatchRequestEntry.2.MessageBody". The
- * items of the query string count as well: some clients send all in it. */
+/* Parses a query protocol request, whose form parameters have flat names such as
+ * "SendMessageBatchRequestEntry.2.MessageBody". The query string is also parsed,
+ * because some clients send all parameters there. */
 #include "protocol/sqs/input.h"
 
 #include "base/json.h"
@@ -12,7 +13,8 @@
 #define ITEMS_MAX  2048
 #define NUMBER_MAX (UINT64_MAX / 16)
 
-/* Up to the next dot, which goes with it. */
+/* Consumes the text up to and including the next dot, and returns it without the
+ * dot. */
 static struct slice
 next_part(struct slice *name)
 {
@@ -51,7 +53,7 @@ read_number(struct slice text, struct sqs_number *to)
         to->value = SQS_NO_NUMBER;
 }
 
-/* A value under its member's plain name. */
+/* Stores the value of a parameter that has no index. */
 static void
 put_value(struct sqs_input *in,
           struct sqs_entry *e,
@@ -65,7 +67,8 @@ put_value(struct sqs_input *in,
         *(struct slice *)member_address(m, in, e) = value;
 }
 
-/* part: what stands after the attribute's number. */
+/* Stores one field of an attribute. part is the rest of the parameter name after the
+ * index. */
 static void
 put_attribute(struct sqs_attribute *a, struct slice part, struct slice value)
 {
@@ -81,7 +84,8 @@ put_attribute(struct sqs_attribute *a, struct slice part, struct slice value)
         a->base64 = value;
 }
 
-/* One of a list or map: number, and part, which a list does not have. */
+/* Stores an element of a list or map. rest is the index, followed by a field name for a
+ * map. */
 static void
 put_numbered(struct sqs_input *in,
              struct sqs_entry *e,
@@ -125,7 +129,8 @@ put_item(struct sqs_input *in, struct slice name, struct slice value)
         put_value(in, e, m, value);
 }
 
-/* As it lies there when nothing is encoded in it. */
+/* Decodes *text, copying it only if it contains an escape. Returns false if it is
+ * malformed or is not UTF-8. */
 static bool
 decode(struct sqs_input *in, struct slice *text)
 {
@@ -148,7 +153,7 @@ read_items(struct sqs_input *in, struct slice rest, struct slice *action)
             return sqs_refuse(FAULT_PARAMETER, "There are too many parameters.");
         if (!decode(in, &name) || !decode(in, &value))
             return sqs_refuse(FAULT_PARAMETER,
-                              "A parameter is not encoded as UTF-8 in a form.");
+                              "A parameter is not valid URL-encoded UTF-8.");
         if (is_text(name, "Action"))
             *action = value;
         else

@@ -1,8 +1,8 @@
-/* Input from JSON: one walk through the body.
+/* Parses a JSON protocol request in one pass over the body.
  *
- * Texts without escapes, nearly all, are borrowed as they lie there. Others are
- * unescaped once, into room that was made before and does not move. A lone surrogate
- * becomes bytes that are no UTF-8, which every later check of a text refuses. */
+ * Most strings have no escapes and are borrowed from the request. The others are
+ * unescaped into a buffer that is reserved in advance and does not move. A lone
+ * surrogate becomes invalid UTF-8, which the later validation of the text rejects. */
 #include "protocol/sqs/input.h"
 
 #include "base/json_walk.h"
@@ -11,13 +11,14 @@
 
 #include <string.h>
 
-#define TARGET      "AmazonSQS."
-#define ESCAPE_ROOM 4 /* json_unescape_loosely() reserves so much more */
+#define TARGET "AmazonSQS."
+#define ESCAPE_SLACK_BYTES                                                             \
+    4 /* The extra space that json_unescape_loosely() reserves. */
 
 struct json_input {
     struct sqs_input *in;
     struct json_walk walk;
-    uint64_t number; /* of the entry or attribute that came last */
+    uint64_t number; /* The index of the most recent entry or attribute. */
 };
 
 static struct slice
@@ -51,7 +52,7 @@ read_number(const struct json_item *item, struct sqs_number *to)
     enum status status = json_integer(item->raw, &to->value);
     if (status != ST_OK)
         to->value = SQS_NO_NUMBER;
-    return status != ST_INVALID; /* a fraction is no integer */
+    return status != ST_INVALID; /* Reject fractions. */
 }
 
 static bool
@@ -84,7 +85,8 @@ read_queue_attributes(struct json_input *j)
     return true;
 }
 
-/* {"DataType":"String","StringValue":"x"}; a: NULL when there is no room for it. */
+/* Parses an object such as {"DataType":"String","StringValue":"x"}. If a is NULL, the
+ * values are discarded. */
 static bool
 read_attribute(struct json_input *j, struct sqs_attribute *a)
 {
@@ -92,7 +94,7 @@ read_attribute(struct json_input *j, struct sqs_attribute *a)
     while (json_walk_next(&j->walk, &item)) {
         struct slice key = key_of(j, &item);
         if (item.type == JSON_OBJECT || item.type == JSON_ARRAY) {
-            json_walk_skip(&j->walk); /* lists of values: nobody has them */
+            json_walk_skip(&j->walk); /* SQS does not implement list values. */
             continue;
         }
         struct slice *to = NULL;
@@ -129,7 +131,8 @@ read_message_attributes(struct json_input *j, struct sqs_attributes *to)
     return true;
 }
 
-/* The value of one member of the request or of an entry; MEMBER_ENTRIES is not here. */
+/* Parses the value of one member of the request or of an entry. Does not handle
+ * MEMBER_ENTRIES. */
 static bool
 read_member(struct json_input *j,
             const struct member *m,
@@ -213,7 +216,7 @@ input_read_json(struct sqs_input *in, const struct http_request *r)
 {
     struct json_input j = {.in = in};
     struct slice target = http_header(r, "x-amz-target");
-    input_begin(in, r->body.size + ESCAPE_ROOM);
+    input_begin(in, r->body.size + ESCAPE_SLACK_BYTES);
     if (target.size < sizeof(TARGET) ||
         memcmp(target.data, TARGET, sizeof(TARGET) - 1) != 0)
         return sqs_refuse(FAULT_ACTION, NULL);

@@ -1,8 +1,11 @@
-/* Door: what the files of the actions share. Private to src/protocol/sqs.
+/* Declares the private types and functions of the SQS API. All functions run on a
+ * network thread.
  *
- * An action has two halves: ask() makes a call of the parameters, answer() makes the
- * response of the call that came back. What the second half must know of the request
- * goes into the exchange's notes, since the request is gone by then. */
+ * Each action has two functions. Its *_request() function validates the parameters and
+ * builds an API request. Its *_respond() function writes the response from the
+ * completed API request, or returns the error to send instead. The HTTP request no
+ * longer exists at that point, so the details that the response needs are stored in
+ * http_exchange.saved_state. */
 #ifndef HF_PROTOCOL_SQS_INTERNAL_H
 #define HF_PROTOCOL_SQS_INTERNAL_H
 
@@ -15,33 +18,37 @@
 #define SQS_ARN           "arn:aws:sqs:"
 #define SQS_ID_BYTES      80
 #define SQS_NAME_BYTES    80
-#define SQS_MESSAGE_BYTES (1u << 20) /* the greatest MaximumMessageSize */
+#define SQS_MESSAGE_BYTES (1u << 20) /* The upper limit of MaximumMessageSize. */
 
 struct sqs_thread_context {
     struct hasher hasher;
     struct signature_checker signatures;
     struct sqs_input input;
-    /* Room to work in. Who fills one uses it up before calling others. */
+    /* Scratch buffers. A function must finish using a buffer before it calls code that
+     * may reuse it. */
     struct bytes scratch;
     struct bytes text;
     struct bytes block;
-    struct bytes converted; /* attributes of a message from another door */
+    struct bytes converted; /* The attributes of a message from another protocol. */
 };
 
-/* The beginning of the notes. The host is after it, then what the action adds. */
+/* The start of http_exchange.saved_state. It is followed by the host and then by
+ * action-specific data. */
 struct sqs_saved {
     enum sqs_action action;
     bool is_xml;
     bool is_tls;
     uint8_t region_size;
     uint16_t host_size;
-    uint32_t wanted; /* bits of the attributes that are to be told */
+    uint32_t wanted; /* The bit mask of the attributes to return. */
     char region[SIGNATURE_REGION_BYTES];
 };
 
-/* The same for each entry of a batch, or for the one of a single call. */
+/* The saved state of one batch entry, or of the only entry of a single-message
+ * action. */
 struct saved_entry {
-    struct sqs_error error; /* not FAULT_NONE: refused here, and not in the call */
+    /* If set, the entry failed validation and is not in the API request. */
+    struct sqs_error error;
     uint8_t id_size;
     bool has_attributes;
     bool has_system;
@@ -57,10 +64,10 @@ struct request_state {
     struct sqs_input *in;
     struct signer signer;
     struct access_verdict verdict;
-    struct slice queue; /* that it is about; empty for ListQueues */
-    bool is_fifo;       /* by its name */
-    uint32_t wanted;    /* for struct sqs_saved */
-    struct bytes more;  /* appended to the notes; freed by the door */
+    struct slice queue; /* The name of the queue, or empty for ListQueues. */
+    bool is_fifo;       /* The queue's name ends in ".fifo". */
+    uint32_t wanted;    /* Copied to sqs_saved.wanted. */
+    struct bytes more;  /* Action-specific data to save. sqs.c frees the buffer. */
 };
 
 struct response_state {
@@ -68,74 +75,135 @@ struct response_state {
     struct sqs_thread_context *thread_context;
     struct sqs_saved saved;
     struct slice host;
-    struct slice more; /* what ask() put there */
+    struct slice more; /* The data from request_state.more. */
     struct slice queue;
     bool is_fifo;
     struct sqs_output out;
 };
 
-/* The call to make. NULL without an error: there is nothing to ask, and answer() gets
- * NULL at once. */
+/* The result of a *_request() function. If there is no error and the API request is
+ * NULL, nothing is sent to the core thread and the *_respond() function is called
+ * immediately with NULL. */
 struct sqs_request_result {
     struct sqs_error error;
-    struct api_request *call;
+    struct api_request *api_request;
 };
 
-struct sqs_request_result
-sqs_request_ok(struct api_request *api_request); /* NULL: no memory */
+/* Returns a result that holds api_request. A NULL api_request means out of memory and
+ * gives FAULT_UNAVAILABLE. */
+struct sqs_request_result sqs_request_ok(struct api_request *api_request);
+
+/* Returns a result with the given fault and static text, which may be NULL. */
 struct sqs_request_result sqs_request_refuse(enum sqs_fault fault, const char *text);
 
-/* The name in an ARN, of which only the last part counts. */
+/* Returns the queue name in an ARN, which is the text after the last colon. The rest of
+ * the ARN is ignored. */
 struct slice sqs_arn_queue(struct slice arn);
+
+/* Returns true if the queue name ends in ".fifo". */
 bool sqs_is_fifo(struct slice queue);
-/* Absent is fine; else it must be in the range. */
+/* Returns true if the number is absent or is from min to max inclusive. */
 bool sqs_is_in_range(struct sqs_number n, int64_t min, int64_t max);
-/* "http://host/000000000000/name", by which the client came. */
+/* Appends the queue URL "http://host/000000000000/name", with the scheme and host that
+ * the client used. */
 void sqs_put_url(const struct response_state *b, struct slice queue, struct bytes *out);
-/* 20 digits. item: NULL for a member of its own, else a pair of this map. */
+/* Writes a SequenceNumber of 20 digits. If item is NULL, it is a plain member.
+ * Otherwise it is a map entry with the XML element name item. */
 void sqs_put_sequence(struct sqs_output *o, const char *item, uint64_t sequence);
+
+/* Appends the queue's ARN, with the region from the client's signature. */
 void sqs_put_arn(const struct response_state *b, struct slice queue, struct bytes *out);
 
-/* batch.c: all that has entries */
+/* --- batch.c --- */
+
+/* Validates the number of entries and their ids. Always succeeds for a
+ * single-message action. */
 struct sqs_error batch_check(const struct sqs_input *in);
-/* A note of an entry that is refused, or went into the call. */
+/* Saves an entry's id and state for the response. Must be called for every entry,
+ * including rejected entries. */
 void batch_save_entry(struct request_state *a,
-                      struct saved_entry *note,
+                      struct saved_entry *saved,
                       const struct sqs_entry *e);
-/* The call of all entries that were not refused: it has count of them. */
+/* Completes an API request that holds the count entries that passed validation. Takes
+ * ownership of api_request, and frees it if count is 0. A single-message action then
+ * returns its entry's error. */
 struct sqs_request_result
 batch_request(struct request_state *a, struct api_request *api_request, uint8_t count);
+
+/* Writes the response to a send, delete or visibility change, either single or batched.
+ * api_request is NULL if all entries of a batch were rejected. */
 struct sqs_error batch_respond(struct response_state *b,
                                struct api_request *api_request);
 
-/* queue.c */
+/* --- queue.c --- */
+
+/* Builds the API request for CreateQueue. */
 struct sqs_request_result create_queue_request(struct request_state *a);
+
+/* Builds the API request for SetQueueAttributes. */
 struct sqs_request_result set_queue_request(struct request_state *a);
+
+/* Builds the API request for GetQueueAttributes. */
 struct sqs_request_result get_queue_request(struct request_state *a);
+
+/* Builds the API request for GetQueueUrl. */
 struct sqs_request_result get_url_request(struct request_state *a);
+
+/* Builds the API request for DeleteQueue. */
 struct sqs_request_result delete_queue_request(struct request_state *a);
+
+/* Builds the API request for PurgeQueue. */
 struct sqs_request_result purge_request(struct request_state *a);
+
+/* Builds the API request for ListQueues. */
 struct sqs_request_result list_queues_request(struct request_state *a);
+
+/* Builds the API request for ListDeadLetterSourceQueues. */
 struct sqs_request_result list_sources_request(struct request_state *a);
+
+/* Writes the response to CreateQueue or GetQueueUrl. */
 struct sqs_error url_respond(struct response_state *b, struct api_request *api_request);
+
+/* Writes the response to GetQueueAttributes. */
 struct sqs_error get_queue_respond(struct response_state *b,
                                    struct api_request *api_request);
+
+/* Writes the response to ListQueues or ListDeadLetterSourceQueues. */
 struct sqs_error list_queues_respond(struct response_state *b,
                                      struct api_request *api_request);
+
+/* Returns the error, if any, of an action whose response has no fields. */
 struct sqs_error nothing_respond(struct response_state *b,
                                  struct api_request *api_request);
 
-/* send.c, receive.c */
+/* --- send.c, receive.c --- */
+
+/* Builds the API request for SendMessage or SendMessageBatch. */
 struct sqs_request_result send_request(struct request_state *a);
+
+/* Builds the API request for ReceiveMessage. */
 struct sqs_request_result receive_request(struct request_state *a);
+
+/* Builds the API request for DeleteMessage, ChangeMessageVisibility or their batch
+ * forms. */
 struct sqs_request_result handles_request(struct request_state *a);
+
+/* Writes the response to ReceiveMessage. */
 struct sqs_error receive_respond(struct response_state *b,
                                  struct api_request *api_request);
 
-/* move.c */
+/* --- move.c --- */
+
+/* Builds the API request for StartMessageMoveTask. */
 struct sqs_request_result move_start_request(struct request_state *a);
+
+/* Builds the API request for ListMessageMoveTasks. */
 struct sqs_request_result move_list_request(struct request_state *a);
+
+/* Builds the API request for CancelMessageMoveTask. */
 struct sqs_request_result move_cancel_request(struct request_state *a);
+
+/* Writes the response to any of the three move task actions. */
 struct sqs_error move_respond(struct response_state *b,
                               struct api_request *api_request);
 

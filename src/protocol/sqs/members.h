@@ -1,4 +1,4 @@
-/* Members: the names of parameters and where each goes. Private to input*.c. */
+/* Maps SQS parameter names to the fields of struct sqs_input. Private to input*.c. */
 #ifndef HF_PROTOCOL_SQS_MEMBERS_H
 #define HF_PROTOCOL_SQS_MEMBERS_H
 
@@ -9,37 +9,50 @@ enum member_kind {
     MEMBER_BODY,
     MEMBER_QUEUE, /* QueueUrl */
     MEMBER_NUMBER,
-    MEMBER_NAMES,              /* a list of texts */
-    MEMBER_QUEUE_ATTRIBUTES,   /* a map of texts */
-    MEMBER_MESSAGE_ATTRIBUTES, /* a map of objects */
+    MEMBER_NAMES,              /* A list of strings. */
+    MEMBER_QUEUE_ATTRIBUTES,   /* A map of strings. */
+    MEMBER_MESSAGE_ATTRIBUTES, /* A map of objects. */
     MEMBER_ENTRIES,
 };
 
 struct member {
-    const char *name; /* as in JSON */
+    const char *name; /* The name in the JSON protocol. */
     uint8_t name_size;
-    bool is_of_entry; /* to is in struct sqs_entry, else in struct sqs_input */
+    /* If true, the offset "to" is in struct sqs_entry, otherwise in struct
+     * sqs_input. */
+    bool is_of_entry;
     enum member_kind kind;
     uint16_t to;
 };
 
-/* NULL: there is none. is_numbered: the name is the one that forms have before a
- * number, which is JSON's without the final s (AttributeName.1, AttributeNames). */
+/* Returns the parameter with the given name, or NULL. If is_numbered is true, name is
+ * the form that precedes an index in the query protocol, which lacks the final "s" of
+ * the JSON name (AttributeName.1 and AttributeNames). */
 const struct member *member_find(struct slice name, bool is_numbered);
-/* Where the value goes: in the entry, or in the input. */
+/* Returns the address of the parameter's field, which is in e or in the input. */
 void *member_address(const struct member *m, struct sqs_input *in, struct sqs_entry *e);
 
-/* An empty input whose room has room_bytes. */
-void input_begin(struct sqs_input *in, size_t room_bytes);
-/* The entry that has this number in the form; a new one keeps the order of numbers.
- * NULL: there are SQS_ENTRIES others (has_more_entries). */
+/* Resets the input and reserves buffer_bytes for decoded texts. */
+void input_begin(struct sqs_input *in, size_t buffer_bytes);
+/* Returns the entry with the given index, inserting it in index order if it does not
+ * exist. If there are already SQS_ENTRIES other entries, sets has_more_entries and
+ * returns NULL. */
 struct sqs_entry *input_entry(struct sqs_input *in, uint64_t number);
-/* The same of an attribute in a map; NULL and has_more. */
+/* Returns the message attribute with the given index, adding it if it does not exist.
+ * If the set is full, sets has_more and returns NULL. */
 struct sqs_attribute *input_attribute(struct sqs_attributes *set, uint64_t number);
+
+/* Returns the queue attribute with the given index, adding it if it does not exist.
+ * Returns NULL if there are already SQS_QUEUE_ATTRIBUTES others. */
 struct sqs_attribute *input_queue_attribute(struct sqs_input *in, uint64_t number);
+
+/* Appends a name to the list, unless the list is full. */
 void input_add_name(struct sqs_names *names, struct slice name);
-/* Now that all is read: a single call gets its entry. */
+/* Completes parsing. Extracts the queue name from its URL, and creates the only entry
+ * of a single-message action. */
 void input_end(struct sqs_input *in);
+
+/* Sets in->action from its name. Returns FAULT_ACTION if the name is unknown. */
 struct sqs_error input_find_action(struct sqs_input *in, struct slice name);
 
 #endif

@@ -1,5 +1,5 @@
-/* Move: tasks that take the messages of a dead letter queue back to where they came
- * from, or to another queue. */
+/* Implements the message move task actions. A task moves the messages of a dead-letter
+ * queue back to their source queues, or to another queue. */
 #include "protocol/sqs/handle.h"
 #include "protocol/sqs/internal.h"
 #include "rpc/api_request.h"
@@ -15,7 +15,7 @@ move_start_request(struct request_state *a)
     struct slice target = sqs_arn_queue(in->destination);
     if (!sqs_is_in_range(in->rate, 1, RATE_MAX))
         return sqs_request_refuse(FAULT_PARAMETER,
-                                  "MaxNumberOfMessagesPerSecond is 1 to 500.");
+                                  "MaxNumberOfMessagesPerSecond must be 1 to 500.");
     if (target.size > API_NAME_BYTES ||
         (in->destination.data != NULL && target.size == 0))
         return sqs_request_refuse(FAULT_NO_RESOURCE, NULL);
@@ -24,9 +24,9 @@ move_start_request(struct request_state *a)
         return sqs_request_refuse(FAULT_DENIED, NULL);
     if (target.size > 0 &&
         (sqs_is_fifo(target) != a->is_fifo || slice_equal(target, a->queue)))
-        return sqs_request_refuse(
-            FAULT_PARAMETER,
-            "The destination is another queue, and FIFO if and only if the source is.");
+        return sqs_request_refuse(FAULT_PARAMETER,
+                                  "The destination must be a different queue of the "
+                                  "same type (FIFO or standard) as the source.");
     struct api_request *api_request =
         api_request_new(API_MOVE_START, a->x->conn, a->queue, 0);
     if (api_request == NULL)
@@ -43,7 +43,7 @@ move_list_request(struct request_state *a)
 {
     struct sqs_number max = a->in->max_results;
     if (!sqs_is_in_range(max, 1, API_TASKS))
-        return sqs_request_refuse(FAULT_PARAMETER, "MaxResults is 1 to 10.");
+        return sqs_request_refuse(FAULT_PARAMETER, "MaxResults must be 1 to 10.");
     struct api_request *api_request =
         api_request_new(API_MOVE_LIST, a->x->conn, a->queue, 0);
     if (api_request != NULL)
@@ -57,7 +57,7 @@ move_cancel_request(struct request_state *a)
     struct uuid id;
     struct slice queue;
     if (task_parse(a->in->task, &id, &queue) != ST_OK)
-        return sqs_request_refuse(FAULT_PARAMETER, "This is no TaskHandle.");
+        return sqs_request_refuse(FAULT_PARAMETER, "The TaskHandle is not valid.");
     struct api_request *api_request =
         api_request_new(API_MOVE_CANCEL, a->x->conn, a->queue, 0);
     if (api_request != NULL)
@@ -95,7 +95,8 @@ state_name(enum task_state state)
     return names[state];
 }
 
-/* The service's own names, where it has one. */
+/* Returns the FailureReason of a task, using Amazon's name for the failure if there is
+ * one. */
 static const char *
 failure_reason(uint16_t failure)
 {
@@ -106,7 +107,7 @@ failure_reason(uint16_t failure)
 }
 
 static void
-put_run(struct response_state *b, const char *source, const struct queue_task *task)
+put_task(struct response_state *b, const char *source, const struct queue_task *task)
 {
     struct sqs_output *o = &b->out;
     output_item_begin(o, "Result");
@@ -126,7 +127,8 @@ put_run(struct response_state *b, const char *source, const struct queue_task *t
     output_item_end(o, "Result");
 }
 
-/* A queue that is not there is a resource here. */
+/* Maps a failure code. These actions report a missing queue as
+ * ResourceNotFoundException. */
 static struct sqs_error
 error_of(uint16_t code)
 {
@@ -151,7 +153,7 @@ move_respond(struct response_state *b, struct api_request *api_request)
     } else {
         output_list_begin(&b->out, "Results");
         for (uint32_t i = 0; i < api_request->task_count; i++)
-            put_run(b, source, &api_request->tasks[i]);
+            put_task(b, source, &api_request->tasks[i]);
         output_list_end(&b->out);
     }
     return error;

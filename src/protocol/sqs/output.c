@@ -1,4 +1,4 @@
-/* Output: the two ways to write each thing, side by side. */
+/* Implements the JSON form and the XML form of each part of a response. */
 #include "protocol/sqs/output.h"
 
 #include "base/text.h"
@@ -27,7 +27,8 @@ put_comma(struct sqs_output *o)
     o->need_comma = true;
 }
 
-/* ,"name": and what opens the value. Names of ours have nothing to escape. */
+/* Writes a comma if needed, then "name": and the text that opens the value. The name is
+ * not escaped. */
 static void
 put_key(struct sqs_output *o, const char *name, const char *opens)
 {
@@ -78,7 +79,8 @@ output_wire(struct sqs_output *o, const char *name, struct slice wire)
     bytes_fini(&plain);
 }
 
-/* What has nothing to escape in either, of a size that is known: where to write it. */
+/* Begins a string member of a known size that needs no escaping in either format.
+ * Returns the address at which to write the value. */
 static uint8_t *
 put_plain(struct sqs_output *o, const char *name, size_t size)
 {
@@ -112,9 +114,9 @@ output_base64(struct sqs_output *o, const char *name, struct slice data)
     end_plain(o, name);
 }
 
-/* A number or a word: JSON has no quotes around it. */
+/* Begins a number or boolean member, which has no quotes in JSON. */
 static void
-begin_word(struct sqs_output *o, const char *name)
+begin_unquoted(struct sqs_output *o, const char *name)
 {
     if (o->is_xml)
         put_tag(o->out, "<", name);
@@ -125,7 +127,7 @@ begin_word(struct sqs_output *o, const char *name)
 void
 output_number(struct sqs_output *o, const char *name, uint64_t value)
 {
-    begin_word(o, name);
+    begin_unquoted(o, name);
     bytes_put_decimal(o->out, value);
     if (o->is_xml)
         put_tag(o->out, "</", name);
@@ -134,7 +136,7 @@ output_number(struct sqs_output *o, const char *name, uint64_t value)
 void
 output_bool(struct sqs_output *o, const char *name, bool value)
 {
-    begin_word(o, name);
+    begin_unquoted(o, name);
     bytes_put_text(o->out, value ? "true" : "false");
     if (o->is_xml)
         put_tag(o->out, "</", name);

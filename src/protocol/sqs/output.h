@@ -1,50 +1,81 @@
-/* Output: an answer, written once and going out as JSON or as XML.
- *
+/* Writes an SQS response as either JSON or XML through one set of functions.
  *             JSON                              XML
  *   list      "Messages":[{...},{...}]          <Message>...</Message><Message>...
  *   map       "Attributes":{"k":"v"}            <Attribute><Name>k</Name><Value>v</...
  *   value     "MessageId":"..."                 <MessageId>...</MessageId>
  *
- * So lists and maps have two names: JSON has one of the whole, XML of each item. */
+ * Lists and maps therefore have two names. JSON names the collection (the name
+ * parameter), and XML names each element (the item parameter). */
 #ifndef HF_PROTOCOL_SQS_OUTPUT_H
 #define HF_PROTOCOL_SQS_OUTPUT_H
 
 #include "base/bytes.h"
 
 struct sqs_output {
-    struct bytes *out; /* borrowed */
+    struct bytes *out; /* Borrowed. */
     bool is_xml;
     bool need_comma;
-    /* The map that is open, in JSON: where it began, and its first item. */
+    /* For the open map: the previous need_comma, and the offsets of the map and of its
+     * first item. */
     bool map_needs_comma;
     size_t map_begin;
     size_t map_inside;
 };
 
+/* Writes a string member, escaping the text as necessary. */
 void output_text(struct sqs_output *o, const char *name, struct slice plain);
+
+/* Writes a string member from a NUL-terminated text. */
 void output_string(struct sqs_output *o, const char *name, const char *text);
-/* wire: the inside of a JSON string. What XML cannot carry of it becomes U+FFFD. */
+/* Writes a string member from text that is already JSON-escaped. In XML, characters
+ * that cannot be represented become U+FFFD. */
 void output_wire(struct sqs_output *o, const char *name, struct slice wire);
+
+/* Writes a digest as a string member in lower-case hexadecimal. */
 void output_hex(struct sqs_output *o, const char *name, struct slice digest);
+
+/* Writes data as a string member in base64. */
 void output_base64(struct sqs_output *o, const char *name, struct slice data);
+
+/* Writes a number member. */
 void output_number(struct sqs_output *o, const char *name, uint64_t value);
+
+/* Writes a boolean member. */
 void output_bool(struct sqs_output *o, const char *name, bool value);
 
-/* A list of objects, and one of texts. name: JSON's; item: XML's. */
+/* Begins a list of objects or strings. */
 void output_list_begin(struct sqs_output *o, const char *name);
+
+/* Ends a list. */
 void output_list_end(struct sqs_output *o);
+
+/* Begins an object in a list. */
 void output_item_begin(struct sqs_output *o, const char *item);
+
+/* Ends an object in a list. */
 void output_item_end(struct sqs_output *o, const char *item);
+
+/* Writes a string in a list. */
 void output_item_text(struct sqs_output *o, const char *item, struct slice plain);
 
-/* A map: of texts, or of objects (begin and end of each). An empty one is left out. */
+/* Begins a map of strings or objects. Maps cannot be nested. */
 void output_map_begin(struct sqs_output *o, const char *name);
+
+/* Ends a map. An empty map is removed from the output. */
 void output_map_end(struct sqs_output *o);
+
+/* Writes a map entry with a string value. key must not need JSON escaping. */
 void
 output_pair(struct sqs_output *o, const char *item, const char *key, struct slice v);
+
+/* Writes a map entry whose value is a number, formatted as a string. */
 void
 output_pair_number(struct sqs_output *o, const char *item, const char *key, uint64_t v);
+
+/* Begins a map entry whose value is an object. */
 void output_named_begin(struct sqs_output *o, const char *item, struct slice key);
+
+/* Ends a map entry whose value is an object. */
 void output_named_end(struct sqs_output *o, const char *item);
 
 #endif

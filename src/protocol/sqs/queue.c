@@ -1,4 +1,5 @@
-/* Queue: the actions that are about queues, and not about messages. */
+/* Implements the SQS actions that create, read, change, purge, delete and list
+ * queues. */
 #include "protocol/sqs/internal.h"
 #include "protocol/sqs/queue_attributes.h"
 #include "rpc/api_request.h"
@@ -23,21 +24,22 @@ is_new_name(struct slice name)
     return name.size > 0;
 }
 
-/* A call that has nothing but a queue. */
+/* Builds an API request whose only argument is the queue. */
 static struct sqs_request_result
-request_plain(const struct request_state *a, enum api_operation verb)
+request_plain(const struct request_state *a, enum api_operation operation)
 {
-    return sqs_request_ok(api_request_new(verb, a->x->conn, a->queue, 0));
+    return sqs_request_ok(api_request_new(operation, a->x->conn, a->queue, 0));
 }
 
 static struct sqs_request_result
-request_with_attributes(struct request_state *a, enum api_operation verb)
+request_with_attributes(struct request_state *a, enum api_operation operation)
 {
-    struct api_request *api_request = api_request_new(verb, a->x->conn, a->queue, 0);
+    struct api_request *api_request =
+        api_request_new(operation, a->x->conn, a->queue, 0);
     if (api_request == NULL)
         return sqs_request_ok(NULL);
     struct sqs_error error =
-        queue_attributes_read(a, verb == API_QUEUE_CREATE, api_request);
+        queue_attributes_read(a, operation == API_QUEUE_CREATE, api_request);
     if (error.fault == FAULT_NONE)
         return sqs_request_ok(api_request);
     rpc_free(&api_request->rpc);
@@ -49,8 +51,9 @@ create_queue_request(struct request_state *a)
 {
     if (!is_new_name(a->queue))
         return sqs_request_refuse(
-            FAULT_PARAMETER, "A QueueName is 1 to 80 letters, digits, - and _; that of "
-                             "a FIFO queue ends in .fifo.");
+            FAULT_PARAMETER,
+            "QueueName must be 1 to 80 letters, digits, hyphens and underscores. The "
+            "name of a FIFO queue must end in .fifo.");
     return request_with_attributes(a, API_QUEUE_CREATE);
 }
 
@@ -89,17 +92,20 @@ purge_request(struct request_state *a)
     return request_plain(a, API_PURGE);
 }
 
-/* Pages of names: the token is the last name of the page before. */
+/* Builds a request for one page of queue names. NextToken is the last name of the
+ * previous page. */
 static struct sqs_request_result
-request_names(struct request_state *a, enum api_operation verb)
+request_names(struct request_state *a, enum api_operation operation)
 {
     const struct sqs_input *in = a->in;
     if (!sqs_is_in_range(in->max_results, 1, API_LIST_COUNT))
-        return sqs_request_refuse(FAULT_PARAMETER, "MaxResults is 1 to 1000.");
+        return sqs_request_refuse(FAULT_PARAMETER, "MaxResults must be 1 to 1000.");
     if (in->prefix.size > API_NAME_BYTES || in->next.size > API_NAME_BYTES)
-        return sqs_request_refuse(FAULT_PARAMETER,
-                                  "This is longer than any queue's name.");
-    struct api_request *api_request = api_request_new(verb, a->x->conn, a->queue, 0);
+        return sqs_request_refuse(
+            FAULT_PARAMETER,
+            "QueueNamePrefix or NextToken is longer than the maximum queue name.");
+    struct api_request *api_request =
+        api_request_new(operation, a->x->conn, a->queue, 0);
     struct access_key *viewer =
         api_request == NULL ? NULL : access_key_viewer(a->signer.key);
     if (viewer == NULL) {
@@ -108,7 +114,8 @@ request_names(struct request_state *a, enum api_operation verb)
     }
     api_request->viewer = viewer;
     api_request->count = API_LIST_COUNT;
-    a->wanted = in->max_results.is_present; /* only then is there a token */
+    /* The response has a NextToken only if MaxResults was given. */
+    a->wanted = in->max_results.is_present;
     if (in->max_results.is_present)
         api_request->count = (uint32_t)in->max_results.value;
     api_request->prefix_size = (uint8_t)in->prefix.size;

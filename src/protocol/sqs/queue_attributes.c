@@ -1,4 +1,4 @@
-/* Queue attributes: one table, read in both directions. */
+/* Reads and writes SQS queue attributes. One table describes both directions. */
 #include "protocol/sqs/queue_attributes.h"
 
 #include "base/json_walk.h"
@@ -7,23 +7,24 @@
 #include <string.h>
 
 #define RECEIVES_MAX   1000
-#define RETENTION_SECS 345600 /* unless given; the engine's own default is for ever */
+/* The SQS default. The queue's own default is unlimited retention. */
+#define RETENTION_SECS 345600
 #define FIFO           "FifoQueue"
 #define POLICY         "RedrivePolicy"
 #define CONTENT_DEDUP  "ContentBasedDeduplication"
 
-/* How an attribute is written. */
+/* The format of an attribute's value. */
 enum shape {
     SHAPE_NUMBER,
     SHAPE_BOOL,
-    SHAPE_OTHER, /* has functions of its own */
-    SHAPE_NOBODY /* the service has it, here it is never set */
+    SHAPE_OTHER,      /* Handled by dedicated code. */
+    SHAPE_UNSUPPORTED /* Defined by SQS, but never set in Holdfast. */
 };
 
 struct attribute {
     const char *name;
     enum shape shape;
-    enum setting_id setting; /* SETTING_COUNT: none; it is only told */
+    enum setting_id setting; /* SETTING_COUNT if the attribute is read-only. */
     uint32_t min;
     uint32_t max;
 };
@@ -34,7 +35,7 @@ struct attribute {
     }
 #define UNSET(name)                                                                    \
     {                                                                                  \
-        name, SHAPE_NOBODY, SETTING_COUNT, 0, 0                                        \
+        name, SHAPE_UNSUPPORTED, SETTING_COUNT, 0, 0                                   \
     }
 
 static const struct attribute table[] = {
@@ -63,7 +64,7 @@ static const struct attribute table[] = {
 };
 
 #define COUNT (sizeof(table) / sizeof(table[0]))
-_Static_assert(COUNT <= 32, "a bit for each");
+_Static_assert(COUNT <= 32, "each attribute needs a bit in a uint32_t");
 
 static bool
 is_text(struct slice s, const char *text)
@@ -71,7 +72,7 @@ is_text(struct slice s, const char *text)
     return slice_equal(s, slice_from_text(text));
 }
 
-/* COUNT: there is none. */
+/* Returns the table index of the named attribute, or COUNT if it is unknown. */
 static size_t
 find(struct slice name)
 {
@@ -88,7 +89,8 @@ add_setting(struct api_request *api_request, enum setting_id id, uint64_t value)
         (struct api_setting){.id = id, .value = value};
 }
 
-/* {"deadLetterTargetArn":"...","maxReceiveCount":3}, the count as text too. */
+/* Parses a RedrivePolicy such as {"deadLetterTargetArn":"...","maxReceiveCount":3}. The
+ * count may also be a string. */
 static bool
 read_policy(struct request_state *a,
             struct slice text,
@@ -97,11 +99,12 @@ read_policy(struct request_state *a,
 {
     struct json_walk walk;
     struct json_item item;
-    struct bytes *room = &a->thread_context->text;
+    struct bytes *buffer = &a->thread_context->text;
     *ret_arn = slice_of(NULL, 0);
     *ret_count = 0;
-    bytes_clear(room);
-    bytes_reserve(room, text.size + 4); /* so that it does not move */
+    bytes_clear(buffer);
+    bytes_reserve(buffer,
+                  text.size + 4); /* A reallocation would invalidate *ret_arn. */
     json_walk_begin(&walk, text);
     if (!utf8_is_valid(text) || !json_walk_next(&walk, &item) ||
         item.type != JSON_OBJECT)
@@ -111,9 +114,9 @@ read_policy(struct request_state *a,
             json_walk_skip(&walk);
         } else if (is_text(item.key, "deadLetterTargetArn") &&
                    item.type == JSON_STRING) {
-            size_t begin = room->size;
-            json_unescape_loosely(item.raw, room);
-            *ret_arn = slice_of(room->data + begin, room->size - begin);
+            size_t begin = buffer->size;
+            json_unescape_loosely(item.raw, buffer);
+            *ret_arn = slice_of(buffer->data + begin, buffer->size - begin);
         } else if (is_text(item.key, "maxReceiveCount") &&
                    json_integer(item.raw, ret_count) != ST_OK) {
             return false;
@@ -128,20 +131,22 @@ set_policy(struct request_state *a, struct slice text, struct api_request *api_r
     struct slice arn;
     int64_t count;
     api_request->has_dead_letter_queue = true;
-    if (text.size == 0) { /* takes it off */
+    if (text.size == 0) { /* An empty value removes the policy. */
         add_setting(api_request, SETTING_MAX_DELIVERIES, 0);
         return sqs_no_error();
     }
     if (!read_policy(a, text, &arn, &count) || count < 1 || count > RECEIVES_MAX)
         return sqs_refuse(FAULT_PARAMETER,
-                          "A RedrivePolicy is {\"deadLetterTargetArn\":\"...\","
-                          "\"maxReceiveCount\":N} with N from 1 to 1000.");
+                          "RedrivePolicy must be "
+                          "{\"deadLetterTargetArn\":\"...\",\"maxReceiveCount\":N} "
+                          "with N from 1 to 1000.");
     struct slice target = sqs_arn_queue(arn);
     if (target.size == 0 || target.size > API_NAME_BYTES)
         return fault_of_code(FAILURE_NO_TARGET);
     if (sqs_is_fifo(target) != a->is_fifo)
-        return sqs_refuse(FAULT_PARAMETER, "The dead letter queue of a FIFO queue is a "
-                                           "FIFO queue, and that of another is none.");
+        return sqs_refuse(FAULT_PARAMETER,
+                          "The dead letter queue must have the same type (FIFO or "
+                          "standard) as its source queue.");
     if ((access_permissions(a->signer.key, target) &
          (ACCESS_PUBLISH | ACCESS_MANAGE)) == 0)
         return sqs_refuse(FAULT_DENIED, NULL);
@@ -163,7 +168,8 @@ set_bool(const struct request_state *a,
                           "Only FIFO queues have ContentBasedDeduplication.");
     if (!is_true && (to->setting == SETTING_KEY_MODE || !is_text(text, "false")))
         return sqs_refuse(FAULT_ATTRIBUTE_VALUE, NULL);
-    if (to->setting != SETTING_KEY_MODE) /* that one follows from the name */
+    /* The key mode is derived from the queue name. */
+    if (to->setting != SETTING_KEY_MODE)
         add_setting(api_request, to->setting, is_true ? 1 : 0);
     return sqs_no_error();
 }
@@ -191,7 +197,8 @@ set_one(struct request_state *a,
     return sqs_no_error();
 }
 
-/* Each at most once, so that there is room for all settings. */
+/* Returns true if an earlier attribute has the same name. Rejecting duplicates prevents
+ * an overflow of the settings array. */
 static bool
 is_repeated(const struct sqs_input *in, unsigned at)
 {
@@ -211,9 +218,9 @@ queue_attributes_read(struct request_state *a,
     for (unsigned i = 0; i < in->attribute_count; i++) {
         const struct sqs_attribute *given = &in->attributes[i];
         struct sqs_error error =
-            is_repeated(in, i)
-                ? sqs_refuse(FAULT_ATTRIBUTE_NAME, "An attribute stands twice.")
-                : set_one(a, given, is_new, api_request);
+            is_repeated(in, i) ? sqs_refuse(FAULT_ATTRIBUTE_NAME,
+                                            "An attribute is specified more than once.")
+                               : set_one(a, given, is_new, api_request);
         if (error.fault != FAULT_NONE)
             return error;
         has_fifo = has_fifo || is_text(given->name, FIFO);
@@ -221,9 +228,9 @@ queue_attributes_read(struct request_state *a,
     if (!is_new)
         return sqs_no_error();
     if (has_fifo != a->is_fifo)
-        return sqs_refuse(FAULT_PARAMETER,
-                          "A FIFO queue has a name that ends in .fifo, "
-                          "and FifoQueue=true: both or neither.");
+        return sqs_refuse(
+            FAULT_PARAMETER,
+            "FifoQueue must be true if and only if the queue name ends in .fifo.");
     if (a->is_fifo)
         add_setting(api_request, SETTING_KEY_MODE, KEY_MODE_ORDERED);
     for (unsigned i = 0; i < api_request->setting_count; i++)

@@ -1,4 +1,5 @@
-/* Receive: messages on their way out, and what clients do with the handles they got. */
+/* Implements ReceiveMessage and the actions that take receipt handles: DeleteMessage,
+ * ChangeMessageVisibility and their batch forms. */
 #include "base/text.h"
 #include "protocol/content/system_attributes.h"
 #include "protocol/http/xml.h"
@@ -11,9 +12,10 @@
 
 #define WAIT_MAX     20
 #define MESSAGES_MAX 10
-#define AROUND_BYTES 512 /* of a message's answer, beside its body */
+/* The estimated response size per message, excluding the body. */
+#define AROUND_BYTES 512
 
-/* System attributes, as bits of what is wanted. */
+/* The bits for the system attributes that a client can request. */
 enum sqs_system_attribute {
     WANT_SENDER = 1 << 0,
     WANT_SENT = 1 << 1,
@@ -24,10 +26,10 @@ enum sqs_system_attribute {
     WANT_SEQUENCE = 1 << 6,
     WANT_ORIGIN = 1 << 7,
     WANT_TRACE = 1 << 8,
-    WANT_ENCODING = 1 << 9,    /* ours: the body is base64 of what was sent */
-    WANT_FIRST_FACT = 1 << 10, /* and the others, by their ids */
-    WANT_ALL = (WANT_FIRST_FACT << SYSTEM_ATTRIBUTE_COUNT) - 1,
-    /* and of message attributes */
+    WANT_ENCODING = 1 << 9, /* A Holdfast extension that marks a base64-encoded body. */
+    WANT_TOPIC_BASE = 1 << 10, /* Shifted left by an enum system_attribute_id. */
+    WANT_ALL = (WANT_TOPIC_BASE << SYSTEM_ATTRIBUTE_COUNT) - 1,
+    /* Selects all message attributes. */
     WANT_EVERY_MESSAGE_ATTRIBUTE = WANT_ALL + 1,
 };
 
@@ -58,14 +60,15 @@ bits_of(struct slice name)
     for (enum system_attribute_id id = 0; id < SYSTEM_ATTRIBUTE_COUNT; id++)
         if (system_attribute_info(id)->sqs != NULL &&
             slice_equal(name, slice_from_text(system_attribute_info(id)->sqs)))
-            bits |= (uint32_t)WANT_FIRST_FACT << id;
+            bits |= (uint32_t)WANT_TOPIC_BASE << id;
     return bits;
 }
 
-/* What is wanted: bits, and after the notes the names of message attributes, each with
- * a byte for its size before it. Names that nobody has are ignored. */
+/* Saves the requested system attributes as bits, and the requested message attribute
+ * names as length-prefixed strings in a->more. Unknown system attribute names are
+ * ignored. */
 static void
-note_names(struct request_state *a)
+save_wanted_names(struct request_state *a)
 {
     const struct sqs_input *in = a->in;
     for (unsigned i = 0; i < in->names.count; i++)
@@ -88,17 +91,19 @@ receive_request(struct request_state *a)
     const struct sqs_input *in = a->in;
     struct sqs_number visibility = in->entries[0]->visibility;
     if (!sqs_is_in_range(in->max_messages, 1, MESSAGES_MAX))
-        return sqs_request_refuse(FAULT_PARAMETER, "MaxNumberOfMessages is 1 to 10.");
+        return sqs_request_refuse(FAULT_PARAMETER,
+                                  "MaxNumberOfMessages must be 1 to 10.");
     if (!sqs_is_in_range(in->wait, 0, WAIT_MAX))
-        return sqs_request_refuse(FAULT_PARAMETER, "WaitTimeSeconds is 0 to 20.");
+        return sqs_request_refuse(FAULT_PARAMETER, "WaitTimeSeconds must be 0 to 20.");
     if (!sqs_is_in_range(visibility, 0, LIMIT_LEASE_SECS))
-        return sqs_request_refuse(FAULT_PARAMETER, "VisibilityTimeout is 0 to 43200.");
+        return sqs_request_refuse(FAULT_PARAMETER,
+                                  "VisibilityTimeout must be 0 to 43200.");
     uint8_t count = in->max_messages.is_present ? (uint8_t)in->max_messages.value : 1;
     struct api_request *api_request =
         api_request_new(API_RECEIVE, a->x->conn, a->queue, count);
     if (api_request == NULL)
         return sqs_request_ok(NULL);
-    note_names(a);
+    save_wanted_names(a);
     api_request->has_wait = in->wait.is_present;
     api_request->has_lease = visibility.is_present;
     api_request->wait_secs = api_request->has_wait ? (uint32_t)in->wait.value : 0;
@@ -106,9 +111,9 @@ receive_request(struct request_state *a)
     return sqs_request_ok(api_request);
 }
 
-/* "name", or "prefix.*". */
+/* Returns true if name matches a pattern of the form "name" or "prefix.*". */
 static bool
-fits(struct slice pattern, struct slice name)
+matches(struct slice pattern, struct slice name)
 {
     size_t size = pattern.size;
     if (size < 2 || memcmp(slice_end(pattern) - 2, ".*", 2) != 0)
@@ -123,7 +128,7 @@ is_wanted(const struct response_state *b, struct slice name)
     if ((b->saved.wanted & WANT_EVERY_MESSAGE_ATTRIBUTE) != 0)
         return true;
     while (reader_left(&r) > 0)
-        if (fits(read_slice(&r, read_u8(&r)), name))
+        if (matches(read_slice(&r, read_u8(&r)), name))
             return true;
     return false;
 }
@@ -140,7 +145,7 @@ put_attribute(struct response_state *b, const struct sqs_block_attribute *a)
     output_named_end(&b->out, "MessageAttribute");
 }
 
-/* Those that are wanted, and the MD5 of them. */
+/* Writes the requested message attributes and their MD5. */
 static void
 put_message_attributes(struct response_state *b, struct slice attributes)
 {
@@ -170,13 +175,14 @@ put_pair(struct response_state *b, const char *name, struct slice value)
 }
 
 static void
-put_facts(struct response_state *b, const struct api_message *m)
+put_topic_attributes(struct response_state *b, const struct api_message *m)
 {
-    struct system_attribute facts[SYSTEM_ATTRIBUTE_COUNT];
-    size_t count = system_attributes_of(m->body, &m->fields, &m->dead_letter, facts);
-    for (const struct system_attribute *f = facts; f < facts + count; f++) {
+    struct system_attribute attributes[SYSTEM_ATTRIBUTE_COUNT];
+    size_t count =
+        system_attributes_of(m->body, &m->fields, &m->dead_letter, attributes);
+    for (const struct system_attribute *f = attributes; f < attributes + count; f++) {
         const char *name = system_attribute_info(f->id)->sqs;
-        if (name == NULL || (b->saved.wanted & (uint32_t)WANT_FIRST_FACT << f->id) == 0)
+        if (name == NULL || (b->saved.wanted & (uint32_t)WANT_TOPIC_BASE << f->id) == 0)
             continue;
         if (f->id == SYSTEM_ATTRIBUTE_SEQUENCE)
             sqs_put_sequence(&b->out, "Attribute", f->number);
@@ -225,11 +231,12 @@ put_system(struct response_state *b,
     }
     if ((wanted & WANT_ENCODING) != 0 && is_base64)
         put_pair(b, "BodyEncoding", slice_from_text("base64"));
-    put_facts(b, m);
+    put_topic_attributes(b, m);
     output_map_end(o);
 }
 
-/* How a body goes out: as it lies there; or, where XML cannot carry it, as base64. */
+/* A body as it is sent. This is the stored text, or base64 if the response is XML and
+ * XML cannot represent the text. */
 struct body {
     struct slice wire;
     bool is_base64;
@@ -256,7 +263,8 @@ body_of(struct response_state *b, const struct content *content)
     return (struct body){slice_of(encoded->data, encoded->size), true};
 }
 
-/* Of the body as text; it is kept with the messages that came in here. */
+/* Writes the MD5 of the unescaped body. Uses the stored MD5 if the message was
+ * published with SQS. */
 static void
 put_body_md5(struct response_state *b,
              const struct sqs_block *stored,
@@ -327,7 +335,8 @@ receive_respond(struct response_state *b, struct api_request *api_request)
     return sqs_no_error();
 }
 
-/* Delete, or another visibility: what is wrong with one entry. */
+/* Validates one entry of a delete or visibility change, and parses its receipt
+ * handle. */
 static struct sqs_error
 check_handle(const struct request_state *a,
              const struct sqs_entry *e,
@@ -339,7 +348,7 @@ check_handle(const struct request_state *a,
     if (is_change && !e->visibility.is_present)
         return sqs_refuse(FAULT_MISSING, "The VisibilityTimeout is missing.");
     if (!sqs_is_in_range(e->visibility, 0, LIMIT_LEASE_SECS))
-        return sqs_refuse(FAULT_PARAMETER, "VisibilityTimeout is 0 to 43200.");
+        return sqs_refuse(FAULT_PARAMETER, "VisibilityTimeout must be 0 to 43200.");
     return handle_parse(e->handle, a->queue, ret_handle) == ST_OK
                ? sqs_no_error()
                : sqs_refuse(FAULT_HANDLE, NULL);
@@ -364,14 +373,14 @@ handles_request(struct request_state *a)
         api_request->flags |= API_ACCEPTS_OLD_HANDLE;
     for (unsigned i = 0; i < in->entry_count; i++) {
         const struct sqs_entry *e = in->entries[i];
-        struct saved_entry note = {
+        struct saved_entry saved = {
             .error = check_handle(a, e, is_change, &api_request->handles[count])};
-        if (note.error.fault == FAULT_NONE) {
+        if (saved.error.fault == FAULT_NONE) {
             api_request->handle_secs[count] =
                 is_change ? (uint32_t)e->visibility.value : 0;
             count++;
         }
-        batch_save_entry(a, &note, e);
+        batch_save_entry(a, &saved, e);
     }
     return batch_request(a, api_request, count);
 }

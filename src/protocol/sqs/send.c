@@ -1,7 +1,8 @@
-/* Send: messages on their way in.
+/* Implements SendMessage and SendMessageBatch.
  *
- * A body is copied once: from the request into the blob that the core keeps. It stays
- * in the form in which JSON clients send it; that of a form is brought into it here. */
+ * A body is stored in JSON-escaped form. The body of a JSON request is therefore copied
+ * only once, from the request into the blob that the queue stores. The body of a query
+ * protocol request is escaped first if necessary. */
 #include "base/text.h"
 #include "protocol/sqs/attributes.h"
 #include "protocol/sqs/internal.h"
@@ -13,7 +14,8 @@
 #define TRACE       "AWSTraceHeader"
 #define TRACE_BYTES 4096
 
-/* Of groups and deduplication ids: 1 to 128 of ! to ~. */
+/* Returns true for a valid group id or deduplication id, which has 1 to 128 characters
+ * from ! to ~. */
 static bool
 is_id(struct slice s)
 {
@@ -29,19 +31,19 @@ check_ids(const struct request_state *a, const struct sqs_entry *e)
     bool is_batch = sqs_action_is_batch(a->in->action);
     if (a->is_fifo && e->group.size == 0)
         return sqs_refuse(is_batch ? FAULT_PARAMETER : FAULT_MISSING,
-                          "A FIFO queue wants a MessageGroupId with each message.");
+                          "A message for a FIFO queue must have a MessageGroupId.");
     if (e->group.data != NULL && !is_id(e->group))
         return sqs_refuse(
             FAULT_PARAMETER,
-            "A MessageGroupId is 1 to 128 printable characters of ASCII.");
+            "MessageGroupId must be 1 to 128 printable ASCII characters.");
     if (e->dedup.data != NULL && !is_id(e->dedup))
         return sqs_refuse(
             FAULT_PARAMETER,
-            "A MessageDeduplicationId is 1 to 128 printable characters of ASCII.");
+            "MessageDeduplicationId must be 1 to 128 printable ASCII characters.");
     return sqs_no_error();
 }
 
-/* The one system attribute that can be sent. */
+/* Validates MessageSystemAttributes. Only AWSTraceHeader may be sent. */
 static struct sqs_error
 check_system(struct sqs_attributes *system)
 {
@@ -52,10 +54,10 @@ check_system(struct sqs_attributes *system)
                     (system->count == 1 && system->items[0].text.size <= TRACE_BYTES &&
                      slice_equal(system->items[0].name, slice_from_text(TRACE)) &&
                      slice_equal(system->items[0].type, slice_from_text("String")));
-    return is_known
-               ? sqs_no_error()
-               : sqs_refuse(FAULT_PARAMETER, "The only system attribute to send is "
-                                             "AWSTraceHeader, a String.");
+    return is_known ? sqs_no_error()
+                    : sqs_refuse(FAULT_PARAMETER,
+                                 "The only supported message system attribute is "
+                                 "AWSTraceHeader, which must be a String.");
 }
 
 static size_t
@@ -79,16 +81,16 @@ check_entry(const struct request_state *a, struct sqs_entry *e)
     if (error.fault != FAULT_NONE)
         return error;
     if (!sqs_is_in_range(e->delay, 0, DELAY_MAX))
-        return sqs_refuse(FAULT_PARAMETER, "DelaySeconds is 0 to 900.");
+        return sqs_refuse(FAULT_PARAMETER, "DelaySeconds must be 0 to 900.");
     if (a->is_fifo && e->delay.is_present && e->delay.value != 0)
-        return sqs_refuse(FAULT_PARAMETER, "In a FIFO queue only the queue has "
-                                           "DelaySeconds, not a message.");
+        return sqs_refuse(FAULT_PARAMETER, "A FIFO queue does not support DelaySeconds "
+                                           "per message. Set it on the queue.");
     if (counted_size(e) > SQS_MESSAGE_BYTES)
-        return sqs_refuse(FAULT_PARAMETER, "A message has at most 1048576 bytes.");
+        return sqs_refuse(FAULT_PARAMETER, "A message must not exceed 1048576 bytes.");
     return sqs_no_error();
 }
 
-/* What is wrong with the batch as a whole. */
+/* Checks for errors that reject the entire batch. */
 static struct sqs_error
 check_batch(const struct request_state *a)
 {
@@ -106,7 +108,7 @@ check_batch(const struct request_state *a)
                                     : sqs_no_error();
 }
 
-/* The body as the inside of a JSON string. */
+/* Returns the body in JSON-escaped form. */
 static struct slice
 wire_of(struct sqs_thread_context *thread_context, const struct sqs_entry *e)
 {
@@ -119,41 +121,43 @@ wire_of(struct sqs_thread_context *thread_context, const struct sqs_entry *e)
     return slice_of(thread_context->scratch.data, thread_context->scratch.size);
 }
 
-/* What is kept beside the body, in tools->block; its hashes go into the note too. */
+/* Builds the message's SQS block in thread_context->block, and saves its MD5 digests
+ * for the response. */
 static void
-make_block(struct request_state *a, const struct sqs_entry *e, struct saved_entry *note)
+build_block(struct request_state *a,
+            const struct sqs_entry *e,
+            struct saved_entry *saved)
 {
     struct sqs_thread_context *thread_context = a->thread_context;
     struct bytes *hashed = &thread_context->scratch;
     struct sqs_block stored = {
-        .body_md5 = note->body_md5,
+        .body_md5 = saved->body_md5,
         .sender = slice_of(a->signer.key->id, a->signer.key->id_size),
         .dedup = e->dedup,
         .count = e->attributes.count,
     };
-    hash_md5(&thread_context->hasher, e->body, note->body_md5);
+    hash_md5(&thread_context->hasher, e->body, saved->body_md5);
     bytes_clear(hashed);
     if (e->system.count > 0) {
         attributes_put(&e->system, hashed);
         hash_md5(&thread_context->hasher, slice_of(hashed->data, hashed->size),
-                 note->system_md5);
-        note->has_system = true;
+                 saved->system_md5);
+        saved->has_system = true;
         stored.trace = e->system.items[0].text;
         bytes_clear(hashed);
     }
     if (e->attributes.count > 0) {
         attributes_put(&e->attributes, hashed);
         stored.attributes = slice_of(hashed->data, hashed->size);
-        hash_md5(&thread_context->hasher, stored.attributes, note->attributes_md5);
-        note->has_attributes = true;
+        hash_md5(&thread_context->hasher, stored.attributes, saved->attributes_md5);
+        saved->has_attributes = true;
     }
     bytes_clear(&thread_context->block);
     sqs_block_put(&stored, &thread_context->block);
 }
 
-/* Every send to a FIFO queue has an id by which a repeated one is known: its own, or
- * the SHA-256 of the body, which the queue takes only with ContentBasedDeduplication.
- */
+/* Sets the deduplication id. A FIFO message without its own id uses the SHA-256 of its
+ * body, which the queue accepts only if ContentBasedDeduplication is enabled. */
 static void
 set_dedup(struct request_state *a, struct sqs_entry *e, struct api_send *send)
 {
@@ -169,15 +173,15 @@ set_dedup(struct request_state *a, struct sqs_entry *e, struct api_send *send)
     send->dedup_size = (uint8_t)e->dedup.size;
 }
 
-/* False: no memory. */
+/* Converts a validated entry into send. Returns false if out of memory. */
 static bool
 fill_send(struct request_state *a,
           struct sqs_entry *e,
-          struct saved_entry *note,
+          struct saved_entry *saved,
           struct api_send *send)
 {
     set_dedup(a, e, send);
-    make_block(a, e, note);
+    build_block(a, e, saved);
     const struct publish_parts parts = {
         .body = wire_of(a->thread_context, e),
         .key = e->group,
@@ -208,13 +212,13 @@ send_request(struct request_state *a)
     uint8_t count = 0;
     for (unsigned i = 0; api_request != NULL && i < a->in->entry_count; i++) {
         struct sqs_entry *e = a->in->entries[i];
-        struct saved_entry note = {.error = check_entry(a, e)};
-        if (note.error.fault == FAULT_NONE &&
-            !fill_send(a, e, &note, &api_request->send[count++])) {
+        struct saved_entry saved = {.error = check_entry(a, e)};
+        if (saved.error.fault == FAULT_NONE &&
+            !fill_send(a, e, &saved, &api_request->send[count++])) {
             rpc_free(&api_request->rpc);
             return sqs_request_ok(NULL);
         }
-        batch_save_entry(a, &note, e);
+        batch_save_entry(a, &saved, e);
     }
     return api_request == NULL ? sqs_request_ok(NULL)
                                : batch_request(a, api_request, count);

@@ -1,8 +1,8 @@
-/* Signature: reading what came, building what was signed, comparing.
+/* Parses a request's signature, rebuilds the signed text and compares the signatures.
  *
- * What is signed is built anew from the request as it stands here: method, path, query,
- * the headers that the client names, and the hash of the body. So whatever was changed
- * on the way, or is not signed and should be, is refused. */
+ * The signed text is rebuilt from the request as received: its method, path, query, the
+ * headers that the client lists, and the hash of the body. A request is therefore
+ * rejected if it was modified in transit or if a required header is unsigned. */
 #include "protocol/sqs/signature.h"
 
 #include "base/crc32c.h"
@@ -16,17 +16,17 @@
 #define ALGORITHM       "AWS4-HMAC-SHA256"
 #define SERVICE         "sqs"
 #define TERMINATOR      "aws4_request"
-#define SCOPE_PARTS     5 /* id, day, region, service, terminator */
+#define SCOPE_PARTS     5 /* Access key id, date, region, service and terminator. */
 #define EXPIRES_MAX     604800
-#define KEYS_IN_A_PLACE 2 /* that one hash leads to */
+#define KEYS_PER_BUCKET 2 /* The number of cache slots per hash value. */
 
-/* The parts of a signature as they came, wherever they stood. */
+/* The parts of a signature, from either the headers or the query. */
 struct claim {
     struct slice credential;
     struct slice signed_headers;
-    struct slice signature; /* hex */
+    struct slice signature; /* In hexadecimal. */
     struct slice date;
-    struct slice expires; /* in the query only */
+    struct slice expires; /* Only for a signature in the query. */
     struct slice scope[SCOPE_PARTS];
     bool is_in_query;
 };
@@ -58,7 +58,8 @@ after(struct slice s, size_t size)
     return slice_of(s.data + size, s.size - size);
 }
 
-/* What stands before the next separator, which is taken too. */
+/* Consumes the text up to and including the next separator, and returns it without the
+ * separator. */
 static struct slice
 next_part(struct slice *rest, uint8_t separator)
 {
@@ -74,7 +75,7 @@ next_part(struct slice *rest, uint8_t separator)
     return part;
 }
 
-/* "AWS4-HMAC-SHA256 Credential=..., SignedHeaders=..., Signature=..." */
+/* Parses "AWS4-HMAC-SHA256 Credential=..., SignedHeaders=..., Signature=...". */
 static void
 read_header(struct slice value, struct claim *claim)
 {
@@ -93,7 +94,8 @@ read_header(struct slice value, struct claim *claim)
     }
 }
 
-/* Decoded into text, which has room for the whole query and does not move. */
+/* Decodes the signature's query parameters into text. The caller has reserved space for
+ * the entire query, so text does not move. */
 static void
 read_query(struct slice query, struct bytes *text, struct claim *claim)
 {
@@ -120,7 +122,7 @@ read_query(struct slice query, struct bytes *text, struct claim *claim)
     }
 }
 
-/* Where is the signature, and has it all its parts? */
+/* Locates the signature and checks that it has all its parts. */
 static struct sqs_error
 read_claim(struct signature_checker *c,
            const struct http_request *r,
@@ -186,7 +188,7 @@ is_same(const char *stored, size_t stored_size, struct slice s)
 }
 
 static void
-keep(char *to, uint8_t *to_size, struct slice s)
+copy_field(char *to, uint8_t *to_size, struct slice s)
 {
     memcpy(to, s.data, s.size);
     *to_size = (uint8_t)s.size;
@@ -202,7 +204,7 @@ derive(struct signature_checker *c,
     struct hasher *h = c->hasher;
     struct slice key = slice_of(out, SHA256_BYTES);
     memcpy(first + 4, secret.data, secret.size);
-    /* A block has 64 bytes: RFC 2104 hashes keys that are longer. */
+    /* RFC 2104 hashes a key that is longer than the block size of 64 bytes. */
     struct slice start = slice_of(first, 4 + secret.size);
     uint8_t hashed[SHA256_BYTES];
     if (start.size > 64) {
@@ -218,21 +220,22 @@ derive(struct signature_checker *c,
     c->derived_count++;
 }
 
-/* The place where a derived key is kept, or would be; *ret_found says which. */
+/* Returns the cache slot that holds the derived key and sets *ret_found. If the key is
+ * not cached, returns the slot to replace. */
 static struct derived_key *
-find_place(struct signature_checker *c,
-           const struct claim *claim,
-           struct slice secret,
-           bool *ret_found)
+find_slot(struct signature_checker *c,
+          const struct claim *claim,
+          struct slice secret,
+          bool *ret_found)
 {
     uint32_t hash = crc32c(0, claim->scope[0].data, claim->scope[0].size);
     hash = crc32c(hash, claim->scope[1].data, claim->scope[1].size);
     hash = crc32c(hash, claim->scope[2].data, claim->scope[2].size);
-    struct derived_key *place =
-        &c->keys[hash % (SIGNATURE_KEYS / KEYS_IN_A_PLACE) * KEYS_IN_A_PLACE];
+    struct derived_key *slot =
+        &c->keys[hash % (SIGNATURE_KEYS / KEYS_PER_BUCKET) * KEYS_PER_BUCKET];
     *ret_found = true;
-    for (int i = 0; i < KEYS_IN_A_PLACE; i++) {
-        struct derived_key *k = &place[i];
+    for (int i = 0; i < KEYS_PER_BUCKET; i++) {
+        struct derived_key *k = &slot[i];
         if (is_same(k->id, k->id_size, claim->scope[0]) &&
             is_same(k->secret, k->secret_size, secret) &&
             memcmp(k->day, claim->scope[1].data, SIGNATURE_DAY_BYTES) == 0 &&
@@ -240,39 +243,41 @@ find_place(struct signature_checker *c,
             return k;
     }
     *ret_found = false;
-    return &place[c->derived_count % KEYS_IN_A_PLACE];
+    return &slot[c->derived_count % KEYS_PER_BUCKET];
 }
 
-/* Is this the secret by which it was signed? to_sign: the text itself. */
+/* Returns true if the claimed signature is that of to_sign with the given secret.
+ * Caches the derived key on success. */
 static bool
-fits(struct signature_checker *c,
-     const struct claim *claim,
-     struct slice secret,
-     struct slice to_sign)
+is_signed_with(struct signature_checker *c,
+               const struct claim *claim,
+               struct slice secret,
+               struct slice to_sign)
 {
     uint8_t key[SHA256_BYTES], digest[SHA256_BYTES], expected[2 * SHA256_BYTES];
     bool is_found;
-    struct derived_key *place = find_place(c, claim, secret, &is_found);
+    struct derived_key *slot = find_slot(c, claim, secret, &is_found);
     if (is_found)
-        memcpy(key, place->key, sizeof(key));
+        memcpy(key, slot->key, sizeof(key));
     else
         derive(c, claim, secret, key);
     hash_hmac(c->hasher, slice_of(key, sizeof(key)), to_sign, digest);
     hash_write_hex(slice_of(digest, sizeof(digest)), expected);
-    bool is_right =
+    bool is_valid =
         CRYPTO_memcmp(expected, claim->signature.data, sizeof(expected)) == 0;
-    if (is_right && !is_found) {
-        memcpy(place->key, key, sizeof(key));
-        keep(place->id, &place->id_size, claim->scope[0]);
-        keep(place->secret, &place->secret_size, secret);
-        keep(place->region, &place->region_size, claim->scope[2]);
-        memcpy(place->day, claim->scope[1].data, SIGNATURE_DAY_BYTES);
+    if (is_valid && !is_found) {
+        memcpy(slot->key, key, sizeof(key));
+        copy_field(slot->id, &slot->id_size, claim->scope[0]);
+        copy_field(slot->secret, &slot->secret_size, secret);
+        copy_field(slot->region, &slot->region_size, claim->scope[2]);
+        memcpy(slot->day, claim->scope[1].data, SIGNATURE_DAY_BYTES);
     }
     OPENSSL_cleanse(key, sizeof(key));
-    return is_right;
+    return is_valid;
 }
 
-/* The text that is signed, in c->canonical after the request in its canonical form. */
+/* Appends the string to sign to the canonical request in c->canonical, and returns that
+ * string. */
 static struct slice
 put_text_to_sign(struct signature_checker *c, const struct claim *claim)
 {
@@ -314,7 +319,7 @@ signature_check(struct signature_checker *c,
     for (int i = 0; i < 2; i++) {
         struct slice secret = slice_of(key->secret[i], key->secret_size[i]);
         if (secret.size == 0 || (i == 1 && x->now_ms >= key->until_ms) ||
-            !fits(c, &claim, secret, to_sign))
+            !is_signed_with(c, &claim, secret, to_sign))
             continue;
         *ret_signer = (struct signer){key, claim.scope[2]};
         return sqs_no_error();

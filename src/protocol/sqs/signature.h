@@ -1,10 +1,10 @@
-/* Signature: who sent a request, by Amazon's signature version 4, in the Authorization
- * header or in the query string.
+/* Authenticates requests with AWS Signature Version 4, in either the Authorization
+ * header or the query string.
  *
- * A client signs what it sends with a key derived from its secret, the day, and a
- * region of its choice. Deriving costs four times what checking does, so derived keys
- * are remembered: a bounded number, only of signatures that were right, and together
- * with the secret that they came from, which may change. */
+ * A client signs with a key that is derived from its secret, the date and a region of
+ * its choice. Deriving the key costs four times as much as verifying a signature, so
+ * derived keys are cached. The cache is bounded and stores a key only after a valid
+ * signature. Each entry includes the secret, because secrets can be rotated. */
 #ifndef HF_PROTOCOL_SQS_SIGNATURE_H
 #define HF_PROTOCOL_SQS_SIGNATURE_H
 
@@ -15,11 +15,11 @@
 #define SIGNATURE_REGION_BYTES 32
 #define SIGNATURE_DAY_BYTES    8
 #define SIGNATURE_KEYS         256
-#define SIGNATURE_LEEWAY_MS    900000 /* that a client's clock may be off */
+#define SIGNATURE_LEEWAY_MS    900000 /* The maximum clock skew of a client. */
 
 struct derived_key {
     uint8_t id_size;
-    uint8_t secret_size; /* 0: the place is free */
+    uint8_t secret_size; /* 0 if the slot is free. */
     uint8_t region_size;
     char id[ACCESS_ID_BYTES];
     char secret[ACCESS_SECRET_BYTES];
@@ -28,24 +28,31 @@ struct derived_key {
     uint8_t key[SHA256_BYTES];
 };
 
-/* What checking reuses; of one thread. */
+/* The buffers and key cache of one thread. */
 struct signature_checker {
-    struct hasher *hasher;    /* borrowed */
-    struct bytes canonical;   /* the request as it is signed */
-    struct bytes text;        /* what was decoded or encoded on the way */
-    uint64_t derived_count;   /* how often a key had to be derived */
-    struct derived_key *keys; /* SIGNATURE_KEYS */
+    struct hasher *hasher;  /* Borrowed. */
+    struct bytes canonical; /* The canonical request, followed by the string to sign. */
+    struct bytes text;      /* The decoded query parameters. */
+    uint64_t derived_count; /* The number of key derivations so far. */
+    struct derived_key *keys; /* The cache, with SIGNATURE_KEYS slots. */
 };
 
-/* Who signed. */
+/* The authenticated sender of a request. */
 struct signer {
-    const struct access_key *key; /* borrowed from the exchange's keys */
-    struct slice region;          /* borrowed from the checker until its next check */
+    const struct access_key *key; /* Borrowed from the exchange's keys. */
+    /* Borrowed from the request or the checker, until the next check. */
+    struct slice region;
 };
 
-/* Aborts when memory is out. hasher must outlive it. */
+/* Initializes a checker. Aborts if out of memory. hasher must outlive the checker. */
 void signature_checker_init(struct signature_checker *c, struct hasher *hasher);
-void signature_checker_fini(struct signature_checker *c); /* wipes */
+
+/* Wipes the key cache and frees the checker's memory. */
+void signature_checker_fini(struct signature_checker *c);
+
+/* Verifies the request's signature and sets *ret_signer on success. Otherwise returns
+ * FAULT_NO_TOKEN, FAULT_INCOMPLETE, FAULT_EXPIRED, FAULT_UNKNOWN_KEY or
+ * FAULT_SIGNATURE. */
 struct sqs_error signature_check(struct signature_checker *c,
                                  const struct http_exchange *x,
                                  struct signer *ret_signer);

@@ -1,9 +1,10 @@
-/* SQS: the door. Which protocol, who asks, may they, what do they want; and the frame
- * of each response.
+/* Implements the HTTP handler for the Amazon SQS API. It selects the JSON or query
+ * protocol, authenticates and authorizes the request, dispatches the action, and writes
+ * the envelope of the response.
  *
- * The actions are in queue.c, send.c, receive.c and move.c, on one set of parameters
- * (input.h) and one way to write an answer (output.h). Nothing is kept here between two
- * requests but what makes the next one cheaper (struct sqs_thread_context). */
+ * The actions are in queue.c, send.c, receive.c and move.c. They share one
+ * representation of parameters (input.h) and one response writer (output.h). The only
+ * state between requests is the caches and buffers in struct sqs_thread_context. */
 #include "base/mem.h"
 #include "protocol/http/exchange.h"
 #include "protocol/http/header.h"
@@ -18,11 +19,11 @@
 #define JSON_TYPE "application/x-amz-json-1.0"
 #define PERMISSIONS_ANY                                                                \
     (ACCESS_PUBLISH | ACCESS_CONSUME | ACCESS_INSPECT | ACCESS_MANAGE | ACCESS_ADMIN)
-/* More than this is not kept from one exchange to the next. */
+/* A larger scratch buffer is freed after the exchange. */
 #define STORED_BYTES (256u << 10)
 
-/* Where the name of the queue is that an action is about. */
-enum queue_place {
+/* The parameter that names an action's queue. */
+enum queue_parameter {
     IN_URL,
     IN_NAME,
     IN_SOURCE,
@@ -34,9 +35,9 @@ static const struct {
     struct sqs_request_result (*request)(struct request_state *a);
     struct sqs_error (*respond)(struct response_state *b,
                                 struct api_request *api_request);
-    enum queue_place place;
-    uint8_t permissions; /* one of these is needed */
-    bool is_silent;      /* XML has no ...Result element */
+    enum queue_parameter parameter;
+    uint8_t permissions; /* Any one of these permissions is sufficient. */
+    bool omits_result;   /* The XML response has no ...Result element. */
 } actions[SQS_ACTION_COUNT] = {
     [SQS_CREATE_QUEUE] = {create_queue_request, url_respond, IN_NAME, ACCESS_ADMIN,
                           false},
@@ -74,7 +75,7 @@ static const struct {
                                       ACCESS_MANAGE, false},
 };
 
-/* --- What the actions share (internal.h) --- */
+/* --- Helpers for the actions (internal.h) --- */
 
 struct sqs_request_result
 sqs_request_ok(struct api_request *api_request)
@@ -138,7 +139,7 @@ sqs_put_sequence(struct sqs_output *o, const char *item, uint64_t sequence)
         output_pair(o, item, "SequenceNumber", slice_of(digits, sizeof(digits)));
 }
 
-/* --- The frame of a response --- */
+/* --- Response envelope --- */
 
 static void
 format_request_id(const struct http_exchange *x, char out[UUID_TEXT_SIZE])
@@ -200,7 +201,7 @@ begin_response(struct response_state *b)
     }
     bytes_printf(b->out.out,
                  "<?xml version=\"1.0\"?>\n<%sResponse xmlns=\"" NAMESPACE "\">", name);
-    if (!actions[b->saved.action].is_silent)
+    if (!actions[b->saved.action].omits_result)
         bytes_printf(b->out.out, "<%sResult>", name);
 }
 
@@ -216,22 +217,23 @@ end_response(struct response_state *b)
         bytes_put_u8(b->out.out, '}');
         return;
     }
-    if (!actions[b->saved.action].is_silent)
+    if (!actions[b->saved.action].omits_result)
         bytes_printf(b->out.out, "</%sResult>", name);
     bytes_put_text(b->out.out, "<ResponseMetadata>");
     output_text(&b->out, "RequestId", slice_of(id, sizeof(id)));
     bytes_printf(b->out.out, "</ResponseMetadata></%sResponse>", name);
 }
 
-/* A large message is not to stay in memory because it once came by. */
+/* Frees a scratch buffer that a large message has enlarged. */
 static void
-tidy(struct bytes *b)
+trim_buffer(struct bytes *b)
 {
     if (b->capacity > STORED_BYTES)
         bytes_fini(b);
 }
 
-/* queue: as the notes do not have it. */
+/* Writes the response. The queue name is a parameter because the saved state does not
+ * include it. */
 static void
 respond_for(struct http_exchange *x,
             struct slice queue,
@@ -251,10 +253,10 @@ respond_for(struct http_exchange *x,
         end_response(&b);
     else
         refuse(x, b.saved.is_xml, error);
-    tidy(&b.thread_context->scratch);
-    tidy(&b.thread_context->text);
-    tidy(&b.thread_context->block);
-    tidy(&b.thread_context->converted);
+    trim_buffer(&b.thread_context->scratch);
+    trim_buffer(&b.thread_context->text);
+    trim_buffer(&b.thread_context->block);
+    trim_buffer(&b.thread_context->converted);
 }
 
 static void
@@ -263,7 +265,7 @@ respond(struct http_exchange *x, struct api_request *api_request)
     respond_for(x, slice_of(api_request->queue, api_request->queue_size), api_request);
 }
 
-/* --- Asking --- */
+/* --- Requests --- */
 
 static bool
 has_header(const struct http_request *r, const char *name)
@@ -274,8 +276,8 @@ has_header(const struct http_request *r, const char *name)
     return false;
 }
 
-/* Whatever is not another door's, which is asked before this one: there is no mark that
- * all its clients put on their requests. */
+/* Accepts every request, because SQS clients have no common identifying header. This
+ * handler must therefore be the last in the list. */
 static bool
 is_for(const struct http_request *r)
 {
@@ -288,7 +290,7 @@ find_queue(const struct sqs_input *in)
 {
     struct slice queue = {NULL, 0};
     struct uuid id;
-    switch (actions[in->action].place) {
+    switch (actions[in->action].parameter) {
     case IN_URL:
         return in->queue;
     case IN_NAME:
@@ -303,22 +305,23 @@ find_queue(const struct sqs_input *in)
     return queue;
 }
 
-/* Is there a queue to ask about, and may this key ask? */
+/* Checks that the request names a queue and that the access key permits the action on
+ * that queue. */
 static struct sqs_error
 check_queue(struct request_state *a)
 {
-    enum queue_place place = actions[a->in->action].place;
+    enum queue_parameter parameter = actions[a->in->action].parameter;
     a->queue = find_queue(a->in);
     a->is_fifo = sqs_is_fifo(a->queue);
-    if (place == IN_NOTHING)
+    if (parameter == IN_NOTHING)
         return sqs_no_error();
     if (a->queue.size == 0)
-        return place == IN_TASK
-                   ? sqs_refuse(FAULT_PARAMETER, "This is no TaskHandle.")
+        return parameter == IN_TASK
+                   ? sqs_refuse(FAULT_PARAMETER, "The TaskHandle is not valid.")
                    : sqs_refuse(FAULT_MISSING, "The request does not name a queue.");
     if (a->queue.size > API_NAME_BYTES)
         return sqs_refuse(a->in->action == SQS_CREATE_QUEUE ? FAULT_PARAMETER
-                          : place == IN_SOURCE              ? FAULT_NO_RESOURCE
+                          : parameter == IN_SOURCE          ? FAULT_NO_RESOURCE
                                                             : FAULT_NO_QUEUE,
                           NULL);
     if (!access_check(a->signer.key, a->queue, actions[a->in->action].permissions,
@@ -339,7 +342,7 @@ write_saved(struct request_state *a, bool is_xml)
     saved.is_tls = r->is_tls;
     saved.wanted = a->wanted;
     saved.region_size = (uint8_t)a->signer.region.size;
-    saved.host_size = (uint16_t)host.size; /* a head has 8 KiB */
+    saved.host_size = (uint16_t)host.size; /* The header section is at most 8 KiB. */
     memcpy(saved.region, a->signer.region.data, a->signer.region.size);
     bytes_clear(&a->x->saved_state);
     bytes_reserve(&a->x->saved_state, sizeof(saved) + saved.host_size + a->more.size);
@@ -374,19 +377,19 @@ request(struct http_exchange *x)
     }
     struct request_state a = {
         .x = x, .thread_context = thread_context, .in = &thread_context->input};
-    struct sqs_request_result asked = request_action(&a, is_xml);
-    if (asked.error.fault != FAULT_NONE) {
-        refuse(x, is_xml, asked.error);
+    struct sqs_request_result result = request_action(&a, is_xml);
+    if (result.error.fault != FAULT_NONE) {
+        refuse(x, is_xml, result.error);
     } else {
         write_saved(&a, is_xml);
-        if (asked.call == NULL)
+        if (result.api_request == NULL)
             respond_for(x, a.queue, NULL);
         else
-            asked.call->verdict = a.verdict;
+            result.api_request->verdict = a.verdict;
     }
-    api_request_set_actor(asked.call, a.signer.key, VIA_SQS);
+    api_request_set_actor(result.api_request, a.signer.key, VIA_SQS);
     bytes_fini(&a.more);
-    return asked.call;
+    return result.api_request;
 }
 
 static bool
@@ -399,17 +402,17 @@ has_xml_saved(const struct http_exchange *x)
     return saved.is_xml;
 }
 
-/* What the server refused before it was a request that we could look at; or the core
- * went away, and then nobody knows whether it was done. */
+/* Writes the SQS error for a request that the HTTP server rejected. This also covers a
+ * request that the core thread did not reply to, whose outcome is unknown. */
 static void
 refuse_early(struct http_exchange *x)
 {
     bool is_xml =
         x->request != NULL ? !has_header(x->request, "x-amz-target") : has_xml_saved(x);
-    bool is_ours = x->response.status >= 500;
+    bool is_server_error = x->response.status >= 500;
     unsigned status = x->response.status;
     refuse(x, is_xml,
-           is_ours
+           is_server_error
                ? sqs_refuse(FAULT_UNAVAILABLE, NULL)
                : sqs_refuse(FAULT_PARAMETER, "The request is malformed or too long."));
     x->response.status = status;

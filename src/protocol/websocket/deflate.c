@@ -1,17 +1,17 @@
-/* Deflate: zlib's raw streams, one set per network thread.
+/* Implements permessage-deflate with one set of raw zlib streams per network thread.
  *
- * Not frames (frame.c). Without context takeover every message begins with an empty
- * window, so a thread's connections can share its streams, and an idle connection needs
- * none. A stream is made when it is first used and reset for each message.
+ * Without context takeover, every message starts with an empty window. The connections
+ * of a thread can therefore share its streams, and an idle connection needs no
+ * compression memory. A stream is created on first use and reset for each message.
  *
- * A message on the wire is a raw deflate stream that ends with an empty stored block
- * whose last four bytes, 00 00 ff ff, are left out (RFC 7692 section 7.2.1); unpacking
- * puts them back. */
+ * On the wire, a message is a raw deflate stream that ends with an empty stored block.
+ * The last four bytes of that block, 00 00 ff ff, are omitted (RFC 7692 section 7.2.1),
+ * and decompression appends them again. */
 #include "protocol/websocket/deflate.h"
 
 #include "base/mem.h"
 #include "protocol/websocket/frame.h"
-#include "protocol/websocket/room.h"
+#include "protocol/websocket/reserve.h"
 
 #include <assert.h>
 #include <limits.h>
@@ -23,15 +23,15 @@
 #define PACK_LEVEL      1
 #define PACK_MEM_LEVEL  8
 #define TAIL_BYTES      4
-#define UNPACK_FIRST    4096 /* bytes tried first for the unpacked message */
-/* zlib's sign, in data_type, that it stands between two blocks. */
+#define UNPACK_FIRST    4096 /* The initial size of the decompression buffer. */
+/* The flag in z_stream.data_type that indicates a block boundary. */
 #define AT_BLOCK_END    128
 
 static const uint8_t tail[TAIL_BYTES] = {0x00, 0x00, 0xff, 0xff};
 
 struct ws_codec {
     z_stream unpack;
-    z_stream pack[WINDOW_BITS_MAX + 1]; /* by window bits */
+    z_stream pack[WINDOW_BITS_MAX + 1]; /* Indexed by window bits. */
     bool has_unpack;
     bool has_pack[WINDOW_BITS_MAX + 1];
     struct bytes unpacked;
@@ -45,7 +45,7 @@ zlib_alloc(void *ctx, unsigned count, unsigned size)
     return mem_try_calloc(count, size);
 }
 
-/* Its window may still have a login. */
+/* Wipes the memory, because zlib's window may still contain a password. */
 static void
 zlib_free(void *ctx, void *p)
 {
@@ -62,7 +62,7 @@ ws_codec_new(void)
 }
 
 void
-ws_codec_forget(struct ws_codec *c)
+ws_codec_wipe(struct ws_codec *c)
 {
     if (c->has_unpack)
         (void)inflateEnd(&c->unpack);
@@ -86,7 +86,7 @@ ws_codec_free(struct ws_codec *c)
     mem_free(c);
 }
 
-/* The unpacking stream, fresh; NULL when out of memory. */
+/* Returns the reset decompression stream, or NULL if out of memory. */
 static z_stream *
 begin_unpack(struct ws_codec *c)
 {
@@ -100,9 +100,10 @@ begin_unpack(struct ws_codec *c)
     return z;
 }
 
-/* More room for unpacked bytes: twice what there is, at most limit. */
+/* Provides output space for decompression by growing the buffer to twice its contents,
+ * up to limit. Returns false if out of memory. */
 static bool
-more_room(struct ws_codec *c, z_stream *z, size_t limit)
+grow_output(struct ws_codec *c, z_stream *z, size_t limit)
 {
     struct bytes *out = &c->unpacked;
     size_t capacity = out->size < UNPACK_FIRST / 2 ? UNPACK_FIRST : out->size * 2;
@@ -117,16 +118,17 @@ more_room(struct ws_codec *c, z_stream *z, size_t limit)
     return true;
 }
 
-/* Unpacks all of in after what is there. limit is one byte more than is allowed.
- * *ended: the stream's last block (BFINAL) was the end of in. */
+/* Decompresses all of in and appends the result to c->unpacked. limit is one byte more
+ * than the maximum size. Sets *ended if in ends with a final (BFINAL) block. */
 static enum status
 unpack_part(struct ws_codec *c, z_stream *z, struct slice in, size_t limit, bool *ended)
 {
     z->next_in = (Bytef *)(uintptr_t)in.data;
     z->avail_in = (uInt)in.size;
     *ended = false;
-    for (;;) { /* each turn fills the room or uses up the input, or ends a stream */
-        if (!more_room(c, z, limit))
+    /* Each iteration fills the output space, exhausts the input or ends a stream. */
+    for (;;) {
+        if (!grow_output(c, z, limit))
             return ST_NOMEM;
         int result = inflate(z, Z_SYNC_FLUSH);
         c->unpacked.size = (size_t)(z->next_out - c->unpacked.data);
@@ -135,7 +137,7 @@ unpack_part(struct ws_codec *c, z_stream *z, struct slice in, size_t limit, bool
         if (result == Z_MEM_ERROR)
             return ST_NOMEM;
         if (result == Z_STREAM_END) {
-            /* A block with BFINAL: another stream may follow (section 7.2.3.4). */
+            /* Another stream may follow a BFINAL block (section 7.2.3.4). */
             *ended = z->avail_in == 0;
             if (*ended)
                 return ST_OK;
@@ -150,15 +152,15 @@ unpack_part(struct ws_codec *c, z_stream *z, struct slice in, size_t limit, bool
 }
 
 enum status
-ws_unpack(struct ws_codec *c,
-          struct slice packed,
-          size_t max_bytes,
-          struct slice *ret_message)
+ws_decompress(struct ws_codec *c,
+              struct slice packed,
+              size_t max_bytes,
+              struct slice *ret_message)
 {
     if (packed.size > UINT_MAX / 2 || max_bytes > UINT_MAX / 2)
         return ST_RANGE;
     bytes_clear(&c->unpacked);
-    if (packed.size == 0) { /* some clients send the empty message so */
+    if (packed.size == 0) { /* Some clients send an empty message in this form. */
         *ret_message = slice_of(c->unpacked.data, 0);
         return ST_OK;
     }
@@ -191,25 +193,26 @@ begin_pack(struct ws_codec *c, uint8_t bits)
 }
 
 bool
-ws_pack(struct ws_codec *c,
-        uint8_t window_bits,
-        struct slice message,
-        struct slice *ret_packed)
+ws_compress(struct ws_codec *c,
+            uint8_t window_bits,
+            struct slice message,
+            struct slice *ret_packed)
 {
     assert(window_bits >= WINDOW_BITS_MIN && window_bits <= WINDOW_BITS_MAX);
     if (message.size == 0 || message.size > UINT_MAX / 2)
         return false;
-    /* Without its tail it must be shorter than the message: more room is not needed. */
-    size_t room = message.size - 1 + TAIL_BYTES;
+    /* The result without its tail must be shorter than the message, so a larger buffer
+     * is not needed. */
+    size_t capacity = message.size - 1 + TAIL_BYTES;
     z_stream *z = begin_pack(c, window_bits);
-    if (z == NULL || !bytes_try_reserve(&c->packed, room))
+    if (z == NULL || !bytes_try_reserve(&c->packed, capacity))
         return false;
     z->next_in = (Bytef *)(uintptr_t)message.data;
     z->avail_in = (uInt)message.size;
     z->next_out = c->packed.data;
-    z->avail_out = (uInt)room;
+    z->avail_out = (uInt)capacity;
     int result = deflate(z, Z_SYNC_FLUSH);
-    /* A full buffer may mean that there is more to come. */
+    /* A full buffer may mean that the output is incomplete. */
     if (result != Z_OK || z->avail_in > 0 || z->avail_out == 0)
         return false;
     size_t size = (size_t)(z->next_out - c->packed.data);

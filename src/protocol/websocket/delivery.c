@@ -1,7 +1,8 @@
-/* Delivery: the frames that a client gets without asking: messages, notices, pushes.
+/* Formats the JSON that the server pushes to a client: deliveries, revocations, live
+ * statistics and notifications. reply.c formats the replies to requests.
  *
- * Not the answers to requests (reply.c). A message is written once for each delivery,
- * so the room for its usual fields is made in one step, and then they are only copied. */
+ * A message is formatted for each delivery, so the space for its usual fields is
+ * reserved in one step and the fields are then copied in. */
 #include "base/text.h"
 #include "protocol/content/content.h"
 #include "protocol/content/system_attributes.h"
@@ -18,7 +19,7 @@
 #define ATTRIBUTES_FIELD ",\"attributes\":"
 #define NEXT             "\","
 
-/* Everything but id, key, body and the digits of the date. */
+/* The size of a delivery without its id, key, body and the digits of its date. */
 #define FIXED_BYTES                                                                    \
     (LITERAL_SIZE("{" TYPE_FIELD) + 1 + LITERAL_SIZE(BODY_FIELD) +                     \
      LITERAL_SIZE(DATE_FIELD) + LITERAL_SIZE("}"))
@@ -37,31 +38,32 @@ put_quoted(struct bytes *out, struct slice text, bool is_binary)
 }
 
 static void
-put_facts(const struct delivery *d, struct bytes *out)
+put_system_attributes(const struct delivery *d, struct bytes *out)
 {
-    struct system_attribute facts[SYSTEM_ATTRIBUTE_COUNT];
+    struct system_attribute attributes[SYSTEM_ATTRIBUTE_COUNT];
     size_t count =
-        system_attributes_of(d->body, &d->fields, delivery_dead_letter(d), facts);
+        system_attributes_of(d->body, &d->fields, delivery_dead_letter(d), attributes);
     for (size_t i = 0; i < count; i++) {
-        const struct system_attribute_info *info = system_attribute_info(facts[i].id);
+        const struct system_attribute_info *info =
+            system_attribute_info(attributes[i].id);
         bytes_put_text(out, ",\"");
         bytes_put_text(out, info->websocket);
         bytes_put_text(out, "\":");
         if (info->type == SYSTEM_ATTRIBUTE_IS_TEXT)
-            put_quoted(out, facts[i].text, false);
+            put_quoted(out, attributes[i].text, false);
         else if (info->type == SYSTEM_ATTRIBUTE_IS_TRUE)
-            bytes_put_slice(out, facts[i].text);
+            bytes_put_slice(out, attributes[i].text);
         else
-            bytes_put_decimal(out, facts[i].number);
+            bytes_put_decimal(out, attributes[i].number);
     }
 }
 
-/* What the manual does not have. */
+/* Writes the fields that extend the base protocol. */
 static void
 put_additions(const struct delivery *d, const struct content *c, struct bytes *out)
 {
     if (d->fields.envelope_size > 0)
-        put_facts(d, out);
+        put_system_attributes(d, out);
     if (d->deliveries > 1) {
         bytes_put_text(out, ",\"deliveries\":");
         bytes_put_decimal(out, d->deliveries);
@@ -95,7 +97,8 @@ delivery_format_around(const struct delivery *d, struct body_gap gap, struct byt
     }
     if (c.key.size > 0) {
         bytes_put_text(out, KEY_FIELD);
-        json_escape(out, c.key); /* other doors allow more than the manual's letters */
+        /* Other protocols allow key characters that need escaping. */
+        json_escape(out, c.key);
         bytes_put_text(out, NEXT);
     }
     size_t rest = gap.from + gap.size;
@@ -134,12 +137,12 @@ message_frame_size(const struct message_view *view)
 }
 
 void
-revocation_format(const struct revocation *notice, struct bytes *out)
+revocation_format(const struct revocation *revocation, struct bytes *out)
 {
     char id[UUID_TEXT_SIZE];
-    uuid_format(&notice->id, id);
-    bytes_put_text(out, notice->is_moved ? "{\"movedtodlq\":true,\"id\":\""
-                                         : "{\"deleted\":true,\"id\":\"");
+    uuid_format(&revocation->id, id);
+    bytes_put_text(out, revocation->is_moved ? "{\"movedtodlq\":true,\"id\":\""
+                                             : "{\"deleted\":true,\"id\":\"");
     bytes_put(out, id, sizeof(id));
     bytes_put_text(out, "\"}");
 }

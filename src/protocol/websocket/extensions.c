@@ -1,23 +1,22 @@
-/* Extensions: reading what a client offers.
- *
- * Not the codec (protocol/websocket/deflate.c) and not the answer (http_accept).
- *
+/* Parses a client's extension offers. http_accept() writes the response, and deflate.c
+ * implements the compression.
  *   offers = offer *( "," offer )
  *   offer  = token *( ";" token [ "=" ( token | quoted-string ) ] )
  *
- * An offer of permessage-deflate is declined when it has a parameter that is unknown,
- * given twice, or has a value out of its range (RFC 7692 section 7.1), and when it
- * wants a server window of 2^8: zlib cannot make raw deflate with that. The next offer
- * is then looked at. */
+ * A permessage-deflate offer is declined if it has a parameter that is unknown,
+ * repeated or out of range (RFC 7692 section 7.1). It is also declined if it requires a
+ * server window of 2^8 bytes, which zlib does not support for raw deflate. The next
+ * offer is then considered. */
 #include "protocol/websocket/extensions.h"
 
 #include "protocol/http/header.h"
 
 #include <string.h>
 
-#define WINDOW_BITS_MIN 8 /* RFC 7692; 8 is more than zlib can do for us */
+/* RFC 7692 allows 8, but zlib needs at least 9 to compress. */
+#define WINDOW_BITS_MIN 8
 #define WINDOW_BITS_MAX 15
-#define VALUE_MAX       8 /* longer than any value that counts */
+#define VALUE_MAX       8 /* Longer than any valid value. */
 
 struct cursor {
     const uint8_t *at;
@@ -27,11 +26,11 @@ struct cursor {
 struct parameter {
     struct slice name;
     bool has_value;
-    size_t value_size; /* may be above VALUE_MAX: then the rest is not kept */
+    size_t value_size; /* May exceed VALUE_MAX, in which case value is truncated. */
     char value[VALUE_MAX];
 };
 
-/* The parameters of one offer, and whether it can still be taken. */
+/* The parameters of one offer, and whether the offer is still acceptable. */
 struct offer {
     bool is_deflate;
     bool is_valid;
@@ -43,26 +42,27 @@ struct offer {
 };
 
 static void
-skip_blanks(struct cursor *c)
+skip_spaces(struct cursor *c)
 {
     while (c->at < c->end && (*c->at == ' ' || *c->at == '\t'))
         c->at++;
 }
 
-/* Steps over what, with blanks around it. */
+/* Consumes the expected character and any surrounding whitespace. Returns false if
+ * another character comes next. */
 static bool
-take(struct cursor *c, uint8_t what)
+accept_char(struct cursor *c, uint8_t expected)
 {
-    skip_blanks(c);
-    if (c->at == c->end || *c->at != what)
+    skip_spaces(c);
+    if (c->at == c->end || *c->at != expected)
         return false;
     c->at++;
-    skip_blanks(c);
+    skip_spaces(c);
     return true;
 }
 
 static bool
-take_token(struct cursor *c, struct slice *ret_token)
+parse_token(struct cursor *c, struct slice *ret_token)
 {
     const uint8_t *start = c->at;
     while (c->at < c->end && header_is_token_char(*c->at))
@@ -72,16 +72,17 @@ take_token(struct cursor *c, struct slice *ret_token)
 }
 
 static void
-keep_char(struct parameter *p, uint8_t c)
+append_char(struct parameter *p, uint8_t c)
 {
     if (p->value_size < VALUE_MAX)
         p->value[p->value_size] = (char)c;
     p->value_size++;
 }
 
-/* What stands in the quotes must be a token once unquoted (RFC 6455 section 9.1). */
+/* Parses a quoted value, which must be a token after unquoting (RFC 6455 section
+ * 9.1). */
 static bool
-take_quoted(struct cursor *c, struct parameter *p)
+parse_quoted(struct cursor *c, struct parameter *p)
 {
     c->at++;
     while (c->at < c->end && *c->at != '"') {
@@ -89,7 +90,7 @@ take_quoted(struct cursor *c, struct parameter *p)
             return false;
         if (!header_is_token_char(*c->at))
             return false;
-        keep_char(p, *c->at++);
+        append_char(p, *c->at++);
     }
     if (c->at == c->end)
         return false;
@@ -98,20 +99,21 @@ take_quoted(struct cursor *c, struct parameter *p)
 }
 
 static bool
-take_value(struct cursor *c, struct parameter *p)
+parse_value(struct cursor *c, struct parameter *p)
 {
     struct slice token;
     p->has_value = true;
     if (c->at < c->end && *c->at == '"')
-        return take_quoted(c, p);
-    if (!take_token(c, &token))
+        return parse_quoted(c, p);
+    if (!parse_token(c, &token))
         return false;
     for (size_t i = 0; i < token.size; i++)
-        keep_char(p, token.data[i]);
+        append_char(p, token.data[i]);
     return true;
 }
 
-/* 8..15 in decimal, no leading zero; 0 for anything else. */
+/* Returns the parameter's value if it is 8 to 15 without a leading zero, and otherwise
+ * 0. */
 static uint8_t
 window_bits(const struct parameter *p)
 {
@@ -131,7 +133,7 @@ set_once(bool *flag)
     return !was_set;
 }
 
-/* False: the offer is declined. */
+/* Applies one parameter to the offer. Returns false if the offer must be declined. */
 static bool
 use_parameter(struct offer *o, const struct parameter *p)
 {
@@ -147,21 +149,21 @@ use_parameter(struct offer *o, const struct parameter *p)
     return set_once(&o->has_server_bits) && o->server_bits > WINDOW_BITS_MIN;
 }
 
-/* False: not the grammar. */
+/* Parses one offer. Returns false on a syntax error. */
 static bool
 read_offer(struct cursor *c, struct offer *o)
 {
     struct slice name;
-    skip_blanks(c);
-    if (!take_token(c, &name))
+    skip_spaces(c);
+    if (!parse_token(c, &name))
         return false;
     *o = (struct offer){.is_deflate = header_token_equal(name, "permessage-deflate"),
                         .is_valid = true};
-    while (take(c, ';')) {
+    while (accept_char(c, ';')) {
         struct parameter p = {0};
-        if (!take_token(c, &p.name))
+        if (!parse_token(c, &p.name))
             return false;
-        if (take(c, '=') && !take_value(c, &p))
+        if (accept_char(c, '=') && !parse_value(c, &p))
             return false;
         if (o->is_deflate && o->is_valid)
             o->is_valid = use_parameter(o, &p);
@@ -178,12 +180,12 @@ extensions_read(struct slice value, struct deflate_offer *offer)
         struct offer o;
         if (!read_offer(&c, &o))
             return;
-        if (o.is_deflate && o.is_valid && !found.is_taken) {
-            found.is_taken = true;
+        if (o.is_deflate && o.is_valid && !found.is_accepted) {
+            found.is_accepted = true;
             found.has_server_bits = o.has_server_bits;
             found.server_bits = o.has_server_bits ? o.server_bits : WINDOW_BITS_MAX;
         }
-    } while (take(&c, ','));
+    } while (accept_char(&c, ','));
     if (c.at == c.end)
         *offer = found;
 }

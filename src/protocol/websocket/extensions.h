@@ -1,20 +1,19 @@
-/* Extensions: the offers in Sec-WebSocket-Extensions (RFC 6455 section 9.1), of which
- * only permessage-deflate (RFC 7692 section 7.1) can be taken. Private to handshake.c. Pure.
- */
+/* Parses the offers in a Sec-WebSocket-Extensions header (RFC 6455 section 9.1). Only
+ * permessage-deflate (RFC 7692 section 7.1) is supported. Private to handshake.c. */
 #ifndef HF_PROTOCOL_WEBSOCKET_EXTENSIONS_H
 #define HF_PROTOCOL_WEBSOCKET_EXTENSIONS_H
 
 #include "base/bytes.h"
 
 struct deflate_offer {
-    bool is_taken;
-    bool has_server_bits; /* server_max_window_bits stood in the offer */
-    uint8_t server_bits;  /* 9..15 */
+    bool is_accepted;
+    bool has_server_bits; /* The offer included server_max_window_bits. */
+    uint8_t server_bits;  /* 9 to 15. */
 };
 
-/* One header's value. The first offer that we can take goes to *offer, unless one is
- * there already (from an earlier header). A value that breaks the grammar offers
- * nothing at all. */
+/* Parses the value of one header and stores the first acceptable offer in *offer,
+ * unless an earlier header already supplied an offer. A value with a syntax error is
+ * ignored entirely. */
 void extensions_read(struct slice value, struct deflate_offer *offer);
 
 #endif

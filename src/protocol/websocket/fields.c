@@ -1,4 +1,4 @@
-/* Fields: readers of single members, and what all requests begin with. */
+/* Reads the individual JSON fields of a request. */
 #include "protocol/websocket/fields.h"
 
 #include "base/text.h"
@@ -44,7 +44,8 @@ field_text(struct request_parser *p,
     if (m == NULL || m->type != JSON_STRING ||
         json_unescaped_size(m->value, &size) != ST_OK || size > max_bytes)
         return false;
-    if (size == m->value.size) { /* every escape is longer than what it stands for */
+    /* Every escape is longer than its character, so the text has no escapes. */
+    if (size == m->value.size) {
         *ret_text = m->value;
         return true;
     }
@@ -72,7 +73,7 @@ field_context(const struct json_member *m, uint16_t *code)
         return m->value;
     if (m->type == JSON_STRING && json_unescaped_size(m->value, &size) == ST_OK &&
         size <= LIMIT_CONTEXT_BYTES)
-        return slice_of(m->value.data - 1, m->value.size + 2); /* with its quotes */
+        return slice_of(m->value.data - 1, m->value.size + 2); /* Include the quotes. */
     code_add(code, FAILURE_CONTEXT);
     return slice_of(NULL, 0);
 }

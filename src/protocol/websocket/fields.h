@@ -1,5 +1,5 @@
-/* Fields: readers of single members of a request, and the parts of the request parser
- * that its files share. Private to request*.c. */
+/* Declares the field readers and the other functions that the files of the request
+ * parser share. Private to request*.c. */
 #ifndef HF_PROTOCOL_WEBSOCKET_FIELDS_H
 #define HF_PROTOCOL_WEBSOCKET_FIELDS_H
 
@@ -7,14 +7,17 @@
 
 struct request_parser {
     struct json_object object;
-    struct bytes scratch; /* unescaped texts and escaped bodies, for a moment */
+    /* Temporary storage for unescaped texts and escaped bodies. */
+    struct bytes scratch;
 };
 
-/* Of a role that speaks JSON only: reads payload into p->object, which stays empty for
- * JSON that is no object. False: FAILURE_JSON. */
+/* Parses payload into p->object for a role that may send only JSON. p->object is empty
+ * if the JSON is not an object. Returns false if the request must fail with
+ * FAILURE_JSON. */
 bool request_read_json(struct request_parser *p, bool is_text, struct slice payload);
 
-/* Several bad fields give the lowest code. */
+/* Records a failure in *code. If several fields are invalid, the lowest code is
+ * reported. */
 static inline void
 code_add(uint16_t *code, uint16_t other)
 {
@@ -22,51 +25,69 @@ code_add(uint16_t *code, uint16_t other)
         *code = other;
 }
 
-/* All of these: m may be NULL, for a field that is not there; then they say no. */
+/* The readers of integers, booleans, texts and ids return false if the field is invalid
+ * or missing (m is NULL). */
 
-/* A whole number, which may be written 1.0 or 1e0, from least to most. */
+/* Reads an integer from min to max inclusive. Forms such as 1.0 and 1e0 are
+ * accepted. */
 bool field_integer(const struct json_member *m,
                    int64_t min,
                    int64_t max,
                    uint32_t *ret_value);
+
+/* Reads a boolean. */
 bool field_bool(const struct json_member *m, bool *ret_value);
-/* A text of at most max bytes, unescaped, without lone surrogates. *ret_text is
- * borrowed from the request or from p->scratch, until the next such call. */
+/* Reads and unescapes a string of at most max_bytes that has no lone surrogates.
+ * *ret_text is borrowed from the request or from p->scratch until the next call. */
 bool field_text(struct request_parser *p,
                 const struct json_member *m,
                 size_t max_bytes,
                 struct slice *ret_text);
+
+/* Reads a string that contains a UUID. */
 bool
 field_id(struct request_parser *p, const struct json_member *m, struct uuid *ret_id);
-/* The context of p->object as JSON text, borrowed from the request; empty when there is
- * none or it is bad (then FAILURE_CONTEXT is added). */
+/* Returns the JSON text of a request's context field, borrowed from the request.
+ * Returns an empty slice if the field is missing or invalid. An invalid field adds
+ * FAILURE_CONTEXT to *code. */
 struct slice field_context(const struct json_member *m, uint16_t *code);
 
-/* The fields of a publish in p->object. Adds what is wrong to *code; the body is there
- * only when *code is 0 at the end. False: out of memory. */
+/* Reads the publish fields in p->object and adds any failure to *code. out->body is
+ * allocated only if *code is 0 afterwards. Returns false if out of memory. */
 bool publish_read(struct request_parser *p,
                   enum queue_type type,
                   struct publish_fields *out,
                   uint16_t *code) MUST_USE;
 
-/* The fields of redrive and purge in p->object. */
+/* Reads the fields of a redrive command in p->object and adds any failure to *code.
+ * Always returns true. */
 bool request_read_redrive(struct request_parser *p, struct request *r, uint16_t *code);
+
+/* Reads the fields of a purge command in p->object and adds any failure to *code.
+ * Always returns true. */
 bool request_read_purge(struct request_parser *p, struct request *r, uint16_t *code);
-/* "details" of a list of dead letters, and with it the same filters. */
+/* Reads the "details" flag of getdlqmsgs and, if it is set, the filters that redrive
+ * and purge also accept. */
 void request_read_details(struct request_parser *p, struct request *r, uint16_t *code);
 
-/* A request that is nothing but its refusal. */
+/* Creates an RPC_REFUSED request that fails with code. If ends is true, the connection
+ * closes after the reply. Returns NULL if out of memory. */
 struct request *
 request_refused(uint64_t conn, struct slice context, uint16_t code, bool ends) MUST_USE;
 
+/* Implements request_parse() for a publisher. */
 struct request *request_parse_publish(struct request_parser *p,
                                       const struct request_source *source,
                                       bool is_text,
                                       struct slice payload) MUST_USE;
+
+/* Implements request_parse() for a subscriber. */
 struct request *request_parse_subscriber(struct request_parser *p,
                                          const struct request_source *source,
                                          bool is_text,
                                          struct slice payload) MUST_USE;
+
+/* Implements request_parse() for an administrator. */
 struct request *request_parse_admin(struct request_parser *p,
                                     const struct request_source *source,
                                     bool is_text,

@@ -1,4 +1,4 @@
-# WebSocket frames, and requests and replies as JSON in them.
+# The WebSocket protocol: frames, and the JSON requests and replies that they carry.
 noinst_LIBRARIES += src/protocol/websocket/libwebsocket.a
 src_protocol_websocket_libwebsocket_a_SOURCES = \
 	src/protocol/websocket/deflate.c src/protocol/websocket/deflate.h \
@@ -19,7 +19,7 @@ src_protocol_websocket_libwebsocket_a_SOURCES = \
 	src/protocol/websocket/request_login.c \
 	src/protocol/websocket/request_publish.c \
 	src/protocol/websocket/request_subscriber.c \
-	src/protocol/websocket/room.h \
+	src/protocol/websocket/reserve.h \
 	src/protocol/websocket/send.c \
 	src/protocol/websocket/upgrade.c \
 	src/protocol/websocket/websocket.c src/protocol/websocket/websocket.h

@@ -1,29 +1,30 @@
-/* WebSocket: reading a client's frames.
- *
- * Not the handshake (protocol/websocket/handshake.c), not compression (deflate.c), not writing
- * (frame_write.c), and no clock: message-timeout-secs is the caller's.
- *
+/* Decodes a client's WebSocket frames. handshake.c handles the handshake, deflate.c the
+ * compression, and frame_write.c the encoding. The caller enforces
+ * message-timeout-secs.
  *            FIN=0 text, binary              continuation FIN=1
  *   BETWEEN ────────────────────► FRAGMENTS ────────────────────► BETWEEN + MESSAGE
  *     │ FIN=1 text, binary           │ continuation FIN=0
  *     └──► BETWEEN + MESSAGE         └──► FRAGMENTS
- *   Control frames come in either state and change nothing. A close frame or an error
- *   leads to OVER, where every byte is swallowed.
  *
- * A frame that is whole in the input is unmasked there and given out without a copy.
- * One that is not is gathered in pending; the fragments of a message in message. Both
- * grow with what has come, not with what a head announces, and are freed as soon as
- * nobody borrows them.
+ * Control frames may arrive in either state and do not change it. A close frame or an
+ * error leads to the state OVER, in which all input is discarded.
  *
- * Invariants: opcode is 0 exactly between messages, and then message is empty or lent;
- * pending never holds more than one frame; everything that a head can show to be wrong
- * is refused before the payload is waited for. */
+ * A frame that is complete in the input is unmasked in place and returned without a
+ * copy. An incomplete frame accumulates in d->pending, and the fragments of a message
+ * accumulate in d->message. Both buffers grow with the bytes received, not with the
+ * length that a header announces. They are released as soon as no event borrows them.
+ *
+ * Invariants:
+ * - opcode is 0 exactly between messages. message is then empty or borrowed by an
+ *   event.
+ * - pending never holds more than one frame.
+ * - Every error that a header reveals is reported without waiting for the payload. */
 #include "protocol/websocket/frame.h"
 
 #include "base/mem.h"
 #include "base/text.h"
 #include "protocol/websocket/deflate.h"
-#include "protocol/websocket/room.h"
+#include "protocol/websocket/reserve.h"
 
 #include <assert.h>
 #include <string.h>
@@ -31,24 +32,26 @@
 #define HEADER_START      2
 #define HEADER_MAX        14
 #define MASK_BYTES        4
-#define STORED_IDLE_BYTES 4096 /* a larger empty buffer is freed */
+#define STORED_IDLE_BYTES 4096 /* An empty buffer larger than this is freed. */
 #define PENDING_FIRST     64
 
-/* How much longer than the message its packed form may be, for clients that pack badly:
- * an eighth (literals of nine bits) and some for block heads. */
+/* The amount by which a compressed message may exceed the size limit, for clients that
+ * compress badly. It allows one eighth for nine-bit literals, plus space for block
+ * headers. */
 #define PACKED_SLACK_BYTES(max) ((max) / 8 + 1024)
 
 struct header {
     uint8_t opcode;
     bool is_final;
-    bool is_packed;   /* RSV1 */
-    bool is_complete; /* all of the head was there: what follows counts */
+    bool is_packed; /* RSV1 */
+    /* The entire header was available. The other fields are valid only then. */
+    bool is_complete;
     uint8_t size;
     uint64_t length;
     uint8_t mask[MASK_BYTES];
 };
 
-/* What one ws_decode() call works with. */
+/* The arguments and progress of one ws_decode() call. */
 struct input {
     struct ws_codec *codec;
     uint8_t *data;
@@ -109,7 +112,7 @@ empty_buffer(struct bytes *b)
         bytes_clear(b);
 }
 
-/* Takes back what the last event borrowed. */
+/* Clears the buffers that the last event borrowed. */
 static void
 release(struct ws_decoder *d)
 {
@@ -126,7 +129,7 @@ no_event(void)
     return (struct ws_event){.kind = WS_EVENT_NONE};
 }
 
-/* Nothing more will be read: what was gathered goes with the next call. */
+/* Stops decoding. The next ws_decode() call clears the buffers. */
 static void
 end(struct ws_decoder *d)
 {
@@ -140,7 +143,7 @@ fail(struct ws_decoder *d, uint16_t close_code)
     return (struct ws_event){.kind = WS_EVENT_ERROR, .close_code = close_code};
 }
 
-/* Bytes of the head, from its first two. */
+/* Returns the size of a frame header, given its first two bytes. */
 static size_t
 header_size(const uint8_t *p)
 {
@@ -148,7 +151,8 @@ header_size(const uint8_t *p)
     return HEADER_START + MASK_BYTES + (length < 126 ? 0u : length == 126 ? 2u : 8u);
 }
 
-/* What the first two bytes must not be (RFC 6455 section 5.2); the close code or 0. */
+/* Validates the first two bytes of a frame (RFC 6455 section 5.2). Returns a close
+ * code, or 0 if they are valid. */
 static uint16_t
 check_start(const struct ws_decoder *d, const uint8_t *p)
 {
@@ -169,8 +173,9 @@ check_start(const struct ws_decoder *d, const uint8_t *p)
     return begins == (d->opcode == 0) ? 0 : WS_CODE_PROTOCOL;
 }
 
-/* A length that is not the shortest form, or has its top bit set, breaks the protocol;
- * one that makes the message too long needs no further byte. */
+/* Validates the payload length and returns a close code or 0. A length that is not in
+ * its shortest form or has its top bit set violates the protocol. An oversized message
+ * is rejected before its payload arrives. */
 static uint16_t
 check_length(const struct ws_decoder *d, const struct header *h, size_t max_bytes)
 {
@@ -187,7 +192,8 @@ check_length(const struct ws_decoder *d, const struct header *h, size_t max_byte
     return have > limit || h->length > limit - have ? WS_CODE_TOO_BIG : 0;
 }
 
-/* Reads what there is of a head and says what is wrong with it already. */
+/* Parses as much of a header as is available. Returns a close code if the header is
+ * already known to be invalid, and otherwise 0. */
 static uint16_t
 read_header(const struct ws_decoder *d,
             const uint8_t *p,
@@ -230,13 +236,13 @@ ws_message_max_bytes(const struct ws_decoder *d, size_t max_message_bytes)
     return max_message_bytes;
 }
 
-typedef uint8_t subqueue __attribute__((vector_size(16)));
+typedef uint8_t byte_vector __attribute__((vector_size(16)));
 
-/* Sixteen bytes at a time: the mask's period divides that. */
+/* Unmasks 16 bytes at a time, which works because the mask's length divides 16. */
 static void
 unmask(uint8_t *p, size_t size, const uint8_t mask[MASK_BYTES])
 {
-    subqueue m, v[4];
+    byte_vector m, v[4];
     for (size_t i = 0; i < sizeof(m); i += MASK_BYTES)
         memcpy((uint8_t *)&m + i, mask, MASK_BYTES);
     size_t at = 0;
@@ -257,7 +263,8 @@ unmask(uint8_t *p, size_t size, const uint8_t mask[MASK_BYTES])
         p[at] ^= mask[at % MASK_BYTES];
 }
 
-/* Codes that a client may send (RFC 6455 section 7.4 and IANA's registry). */
+/* Returns true if a client may send the close code (RFC 6455 section 7.4 and the IANA
+ * registry). */
 static bool
 is_close_code(uint16_t code)
 {
@@ -297,7 +304,8 @@ control_event(struct ws_decoder *d, uint8_t opcode, struct slice payload)
     };
 }
 
-/* A whole message in its wire form. is_checked: its UTF-8 was checked on the way. */
+/* Returns the event for a complete message, after decompression and UTF-8 validation.
+ * Uncompressed fragments were already validated as they arrived. */
 static struct ws_event
 message_event(struct ws_decoder *d,
               struct input *in,
@@ -307,9 +315,10 @@ message_event(struct ws_decoder *d,
 {
     bool is_checked = opcode != WS_TEXT || (d->fragments > 0 && !is_packed);
     if (is_packed) {
-        enum status status = ws_unpack(in->codec, payload, in->max_bytes, &payload);
+        enum status status = ws_decompress(in->codec, payload, in->max_bytes, &payload);
         if (status != ST_OK)
-            return fail(d, status == ST_RANGE ? WS_CODE_TOO_BIG : WS_CODE_CANNOT);
+            return fail(d,
+                        status == ST_RANGE ? WS_CODE_TOO_BIG : WS_CODE_INTERNAL_ERROR);
     }
     if (!is_checked && !utf8_is_valid(payload))
         return fail(d, WS_CODE_NOT_UTF8);
@@ -321,9 +330,9 @@ message_event(struct ws_decoder *d,
     };
 }
 
-/* Puts a fragment after the others. */
+/* Appends a fragment to d->message. Returns false if out of memory. */
 static bool
-keep_fragment(struct ws_decoder *d, struct slice payload)
+append_fragment(struct ws_decoder *d, struct slice payload)
 {
     size_t size = d->message.size + payload.size;
     size_t doubled = d->message.capacity * 2;
@@ -334,7 +343,7 @@ keep_fragment(struct ws_decoder *d, struct slice payload)
     return true;
 }
 
-/* One frame of a message in several. */
+/* Handles one frame of a fragmented message. */
 static struct ws_event
 fragment_event(struct ws_decoder *d,
                struct input *in,
@@ -349,8 +358,8 @@ fragment_event(struct ws_decoder *d,
     }
     if (++d->fragments > LIMIT_MESSAGE_FRAGMENTS)
         return fail(d, WS_CODE_TOO_BIG);
-    if (!keep_fragment(d, payload))
-        return fail(d, WS_CODE_CANNOT);
+    if (!append_fragment(d, payload))
+        return fail(d, WS_CODE_INTERNAL_ERROR);
     bool is_plain_text = d->opcode == WS_TEXT && !d->is_compressed;
     if (is_plain_text && !utf8_check(&d->utf8_state, payload))
         return fail(d, WS_CODE_NOT_UTF8);
@@ -365,7 +374,8 @@ fragment_event(struct ws_decoder *d,
                          slice_of(d->message.data, d->message.size));
 }
 
-/* A whole frame, unmasked. NONE when it completes nothing. */
+/* Unmasks and handles a complete frame. Returns WS_EVENT_NONE for a fragment that does
+ * not complete its message. */
 static struct ws_event
 frame_event(struct ws_decoder *d,
             struct input *in,
@@ -382,8 +392,9 @@ frame_event(struct ws_decoder *d,
     return fragment_event(d, in, h, slice_of(payload, size));
 }
 
-/* Moves input to pending until that has want bytes; the frame has at most frame bytes.
- * ST_AGAIN when the input ends before. */
+/* Moves input to d->pending until it holds want bytes. frame is the frame's size, which
+ * limits the growth of the buffer. Returns ST_AGAIN if the input runs out first, or
+ * ST_NOMEM. */
 static enum status
 fill_pending(struct ws_decoder *d, struct input *in, size_t want, size_t frame)
 {
@@ -404,7 +415,8 @@ fill_pending(struct ws_decoder *d, struct input *in, size_t want, size_t frame)
     return b->size >= want ? ST_OK : ST_AGAIN;
 }
 
-/* Goes on with the frame in pending (or begins one there). */
+/* Starts or continues buffering a frame in d->pending, and handles the frame once it is
+ * complete. */
 static struct ws_event
 pending_event(struct ws_decoder *d, struct input *in)
 {
@@ -424,14 +436,14 @@ pending_event(struct ws_decoder *d, struct input *in)
     if (code != 0)
         return fail(d, code);
     if (status == ST_NOMEM)
-        return fail(d, WS_CODE_CANNOT);
+        return fail(d, WS_CODE_INTERNAL_ERROR);
     if (status == ST_AGAIN)
         return no_event();
     d->drop_pending = true;
     return frame_event(d, in, &h, b->data);
 }
 
-/* The next frame, straight from the input when it is whole there. */
+/* Handles the next frame, without copying if it is complete in the input. */
 static struct ws_event
 next_event(struct ws_decoder *d, struct input *in)
 {
@@ -464,7 +476,7 @@ ws_decode(struct ws_decoder *d,
     while (!d->is_over && event.kind == WS_EVENT_NONE && in.used < size) {
         event = next_event(d, &in);
         if (event.kind == WS_EVENT_NONE)
-            release(d); /* a fragment's frame is copied by now */
+            release(d); /* A fragment has already been copied to d->message. */
     }
     if (d->is_over && event.kind != WS_EVENT_CLOSE)
         in.used = size;

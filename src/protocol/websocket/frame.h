@@ -1,9 +1,11 @@
-/* WebSocket frames (RFC 6455) with permessage-deflate (RFC 7692), server side.
+/* Encodes and decodes the server side of WebSocket frames (RFC 6455) with
+ * permessage-deflate (RFC 7692).
  *
- * The decoder works in place on what was read and keeps only what is not whole yet.
- * Every violation gives the close code of the manual: 1002 protocol, 1007 not UTF-8,
- * 1009 too big (also: inflates to more), 1011 cannot be unpacked. Pure: no clock (the
- * caller watches message-timeout-secs with ws_is_within_message). */
+ * The decoder works in place on the input and buffers only incomplete data. Each
+ * violation gives the close code that the base protocol specifies: 1002 for a protocol
+ * error, 1007 for invalid UTF-8, 1009 for an oversized message (also after
+ * decompression), and 1011 if decompression fails. The decoder has no clock. The caller
+ * enforces message-timeout-secs with ws_is_within_message(). */
 #ifndef HF_PROTOCOL_WEBSOCKET_FRAME_H
 #define HF_PROTOCOL_WEBSOCKET_FRAME_H
 
@@ -23,101 +25,127 @@ enum ws_opcode {
 enum ws_code {
     WS_CODE_LOGOUT = 1000,
     WS_CODE_PROTOCOL = 1002,
-    WS_CODE_NONE = 1005, /* stands for a close frame without one */
+    WS_CODE_NONE = 1005, /* Represents a close frame without a code. */
     WS_CODE_NOT_UTF8 = 1007,
     WS_CODE_TOO_SLOW = 1008,
     WS_CODE_TOO_BIG = 1009,
-    WS_CODE_CANNOT = 1011,
+    WS_CODE_INTERNAL_ERROR = 1011,
 };
 
-/* Deflate and inflate streams: one set per network thread, shared by its connections
- * (no context takeover). Made when first used. */
+/* The compression and decompression streams that all connections of a network thread
+ * share. Sharing is possible because context takeover is disabled. */
 struct ws_codec;
-struct ws_codec *ws_codec_new(void);
-void ws_codec_free(struct ws_codec *c);
-/* What was unpacked last held a password: wipes it. */
-void ws_codec_forget(struct ws_codec *c);
 
-#define WS_PACK_MIN 256
+/* Creates a codec, whose streams are allocated on first use. Aborts if out of
+ * memory. */
+struct ws_codec *ws_codec_new(void);
+
+/* Frees a codec. c may be NULL. */
+void ws_codec_free(struct ws_codec *c);
+/* Wipes the last decompressed message and the decompression window. Call it after a
+ * message that may contain a password. */
+void ws_codec_wipe(struct ws_codec *c);
+
+#define WS_COMPRESS_MIN_BYTES 256
 
 struct ws_decoder {
-    struct bytes pending; /* a frame's head or payload that is not whole yet */
-    struct bytes message; /* fragments so far */
-    uint8_t opcode;       /* of the message in fragments; 0 = none */
-    bool is_compressed;   /* the message in fragments */
-    bool may_compress;    /* agreed in the handshake */
-    bool drop_pending;    /* the event that was given last borrowed it: free it next */
+    struct bytes pending; /* An incomplete frame. */
+    struct bytes message; /* The fragments of the current message. */
+    uint8_t opcode; /* The opcode of the fragmented message, or 0 if there is none. */
+    bool is_compressed; /* The fragmented message is compressed. */
+    bool may_compress;  /* The handshake negotiated permessage-deflate. */
+    /* The last event borrowed pending, so the next call clears it. */
+    bool drop_pending;
     bool drop_message;
-    bool is_over; /* after a close or an error: the rest is swallowed */
+    /* A close frame or an error occurred, so further input is discarded. */
+    bool is_over;
     uint32_t fragments;
     uint32_t utf8_state;
 };
 
 struct ws_event {
     enum {
-        WS_EVENT_NONE,    /* need more bytes */
-        WS_EVENT_MESSAGE, /* opcode WS_TEXT (valid UTF-8) or WS_BINARY, payload */
-        WS_EVENT_PING,    /* payload */
+        WS_EVENT_NONE, /* More input is needed. */
+        /* Sets payload, and opcode to WS_TEXT (valid UTF-8) or WS_BINARY. */
+        WS_EVENT_MESSAGE,
+        WS_EVENT_PING, /* Sets payload. */
         WS_EVENT_PONG,
-        WS_EVENT_CLOSE, /* close_code (WS_CODE_NONE: there was none) */
-        WS_EVENT_ERROR, /* close_code to answer with */
+        WS_EVENT_CLOSE, /* Sets close_code, to WS_CODE_NONE if the frame had no code. */
+        WS_EVENT_ERROR, /* Sets close_code to the code to send. */
     } kind;
     enum ws_opcode opcode;
-    struct slice payload; /* valid until the next ws_decode of any connection of the
-                             thread, and until the input changes */
+    /* Valid until the input changes or the thread calls ws_decode() again for any
+     * connection. */
+    struct slice payload;
     uint16_t close_code;
 };
 
+/* Initializes a decoder. may_compress is true if permessage-deflate was negotiated. */
 void ws_decoder_init(struct ws_decoder *d, bool may_compress);
+
+/* Frees the decoder's buffers. */
 void ws_decoder_fini(struct ws_decoder *d);
-/* Takes bytes from data (which it may unmask in place), gives the next event.
- * ret_used: bytes taken; call again with the rest (even when nothing is left: buffers
- * that the event borrowed are freed then) until WS_EVENT_NONE, which has taken all.
- * After WS_EVENT_CLOSE and WS_EVENT_ERROR whatever comes is swallowed.
- * max_message_bytes: max-ws-msg-len at this moment. Out of memory is an error with
- * 1011. */
+/* Decodes the next event from data, which it may unmask in place. Sets *ret_used to the
+ * number of bytes consumed. max_message_bytes is the current max-ws-msg-len.
+ *
+ * Call it again with the remaining input until it returns WS_EVENT_NONE, which means
+ * that all input is consumed. Do so even if no input remains, because that call
+ * releases the buffers that the previous event borrowed. After WS_EVENT_CLOSE or
+ * WS_EVENT_ERROR, all input is discarded. Running out of memory gives WS_EVENT_ERROR
+ * with code 1011. */
 struct ws_event ws_decode(struct ws_decoder *d,
                           struct ws_codec *codec,
                           uint8_t *data,
                           size_t size,
                           size_t max_message_bytes,
                           size_t *ret_used);
-/* A message has begun and is not whole: message-timeout-secs counts. */
+/* Returns true if a message or control frame is incomplete, so that
+ * message-timeout-secs applies. */
 bool ws_is_within_message(const struct ws_decoder *d);
-/* The first byte of a text or binary message has come, and the message is not whole. */
+/* Returns true if a text or binary message has begun and is incomplete. */
 bool ws_has_begun_message(const struct ws_decoder *d);
-/* As long as the message that has begun can become; it is no longer than
- * max_message_bytes when it is unpacked. */
+/* Returns the maximum size of the incomplete message. This is the exact frame size for
+ * a single uncompressed frame whose header has arrived, and otherwise
+ * max_message_bytes. */
 size_t ws_message_max_bytes(const struct ws_decoder *d, size_t max_message_bytes);
+
+/* Returns the memory allocated for the decoder's buffers. */
 size_t ws_decoder_memory_bytes(const struct ws_decoder *d);
 
-/* Appends a whole server frame. */
+/* Appends a complete server frame. */
 void ws_encode(struct bytes *out, enum ws_opcode opcode, struct slice payload);
-/* The same in two steps: room for the head in front of a payload that is appended after
- * begin; end fills it in (and moves the payload when the head has another size: below
- * 126 bytes and above 65535). */
+/* Begins a frame by reserving space for its header. Returns the offset to pass to
+ * ws_encode_end() after the payload has been appended. */
 size_t ws_encode_begin(struct bytes *out);
+
+/* Completes the frame at offset begin by filling in its header. Moves the payload if it
+ * is shorter than 126 or longer than 65535 bytes, because the header then has a
+ * different size. */
 void ws_encode_end(struct bytes *out, size_t begin, enum ws_opcode opcode);
-/* Like ws_encode_end for a payload of which elsewhere bytes are sent from another
- * place, somewhere between those that are here. is_packed: it was made by
- * ws_pack_payload(). */
+/* Completes a frame like ws_encode_end() when part of its payload is sent from another
+ * buffer. elsewhere is the size of that part. is_packed is true if the payload came
+ * from ws_compress_payload(). */
 void ws_encode_end_around(struct bytes *out,
                           size_t begin,
                           enum ws_opcode opcode,
                           bool is_packed,
                           size_t elsewhere);
-/* Like ws_encode_end, compressed when that makes it smaller (window_bits 9..15);
- * payloads of less than WS_PACK_MIN bytes are not tried. */
+/* Completes a frame like ws_encode_end(), but compresses the payload if that makes it
+ * smaller. window_bits is 9 to 15. Payloads shorter than WS_COMPRESS_MIN_BYTES are never
+ * compressed. */
 void ws_encode_end_deflate(struct bytes *out,
                            size_t begin,
                            enum ws_opcode opcode,
                            struct ws_codec *codec,
                            uint8_t window_bits);
-/* A payload as ws_encode_end_deflate() would pack it, to be sent more than once. NULL:
- * that does not make it smaller, or memory is out. */
-struct blob *ws_pack_payload(struct ws_codec *codec,
-                             uint8_t window_bits,
-                             struct slice payload) MUST_USE;
+/* Compresses a payload into a new blob that can be sent several times. The caller owns
+ * the blob. Returns NULL if compression does not make the payload smaller or if out of
+ * memory. */
+struct blob *ws_compress_payload(struct ws_codec *codec,
+                                 uint8_t window_bits,
+                                 struct slice payload) MUST_USE;
+
+/* Appends a close frame with the given code, or without a code for WS_CODE_NONE. */
 void ws_encode_close(struct bytes *out, uint16_t code);
 
 #endif

@@ -1,15 +1,15 @@
-/* WebSocket: writing the server's frames: whole, final, not masked (RFC 6455 section
- * 5.1). Reading is frame.c's. */
+/* Encodes the server's WebSocket frames, which are unfragmented and unmasked (RFC 6455
+ * section 5.1). frame.c decodes the client's frames. */
 #include "protocol/websocket/deflate.h"
 #include "protocol/websocket/frame.h"
 
 #include <assert.h>
 #include <string.h>
 
-#define FINAL       0x80
-#define PACKED      0x40 /* RSV1 */
-#define HEADER_ROOM 4    /* right for 126 to 65535 bytes of payload */
-#define HEADER_MAX  10
+#define FINAL           0x80
+#define PACKED          0x40 /* RSV1 */
+#define HEADER_RESERVED 4    /* The header size for a payload of 126 to 65535 bytes. */
+#define HEADER_MAX      10
 
 static size_t
 header_size(size_t payload_size)
@@ -51,19 +51,19 @@ size_t
 ws_encode_begin(struct bytes *out)
 {
     size_t begin = out->size;
-    (void)bytes_extend(out, HEADER_ROOM);
+    (void)bytes_extend(out, HEADER_RESERVED);
     return begin;
 }
 
 static inline void
 end_frame(struct bytes *out, size_t begin, uint8_t first, size_t elsewhere)
 {
-    assert(out->size >= begin + HEADER_ROOM);
-    size_t size = out->size - begin - HEADER_ROOM;
+    assert(out->size >= begin + HEADER_RESERVED);
+    size_t size = out->size - begin - HEADER_RESERVED;
     size_t header = header_size(size + elsewhere);
-    if (header != HEADER_ROOM) {
+    if (header != HEADER_RESERVED) {
         bytes_reserve(out, HEADER_MAX);
-        memmove(out->data + begin + header, out->data + begin + HEADER_ROOM, size);
+        memmove(out->data + begin + header, out->data + begin + HEADER_RESERVED, size);
         out->size = begin + header + size;
     }
     write_header(out->data + begin, first, size + elsewhere);
@@ -93,11 +93,12 @@ ws_encode_end_deflate(struct bytes *out,
                       struct ws_codec *codec,
                       uint8_t window_bits)
 {
-    assert(out->size >= begin + HEADER_ROOM);
-    struct slice payload =
-        slice_of(out->data + begin + HEADER_ROOM, out->size - begin - HEADER_ROOM);
+    assert(out->size >= begin + HEADER_RESERVED);
+    struct slice payload = slice_of(out->data + begin + HEADER_RESERVED,
+                                    out->size - begin - HEADER_RESERVED);
     struct slice packed;
-    if (payload.size < WS_PACK_MIN || !ws_pack(codec, window_bits, payload, &packed)) {
+    if (payload.size < WS_COMPRESS_MIN_BYTES ||
+        !ws_compress(codec, window_bits, payload, &packed)) {
         ws_encode_end(out, begin, opcode);
         return;
     }
@@ -106,10 +107,10 @@ ws_encode_end_deflate(struct bytes *out,
 }
 
 struct blob *
-ws_pack_payload(struct ws_codec *codec, uint8_t window_bits, struct slice payload)
+ws_compress_payload(struct ws_codec *codec, uint8_t window_bits, struct slice payload)
 {
     struct slice packed;
-    if (!ws_pack(codec, window_bits, payload, &packed))
+    if (!ws_compress(codec, window_bits, payload, &packed))
         return NULL;
     struct blob *b = blob_try_new(packed.size);
     if (b != NULL)

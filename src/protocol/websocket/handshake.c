@@ -1,10 +1,12 @@
-/* HTTP: reading the head of the one request that we take.
+/* Parses the WebSocket upgrade request.
  *
- * Not a web server: no other method, version, query, body or connection reuse. The
- * grammar is header.c's; names of queues are host.c's.
+ * This is not a general HTTP server. It accepts only an HTTP/1.1 GET without a query or
+ * body. protocol/http/header.c parses the header syntax, and host.c derives queue
+ * names.
  *
- * What cannot be HTTP is refused as soon as it is seen; what is HTTP but not ours only
- * at the end of its head, so that the 400 meets a client that has said its say. */
+ * Input that cannot be HTTP is rejected immediately. Any other invalid request is
+ * rejected only at the end of its headers, so that the client has finished sending when
+ * the 400 response arrives. */
 #include "protocol/websocket/handshake.h"
 
 #include "base/limits.h"
@@ -15,12 +17,12 @@
 #include <openssl/evp.h>
 #include <string.h>
 
-#define KEY_SIZE    24 /* 16 bytes in base64 */
+#define KEY_SIZE    24 /* The base64 size of 16 bytes. */
 #define KEY_BYTES   16
 #define SHA1_BYTES  20
-#define ACCEPT_SIZE 28 /* 20 bytes in base64 */
+#define ACCEPT_SIZE 28 /* The base64 size of 20 bytes. */
 
-/* What the headers said so far. */
+/* The values collected from the headers so far. */
 struct header {
     struct slice path;
     struct slice host;
@@ -42,7 +44,7 @@ is_valid_key(struct slice key)
            key.data[KEY_SIZE - 2] == '=' && base64_is_valid(key);
 }
 
-/* False: the request is refused. */
+/* Records one header. Returns false if the request must be rejected. */
 static bool
 use_header(struct header *h, struct slice name, struct slice value)
 {
@@ -96,7 +98,8 @@ read_request_line(struct slice line, struct slice *ret_path)
            memchr(ret_path->data, '?', ret_path->size) == NULL;
 }
 
-/* head: from the request line to the CR LF of the last header. */
+/* Parses the text from the request line to the CR LF of the last header. Returns true
+ * if it is a valid upgrade request. */
 static bool
 read_head(struct slice header, struct header *h)
 {
@@ -129,15 +132,16 @@ http_parse(struct slice data, struct http_upgrade *ret_upgrade, size_t *ret_used
         .path = h.path,
         .key = h.key,
         .origin = h.origin,
-        .has_deflate = h.deflate.is_taken,
-        .server_max_window_bits = h.deflate.is_taken ? h.deflate.server_bits : 15,
+        .has_deflate = h.deflate.is_accepted,
+        .server_max_window_bits = h.deflate.is_accepted ? h.deflate.server_bits : 15,
         .reply_window_bits = h.deflate.has_server_bits,
     };
     *ret_used = header.size + 2;
     return HTTP_UPGRADE;
 }
 
-/* RFC 6455 section 4.2.2, 5.4. False: the library failed. */
+/* Computes Sec-WebSocket-Accept (RFC 6455 section 4.2.2, step 5.4). Returns false if
+ * the key has the wrong size or OpenSSL fails. */
 static bool
 accept_value(struct slice key, uint8_t out[ACCEPT_SIZE])
 {

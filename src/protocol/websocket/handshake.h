@@ -1,5 +1,5 @@
-/* HTTP: the one request that a WebSocket client makes (RFC 6455 section 4.2), and the
- * 400 for everything else. Pure. */
+/* Parses the HTTP upgrade request of a WebSocket client (RFC 6455 section 4.2) and
+ * writes the response. Any other request gets status 400. */
 #ifndef HF_PROTOCOL_WEBSOCKET_HANDSHAKE_H
 #define HF_PROTOCOL_WEBSOCKET_HANDSHAKE_H
 
@@ -7,36 +7,40 @@
 
 enum http_outcome {
     HTTP_NEED_MORE,
-    HTTP_UPGRADE, /* answer with http_accept() */
-    HTTP_REFUSE,  /* answer with http_refusal(), then close */
+    HTTP_UPGRADE, /* Respond with http_accept(). */
+    HTTP_REFUSE,  /* Respond with http_refusal() and close the connection. */
 };
 
 struct http_upgrade {
-    struct slice host;   /* Host without port, as written; borrowed from the input */
-    struct slice path;   /* after its first slash, as written; mostly empty */
-    struct slice key;    /* Sec-WebSocket-Key */
-    struct slice origin; /* empty when there is none */
-    bool has_deflate;    /* an offer of permessage-deflate that we can take */
-    uint8_t server_max_window_bits; /* 9..15: what the client wants at most */
-    bool reply_window_bits;         /* it must stand in the response */
+    struct slice host; /* The Host header without the port, borrowed from the input. */
+    struct slice path; /* The undecoded path after its first slash. Usually empty. */
+    struct slice key;  /* Sec-WebSocket-Key */
+    struct slice origin; /* Empty if there is no Origin header. */
+    bool has_deflate;    /* The client made an acceptable permessage-deflate offer. */
+    /* The largest window that the client allows, 9 to 15. */
+    uint8_t server_max_window_bits;
+    bool reply_window_bits; /* The response must include server_max_window_bits. */
 };
 
-/* data: what has come so far, at most LIMIT_HTTP_HEADER_BYTES (more without an end is
- * HTTP_REFUSE). ret_used: bytes of the request. Bytes that cannot begin an HTTP request
- * are refused at once. */
+/* Parses the input received so far. For HTTP_UPGRADE, fills in ret_upgrade and sets
+ * *ret_used to the size of the request. Returns HTTP_REFUSE if the request is not a
+ * valid upgrade or exceeds LIMIT_HTTP_HEADER_BYTES. Input that cannot begin an HTTP
+ * request is refused immediately. */
 enum http_outcome
 http_parse(struct slice data, struct http_upgrade *ret_upgrade, size_t *ret_used);
-/* Appends the 101 response. Deflate, when agreed, is always with
- * server_no_context_takeover and client_no_context_takeover, so no connection needs a
- * window of its own. */
+/* Appends the 101 response. If compression is negotiated, the response always includes
+ * server_no_context_takeover and client_no_context_takeover, so no connection needs its
+ * own window. */
 void http_accept(const struct http_upgrade *upgrade, struct bytes *out);
 /* Appends a 400 response with Connection: close. */
 void http_refusal(struct bytes *out);
-/* The queue's name: the first label of host in lower case when host is
- * LABEL.domain (domain from the configuration) or has at least two dots; empty for IP
- * addresses, "localhost", and hosts without a name of a queue (then the default queue
- * counts). At most 63 bytes into out; ret_size 0 = default queue. ST_INVALID: a label
- * that cannot be a queue's name. */
+/* Derives a queue name from a host name. If host has at least two dots or is
+ * LABEL.domain, writes its first label to out in lower case (at most 63 bytes). domain
+ * is the configured queue domain.
+ *
+ * Sets *ret_size to 0, which selects the default queue, for an IP address, for domain
+ * itself and for any other host, such as "localhost". Returns ST_INVALID if the label
+ * is not a valid queue name. */
 enum status http_queue_name(struct slice host,
                             const char *domain,
                             char out[64],

@@ -1,4 +1,4 @@
-/* Host: from a client's Host header to the name of a queue. */
+/* Derives a queue name from a client's Host header. */
 #include "base/limits.h"
 #include "protocol/websocket/handshake.h"
 
@@ -10,7 +10,7 @@ lower(uint8_t c)
     return c >= 'A' && c <= 'Z' ? (uint8_t)(c + ('a' - 'A')) : c;
 }
 
-/* The same but for the case of letters. */
+/* Returns true if the names are equal, ignoring case. */
 static bool
 is_same_name(struct slice a, struct slice b)
 {
@@ -22,7 +22,8 @@ is_same_name(struct slice a, struct slice b)
     return true;
 }
 
-/* In brackets, or a last label of digits only: no name of the DNS ends so. */
+/* Returns true for an IP address, which is in brackets or ends in an all-digit label.
+ * No DNS name ends in such a label. */
 static bool
 is_address(struct slice host)
 {
@@ -43,7 +44,8 @@ count_dots(struct slice host)
     return dots;
 }
 
-/* Does the first label, label_size long, name a queue? */
+/* Returns true if the host's first label, which is label_size bytes long, names a
+ * queue. */
 static bool
 names_queue(struct slice host, size_t label_size, struct slice domain)
 {
@@ -57,7 +59,8 @@ names_queue(struct slice host, size_t label_size, struct slice domain)
                domain);
 }
 
-/* A queue's name: a-z, 0-9, and - but not at the ends. */
+/* Returns true if c may occur in a queue name. A hyphen may not be the first or last
+ * character. */
 static bool
 is_queue_char(uint8_t c, bool is_inner)
 {
@@ -68,7 +71,7 @@ enum status
 http_queue_name(struct slice host, const char *domain, char out[64], size_t *ret_size)
 {
     if (host.size > 0 && host.data[host.size - 1] == '.')
-        host.size--; /* a rooted name */
+        host.size--; /* Remove the trailing dot of a fully qualified name. */
     const uint8_t *dot = host.size == 0 ? NULL : memchr(host.data, '.', host.size);
     size_t size = dot == NULL ? host.size : (size_t)(dot - host.data);
     struct slice under = slice_from_text(domain == NULL ? "" : domain);

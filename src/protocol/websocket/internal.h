@@ -1,5 +1,5 @@
-/* WebSocket: what a connection is, and what websocket.c, upgrade.c and send.c call of each
- * other. Private to them. */
+/* Declares the connection state and the functions that websocket.c, upgrade.c and
+ * send.c share. Private to those files. */
 #ifndef HF_PROTOCOL_WEBSOCKET_INTERNAL_H
 #define HF_PROTOCOL_WEBSOCKET_INTERNAL_H
 
@@ -7,16 +7,17 @@
 #include "protocol/websocket/request.h"
 #include "protocol/websocket/websocket.h"
 
-/* A long message as it was packed last: the next subscriber of a copy queue gets the
- * same bytes. */
+/* The most recently compressed long message. It is cached so that all subscribers of a
+ * copy queue can receive the same bytes. */
 struct packed_body {
-    struct blob *body;  /* what it was made of, or NULL; a reference */
-    struct blob *frame; /* its payload, packed; NULL: that does not make it smaller */
+    struct blob *body; /* A reference to the uncompressed body, or NULL. */
+    /* The compressed payload, or NULL if compression did not make it smaller. */
+    struct blob *frame;
     uint64_t received_ms;
     uint8_t window_bits;
 };
 
-/* Of a thread. */
+/* The state that all WebSocket connections of a network thread share. */
 struct websocket_thread_context {
     struct websocket_options options;
     struct request_parser *parser;
@@ -26,34 +27,37 @@ struct websocket_thread_context {
 
 struct websocket {
     enum {
-        WEBSOCKET_UPGRADE,    /* HTTP */
-        WEBSOCKET_LOGIN,      /* the first message */
-        WEBSOCKET_LOGIN_WAIT, /* the broker's answer to it */
+        WEBSOCKET_UPGRADE,    /* Waiting for the HTTP upgrade request. */
+        WEBSOCKET_LOGIN,      /* Waiting for the login request. */
+        WEBSOCKET_LOGIN_WAIT, /* Waiting for the broker's reply to the login. */
         WEBSOCKET_OPEN,
     } phase;
     uint32_t queue;
-    size_t header_bytes;   /* of the HTTP request, looked at so far */
-    uint8_t window_bits;   /* of deflate; 0 = not agreed */
-    uint16_t closing_code; /* of the client's close frame, answered after all replies
-                              that are due; 0 = none */
+    size_t header_bytes; /* The bytes of the HTTP request that have been scanned. */
+    /* The deflate window bits, or 0 if compression was not negotiated. */
+    uint8_t window_bits;
+    /* The code of the client's close frame, which is echoed after all pending replies.
+     * 0 if no close is pending. */
+    uint16_t closing_code;
     struct request_source source;
     struct login *login;
     struct ws_decoder decoder;
 };
 
-/* upgrade.c: returns how many bytes the HTTP request took; 0: it is not whole. */
+/* Handles the HTTP upgrade request and returns the number of bytes consumed. Returns 0
+ * while the request is incomplete. Ends the connection if the request is rejected. */
 size_t websocket_upgrade(struct stream *s, const uint8_t *data, size_t size);
-/* send.c: protocol.give(). */
+/* Implements protocol.deliver(). Takes ownership of rpc. */
 void websocket_deliver(struct stream *s, struct rpc_msg *rpc);
 
-/* A small frame. */
+/* Appends a small uncompressed frame to the output. */
 static inline void
 websocket_put(struct stream *s, enum ws_opcode opcode, struct slice payload)
 {
     ws_encode(output_begin(&s->out), opcode, payload);
 }
 
-/* A close frame is the last word. */
+/* Appends a close frame and ends the connection. */
 static inline void
 websocket_close(struct stream *s, uint16_t code, enum ending ending)
 {

@@ -1,5 +1,6 @@
-/* Put: writing text at a place whose room was reserved before. Private to reply.c and
- * delivery.c, which reserve once and then only copy. */
+/* Writes text into space that the caller has already reserved. Each put function
+ * returns the address after the bytes that it wrote. Private to reply.c and
+ * delivery.c. */
 #ifndef HF_PROTOCOL_WEBSOCKET_PUT_H
 #define HF_PROTOCOL_WEBSOCKET_PUT_H
 
@@ -7,13 +8,14 @@
 
 #include <string.h>
 
-#define DECIMAL_MAX 20 /* digits of a uint64 */
+#define DECIMAL_MAX 20 /* The maximum number of digits in a uint64_t. */
 
-/* A string literal, without its NUL. */
+/* Writes a string literal without its NUL. */
 #define PUT_LITERAL(at, literal)                                                       \
     ((uint8_t *)memcpy((at), literal, sizeof(literal) - 1) + sizeof(literal) - 1)
 #define LITERAL_SIZE(literal) (sizeof(literal) - 1)
 
+/* Writes size bytes of data. */
 static inline uint8_t *
 put_data(uint8_t *at, const void *data, size_t size)
 {
@@ -22,6 +24,7 @@ put_data(uint8_t *at, const void *data, size_t size)
     return at + size;
 }
 
+/* Writes a UUID as UUID_TEXT_SIZE characters. */
 static inline uint8_t *
 put_id(uint8_t *at, const struct uuid *id)
 {
@@ -29,6 +32,7 @@ put_id(uint8_t *at, const struct uuid *id)
     return at + UUID_TEXT_SIZE;
 }
 
+/* Returns the number of decimal digits in v. */
 static inline size_t
 decimal_size(uint64_t v)
 {
@@ -38,6 +42,7 @@ decimal_size(uint64_t v)
     return size;
 }
 
+/* Writes v in decimal. */
 static inline uint8_t *
 put_decimal(uint8_t *at, uint64_t v)
 {

@@ -1,13 +1,14 @@
-/* Reasons: the texts of failures. Private to reply.c (reason_text is in reply.h). */
+/* Builds the "reason" text of a failure reply. Private to reply.c. */
 #ifndef HF_PROTOCOL_WEBSOCKET_REASON_H
 #define HF_PROTOCOL_WEBSOCKET_REASON_H
 
 #include "rpc/rpc.h"
 
-/* Appends the text of request's failure with its parameters; it is not escaped, but may
- * have quotes in it. */
+/* Appends the text for the request's failure, including its parameters. The text may
+ * contain quotes, so the caller must escape it. */
 void reason_put(const struct request *request, struct bytes *out);
-/* The name of a setting; SETTING_BASE_COUNT is messages-memory-used. */
+/* Returns the name of a setting of the base protocol, or "messages-memory-used" for
+ * SETTING_BASE_COUNT. */
 const char *reason_setting_name(enum setting_id id);
 
 #endif

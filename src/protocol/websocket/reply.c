@@ -1,11 +1,12 @@
-/* Reply: from an answered request to the JSON that its client reads.
+/* Formats the JSON reply to a completed request. delivery.c formats pushed messages,
+ * and reason.c builds the failure texts.
  *
- * Not the frames that nobody asked for (delivery.c) and not the texts of failures
- * (reason.c). One object, no spaces, fields in the order of the manual's examples: the
- * context first, then what the shape says.
+ * A reply is one object without spaces. The context comes first, followed by the fields
+ * of the reply's shape in the order of the base protocol's examples.
  *
- * Success of a publish or an ack is what this file mostly writes; lists and history are
- * long. Both reserve their room once and then only copy. */
+ * Publish and ack confirmations are the most frequent replies, and lists and statistics
+ * are the longest. Their space is reserved in advance, so that writing them is only
+ * copying. */
 #include "protocol/websocket/reply.h"
 
 #include "base/log.h"
@@ -17,12 +18,12 @@
 #include <string.h>
 
 #define SUCCESS         "\"status\":\"Success.\""
-/* Longest row of a list: id, five numbers and their commas. */
+/* The maximum size of a list row: an id, five numbers and their commas. */
 #define LIST_ROW_MAX    (UUID_TEXT_SIZE + 5 * (DECIMAL_MAX + 1))
 #define HISTORY_ROW_MAX (10 * (DECIMAL_MAX + 1) + 2)
 #define USAGE_FIGURES   5
 
-/* The brace and the context. */
+/* Writes the opening brace and the request's context, if any. */
 static void
 put_begin(const struct request *r, struct bytes *out)
 {
@@ -34,7 +35,7 @@ put_begin(const struct request *r, struct bytes *out)
     bytes_put_u8(out, ',');
 }
 
-/* ,"key":"id" or "key":"id", by what the caller adds around. */
+/* Writes an id between the literal texts before and after. */
 static void
 put_id_field(struct bytes *out,
              const char *before,
@@ -84,9 +85,10 @@ put_column(uint8_t *at, uint64_t value)
     return put_decimal(at, value);
 }
 
-/* The text comes last, so it may have commas; it has no line ends (reason_new()). */
+/* Writes the dead-letter columns of a list row. The consumer's text is the last column,
+ * so it may contain commas. reason_new() has removed its line breaks. */
 static void
-put_death(const struct message_view *view, struct bytes *out)
+put_dead_letter(const struct message_view *view, struct bytes *out)
 {
     bytes_put_u8(out, ',');
     bytes_put_text(out, view->dead_reason);
@@ -112,13 +114,14 @@ put_list(const struct reply *reply, struct bytes *out)
         at = put_column(at, view->fields.received_ms / 1000);
         out->size = (size_t)(at - out->data);
         if (reply->is_detailed)
-            put_death(view, out);
+            put_dead_letter(view, out);
         bytes_put_text(out, "\\n");
     }
     bytes_put_u8(out, '"');
 }
 
-/* A message whose file was damaged: the file, when it is not too big (manual). */
+/* Writes a corrupt message as the base protocol specifies, with its raw contents in
+ * base64 if they are available. */
 static void
 put_damaged(const struct message_view *view, struct bytes *out)
 {
@@ -181,7 +184,8 @@ put_config(const struct reply *reply, struct bytes *out)
         const struct setting_info *info = setting_info((enum setting_id)i);
         put_setting(out, info->name, info->is_writable, reply->config[i],
                     i == SETTING_LOG_LEVEL);
-        if (i == SETTING_MAX_MESSAGES_MEMORY) /* the manual's place for it */
+        /* The base protocol lists messages-memory-used at this position. */
+        if (i == SETTING_MAX_MESSAGES_MEMORY)
             put_setting(out, reason_setting_name(SETTING_BASE_COUNT), false,
                         reply->config[SETTING_BASE_COUNT], false);
     }
@@ -225,7 +229,8 @@ put_usage(const struct reply *reply, const struct reply_names *names, struct byt
     bytes_put_u8(out, '"');
 }
 
-/* Whether there may be more, and the message to go on from. */
+/* Writes the paging fields: whether there may be more messages, and the id from which
+ * to continue. */
 static void
 put_rest(const struct reply *reply, struct bytes *out)
 {
@@ -241,7 +246,8 @@ put_bulk(const struct reply *reply, struct bytes *out)
     put_rest(reply, out);
 }
 
-/* Rows of: time in ms (empty: not known), event, reason, session (empty: none). */
+/* Writes a message's history. Each CSV row has the time in milliseconds (empty if
+ * unknown), the event, the reason and the session (empty if none). */
 static void
 put_history_report(const struct history_report *history_report, struct bytes *out)
 {

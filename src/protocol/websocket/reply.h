@@ -1,34 +1,44 @@
-/* Replies: from parcels to the JSON that clients read: compact, fields in the order of
- * the manual's examples. Pure; appends to out. */
+/* Formats RPC messages as JSON for WebSocket clients. The JSON is compact, with the
+ * fields in the order of the base protocol's examples. */
 #ifndef HF_PROTOCOL_WEBSOCKET_REPLY_H
 #define HF_PROTOCOL_WEBSOCKET_REPLY_H
 
 #include "rpc/rpc.h"
 
-/* Names in usage rows. */
+/* The names that appear in the rows of getusage. */
 struct reply_names {
-    const char *instance_type; /* "self-hosted" */
-    const char *region;        /* "local" */
+    const char *instance_type; /* For example "self-hosted". */
+    const char *region;        /* For example "local". */
 };
 
+/* Appends the reply to a completed request. */
 void reply_format(const struct request *request,
                   const struct reply_names *names,
                   struct bytes *out);
+
+/* Appends a delivery, converting the message if another protocol published it. */
 void delivery_format(const struct delivery *delivery, struct bytes *out);
-/* A part of a delivery's body that somebody else sends from the body itself. */
+/* A range of a delivery's body that the caller sends directly from the message. */
 struct body_gap {
     size_t from;
     size_t size;
 };
-/* The same without that part. Returns how many of the appended bytes come after it. */
+/* Appends a delivery like delivery_format(), but omits the gap. Returns the number of
+ * appended bytes that follow the gap. */
 size_t delivery_format_around(const struct delivery *delivery,
                               struct body_gap gap,
                               struct bytes *out);
-void revocation_format(const struct revocation *notice, struct bytes *out);
+
+/* Appends the push that reports that an in-flight message was deleted or
+ * dead-lettered. */
+void revocation_format(const struct revocation *revocation, struct bytes *out);
+
+/* Appends a push of live statistics or of a notification. */
 void push_format(const struct push *push, struct bytes *out);
-/* Bytes of the frame that a subscriber gets: "length in bytes" of getmsg and getmsgs
- * (89 for the manual's example: type 1, body of five bytes, no key). What came by
- * another door counts as it is kept. */
+/* Returns the size in bytes of the delivery that a subscriber would receive, which
+ * getmsg and getmsgs report as the length. For example, a text message with a five-byte
+ * body and no key has length 89. A message from another protocol is measured with its
+ * stored body size. */
 uint32_t message_frame_size(const struct message_view *view);
 
 #endif

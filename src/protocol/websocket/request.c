@@ -1,11 +1,12 @@
-/* Request: the parser of each network thread. What each role may ask is read in
- * request_login.c, request_publish.c, request_subscriber.c and request_admin.c. */
+/* Manages a network thread's request parser and dispatches each message by the client's
+ * role. The requests themselves are parsed in request_login.c, request_publish.c,
+ * request_subscriber.c and request_admin.c. */
 #include "protocol/websocket/request.h"
 
 #include "base/mem.h"
 #include "protocol/websocket/fields.h"
 
-/* More than this is not kept from one request to the next. */
+/* A larger scratch buffer is not reused for the next request. */
 #define SCRATCH_STORED_BYTES (256u << 10)
 
 struct request_parser *

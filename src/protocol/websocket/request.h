@@ -1,34 +1,42 @@
-/* Requests: from a client's message to struct request. The manual's fields, limits and
- * codes; several bad fields give the lowest code. Pure.
+/* Parses a client's WebSocket message into a struct request, using the fields, limits
+ * and failure codes of the base protocol. If several fields are invalid, the lowest
+ * code is reported.
  *
- * NULL means out of memory (the caller closes the connection). */
+ * The parse functions return a request that the caller owns. They return NULL if out of
+ * memory, and the caller then closes the connection. */
 #ifndef HF_PROTOCOL_WEBSOCKET_REQUEST_H
 #define HF_PROTOCOL_WEBSOCKET_REQUEST_H
 
 #include "base/json.h"
 #include "rpc/rpc.h"
 
-/* Who speaks: known after the login. */
+/* The connection, role and queue type that the login established. */
 struct request_source {
     uint64_t conn;
     enum login_role role;
     enum queue_type type;
 };
 
-/* One per network thread: reused tables and buffers. */
+/* The tables and buffers that a network thread reuses for every request. */
 struct request_parser;
+
+/* Creates a parser. Aborts if out of memory. */
 struct request_parser *request_parser_new(void);
+
+/* Frees a parser. p may be NULL. */
 void request_parser_free(struct request_parser *p);
 
-/* The first message of a connection. is_text false: FAILURE_LOGIN_BINARY. Always kind
- * LOGIN; code says what is wrong already: up to FAILURE_QUEUE_TYPE it is refused
- * without a look at the password. */
+/* Parses the first message of a connection. The result always has the kind RPC_LOGIN,
+ * and its code holds any failure found so far. A binary message gives
+ * FAILURE_LOGIN_BINARY. With a code up to FAILURE_QUEUE_TYPE, the broker rejects the
+ * login without checking the password. */
 struct request *request_parse_login(struct request_parser *p,
                                     uint64_t conn,
                                     uint32_t queue,
                                     bool is_text,
                                     struct slice payload) MUST_USE;
-/* Any later message. is_text: payload is valid UTF-8. */
+/* Parses a message that follows the login. If is_text is true, payload must be valid
+ * UTF-8. An invalid message gives a request with a nonzero code. */
 struct request *request_parse(struct request_parser *p,
                               const struct request_source *source,
                               bool is_text,

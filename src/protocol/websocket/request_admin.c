@@ -1,4 +1,5 @@
-/* Administrator: the commands (holdfast-protocol(7), ADMINISTRATION), one reader each. */
+/* Parses the admin commands (holdfast-protocol(7), ADMINISTRATION). A table maps each
+ * command to the function that reads its fields. */
 #include "base/calendar.h"
 #include "protocol/websocket/fields.h"
 
@@ -8,9 +9,9 @@
 #define SUBSCRIBE_MAX     900
 #define YEAR_MIN          1970
 #define YEAR_MAX          9999
-#define QUERY_REPLY_BYTES (1u << 20) /* an estimate for a long list or message */
+#define QUERY_REPLY_BYTES (1u << 20) /* The estimated size of a long list or message. */
 
-/* Fills r->admin and adds what is wrong to *code. False: out of memory. */
+/* Fills in r->admin and adds any failure to *code. Returns false if out of memory. */
 typedef bool
 read_command_cb(struct request_parser *p, struct request *r, uint16_t *code);
 
@@ -44,7 +45,7 @@ read_date(struct request_parser *p, struct admin_fields *f, uint16_t *code)
     bool has_year =
         field_integer(json_find(&p->object, "year"), YEAR_MIN, YEAR_MAX, &year);
     bool has_month = field_integer(json_find(&p->object, "month"), 1, 12, &month);
-    /* A day that only some months have is judged when year and month are known. */
+    /* The length of the month is checked only if the year and month are valid. */
     uint32_t days = has_year && has_month ? calendar_month_days(year, month) : 31;
     bool has_day = field_integer(json_find(&p->object, "day"), 1, days, &day);
     if (!has_year)
@@ -101,7 +102,9 @@ read_page(struct request_parser *p, struct request *r, uint16_t *code)
 static bool
 read_message(struct request_parser *p, struct request *r, uint16_t *code)
 {
-    (void)code; /* without an id there is no message, says the broker */
+    /* For a missing or invalid id, the broker reports that the message does not
+     * exist. */
+    (void)code;
     r->admin->has_id = field_id(p, json_find(&p->object, "id"), &r->admin->id);
     return true;
 }
@@ -112,7 +115,8 @@ read_addmsg(struct request_parser *p, struct request *r, uint16_t *code)
     return publish_read(p, QUEUE_DISTRIBUTE, &r->admin->publish, code);
 }
 
-/* One member of a setcfg. The reply names the first setting of the lowest code. */
+/* Reads one field of a setcfg command. A failure reply names the first setting that has
+ * the lowest failure code. */
 static void
 read_setting(const struct json_member *m, struct request *r, uint16_t *code)
 {
@@ -121,7 +125,7 @@ read_setting(const struct json_member *m, struct request *r, uint16_t *code)
     uint16_t found = 0;
     int64_t value = 0;
     if (id >= SETTING_BASE_COUNT) {
-        /* It is read, but is no setting. */
+        /* getcfg reports this value, but it is not a setting. */
         if (slice_equal(m->key, slice_from_text("messages-memory-used")))
             found = FAILURE_READ_ONLY;
         else
@@ -156,18 +160,19 @@ read_setcfg(struct request_parser *p, struct request *r, uint16_t *code)
     return true;
 }
 
-/* False: it is there, and no whole number from 0 on. */
+/* Reads an optional field. Returns false if the field is present and is not a
+ * non-negative integer. */
 static bool
 read_optional(const struct request_parser *p, const char *name, uint64_t *value)
 {
     const struct json_member *m = json_find(&p->object, name);
-    int64_t complete = 0;
+    int64_t number = 0;
     if (m == NULL)
         return true;
-    if (m->type != JSON_NUMBER || json_integer(m->value, &complete) != ST_OK ||
-        complete < 0)
+    if (m->type != JSON_NUMBER || json_integer(m->value, &number) != ST_OK ||
+        number < 0)
         return false;
-    *value = (uint64_t)complete;
+    *value = (uint64_t)number;
     return true;
 }
 
@@ -201,7 +206,8 @@ read_events(struct request_parser *p, struct request *r, uint16_t *code)
     if (!read_event_filter(p, query) || !read_optional(p, "after", &query->after) ||
         (count != NULL && !field_integer(count, 1, EVENTS_PAGE_COUNT, &query->count)))
         code_add(code, FAILURE_EVENT_QUERY);
-    /* Pushes pass no filter. */
+    /* A subscription cannot be combined with filters, because pushes are not
+     * filtered. */
     bool is_filtered = (query->name_size | query->from_ms | query->to_ms) != 0;
     if (f->has_subscribe &&
         (f->command == ADMIN_AUDIT || is_filtered || !field_bool(subscribe, &f->flag)))
@@ -237,7 +243,8 @@ static const struct command {
 #define COMMAND_COUNT    (sizeof(commands) / sizeof(commands[0]))
 #define COMMAND_NAME_MAX 32
 
-/* COMMAND_COUNT when there is no such command. */
+/* Returns the command that the "cmd" field names, ADMIN_REMOTE for a name with several
+ * words, or COMMAND_COUNT if the command is unknown. */
 static size_t
 find_command(struct request_parser *p)
 {
@@ -268,9 +275,10 @@ is_query(struct request_parser *p)
     return false;
 }
 
-/* False: out of memory. */
+/* Stores a copy of the entire JSON request for an ADMIN_REMOTE command. Returns false
+ * if out of memory. */
 static bool
-keep_complete(struct request *r, struct slice payload)
+copy_payload(struct request *r, struct slice payload)
 {
     struct blob *copy = blob_try_new(payload.size);
     if (copy != NULL)
@@ -279,7 +287,7 @@ keep_complete(struct request *r, struct slice payload)
     return copy != NULL;
 }
 
-/* p->object is empty for JSON that is no object. */
+/* Builds the request from p->object, which is empty if the JSON was not an object. */
 static struct request *
 parse_command(struct request_parser *p,
               const struct request_source *source,
@@ -297,7 +305,7 @@ parse_command(struct request_parser *p,
         return NULL;
     r->admin->command = (enum admin_command)command;
     if (!commands[command].read_cb(p, r, &code) ||
-        (command == ADMIN_REMOTE && !keep_complete(r, payload))) {
+        (command == ADMIN_REMOTE && !copy_payload(r, payload))) {
         rpc_free(&r->rpc);
         return NULL;
     }

@@ -1,7 +1,9 @@
-/* Administrator: redrive, purge and history, which the manual does not have (they are
- * in holdfast-protocol(7)). A redrive is of one message, by "id", or of many, by
- * "count"; a purge is of many. Many are chosen by place, reason, age and publisher key.
- */
+/* Parses the admin commands redrive and purge, and the filters of getdlqmsgs. These
+ * extend the base protocol and are described in holdfast-protocol(7).
+ *
+ * A redrive selects either one message by "id" or up to "count" messages. A purge
+ * always takes a count. Messages can be filtered by state, dead-letter reason, age and
+ * message key. */
 #include "base/limits.h"
 #include "protocol/websocket/fields.h"
 
@@ -57,7 +59,7 @@ read_filters(struct request_parser *p, struct admin_bulk *bulk, uint16_t *code)
     if (dry != NULL && !field_bool(dry, &bulk->is_dry))
         code_add(code, FAILURE_FILTER);
     if (bulk->scope != BULK_DLQ && (bulk->reasons != 0 || bulk->older_secs != 0))
-        code_add(code, FAILURE_FILTER); /* of dead letters only */
+        code_add(code, FAILURE_FILTER); /* These filters apply only to dead letters. */
 }
 
 static void
@@ -89,8 +91,9 @@ request_read_details(struct request_parser *p, struct request *r, uint16_t *code
     read_filters(p, &f->bulk, code);
     if (f->is_before &&
         (f->bulk.reasons != 0 || f->bulk.key_size != 0 || f->bulk.older_secs != 0))
-        code_add(code,
-                 FAILURE_FILTER); /* a page of so many is found by counting back */
+        /* A "before" page is found by counting backwards, which does not work with
+         * filters. */
+        code_add(code, FAILURE_FILTER);
 }
 
 bool
@@ -111,10 +114,10 @@ request_read_purge(struct request_parser *p, struct request *r, uint16_t *code)
 {
     static const char *const names[] = {
         [BULK_WAITING] = "waiting", [BULK_ALL] = "all", [BULK_DLQ] = "dlq"};
-    const struct json_member *place = json_find(&p->object, "state");
+    const struct json_member *state = json_find(&p->object, "state");
     bool is_valid = false;
     for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++) {
-        if (!is_text(p, place, names[i]))
+        if (!is_text(p, state, names[i]))
             continue;
         r->admin->bulk.scope = (enum bulk_scope)i;
         is_valid = true;

@@ -1,11 +1,12 @@
-/* Login: the first message of a connection (holdfast-protocol(7), LOGIN), with what
- * each role may add: a subscriber its capacity and session, a publisher a message. */
+/* Parses the login request, which is the first message of a connection
+ * (holdfast-protocol(7), LOGIN). A subscriber's login includes its capacity or session,
+ * and a publisher's login may include a message. */
 #include "protocol/websocket/fields.h"
 
 #include <openssl/crypto.h>
 #include <string.h>
 
-/* The index of text in names; -1 when it is none of them. */
+/* Returns the index of the field's text in names, or -1 if it is not listed. */
 static int
 find_name(struct request_parser *p,
           const struct json_member *m,
@@ -43,7 +44,7 @@ read_name_and_password(struct request_parser *p, struct login_fields *f, uint16_
         OPENSSL_cleanse(p->scratch.data, p->scratch.size);
 }
 
-/* Of a subscriber of the distribute type. */
+/* Reads the login fields of a subscriber whose queue type is "distribute". */
 static void
 read_subscriber(struct request_parser *p, struct login_fields *f, uint16_t *code)
 {
@@ -59,7 +60,8 @@ read_subscriber(struct request_parser *p, struct login_fields *f, uint16_t *code
         code_add(code, FAILURE_REPLAY);
 }
 
-/* False: out of memory. */
+/* Reads the login fields and adds any failure to *code. Returns false if out of
+ * memory. */
 static bool
 read_login(struct request_parser *p, struct login_fields *f, uint16_t *code)
 {
@@ -73,7 +75,7 @@ read_login(struct request_parser *p, struct login_fields *f, uint16_t *code)
     if (type < 0)
         code_add(code, FAILURE_QUEUE_TYPE);
     if (role < 0 || type < 0)
-        return true; /* no other field has a lower code */
+        return true; /* No other field has a lower failure code. */
     f->role = (enum login_role)role;
     f->type = (enum queue_type)type;
     switch (f->role) {

@@ -1,19 +1,20 @@
-/* Publish: the three forms of a message (holdfast-protocol(7), PUBLISHING), and its
- * fields in a login and an addmsg.
+/* Parses the three forms of a publish: a JSON object, plain text and a binary frame
+ * (holdfast-protocol(7), PUBLISHING). Also reads the publish fields of a login or an
+ * addmsg command.
  *
- * The most frequent request of all: one pass over the members, one copy of the body. A
- * body in JSON stays in wire form, the inside of its string as it came; plain text and
- * binary frames are brought into that form here, once. */
+ * Publishing is the most frequent request, so it takes one pass over the fields and one
+ * copy of the body. A JSON body is stored exactly as received, with its escapes. Plain
+ * text and binary frames are converted to that form here. */
 #include "base/json_walk.h"
 #include "base/text.h"
 #include "protocol/websocket/fields.h"
-#include "protocol/websocket/room.h"
+#include "protocol/websocket/reserve.h"
 
 #include <string.h>
 
-#define DURABILITY_MAX 2
-/* json_escape() reserves this much for one escape. */
-#define ESCAPE_ROOM    64
+#define DURABILITY_MAX     2
+/* The extra space that json_escape() reserves. */
+#define ESCAPE_SLACK_BYTES 64
 
 struct members {
     const struct json_member *body;
@@ -105,14 +106,15 @@ is_valid_key(struct slice key)
     return key.size > 0;
 }
 
-/* Base64 has no character that JSON must escape, but a client may escape what it likes
- * ("\/"); the body is stored without. *body: in wire form; false: out of memory. */
+/* Validates a base64 body and removes any JSON escapes from it. Base64 needs no
+ * escapes, but a client may still send them, for example "\/". Returns false if out of
+ * memory. */
 static bool
 read_base64(struct request_parser *p, struct slice *body, uint16_t *code)
 {
     if (body->size > 0 && memchr(body->data, '\\', body->size) != NULL) {
         bytes_clear(&p->scratch);
-        if (!bytes_try_reserve(&p->scratch, body->size + ESCAPE_ROOM))
+        if (!bytes_try_reserve(&p->scratch, body->size + ESCAPE_SLACK_BYTES))
             return false;
         if (json_unescape(*body, &p->scratch) != ST_OK)
             code_add(code, FAILURE_BODY);
@@ -153,7 +155,7 @@ field_byte(const struct json_member *m, uint8_t min, uint8_t max, uint8_t *ret_v
     return true;
 }
 
-/* The fields that only a distribute queue has. */
+/* Reads the fields that are allowed only for the queue type "distribute". */
 static void
 read_options(const struct members *m,
              enum queue_type type,
@@ -186,7 +188,8 @@ read_options(const struct members *m,
     f->ttl_ms *= 1000;
 }
 
-/* An object of texts stays as it was written. Empty: it has none, or is wrong. */
+/* Validates the attributes, which must be an object of strings, and returns their
+ * original JSON text. Returns an empty slice if the object is empty or invalid. */
 static struct slice
 read_attributes(const struct json_member *m, uint16_t *code)
 {
@@ -205,28 +208,30 @@ read_attributes(const struct json_member *m, uint16_t *code)
     return is_valid && count > 0 ? m->value : slice_of(NULL, 0);
 }
 
-/* Into room, because it may lie in scratch, which the body needs. Empty: it is no text,
- * or too long. */
+/* Copies a string field to buffer, because the unescaped text may be in p->scratch,
+ * which the body also uses. Returns an empty slice if the field is not a string or is
+ * too long. */
 static struct slice
 copy_text(struct request_parser *p,
           const struct json_member *m,
-          uint8_t *room,
+          uint8_t *buffer,
           size_t max)
 {
     struct slice text;
     if (!field_text(p, m, max, &text) || text.size == 0)
         return slice_of(NULL, 0);
-    return slice_of(memcpy(room, text.data, text.size), text.size);
+    return slice_of(memcpy(buffer, text.data, text.size), text.size);
 }
 
-/* A wrong one is no failure here: only a topic looks at labels. */
+/* Copies a label. An invalid label becomes LABEL_BAD instead of a failure, because only
+ * topics check labels. */
 static struct slice
 copy_label(struct request_parser *p,
            const struct json_member *m,
-           uint8_t *room,
+           uint8_t *buffer,
            size_t max)
 {
-    struct slice label = copy_text(p, m, room, max);
+    struct slice label = copy_text(p, m, buffer, max);
     bool is_empty = m->type == JSON_STRING && m->value.size == 0;
     return label.size > 0 || is_empty ? label : LABEL_BAD;
 }
@@ -260,7 +265,7 @@ read_fields(struct request_parser *p,
     if (m->kind != NULL)
         parts.labels.kind = copy_label(p, m->kind, kind, sizeof kind);
     if (m->path != NULL)
-        parts.labels.path = copy_label(p, m->path, path, sizeof path);
+        parts.labels.subject = copy_label(p, m->path, path, sizeof path);
     if (m->attributes != NULL)
         parts.attributes = read_attributes(m->attributes, code);
     if (parts.attributes.size > 0)
@@ -319,7 +324,8 @@ parse_plain(struct request_parser *p,
     struct publish_fields f = {.fields = message_fields_default()};
     if (json_plain_size(text) < text.size) {
         bytes_clear(&p->scratch);
-        if (!bytes_try_reserve(&p->scratch, json_escaped_size(text) + ESCAPE_ROOM))
+        if (!bytes_try_reserve(&p->scratch,
+                               json_escaped_size(text) + ESCAPE_SLACK_BYTES))
             return NULL;
         json_escape(&p->scratch, text);
         text = slice_of(p->scratch.data, p->scratch.size);

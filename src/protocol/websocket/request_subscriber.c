@@ -1,7 +1,8 @@
-/* Subscriber: ack, nack, capacity, logout (holdfast-protocol(7), SUBSCRIBING).
+/* Parses a subscriber's requests: ack, nack, capacity and logout (holdfast-protocol(7),
+ * SUBSCRIBING).
  *
- * The first of logout, ack and capacity is the request, whatever else stands in the
- * object. */
+ * If an object has several of the fields logout, ack and capacity, the first in that
+ * order determines the request. */
 #include "protocol/websocket/fields.h"
 
 static struct request *
@@ -19,7 +20,7 @@ parse_logout(const struct request_source *source,
     return r;
 }
 
-/* What a nack may say beyond the manual. */
+/* Reads the nack fields "retry" and "reason", which extend the base protocol. */
 static void
 read_nack(struct request_parser *p, struct settle_fields *settle, uint16_t *code)
 {
@@ -75,7 +76,7 @@ parse_capacity(const struct request_source *source,
     return r;
 }
 
-/* p->object is empty for JSON that is no object. */
+/* Builds the request from p->object, which is empty if the JSON was not an object. */
 static struct request *
 parse_request(struct request_parser *p, const struct request_source *source)
 {

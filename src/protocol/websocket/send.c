@@ -1,23 +1,26 @@
-/* WebSocket: from parcels to frames.
+/* Converts the broker's RPC messages to WebSocket frames.
  *
- * A body is in memory once, however many subscribers it goes to. Copied into the output
- * of each, a message of 1 MiB would take a GiB for a thousand that do not read. So most
- * of a long body stays where it is: the output has what comes before and after it, and
- * borrows the rest. What is copied fills the record before it, so that there are no
- * more records than with a copy.
+ * A long body is in memory only once, regardless of the number of subscribers. If each
+ * output held a copy, a message of 1 MiB would occupy 1 GiB for a thousand subscribers
+ * that do not read. The output therefore contains only the start and end of the frame,
+ * and borrows the rest from the body. The copied start fills its TLS record, so
+ * borrowing needs no more records than copying.
  *
- * Packed bodies are long-lived too: subscribers of a copy queue get the same text,
- * which is packed once for all of them. */
+ * Compressed payloads are shared in the same way. The subscribers of a copy queue
+ * receive identical text, which is compressed only once. */
 #include "protocol/websocket/internal.h"
 
 #include <assert.h>
 
 #define DEFLATE_MIN_BYTES 1024
 #define HEADER_BYTES_MAX  10
-#define LONG_BYTES        (3 * OUTPUT_RECORD_BYTES) /* of a body: it is not copied */
-#define BEFORE_BODY_MAX   512                       /* with the frame's head */
+/* A body of at least this size is borrowed instead of copied. */
+#define LONG_BYTES        (3 * OUTPUT_RECORD_BYTES)
+/* The maximum size of a frame up to its body, including the header. */
+#define BEFORE_BODY_MAX   512
 
-/* Ends the text frame that began there. */
+/* Completes the text frame at offset begin, compressing it if it is large enough and
+ * compression was negotiated. */
 static void
 end_frame(struct stream *s, size_t begin)
 {
@@ -40,9 +43,9 @@ open_protocol(struct stream *s)
     ws->phase = WEBSOCKET_OPEN;
     ws->decoder.pending.is_secret = ws->decoder.message.is_secret = false;
     s->is_authenticated = true;
-    s->due_ms = s->tick->now_ms; /* for pings, from now on */
-    /* A client that begins to listen for messages only when it has read the reply would
-     * miss those that came in the same read. */
+    s->due_ms = s->tick->now_ms; /* Start the ping timer. */
+    /* Send the reply in its own TLS record. A client that starts listening for messages
+     * only after the login reply would miss deliveries that arrive in the same read. */
     output_end_record(&s->out);
 }
 
@@ -52,7 +55,7 @@ after_reply(struct stream *s, const struct request *r)
     const struct websocket *ws = s->state;
     switch (r->reply.after) {
     case AFTER_NOTHING:
-        if (ws->phase == WEBSOCKET_LOGIN_WAIT) /* a login that failed */
+        if (ws->phase == WEBSOCKET_LOGIN_WAIT) /* The login failed. */
             s->ending = ENDING_SILENT;
         break;
     case AFTER_CLOSE:
@@ -99,7 +102,8 @@ put_plain(struct stream *s, const struct delivery *d)
     output_borrow(&s->out, d->body, gap.from, gap.size, tail);
 }
 
-/* The delivery's text, packed; borrowed from the thread's tools. NULL: not smaller. */
+/* Returns the delivery's compressed JSON, borrowed from the thread context. Returns
+ * NULL if compression does not make it smaller. */
 static struct blob *
 pack(struct stream *s, const struct delivery *d)
 {
@@ -115,8 +119,8 @@ pack(struct stream *s, const struct delivery *d)
     blob_put(last->frame);
     *last = (struct packed_body){
         .body = d->has_id ? NULL : blob_get(d->body),
-        .frame = ws_pack_payload(context->codec, ws->window_bits,
-                                 slice_of(text.data, text.size)),
+        .frame = ws_compress_payload(context->codec, ws->window_bits,
+                                     slice_of(text.data, text.size)),
         .received_ms = d->fields.received_ms,
         .window_bits = ws->window_bits,
     };
@@ -128,7 +132,8 @@ static void
 put_packed(struct stream *s, struct blob *frame)
 {
     struct bytes *out = &s->out.data;
-    /* The last byte is copied: a frame ends in the output. */
+    /* Copy the last byte, because output_borrow() requires bytes after the borrowed
+     * range. */
     size_t max = frame->size - 1;
     size_t begin = ws_encode_begin(out);
     bytes_put_u8(out, frame->data[max]);
@@ -167,10 +172,10 @@ deliver(struct stream *s, const struct delivery *d)
     output_end_delivery(&s->out, ws->login, d->charge_bytes);
 }
 
-/* --- All parcels --- */
+/* --- Dispatch --- */
 
 static void
-tell(struct stream *s, const struct rpc_msg *rpc)
+send_push(struct stream *s, const struct rpc_msg *rpc)
 {
     struct bytes *out = output_begin(&s->out);
     size_t begin = ws_encode_begin(out);
@@ -199,7 +204,7 @@ websocket_deliver(struct stream *s, struct rpc_msg *rpc)
         break;
     case RPC_REVOCATION:
     case RPC_PUSH:
-        tell(s, rpc);
+        send_push(s, rpc);
         break;
     case RPC_PROBE:
         websocket_put(s, WS_PING, slice_of(NULL, 0));
@@ -213,7 +218,7 @@ websocket_deliver(struct stream *s, struct rpc_msg *rpc)
     case RPC_DRAINED:
     case RPC_CLOSED:
     case RPC_PROGRESS:
-        assert(false && "the broker sends none of these to a session");
+        assert(false && "unexpected RPC message kind for a WebSocket client");
     }
     rpc_free(rpc);
 }

@@ -1,4 +1,5 @@
-/* WebSocket: the HTTP request that begins it. Its path or its host names the queue. */
+/* Handles the HTTP request that opens a WebSocket connection. The request's path or, if
+ * the path is empty, its host name selects the queue. */
 #include "protocol/websocket/internal.h"
 
 #include "protocol/websocket/handshake.h"
@@ -6,8 +7,8 @@
 #include <string.h>
 #include <strings.h>
 
-/* Is origin in the list (with spaces) of allowed ones? Clients that are no browsers
- * send none. */
+/* Returns true if origin is in the space-separated list allowed, or if that list is
+ * empty. A missing origin is also allowed, because only browsers send one. */
 static bool
 is_origin_allowed(const char *allowed, struct slice origin)
 {
@@ -46,8 +47,9 @@ begin(struct stream *s, const struct http_upgrade *upgrade)
     ws->phase = WEBSOCKET_LOGIN;
 }
 
-/* A request can only be whole, or wrong, when a line ended or there is too much of it:
- * a client that sends it byte by byte costs one look at each byte. */
+/* Returns true for the first input, after a new line has ended, and when the size limit
+ * is exceeded. This avoids parsing the entire request again for each byte that a slow
+ * client sends. */
 static bool
 is_worth_parsing(const struct websocket *ws, const uint8_t *data, size_t size)
 {
@@ -78,7 +80,8 @@ websocket_upgrade(struct stream *s, const uint8_t *data, size_t size)
         begin(s, &upgrade);
         return used;
     }
-    /* ST_AGAIN, a full queue: closed with no message, as the manual says. */
+    /* ST_AGAIN means that the queue is at its connection limit. The base protocol then
+     * closes the connection without a response. */
     if (status != ST_AGAIN)
         http_refusal(output_begin(&s->out));
     s->ending = ENDING_SILENT;

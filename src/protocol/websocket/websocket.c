@@ -1,8 +1,8 @@
-/* WebSocket: from frames to requests, and the life of a connection.
- *
+/* Converts WebSocket frames to requests and manages the phases of a connection:
  *   UPGRADE ──► LOGIN ──► LOGIN_WAIT ──► OPEN
  *
- * The first message is a login; nothing else may come before it is answered. */
+ * The first message must be a login. If another message arrives before the login reply,
+ * the connection is closed. */
 #include "protocol/websocket/websocket.h"
 
 #include "protocol/websocket/internal.h"
@@ -13,10 +13,11 @@
 
 #include <openssl/crypto.h>
 
-#define PING_IDLE_MS 30000 /* keeps proxies and address translators open */
+/* Pings prevent proxies and NAT devices from dropping an idle connection. */
+#define PING_IDLE_MS 30000
 #define REPLY_SMALL  128
-#define REPLY_PAGE   4096  /* the settings, or the history of one message */
-#define REPLY_DAY    65536 /* the statistics of one day */
+#define REPLY_PAGE   4096  /* Fits the settings or the history of one message. */
+#define REPLY_DAY    65536 /* Fits the statistics of one day. */
 
 /* --- Requests --- */
 
@@ -34,7 +35,8 @@ expected_reply(const struct stream *s, const struct request *r)
                                   (r->admin->is_detailed ? LIMIT_REASON_BYTES : 0u));
     case ADMIN_GETMSG:
     case ADMIN_GETDLQMSG:
-        /* The message may have come by another protocol, or under an earlier limit. */
+        /* The message may have been published with another protocol or under an earlier
+         * limit. */
         return LIMIT_RECEIVE_BYTES + stream_max_message_bytes(s);
     case ADMIN_REMOTE:
         return r->expected_bytes != 0 ? r->expected_bytes : REPLY_SMALL;
@@ -67,7 +69,8 @@ on_login(struct stream *s, const struct ws_event *e)
     const struct websocket_thread_context *context = s->thread_context;
     struct request *r = request_parse_login(context->parser, s->number, ws->queue,
                                             e->opcode == WS_TEXT, e->payload);
-    /* It may hold a password, and the buffer is everybody's. */
+    /* Wipe the payload, because it may contain a password and the buffer is shared
+     * between connections. */
     OPENSSL_cleanse((void *)(uintptr_t)e->payload.data, e->payload.size);
     if (r == NULL) {
         s->ending = ENDING_SILENT;
@@ -92,10 +95,11 @@ on_request(struct stream *s, const struct ws_event *e)
         s->ending = ENDING_NO_MEMORY;
         return;
     }
-    /* Nothing after it can count: its reply closes the connection. */
+    /* The reply will close the connection, so later input is ignored. */
     if (r->ends || (r->rpc.kind == RPC_LOGOUT && r->code == 0))
         s->is_input_closed = true;
-    /* The broker keeps replies in order, and this one is not the broker's. */
+    /* The broker orders only its own replies. A remote command's reply comes from
+     * elsewhere, so input pauses until it arrives. */
     s->is_busy = request_is_remote(r);
     size_t fields_bytes = r->rpc.kind == RPC_ADMIN ? sizeof(*r->admin) : 0;
     stream_send_request(s, r, e->payload.size + fields_bytes, expected_reply(s, r));
@@ -112,7 +116,7 @@ on_message(struct stream *s, const struct ws_event *e)
     else if (ws->phase == WEBSOCKET_OPEN)
         on_request(s, e);
     else
-        s->ending = ENDING_SILENT; /* it did not wait for the login's reply */
+        s->ending = ENDING_SILENT; /* The client did not wait for the login reply. */
 }
 
 static enum ending
@@ -127,15 +131,16 @@ ending_of_code(uint16_t code)
         return ENDING_REFUSED;
     case WS_CODE_TOO_BIG:
         return ENDING_TOO_LONG;
-    case WS_CODE_CANNOT:
+    case WS_CODE_INTERNAL_ERROR:
         return ENDING_FAILED;
     default:
         return ENDING_CLOSE_HANDSHAKE;
     }
 }
 
-/* Nothing after it can count. What came before it is answered first, so that a job
- * which sends its last request and closes gets the reply. */
+/* Handles a close frame. Later input is ignored. Pending replies are sent first, so
+ * that a client that closes immediately after its last request still receives the
+ * reply. */
 static void
 on_close(struct stream *s, uint16_t code)
 {
@@ -170,9 +175,9 @@ on_event(struct stream *s, const struct ws_event *e)
     }
 }
 
-/* Tells of a message that is not whole. */
+/* Reports an incomplete message to src/net. */
 static void
-note_partial(struct stream *s, bool had_message)
+report_partial(struct stream *s, bool had_message)
 {
     const struct ws_decoder *d = &((const struct websocket *)s->state)->decoder;
     s->partial.held_bytes = ws_decoder_memory_bytes(d);
@@ -186,13 +191,14 @@ note_partial(struct stream *s, bool had_message)
 }
 
 static size_t
-take_frames(struct stream *s, uint8_t *data, size_t size)
+parse_frames(struct stream *s, uint8_t *data, size_t size)
 {
     struct websocket *ws = s->state;
     const struct websocket_thread_context *context = s->thread_context;
     size_t at = 0;
     bool had_message = false;
-    /* Also when all is taken: only then is what the last event borrowed given back. */
+    /* Continue even when the input is exhausted, because the next ws_decode() call
+     * releases the buffers of the last event. */
     while (stream_may_request(s)) {
         size_t used = 0;
         struct ws_event e = ws_decode(&ws->decoder, context->codec, data + at,
@@ -204,12 +210,13 @@ take_frames(struct stream *s, uint8_t *data, size_t size)
         on_event(s, &e);
     }
     if (ws->phase == WEBSOCKET_LOGIN_WAIT && ws_has_begun_message(&ws->decoder))
-        s->ending = ENDING_SILENT; /* neither did this one wait, see on_message() */
-    note_partial(s, had_message);
+        /* The client began another message before the login reply. See on_message(). */
+        s->ending = ENDING_SILENT;
+    report_partial(s, had_message);
     return at;
 }
 
-/* --- The table --- */
+/* --- Protocol table --- */
 
 static void
 thread_free(void *context)
@@ -255,7 +262,7 @@ close_state(struct stream *s)
 }
 
 static size_t
-take(struct stream *s, uint8_t *data, size_t size)
+parse(struct stream *s, uint8_t *data, size_t size)
 {
     const struct websocket *ws = s->state;
     const struct websocket_thread_context *context = s->thread_context;
@@ -265,9 +272,10 @@ take(struct stream *s, uint8_t *data, size_t size)
         if (ws->phase == WEBSOCKET_UPGRADE || used == size)
             return used;
     }
-    used += take_frames(s, data + used, size - used);
+    used += parse_frames(s, data + used, size - used);
     if (!s->is_authenticated && ws->decoder.may_compress)
-        ws_codec_forget(context->codec); /* it may have unpacked a password */
+        /* The codec may have decompressed a password. */
+        ws_codec_wipe(context->codec);
     return used;
 }
 
@@ -284,7 +292,7 @@ tick(struct stream *s)
         now_ms + (silent_ms < PING_IDLE_MS ? PING_IDLE_MS - silent_ms : PING_IDLE_MS);
 }
 
-/* A login of which not all has come. */
+/* Rejects an incomplete login request with FAILURE_NO_MEMORY. */
 static void
 refuse_login(struct stream *s)
 {
@@ -324,7 +332,7 @@ websocket_protocol(void)
         .thread_free = thread_free,
         .open = open_state,
         .close = close_state,
-        .parse = take,
+        .parse = parse,
         .deliver = websocket_deliver,
         .tick = tick,
         .end = end,

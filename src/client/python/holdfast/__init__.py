@@ -1,4 +1,4 @@
-"""Client of the Holdfast message queue: publishes and consumes through failovers. All times are in seconds."""
+"""Client library for the Holdfast message queue, with automatic failover. All times are in seconds."""
 
 import asyncio
 import json
@@ -11,14 +11,14 @@ from typing import Self, Unpack
 from urllib.parse import urlsplit
 
 from ._consumer import Consumer, Handler, Message, Reject
-from ._connection import Code, Event, Frame, HoldfastError, Link, Options, check
+from ._connection import Code, Event, Frame, HoldfastError, Reconnector, Options, check
 from ._publisher import Publisher, PublishOptions
 
 __all__ = ["Code", "Event", "HoldfastError", "Message", "PublishOptions", "Queue", "Reject", "connect"]
 
 
 class Queue:
-    """Made by connect(). `async with` closes it."""
+    """A queue, topic or subscription, as returned by connect(). Leaving an `async with` block closes it."""
 
     def __init__(self, options: Options, publisher_login: Frame, subscriber_login: Frame) -> None:
         self._options = options
@@ -28,20 +28,30 @@ class Queue:
         self._closing: asyncio.Task[None] | None = None
 
     async def publish(self, body: str | bytes, **options: Unpack[PublishOptions]) -> str:
-        """Returns the message's id when the cluster has confirmed it. If cancelled, it may be stored or not."""
+        """Publishes a message and returns its id when the cluster has confirmed it.
+
+        If the call is cancelled, the message may or may not be stored.
+        """
         return await self._add(body, options)
 
     async def submit(self, body: str | bytes, **options: Unpack[PublishOptions]) -> asyncio.Future[str]:
-        """As publish, but waits only until fewer than max_pending are unconfirmed. The future gives the id."""
+        """Starts a publish and returns a future for the message id.
+
+        Waits only until fewer than max_pending publishes are unconfirmed.
+        """
         await self._publisher.wait(for_all=False)
         return self._add(body, options)
 
     async def consume(self, handler: Handler, *, capacity: int = 1, retry_delay: int = 1) -> None:
-        """Runs until closed or cancelled. A handler that returns acknowledges; one that raises gives back."""
+        """Calls the handler for each message until the queue is closed or the task is cancelled.
+
+        If the handler returns, the message is acknowledged. If it raises an exception, the message is retried later. If
+        it raises Reject, the message is dead-lettered.
+        """
         check(not self._closing, "the queue is closed", Code.CLOSED)
-        check(self._subscriber_login, "there is no login for a subscriber")
-        check(callable(handler) and isinstance(capacity, int), "consume takes a handler and a whole capacity")
-        check(isinstance(retry_delay, int) and retry_delay >= 0, "retry_delay must be whole seconds")
+        check(self._subscriber_login, "login has no subscriber credentials")
+        check(callable(handler) and isinstance(capacity, int), "consume requires a handler and an integer capacity")
+        check(isinstance(retry_delay, int) and retry_delay >= 0, "retry_delay must be a non-negative integer")
         consumer = Consumer(self._options, self._subscriber_login, handler, capacity, retry_delay)
         self._consumers.add(consumer)
         try:
@@ -51,11 +61,11 @@ class Queue:
             raise
         finally:
             self._consumers.remove(consumer)
-        if error and not self._closing:  # else close() tells it
+        if error and not self._closing:  # during a close, close() reports the error
             raise error
 
     async def close(self) -> None:
-        """Waits for handlers, acks and publishes, and logs out. So a handler must not await it."""
+        """Waits for running handlers, acks and publishes, then logs out. A handler must not await this method."""
         self._closing = self._closing or asyncio.create_task(self._close())
         await asyncio.shield(self._closing)
 
@@ -66,7 +76,7 @@ class Queue:
         await self.close()
 
     def _add(self, body: str | bytes, options: PublishOptions) -> asyncio.Future[str]:
-        # Handlers may publish to their end.
+        # Handlers that are still running may publish while the queue is closing.
         check(not self._closing or self._consumers, "the queue is closed", Code.CLOSED)
         return self._publisher.add(body, options)
 
@@ -77,7 +87,7 @@ class Queue:
             async with asyncio.timeout_at(deadline):
                 await self._publisher.wait(for_all=True)
         except TimeoutError:
-            errors.append(HoldfastError(Code.TIMEOUT, "closed before everything was confirmed"))
+            errors.append(HoldfastError(Code.TIMEOUT, "close timed out before all messages were confirmed"))
         await self._publisher.stop()
         if error := next(filter(None, errors), None):
             raise error
@@ -101,10 +111,14 @@ async def connect(
     dedup_window: float = 300,
     heartbeat: float = 2,
 ) -> Queue:
-    """Returns when one of the addresses leads to the queue. Publish and consume log in when first used."""
+    """Returns a Queue when it is reachable at one of the addresses. publish() and consume() log in on first use.
+
+    login is the path or the parsed contents of a JSON credentials file. ca is the path of a PEM file with the
+    certificate authority to trust. Raises HoldfastError on failure.
+    """
     urls = [url.strip() for url in (addresses.split(",") if isinstance(addresses, str) else addresses)]
-    check(urls, "there is no address")
-    check(min(max_pending, dedup_window, heartbeat) > 0, "max_pending, dedup_window and heartbeat must be above 0")
+    check(urls, "at least one address is required")
+    check(min(max_pending, dedup_window, heartbeat) > 0, "max_pending, dedup_window and heartbeat must be positive")
     try:
         for url in map(urlsplit, urls):
             check(url.scheme == "wss" and url.hostname and url.port != 0, f"{url.geturl()!r} is not a wss:// address")
@@ -112,9 +126,9 @@ async def connect(
         publisher, subscriber = login_request(logins, "publisher"), login_request(logins, "subscriber")
         tls = ssl.create_default_context(cadata=Path(ca).read_text("ascii", "ignore") if ca else None)
     except (OSError, ValueError, TypeError, AttributeError) as cause:
-        raise HoldfastError(Code.INVALID, f"bad address, login or ca: {cause}") from cause
-    check(publisher or subscriber, "login has no username of a publisher or a subscriber")
+        raise HoldfastError(Code.INVALID, f"invalid address, login or ca: {cause}") from cause
+    check(publisher or subscriber, "login must contain a username for a publisher or a subscriber")
     options = Options(urls, tls, listener, heartbeat, outage_timeout, close_timeout, max_pending, dedup_window)
-    if error := await Link(replace(options, outage_timeout=connect_timeout)).run():
+    if error := await Reconnector(replace(options, outage_timeout=connect_timeout)).run():
         raise error
     return Queue(options, publisher, subscriber)

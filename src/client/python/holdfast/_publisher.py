@@ -1,4 +1,4 @@
-"""Keeps every publish until it is answered, and sends the unanswered ones again, in order, after each login."""
+"""Stores every publish until its reply arrives, and resends the unconfirmed publishes in order after each login."""
 
 import asyncio
 import secrets
@@ -9,12 +9,12 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Literal, TypedDict
 
-from ._connection import Code, Connection, Frame, HoldfastError, Link, Options, check, to_json
+from ._connection import Code, Connection, Frame, HoldfastError, Reconnector, Options, check, to_json
 
-# The range of a queue's max-ws-msg-len.
-ALWAYS_FITS = 1024
-NEVER_FITS_ABOVE = 1024 * 1024
-# A repeated publish needs time to arrive, so the end of the dedup window is not used.
+# The minimum and maximum of the queue setting max-ws-msg-len.
+MIN_SIZE_LIMIT = 1024
+MAX_SIZE_LIMIT = 1024 * 1024
+# The fraction of the deduplication window in which a publish is retried. The rest allows time for it to arrive.
 USABLE_WINDOW = 0.9
 WIRE_NAMES = {"key": "publisherkey"}
 
@@ -34,7 +34,7 @@ class PublishOptions(TypedDict, total=False):
 
 def encode(body: str | bytes, options: PublishOptions) -> str:
     unknown = options.keys() - PublishOptions.__optional_keys__
-    check(not unknown, f"publish has no option {', '.join(unknown)}")
+    check(not unknown, f"unknown publish option: {', '.join(unknown)}")
     check(isinstance(body, str | bytes), "the body must be str or bytes")
     frame: Frame = {"body": body} if isinstance(body, str) else {"body": b64encode(body).decode(), "type": 2}
     frame.update((WIRE_NAMES.get(name, name), value) for name, value in options.items() if value is not None)
@@ -57,41 +57,42 @@ class Publisher:
     def __init__(self, options: Options, login: Frame) -> None:
         self._options = options
         self._login = login
-        self._link: Link | None = None
+        self._reconnector: Reconnector | None = None
         self._connection: Connection | None = None
-        self._pending: dict[Entry, None] = {}  # an ordered set, as is the next
+        self._pending: dict[Entry, None] = {}  # _pending and _unsent are used as ordered sets
         self._unsent: OrderedDict[Entry, None] = OrderedDict()
         self._finished = asyncio.Event()
-        # The server closes the connection over an oversize message without saying which one it was. So nothing
-        # is sent after a message that is longer than any that has fitted, until it is answered.
-        self._fitted_size = ALWAYS_FITS
-        self._on_trial: Entry | None = None
+        # The server closes the connection on an oversize message without identifying the message. A message that is
+        # larger than every message accepted so far is therefore a size probe: nothing is sent after it until its reply
+        # arrives.
+        self._max_accepted_size = MIN_SIZE_LIMIT
+        self._size_probe: Entry | None = None
 
     def add(self, body: str | bytes, options: PublishOptions) -> asyncio.Future[str]:
-        check(self._login, "there is no login for a publisher")
+        check(self._login, "login has no publisher credentials")
         try:
             text = encode(body, options)
             entry = Entry(text, len(text.encode()), asyncio.Future())
         except (TypeError, ValueError) as error:
             raise HoldfastError(Code.INVALID, str(error)) from error
-        check(entry.size <= NEVER_FITS_ABOVE, "the message is longer than 1 MiB", Code.TOO_LARGE)
+        check(entry.size <= MAX_SIZE_LIMIT, "the message is longer than 1 MiB", Code.TOO_LARGE)
         entry.result.add_done_callback(lambda _: self._forget(entry))
         self._pending[entry] = self._unsent[entry] = None
-        if not self._link:
-            self._connection = Link(self._options, self)
-            self._task = asyncio.create_task(self._run(self._link))
+        if not self._reconnector:
+            self._reconnector = Reconnector(self._options, self)
+            self._task = asyncio.create_task(self._run(self._reconnector))
         self._send()
         return entry.result
 
     async def wait(self, *, for_all: bool) -> None:
-        """Until all publishes are answered, or until there is room for one more."""
+        """Waits until all publishes are complete if for_all is set, or else until fewer than max_pending remain."""
         while len(self._pending) >= (1 if for_all else self._options.max_pending):
             self._finished.clear()
             await self._finished.wait()
 
     async def stop(self) -> None:
-        if self._link:
-            self._link.stop()
+        if self._reconnector:
+            self._reconnector.stop()
             await self._task
 
     def login(self) -> Frame:
@@ -103,19 +104,21 @@ class Publisher:
 
     def lost(self, error: HoldfastError) -> None:
         if error.code == Code.TOO_LARGE:
-            self._fitted_size = ALWAYS_FITS
-            if self._on_trial:  # else the limit was lowered, and the next connection's trials will show to what
-                self._fail(error, from_size=self._on_trial.size)
-        self._connection = self._on_trial = None
+            self._max_accepted_size = MIN_SIZE_LIMIT
+            # If no probe was pending, the limit has been lowered. Probes on the next connection will find the new
+            # limit.
+            if self._size_probe:
+                self._fail(error, from_size=self._size_probe.size)
+        self._connection = self._size_probe = None
         self._unsent = OrderedDict(self._pending)
 
-    async def _run(self, link: Link) -> None:
-        error = await link.run()
-        self._connection = None  # the next publish tries anew
+    async def _run(self, reconnector: Reconnector) -> None:
+        error = await reconnector.run()
+        self._reconnector = None  # the next publish reconnects
         self._fail(error or HoldfastError(Code.CLOSED, "closed before the message was confirmed"))
 
     def _send(self) -> None:
-        while self._connection and self._unsent and not self._on_trial:
+        while self._connection and self._unsent and not self._size_probe:
             if len(self._pending) - len(self._unsent) >= self._options.max_pending:
                 return
             entry, _ = self._unsent.popitem(last=False)
@@ -123,17 +126,17 @@ class Publisher:
                 continue
             entry.first_sent = entry.first_sent or time.time()
             if time.time() - entry.first_sent > USABLE_WINDOW * self._options.dedup_window:
-                reason = "the message may be stored or not: the outage was longer than the dedup window"
+                reason = "the message may or may not be stored: the outage was longer than the deduplication window"
                 entry.result.set_exception(HoldfastError(Code.UNCERTAIN, reason))
                 continue
-            if entry.size > self._fitted_size:
-                self._on_trial = entry
-            self._connection.request(entry.text, partial(self._answered, entry))
+            if entry.size > self._max_accepted_size:
+                self._size_probe = entry
+            self._connection.request(entry.text, partial(self._on_reply, entry))
 
-    def _answered(self, entry: Entry, reply: Frame) -> None:
-        self._fitted_size = max(self._fitted_size, entry.size)
-        if entry is self._on_trial:
-            self._on_trial = None
+    def _on_reply(self, entry: Entry, reply: Frame) -> None:
+        self._max_accepted_size = max(self._max_accepted_size, entry.size)
+        if entry is self._size_probe:
+            self._size_probe = None
         if entry.result.done():  # cancelled
             self._send()
         elif "code" in reply:

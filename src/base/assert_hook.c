@@ -1,5 +1,5 @@
 /* Stores the assertion hook of each thread. */
-#include "server/assert_hook.h"
+#include "base/assert_hook.h"
 
 #include <stddef.h>
 

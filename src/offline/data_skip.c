@@ -11,7 +11,7 @@
 #include "offline/data.h"
 #include "queue/record_skip.h"
 #include "raft/members.h"
-#include "server/log_trial.h"
+#include "offline/log_trial.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -21,7 +21,7 @@ struct skip {
     struct disk_options disk;
     struct disk_entries *entries;
     struct log_trial trial;
-    const char *outcome; /* for --json; NULL if the command failed or was refused */
+    const char *outcome; /* For --json. NULL if the command failed or was rejected. */
     char quarantine[DISK_QUARANTINE_NAME_BYTES];
 };
 

@@ -1,14 +1,15 @@
-/* Room: growing a buffer whose size a client decides, so it may fail. Private to the
- * WebSocket codec. */
-#ifndef HF_PROTOCOL_WEBSOCKET_ROOM_H
-#define HF_PROTOCOL_WEBSOCKET_ROOM_H
+/* Grows a buffer without aborting if memory runs out, for sizes that a client controls.
+ * Private to src/protocol/websocket. */
+#ifndef HF_PROTOCOL_WEBSOCKET_RESERVE_H
+#define HF_PROTOCOL_WEBSOCKET_RESERVE_H
 
 #include "base/bytes.h"
 #include "base/mem.h"
 
 #include <string.h>
 
-/* Makes b's capacity at least capacity. False when out of memory; b is as it was. */
+/* Grows b to at least the given capacity. Returns false and leaves b unchanged if out
+ * of memory. */
 static inline bool MUST_USE
 bytes_try_reserve(struct bytes *b, size_t capacity)
 {

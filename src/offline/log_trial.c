@@ -1,11 +1,11 @@
 /* Runs the child processes of a log trial and describes the records that fail in them. */
-#include "server/log_trial.h"
+#include "offline/log_trial.h"
 
 #include "base/mem.h"
 #include "queue/record_skip.h"
 #include "queue/snapshot_write.h"
 #include "raft/disk/snapshot_read.h"
-#include "server/assert_hook.h"
+#include "base/assert_hook.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -16,10 +16,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* What a child reports to its parent through shared memory. */
+/* The result that a child passes to its parent through shared memory. */
 struct child_report {
     bool is_finished;
-    struct apply_position failed; /* index is 0 unless applying an entry failed */
+    /* failed.index is 0 unless applying an entry failed. */
+    struct apply_position failed;
     char reason[TRIAL_REASON_BYTES];
 };
 
@@ -94,7 +95,7 @@ apply_through(struct applier *a, uint64_t last_index)
 
 /* --- The child --- */
 
-static struct applier *child_applier; /* for the signal handler */
+static struct applier *child_applier; /* For the signal handler. */
 
 static void
 child_failed_cb(void *ctx, const char *assertion)
@@ -181,7 +182,8 @@ copy_printable(struct slice name, char out[LIMIT_QUEUE_NAME_BYTES + 1])
     out[size] = '\0';
 }
 
-/* Fills in what the record is about. decoded is NULL if the record does not decode. */
+/* Fills in the type, size, queue and id of a failed record. decoded is NULL if the
+ * record cannot be decoded. */
 static void
 describe(const struct state *s,
          struct slice bytes,

@@ -8,8 +8,8 @@
  *
  * The result for an entry depends only on the entries before it. Nodes whose logs have
  * different lengths therefore skip the same records in the entries that they share. */
-#ifndef HF_SERVER_LOG_TRIAL_H
-#define HF_SERVER_LOG_TRIAL_H
+#ifndef HF_OFFLINE_LOG_TRIAL_H
+#define HF_OFFLINE_LOG_TRIAL_H
 
 #include "base/json.h"
 #include "queue/state.h"
@@ -18,20 +18,23 @@
 #define TRIAL_REASON_BYTES 200
 
 struct failed_record {
-    uint64_t index; /* of the log entry */
+    uint64_t index; /* The index of the log entry. */
     uint64_t term;
-    uint32_t position; /* in the entry, from 1; 0 if the entry itself is malformed */
+    /* The record's position in the entry, from 1, or 0 if the entry itself is
+     * malformed. */
+    uint32_t position;
     uint32_t size_bytes;
     const char *type;
-    char queue[LIMIT_QUEUE_NAME_BYTES + 1]; /* its name or "#NUMBER"; empty if none */
-    char id[LIMIT_QUEUE_NAME_BYTES + 1];    /* a message or access key id, or empty */
+    char queue[LIMIT_QUEUE_NAME_BYTES + 1]; /* The queue's name, "#NUMBER" or empty. */
+    char id[LIMIT_QUEUE_NAME_BYTES + 1]; /* A message id, an access key id or empty. */
     char reason[TRIAL_REASON_BYTES];
 };
 
 struct log_trial {
-    struct failed_record *failures; /* in log order */
+    struct failed_record *failures; /* In log order. */
     size_t failure_count;
-    struct rlog_entry *replacements; /* the entries with those records skipped */
+    /* Copies of the affected entries, with the failed records skipped. */
+    struct rlog_entry *replacements;
     size_t replacement_count;
 };
 
@@ -52,6 +55,8 @@ enum status log_trial_run(struct log_trial *trial,
                           const char *dir,
                           struct disk_entries *entries,
                           struct disk_error *ret_error) MUST_USE;
+
+/* Frees the results of a trial. */
 void log_trial_fini(struct log_trial *trial);
 
 /* Appends one line of text for each failed record. */
