@@ -1,4 +1,5 @@
-// AMQP 1.0 for benchmarks: frames that are made once and only numbered, so that the client costs less than any server.
+// An AMQP 1.0 client for benchmarks. It builds each frame once and patches only the ids, so that it uses less CPU than
+// any server.
 import assert from "node:assert/strict";
 import tls from "node:tls";
 
@@ -6,14 +7,14 @@ export const WINDOW = 250;
 
 const [OPEN, BEGIN, ATTACH, FLOW, TRANSFER, DISPOSITION, DETACH, END, CLOSE] = [0x10, 0x11, 0x12, 0x13, 0x14, 0x15, 0x16, 0x17, 0x18];
 const [ACCEPTED, SOURCE, TARGET, SASL_MECHANISMS, SASL_INIT, SASL_OUTCOME, HEADER, PROPERTIES, DATA] = [0x24, 0x28, 0x29, 0x40, 0x41, 0x44, 0x70, 0x73, 0x75];
-const [SENDER, RECEIVER] = [0, 1]; // handles
-const WIDE = 2 ** 30; // our session's windows
+const [SENDER, RECEIVER] = [0, 1]; // Link handles.
+const WIDE = 2 ** 30; // The session's window size.
 
 const bytes = (...parts) => Buffer.concat(parts.map((part) => Buffer.from(part)));
 const u32 = (n) => [n >>> 24, n >>> 16, n >>> 8, n];
 const sized = (code, data) => bytes([code, ...u32(data.length)], data);
 
-/** Numbers are uint, texts are ASCII, a Buffer is encoded already. */
+/** Encodes a number as uint and a string as ASCII. A Buffer is treated as already encoded. */
 function encode(value) {
   if (typeof value === "number") return [0x70, ...u32(value)];
   if (typeof value === "string") return sized(0xb1, value);
@@ -23,7 +24,8 @@ function encode(value) {
 const list = (code, ...fields) => bytes([0, 0x53, code], sized(0xd0, bytes(u32(fields.length), ...fields.map(encode))));
 const frame = (body, type = 0) => bytes([...u32(8 + body.length), 2, type, 0, 0], body);
 
-/** The numbers that a performative begins with, up to a described value, which is given as its code. */
+/** Returns the leading numeric fields of a performative. A described value ends the list and is returned as its
+ * code. */
 function numbers(body) {
   const all = [];
   let [count, at] = body[3] === 0xd0 ? [body.readUInt32BE(8), 12] : [body[5], 6];
@@ -36,7 +38,7 @@ function numbers(body) {
   return all;
 }
 
-/** on[code](body) for each frame, then on.read(). What these send leaves in one write. */
+/** Opens a socket that calls on[code](body) for each frame, and then on.read(). Their output is sent in one write. */
 function openSocket(url, options) {
   const socket = tls.connect({ host: url.hostname, port: url.port, ...options }).setNoDelay();
   const fail = (body) => assert.fail(`the server has ended: ${body.toString("latin1")}`);
@@ -55,10 +57,11 @@ function openSocket(url, options) {
   return { socket, on, ask };
 }
 
-/** A connection as clients.mjs has them, with a sender and a receiver. url: amqps://NAME:PASSWORD@HOST:PORT; options: of TLS. */
+/** Returns a connection in the format of clients.mjs, with a sender and a receiver. url is
+ * amqps://NAME:PASSWORD@HOST:PORT, and options are TLS options. */
 export async function connectAmqp({ url, options, address, body, durability, nextKey = () => undefined }) {
   const { socket, on, ask } = openSocket(url, options);
-  let [sent, confirmed, credit, window, received, accepted] = [0, 0, 0, 0, 0, 0]; // credit and window: as limits of sent
+  let [sent, confirmed, credit, window, received, accepted] = [0, 0, 0, 0, 0, 0]; // credit and window are upper limits for sent.
   on[FLOW] = (flow) => {
     const [seen = 0, more, , , handle, count = 0, granted] = numbers(flow);
     window = seen + more;
@@ -94,7 +97,7 @@ export async function connectAmqp({ url, options, address, body, durability, nex
       on.read();
       return work.finished;
     },
-    consume(work) { // each message is one frame, and is finished when the server has settled it
+    consume(work) { // Each message is one frame, and counts when the server has settled it.
       const grant = () => socket.write(frame(list(FLOW, received, WIDE, sent, WIDE, RECEIVER, received, WINDOW)));
       on[TRANSFER] = () => received++;
       on[DISPOSITION] = (disposition) => {
@@ -114,7 +117,7 @@ export async function connectAmqp({ url, options, address, body, durability, nex
   };
 }
 
-/** The same to a site of clients.mjs. */
+/** Connects to a site as defined in clients.mjs. */
 export function connectAmqpSite(site) {
   const url = Object.assign(new URL(site.node.amqps), { username: site.cluster.info.access_key.id, password: site.cluster.info.access_key.secret });
   return connectAmqp({ ...site, url, options: { ca: site.cluster.ca }, address: `queues/${site.queue}` });

@@ -1,10 +1,11 @@
-// Confirmed durable transfers a second over AMQP 1.0 and TLS: three nodes of Holdfast, in turn with another broker.
+// Compares the rate of confirmed durable transfers over AMQP 1.0 and TLS between three Holdfast nodes and another
+// broker, in alternating rounds.
 //
 //   node tests/bench/amqp_peer.mjs amqps://NAME:PASSWORD@HOST:PORT ADDRESS
 //
-// The other one runs already, on this machine; its certificate is not checked. For RabbitMQ 3: three nodes with the plugin
-// rabbitmq_amqp1_0, the node that leads a quorum queue, and /amq/queue/NAME.
-// First consumers take what is sent; then nobody does, and the queues grow.
+// The other broker must already run on this machine, and its certificate is not verified. For RabbitMQ 3, use three
+// nodes with the rabbitmq_amqp1_0 plugin, the node that leads a quorum queue, and the address /amq/queue/NAME. The
+// first measurement has consumers. The second has none, so the queues grow.
 import assert from "node:assert/strict";
 import { cpus } from "node:os";
 import { Cluster, sleep, until } from "../e2e/lib.mjs";
@@ -16,8 +17,8 @@ const load = { body: "x".repeat(1024), durability: 2 };
 const [url, address] = process.argv.slice(2);
 assert.ok(address, "usage: amqp_peer.mjs amqps://NAME:PASSWORD@HOST:PORT ADDRESS");
 
-/** What one broker does after its last confirm must not fall into the time of the other. */
-async function isCalm() {
+/** Returns true if the machine is idle, so that one broker's background work does not slow down the other. */
+async function isIdle() {
   const idleMs = () => cpus().reduce((sum, { times }) => sum + times.idle, 0) / cpus().length;
   const before = idleMs();
   await sleep(500);
@@ -25,7 +26,7 @@ async function isCalm() {
 }
 
 async function rate(connect, consumers) {
-  await until(isCalm);
+  await until(isIdle);
   const connections = await Promise.all(Array.from({ length: PRODUCERS + consumers }, connect));
   const [sent, taken] = [new Work(COUNT), new Work(COUNT)];
   const taking = connections.slice(PRODUCERS).map((c) => c.consume(taken));

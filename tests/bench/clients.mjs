@@ -1,30 +1,30 @@
-// The load of doors.mjs: a client for each door. Another door needs another entry in `clients`.
+// The load for protocols.mjs. `clients` has an entry for each protocol and batch size.
 //
-// A site is where the load goes: { cluster, node, queue, body, durability, nextKey() }; nextKey() may give undefined.
-// A client has
-//   inFlight          how many messages one connection has on their way at most
-//   goal              the most that a message may cost, as a ratio to the first client; optional
-//   connect(site)     a connection that has logged in, with TLS. It has
-//     publish(work)   publishes as long as work.take() gives any, and ends when all are confirmed
-//     prepare()       what consume() needs and is not to be measured; optional
-//     consume(work)   receives and acknowledges, tells each with work.finish(), and ends when no more are to come
+// A site is the target of the load: { cluster, node, queue, body, durability, nextKey() }. nextKey() may return
+// undefined. A client has these members:
+//   inFlight          The maximum number of outstanding messages per connection.
+//   goal              The maximum cost of a message relative to the first client. Optional.
+//   connect(site)     Returns an authenticated TLS connection with these methods:
+//     publish(work)   Publishes until work.take() returns 0, and waits for all confirmations.
+//     prepare()       Does the unmeasured setup for consume(). Optional.
+//     consume(work)   Receives and acknowledges the messages, and reports each with work.finish().
 //     close()
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import { Client } from "../e2e/lib.mjs";
-import { HttpConnection, elements, smqRequest, sqsRequest } from "../e2e/pull.mjs";
+import { HttpConnection, elements, smqRequest, sqsRequest } from "../e2e/sqs_smq.mjs";
 import { WINDOW, connectAmqpSite } from "./amqp.mjs";
 
-/** A number of messages that connections share. */
+/** A number of messages that several connections share. */
 export class Work {
   constructor(count) {
     this.left = this.unfinished = count;
     this.finished = new Promise((done) => { this.done = done; });
   }
 
-  /** How many of them are the caller's. */
-  take(most) {
-    const count = Math.min(most, this.left);
+  /** Claims up to max messages and returns their number. */
+  take(max) {
+    const count = Math.min(max, this.left);
     this.left -= count;
     return count;
   }
@@ -37,7 +37,7 @@ export class Work {
 
 // --- WebSocket ---
 
-/** Gives each frame to take(). What is sent in answer to one read leaves in one write, as from a fast client. */
+/** Passes each frame to take(). All responses to one read are sent in one write, as a fast client would do. */
 export function onFrames({ socket, frames }, take) {
   const stream = socket._socket;
   for (const frame of frames.splice(0)) take(frame);
@@ -75,7 +75,7 @@ async function connectWebSocket({ cluster, node, body, durability, nextKey }, wi
   };
 }
 
-// --- The pull API: each protocol is its requests, and where the handles are in an answer ---
+// --- SQS and SMQ: each function builds one protocol's requests and extracts its receipt handles ---
 
 const entries = (items) => items.map((item, i) => ({ Id: String(i), ...item }));
 
@@ -109,7 +109,7 @@ export function smq({ cluster, queue, body }) {
 async function connectPull(site, protocol, batch) {
   const connection = await HttpConnection.open(site.node.sqs_tls, { ca: site.cluster.ca });
   async function ask(request) {
-    await setImmediate(); // the requests of one turn leave together, as those of a WebSocket client do
+    await setImmediate(); // Sends the requests of one event loop iteration together, like the WebSocket client.
     const { status, text } = await connection.ask(request);
     assert.ok(status >= 200 && status < 300 && !text.includes("SenderFault"), `${status} ${text}`);
     return text;

@@ -1,13 +1,12 @@
-// What one operation costs when a million messages wait, compared with a thousand.
+// Compares the cost of one operation with a million waiting messages and with a thousand.
 //
-//   deploy/build && node tests/bench/depth.mjs [DEPTH]      (needs tests/e2e/node_modules; `tests/run e2e` installs it)
+//   deploy/build && node tests/bench/depth.mjs [DEPTH]      (Run `tests/run e2e` once to install the npm packages.)
 //
-// Two clusters of three nodes on this machine: in one 1,000 messages wait, in the other DEPTH (999,000 without one: a
-// queue holds 1,000,000 at most). They are measured in turns, so that whatever else the machine does falls on both. For
-// each operation it prints the processor time that the nodes together spent on it (/proc/PID/stat, many in flight), the
-// median time to its answer (one in flight), and the ratios of deep to shallow. A snapshot that falls into it, one for
-// each 64 MiB of log, is counted too. It judges nothing: times belong to the machine, and a ratio far above 1 is for a
-// person to explain.
+// Two three-node clusters run on this machine. One has 1,000 waiting messages, and the other has DEPTH. The default is
+// 999,000, because a queue holds at most 1,000,000. The measurements alternate, so that background load affects both
+// equally. For each operation, the benchmark prints the CPU time of all nodes (with many requests outstanding), the
+// median latency (with one outstanding), and the ratios of deep to shallow. The figures include snapshots, which occur
+// after each 64 MiB of log. No limit is enforced, but a ratio far above 1 needs an explanation.
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -15,13 +14,13 @@ import { Cluster, program, root, sleep, until } from "../e2e/lib.mjs";
 
 const DEPTHS = [1000, Number(process.argv[2] ?? 999000)];
 const ROUNDS = 100;
-const ROUND = 800; // messages published, and then taken: the depth stays about as it is
+const ROUND = 800; // Messages published and then consumed per round, so the depth stays about constant.
 const SINGLES = 1000;
 const CAPACITY = 100;
 const PAGE_ROUNDS = 150;
-const PAGES = 20; // in flight
+const PAGES = 20; // Concurrent page requests.
 const PAGE = 400;
-const LIST_MOST = 1600;
+const LIST_MAX = 1600;
 const TICK_US = 10000;
 const body = "sixteen letters.";
 
@@ -31,7 +30,7 @@ async function ok(reply) {
   return answer;
 }
 
-/** One cluster, with a publisher, an administrator, and a subscriber that always holds as much as it may. */
+/** One cluster with a publisher, an administrator and a subscriber that always uses its full capacity. */
 class Side {
   static async up() {
     const side = new Side();
@@ -41,7 +40,7 @@ class Side {
     return side;
   }
 
-  /** Processor time of all nodes so far, in microseconds. */
+  /** Returns the total CPU time of all nodes, in microseconds. */
   spent() {
     let ticks = 0;
     for (const { pid } of this.cluster.info.nodes) {
@@ -55,7 +54,7 @@ class Side {
     return Number((await ok(this.admin.ask({ cmd: "getlivestats" }))).csv.split(",")[0]);
   }
 
-  /** Publishes with holdfastctl's bench, many in flight, and waits until the nodes have nothing left to do. */
+  /** Publishes with holdfastctl bench, and waits until the nodes are idle. */
   async fill(count) {
     const { info, dir } = this.cluster;
     const args = ["--json", "bench", "--url", info.url, "--ca", info.ca, "--login-file", join(dir, "logins.json"), "--publishers", "4",
@@ -80,7 +79,7 @@ class Side {
     await this.take(0);
   }
 
-  /** Acknowledges count messages, all that are held at once; waits for the replies and for what comes instead. */
+  /** Acknowledges count messages, and waits for the replies and the deliveries that replace them. */
   async take(count) {
     let [sent, done] = [0, 0];
     while (done < count || this.held.length < CAPACITY) {
@@ -94,12 +93,12 @@ class Side {
     }
   }
 
-  /** The id in the middle of all, which are listed page by page. Complains about their order and number. */
+  /** Lists all messages and returns the middle id. Throws if their order or number is wrong. */
   async findMiddle() {
     const count = await this.depth();
     let [last, middle, seen] = ["", "", 0];
     for (;;) {
-      const { csv } = await ok(this.admin.ask({ cmd: "getmsgs", after: last, count: LIST_MOST }));
+      const { csv } = await ok(this.admin.ask({ cmd: "getmsgs", after: last, count: LIST_MAX }));
       const ids = csv.split("\n").slice(0, -1).map((row) => row.split(",")[0]);
       if (ids.length === 0) break;
       for (const id of ids) {
@@ -118,7 +117,7 @@ class Side {
   }
 }
 
-/** What an operation cost, in microseconds: us of processor time, and the median time to its answer. */
+/** The cost of an operation in microseconds: us is the CPU time, and median is the median latency. */
 class Cost {
   total = 0;
   operations = 0;
@@ -146,8 +145,8 @@ async function one(cost, work) {
   cost.times.push((performance.now() - begin) * 1000);
 }
 
-/** work(side, which) for each side, in turns. */
-async function inTurns(sides, rounds, work) {
+/** Calls work(side, which) for both sides in alternating order. */
+async function alternate(sides, rounds, work) {
   for (let i = 0; i < rounds; i++) for (const which of i % 2 ? [0, 1] : [1, 0]) await work(sides[which], which);
 }
 
@@ -156,11 +155,11 @@ const pair = () => [new Cost(), new Cost()];
 async function measureMessages(sides) {
   const [publish, take] = [pair(), pair()];
   for (const side of sides) await side.beginTaking();
-  await inTurns(sides, ROUNDS, async (side, which) => {
+  await alternate(sides, ROUNDS, async (side, which) => {
     await many(side, publish[which], ROUND, (count) => side.publish(count));
     await many(side, take[which], ROUND, (count) => side.take(count));
   });
-  await inTurns(sides, SINGLES, async (side, which) => {
+  await alternate(sides, SINGLES, async (side, which) => {
     await one(publish[which], (count) => side.publish(count));
     await one(take[which], (count) => side.take(count));
   });
@@ -173,8 +172,8 @@ async function measurePages(sides) {
   for (const name of ["start", "middle", "end"]) {
     const cost = pair();
     const where = (which) => (name === "end" ? { before: "" } : { after: name === "start" ? "" : middles[which] });
-    await inTurns(sides, PAGE_ROUNDS, (side, which) => many(side, cost[which], PAGES, (count) => side.page(count, where(which))));
-    await inTurns(sides, SINGLES, (side, which) => one(cost[which], (count) => side.page(count, where(which))));
+    await alternate(sides, PAGE_ROUNDS, (side, which) => many(side, cost[which], PAGES, (count) => side.page(count, where(which))));
+    await alternate(sides, SINGLES, (side, which) => one(cost[which], (count) => side.page(count, where(which))));
     costs[`page, ${name}`] = cost;
   }
   return costs;

@@ -1,11 +1,11 @@
-/* What one publish to a topic costs with 1, 10, 100 and 1,000 subscriptions:
+/* Measures the cost of one publish to a topic with 1, 10, 100 and 1,000 subscriptions.
  *
  *   bench-fanout [SIZE]
  *
- * Bodies have SIZE bytes (default 1024), and nobody consumes. Prints for one publish the
- * processor time of a leader and a follower together, and the bytes of log, of one node's
- * heap and of its image; each also as a ratio to one subscription. One thread, without
- * sockets and disk. */
+ * Bodies have SIZE bytes (default 1024), and there are no consumers. Prints the
+ * combined CPU time of a leader and a follower, and the bytes of log, heap and snapshot
+ * on one node. Each figure is per publish, and is also shown as a ratio to one
+ * subscription. Runs in one thread without sockets or disk. */
 #include "broker/topics.h"
 #include "queue/snapshot_write.h"
 #include "rpc/api_request.h"
@@ -45,7 +45,7 @@ make_topic(struct world *w, unsigned subscriptions)
     assert(code == 0);
 }
 
-/* Gives the bytes of log. */
+/* Returns the number of log bytes. */
 static size_t
 publish_batch(struct world *w, unsigned first, struct slice body)
 {
@@ -63,7 +63,7 @@ publish_batch(struct world *w, unsigned first, struct slice body)
     broker_handle(w->b, &api_request->rpc);
     size_t size = 0;
     bool is_sync;
-    for (const struct world_entry *e; (e = world_take(w, &is_sync)) != NULL;)
+    for (const struct world_entry *e; (e = world_submit(w, &is_sync)) != NULL;)
         size += e->blob->size;
     world_commit(w);
     (void)world_drain(w);
@@ -85,7 +85,8 @@ snapshot_bytes(struct state *s)
     return size;
 }
 
-/* The world has two states, and an archive that a node would have on its disk. */
+/* Returns one node's heap size. The world contains two states, and an archive that a
+ * real node would keep on disk. */
 static double
 heap_bytes(const struct world *w)
 {
@@ -129,7 +130,7 @@ main(int argc, char **argv)
     }
     memset(text, 'x', size);
     printf("%13s%20s%20s%20s%20s\n", "subscriptions", "us, ratio", "log, ratio",
-           "heap, ratio", "image, ratio");
+           "heap, ratio", "snapshot, ratio");
     for (unsigned count = 1; count <= 1000; count *= 10) {
         double best[COLUMNS];
         for (unsigned round = 0; round < ROUNDS; round++) {

@@ -1,4 +1,4 @@
-# Benchmarks of parts: check_PROGRAMS, so that they are built with the tests. `make bench` runs them.
+# Microbenchmarks. They are check_PROGRAMS, so that they are built with the tests. `make bench` runs them.
 check_PROGRAMS += tests/bench/bench-message
 tests_bench_bench_message_SOURCES = tests/bench/message.c \
 	tests/unit/broker/world.c tests/unit/broker/world.h
@@ -15,14 +15,14 @@ tests_bench_bench_fanout_SOURCES = tests/bench/fanout.c \
 	tests/unit/broker/world.c tests/unit/broker/world.h
 tests_bench_bench_fanout_LDADD = $(BROKER_LIBS)
 
-# All of them, about twenty minutes; BENCH=--short for three. Nodes and load want the machine for themselves.
+# Runs the benchmarks in about 20 minutes, or in three with BENCH=--short. The machine should otherwise be idle.
 .PHONY: bench
-bench: all tests/bench/bench-message tests/bench/bench-leases tests/bench/bench-fanout tests/drills/stories
+bench: all tests/bench/bench-message tests/bench/bench-leases tests/bench/bench-fanout tests/drills/topic-load
 	tests/bench/bench-message
 	HOLDFAST_BIN=$(abs_builddir) $(srcdir)/tests/bench/instructions
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/growth.mjs $(BENCH)
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/gaps.mjs $(if $(BENCH),5,50)
-	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/doors.mjs $(BENCH)
+	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/protocols.mjs $(BENCH)
 	tests/bench/bench-leases $(if $(BENCH),100000)
 	tests/bench/bench-fanout
 	HOLDFAST_BIN=$(abs_builddir) node $(srcdir)/tests/bench/archive.mjs $(BENCH)

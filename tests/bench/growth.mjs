@@ -1,12 +1,11 @@
-// Does the cost of a message stay the same as everything grows? Rate, and processor time of all nodes for each message
-// that is published, delivered and acknowledged, while one thing grows: messages that wait, connections, queues, size.
+// Measures how the cost of a message scales with the backlog, the connections, the queues and the body size. Prints the
+// rate, and the CPU time of all nodes per message that is published, delivered and acknowledged.
 //
 //   node tests/bench/growth.mjs [--short] [--only NAME] [--out FILE.svg]     (needs tests/e2e/node_modules)
 //
-// Three nodes and the load share this machine. What connecting costs is measured by itself and taken off. Ratios are to
-// the first row of a table: rate below 1 and processor time above 1 are what growth costs. FILE.svg (growth.svg in the
-// build directory) shows the processor time; beside it the same as FILE.tsv. It judges nothing. HOLDFAST_BIN names another
-// build directory.
+// Three nodes and the load share this machine. The cost of connecting is measured separately and subtracted. Ratios are
+// relative to the first row of each table. FILE.svg (by default growth.svg in the build directory) charts the CPU time,
+// and FILE.tsv contains the data. No limit is enforced. HOLDFAST_BIN selects another build directory.
 import { execFile } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,8 +17,8 @@ const only = argument("--only");
 const bin = process.env.HOLDFAST_BIN ?? join(root, "build");
 const out = argument("--out") ?? join(bin, "growth.svg");
 const COUNT = isShort ? 10000 : 100000;
-const IN_FLIGHT = 1024; // publishes of all connections together
-const TICK_US = 10000; // of /proc
+const IN_FLIGHT = 1024; // The total for all connections.
+const TICK_US = 10000; // The unit of CPU time in /proc.
 
 function ctl(...args) {
   return new Promise((done, fail) =>
@@ -32,14 +31,14 @@ class Side {
     const side = new Side();
     side.cluster = await Cluster.up({ nodes: 3, set: { "max-messages": 2000000, "max-messages-memory": 2 ** 32, "max-tasks": 8000 } });
     side.leader = side.cluster.info.nodes.find(({ id }) => id === side.cluster.leader());
-    // A body of 64 KiB is more as a frame.
+    // The frame of a 64 KiB body exceeds the default limit.
     const file = join(side.cluster.dir, "logins.json");
     await ctl("cfg", "set", "max-ws-msg-len=131072", "--url", side.leader.url, "--ca", side.cluster.info.ca, "--login-file", file);
     side.queues = [{ host: undefined, file }];
     return side;
   }
 
-  /** Processor time of all nodes so far, in microseconds. */
+  /** Returns the total CPU time of all nodes, in microseconds. */
   spent() {
     let ticks = 0;
     for (const { pid } of this.cluster.info.nodes) {
@@ -49,7 +48,7 @@ class Side {
     return ticks * TICK_US;
   }
 
-  /** Snapshots and syncs that follow a load are over when the nodes are idle. */
+  /** Waits until the nodes have finished their snapshots and fsyncs. */
   async quiet() {
     await until(async () => {
       const before = this.spent();
@@ -68,7 +67,7 @@ class Side {
     }
   }
 
-  /** One load of count messages through the first queues, a program for each; the sum of their rates. */
+  /** Sends count messages through the first queues, with one process per queue. Returns the total rate. */
   async load({ queues = 1, count, publishers = 4, subscribers = 4, size = 1024 }) {
     const window = Math.max(1, Math.floor(IN_FLIGHT / (publishers * queues)));
     const runs = this.queues.slice(0, queues).map(({ host, file }) =>
@@ -79,10 +78,10 @@ class Side {
     return results.reduce((sum, { confirm_per_s }) => sum + confirm_per_s, 0);
   }
 
-  /** Rate and microseconds of processor time a message, without what connecting costs. */
+  /** Returns the rate and the CPU microseconds per message, excluding the cost of connecting. */
   async measure(options) {
     const few = options.publishers ?? 4;
-    await this.load({ ...options, count: few * (options.queues ?? 1) }); // the logins are known from here on
+    await this.load({ ...options, count: few * (options.queues ?? 1) }); // Warms the credential cache.
     await this.quiet();
     let before = this.spent();
     await this.load({ ...options, count: few * (options.queues ?? 1) });
@@ -100,7 +99,7 @@ const tables = {
     run: async (side, waiting, state) => {
       if (waiting > state.waiting) await side.load({ count: waiting - state.waiting, subscribers: 0 });
       state.waiting = waiting;
-      return side.measure({ count: Math.max(COUNT, waiting) }); // a snapshot of many is spread over as many
+      return side.measure({ count: Math.max(COUNT, waiting) }); // A large snapshot is amortized over as many messages as it contains.
     },
   },
   connections: {
@@ -143,7 +142,7 @@ async function measureTable({ title, rows, run }) {
   return results;
 }
 
-/** Bars of processor time for each message, a group for each table. */
+/** Returns an SVG bar chart of the CPU time per message. */
 function draw(all) {
   const [left, bar, height] = [230, 22, 14];
   const most = Math.max(...all.map(({ us }) => us));

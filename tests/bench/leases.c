@@ -1,11 +1,11 @@
-/* For how long the core is held up when many leases end together:
+/* Measures how long the core thread is blocked when many leases expire together.
  *
  *   bench-leases [COUNT]
  *
- * COUNT leases (default 1000000) end within one second, or all in one millisecond, as
- * after an outage; in one queue, or spread over many. Prints the processor time of the
- * leader's longest turn, and of the longest that a follower needs for the entries of one
- * turn. One thread, without sockets and disk. */
+ * COUNT leases (default 1000000) expire within one second, or within one millisecond as
+ * after an outage. They are in one queue or spread over many. Prints the CPU time of
+ * the leader's longest event loop iteration, and the longest time that a follower needs
+ * to apply the entries of one iteration. Runs in one thread without sockets or disk. */
 #include "base/mem.h"
 #include "rpc/api_request.h"
 #include "tests/unit/broker/world.h"
@@ -22,7 +22,7 @@
 #define NAME_BYTES 32
 #define GOAL_MS    10
 
-struct scene {
+struct scenario {
     const char *title;
     unsigned queues;
     unsigned within_ms;
@@ -45,30 +45,32 @@ name_of(uint64_t number, char out[NAME_BYTES])
 }
 
 static void
-make_queues(struct world *w, const struct scene *scene)
+make_queues(struct world *w, const struct scenario *scenario)
 {
-    for (unsigned i = 0; i < scene->queues; i++) {
+    for (unsigned i = 0; i < scenario->queues; i++) {
         char name[NAME_BYTES];
         struct queue_spec spec;
         world_spec(&spec, name_of(i, name));
         spec.settings[SETTING_MAX_MESSAGES] = LIMIT_MESSAGES;
         spec.settings[SETTING_LEASE_SECS] = LEASE_SECS;
-        spec.settings[SETTING_KEY_MODE] = scene->key_mode;
+        spec.settings[SETTING_KEY_MODE] = scenario->key_mode;
         world_create(w, &spec);
     }
 }
 
-/* Sends or receives count messages, evenly over the queues and the time of the scene. */
+/* Sends or receives count messages, spread evenly over the scenario's queues and
+ * time. */
 static void
-make_calls(struct world *w,
-           const struct scene *scene,
-           enum api_operation verb,
-           uint64_t count)
+send_requests(struct world *w,
+              const struct scenario *scenario,
+              enum api_operation verb,
+              uint64_t count)
 {
     uint64_t begin_ms = w->now_ms;
     for (uint64_t i = 0; i < count; i += BATCH) {
         char name[NAME_BYTES];
-        struct slice queue = slice_from_text(name_of(i / BATCH % scene->queues, name));
+        struct slice queue =
+            slice_from_text(name_of(i / BATCH % scenario->queues, name));
         struct api_request *api_request = api_request_new(verb, 1, queue, BATCH);
         assert(api_request != NULL);
         for (unsigned k = 0; verb == API_SEND && k < BATCH; k++) {
@@ -77,7 +79,7 @@ make_calls(struct world *w,
             publish->fields.key_size = (uint8_t)strlen(name);
             publish->fields.type = 1;
         }
-        world_tick(w, begin_ms + i * scene->within_ms / count - w->now_ms);
+        world_tick(w, begin_ms + i * scenario->within_ms / count - w->now_ms);
         broker_handle(w->b, &api_request->rpc);
         world_commit(w);
         (void)world_drain(w);
@@ -93,13 +95,14 @@ leased_count(const struct state *s)
     return count;
 }
 
-/* The clock goes on by what the leader's turns take. */
+/* Expires all leases. The clock advances by the duration of each of the leader's
+ * iterations. */
 static void
-end_leases(struct world *w, const struct scene *scene)
+end_leases(struct world *w, const struct scenario *scenario)
 {
     double leader_max_ms = 0;
     double follower_max_ms = 0;
-    uint64_t step_ms = 1000 * LEASE_SECS + 1 - scene->within_ms;
+    uint64_t step_ms = 1000 * LEASE_SECS + 1 - scenario->within_ms;
     uint64_t first_ms = w->now_ms + step_ms;
     while (leased_count(w->other) > 0) {
         struct batch batch;
@@ -119,14 +122,14 @@ end_leases(struct world *w, const struct scene *scene)
         follower_max_ms = follower_ms > follower_max_ms ? follower_ms : follower_max_ms;
         step_ms = 1 + (uint64_t)leader_ms;
     }
-    printf("%-36s %9.2f %9.2f %5d %12llu\n", scene->title, leader_max_ms,
+    printf("%-36s %9.2f %9.2f %5d %12llu\n", scenario->title, leader_max_ms,
            follower_max_ms, GOAL_MS, (unsigned long long)(w->now_ms - first_ms));
 }
 
 int
 main(int argc, char **argv)
 {
-    static const struct scene scenes[] = {
+    static const struct scenario scenarios[] = {
         {"one queue, within a second", 1, 1000, KEY_MODE_NONE},
         {"one queue, at once", 1, 1, KEY_MODE_NONE},
         {"one queue, ordered keys, at once", 1, 1, KEY_MODE_ORDERED},
@@ -140,16 +143,16 @@ main(int argc, char **argv)
         return 2;
     }
     struct world *w = mem_alloc(sizeof *w);
-    printf("%-36s %9s %9s %5s %12s\n", "leases end: longest turn, ms", "leader",
-           "follower", "goal", "all are back");
-    for (size_t i = 0; i < sizeof scenes / sizeof scenes[0]; i++) {
+    printf("%-36s %9s %9s %5s %12s\n", "lease expiry: longest iteration, ms", "leader",
+           "follower", "goal", "total ms");
+    for (size_t i = 0; i < sizeof scenarios / sizeof scenarios[0]; i++) {
         world_init(w, 1);
         world_lead(w);
-        make_queues(w, &scenes[i]);
-        make_calls(w, &scenes[i], API_SEND, count);
-        make_calls(w, &scenes[i], API_RECEIVE, count);
+        make_queues(w, &scenarios[i]);
+        send_requests(w, &scenarios[i], API_SEND, count);
+        send_requests(w, &scenarios[i], API_RECEIVE, count);
         assert(leased_count(w->other) >= count);
-        end_leases(w, &scenes[i]);
+        end_leases(w, &scenarios[i]);
         world_fini(w);
     }
     mem_free(w);

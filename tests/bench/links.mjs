@@ -1,11 +1,11 @@
-// What a cluster does when its cables are the limit, beside the programs of another build.
+// Compares two builds when network bandwidth is the bottleneck.
 //
 //   node tests/bench/links.mjs --old DIR [--followers] [--rounds N] [--seconds N] [--mbit N]
 //
-// Three nodes in three network namespaces; each may send 100 Mbit/s, to nodes and clients together. WebSocket publishers and
-// subscribers are spread evenly over all nodes, or over the two followers; messages have 1 KiB and durability 1, and for each
-// that is acknowledged another one is published. Old and new take turns, three rounds of six seconds; medians are printed.
-// It prints the goals and judges nothing. HOLDFAST_BIN names another build directory for the new ones. Needs iproute2.
+// Each of three nodes has its own network namespace and may send 100 Mbit/s in total. WebSocket publishers and
+// subscribers are spread evenly over all nodes, or over the two followers. Messages have 1 KiB and durability 1, and
+// each ack triggers another publish. The builds alternate for three rounds of six seconds, and the medians are printed.
+// The goals are not enforced. HOLDFAST_BIN selects the directory of the new build. Needs iproute2.
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
@@ -18,7 +18,7 @@ import { onFrames } from "./clients.mjs";
 const text = (value) => ({ type: "string", default: value });
 const { values: options } = parseArgs({ options: { old: text(""), followers: { type: "boolean" }, rounds: text("3"), seconds: text("6"), mbit: text("100") } });
 const BODY = randomBytes(768).toString("base64");
-const IN_FLIGHT = 600; // published and not acknowledged, of all clients together
+const IN_FLIGHT = 600; // The total of published but unacknowledged messages.
 const builds = { old: options.old, new: process.env.HOLDFAST_BIN ?? join(root, "build") };
 const sum = (values) => values.reduce((a, b) => a + b, 0);
 const median = (values) => values.sort((a, b) => a - b)[Math.floor(values.length / 2)];
@@ -32,7 +32,8 @@ let cluster;
 process.on("exit", () => cluster?.down());
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
-/** A queue for each subscriber, since the first of a line would get all; and a publisher for it at each node. */
+/** Creates a queue per subscriber, because the first subscriber of a shared queue would get all messages. Each queue has
+ * a publisher on every node. */
 async function startLoad(leader) {
   const nodes = cluster.info.nodes.filter(({ id }) => !options.followers || id !== leader);
   const load = { confirms: 0, clients: [] };
@@ -65,7 +66,7 @@ function counters(leader, load) {
   return { ms: performance.now(), confirms: load.confirms, allUs: sum(us), leaderUs: us[leader - 1], wire: bytes(/Sent (\d+)/g), payload: bytes(/bytes_acked:(\d+)/g) };
 }
 
-/** Without snapshots: they would fall into any one round. */
+/** Measures one round. Snapshots are disabled, because they would distort single rounds. */
 async function measure(build) {
   process.env.HOLDFAST_BIN = build;
   cluster = await lan.up({ "snapshot-min-bytes": 2 ** 33, "max-subscriber-capacity": IN_FLIGHT });

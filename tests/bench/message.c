@@ -1,16 +1,15 @@
-/* What one message costs in each stage of its way, in one thread and without sockets:
+/* Measures the cost of each processing stage of a message, in one thread without TLS or
+ * system calls.
  *
  *   bench-message [COUNT [WAITING]]
  *
- * COUNT messages (default 200000) of 1 KiB are published and acknowledged, GROUP at a
- * time, as the turns of a busy node do; with WAITING (default 0) others in the queue
- * all the time, so that what is delivered was published long before. Prints a line for
- * each stage: name, nanoseconds and share. Each stage is a function of its own, never
- * inlined, named stage_*, so that a profiler that counts instructions
- * (tests/bench/instructions) gives the same table without the noise of the machine. TLS
- * and the kernel are not in it.
+ * COUNT messages (default 200000) of 1 KiB are published and acknowledged in groups of
+ * GROUP, as in the event loop of a busy node. WAITING (default 0) other messages form a
+ * constant backlog. Prints the name, nanoseconds and share of each stage. Each stage is
+ * a separate function named stage_NAME that is never inlined, so that
+ * tests/bench/instructions can count its instructions.
  *
- * The broker is the leader's; apply is what each of the other two nodes does. */
+ * The broker runs as the leader. The apply stages are the work of each follower. */
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "protocol/websocket/frame.h"
@@ -62,18 +61,18 @@ struct bench {
     struct world world;
     struct request_parser *parser;
     struct ws_codec *codec;
-    struct ws_decoder decoders[3]; /* by connection */
-    struct bytes in;               /* what a socket gave: masked frames */
+    struct ws_decoder decoders[3]; /* Indexed by connection. */
+    struct bytes in;               /* Masked frames, as read from a socket. */
     struct slice payloads[GROUP];
     struct request *requests[GROUP];
     struct blob *entries[GROUP];
     size_t entry_count;
     struct mail_list out;
-    struct bytes written; /* what goes to TLS */
+    struct bytes written; /* The output for TLS. */
     char publish[BODY + 64];
-    struct uuid ids[GROUP]; /* of the messages that were delivered */
+    struct uuid ids[GROUP]; /* The ids of the delivered messages. */
     size_t id_count;
-    uint64_t sum; /* keeps the compiler from leaving out */
+    uint64_t sum; /* Stops the compiler from removing the work. */
     uint64_t ns[STAGE_COUNT];
 };
 
@@ -92,7 +91,7 @@ fail(const char *what)
     exit(1);
 }
 
-/* --- Input, as a client makes it; not measured --- */
+/* --- Client input, which is not measured --- */
 
 static void
 put_masked(struct bytes *out, struct slice text)
@@ -144,7 +143,7 @@ unframe(struct bench *b, int conn)
         struct ws_event e = ws_decode(&b->decoders[conn], b->codec, b->in.data + at,
                                       b->in.size - at, 1 << 20, &used);
         if (e.kind != WS_EVENT_MESSAGE)
-            fail("a frame is not whole");
+            fail("a frame is incomplete");
         b->payloads[i] = e.payload;
         at += used;
     }
@@ -204,7 +203,7 @@ commit(struct bench *b)
         blob_put(b->entries[i]);
 }
 
-/* Takes the parcels of one kind (deliveries or replies) out of b->out. */
+/* Removes either the deliveries or the replies from b->out, and encodes them. */
 static inline void
 write_out(struct bench *b, bool is_delivery)
 {
@@ -267,7 +266,7 @@ measure(struct bench *b, enum stage stage, void (*task)(struct bench *b))
 }
 
 static void
-turn(struct bench *b)
+iterate(struct bench *b)
 {
     world_tick(&b->world, 1);
     b->id_count = 0;
@@ -318,8 +317,9 @@ fill(struct bench *b, uint64_t waiting)
     world_commit(&b->world);
 }
 
-/* Messages that wait are delivered as the subscriber logs in: to be written in the
- * first turn, and in each turn as many as were acknowledged in the one before. */
+/* Sets up the queue and the clients. If there is a backlog, the login produces the
+ * deliveries of the first iteration, and each iteration's acks produce those of the
+ * next. */
 static void
 begin(struct bench *b, uint64_t waiting)
 {
@@ -370,11 +370,11 @@ main(int argc, char **argv)
 {
     struct bench *b = mem_calloc(1, sizeof *b);
     uint64_t count = argc > 1 ? strtoull(argv[1], NULL, 10) : 200000;
-    uint64_t turns = (count + GROUP - 1) / GROUP;
+    uint64_t iterations = (count + GROUP - 1) / GROUP;
     uint64_t total = 0;
     begin(b, argc > 2 ? strtoull(argv[2], NULL, 10) : 0);
-    for (uint64_t i = 0; i < turns; i++)
-        turn(b);
+    for (uint64_t i = 0; i < iterations; i++)
+        iterate(b);
     end(b);
     for (int i = 0; i < STAGE_COUNT; i++)
         total += b->ns[i];
@@ -382,9 +382,9 @@ main(int argc, char **argv)
         fail("no messages");
     for (int i = 0; i < STAGE_COUNT; i++)
         printf("%-18s %7.0f ns %5.1f %%\n", stage_names[i],
-               (double)b->ns[i] / (double)(turns * GROUP),
+               (double)b->ns[i] / (double)(iterations * GROUP),
                100.0 * (double)b->ns[i] / (double)total);
-    printf("%-18s %7.0f ns\n", "all", (double)total / (double)(turns * GROUP));
+    printf("%-18s %7.0f ns\n", "all", (double)total / (double)(iterations * GROUP));
     mem_free(b);
     return 0;
 }

@@ -1,7 +1,6 @@
-// See tests/bench/restart. COUNT messages of SIZE bytes wait in three nodes on this machine; all three get the signal at
-// once, and when the last is gone all three are started at once. What is printed for each round: seconds from the start
-// of the last node to the first confirmed publish, the processor time of the three by then, how long the stop took, and
-// from each node's log when its stages ended.
+// Implements tests/bench/restart. Three local nodes store COUNT messages of SIZE bytes. All receive the signal
+// together, and all start together after the last has exited. Each round prints the time from the last node's start to
+// the first confirmed publish, each node's CPU time, the duration of the stop, and the end of each startup stage.
 import { execFile, execFileSync } from "node:child_process";
 import { readFileSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -11,8 +10,8 @@ const count = Number(process.argv[2] ?? 986000);
 const size = Number(process.argv[3] ?? 100);
 const signal = process.argv[4] ?? "TERM";
 const rounds = Number(process.argv[5] ?? 1);
-const BATCH = 250; // in flight for each publisher
-const TICKS = 100; // of /proc in a second
+const BATCH = 250; // The window of each publisher.
+const TICKS = 100; // /proc clock ticks per second.
 const STAGES = /^(start\.stage|node\.started|leader\.(elected|serving))/;
 
 const stat = (pid) => readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1].split(" ");
@@ -25,7 +24,7 @@ const exists = (pid) => {
   }
 };
 
-/** Wall clock time at which a process began, in ms. */
+/** Returns the wall-clock time at which a process started, in milliseconds. */
 function beganAt(pid) {
   const boot = Number(readFileSync("/proc/stat", "utf8").match(/^btime (\d+)$/m)[1]) * 1000;
   const uptime = Number(readFileSync("/proc/uptime", "utf8").split(" ")[0]);
@@ -42,7 +41,7 @@ async function fill(cluster) {
   const out = await ctl("bench", "--url", info.url, "--ca", info.ca, "--login-file", join(dir, "logins.json"), "--publishers", "4", "--subscribers", "0",
     "--size", String(size), "--window", String(BATCH), "--seconds", "3600", "--count", String(count));
   if (out.confirmed !== count) throw new Error(JSON.stringify(out));
-  // What follows the last confirmation (snapshots, syncs) is over when the nodes are idle.
+  // Waits until the nodes have finished their snapshots and fsyncs.
   const all = () => info.nodes.reduce((sum, { pid }) => sum + spent(pid), 0);
   await until(async () => {
     const before = all();
@@ -88,7 +87,7 @@ function stages(node, from, zero) {
 
 async function round(cluster, number) {
   const { nodes } = cluster.info;
-  const images = nodes.map((n) => readdirSync(join(n.dir, "data", "snapshots")).length);
+  const snapshots = nodes.map((n) => readdirSync(join(n.dir, "data", "snapshots")).length);
   const stopAt = Date.now();
   for (const { pid } of nodes) process.kill(pid, `SIG${signal}`);
   await until(() => nodes.every(({ pid }) => !exists(pid)), 120000, 5);
@@ -100,7 +99,7 @@ async function round(cluster, number) {
   const pids = cluster.info.nodes.map((n) => n.pid);
   const cpu = pids.map((pid) => spent(pid).toFixed(2));
   const zero = Math.max(...pids.map(beganAt));
-  console.log(`round ${number}: ${signal}, ${count} x ${size} bytes: ${((served - zero) / 1000).toFixed(2)} s to the first confirmed publish; cpu ${cpu} s; stop ${stopped.toFixed(2)} s; ${images} snapshots; load ${readFileSync("/proc/loadavg", "utf8").split(" ")[0]}`);
+  console.log(`round ${number}: ${signal}, ${count} x ${size} bytes: ${((served - zero) / 1000).toFixed(2)} s to the first confirmed publish; cpu ${cpu} s; stop ${stopped.toFixed(2)} s; ${snapshots} snapshots; load ${readFileSync("/proc/loadavg", "utf8").split(" ")[0]}`);
   cluster.info.nodes.forEach((n, i) => console.log(`  node ${n.id}: ${stages(n, from[i], zero)}`));
 }
 

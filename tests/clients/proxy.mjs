@@ -1,15 +1,16 @@
-// Stands between the drivers of one scenario and the nodes, with a port for each node. It ends TLS with the nodes' own
-// certificate and passes frames on unchanged, so it can lose exactly the answer that a scenario names, and count.
+// A proxy between the drivers of one scenario and the nodes, with one port for each node. It terminates TLS with the
+// nodes' own certificate and forwards frames unchanged. This lets it count requests and drop exactly the replies that a
+// scenario specifies.
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import net from "node:net";
 import { join } from "node:path";
 import tls from "node:tls";
 
-// Of a connection that is caught, so many requests still reach the node. The others are held until the fault.
+// The number of requests that a trapped connection still forwards. Later requests are buffered until the fault.
 const PASS_WHEN_CAUGHT = 10;
 
-/** The first frame of the buffer, if it is whole: its bytes, and its JSON if it is text. */
+/** Returns the bytes of the buffer's first frame, and its JSON if it is text. Returns undefined if it is incomplete. */
 function parseFrame(buffer) {
   const short = buffer[1] & 0x7f;
   const isMasked = buffer[1] & 0x80;
@@ -23,8 +24,8 @@ function parseFrame(buffer) {
   return { bytes, json: JSON.parse(isMasked ? payload.map((byte, i) => byte ^ bytes[start - 4 + (i % 4)]) : payload) };
 }
 
-/** Copies HTTP's head, without an offer of compression, and then the frames that mayPass. */
-function relay(from, to, mayPass) {
+/** Forwards the HTTP header without any compression offer, and then each frame for which mayPass() returns true. */
+function forward(from, to, mayPass) {
   let buffer = Buffer.alloc(0);
   let isUpgraded = false;
   from.on("data", (data) => {
@@ -48,19 +49,19 @@ function kindOf(request) {
   return "body" in request ? "publish" : ["ack", "logout", "capacity"].find((field) => field in request);
 }
 
-/** A driver's connection, and ours to the node. */
-class Line {
-  caught; // the kind of request at which the trap closed: from then on the driver hears only pongs
-  unanswered = 0; // as the driver sees it
-  lostAnswers = 0;
+/** A driver's connection to the proxy, paired with the proxy's connection to the node. */
+class ProxiedConnection {
+  caught; // The kind of request that triggered the trap. From then on the driver receives only pongs.
+  unanswered = 0; // The number of requests for which the driver has received no reply.
+  lostReplies = 0;
   isSilent = false;
   #mayStillPass = PASS_WHEN_CAUGHT;
   #held = [];
 
   constructor(proxy, driver, node, nodeId) {
     Object.assign(this, { proxy, driver, node, nodeId });
-    relay(driver, node, (frame) => !this.isSilent && (!frame.json || this.#fromDriver(frame)));
-    relay(node, driver, (frame) => !this.isSilent && (!frame.json || this.#fromNode(frame)));
+    forward(driver, node, (frame) => !this.isSilent && (!frame.json || this.#fromDriver(frame)));
+    forward(node, driver, (frame) => !this.isSilent && (!frame.json || this.#fromNode(frame)));
     for (const [one, other] of [
       [driver, node],
       [node, driver],
@@ -97,19 +98,19 @@ class Line {
   #fromNode({ json }) {
     if (!json.status) this.proxy.events.push({ event: "delivery", id: json.id });
     else if (!this.caught) this.unanswered--;
-    else if (this.caught !== "login" || !json.code) this.lostAnswers++;
-    else this.caught = undefined; // the trap waits for a login that succeeds
+    else if (this.caught !== "login" || !json.code) this.lostReplies++;
+    else this.caught = undefined; // Only a successful login triggers the trap.
     return !this.caught;
   }
 }
 
 export class Proxy {
   events = [];
-  lines = [];
-  distinct = {}; // by kind of request
-  trap = {}; // by kind of request: a connection is caught once there were so many distinct ones
+  connections = [];
+  distinct = {}; // Maps each kind of request to the set of distinct requests seen.
+  trap = {}; // Maps a kind of request to the number of distinct requests that triggers the trap.
   isDown = false;
-  via; // a node to which all ports lead
+  via; // If this is set, all ports lead to this node.
   #servers = [];
 
   static async start(cluster, host) {
@@ -128,20 +129,20 @@ export class Proxy {
     return this.#servers.map((server) => `wss://${this.host ?? "localhost"}:${server.address().port}/`);
   }
 
-  /** The open connection on which requests of this kind were answered without the driver's knowing. */
+  /** Returns the open connection that was trapped by this kind of request and has lost at least one reply. */
   caught(kind) {
-    return this.lines.find(
-      (line) => line.caught === kind && line.lostAnswers > 0 && !line.wasHit && line.driver.writable,
+    return this.connections.find(
+      (connection) => connection.caught === kind && connection.lostReplies > 0 && !connection.wasHit && connection.driver.writable,
     );
   }
 
   cut() {
-    for (const line of this.lines.splice(0)) line.cut();
+    for (const connection of this.connections.splice(0)) connection.cut();
   }
 
-  /** A connection to another node than the one that failed would stay; but no answer is lost on one that stays. */
+  /** Cuts the trapped connections to the surviving nodes, because a connection that stays open never loses a reply. */
   cutHit(failed) {
-    for (const line of this.lines) if (line.wasHit && line.nodeId !== failed.id) line.cut();
+    for (const connection of this.connections) if (connection.wasHit && connection.nodeId !== failed.id) connection.cut();
   }
 
   stop() {
@@ -155,8 +156,8 @@ export class Proxy {
     const { id, url } = this.via ?? node;
     const { port } = new URL(url);
     const driver = new tls.TLSSocket(socket, { isServer: true, secureContext });
-    this.lines.push(
-      new Line(this, driver, tls.connect({ host: "127.0.0.1", port, servername: "localhost", secureContext }), id),
+    this.connections.push(
+      new ProxiedConnection(this, driver, tls.connect({ host: "127.0.0.1", port, servername: "localhost", secureContext }), id),
     );
   }
 }

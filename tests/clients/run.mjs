@@ -1,4 +1,4 @@
-// Plays scenarios.json with the drivers of the given languages, on one cluster of three nodes.
+// Runs scenarios.json with the drivers of the given languages, on one cluster of three nodes.
 //
 //   node tests/clients/run.mjs [--short] [--only PATTERN] LANGUAGE...
 import { execFile } from "node:child_process";
@@ -7,39 +7,40 @@ import { join } from "node:path";
 import { parseArgs, promisify } from "node:util";
 import { Cluster, program, root, sleepNow, until } from "../e2e/lib.mjs";
 import { Proxy } from "./proxy.mjs";
-import { Play } from "./steps.mjs";
+import { ScenarioRun } from "./steps.mjs";
 
 const built = (path) => join(root, "build", path);
 const LANGUAGES = {
   c: {
     driver: [built("tests/clients/driver")],
-    folder: "src/client",
+    dir: "src/client",
     sources: /\.c$/,
-    // C misses the goal of the others. Connecting, frames and JSON are in this count too.
+    // The C library has a higher limit, because it also implements connections, WebSocket frames and JSON.
     underLines: 3200,
     dependenciesOf: (read) => read("holdfast.pc.in").match(/^Requires.*/m)[0].match(/lib(?!crypto)\w+/g),
   },
   javascript: {
     driver: [process.execPath, built("clients/javascript/driver.mjs")],
-    folder: "src/client/js",
+    dir: "src/client/js",
     sources: /\.[jt]s$/,
     dependenciesOf: (read) => Object.keys(JSON.parse(read("package.json")).dependencies),
   },
   python: {
     driver: [built("clients/python/venv/bin/python"), join(root, "tests/clients/python/driver.py")],
-    folder: "src/client/python/holdfast",
+    dir: "src/client/python/holdfast",
     sources: /\.py$/,
     dependenciesOf: (read) => JSON.parse(read("../pyproject.toml").match(/^dependencies = (.*)/m)[1]),
   },
   go: {
     driver: [built("clients/go/driver")],
-    folder: "src/client/go",
+    dir: "src/client/go",
     sources: /(?<!_test)\.go$/,
     dependenciesOf: (read) => read("go.mod").match(/ v\d/g),
   },
 };
 
-// Every setting that a scenario changes. No session is to end only because the machine is slow.
+// The initial value of every setting that a scenario changes. The session timeout is long, so that no session expires
+// on a slow machine.
 const SETTINGS = {
   "saved-session-timeout-secs": 300,
   "max-messages": 100000,
@@ -47,10 +48,10 @@ const SETTINGS = {
   "dedup-window-secs": 300,
 };
 
-/** The cluster, as all plays share it. */
-class Stage {
-  cast = new Set(); // the plays of a scenario with faults of nodes
-  #meeting;
+/** The cluster that all scenario runs share. */
+class SharedCluster {
+  participants = new Set(); // The concurrent runs of a scenario that injects node faults.
+  #barrier;
   #victim;
   #creating = Promise.resolve();
 
@@ -64,7 +65,7 @@ class Stage {
     return JSON.parse((await promisify(execFile)(program("ctl", "holdfastctl"), all)).stdout);
   }
 
-  /** One after the other: on a busy machine, many at once take longer than the server waits. */
+  /** Creates objects one at a time, because concurrent creations can time out on a busy machine. */
   async create(kind, name, ...args) {
     this.#creating = this.#creating.then(() => this.ctl(kind, "create", name, ...args));
     writeFileSync(join(this.cluster.dir, `${name}.json`), JSON.stringify(await this.#creating));
@@ -83,7 +84,7 @@ class Stage {
     });
   }
 
-  /** Queues are used again, because making and checking their passwords is slow on purpose. */
+  /** Empties a queue and restores its settings. Queues are reused because password hashing is deliberately slow. */
   async reset(queue) {
     await this.endSessions(queue);
     const { messages, settings } = await this.ctl("queue", "show", queue);
@@ -100,47 +101,47 @@ class Stage {
   }
 
   signal({ id }, signal) {
-    sleepNow(Math.random() * 5); // somewhere in the work that it has just been given
+    sleepNow(Math.random() * 5); // The random delay makes the signal arrive while the node processes the released requests.
     process.kill(this.cluster.pids()[id - 1], signal);
-    this.#victim = { id, cure: signal === "SIGKILL" ? "start" : "resume" };
+    this.#victim = { id, recovery: signal === "SIGKILL" ? "start" : "resume" };
   }
 
   async heal() {
-    if (this.#victim) await this.cluster.command(this.#victim.cure, String(this.#victim.id));
+    if (this.#victim) await this.cluster.command(this.#victim.recovery, String(this.#victim.id));
     this.#victim = undefined;
   }
 
-  /** Does the action once, when all of the cast have come to this step or have failed. */
-  together(play, action) {
-    const meeting = (this.#meeting ??= { plays: [] });
-    meeting.plays.push(play);
-    meeting.result ??= until(() => meeting.plays.length === this.cast.size, Infinity).then(() => {
-      this.#meeting = undefined;
-      return action(meeting.plays);
+  /** Runs the action once, when all participants have reached this step or have failed. */
+  together(run, action) {
+    const barrier = (this.#barrier ??= { runs: [] });
+    barrier.runs.push(run);
+    barrier.result ??= until(() => barrier.runs.length === this.participants.size, Infinity).then(() => {
+      this.#barrier = undefined;
+      return action(barrier.runs);
     });
-    return meeting.result;
+    return barrier.result;
   }
 }
 
-async function perform(stage, scenario, language, queue) {
+async function perform(shared, scenario, language, queue) {
   const queues = { publish: queue, consume: queue };
-  const proxy = await Proxy.start(stage.cluster, scenario.host);
-  const play = new Play(stage, LANGUAGES[language], queues, proxy);
+  const proxy = await Proxy.start(shared.cluster, scenario.host);
+  const run = new ScenarioRun(shared, LANGUAGES[language], queues, proxy);
   const began = Date.now();
-  if (scenario.together) stage.cast.add(play);
+  if (scenario.together) shared.participants.add(run);
   try {
-    await stage.reset(queue);
+    await shared.reset(queue);
     if (scenario.topic) {
-      queues.publish = await stage.create("topic", `${queue}-topic`);
-      queues.consume = await stage.create("subscription", `${queue}-subscription`, "--topic", queues.publish);
+      queues.publish = await shared.create("topic", `${queue}-topic`);
+      queues.consume = await shared.create("subscription", `${queue}-subscription`, "--topic", queues.publish);
     }
-    await play.run(scenario.steps);
+    await run.run(scenario.steps);
     console.log(`ok   ${language}: ${scenario.name} (${Math.round((Date.now() - began) / 1000)} s)`);
-    if (scenario.report) for (const note of play.notes) console.log(`note ${language}: ${note}`);
+    if (scenario.report) for (const note of run.notes) console.log(`note ${language}: ${note}`);
   } catch (error) {
     failures.push(`FAIL ${language}: ${scenario.name}\n    ${error.message}`);
   } finally {
-    stage.cast.delete(play);
+    shared.participants.delete(run);
     proxy.stop();
   }
 }
@@ -156,25 +157,25 @@ if (languages.length === 0 || !languages.every((name) => name in LANGUAGES)) {
 const scenarios = JSON.parse(readFileSync(join(root, "tests/clients/scenarios.json"))).filter(
   ({ name, long }) => new RegExp(flags.only).test(name) && !(long && flags.short),
 );
-const failures = []; // printed last, where tests/run looks
-const stage = new Stage(await Cluster.up());
-process.on("exit", () => stage.cluster.down());
+const failures = []; // Failures are printed last, because tests/run shows only the end of the output.
+const shared = new SharedCluster(await Cluster.up());
+process.on("exit", () => shared.cluster.down());
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
-// What only the proxy disturbs mostly waits, so a language plays several at once, on a queue each.
+// Scenarios without node faults mostly wait, so each language runs several at once, on separate queues.
 const lanes = flags.short || flags.only ? [1] : [1, 2, 3];
 await Promise.all(
   languages.flatMap((language) => {
     const left = scenarios.filter(({ together }) => !together);
     return lanes.map(async (lane) => {
-      const queue = await stage.create("queue", `${language}-${lane}`);
-      while (left.length > 0) await perform(stage, left.shift(), language, queue);
+      const queue = await shared.create("queue", `${language}-${lane}`);
+      while (left.length > 0) await perform(shared, left.shift(), language, queue);
     });
   }),
 );
 for (const scenario of scenarios.filter(({ together }) => together)) {
-  await Promise.all(languages.map((language) => perform(stage, scenario, language, `${language}-1`)));
-  await stage.heal();
+  await Promise.all(languages.map((language) => perform(shared, scenario, language, `${language}-1`)));
+  await shared.heal();
 }
 for (const failure of failures) console.log(failure);
 console.log(`${scenarios.length * languages.length - failures.length} passed, ${failures.length} failed`);

@@ -1,4 +1,5 @@
-// One scenario in one language: each public method of Play is a step of scenarios.json. README.md describes them.
+// Runs one scenario in one language. Each public method of ScenarioRun implements a step of scenarios.json. README.md
+// describes the steps.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
@@ -7,11 +8,11 @@ import { createInterface } from "node:readline";
 import { isDeepStrictEqual } from "node:util";
 import { root, sleep, until } from "../e2e/lib.mjs";
 
-const PATIENCE_MS = 90000;
-const TIMEOUTS = { "connect-timeout": 80, "close-timeout": 80 }; // the defaults are for machines that are not overloaded
-const eventually = (condition) => until(condition, PATIENCE_MS);
+const WAIT_MS = 90000;
+const TIMEOUTS = { "connect-timeout": 80, "close-timeout": 80 }; // The defaults are too short for a busy machine.
+const eventually = (condition) => until(condition, WAIT_MS);
 
-/** "*" stands for any value that is not empty, null for an empty or missing one. */
+/** Returns true if the event matches the pattern. "*" matches any non-empty value, and null an empty or missing one. */
 function matches(event, pattern) {
   return Object.entries(pattern).every(([name, wanted]) => {
     if (wanted === "*") return Boolean(event[name]);
@@ -24,14 +25,14 @@ function expandBodies(bodies) {
   return bodies.map((body) => (typeof body === "string" ? body : body.text.repeat(body.times)));
 }
 
-export class Play {
+export class ScenarioRun {
   notes = [];
   #drivers = {};
 
-  /** stage: see run.mjs. queues: the names of those to publish to and to consume from. */
-  constructor(stage, language, queues, proxy) {
-    Object.assign(this, { stage, language, queues, proxy });
-    this.dir = mkdtempSync(join(stage.cluster.dir, "play-"));
+  /** `shared` is the SharedCluster of run.mjs. `queues` holds the names to publish to and to consume from. */
+  constructor(shared, language, queues, proxy) {
+    Object.assign(this, { shared, language, queues, proxy });
+    this.dir = mkdtempSync(join(shared.cluster.dir, "run-"));
   }
 
   async run(steps) {
@@ -39,10 +40,10 @@ export class Play {
     try {
       for (step of steps) await this[step[0]](...step.slice(1));
     } catch (error) {
-      const last = (who) =>
-        this.#events(who)
+      const last = (source) =>
+        this.#events(source)
           .slice(-5)
-          .map((event) => `${who}: ${JSON.stringify(event).slice(0, 250)}`);
+          .map((event) => `${source}: ${JSON.stringify(event).slice(0, 250)}`);
       const lines = ["proxy", ...Object.keys(this.#drivers)].flatMap(last);
       throw new Error([`${JSON.stringify(step)}: ${error.message.slice(0, 1000)}`, ...lines].join("\n    "));
     } finally {
@@ -67,16 +68,16 @@ export class Play {
     writeFileSync(join(this.dir, "gate"), "");
   }
 
-  close(who) {
-    this.#drivers[who].child.kill("SIGTERM");
+  close(source) {
+    this.#drivers[source].child.kill("SIGTERM");
   }
 
-  async ends(who, pattern = { event: "closed", code: null }) {
-    const driver = this.#drivers[who];
+  async ends(source, pattern = { event: "closed", code: null }) {
+    const driver = this.#drivers[source];
     await eventually(() => driver.exit !== undefined);
     assert.equal(driver.stderr, "");
     assert.equal(driver.exit, 0);
-    assert.ok(this.#events(who, pattern).length > 0, "it has ended in another way");
+    assert.ok(this.#events(source, pattern).length > 0, "the driver exited without the expected event");
   }
 
   // --- Faults ---
@@ -100,75 +101,75 @@ export class Play {
   }
 
   silence() {
-    for (const line of this.proxy.lines) line.isSilent = true;
+    for (const connection of this.proxy.connections) connection.isSilent = true;
   }
 
-  /** For what is about time itself. */
+  /** Sleeps. Use this step only in scenarios that test a timeout. */
   async seconds(count) {
     await sleep(count * 1000);
   }
 
   async viaFollower() {
-    this.proxy.via = await this.stage.together(this, () => this.stage.node("follower"));
+    this.proxy.via = await this.shared.together(this, () => this.shared.node("follower"));
   }
 
   async signal(which, signal) {
-    await this.stage.together(this, async (plays) => {
-      const node = which === "follower" ? this.proxy.via : await this.stage.node("leader");
-      await Promise.all(plays.map((play) => play.caught()));
-      for (const play of plays) {
-        play.#hit(`${signal} to the ${which}`);
-        play.proxy.via = undefined;
+    await this.shared.together(this, async (runs) => {
+      const node = which === "follower" ? this.proxy.via : await this.shared.node("leader");
+      await Promise.all(runs.map((run) => run.caught()));
+      for (const run of runs) {
+        run.#hit(`${signal} to the ${which}`);
+        run.proxy.via = undefined;
       }
-      this.stage.signal(node, signal);
-      for (const play of plays) play.proxy.cutHit(node);
+      this.shared.signal(node, signal);
+      for (const run of runs) run.proxy.cutHit(node);
     });
   }
 
   async heal() {
-    await this.stage.together(this, () => this.stage.heal());
+    await this.shared.together(this, () => this.shared.heal());
   }
 
   async endSessions() {
-    await this.stage.endSessions(this.queues.consume);
+    await this.shared.endSessions(this.queues.consume);
   }
 
   async set(settings) {
-    await this.stage.set(this.queues.consume, settings);
+    await this.shared.set(this.queues.consume, settings);
   }
 
   // --- Checks ---
 
-  async await(who, count, pattern) {
-    const isMet = () => this.#events(who, pattern).length >= count;
-    await eventually(() => isMet() || this.#drivers[who]?.exit !== undefined);
-    assert.ok(isMet(), `the ${who} has ended: ${this.#drivers[who]?.stderr}`);
+  async await(source, count, pattern) {
+    const isMet = () => this.#events(source, pattern).length >= count;
+    await eventually(() => isMet() || this.#drivers[source]?.exit !== undefined);
+    assert.ok(isMet(), `the ${source} has ended: ${this.#drivers[source]?.stderr}`);
   }
 
-  /** Time is counted in naps, so that it stands still while the machine does. */
-  async within(seconds, who, pattern) {
-    const before = this.#events(who, pattern).length;
-    for (let naps = 0; this.#events(who, pattern).length === before; naps++) {
-      assert.ok(naps < seconds * 10, "too late");
+  /** Waits for one more matching event. Time is counted in sleeps, so that a stall of the machine does not count. */
+  async within(seconds, source, pattern) {
+    const before = this.#events(source, pattern).length;
+    for (let sleeps = 0; this.#events(source, pattern).length === before; sleeps++) {
+      assert.ok(sleeps < seconds * 10, "the event did not occur in time");
       await sleep(100);
     }
   }
 
-  count(who, count, pattern) {
-    assert.equal(this.#events(who, pattern).length, count);
+  count(source, count, pattern) {
+    assert.equal(this.#events(source, pattern).length, count);
   }
 
   async queue(counters) {
     const isMet = async () => {
-      const { settings, ...shown } = await this.stage.ctl("queue", "show", this.queues.consume);
+      const { settings, ...shown } = await this.shared.ctl("queue", "show", this.queues.consume);
       assert.ok(matches(shown, counters), JSON.stringify(shown));
       return true;
     };
-    await until(isMet, PATIENCE_MS, 250);
+    await until(isMet, WAIT_MS, 250);
   }
 
   async deadLetter(reason) {
-    const listed = JSON.stringify(await this.stage.ctl("dlq", "list", "--queue", this.queues.consume));
+    const listed = JSON.stringify(await this.shared.ctl("dlq", "list", "--queue", this.queues.consume));
     assert.ok(listed.includes(reason), listed);
   }
 
@@ -197,7 +198,7 @@ export class Play {
     assert.ok(ids.length === this.bodies.length && stored.size === ids.length, counts);
     assert.ok(
       ids.every((id, n) => stored.get(id) === this.bodies[n]),
-      "an id is not that of its message",
+      "a confirmed id belongs to a different message",
     );
     assert.ok(
       ids.every((id, n) => n === 0 || ids[n - 1] < id),
@@ -207,9 +208,9 @@ export class Play {
   }
 
   size({ underLines, dependencies }) {
-    const { folder, sources, dependenciesOf } = this.language;
-    const read = (name) => readFileSync(join(root, folder, name), "utf8");
-    const names = readdirSync(join(root, folder)).filter((name) => sources.test(name));
+    const { dir, sources, dependenciesOf } = this.language;
+    const read = (name) => readFileSync(join(root, dir, name), "utf8");
+    const names = readdirSync(join(root, dir)).filter((name) => sources.test(name));
     const lines = names.map(read).join("").trimEnd().split("\n");
     const code = lines.filter((line) => !/^\s*($|\/[/*]|\*[ /]|# |""")/.test(line)).length;
     this.notes.push(`${code} lines of code, ${lines.length} with comments and blank lines`);
@@ -218,32 +219,32 @@ export class Play {
     assert.ok(dependenciesOf(read).length <= dependencies);
   }
 
-  // --- Not steps ---
+  // --- Helpers ---
 
-  #events(who, pattern = {}) {
-    return (who === "proxy" ? this.proxy : this.#drivers[who]).events.filter((event) => matches(event, pattern));
+  #events(source, pattern = {}) {
+    return (source === "proxy" ? this.proxy : this.#drivers[source]).events.filter((event) => matches(event, pattern));
   }
 
-  /** A fault comes now: what the trap holds goes to the node, to be in the middle of its work. */
+  /** Prepares a fault by releasing the trapped requests, so that the node is processing them when the fault occurs. */
   #hit(fault) {
     const hits = Object.keys(this.proxy.trap).map((kind) => {
-      const line = this.proxy.caught(kind);
-      assert.ok(line?.unanswered > 0, `no ${kind} is in flight`);
-      line.wasHit = true;
-      line.release();
-      return `${kind}: ${line.unanswered} in flight, ${line.lostAnswers} answers lost`;
+      const connection = this.proxy.caught(kind);
+      assert.ok(connection?.unanswered > 0, `no ${kind} is in flight`);
+      connection.wasHit = true;
+      connection.release();
+      return `${kind}: ${connection.unanswered} in flight, ${connection.lostReplies} replies lost`;
     });
     this.notes.push([fault, ...hits].join("; "));
     this.proxy.trap = {};
   }
 
-  #start(who, job, { queue = this.queues[job], direct, ...given }) {
-    const { cluster } = this.stage;
+  #start(source, job, { queue = this.queues[job], direct, ...given }) {
+    const { cluster } = this.shared;
     const urls = (direct ? cluster.info.nodes.map(({ url }) => url) : this.proxy.urls).map((url) => url + queue);
     const options = { urls, ca: "ca.pem", login: `${this.queues[job]}.json`, ...TIMEOUTS, ...given };
     const [program, ...args] = [...this.language.driver, job, ...Object.entries(options).map((pair) => pair.join("="))];
     const child = spawn(program, args, { cwd: cluster.dir, stdio: ["ignore", "pipe", "pipe"] });
-    const driver = (this.#drivers[who] = { child, events: [], stderr: "" });
+    const driver = (this.#drivers[source] = { child, events: [], stderr: "" });
     createInterface(child.stdout).on("line", (line) => {
       try {
         driver.events.push(JSON.parse(line));

@@ -1,8 +1,9 @@
-// Chromium, a tab of it with the console, and what every screen is examined for.
+// Helpers that launch Chromium, operate the console in a tab, and check each screen for accessibility and layout
+// errors.
 //
-//   CHROMIUM       the browser, if it is not `chromium` on PATH
-//   CONSOLE_FULL   all tests and every dialog, in both themes at both widths. Else each screen in two of the four
-//   CONSOLE_SHOTS  a folder for a picture of all that is examined
+//   CHROMIUM       the path of the browser (default: `chromium` on PATH)
+//   CONSOLE_FULL   if set, runs all tests and checks all four combinations of theme and width instead of two
+//   CONSOLE_SHOTS  a directory that receives a screenshot of every checked screen
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
@@ -12,14 +13,14 @@ import { until } from "../e2e/lib.mjs";
 
 export const isFull = Boolean(process.env.CONSOLE_FULL);
 
-const PATIENCE_MS = 60000;
-const DESK = { width: 1440, height: 900 };
+const WAIT_MS = 60000;
+const DESKTOP = { width: 1440, height: 900 };
 const PHONE = { width: 390, height: 844 };
-const SHORT_LOOKS = [
+const SHORT_VARIANTS = [
   [PHONE, "dark"],
-  [DESK, "light"],
-]; // the tests go on with the last one
-const LOOKS = isFull ? [[DESK, "dark"], [PHONE, "light"], ...SHORT_LOOKS] : SHORT_LOOKS;
+  [DESKTOP, "light"],
+]; // The tests continue with the last variant.
+const VARIANTS = isFull ? [[DESKTOP, "dark"], [PHONE, "light"], ...SHORT_VARIANTS] : SHORT_VARIANTS;
 
 export function launch() {
   const executablePath =
@@ -27,39 +28,39 @@ export function launch() {
   return chromium.launch({ executablePath, args: ["--disable-gpu", "--ignore-certificate-errors"] });
 }
 
-/** Runs in the page. */
+/** Returns the accessibility, layout and formatting errors of the current screen. Runs inside the page. */
 async function findFaults(withAxe) {
   const { violations } = withAxe
     ? await window.axe.run({ resultTypes: ["violations"], preload: false })
     : { violations: [] };
   const tooWide = [...document.querySelectorAll("html, dialog")].filter((box) => box.scrollWidth > box.clientWidth);
-  const slips = document.body.innerText.match(/.*(\bundefined\b|\bnull\b|NaN|\[object).*/g) ?? [];
+  const badTexts = document.body.innerText.match(/.*(\bundefined\b|\bnull\b|NaN|\[object).*/g) ?? [];
   return [
     ...violations.flatMap(({ id, nodes }) => nodes.map((node) => `${id}: ${node.html} ${node.failureSummary}`)),
     ...tooWide.map((box) => `${box.localName} scrolls sideways`),
-    ...slips,
+    ...badTexts,
   ];
 }
 
 export class Tab {
-  /** Exceptions, violations of the Content-Security-Policy, and whatever else the browser has complained of. */
+  /** Uncaught exceptions, Content-Security-Policy violations and other errors that the browser has logged. */
   errors = [];
   examined = 0;
 
   static async open(browser, url) {
     const tab = new Tab();
     const context = await browser.newContext({
-      viewport: DESK,
+      viewport: DESKTOP,
       ignoreHTTPSErrors: true,
       timezoneId: "Asia/Kolkata",
       reducedMotion: "reduce",
     });
-    context.setDefaultTimeout(PATIENCE_MS);
+    context.setDefaultTimeout(WAIT_MS);
     tab.page = await context.newPage();
     tab.dialog = tab.page.getByRole("dialog");
     tab.page.on("pageerror", (error) => tab.errors.push(error.stack));
     tab.page.on("console", (message) => {
-      // The browser logs each refusal of the API. The console handles those.
+      // The browser logs every failed API request as an error. The console handles those, so they are ignored.
       const isOfApi = message.text().startsWith("Failed to load resource") && message.location().url.includes("/v1/");
       if (message.type() === "error" && !isOfApi) tab.errors.push(message.text());
     });
@@ -87,7 +88,7 @@ export class Tab {
     return this.page.getByRole("banner").getByText("Live", { exact: true }).waitFor();
   }
 
-  /** Goes to a screen, and waits until it shows a text. */
+  /** Navigates to a screen and waits until it shows the text. */
   async visit(path, text) {
     await this.page.evaluate(
       (hash) =>
@@ -101,12 +102,12 @@ export class Tab {
     await this.sees(text);
   }
 
-  /** The dialog if one is open, else the page. */
+  /** Returns the open dialog, or the page if no dialog is open. */
   get front() {
     return this.page.locator("dialog[open], body:not(:has(dialog[open]))");
   }
 
-  /** Waits for a text or a pattern. Any white space counts as one blank, so "emails 3 0" is a row of a table. */
+  /** Waits for a text or a pattern. White space is collapsed, so "emails 3 0" matches a table row. */
   sees(wanted) {
     return until(
       async () => {
@@ -114,7 +115,7 @@ export class Tab {
         assert.ok(wanted.test?.(text) ?? text.includes(wanted), `"${wanted}" is not in: ${text}`);
         return true;
       },
-      PATIENCE_MS,
+      WAIT_MS,
       150,
     );
   }
@@ -131,13 +132,13 @@ export class Tab {
     return this.button(name).click();
   }
 
-  /** Presses a button of a dialog that closes when its work is done. */
+  /** Clicks a button in the dialog and waits until the dialog closes. */
   async answer(name) {
     await this.dialog.getByRole("button", { name, exact: true }).click();
     await this.dialog.waitFor({ state: "hidden" });
   }
 
-  /** Fills in fields, by the beginning of their labels. */
+  /** Fills in fields, which are identified by the start of their labels. */
   async fill(values) {
     for (const [label, value] of Object.entries(values))
       await this.front.getByLabel(new RegExp(`^${label}`)).fill(value);
@@ -147,7 +148,7 @@ export class Tab {
     return locator.evaluate((element) => element === document.activeElement);
   }
 
-  /** Presses Tab until it has the focus, then Enter. */
+  /** Presses Tab until the element has the focus, and then presses Enter. */
   async reachAndEnter(locator) {
     for (let presses = 0; !(await this.hasFocus(locator)); presses++) {
       assert.ok(presses < 100, `Tab does not reach ${locator}`);
@@ -160,21 +161,21 @@ export class Tab {
     if (isFull) await this.examine(name);
   }
 
-  /** What is shown has no finding of axe-core, does not scroll sideways, and has no "undefined" in it. */
+  /** Asserts that the screen passes axe-core, does not scroll horizontally, and shows no text such as "undefined". */
   async examine(name) {
     const { page } = this;
     if (!(await page.evaluate(() => "axe" in window))) await page.evaluate(axe.source);
-    // In the short form the looks take turns at axe-core, which costs most.
-    const turn = this.examined++ % LOOKS.length;
-    for (const [index, [size, colorScheme]] of LOOKS.entries()) {
-      const look = `${name}-${size.width}-${colorScheme}`;
+    // axe-core is the slowest check, so the short form runs it on only one variant per screen.
+    const axeIndex = this.examined++ % VARIANTS.length;
+    for (const [index, [size, colorScheme]] of VARIANTS.entries()) {
+      const variant = `${name}-${size.width}-${colorScheme}`;
       await page.setViewportSize(size);
       await page.emulateMedia({ colorScheme });
       if (process.env.CONSOLE_SHOTS) {
-        const path = join(process.env.CONSOLE_SHOTS, `${look}.png`);
+        const path = join(process.env.CONSOLE_SHOTS, `${variant}.png`);
         await page.screenshot({ path, fullPage: !(await this.dialog.isVisible()), caret: "initial" });
       }
-      assert.deepEqual({ [look]: await page.evaluate(findFaults, isFull || index === turn) }, { [look]: [] });
+      assert.deepEqual({ [variant]: await page.evaluate(findFaults, isFull || index === axeIndex) }, { [variant]: [] });
     }
   }
 }

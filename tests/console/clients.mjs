@@ -1,4 +1,4 @@
-// What gives the console something to show: queues, and the programs that use them.
+// Creates queues, publishers and consumers, so that the console has data to show.
 import assert from "node:assert/strict";
 import { Client } from "../e2e/lib.mjs";
 
@@ -30,7 +30,7 @@ export class Queue {
     return replies.map((reply) => reply.id);
   }
 
-  /** Makes dead letters of all that waits, which must be so many messages. */
+  /** Dead-letters all waiting messages. `count` must be their number. */
   async reject(count, reason) {
     const consumer = await this.consumer(count);
     const nacks = [];
@@ -45,7 +45,7 @@ export class Queue {
     return ids;
   }
 
-  /** What holdfastctl says of it. */
+  /** Returns the result of `holdfastctl queue show`. */
   show() {
     return this.cluster.ctl(1, "queue", "show", this.name);
   }

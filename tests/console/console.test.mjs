@@ -1,5 +1,5 @@
-// The console in Chromium, against three real nodes. The tests share the cluster and one tab, because starting them is
-// what costs most; each makes the queues that it needs. What a button has done is checked with holdfastctl or a client.
+// Tests the console in Chromium against three real nodes. The tests share the cluster and one tab, because starting
+// them is slow. Each test creates its own queues, and verifies the effect of a button with holdfastctl or a client.
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, it } from "node:test";
 import { Cluster, until } from "../e2e/lib.mjs";
@@ -7,7 +7,7 @@ import { Tab, isFull, launch } from "./browser.mjs";
 import { Queue } from "./clients.mjs";
 
 let cluster, browser, tab, page;
-let served; // the node that the tab talks to: a follower, at first
+let served; // The node that serves the tab. It is initially a follower.
 
 const ctl = (...words) => cluster.ctl(1, ...words);
 const newQueue = (name, ...settings) => new Queue(cluster, "queue", name, ...settings);
@@ -38,10 +38,10 @@ describe("the console", () => {
     cluster?.down();
   });
 
-  it("signs in with a good key only, and keeps it for the tab only", async () => {
+  it("signs in only with a valid key, and stores the key only in the tab", async () => {
     await tab.sees("holdfastctl key create");
     await tab.submitKey({ id: "local", secret: "wrong" });
-    await tab.sees("There is no key with this id and secret.");
+    await tab.sees("The key id or secret is incorrect.");
     await tab.examine("sign-in");
     await tab.signIn(cluster.info.access_key);
     await page.reload();
@@ -50,8 +50,8 @@ describe("the console", () => {
   });
 
   it("leads from an empty cluster to a test message that a consumer acknowledges", async () => {
-    await tab.visit("tasks", "There has been no task yet.");
-    await tab.visit("topics", "There is no topic");
+    await tab.visit("tasks", "There are no tasks yet.");
+    await tab.visit("topics", "There are no topics");
     await tab.visit("", "No queues yet");
     await tab.examineIfFull("overview-empty");
     await tab.click("New queue");
@@ -61,34 +61,34 @@ describe("the console", () => {
     await tab.examineIfFull("new-queue");
     await tab.fill({ Name: "demo" });
     await tab.click("Create");
-    await tab.sees("shown only this once");
+    await tab.sees("shown only once");
     await tab.examineIfFull("new-queue-logins");
     const [, password] = (await tab.dialog.innerText()).match(/demo-subscriber\s+(\w+)/);
     await tab.link("Open the queue").click();
-    await tab.sees("None are waiting.");
+    await tab.sees("No messages are waiting.");
     await tab.examineIfFull("queue-empty");
 
     await tab.click("Send a test message");
     await tab.fill({ Body: "is anybody there?" });
     await tab.examine("test-message");
     await tab.click("Send");
-    await tab.sees("It waits for a consumer.");
+    await tab.sees("The message is waiting for a consumer.");
     const consumer = await cluster.subscriber(1, { password });
     const { id, body } = await consumer.message();
     assert.equal(body, "is anybody there?");
-    await tab.sees("A consumer has it");
+    await tab.sees("The message is in flight");
     await consumer.ask({ id, ack: 1 });
-    await tab.sees("It has left the queue");
+    await tab.sees("The message has left the queue");
     await tab.examineIfFull("test-message-life");
     await tab.answer("Close");
 
     await tab.click("Delete this queue");
     await tab.answer(/^Delete it with/);
     assert.deepEqual(ctl("queue", "list").queues, []);
-    await tab.visit("queue/demo", "Nothing here");
+    await tab.visit("queue/demo", "Not found");
   });
 
-  it("says what is wrong, lists the worst queue first, and shows its holders, keys and messages", async () => {
+  it("reports problems, lists the worst queue first, and shows its consumers, keys and messages", async () => {
     newQueue("alerts");
     const emails = newQueue("emails");
     await emails.addDeadLetters(30, "smtp timeout", email);
@@ -106,16 +106,16 @@ describe("the console", () => {
     await tab.fill({ "Filter by name": "lert" });
     await tab.sees(/Out \/s alerts 0 0 0(?!.*emails)/);
 
-    await tab.visit("queue/emails", "Waiting 15 Held 3 Delayed 0 Dead 34");
+    await tab.visit("queue/emails", "Waiting 15 In flight 3 Delayed 0 Dead 34");
     await tab.sees(/Session \d+ WebSocket.* 3 of 3/);
     await tab.sees("digest-de 12 digest-en 6");
     await tab.examine("queue");
     await tab.click("Next page");
     await tab.sees("reader17@");
     await tab.fill({ "Id, key": "reader9@" });
-    await tab.sees(/Tries \S+ digest-en \S+reader9@\S+ 0 Consumers/);
+    await tab.sees(/Deliveries \S+ digest-en \S+reader9@\S+ 0 Consumers/);
     await tab.click(/^End session/);
-    await tab.answer("End it and release 3");
+    await tab.answer("End it and requeue 3");
     await until(() => consumer.closeCode);
   });
 
@@ -133,10 +133,10 @@ describe("the console", () => {
     await tab.sees("invoices: 3 dead letters");
     await tab.reachAndEnter(tab.link("invoices"));
     await tab.reachAndEnter(tab.button("no such customer"));
-    await tab.sees(/Tries \S+ no such customer/);
+    await tab.sees(/Deliveries \S+ no such customer/);
     await page.keyboard.press("j");
     await page.keyboard.press("Enter");
-    await tab.sees("Dead after 1 delivery: no such customer");
+    await tab.sees("Dead-lettered after 1 delivery: no such customer");
     await tab.sees(/Published .* Rejected by a consumer .* "to": "reader0@mail.example".* campaign winter/);
     await tab.examine("message");
     await tab.reachAndEnter(tab.button("Retry 1"));
@@ -144,22 +144,22 @@ describe("the console", () => {
     await tab.sees("Retried");
 
     await page.keyboard.type("/invo");
-    // Each letter asks anew, and what was found for the first ones may be shown meanwhile.
+    // Each keystroke starts a new search, and earlier results may be visible until it completes.
     await page.getByRole("option", { name: "invoices", selected: true }).waitFor();
     await tab.examineIfFull("search");
     await page.keyboard.press("Enter");
     await tab.reachAndEnter(tab.button("Retry 2"));
     await tab.sees("Retry 2 dead letters of invoices?");
     await tab.reachAndEnter(tab.button("Retry 2"));
-    await tab.sees("Held 3 Delayed 0 Dead 0");
+    await tab.sees("In flight 3 Delayed 0 Dead 0");
     await page.keyboard.press("/");
     await page.keyboard.insertText(id);
     await page.keyboard.press("Enter");
-    await tab.sees("A consumer has it");
+    await tab.sees("The message is in flight");
   });
 
   for (const kind of isFull ? ["queue", "subscription"] : ["queue"]) {
-    it(`says the number first, and retries or deletes just that many of one reason in a ${kind}`, async () => {
+    it(`shows the count before it retries or deletes the dead letters with one reason in a ${kind}`, async () => {
       const source = kind === "queue" ? newQueue("webhooks") : new Queue(cluster, "topic", "events");
       const queue = kind === "queue" ? source : new Queue(cluster, kind, "partner", "--topic", "events");
       async function addDeadLetters(count, reason) {
@@ -177,17 +177,17 @@ describe("the console", () => {
       await tab.answer("Try 10 first");
       assert.equal(queue.show().dead_letter, 18);
       await queue.reject(10, "503, key=busy");
-      await tab.sees("10 died again after a retry");
+      await tab.sees("10 failed again after a retry");
 
       await tab.click("Delete: 410 Gone");
-      assert.ok(await tab.hasFocus(tab.button("Keep")));
+      assert.ok(await tab.hasFocus(tab.button("Cancel")));
       await tab.examineIfFull(`delete-${kind}`);
       await addDeadLetters(1, "410 Gone");
       await tab.answer("Delete 3");
       assert.equal(queue.show().dead_letter, 26);
 
       await tab.click("410 Gone");
-      await tab.sees(/Tries \S+ 410 Gone message 0 1 Consumers/);
+      await tab.sees(/Deliveries \S+ 410 Gone message 0 1 Consumers/);
       await tab.link("message 0").click();
       await tab.click("Delete 1");
       await tab.answer("Delete 1");
@@ -195,7 +195,7 @@ describe("the console", () => {
     });
   }
 
-  it("retries many from the overview, in a run", ONLY_FULL, async () => {
+  it("retries many dead letters from the overview as a task", ONLY_FULL, async () => {
     const exports = newQueue("exports");
     await exports.addDeadLetters(600, "disk full");
     await exports.addDeadLetters(604, "disk full");
@@ -206,16 +206,16 @@ describe("the console", () => {
     assert.equal(exports.show().dead_letter, 0);
   });
 
-  it("follows a message into another queue that has the dead letters, and retries it", ONLY_FULL, async () => {
+  it("follows a message into a separate dead-letter queue, and retries it", ONLY_FULL, async () => {
     newQueue("failed-jobs");
     const jobs = newQueue("jobs", "dead-letter-queue=failed-jobs");
     await tab.visit("queue/jobs", "Dead letters go to failed-jobs");
     await tab.click("Send a test message");
     await tab.click("Send");
     await jobs.reject(1, "not a job");
-    await tab.sees("It died, and now waits in failed-jobs.");
+    await tab.sees("The message was dead-lettered and is waiting in failed-jobs.");
     await tab.answer("Close");
-    await tab.sees("where 1 message waits");
+    await tab.sees("where 1 message is waiting");
     await tab.examine("dead-letter-queue");
     await tab.click("Retry 1");
     await tab.answer("Retry 1");
@@ -228,7 +228,7 @@ describe("the console", () => {
     const consumer = await queue.consumer(1);
     await consumer.message();
     await consumer.drop();
-    await tab.visit("queue/reminders", /Disconnected, \d+ min to return/);
+    await tab.visit("queue/reminders", /Disconnected, expires in \d+ min/);
     await tab.click("Delayed 1");
     await tab.click(/^Show all/);
     await tab.click("Change on-reject, now dead");
@@ -236,11 +236,11 @@ describe("the console", () => {
     await tab.answer("Save");
     assert.equal(queue.show().settings["on-reject"], "discard");
     await tab.examine("all-settings");
-    await tab.visit(`message/${delayed}`, "It is delayed for 10 h more.");
+    await tab.visit(`message/${delayed}`, "The message is delayed for another 10 h.");
 
     ctl("topic", "create", "ticks", "archive-max-bytes=0");
     ctl("subscription", "create", "ticker", "--topic", "ticks");
-    await tab.visit("topic/ticks", "It has no archive.");
+    await tab.visit("topic/ticks", "The topic has no archive.");
     assert.equal(await tab.button(/^Replay/).count(), 0);
     await tab.visit("queue/ticker", "A subscription of ticks.");
     assert.equal(await tab.button(/^Replay/).count(), 0);
@@ -274,7 +274,7 @@ describe("the console", () => {
     assert.equal(first.show().settings["max-deliveries"], 42);
   });
 
-  it("counts a replay before it starts, shows its run, and stops it", async () => {
+  it("counts a replay before it starts, shows its task, and stops it", async () => {
     const news = new Queue(cluster, "topic", "news");
     await news.publish(900, (n) => ({ body: `story ${n}`, kind: n % 3 ? "article" : "photo" }));
     const app = new Queue(cluster, "subscription", "app", "--topic", "news");
@@ -282,15 +282,15 @@ describe("the console", () => {
     await tab.examine("topics");
     await tab.link("news").click();
     await tab.click("New subscription");
-    await tab.fill({ Name: "cms", "Only these kinds": "article" });
+    await tab.fill({ Name: "cms", "Kind filter": "article" });
     await tab.click("Create");
     await tab.answer("Close");
 
     await tab.click("Replay to cms");
-    await tab.fill({ "Most per second": "1" });
+    await tab.fill({ "Maximum per second": "1" });
     await tab.examineIfFull("replay");
     await tab.click("Count the messages");
-    await tab.sees("600 messages, which take at least 10 min");
+    await tab.sees("600 messages, which will take at least 10 min");
     await tab.examineIfFull("replay-counted");
     assert.equal(ctl("queue", "show", "cms").messages, 0);
     await tab.answer("Replay 600");
@@ -313,9 +313,9 @@ describe("the console", () => {
     assert.equal(ctl("replay", "list").tasks[0].state, "cancelled");
   });
 
-  it("makes, renews and revokes a key, and the audit log says who did", async () => {
+  it("creates, rotates and revokes a key, and shows the actor in the audit log", async () => {
     const rules = () => ctl("key", "list").keys.find((key) => key.id === "shop")?.allow;
-    await tab.visit("access", "You are signed in with it");
+    await tab.visit("access", "You are signed in with this key");
     await tab.click("New key");
     await tab.fill({ "Key id": "shop", "Queues and topics": "orders* emails" });
     await page.getByLabel(/^publish/).check();
@@ -325,9 +325,9 @@ describe("the console", () => {
     await tab.answer("Close");
     assert.equal(rules(), "orders*:publish emails:publish");
     await tab.click("New secret for shop");
-    await tab.click("Make a new secret");
+    await tab.click("Rotate the secret");
     await tab.answer("Close");
-    await tab.sees("Its old secret is good until");
+    await tab.sees("The old secret is valid until");
     await tab.examine("access");
     await tab.click("Revoke shop");
     await tab.answer("Revoke the key");
@@ -343,8 +343,8 @@ describe("the console", () => {
     const admin = await newQueue("restless").client("admin");
     for (let n = 1; n <= 250; n++) await admin.ask({ cmd: "setcfg", "max-subscriber-capacity": n });
     await tab.sees("max-subscriber-capacity 250");
-    await tab.visit("audit", /capacity 250 .* Show older ones/);
-    await tab.fill({ Person: "ancient" });
+    await tab.visit("audit", /capacity 250 .* Show older events/);
+    await tab.fill({ "User, queue": "ancient" });
     await tab.sees("created the queue ancient");
   });
 
@@ -366,18 +366,18 @@ describe("the console", () => {
       await tab.examineIfFull(`hostile-${path.split("/")[0] || "overview"}`);
     }
     await tab.click("Dead 1");
-    await tab.sees(/Tries \S+ <img/);
+    await tab.sees(/Deliveries \S+ <img/);
     await tab.examine("hostile-dead");
     await tab.click(/^Retry: <img/);
     await tab.sees(/Retry 1 dead letter of .*<U\+202E>/);
     await tab.examineIfFull("hostile-retry");
     await tab.visit(`message/${binary}`, "3 bytes, in base64 /wD+");
     await tab.visit(`message/${exact}`, "12345678901234567891");
-    await tab.visit("queue/%E0%A4%A", "Nothing here");
+    await tab.visit("queue/%E0%A4%A", "Not found");
     ctl("queue", "delete", long, "--yes");
   });
 
-  it("offers each key what it may do, and signs it out when it is revoked", async () => {
+  it("shows only the actions that a key permits, and signs out when the key is revoked", async () => {
     const verbs = /^(Send a test|Retry 1|Delete 1|Delete this|Change max-deliveries|Change max-messages)/;
     const offers = {
       inspect: [],
@@ -385,33 +385,33 @@ describe("the console", () => {
       manage: ["Retry 1", "Delete 1", "Change max-deliveries"],
       admin: ["Change max-messages", "Change max-deliveries", "Delete this"],
     };
-    const nameFor = (rights) => `team-${rights.replace(",", "-")}`;
+    const nameFor = (permissions) => `team-${permissions.replace(",", "-")}`;
     const key = newKey(
       "team",
       Object.keys(offers)
-        .map((rights) => `${nameFor(rights)}:${rights}`)
+        .map((permissions) => `${nameFor(permissions)}:${permissions}`)
         .join(" "),
     );
     newQueue("foreign");
-    for (const rights in offers) await newQueue(nameFor(rights)).addDeadLetters(1, "oops");
+    for (const permissions in offers) await newQueue(nameFor(permissions)).addDeadLetters(1, "oops");
 
     await tab.switchKey(key);
-    for (const rights in offers) {
-      await tab.visit(`queue/${nameFor(rights)}`, "Dead 1");
+    for (const permissions in offers) {
+      await tab.visit(`queue/${nameFor(permissions)}`, "Dead 1");
       const labels = await tab
         .button(verbs)
         .evaluateAll((all) => all.map((button) => button.ariaLabel ?? button.textContent));
       assert.deepEqual(
         labels.map((label) => label.match(verbs)[0]),
-        offers[rights],
+        offers[permissions],
       );
     }
-    await tab.sees("Reading them needs the right inspect or manage.");
-    await tab.visit("", "4 things need attention");
+    await tab.sees("You need the inspect or manage permission to view messages.");
+    await tab.visit("", "4 problems need attention");
     assert.equal(await tab.button("Retry 1").count(), 1);
     assert.doesNotMatch(await tab.front.innerText(), /foreign|Access|Nodes/);
-    await tab.visit("access", "Not with this key");
-    await tab.visit("queue/foreign", "Not with this key");
+    await tab.visit("access", "Permission denied");
+    await tab.visit("queue/foreign", "Permission denied");
     await tab.examineIfFull("refused");
 
     ctl("key", "delete", "team", "--yes");
@@ -419,7 +419,7 @@ describe("the console", () => {
     await tab.signIn(cluster.info.access_key);
   });
 
-  it("says that an action may have happened when its answer is lost, and does not repeat it", ONLY_FULL, async () => {
+  it("warns that an action may have succeeded if its reply is lost, and does not repeat it", ONLY_FULL, async () => {
     const queue = newQueue("doubtful");
     await tab.visit("queue/doubtful", "Settings");
     await page.route("**/admin/ask", async (route) => {
@@ -428,51 +428,51 @@ describe("the console", () => {
     });
     await tab.click("Send a test message");
     await tab.click("Send");
-    await tab.sees("It may have happened all the same");
+    await tab.sees("The action may still have succeeded");
     await page.unrouteAll();
     assert.equal(queue.show().messages, 1);
   });
 
-  for (const [what, harm, repair] of [
-    ["falls silent", "pause", "resume"],
+  for (const [what, fault, repair] of [
+    ["is unresponsive", "pause", "resume"],
     ["is killed", "kill", "start"],
   ]) {
-    it(`shows that its node ${what}, and connects again by itself`, harm === "kill" ? ONLY_FULL : {}, async () => {
+    it(`shows that its node ${what}, and reconnects automatically`, fault === "kill" ? ONLY_FULL : {}, async () => {
       await tab.visit("queues", "New queue");
-      await cluster.command(harm, String(served.id));
+      await cluster.command(fault, String(served.id));
       try {
-        await tab.sees(/Connection lost\. The numbers are from \d\d:\d\d:\d\d/);
+        await tab.sees(/Connection lost\. The data is from \d\d:\d\d:\d\d/);
         assert.ok(await tab.button("New queue").isDisabled());
-        await tab.examine(`lost-${harm}`);
+        await tab.examine(`lost-${fault}`);
       } finally {
         await cluster.command(repair, String(served.id));
       }
       await tab.isLive();
-      newQueue(`after-${harm}`);
-      await tab.sees(`after-${harm}`);
+      newQueue(`after-${fault}`);
+      await tab.sees(`after-${fault}`);
     });
   }
 
-  it("goes on after a killed leader, and says when there is none", async () => {
+  it("continues after the leader is killed, and reports when there is no leader", async () => {
     if ((await cluster.waitLeader()) === served.id) ctl("cluster", "step-down");
     const leader = await cluster.waitLeader(served.id);
     const third = cluster.info.nodes.find(({ id }) => id !== leader && id !== served.id).id;
     await tab.visit("", `Node ${leader} leader`);
     await cluster.command("kill", String(leader));
-    await tab.sees(new RegExp(`Node ${leader} unreachable.* No node can be spared`));
+    await tab.sees(new RegExp(`Node ${leader} unreachable.* If one more node fails`));
     await tab.examineIfFull("node-down");
 
     await cluster.command("kill", String(third));
-    await tab.sees(/This node reaches no leader.* Cluster: /);
+    await tab.sees(/This node cannot reach a leader.* Cluster: /);
     await tab.examineIfFull("no-leader");
     await tab.visit("tasks", "Waiting for the cluster.");
     await cluster.command("start", String(third));
     await tab.isLive();
-    await tab.sees("These are the latest.");
+    await tab.sees("The latest tasks are listed.");
     await cluster.command("start", String(leader));
   });
 
-  it("says how many queues it does not list, and finds them", ONLY_FULL, async () => {
+  it("shows the number of unlisted queues, and finds them with the filter", ONLY_FULL, async () => {
     for (let n = 10; n <= 60; n++) newQueue(`zone-${n}`);
     await tab.visit("queues", /Not listed: \d+ more queue/);
     await tab.fill({ "Filter by name": "zone-60" });

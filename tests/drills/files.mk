@@ -1,8 +1,8 @@
-# What the drills need beside their scripts: a program that dies at the n-th of its system calls.
+# The tracer that kills a program at its n-th system call, for the crashpoints drill.
 check_PROGRAMS += tests/drills/crashpoint
 tests_drills_crashpoint_SOURCES = tests/drills/lib/crashpoint.c
 
-# And the clients of the drill `replay`.
-check_PROGRAMS += tests/drills/stories
-tests_drills_stories_SOURCES = tests/drills/lib/stories.c
-tests_drills_stories_LDADD = $(CTL_LIBS)
+# The load generator for the replay drill.
+check_PROGRAMS += tests/drills/topic-load
+tests_drills_topic_load_SOURCES = tests/drills/lib/topic_load.c
+tests_drills_topic_load_LDADD = $(CTL_LIBS)

@@ -1,10 +1,10 @@
-// The manual's "Administrators": every command, exactly as it is written there, and what it does to others.
+// Tests every administrator command of the base WebSocket protocol: its exact format and its effect on other clients.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Cluster, until } from "./lib.mjs";
 import { Raw, closeFrame, frame } from "./raw.mjs";
 
-const UNKNOWN = "01a1c09f-62da-7000-a30b-0817c9a42e3f"; // the manual's own
+const UNKNOWN = "01a1c09f-62da-7000-a30b-0817c9a42e3f"; // A well-formed id that no message has.
 const DELAY = 3600;
 
 let cluster, admin, publisher;
@@ -33,7 +33,7 @@ async function empty() {
   for (const id of await ids("getdlqmsgs")) await ask("deldlqmsg", { id });
 }
 
-/** A subscriber for as long as fn runs. */
+/** Runs fn with a new subscriber, and logs the subscriber out afterwards. */
 async function withSubscriber(capacity, fn) {
   const subscriber = await cluster.subscriber(capacity);
   try {
@@ -52,9 +52,9 @@ const live = async () => {
   return Object.fromEntries(names.map((name, i) => [name, Number(values[i])]));
 };
 
-// --- Forms -----------------------------------------------------------------------------------------
+// --- Request and reply formats ---
 
-test("replies are compact, with the fields in the manual's order", async () => {
+test("replies are compact, with the fields in the base protocol's order", async () => {
   await empty();
   const raw = await Raw.open(cluster.info.nodes[0], cluster.ca);
   ok(await raw.ask(cluster.login("admin")));
@@ -76,13 +76,13 @@ test("replies are compact, with the fields in the manual's order", async () => {
   raw.destroy();
 });
 
-test("every command takes a context, also when it fails", async () => {
+test("every command echoes the context, also on failure", async () => {
   const id = await publish("context");
   const commands = [["getlivestats", {}, 0], ["getstats", {}, 404], ["getusage", { year: 2026 }, 405], ["getmsgs", {}, 409], ["getmsg", { id }, 0], ["addmsg", {}, 206], ["delmsg", {}, 301], ["movetodlq", { id }, 0],
     ["getdlqmsgs", { before: 1 }, 410], ["getdlqmsg", { id }, 0], ["deldlqmsg", { id }, 0], ["getcfg", {}, 0], ["setcfg", {}, 416], ["nothing", {}, 400]];
   for (const [cmd, more, expected] of commands) {
     for (const context of [cmd, 0, -1.25, ""]) {
-      if (context !== cmd && expected === 0) continue; // what is done is done once
+      if (context !== cmd && expected === 0) continue; // A successful command cannot be repeated.
       const reply = await admin.ask({ cmd, ...more, context });
       assert.equal(reply.context, context, cmd);
       assert.equal(reply.code ?? 0, expected, JSON.stringify(reply));
@@ -95,7 +95,7 @@ test("every command takes a context, also when it fails", async () => {
   }
 });
 
-test("what is no command: 400; what is no JSON: 100, and the end without a close code", async () => {
+test("an unknown command returns 400, and invalid JSON returns 100 and disconnects without a close code", async () => {
   for (const value of [{ cmd: "GetCfg" }, { cmd: "" }, { cmd: "getcfg " }, { cmd: 1 }, { cmd: null }, {}, { body: "x" }, "[]", '"getcfg"', "5", "null", " {} \r\n"]) assert.equal((await admin.ask(value)).code, 400, JSON.stringify(value));
   const bad = ["Hello", "", "{", '{"cmd":"getcfg",}', "{'cmd':'getcfg'}", '{"cmd":"getcfg"}x', '{"cmd":"getcfg","cmd":"getcfg"}', '{"cmd":"getcfg","a":01}', '{"cmd":"getcfg","a":NaN}', '{"cmd":"get\ncfg"}', `{"cmd":"getcfg","a":${"[".repeat(5000)}${"]".repeat(5000)}}`, "\ufeff{}"];
   await Promise.all([...bad, Buffer.from('{"cmd":"getcfg"}')].map(async (value) => {
@@ -109,13 +109,13 @@ test("what is no command: 400; what is no JSON: 100, and the end without a close
 
 // --- Live counters -----------------------------------------------------------------------------------
 
-test("each counter counts what the manual says, at once", async () => {
+test("each live counter is updated immediately", async () => {
   await empty();
-  const calm = { messages: 0, publishers: 1, subscribers: 0, saved: 0, admins: 1, held: 0, dead: 0, delayed: 0, durable: 0 };
-  const is = (more) => until(async () => { assert.deepEqual(await live(), { ...calm, ...more }); return true; }, undefined, 20);
+  const idle = { messages: 0, publishers: 1, subscribers: 0, saved: 0, admins: 1, held: 0, dead: 0, delayed: 0, durable: 0 };
+  const is = (more) => until(async () => { assert.deepEqual(await live(), { ...idle, ...more }); return true; }, undefined, 20);
   await is({});
   const copies = [await cluster.publisher({ queuetype: "copy" }), await cluster.client("subscriber", { queuetype: "copy" })];
-  await is({}); // the administrator's queue is the one that stores
+  await is({}); // The counters exclude copy-mode clients.
   for (const client of copies) client.drop();
   const other = await cluster.admin();
   await is({ admins: 2 });
@@ -123,20 +123,20 @@ test("each counter counts what the manual says, at once", async () => {
   await is({});
   const waiting = [await publish("0", { durability: 0 }), await publish("1"), await publish("2", { durability: 2 })];
   const delayed = [await publish("later", { delay: DELAY }), await publish("later", { delay: DELAY, durability: 0 })];
-  assert.deepEqual(await live(), { ...calm, messages: 5, delayed: 2, durable: 3 });
+  assert.deepEqual(await live(), { ...idle, messages: 5, delayed: 2, durable: 3 });
   const subscriber = await cluster.subscriber(2);
   await subscriber.message();
   await subscriber.message();
-  assert.deepEqual(await live(), { ...calm, messages: 5, subscribers: 1, held: 2, delayed: 2, durable: 3 });
+  assert.deepEqual(await live(), { ...idle, messages: 5, subscribers: 1, held: 2, delayed: 2, durable: 3 });
   await subscriber.ask({ id: waiting[1], ack: 0 });
   await subscriber.message();
-  assert.deepEqual(await live(), { ...calm, messages: 5, subscribers: 1, held: 2, dead: 1, delayed: 2, durable: 3 });
+  assert.deepEqual(await live(), { ...idle, messages: 5, subscribers: 1, held: 2, dead: 1, delayed: 2, durable: 3 });
   await ask("movetodlq", { id: delayed[0] });
-  assert.deepEqual(await live(), { ...calm, messages: 5, subscribers: 1, held: 2, dead: 2, delayed: 1, durable: 3 });
+  assert.deepEqual(await live(), { ...idle, messages: 5, subscribers: 1, held: 2, dead: 2, delayed: 1, durable: 3 });
   await subscriber.drop();
   await is({ messages: 5, saved: 1, held: 2, dead: 2, delayed: 1, durable: 3 });
   const again = await cluster.client("subscriber", { sessionid: subscriber.loginReply.sessionid });
-  assert.deepEqual(await live(), { ...calm, messages: 5, subscribers: 1, held: 2, dead: 2, delayed: 1, durable: 3 });
+  assert.deepEqual(await live(), { ...idle, messages: 5, subscribers: 1, held: 2, dead: 2, delayed: 1, durable: 3 });
   for (const id of [waiting[0], waiting[2]]) await again.ask({ id, ack: 1 });
   await again.ask({ logout: true });
   await is({ messages: 3, dead: 2, delayed: 1, durable: 2 });
@@ -144,7 +144,7 @@ test("each counter counts what the manual says, at once", async () => {
   await is({});
 });
 
-test("a subscription: 401, 402, 403, and what a refused one leaves as it was", async () => {
+test("an invalid stats subscription returns 401, 402 or 403 and changes nothing", async () => {
   const other = await cluster.admin();
   const subscribe = async (value) => (await other.ask({ cmd: "getlivestats", subscribe: value })).code;
   for (const bad of [-30, 1, 29, 901, 30.5, 1e9, "30", "", null, true, false, [30], {}]) assert.equal(await subscribe(bad), 401, JSON.stringify(bad));
@@ -159,7 +159,7 @@ test("a subscription: 401, 402, 403, and what a refused one leaves as it was", a
     assert.equal((await other.ask(`{"cmd":"getlivestats","subscribe":${good}}`)).code, undefined, good);
     assert.equal(await subscribe(0), undefined);
   }
-  // One administrator's subscription is not another's, nor that of the next connection.
+  // A subscription belongs to one connection.
   assert.equal(await subscribe(900), undefined);
   assert.equal(await code("getlivestats", { subscribe: 0 }), 403);
   other.drop();
@@ -170,7 +170,7 @@ test("a subscription: 401, 402, 403, and what a refused one leaves as it was", a
 
 // --- Messages ------------------------------------------------------------------------------------------
 
-test("pages go both ways, from ids that are there and from ids that are not", async () => {
+test("paging works in both directions, from existing and missing ids", async () => {
   for (const [cmd, move] of [["getmsgs", null], ["getdlqmsgs", "movetodlq"]]) {
     await empty();
     const all = [];
@@ -190,7 +190,7 @@ test("pages go both ways, from ids that are there and from ids that are not", as
         assert.deepEqual(await ids(cmd, { before: from, count }), there.filter((id) => at === "" || id < at).slice(-count), `before ${from}, ${count}`);
       }
     }
-    // Through all of them, forwards and backwards.
+    // Page through all messages, forwards and backwards.
     for (const [direction, at] of [["after", -1], ["before", 0]]) {
       const seen = [];
       for (let page, edge = ""; (page = await ids(cmd, { [direction]: edge, count: 3 })).length > 0; edge = page.at(at)) seen.push(...page);
@@ -199,7 +199,7 @@ test("pages go both ways, from ids that are there and from ids that are not", as
   }
 });
 
-test("pages: 409, 410, 411, 412, the lowest of several", async () => {
+test("invalid paging fields return the lowest of 409, 410, 411 and 412", async () => {
   for (const cmd of ["getmsgs", "getdlqmsgs"]) {
     assert.equal(await code(cmd, { count: 1 }), 409);
     assert.equal(await code(cmd), 409);
@@ -219,7 +219,7 @@ const FORMS = {
   "with escapes": { body: "\"\\\b\f\n\r\t\u0000\u001f/é€😀\u007f\u2028" }, "JSON": { body: '{"a":[1,2,{"b":"c"}]}' }, "long": { body: "x".repeat(60000) },
 };
 
-test("getmsg and getmsgs show each message as its subscriber gets it, wherever it is", { timeout: 60000 }, async () => {
+test("getmsg and getmsgs show a message as it is delivered, in every state", { timeout: 60000 }, async () => {
   await empty();
   const made = {};
   for (const [name, fields] of Object.entries(FORMS)) made[name] = { fields, id: ok(await publisher.ask(fields)).id };
@@ -249,22 +249,22 @@ test("getmsg and getmsgs show each message as its subscriber gets it, wherever i
     const f = await raw.frame((x) => x.json?.id === made_.id, `message ${made_.fields.body.slice(0, 20)}`);
     made_.text = String(f.payload);
   }
-  await check("getmsg", "getmsgs"); // held, and not changed by being looked at
+  await check("getmsg", "getmsgs"); // Reading an in-flight message does not change it.
   raw.destroy();
   for (const { id, fields } of Object.values(made)) if (fields.durability !== 0) await ask("movetodlq", { id });
   await check("getdlqmsg", "getdlqmsgs");
   for (const { id, fields } of Object.values(made)) assert.equal(await code(fields.durability === 0 ? "getdlqmsg" : "getmsg", { id }), 301);
 });
 
-test("an administrator that asks for much at once, and reads, gets it all", async () => {
+test("an administrator that pipelines many requests receives every reply", async () => {
   await empty();
   const id = await publish("y".repeat(60000));
-  const count = 200; // three times max-write-queue-bytes
+  const count = 200; // The replies total three times max-write-queue-bytes.
   for (let context = 0; context < count; context++) admin.send({ cmd: "getmsg", id, context });
   for (let context = 0; context < count; context++) assert.equal(ok(await admin.reply()).context, context);
 });
 
-test("a message id that is not there, or is none: 301, for every command", async () => {
+test("a missing or malformed message id returns 301 for every command", async () => {
   await empty();
   const waiting = await publish("waiting");
   const dead = await publish("dead");
@@ -279,32 +279,32 @@ test("a message id that is not there, or is none: 301, for every command", async
   assert.equal(await code("deldlqmsg", { id: dead }), 301);
 });
 
-test("a held message that is taken away: one notice to its holder, the ack is 301, the place is free", async () => {
+test("removing an in-flight message notifies its subscriber once, fails the ack with 301 and frees capacity", async () => {
   await empty();
-  await withSubscriber(1, async (holder) => withSubscriber(1, async (other) => {
+  await withSubscriber(1, async (consumer) => withSubscriber(1, async (other) => {
     for (const [cmd, field, durability] of [["delmsg", "deleted", 0], ["delmsg", "deleted", 1], ["delmsg", "deleted", 2], ["movetodlq", "movedtodlq", 1], ["movetodlq", "movedtodlq", 2]]) {
       const id = await publish(`${cmd} ${durability}`, { durability });
-      assert.equal((await holder.message()).id, id);
+      assert.equal((await consumer.message()).id, id);
       const elsewhere = await publish("elsewhere");
       assert.equal((await other.message()).id, elsewhere);
       const next = await publish("next");
       await ask(cmd, { id });
       const isNotice = (f) => f.deleted !== undefined || f.movedtodlq !== undefined;
-      assert.deepEqual(await holder.take(isNotice, "a notice"), { [field]: true, id });
-      assert.equal((await holder.message()).id, next);
-      assert.equal((await holder.ask({ id, ack: 1 })).code, 301);
-      assert.equal((await holder.ask({ id, ack: 0 })).code, 301);
-      for (const [client, mine] of [[holder, next], [other, elsewhere]]) ok(await client.ask({ id: mine, ack: 1 }));
-      assert.deepEqual([...holder.frames, ...other.frames], []);
+      assert.deepEqual(await consumer.take(isNotice, "a notice"), { [field]: true, id });
+      assert.equal((await consumer.message()).id, next);
+      assert.equal((await consumer.ask({ id, ack: 1 })).code, 301);
+      assert.equal((await consumer.ask({ id, ack: 0 })).code, 301);
+      for (const [client, mine] of [[consumer, next], [other, elsewhere]]) ok(await client.ask({ id: mine, ack: 1 }));
+      assert.deepEqual([...consumer.frames, ...other.frames], []);
     }
-    // One that waits, or is delayed, is nobody's.
+    // Deleting a delayed message notifies no subscriber.
     for (const more of [{ delay: DELAY }, { delay: DELAY, durability: 0 }]) await ask("delmsg", { id: await publish("nobody's", more) });
     assert.equal((await ask("getmsgs", { after: "", count: 1 })).csv, "");
-    assert.deepEqual([...holder.frames, ...other.frames], []);
+    assert.deepEqual([...consumer.frames, ...other.frames], []);
   }));
 });
 
-test("413 for durability 0, waiting, held or delayed; the message stays where it is", async () => {
+test("movetodlq returns 413 for durability 0 in every state, and leaves the message unchanged", async () => {
   await empty();
   const delayed = await publish("0", { durability: 0, delay: DELAY });
   const first = await publish("0", { durability: 0 });
@@ -318,7 +318,7 @@ test("413 for durability 0, waiting, held or delayed; the message stays where it
   assert.deepEqual(await ids("getmsgs"), [delayed]);
 });
 
-test("addmsg takes each field of a publish, with its limits, and the lowest code of several", async () => {
+test("addmsg validates every publish field and returns the lowest error code", async () => {
   await empty();
   const refused = [[{}, 206], [{ body: null }, 200], [{ body: 5 }, 200], [{ body: "x", type: 3 }, 201], [{ body: "x", type: "1" }, 201], [{ body: "?", type: 2 }, 202], [{ body: "aGVsbG8", type: 2 }, 202], [{ body: "x", delay: 172801 }, 203], [{ body: "x", delay: -1 }, 203],
     [{ body: "x", delay: 1.5 }, 203], [{ body: "x", durability: 3 }, 204], [{ body: "x", durability: null }, 204], [{ body: "x", publisherkey: "" }, 205], [{ body: "x", publisherkey: "k".repeat(129) }, 205], [{ body: "x", publisherkey: "a b" }, 205],
@@ -340,7 +340,7 @@ test("addmsg takes each field of a publish, with its limits, and the lowest code
   });
 });
 
-test("a dead letter is put back with three commands", async () => {
+test("a dead letter can be republished with getdlqmsg, addmsg and deldlqmsg", async () => {
   await empty();
   const fields = { body: "AP8=", type: 2, durability: 2, publisherkey: "k" };
   const id = ok(await publisher.ask(fields)).id;
@@ -366,7 +366,7 @@ const WRITABLE = {
 const READ_ONLY = ["max-tasks", "max-messages", "max-messages-memory", "messages-memory-used", "max-write-queue-bytes", "message-timeout-secs", "log-level"];
 const defaults = Object.fromEntries(Object.entries(WRITABLE).map(([name, [value]]) => [name, value]));
 
-test("getcfg shows every setting, in the manual's order, with r or w and its value", async () => {
+test("getcfg shows every setting in the base protocol's order, with r or w and its value", async () => {
   const all = await settings();
   assert.deepEqual(Object.keys(all), [...Object.keys(WRITABLE), ...READ_ONLY]);
   for (const [name, value] of Object.entries(defaults)) assert.deepEqual(all[name], ["w", value]);
@@ -375,16 +375,16 @@ test("getcfg shows every setting, in the manual's order, with r or w and its val
   assert.ok(all["max-messages"][1] >= 1 && all["max-messages"][1] <= 1000000);
 });
 
-test("setcfg: ranges, kinds, all or nothing, 414 before 415 before 416, and the reason names the setting", async () => {
+test("setcfg validates atomically, returns the lowest of 414, 415 and 416, and names the setting", async () => {
   const was = await settings();
-  for (const [name, [, least, most]] of Object.entries(WRITABLE)) {
-    for (const bad of [least - 1, most + 1, -1, 0.5, `${least}`, null, true, [least], {}]) {
-      if (bad >= least && bad <= most && Number.isInteger(bad)) continue;
+  for (const [name, [, min, max]] of Object.entries(WRITABLE)) {
+    for (const bad of [min - 1, max + 1, -1, 0.5, `${min}`, null, true, [min], {}]) {
+      if (bad >= min && bad <= max && Number.isInteger(bad)) continue;
       const reply = await admin.ask({ cmd: "setcfg", [name]: bad });
       assert.equal(reply.code, 414, `${name} ${JSON.stringify(bad)}`);
-      assert.match(reply.reason, new RegExp(`^Invalid ${name}\\. Must be between ${least} and ${most}\\.$`));
+      assert.match(reply.reason, new RegExp(`^Invalid ${name}\\. Must be between ${min} and ${max}\\.$`));
     }
-    for (const text of [`${most}.0`, `${most}e0`, "1e400", "18446744073709551617", "9".repeat(300)]) assert.equal((await admin.ask(`{"cmd":"setcfg","${name}":${text}}`)).code, 414, `${name} ${text}`);
+    for (const text of [`${max}.0`, `${max}e0`, "1e400", "18446744073709551617", "9".repeat(300)]) assert.equal((await admin.ask(`{"cmd":"setcfg","${name}":${text}}`)).code, 414, `${name} ${text}`);
   }
   for (const name of READ_ONLY) {
     const reply = await admin.ask({ cmd: "setcfg", [name]: was[name][1] });
@@ -403,7 +403,7 @@ test("setcfg: ranges, kinds, all or nothing, 414 before 415 before 416, and the 
   assert.deepEqual(await settings(), was);
 });
 
-test("a new limit counts for every connection that is open when the reply comes", async () => {
+test("a new limit applies to every open connection when setcfg replies", async () => {
   const node = cluster.info.nodes[0];
   const big = "x".repeat(3000);
   const others = await Promise.all(["publisher", "subscriber", "admin"].map(async (role) => {
@@ -411,7 +411,7 @@ test("a new limit counts for every connection that is open when the reply comes"
     ok(await raw.ask(cluster.login(role, role === "subscriber" ? { capacity: 1 } : {})));
     return raw;
   }));
-  others.push(await Raw.open(node, cluster.ca)); // not logged in
+  others.push(await Raw.open(node, cluster.ca)); // This connection is not logged in.
   await ask("setcfg", { "max-ws-msg-len": 2048 });
   for (const raw of others) {
     raw.text(JSON.stringify({ cmd: "getcfg", body: big }));
@@ -422,7 +422,7 @@ test("a new limit counts for every connection that is open when the reply comes"
   ok(await huge.ask(cluster.login("publisher")));
   const id = ok(await huge.ask({ body: "y".repeat(1000000) })).id;
   assert.equal((await ask("getmsg", { id })).msg.body.length, 1000000);
-  await ask("setcfg", { "max-ws-msg-len": 65536 }); // what is there stays, and is delivered
+  await ask("setcfg", { "max-ws-msg-len": 65536 }); // The existing large message is still delivered.
   await withSubscriber(2, async (subscriber) => {
     assert.equal((await subscriber.message()).body.length, 1000000);
     await ask("setcfg", { "max-subscriber-capacity": 1 });
@@ -434,7 +434,7 @@ test("a new limit counts for every connection that is open when the reply comes"
   huge.destroy();
 });
 
-test("messages-memory-used is what the messages take, and is given back whole", async () => {
+test("messages-memory-used tracks the stored messages and returns to 0", async () => {
   await empty();
   const used = async () => (await settings())["messages-memory-used"][1];
   assert.equal(await used(), 0);
@@ -461,9 +461,9 @@ test("messages-memory-used is what the messages take, and is given back whole", 
   assert.equal(await used(), 0);
 });
 
-// --- Days ----------------------------------------------------------------------------------------------
+// --- Dates ---
 
-test("a day: 404, 405, 406, 407, 408, the lowest of several, in the Gregorian calendar", async () => {
+test("an invalid date or flag returns the lowest of 404 to 408", async () => {
   const now = new Date();
   const today = { year: now.getUTCFullYear(), month: now.getUTCMonth() + 1, day: now.getUTCDate() };
   for (const [cmd, flag] of [["getstats", "average"], ["getusage", "totals"]]) {
@@ -478,20 +478,22 @@ test("a day: 404, 405, 406, 407, 408, the lowest of several, in the Gregorian ca
       assert.match(reply.reason, /^Invalid date, don't have data before \d{4}-\d\d-\d\d/);
     }
     assert.equal(await at(2024, 2, 29, {}), 407);
-    for (const [year, month, day] of [[2096, 2, 29], [9999, 12, 31]]) assert.equal((await ask(cmd, { year, month, day, [flag]: true })).csv, ""); // not yet
+    // A future date has no data.
+    for (const [year, month, day] of [[2096, 2, 29], [9999, 12, 31]]) assert.equal((await ask(cmd, { year, month, day, [flag]: true })).csv, "");
     for (const bad of [undefined, null, "true", 0, 1, [], {}]) {
       const reply = await admin.ask({ cmd, ...today, [flag]: bad });
       assert.equal(reply.code, 408);
       assert.match(reply.reason, bad === undefined ? /not specified/ : /must be boolean/);
     }
-    assert.equal(await code(cmd, { ...today, [flag === "average" ? "totals" : "average"]: true }), 408); // the other's
+    // This flag belongs to the other command.
+    assert.equal(await code(cmd, { ...today, [flag === "average" ? "totals" : "average"]: true }), 408);
     await ask(cmd, { ...today, [flag]: true });
     await ask(cmd, { ...today, [flag]: false });
     assert.equal((await admin.ask(`{"cmd":"${cmd}","year":${today.year}.0,"month":${today.month}e0,"day":${today.day}.00,"${flag}":false}`)).status, "Success.");
   }
 });
 
-test("settings are kept when the queue is killed or stopped right behind the reply", { timeout: 60000 }, async () => {
+test("settings survive a kill or stop immediately after the reply", { timeout: 60000 }, async () => {
   const values = { "max-ws-msg-len": 4321, "saved-session-timeout-secs": 4322, "no-reply-timeout-secs": 43, "stats-frequency-secs": 432, "usage-frequency-secs": 4323, "stats-retention-period-yrs": 4 };
   for (const [how, more] of [["kill", values], ["stop", { "max-subscriber-capacity": 77 }]]) {
     await ask("setcfg", more);

@@ -1,4 +1,4 @@
-// The admin port: who gets in, who may do what, and what a failover looks like. Floods are in tests/drills/hostile.
+// Tests authentication, permissions and failover on the admin port. The drills test it under floods of requests.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Api, description } from "./api.mjs";
@@ -9,7 +9,7 @@ const commands = Object.keys(description.paths).filter((path) => path !== "/v1/c
 
 let cluster;
 let leader;
-let api; // at a follower: rights have to reach the leader
+let api; // Connected to a follower, so that permissions must be forwarded to the leader.
 
 before(async () => {
   cluster = await Cluster.up();
@@ -24,7 +24,7 @@ after(() => cluster.down());
 
 const control = async (who, line) => JSON.parse((await who.fetch("POST", "/v1/control", { body: JSON.stringify(line) })).body);
 
-test("every node has the console, with its policy, and no other file", async () => {
+test("every node serves the console with its security policy, and no other file", async () => {
   for (const id of [1, 2, 3]) {
     const { status, headers, body } = await api.at(id).fetch("GET", "/", { headers: { authorization: undefined } });
     assert.equal(status, 200);
@@ -35,7 +35,7 @@ test("every node has the console, with its policy, and no other file", async () 
   for (const path of ["/../ca.key", "/%2e%2e/ca.key", "//etc/passwd", "/files.mk"]) assert.equal((await api.fetch("GET", path)).status, 404, path);
 });
 
-test("without a good key there is no command and no stream", async () => {
+test("commands and streams require a valid key", async () => {
   const { id, secret } = api.key;
   for (const name of [...commands, "control"]) assert.equal(await api.status(name, {}, { authorization: undefined }), 401, name);
   const wrong = ["Bearer", `Bearer ${id}:`, `Bearer ${id}:${secret.slice(0, -1)}`, `Bearer ${id}:${secret}x`, `Bearer nobody:${secret}`, "Basic !", `Digest ${id}:${secret}`];
@@ -46,7 +46,7 @@ test("without a good key there is no command and no stream", async () => {
   assert.equal(await api.status("queue/list", {}, { authorization: `basic ${btoa(`${id}:${secret}`)}` }), 200);
 });
 
-test("a page of another site is refused, also with a good key", async () => {
+test("a cross-site request is rejected even with a valid key", async () => {
   const own = cluster.info.nodes[api.nodeId - 1].admin;
   for (const origin of ["https://evil.example", "null", "https://localhost", `${own}.evil.example`, own.replace("https", "http")]) {
     assert.equal(await api.status("queue/delete", { name: "demo" }, { origin }), 403, origin);
@@ -58,7 +58,7 @@ test("a page of another site is refused, also with a good key", async () => {
   assert.equal(await api.status("queue/show", { name: "demo" }, { origin: own }), 200);
 });
 
-test("what is not understood is refused, never ignored", async () => {
+test("unknown or malformed input is rejected, never ignored", async () => {
   for (const more of [{ dryrun: true }, { "dry-run": "yes" }, { "dry-run": null }, { name: "--dry-run" }, { cmd: "queue list" }, { count: -1 }]) {
     assert.equal(await api.status("dlq/purge", { queue: "secret-queue", ...more }), 400, JSON.stringify(more));
   }
@@ -71,7 +71,7 @@ test("what is not understood is refused, never ignored", async () => {
   assert.equal((await api.ok("queue/show", { name: "secret-queue" })).dead_letter, 1);
 });
 
-test("each right allows what holdfast-admin(7) says, and no more", async () => {
+test("each permission allows exactly the documented commands", async () => {
   const queue = "demo";
   const ask = (request) => ["admin/ask", { queue, request }];
   const table = [
@@ -83,18 +83,18 @@ test("each right allows what holdfast-admin(7) says, and no more", async () => {
     ["admin", ["login/rotate", { queue, role: "admin" }], ["queue/create", { name: queue }], ["queue/set", { name: queue, settings: { "max-messages": 5000 } }]],
     ["", ["msg/move", { queue, to: "secret-queue" }], ["queue/set", { name: queue, settings: { "dead-letter-queue": "secret-queue" } }], ["cluster/status"], ["key/list"]],
   ];
-  for (const right of ["publish", "consume", "inspect", "manage", "admin"]) {
-    const holder = await api.withKey(right, `${queue}:${right}`);
+  for (const permission of ["publish", "consume", "inspect", "manage", "admin"]) {
+    const client = await api.withKey(permission, `${queue}:${permission}`);
     for (const [allowed, ...requests] of table) {
       for (const request of requests) {
-        const status = await holder.status(...request);
-        assert.ok((allowed.includes(right) ? [200, 404, 409] : [403]).includes(status), `${right}: ${status} for ${JSON.stringify(request)}`);
+        const status = await client.status(...request);
+        assert.ok((allowed.includes(permission) ? [200, 404, 409] : [403]).includes(status), `${permission}: ${status} for ${JSON.stringify(request)}`);
       }
     }
   }
 });
 
-test("another's key neither changes nor learns anything, by any command", async () => {
+test("no command lets a key change or read objects outside its permissions", async () => {
   const other = await api.withKey("other", "demo*:publish,consume,inspect,manage,admin");
   const audit = async () => (await api.ok("admin/events", { request: { cmd: "audit", count: 1000 } })).last;
   const earlier = await audit();
@@ -115,7 +115,7 @@ test("another's key neither changes nor learns anything, by any command", async 
   assert.equal(cluster.leader(), leader);
 });
 
-test("a new key works at once on every node, and a deleted one ends with its streams", async () => {
+test("a new key works immediately on every node, and deleting it ends its streams", async () => {
   const anna = await api.at(leader).withKey("anna", "*:inspect");
   const streams = await Promise.all([1, 2, 3].map((id) => anna.at(id).watch()));
   for (const stream of streams) assert.equal((await stream.next()).event, "overview");
@@ -126,7 +126,7 @@ test("a new key works at once on every node, and a deleted one ends with its str
   await until(() => streams.every((stream) => stream.response.complete));
 });
 
-test("the audit stream says who did it, and goes on at another node", async () => {
+test("the audit stream names the actor and can be resumed on another node", async () => {
   const { last } = await api.ok("admin/events", { request: { cmd: "audit", count: 1000 } });
   const stream = await api.watch("/audit", { "last-event-id": last });
   await api.withKey("first", "x:inspect");
@@ -139,7 +139,7 @@ test("the audit stream says who did it, and goes on at another node", async () =
   again.close();
 });
 
-test("a key has 32 streams, and gets the place of one that it closes", async () => {
+test("a key is limited to 32 streams, and closing one frees its slot", async () => {
   const greedy = await api.withKey("greedy", "x:inspect");
   const streams = await Promise.all(Array.from({ length: 33 }, () => greedy.watch()));
   assert.deepEqual(streams.map((s) => s.response.statusCode).sort(), [...Array(32).fill(200), 429]);
@@ -150,7 +150,7 @@ test("a key has 32 streams, and gets the place of one that it closes", async () 
   await until(async () => (await greedy.watch()).close().statusCode === 200);
 });
 
-test("all keys together have 128 streams", async () => {
+test("a node is limited to 128 streams over all keys", async () => {
   const alone = api.at(api.nodeId % 3 + 1);
   const keys = await Promise.all([1, 2, 3, 4, 5].map((n) => alone.withKey(`crowd-${n}`, "x:inspect")));
   const streams = [];
@@ -159,7 +159,7 @@ test("all keys together have 128 streams", async () => {
   assert.deepEqual(streams.map((s) => s.response.statusCode).sort(), [...Array(128).fill(200), 429, 429]);
 });
 
-test("a backup comes whole, also after others were broken off", async () => {
+test("a backup is complete even after earlier downloads were aborted", async () => {
   for (let i = 0; i < 16; i++) await api.administer("demo", { cmd: "addmsg", body: "x".repeat(50000), durability: 1 });
   const request = ["POST", "/v1/control", { body: '{"argv":["backup","stream"]}' }];
   for (let i = 0; i < 6; i++) (await api.open(...request)).destroy();
@@ -169,7 +169,7 @@ test("a backup comes whole, also after others were broken off", async () => {
   assert.deepEqual(JSON.parse(rest.slice(stream)).json, { complete: true });
 });
 
-test("a stream outlasts a hand-over and the loss of the majority; the node alone still answers", async () => {
+test("a stream survives a leadership transfer and a quorum loss, and the isolated node still replies", async () => {
   const here = api.at(leader);
   const stream = await here.watch();
   await here.ok("cluster/step-down", { to: api.nodeId });

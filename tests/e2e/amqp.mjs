@@ -1,4 +1,5 @@
-// An AMQP client for the tests: rhea, with promises. What is awaited fails with the error that ended its link or connection.
+// An AMQP test client that wraps rhea in promises. A pending promise is rejected with the error that ended its link or
+// connection.
 import net from "node:net";
 import tls from "node:tls";
 import rhea from "rhea";
@@ -6,41 +7,41 @@ import { REPLY_MS } from "./lib.mjs";
 
 const TLS_HEADER = Buffer.from("AMQP\x02\x01\0\0");
 
-// rhea's values do not tell all types apart, so a message keeps the bytes that it came in.
+// rhea's decoded values do not distinguish all AMQP types, so each message also stores its raw bytes.
 const { decode } = rhea.message;
 rhea.message.decode = (bytes) => Object.assign(decode(bytes), { bytes });
 
 const errorOf = (error) => new Error(error?.condition ? `${error.condition}: ${error.description}` : `ended: ${error?.message ?? "without an error"}`);
 
-/** The handshake follows an exchange of protocol headers. Gives the socket for it. */
+/** Exchanges the AMQP TLS protocol headers and returns the socket, which is then ready for the TLS handshake. */
 export function askForTls(url) {
   return new Promise((done, fail) => {
-    const socket = net.connect(new URL(url).port, "127.0.0.1").on("error", fail).on("close", () => fail(new Error("no header came")));
-    socket.once("data", (header) => (header.equals(TLS_HEADER) ? done(socket) : fail(new Error(`the header ${header.toString("hex")} came`))));
+    const socket = net.connect(new URL(url).port, "127.0.0.1").on("error", fail).on("close", () => fail(new Error("the server sent no protocol header")));
+    socket.once("data", (header) => (header.equals(TLS_HEADER) ? done(socket) : fail(new Error(`unexpected protocol header ${header.toString("hex")}`))));
     socket.write(TLS_HEADER);
   });
 }
 
-/** What connections and links have in common. */
+/** The base class of connections and links. */
 class Endpoint {
   #waiting = new Set();
 
-  /** Until the condition gives something true, at a call of wake(). */
+  /** Waits until the condition returns a true value. The condition is evaluated at each call of wake(). */
   when(what, condition) {
     return new Promise((done, fail) => {
-      const finish = (how, value) => { clearTimeout(timer); this.#waiting.delete(look); how(value); };
+      const finish = (how, value) => { clearTimeout(timer); this.#waiting.delete(check); how(value); };
       const timer = setTimeout(() => finish(fail, new Error(`no ${what} within ${REPLY_MS} ms`)), REPLY_MS);
-      const look = () => {
+      const check = () => {
         const value = condition();
         if (value || this.error) finish(value ? done : fail, value || this.error);
       };
-      this.#waiting.add(look);
-      look();
+      this.#waiting.add(check);
+      check();
     });
   }
 
   wake() {
-    for (const look of this.#waiting) look();
+    for (const check of this.#waiting) check();
   }
 
   end(error) {
@@ -48,12 +49,12 @@ class Endpoint {
     this.wake();
   }
 
-  /** "condition: description" */
+  /** Waits until the endpoint ends, and returns its error as "condition: description". */
   ended() {
     return this.when("end", () => this.error?.message);
   }
 
-  /** With the answer, all outcomes before it are committed. */
+  /** Closes the endpoint. When the server has replied, all earlier outcomes are committed. */
   close() {
     this.rhea.close();
     return this.ended();
@@ -63,7 +64,8 @@ class Endpoint {
 export class Connection extends Endpoint {
   #links = [];
 
-  /** options: rhea's, and key: an access key for PLAIN; tls: those of tls.connect(), for EXTERNAL if there is no key. */
+  /** Opens a connection. `key` is an access key for SASL PLAIN. `tls` has the options of tls.connect(), and selects SASL
+   * EXTERNAL if there is no key. All other options are passed to rhea. */
   static async open(url, { key, tls: secure, ...options } = {}) {
     const c = new Connection();
     const address = { host: "127.0.0.1", port: Number(new URL(url).port), servername: "localhost", ...secure };
@@ -76,7 +78,7 @@ export class Connection extends Endpoint {
     return c;
   }
 
-  /** Without a word to the server. */
+  /** Aborts the connection without sending a close frame. */
   end(error) {
     super.end(error);
     for (const link of this.#links) link.end(error);
@@ -88,7 +90,7 @@ export class Connection extends Endpoint {
     return this.#attach(new Sender(), this.rhea.open_sender(`${prefix}/${queue}`), "sender", "target");
   }
 
-  /** It has no credit unless the options, which are rhea's, give it some. */
+  /** Attaches a receiver. It has no credit unless the rhea options grant some. */
   receiver(queue, options) {
     const link = new Receiver();
     const receiver = this.rhea.open_receiver({ source: `queues/${queue}`, credit_window: 0, autoaccept: false, ...options });
@@ -107,7 +109,7 @@ export class Connection extends Endpoint {
 }
 
 class Sender extends Endpoint {
-  /** Until it is accepted. message: rhea's, or its encoding. */
+  /** Sends a rhea message or its encoded bytes, and waits until the server accepts it. */
   async send(message) {
     const delivery = this.rhea.send(Buffer.isBuffer(message) ? message : rhea.message.encode(message), undefined, 0);
     await this.when("outcome", () => delivery.remote_settled);
@@ -118,13 +120,13 @@ class Sender extends Endpoint {
 class Receiver extends Endpoint {
   messages = [];
 
-  /** The next message, with its delivery. */
+  /** Returns the next message, with its `delivery` field set. */
   receive() {
     if (this.messages.length + this.rhea.credit === 0) this.rhea.add_credit(1);
     return this.when("message", () => this.messages.shift());
   }
 
-  /** All that the queue has for it now, up to a hundred. */
+  /** Returns all messages that are available now, up to 100. */
   async drain() {
     this.rhea.add_credit(100);
     this.rhea.drain_credit();
@@ -133,7 +135,7 @@ class Receiver extends Endpoint {
     return this.messages.splice(0);
   }
 
-  /** Gives an outcome without settling, and waits for the server to. True: it did so with an outcome. */
+  /** Sends an unsettled outcome and waits until the server settles. Returns true if the server included an outcome. */
   async settle({ delivery }, outcome = "accepted", fields = {}) {
     delivery.update(false, rhea.message[outcome](fields).described());
     await this.when("settlement", () => delivery.remote_settled);

@@ -1,5 +1,5 @@
-// AMQP on a cluster, with a real client: what a queue does with a message's fields, who gets in, and what ends a link.
-// Frames in detail are for tests/unit/protocol/amqp.
+// Tests AMQP on a cluster with a real client: message fields, authentication, and the events that end a link.
+// tests/unit/protocol/amqp tests the frames in detail.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -13,7 +13,7 @@ const nodes = {};
 const opened = [];
 let cluster;
 
-/** Without an authority it is one. */
+/** Creates a certificate signed by `authority`, or a self-signed CA certificate if there is none. */
 function certificate(name, authority) {
   const signer = authority ? ["-CA", `${authority}.pem`, "-CAkey", `${authority}.key`, "-addext", "basicConstraints=CA:false"] : [];
   execFileSync("openssl", ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", `/CN=${name}`,
@@ -37,8 +37,8 @@ async function open(url = nodes.follower.amqp, options = {}) {
   return connection;
 }
 
-async function links(queue, ...way) {
-  const connection = await open(...way);
+async function links(queue, ...openArgs) {
+  const connection = await open(...openArgs);
   return { connection, sender: await connection.sender(queue), receiver: await connection.receiver(queue) };
 }
 
@@ -66,7 +66,7 @@ after(() => {
 // --- Messages ---
 
 for (const [name, valueOf] of [["x-opt-delivery-delay", (ms) => ms], ["x-opt-delivery-time", (ms) => new Date(Date.now() + ms)]]) {
-  test(`${name} holds a message back until then`, async () => {
+  test(`${name} delays a message`, async () => {
     const { sender, receiver } = await links(name);
     for (const ms of [-1000, 3600000, 300]) await sender.send({ body: ms, message_annotations: { [name]: valueOf(ms) } });
     assert.deepEqual(bodies([await receiver.receive(), await receiver.receive(), ...(await receiver.drain())]), [-1000, 300]);
@@ -75,7 +75,7 @@ for (const [name, valueOf] of [["x-opt-delivery-delay", (ms) => ms], ["x-opt-del
   });
 }
 
-test("nobody gets a message whose ttl is over", async () => {
+test("a message whose ttl has expired is not delivered", async () => {
   const { sender, receiver } = await links("ttl");
   await sender.send({ body: "short", ttl: 100, message_annotations: { "x-opt-delivery-delay": 200 } });
   await sender.send({ body: "long", ttl: 2 ** 32 - 1, message_annotations: { "x-opt-delivery-delay": 200 } });
@@ -83,14 +83,14 @@ test("nobody gets a message whose ttl is over", async () => {
   assert.equal(ctl("queue", "show", "ttl").messages, 1);
 });
 
-test("the higher priority goes first", async () => {
+test("higher priorities are delivered first", async () => {
   const { sender, receiver } = await links("priority");
   for (const priority of [0, 3, undefined, 5, 11, 200]) await sender.send({ body: String(priority), priority });
   assert.deepEqual(bodies(await receiver.drain()), ["11", "200", "5", "undefined", "3", "0"]);
 });
 
 for (const [kind, prefix] of [["short", ""], ["long", "g".repeat(200)]]) {
-  test(`in an ordered queue messages with one ${kind} group id come one after the other`, async () => {
+  test(`an ordered queue delivers the messages of a ${kind} group id one at a time`, async () => {
     ctl("queue", "create", kind, "key-mode=ordered");
     const { sender, receiver } = await links(kind);
     for (const body of ["a1", "a2", "b1", "b2"]) await sender.send({ body, group_id: prefix + body[0] });
@@ -102,7 +102,7 @@ for (const [kind, prefix] of [["short", ""], ["long", "g".repeat(200)]]) {
   });
 }
 
-test("key-limit counts what all links hold of a group", async () => {
+test("key-limit counts a group's in-flight messages over all links", async () => {
   ctl("queue", "create", "limit", "key-mode=limit", "key-limit=2");
   const { connection, sender, receiver } = await links("limit");
   for (const body of ["a1", "a2", "a3", "b1"]) await sender.send({ body, group_id: body[0] });
@@ -125,7 +125,7 @@ for (const at of ["leader", "follower"]) {
     });
   }
 
-  test(`${at}: EXTERNAL is not for another authority's certificate, one that names no key, or none`, async () => {
+  test(`${at}: EXTERNAL rejects an untrusted certificate, one that names no key, and a missing one`, async () => {
     await assert.rejects(open(nodes[at].amqps, { tls: certificate("shop", "theirs") }), /unknown ca/);
     await assert.rejects(open(nodes[at].amqps, { tls: certificate("nobody", "ours") }), /Failed to authenticate/);
     const { ticket } = await open(nodes[at].amqps, { tls: {}, key: cluster.info.access_key });
@@ -133,20 +133,20 @@ for (const at of ["leader", "follower"]) {
   });
 
   for (const listener of ["amqp", "amqp_login", "amqps"]) {
-    test(`${at}, ${listener}: the header that asks for TLS leads to PLAIN and EXTERNAL`, async () => {
+    test(`${at}, ${listener}: PLAIN and EXTERNAL work after a TLS protocol header`, async () => {
       const url = nodes[at][listener];
       await passMessage(await links("shop", url, { tls: { socket: await askForTls(url) }, key: cluster.info.access_key }));
       await passMessage(await links("shop", url, { tls: { ...certificate("shop", "ours"), socket: await askForTls(url) } }));
     });
   }
 
-  test(`${at}: where a login is wanted nobody gets in without one`, async () => {
+  test(`${at}: a listener that requires authentication rejects unauthenticated clients`, async () => {
     for (const options of [{}, { username: "anonymous" }, { key: { id: "shop", secret: "wrong" } }]) await assert.rejects(open(nodes[at].amqp_login, options));
-    await assert.rejects(open(nodes[at].amqps, { key: cluster.info.access_key }), "nor without TLS where that is wanted");
+    await assert.rejects(open(nodes[at].amqps, { key: cluster.info.access_key }), "the TLS listener must reject a plaintext client");
   });
 }
 
-test("a key has its rights and no others, and a refused attach makes no queue", async () => {
+test("a key's permissions are enforced, and a rejected attach creates no queue", async () => {
   const writer = await open(nodes.follower.amqp_login, { key: newKey("writer", "rights*:publish") });
   const reader = await open(nodes.follower.amqp_login, { key: newKey("reader", "rights:consume") });
   await assert.rejects(writer.receiver("rights"), /amqp:unauthorized-access.*consume/);
@@ -157,21 +157,21 @@ test("a key has its rights and no others, and a refused attach makes no queue", 
 });
 
 for (const verb of ["delete", "rotate"]) {
-  test(`after key ${verb} its connections neither send nor get a message`, async () => {
-    const way = [nodes.follower.amqp_login, { key: newKey(verb) }];
-    const [sending, receiving, other] = [await links(verb, ...way), await links(verb, ...way), await links(verb)];
+  test(`after key ${verb}, its connections can neither send nor receive`, async () => {
+    const openArgs = [nodes.follower.amqp_login, { key: newKey(verb) }];
+    const [sending, receiving, other] = [await links(verb, ...openArgs), await links(verb, ...openArgs), await links(verb)];
     const refused = assert.rejects(receiving.receiver.receive(), /amqp:unauthorized-access/);
-    await receiving.sender.close(); // so the credit has arrived
+    await receiving.sender.close(); // This round trip ensures that the server has received the credit.
     ctl("key", verb, verb, "--yes");
     await assert.rejects(sending.sender.send({ body: "refused" }), /amqp:unauthorized-access/);
     await other.sender.send({ body: "kept" });
     await refused;
     assert.deepEqual(bodies([await other.receiver.receive(), ...(await other.receiver.drain())]), ["kept"]);
-    await assert.rejects(open(...way), /Failed to authenticate/);
+    await assert.rejects(open(...openArgs), /Failed to authenticate/);
   });
 }
 
-test("a connection lasts as long as its secret is kept; one with a certificate as long as the key", async () => {
+test("a connection is valid as long as its secret, or as long as its key if it uses a certificate", async () => {
   const oldest = await links("kept", nodes.follower.amqp_login, { key: newKey("kept") });
   const certified = await links("kept", nodes.follower.amqps, { tls: certificate("kept", "ours") });
   const { secret } = ctl("key", "rotate", "kept", "--keep", "3600", "--yes");
@@ -185,7 +185,7 @@ test("a connection lasts as long as its secret is kept; one with a certificate a
   await assert.rejects(passMessage(certified), /amqp:unauthorized-access/);
 });
 
-test("when amqp-client-ca is read again, the old authority's TLS sessions are not resumed", async () => {
+test("after amqp-client-ca is reloaded, TLS sessions of the old CA are not resumed", async () => {
   const { ticket } = await open(nodes.leader.amqps, { tls: certificate("shop", "ours") });
   copyFileSync(`${dir}/theirs.pem`, `${dir}/trusted.pem`);
   process.kill(nodes.leader.pid, "SIGHUP");
@@ -193,9 +193,9 @@ test("when amqp-client-ca is read again, the old authority's TLS sessions are no
   await assert.rejects(open(nodes.leader.amqps, { tls: { session: ticket } }), /server supports PLAIN$/);
 });
 
-// --- What ends a link ---
+// --- Events that end a link ---
 
-test("the links of a deleted queue end, and their connection goes on", async () => {
+test("deleting a queue ends its links but not their connection", async () => {
   const { connection, sender, receiver } = await links("doomed");
   await sender.send({ body: "held" });
   await receiver.receive();
@@ -204,7 +204,7 @@ test("the links of a deleted queue end, and their connection goes on", async () 
   await passMessage({ sender: await connection.sender("doomed"), receiver: await connection.receiver("doomed") });
 });
 
-test("session list tells a link from a session, and session end gives back what it held", async () => {
+test("session list distinguishes links from sessions, and session end requeues a link's messages", async () => {
   const { sender, receiver } = await links("demo");
   await sender.send({ body: "held" });
   await receiver.receive();
@@ -217,7 +217,7 @@ test("session list tells a link from a session, and session end gives back what 
   await subscriber.drop();
 });
 
-test("a new leader knows dedup ids and delays, and gives back what links of a dead node held, once; other links stay", async () => {
+test("a failover preserves dedup ids, delays and other links, and requeues the failed node's messages once", async () => {
   const once = (body) => ({ body, message_annotations: { "x-opt-dedup-id": body } });
   const old = await links("failover", nodes.leader.amqp);
   const staying = await links("staying");
@@ -236,20 +236,20 @@ test("a new leader knows dedup ids and delays, and gives back what links of a de
   await passMessage(staying);
 });
 
-/** The address of a lone node that has these settings until the test ends. */
+/** Starts a single node with these settings for the duration of the test, and returns its AMQP address. */
 async function nodeWith(t, set) {
   const lone = await Cluster.up({ nodes: 1, set });
   t.after(() => lone.down());
   return lone.info.nodes[0].amqp;
 }
 
-test("with auto-create off only queues that are there can be used", async (t) => {
+test("with auto-create off, only existing queues can be used", async (t) => {
   const client = await links("demo", await nodeWith(t, { "auto-create": "no" }));
   for (const role of ["sender", "receiver"]) await assert.rejects(client.connection[role]("absent"), /amqp:not-found/);
   await passMessage(client);
 });
 
-test("a silent client is closed and loses what it held; heartbeats both ways keep another", async (t) => {
+test("an idle client is closed and its messages are requeued, while heartbeats keep another client open", async (t) => {
   const url = await nodeWith(t, { "amqp-idle-secs": 2 });
   const beating = await links("demo", url, { idle_time_out: 4000 });
   const beats = [];

@@ -1,4 +1,4 @@
-// A client of the admin port. Every command that it gives, and every answer, is held against openapi.json.
+// A test client for the admin port. It validates every reply, and every successful request, against openapi.json.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import https from "node:https";
@@ -8,7 +8,7 @@ import { REPLY_MS, root, until } from "./lib.mjs";
 
 export const description = JSON.parse(readFileSync(join(root, "src/admin/openapi.json"), "utf8"));
 
-// Users must expect new fields. Here, one that is not described is a fault.
+// The published schema allows additional fields. The tests use a strict copy, so that an undocumented field fails.
 const closed = JSON.parse(JSON.stringify(description), (_, value) => (value?.properties ? { additionalProperties: false, ...value } : value));
 const ajv = new Ajv({ strict: false }).addSchema(closed, "api");
 
@@ -19,7 +19,7 @@ function conforms(pointer, value) {
 }
 
 export class Api {
-  /** The paths that have answered with 200. */
+  /** The paths that have returned status 200. */
   static succeeded = new Set();
 
   constructor(cluster, nodeId, key = cluster.info.access_key) {
@@ -30,18 +30,18 @@ export class Api {
     return new Api(this.cluster, nodeId, this.key);
   }
 
-  /** The same with a new key. */
+  /** Creates an access key and returns a client that uses it. */
   async withKey(name, allow) {
     return new Api(this.cluster, this.nodeId, await this.ok("key/create", { name, allow }));
   }
 
-  /** The response, as soon as its head is there. A header that is undefined is left out. */
+  /** Sends a request and returns the response when its headers arrive. Headers with the value undefined are omitted. */
   open(method, path, { headers, body } = {}) {
     const all = Object.entries({ authorization: `Bearer ${this.key.id}:${this.key.secret}`, ...headers }).filter(([, value]) => value !== undefined);
     const options = { method, path, ca: this.cluster.ca, agent: false, timeout: 3 * REPLY_MS, headers: Object.fromEntries(all) };
     return new Promise((done, fail) => {
       const request = https.request(this.cluster.info.nodes[this.nodeId - 1].admin, options, done);
-      request.on("error", fail).on("timeout", () => request.destroy(new Error(`${path} is silent`))).end(body);
+      request.on("error", fail).on("timeout", () => request.destroy(new Error(`${path} timed out`))).end(body);
     });
   }
 
@@ -50,7 +50,7 @@ export class Api {
     return { status: response.statusCode, headers: response.headers, body: Buffer.concat(await response.toArray()) };
   }
 
-  /** name: as "queue/list". Gives { status, json }. */
+  /** Sends a command such as "queue/list" and returns { status, json }. */
   async ask(name, fields = {}, headers = {}) {
     const { status, body } = await this.fetch("POST", `/v1/${name}`, { headers, body: JSON.stringify(fields) });
     const json = JSON.parse(body);
@@ -75,19 +75,19 @@ export class Api {
     return json;
   }
 
-  /** A request of a queue's administrator that has to succeed. */
+  /** Sends a request of a queue's administrator and asserts that it succeeds. */
   administer(queue, request) {
     return this.ok("admin/ask", { queue, request });
   }
 
-  /** Adds a message, and makes a dead letter of it. Gives its id. */
+  /** Adds a message, dead-letters it and returns its id. */
   async addDeadLetter(queue) {
     const { id } = await this.administer(queue, { cmd: "addmsg", body: "dead", durability: 1, publisherkey: "k" });
     await this.administer(queue, { cmd: "movetodlq", id });
     return id;
   }
 
-  /** A stream of events. next(test) waits for the first one that passes, and forgets those before it. */
+  /** Opens an event stream. Its next(test) waits for the first matching event and discards the earlier events. */
   async watch(path = "", headers = {}) {
     const response = await this.open("GET", `/v1/watch${path}`, { headers });
     const events = [];

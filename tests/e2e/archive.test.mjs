@@ -1,4 +1,5 @@
-// The files of archives: the same on every node, also on one that was away or is new; repaired, searched, in backups.
+// Tests that archive files are identical on every node, including new and lagging nodes. Also tests their repair,
+// search, backup and restore.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -12,10 +13,10 @@ import { holdfastctl, Topics } from "./subscriptions.mjs";
 
 const ALL = [1, 2, 3];
 const t = new Topics();
-const ids = []; // of all that was published to news
+const ids = []; // The ids of all messages published to the topic "news".
 const path = (...names) => join(t.cluster.dir, ...names);
-const folder = (id) => path(`node${id}`, "data", "archive");
-const files = (id) => readdirSync(folder(id)).sort().map((name) => join(folder(id), name));
+const archiveDir = (id) => path(`node${id}`, "data", "archive");
+const files = (id) => readdirSync(archiveDir(id)).sort().map((name) => join(archiveDir(id), name));
 const logOf = (id) => readFileSync(path(`node${id}`, "log"), "utf8");
 const at = (id, line, ...more) => holdfastctl([...line.split(" "), ...more, "--socket", path(`node${id}`, "control.sock")]);
 const each = (command) => Promise.all(ALL.map((id) => t.cluster.command(command, String(id))));
@@ -26,7 +27,7 @@ async function json(running) {
   return JSON.parse(out);
 }
 
-/** 25 of them are a segment, unless an hour ends. */
+/** Publishes large messages. 25 of them fill a segment, unless the end of an hour closes it earlier. */
 async function publish(count) {
   ids.push(...await t.publish("news", Array.from({ length: count }, (_, i) => ({ body: "x".repeat(20000), publisherkey: `k${(ids.length + i) % 7}` }))));
 }
@@ -37,8 +38,8 @@ function flip(file, offset = 1000) {
   writeFileSync(file, bytes, { flag: "r+" });
 }
 
-/** Waits until these nodes have all that the leader has accepted. Gives the hash. */
-function same(nodes = ALL) {
+/** Waits until these nodes have archived every accepted message, and returns the archive's hash. */
+function waitForSameArchive(nodes = ALL) {
   return until(async () => {
     const answers = await Promise.all(nodes.map(async (id) => (await json(at(id, "archive verify news --json"))).topics));
     for (const answer of answers) assert.deepEqual(answer, answers[0]);
@@ -46,7 +47,7 @@ function same(nodes = ALL) {
   });
 }
 
-/** More entries and bytes than a leader keeps for a node that is away. */
+/** Writes more entries and bytes than the leader retains for a stopped node, and forces a snapshot. */
 async function outrunTheLog() {
   await t.json("topic create noise archive-max-bytes=0");
   const client = await t.client("noise", "publisher");
@@ -68,9 +69,9 @@ before(async () => {
 }, { timeout: 120000 });
 after(() => t.cluster?.down());
 
-test("P1 what no subscription wanted is in the files of every node, and can be replayed", async () => {
+test("P1 messages that match no subscription are archived on every node and can be replayed", async () => {
   await publish(80);
-  const hash = await same();
+  const hash = await waitForSameArchive();
   for (const id of ALL) assert.equal(createHash("sha256").update(Buffer.concat(files(id).map((f) => readFileSync(f)))).digest("hex"), hash);
   await t.json("subscription create cms --topic news");
   assert.deepEqual(await replayed(80), ids);
@@ -78,9 +79,9 @@ test("P1 what no subscription wanted is in the files of every node, and can be r
   assert.match((await t.ctl("archive status")).out, /^topic news .*80 messages.* in [45] segments\nnode 1: /);
 });
 
-test("P8 messages are found by time and key, without reading the archive through", async () => {
+test("P8 messages are found by time and key without reading the entire archive", async () => {
   await publish(10);
-  await same();
+  await waitForSameArchive();
   const all = await t.json("archive find news");
   assert.deepEqual(all.messages.map((m) => m.id), ids);
   const time = new Date(all.messages[80].accepted_ms).toISOString();
@@ -88,7 +89,7 @@ test("P8 messages are found by time and key, without reading the archive through
   assert.deepEqual(late.messages.map((m) => m.sequence_number), [81, 88]);
   assert.ok(late.read_bytes < all.read_bytes / 2);
   assert.equal((await t.json("archive find news --to", time)).messages.length, 80);
-  assert.ok((await t.ctl("archive find news --count 80")).out.endsWith(`80 messages; there are more: --from ${time} --after 80\n`));
+  assert.ok((await t.ctl("archive find news --count 80")).out.endsWith(`80 messages; for the next page, use --from ${time} --after 80\n`));
   const paged = [];
   for (let next = []; next; ) {
     const page = await t.json("archive find news --count 7", ...next);
@@ -99,32 +100,33 @@ test("P8 messages are found by time and key, without reading the archive through
   assert.deepEqual(paged, ids);
   await t.refused(2, /takes a sequence number/, "archive find news --after x");
   await t.refused(4, /no topic 'demo'/, "archive find demo");
-  await t.refused(2, /is no time/, "archive find news --from yesterday");
+  await t.refused(2, /invalid time/, "archive find news --from yesterday");
   await t.refused(2, /later than --from/, "archive verify --from now --to 2020-01-01");
-  await t.refused(2, /name of a segment's file/, "archive drop news --yes");
+  await t.refused(2, /segment file name is required/, "archive drop news --yes");
   await t.refused(4, /no topic has/, "archive drop 0000000001-00000000000000000000.seg --yes");
 });
 
-test("a restart of all writes nothing twice", async () => {
+test("a restart of all nodes rewrites no archive file", async () => {
   const changed = () => ALL.flatMap(files).map((f) => statSync(f).mtimeMs);
-  const was = [await same(), changed()];
+  const was = [await waitForSameArchive(), changed()];
   await each("kill");
   await each("start");
-  await until(async () => (await same()) === was[0]);
+  await until(async () => (await waitForSameArchive()) === was[0]);
   assert.deepEqual(changed(), was[1]);
 });
 
-test("files that are damaged, short or gone are named and fetched, also the open one", async () => {
-  const hash = await same();
+test("corrupt, truncated and missing segments are reported and fetched, including the open segment", async () => {
+  const hash = await waitForSameArchive();
   flip(files(1)[0]);
   truncateSync(files(2)[1], 5);
   rmSync(files(3).at(-1));
   const found = await at(1, "archive verify");
-  assert.match(found.code === 1 ? found.err : logOf(1), /-0+\.seg is damaged|archive\.damaged/); // or the scrub was first
-  assert.equal(await same(), hash);
+  // The scrub may find the corruption first.
+  assert.match(found.code === 1 ? found.err : logOf(1), /-0+\.seg is corrupt|archive\.damaged/);
+  assert.equal(await waitForSameArchive(), hash);
 });
 
-test("a node that was away, one whose log was set aside, and a new one have the same archive", async (context) => {
+test("a lagging node, a node with a quarantined log and a new node get the same archive", async (context) => {
   const leader = await t.cluster.waitLeader();
   const [away, damaged] = ALL.filter((id) => id !== leader);
   t.node = leader - 1;
@@ -137,8 +139,8 @@ test("a node that was away, one whose log was set aside, and a new one have the 
   for (const name of readdirSync(snapshots).filter((n) => n.endsWith(".snap"))) flip(join(snapshots, name), 4200);
   await t.cluster.command("start", String(damaged));
 
-  const text = readFileSync(path("node1", "holdfast.conf"), "utf8").replace(/^(pull|amqp|admin|http)-.*\n/gm, "").replaceAll("/node1/", "/node4/");
-  const conf = text.replace(/^node-id = 1$/m, "node-id = 4").replace(/^((?:cluster|client)-(?:listen|advertise) = [\d.]+:)(\d+).*/gm, (_, key, port) => key + (Number(port) + 3));
+  const text = readFileSync(path("node1", "holdfast.conf"), "utf8").replace(/^(sqs|amqp|admin|metrics)-.*\n/gm, "").replaceAll("/node1/", "/node4/");
+  const conf = text.replace(/^node-id = 1$/m, "node-id = 4").replace(/^((?:cluster|websocket)-listen = [\d.]+:)(\d+).*/gm, (_, key, port) => key + (Number(port) + 3));
   const address = conf.match(/^cluster-listen = (.*)$/m)[1];
   mkdirSync(path("node4"));
   writeFileSync(path("node4", "holdfast.conf"), conf);
@@ -148,7 +150,7 @@ test("a node that was away, one whose log was set aside, and a new one have the 
   try {
     await t.json(`cluster add 4 ${address}`);
     await publish(5);
-    await same([...ALL, 4]);
+    await waitForSameArchive([...ALL, 4]);
     for (const id of [...ALL, 4]) context.diagnostic((await at(id, "archive verify")).out.replaceAll("\n", "  "));
     assert.match(logOf(away), /snapshot\.restoring[^]*archive\.fetched/);
     assert.match(logOf(damaged), /disk\.damaged/);
@@ -158,50 +160,50 @@ test("a node that was away, one whose log was set aside, and a new one have the 
   }
 });
 
-test("a backup has the archives on request, and damage in them is found", async () => {
+test("a backup includes the archives on request, and verify detects corruption in them", async () => {
   const backup = async (name, ...more) => (await t.json("backup", path(name), ...more)).queues.map((q) => [q.queue, q.archive_bytes]);
   const { bytes } = (await t.json("archive status")).topics[0];
   assert.deepEqual((await backup("without"))[1], ["news", 0]);
   assert.deepEqual((await backup("with", "--with-archive"))[1], ["news", bytes]);
   assert.deepEqual(await backup("one", "--with-archive", "--queue", "cms"), [["news", bytes], ["cms.dlq", undefined], ["cms", undefined]]);
   assert.deepEqual(await backup("other", "--with-archive", "--queue", "demo"), [["demo", undefined]]);
-  const whole = readFileSync(path("with"));
-  const begin = whole.indexOf("HFARCHIV");
-  for (const [words, spoil] of [
-    [/no archive/, (f) => flip(f, begin + 9)],
-    [/head of a segment/, (f) => flip(f, begin + 30)],
-    [/\.seg is damaged/, (f) => flip(f, whole.length - 1)],
-    [/incomplete/, (f) => truncateSync(f, whole.length - 1)],
+  const original = readFileSync(path("with"));
+  const begin = original.indexOf("HFARCHIV");
+  for (const [pattern, corrupt] of [
+    [/is not an archive section/, (f) => flip(f, begin + 9)],
+    [/segment header is corrupt/, (f) => flip(f, begin + 30)],
+    [/\.seg is corrupt/, (f) => flip(f, original.length - 1)],
+    [/incomplete/, (f) => truncateSync(f, original.length - 1)],
     [/incomplete/, (f) => truncateSync(f, begin)],
-    [/follows the last/, (f) => truncateSync(f, whole.length + 1)],
+    [/follows the last/, (f) => truncateSync(f, original.length + 1)],
   ]) {
-    writeFileSync(path("spoiled"), whole);
-    spoil(path("spoiled"));
-    assert.match((await holdfastctl(["backup", "verify", path("spoiled")])).err, words);
+    writeFileSync(path("spoiled"), original);
+    corrupt(path("spoiled"));
+    assert.match((await holdfastctl(["backup", "verify", path("spoiled")])).err, pattern);
   }
 });
 
-test("a backup does not take a file that somebody has removed for one that was dropped", async () => {
+test("a backup does not mistake a deleted segment file for a dropped segment", async () => {
   const { bytes } = (await t.json("archive status")).topics[0];
   const backup = () => t.ctl("backup --with-archive --json --yes", path("after-rm"));
   rmSync(files(t.node + 1)[0]);
-  const made = await until(() => json(backup())); // the one that fails has the file fetched
+  const made = await until(() => json(backup())); // The first attempt fails and makes the node fetch the file.
   assert.equal(made.queues[1].archive_bytes, bytes);
 });
 
-test("a backup leaves out what is dropped while it is copied", async () => {
+test("a backup omits segments that are dropped while it is copied", async () => {
   const count = files(t.node + 1).length;
   t.node = (await t.cluster.waitLeader()) - 1;
   await t.json("topic create brief archive-max-bytes=8000000");
   await t.publish("brief", Array(150).fill({ body: "x".repeat(40000) }));
   const socket = connect(path(`node${t.node + 1}`, "control.sock"));
   socket.write(`${JSON.stringify({ argv: ["backup", "archive", "--queue", "brief"] })}\n`);
-  await once(socket, "readable"); // the node waits for its reader
+  await once(socket, "readable"); // The node now waits for this client to read.
   await t.json("topic delete brief --yes");
   await until(() => files(t.node + 1).length === count);
   let bytes = Buffer.alloc(0);
-  for await (const piece of socket) {
-    bytes = Buffer.concat([bytes, piece]);
+  for await (const chunk of socket) {
+    bytes = Buffer.concat([bytes, chunk]);
     if (bytes.includes('"complete":true', -100)) break;
   }
   const begin = bytes.indexOf("HFARCHIV");
@@ -210,38 +212,38 @@ test("a backup leaves out what is dropped while it is copied", async () => {
   assert.equal(bytes.readUInt32LE(head), 0, "the topic of the last segment");
 });
 
-test("data check names archive files that are damaged or gone", async () => {
+test("data check reports corrupt and missing archive files", async () => {
   const id = t.node + 1;
   const check = () => holdfastctl(["data", "check", path(`node${id}`, "data"), "--json"]);
-  await t.json("backup", path("for-a-catalogue"));
+  await t.json("backup", path("for-a-manifest"));
   await t.cluster.command("stop", String(id));
   const good = await check();
   const [oldest, damaged, gone] = files(id);
   // Log recovery can append to a segment that a later entry drops. The part that the snapshot lists is then a hole.
   writeFileSync(oldest, Buffer.concat([Buffer.alloc(statSync(oldest).size), Buffer.from("appended")]));
   const recreated = await check();
-  rmSync(oldest); // may have been dropped since the snapshot
+  rmSync(oldest); // A missing oldest segment is valid, because it may have been dropped since the snapshot.
   flip(damaged);
   rmSync(gone);
   const bad = await check();
   await t.cluster.command("start", String(id));
-  await same();
+  await waitForSameArchive();
   assert.deepEqual([good.code, recreated.code, bad.code], [0, 0, 1]);
   const found = JSON.parse(bad.out);
   assert.deepEqual(found.files.filter((f) => !f.ok).map((f) => join(found.dir, f.file)), [damaged, gone]);
   assert.ok(found.starts);
 });
 
-test("a segment that no node has is told, and a subscription goes on when it is given up", async () => {
+test("a segment that no node has is reported, and a subscription continues after it is dropped", async () => {
   await each("kill");
-  const name = readdirSync(folder(1)).sort().at(-2);
-  for (const id of ALL) rmSync(join(folder(id), name));
+  const name = readdirSync(archiveDir(1)).sort().at(-2);
+  for (const id of ALL) rmSync(join(archiveDir(id), name));
   await each("start");
   await until(() => t.json("subscription resume cms"));
   const lost = await until(async () => (await t.json("archive status")).lost[0]);
   assert.deepEqual([lost.topic, lost.file], ["news", name]);
   assert.match(logOf(t.node + 1), /level=error .*archive\.lost/);
-  await t.refused(7, /lacks 1 segments/, "backup --with-archive", path("never"));
+  await t.refused(7, /is missing 1 archive segments/, "backup --with-archive", path("never"));
   const { messages } = await t.json(`archive drop ${name} --dry-run`);
   assert.equal((await t.json(`archive drop ${name} --yes`)).messages, messages);
   assert.match((await t.ctl("audit")).out, /archive\.drop/);
@@ -249,7 +251,7 @@ test("a segment that no node has is told, and a subscription goes on when it is 
   await until(() => ALL.every((id) => files(id).length === 1));
 });
 
-test("the files of a deleted topic go, also from a node that was down", async () => {
+test("the files of a deleted topic are removed, also on a node that was down", async () => {
   t.node = 0;
   await t.cluster.command("stop", "3");
   await until(() => t.json("subscription delete cms --yes"));
@@ -272,30 +274,30 @@ async function restore(name) {
 
 test("a cluster that is restored with its archives catches up and replays from them", async () => {
   await restore("with");
-  await same();
+  await waitForSameArchive();
   assert.deepEqual((await t.consume("cms", ids.length - 80)).map((m) => m.id).sort(), ids.slice(80));
   assert.deepEqual(await replayed(ids.length), ids);
 });
 
-test("a node that is recovered alone replays, and takes a file that it lacks from another's disk", async () => {
+test("a node that is recovered alone can replay a segment that is copied from another node's disk", async () => {
   await until(async () => (await t.show("cms")).messages === 0);
-  await t.json("backup", path("before-recovery")); // node 1 has applied all that
+  await t.json("backup", path("before-recovery")); // The backup ensures that node 1 has applied all entries.
   await each("kill");
   const lacking = files(1)[1];
   rmSync(lacking);
   await json(holdfastctl(["cluster", "recover", "--yes", "--json", "--config", path("node1", "holdfast.conf")]));
   await t.cluster.command("start", "1");
   const lost = await until(async () => (await t.json("archive status")).lost[0]);
-  copyFileSync(join(folder(2), lost.file), lacking);
+  copyFileSync(join(archiveDir(2), lost.file), lacking);
   assert.deepEqual(await replayed(ids.length), ids);
 });
 
-test("a cluster that is restored without them knows that they are empty, and goes on", async () => {
+test("a cluster that is restored without its archives treats them as empty and continues", async () => {
   await restore("without");
-  assert.ok(!existsSync(folder(1)));
+  assert.ok(!existsSync(archiveDir(1)));
   await until(async () => (await t.ctl("subscription show cms")).out.includes(`live: lag 0, missed ${ids.length - 80}`));
   await t.refused(7, /archive/, "replay start --subscription cms --from", "1h ago");
   await publish(1);
-  await same();
+  await waitForSameArchive();
   assert.deepEqual((await t.json("archive find news")).messages.map((m) => m.sequence_number), [ids.length]);
 });

@@ -1,4 +1,4 @@
-// The audit log, notices and the metrics of topics, as operators and clients see them: holdfast-audit(7).
+// Tests the audit log, notifications and topic metrics through holdfastctl and clients. See holdfast-audit(7).
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -10,8 +10,8 @@ import { createInterface } from "node:readline";
 import { after, before, test } from "node:test";
 import { Connection } from "./amqp.mjs";
 import { Cluster, printed, program, until } from "./lib.mjs";
-import { scrape, value } from "./ops.mjs";
-import { HttpConnection, smqRequest, sqsRequest } from "./pull.mjs";
+import { scrape, value } from "./monitoring.mjs";
+import { HttpConnection, smqRequest, sqsRequest } from "./sqs_smq.mjs";
 
 let cluster, leader, follower, key;
 const ctl = (...args) => cluster.ctl(follower.id, ...args);
@@ -19,12 +19,12 @@ const lines = (...args) => printed(...args, "--socket", follower.socket).split("
 const events = (...args) => lines(...args, "--json").map((line) => JSON.parse(line));
 const actions = (...args) => events(...args).map((event) => event.action);
 
-async function pull(request) {
+async function httpOk(request) {
   const { status, text } = await HttpConnection.once(follower.sqs, request);
   assert.ok(status >= 200 && status < 300, text);
   return text;
 }
-const sqs = async (action, queue, more) => JSON.parse((await pull(sqsRequest(key, action, { QueueUrl: `${follower.sqs}/0/${queue}`, ...more }))) || "{}");
+const sqs = async (action, queue, more) => JSON.parse((await httpOk(sqsRequest(key, action, { QueueUrl: `${follower.sqs}/0/${queue}`, ...more }))) || "{}");
 
 before(async () => {
   cluster = await Cluster.up();
@@ -36,15 +36,15 @@ before(async () => {
 }, { timeout: 120000 });
 after(() => cluster?.down());
 
-test("A1 names the actor of every way in", async () => {
+test("A1 the audit log names the actor for every protocol", async () => {
   const start = String(events("audit").at(-1).number);
   const socket = connect(follower.socket);
   socket.write(`${JSON.stringify({ argv: ["queue", "set", "demo", "notification-interval-secs=1"], user: "somebody-else" })}\n`);
   await once(socket, "data");
   socket.destroy();
   await (await cluster.admin()).ask({ cmd: "setcfg", "saved-session-timeout-secs": 120 });
-  await pull(sqsRequest(key, "CreateQueue", { QueueName: "pulled" }));
-  await pull(smqRequest(key, "DELETE", "/queues/pulled"));
+  await httpOk(sqsRequest(key, "CreateQueue", { QueueName: "pulled" }));
+  await httpOk(smqRequest(key, "DELETE", "/queues/pulled"));
   for (const [name, options] of [["signed", { key }], ["open", {}]]) {
     const connection = await Connection.open(leader.amqp, options);
     await connection.sender(name);
@@ -62,7 +62,7 @@ test("A1 names the actor of every way in", async () => {
   ]);
 });
 
-test("A1 has the life of a key and of a subscription, and no secret", () => {
+test("A1 the audit log records the lifecycle of a key and a subscription, without secrets", () => {
   const secrets = [ctl("key", "create", "brief", "--allow", "a:consume").secret, ctl("key", "rotate", "brief", "--yes").secret];
   ctl("key", "delete", "brief", "--yes");
   ctl("subscription", "create", "brief", "--topic", "news", "--kinds", "a,b");
@@ -80,13 +80,13 @@ test("A1 has the life of a key and of a subscription, and no secret", () => {
   assert.deepEqual(events("audit", "--after", "1", "--count", "2").map((e) => e.number), [2, 3]);
 });
 
-test("A1 shows a login only its queue, and says what is wrong with a question", async () => {
+test("A1 a queue's administrator sees only that queue's events, and invalid queries are rejected", async () => {
   const admin = await cluster.admin();
   assert.deepEqual([...new Set((await admin.ask({ cmd: "audit" })).events.map((e) => e.name))], ["demo"]);
   for (const bad of [{ after: -1 }, { count: 1001 }, { name: "" }, { name: "x".repeat(121) }, { to_ms: "now" }, { from_ms: 2000, to_ms: 1000 }, { subscribe: 1 }, { subscribe: true, name: "demo" }])
     assert.equal((await admin.ask({ cmd: "notifications", ...bad })).code, 650, JSON.stringify(bad));
   assert.throws(() => lines("audit", "--from", "noon"), /take a time like/);
-  assert.throws(() => lines("audit", "--after", "x"), /number of an event/);
+  assert.throws(() => lines("audit", "--after", "x"), /takes an event number/);
 });
 
 test("D5 metrics show a subscription's dead letters and lag, and its topic's archive", async () => {
@@ -107,32 +107,32 @@ test("D5 metrics show a subscription's dead letters and lag, and its topic's arc
   assert.equal(ofCms("dead_letters", await scrape(follower)), undefined);
 });
 
-test("N1 is pushed to the administrator who has asked, and to no other", async () => {
+test("N1 a notification is pushed only to administrators that have subscribed", async () => {
   const { secret } = ctl("key", "create", "gone", "--allow", "demo:inspect");
   const [listener, other, revoked] = [await cluster.admin(), await cluster.admin(), await cluster.admin({ username: "gone", password: secret })];
   assert.equal((await revoked.ask({ cmd: "notifications", subscribe: true })).more, false);
   ctl("key", "delete", "gone", "--yes");
   assert.deepEqual((await listener.ask({ cmd: "notifications", subscribe: true })).events, []);
   await other.ask({ cmd: "movetodlq", id: (await other.ask({ cmd: "addmsg", body: "poison", durability: 1 })).id });
-  const [notice] = (await listener.take((frame) => frame.cmd === "notifications", "a notice")).events;
-  assert.deepEqual([notice.action, notice.details], ["dlq.grown", { count: 1, total: 1 }]);
+  const [notification] = (await listener.take((frame) => frame.cmd === "notifications", "a notification")).events;
+  assert.deepEqual([notification.action, notification.details], ["dlq.grown", { count: 1, total: 1 }]);
   for (const client of [other, revoked]) {
     await client.ask({ cmd: "getcfg" });
     assert.deepEqual(client.frames, []);
   }
 });
 
-test("N1 notices --follow loses and repeats none when the leader dies", async (t) => {
+test("N1 notifications --follow neither loses nor repeats events during a failover", async (t) => {
   const loginFile = join(cluster.dir, "admin.json");
   writeFileSync(loginFile, JSON.stringify(cluster.login("admin")), { mode: 0o600 });
   const asClient = ["--url", cluster.info.nodes.map((n) => n.url).join(), "--ca", cluster.info.ca, "--login-file", loginFile];
   const start = String(events("notifications").at(-1).number);
-  const followed = await Promise.all([["--socket", leader.socket], ["--socket", follower.socket], asClient].map(async (way) => {
-    const child = spawn(program("ctl", "holdfastctl"), ["notifications", "--follow", "--json", ...way]);
+  const followed = await Promise.all([["--socket", leader.socket], ["--socket", follower.socket], asClient].map(async (transport) => {
+    const child = spawn(program("ctl", "holdfastctl"), ["notifications", "--follow", "--json", ...transport]);
     const seen = [];
     t.after(() => child.kill());
     createInterface(child.stdout).on("line", (line) => seen.push(JSON.parse(line)));
-    assert.match((await once(createInterface(child.stderr), "line"))[0], /waiting for notices/);
+    assert.match((await once(createInterface(child.stderr), "line"))[0], /waiting for notifications/);
     return seen;
   }));
   const redrive = () => until(() => ctl("dlq", "redrive", "--queue", "demo", "--all"));

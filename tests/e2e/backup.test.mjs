@@ -1,5 +1,5 @@
-// Backup and restore: taken under load from any node, nothing confirmed is missing in it, what is damaged is refused,
-// and three nodes that were restored from one file are a cluster in which clients log in as before.
+// Tests backup and restore. A backup from any node under load must contain every confirmed message, and a corrupt
+// backup must be rejected. Three nodes restored from one file must form a cluster that accepts the old credentials.
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { closeSync, copyFileSync, existsSync, openSync, readFileSync, readdirSync, renameSync, rmSync, statSync, truncateSync, writeFileSync, writeSync } from "node:fs";
@@ -8,14 +8,14 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Cluster, root, sleep, until } from "./lib.mjs";
 
-const bin = (folder, name) => {
+const bin = (dir, name) => {
   const base = process.env.HOLDFAST_BIN;
-  const places = base ? [join(base, name), join(base, "src", folder, name)] : [join(root, "build", "src", folder, name)];
-  return places.find(existsSync);
+  const paths = base ? [join(base, name), join(base, "src", dir, name)] : [join(root, "build", "src", dir, name)];
+  return paths.find(existsSync);
 };
 const ctl = (...args) => spawnSync(bin("ctl", "holdfastctl"), args, { encoding: "utf8", timeout: 60000 });
-/** Without holding up this process: clients go on meanwhile. */
-const ctlBeside = (...args) => new Promise((done) => {
+/** Runs holdfastctl without blocking this process, so that the clients keep running. */
+const ctlAsync = (...args) => new Promise((done) => {
   const child = spawn(bin("ctl", "holdfastctl"), args, { stdio: ["ignore", "pipe", "pipe"] });
   const result = { stdout: "", stderr: "" };
   child.stdout.on("data", (data) => { result.stdout += data; });
@@ -24,7 +24,7 @@ const ctlBeside = (...args) => new Promise((done) => {
 });
 
 let cluster, leader, follower;
-const facts = {}; // what the tests tell each other
+const shared = {}; // Results that earlier tests store for later tests.
 const nodeOf = (id) => cluster.info.nodes.find((n) => n.id === id);
 const path = (name) => join(cluster.dir, name);
 const config = (id) => path(`node${id}/holdfast.conf`);
@@ -46,23 +46,23 @@ function verify(name) {
   return { status: result.status, stderr: result.stderr, ...JSON.parse(result.stdout) };
 }
 
-/** Publishes until told to stop; the bodies that were confirmed. */
+/** Publishes until stop() is called, and collects the confirmed bodies in `confirmed`. */
 function publishing() {
   const confirmed = new Set();
-  let going = true;
+  let isRunning = true;
   const work = (async () => {
     const client = await cluster.publisher();
-    for (let i = 0; going; i++) {
+    for (let i = 0; isRunning; i++) {
       const body = `load-${i}-${"x".repeat(500)}`;
       ok(await client.ask({ body, durability: 1 + (i % 2) }));
       confirmed.add(body);
     }
     client.drop();
   })();
-  return { confirmed, stop: async () => { going = false; await work; } };
+  return { confirmed, stop: async () => { isRunning = false; await work; } };
 }
 
-test("a backup from a follower and one from the leader, under load, have all that was confirmed before", { timeout: 120000 }, async () => {
+test("a backup from a follower or the leader under load contains all previously confirmed messages", { timeout: 120000 }, async () => {
   const admin = await cluster.admin();
   const publisher = await cluster.publisher();
   const subscriber = await cluster.subscriber(1);
@@ -71,21 +71,21 @@ test("a backup from a follower and one from the leader, under load, have all tha
   ok(await subscriber.ask({ id: dead.id, ack: 0 }));
   await subscriber.ask({ logout: true });
   ok(await admin.ask({ cmd: "setcfg", "max-ws-msg-len": 200000 }));
-  facts.dead = dead.id;
+  shared.dead = dead.id;
   admin.drop();
   publisher.drop();
   const load = publishing();
   for (const [name, id] of [["of-follower", follower], ["of-leader", leader]]) {
     await until(() => load.confirmed.size >= 200);
     const before = new Set(load.confirmed);
-    const result = await ctlBeside("--json", "--socket", nodeOf(id).socket, "backup", path(name));
+    const result = await ctlAsync("--json", "--socket", nodeOf(id).socket, "backup", path(name));
     assert.equal(result.status, 0, result.stderr);
-    const said = JSON.parse(result.stdout);
-    assert.equal(said.file, path(name));
-    assert.equal(said.node, id);
-    assert.ok(said.messages > before.size, `${said.messages} messages, ${before.size} were confirmed`);
-    await until(() => load.confirmed.size > before.size); // publishing goes on
-    facts[name] = before;
+    const summary = JSON.parse(result.stdout);
+    assert.equal(summary.file, path(name));
+    assert.equal(summary.node, id);
+    assert.ok(summary.messages > before.size, `${summary.messages} messages, ${before.size} were confirmed`);
+    await until(() => load.confirmed.size > before.size); // Publishing must continue after the backup.
+    shared[name] = before;
   }
   await load.stop();
   for (const name of ["of-follower", "of-leader"]) {
@@ -99,7 +99,7 @@ test("a backup from a follower and one from the leader, under load, have all tha
   assert.deepEqual(readdirSync(cluster.dir).filter((name) => name.includes(".part")), []);
 });
 
-test("what is there is replaced with --yes only", () => {
+test("an existing file is replaced only with --yes", () => {
   writeFileSync(path("precious"), "mine");
   const refused = backup(leader, "precious");
   assert.equal(refused.status, 5);
@@ -109,7 +109,7 @@ test("what is there is replaced with --yes only", () => {
   assert.equal(verify("precious").status, 0);
 });
 
-test("where there is no room for it, that is said and nothing is left", () => {
+test("a backup that runs out of disk space reports it and leaves no file", () => {
   const line = `ulimit -f 4; trap "" XFSZ; exec "$0" "$@"`;
   const full = spawnSync("bash", ["-c", line, bin("ctl", "holdfastctl"), "--socket", nodeOf(leader).socket, "backup", path("big")], { encoding: "utf8", timeout: 30000 });
   assert.equal(full.status, 1);
@@ -117,15 +117,15 @@ test("where there is no room for it, that is said and nothing is left", () => {
   assert.equal(existsSync(path("big")) || existsSync(path("big.partial")), false);
 });
 
-/** Node 1's configuration with a data directory that is not there. */
+/** Writes a copy of node 1's configuration with a data directory that does not exist, and returns its path. */
 function elsewhere() {
   writeFileSync(path("elsewhere.conf"), readFileSync(config(1), "utf8").replace(/^data-dir = .*/m, `data-dir = ${path("elsewhere")}`));
   return path("elsewhere.conf");
 }
 
-test("a flipped byte and a cut are found, with the place, by verify and by restore", () => {
+test("verify and restore report a flipped byte or a truncation with its offset", () => {
   const size = statSync(path("of-leader")).size;
-  const spoil = {
+  const corruptions = {
     head: () => flip("spoiled", 100),
     middle: () => flip("spoiled", Math.floor(size / 2)),
     end: () => flip("spoiled", size - 10),
@@ -133,7 +133,7 @@ test("a flipped byte and a cut are found, with the place, by verify and by resto
     half: () => truncateSync(path("spoiled"), Math.floor(size / 2)),
     longer: () => writeFileSync(path("spoiled"), "x", { flag: "a" }),
   };
-  for (const [how, damage] of Object.entries(spoil)) {
+  for (const [how, damage] of Object.entries(corruptions)) {
     copyFileSync(path("of-leader"), path("spoiled"));
     damage();
     const found = verify("spoiled");
@@ -153,16 +153,16 @@ function flip(name, at) {
   closeSync(fd);
 }
 
-test("the secrets of access keys are in a backup unless they are left out", () => {
+test("a backup contains the secrets of access keys unless --no-secrets is given", () => {
   const { secret } = JSON.parse(ctl("--socket", nodeOf(leader).socket, "key", "create", "spare", "--allow", "*:publish", "--json").stdout);
   const has = (name) => readFileSync(path(name)).includes(secret);
   assert.equal(backup(leader, "whole").status, 0);
   assert.equal(backup(leader, "bare", "--no-secrets").status, 0);
   assert.deepEqual([has("whole"), has("bare")], [true, false]);
-  assert.ok(readFileSync(path("bare")).includes("spare"), "its name is there");
+  assert.ok(readFileSync(path("bare")).includes("spare"), "the key's id must be in the backup");
 });
 
-test("one queue of two", () => {
+test("--queue backs up a single queue", () => {
   assert.equal(ctl("--socket", nodeOf(leader).socket, "queue", "create", "other").status, 0);
   assert.equal(backup(follower, "only-other", "--queue", "other").status, 0);
   const found = verify("only-other");
@@ -179,7 +179,7 @@ test("one queue of two", () => {
   assert.equal(verify("both").queues.length, 2);
 });
 
-/** Asks for a backup and hands over the socket when its first answer is there. */
+/** Requests a backup stream and returns the paused socket after the first reply. */
 async function ask(id) {
   const socket = net.connect(nodeOf(id).socket);
   const head = await new Promise((done, fail) => {
@@ -197,7 +197,7 @@ async function ask(id) {
   return { socket, size: Number(/"stream":(\d+)/.exec(head)[1]) };
 }
 
-test("a client that goes away, and one that does not read, cost nothing but themselves", { timeout: 120000 }, async () => {
+test("a backup client that disconnects or stalls does not affect other clients", { timeout: 120000 }, async () => {
   const publisher = await cluster.publisher();
   const body = "y".repeat(100000);
   for (let i = 0; i < 80; i++) ok(await publisher.ask({ body, durability: 1 }));
@@ -206,16 +206,16 @@ test("a client that goes away, and one that does not read, cost nothing but them
   assert.ok(size > 8000000);
   const begin = Date.now();
   const closed = new Promise((done) => socket.once("close", done));
-  assert.equal(backup(leader, "beside").status, 0); // another one is not held up
+  assert.equal(backup(leader, "beside").status, 0); // The stalled client must not block another backup.
   for (let last = 0; logOf(leader).includes("control.stream_stuck") === false;) {
-    assert.ok(Date.now() - begin < 60000, "it is never ended");
+    assert.ok(Date.now() - begin < 60000, "the server did not close the stalled stream");
     const at = Date.now();
     ok(await publisher.ask({ body: "meanwhile", durability: 2 }));
     last = Math.max(last, Date.now() - at);
     assert.ok(last < 10000, `the leader did not serve for ${last} ms`);
     await sleep(500);
   }
-  assert.ok(Date.now() - begin > 25000, "it had half a minute");
+  assert.ok(Date.now() - begin > 25000, "the server closed the stalled stream too early");
   socket.resume();
   await closed;
   publisher.drop();
@@ -225,14 +225,14 @@ test("a client that goes away, and one that does not read, cost nothing but them
 test("a restore into the same cluster, or over data, is refused", () => {
   const same = ctl("restore", path("of-leader"), "--config", elsewhere());
   assert.equal(same.status, 1);
-  assert.match(same.stderr, /Choose another token/);
+  assert.match(same.stderr, /Choose a different token/);
   writeFileSync(path("other.conf"), readFileSync(config(1), "utf8").replace(/^cluster-token = .*/m, "cluster-token = the-restored-one"));
   const full = ctl("restore", path("of-leader"), "--config", path("other.conf"));
   assert.equal(full.status, 5);
-  assert.match(full.stderr, /node1\/data: not empty .*a node's data are there already; nothing changed; a restore makes a new/);
+  assert.match(full.stderr, /node1\/data: not empty .*it already contains a node's data; nothing was changed; a restore requires a new/);
 });
 
-test("three nodes restored from one file are a cluster with everything in it; one from another file is refused by name", { timeout: 180000 }, async () => {
+test("nodes restored from one backup form a complete cluster, and reject a node restored from another", { timeout: 180000 }, async () => {
   cluster.run("down");
   for (const id of ids()) {
     writeFileSync(config(id), readFileSync(config(id), "utf8").replace(/^cluster-token = .*/m, "cluster-token = the-restored-one"));
@@ -246,7 +246,7 @@ test("three nodes restored from one file are a cluster with everything in it; on
   assert.equal(restore(1, "of-follower"), restore(2, "of-follower"));
   assert.notEqual(restore(3, "of-leader"), undefined);
   assert.equal(ctl("data", "check", path("node1/data")).status, 0);
-  const third = cluster.command("start", "3").catch(() => {}); // it waits for what does not come
+  const third = cluster.command("start", "3").catch(() => {}); // This command waits in vain, because node 3 cannot join.
   await Promise.all([1, 2].map((id) => cluster.command("start", String(id))));
   await cluster.waitLeader();
   await until(() => /restored from another backup/.test(logOf(3)), 30000);
@@ -256,13 +256,13 @@ test("three nodes restored from one file are a cluster with everything in it; on
   rmSync(path("node3/data"), { recursive: true });
   restore(3, "of-follower");
   await cluster.command("start", "3");
-  const admin = await until(() => cluster.admin(), 30000, 300); // with the password of before
+  const admin = await until(() => cluster.admin(), 30000, 300); // The password from before the backup still works.
   const cfg = await admin.ask({ cmd: "getcfg" });
   assert.equal(cfg["max-ws-msg-len"][1], 200000);
-  assert.match((await admin.ask({ cmd: "getdlqmsgs", after: "", count: 10 })).csv, new RegExp(`^${facts.dead},`));
+  assert.match((await admin.ask({ cmd: "getdlqmsgs", after: "", count: 10 })).csv, new RegExp(`^${shared.dead},`));
   const bodies = new Set();
   const subscriber = await until(() => cluster.subscriber(200, { node: 2 }));
-  for (const wanted = facts["of-follower"]; ;) {
+  for (const wanted = shared["of-follower"]; ;) {
     const message = await subscriber.message();
     bodies.add(message.body);
     ok(await subscriber.ask({ id: message.id, ack: 1 }));
@@ -277,7 +277,7 @@ test("three nodes restored from one file are a cluster with everything in it; on
   assert.deepEqual(digests.map((d) => d.digest), digests.map(() => digests[0].digest));
 });
 
-test("without a leader there is no backup, and the exit code says so", { timeout: 60000 }, async () => {
+test("a backup without a leader fails with exit code 3", { timeout: 60000 }, async () => {
   for (const id of [2, 3]) await cluster.command("kill", String(id));
   await until(() => {
     const result = backup(1, "lonely");

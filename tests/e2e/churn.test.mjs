@@ -1,5 +1,5 @@
-// Connections of every role come and go through all nodes, in order and in every other way; afterwards nothing of them
-// is left: no counter, no descriptor, no memory. CHURN=10000 by environment for the long run.
+// Opens and closes connections of every role on all nodes, both cleanly and abruptly, and checks that no counter, file
+// descriptor or memory is leaked. Set CHURN=10000 in the environment for the long run.
 import assert from "node:assert/strict";
 import { readFileSync, readdirSync } from "node:fs";
 import { after, before, test } from "node:test";
@@ -8,18 +8,20 @@ import { Cluster, sleep, until } from "./lib.mjs";
 
 const TOTAL = Number(process.env.CHURN ?? 1500);
 const IS_LONG = TOTAL >= 10000;
-const WAVE = 84; // a multiple of the kinds and of the nodes: every kind comes through every node
+const WAVE = 84; // A multiple of the number of kinds and of nodes, so that every kind reaches every node.
 const CUT = { connections: IS_LONG ? 500 : 150, rounds: IS_LONG ? 20 : 6 };
 const TASKS = CUT.connections + 20;
-const LOGIN_SECS = 60; // one process shakes all hands, and on a busy machine it takes more than the default for a round
-const RESIDENTS = 2; // the administrator and the publisher that stay
+const LOGIN_SECS = 60; // One process performs all handshakes, which can exceed the default login timeout on a busy machine.
+const RESIDENTS = 2; // The administrator and the publisher that stay connected.
 const LOG_CACHE_BYTES = 32 << 20;
-const ALLOWED_KIB = IS_LONG ? 2048 : 1536; // what the log and an allocator may keep: 1.5 KiB a connection in the short run, 0.2 in the long one
+// The memory that the log and the allocator may retain. Per connection, this is about 1.5 KiB in the short run and 0.2
+// KiB in the long run.
+const ALLOWED_KIB = IS_LONG ? 2048 : 1536;
 
 let cluster;
 let admin;
 let publisher;
-const patient = []; // connections that wait until the server closes them
+const patient = []; // Connections that wait until the server closes them.
 before(async () => {
   cluster = await Cluster.up({ nodes: 3, set: { "max-tasks": TASKS, "saved-session-timeout-secs": 4, "no-reply-timeout-secs": LOGIN_SECS } });
   admin = await cluster.admin({ node: 0 });
@@ -43,7 +45,7 @@ async function publish(count, fields) {
   for (let i = 0; i < count; i++) assert.equal((await publisher.reply()).status, "Success.");
 }
 
-/** Takes and acknowledges what is there until the queue is empty and only the residents are left. */
+/** Consumes messages until the queue is empty and only the permanent clients are connected. */
 async function settle() {
   const drain = await cluster.subscriber(1024, { node: 2 });
   drain.socket.on("message", (data) => {
@@ -56,27 +58,28 @@ async function settle() {
   await drain.closed;
 }
 
-/** Each node keeps the newest entries of its log in memory, up to a limit: what it keeps grows until that is reached. */
+/** Fills each node's cache of recent log entries to its limit, so that its growth is not mistaken for a leak. */
 async function fillLogCache() {
   const body = "x".repeat(60000);
   for (let bytes = 0; bytes < LOG_CACHE_BYTES * 1.1; bytes += 50 * body.length) {
-    await publish(50, { body, durability: 1 }); // in large entries, which leave no holes behind
+    await publish(50, { body, durability: 1 }); // Large entries do not fragment the heap.
     await settle();
   }
 }
 
-/** What each node has in use; the least of a few readings, because checking a password takes 32 MiB for a moment. */
+/** Returns each node's descriptors and memory. Uses the minimum of several readings, because a password check briefly
+ * needs 32 MiB. */
 async function inUse() {
   const readings = [];
   for (let i = 0; i < 5; i++) {
     readings.push(pids().map((pid) => ({ fds: descriptors(pid), kib: residentKib(pid) })));
     await sleep(50);
   }
-  const least = (what) => pids().map((_, i) => Math.min(...readings.map((reading) => reading[i][what])));
-  return { fds: least("fds"), kib: least("kib") };
+  const min = (what) => pids().map((_, i) => Math.min(...readings.map((reading) => reading[i][what])));
+  return { fds: min("fds"), kib: min("kib") };
 }
 
-/** Waits until all clients but the residents are gone, and what the nodes use is back at the base. */
+/** Waits until only the permanent clients remain and the nodes' resource usage has returned to `base`. */
 async function sample(t, what, base, allowedKib = ALLOWED_KIB) {
   await admin.ask({ cmd: "setcfg", "no-reply-timeout-secs": 1 });
   await Promise.all(patient.splice(0));
@@ -86,7 +89,7 @@ async function sample(t, what, base, allowedKib = ALLOWED_KIB) {
   await until(async () => {
     now = await inUse();
     if (!base) return true;
-    assert.deepEqual(now.fds, base.fds, "descriptors are left");
+    assert.deepEqual(now.fds, base.fds, "file descriptors were leaked");
     const growth = now.kib.map((kib, i) => kib - base.kib[i]);
     assert.ok(Math.max(...growth) <= allowedKib, `the nodes grew by ${growth.join(", ")} KiB; at most ${allowedKib}`);
     return true;
@@ -102,13 +105,13 @@ async function wave() {
   const jobs = Array.from({ length: WAVE }, (_, i) => {
     const name = names[i % names.length];
     const job = kinds[name](cluster, Math.floor(i / names.length) % 3).catch((error) => { throw new Error(`${name}: ${error.message}`, { cause: error }); });
-    job.catch(() => {}); // whoever waits for it is told
+    job.catch(() => {}); // The code that awaits the job still receives the error.
     return name.endsWith("waits") ? void patient.push(job) : job;
   });
   for (const result of await Promise.allSettled(jobs)) if (result.status === "rejected") throw result.reason;
 }
 
-test(`${TOTAL} connections come and go, and nothing of them is left`, async (t) => {
+test(`${TOTAL} short-lived connections leak nothing`, async (t) => {
   const waves = Math.ceil(TOTAL / WAVE);
   let base;
   for (let i = 1; i <= waves; i++) {
@@ -120,8 +123,9 @@ test(`${TOTAL} connections come and go, and nothing of them is left`, async (t) 
   }
 });
 
-// The allocator keeps more of a round in which more connections happened to be open at once. A leak grows in every round.
-test(`${CUT.connections} compressed connections cut in a message, ${CUT.rounds} times, leave nothing`, async (t) => {
+// The allocator retains more memory after a round that happened to have more concurrent connections. Only a leak grows
+// in every round.
+test(`${CUT.rounds} rounds of ${CUT.connections} compressed connections that end in mid-message leak nothing`, async (t) => {
   const rounds = [];
   const roles = ["publisher", "subscriber", "admin", ""];
   for (let i = 1; i <= CUT.rounds; i++) {
@@ -134,7 +138,7 @@ test(`${CUT.connections} compressed connections cut in a message, ${CUT.rounds} 
   }
 });
 
-test("every place for a connection is free again", async () => {
+test("every connection slot is free again", async () => {
   const clients = [];
   for (let i = RESIDENTS; i < TASKS; i++) clients.push(await cluster.publisher({ node: i % 3, queuetype: i % 2 ? "copy" : "distribute" }));
   await assert.rejects(cluster.publisher(), /closed|hang up|ECONNRESET/);

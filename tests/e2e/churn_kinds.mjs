@@ -1,5 +1,5 @@
-// The kinds of connections that come and go in churn.test.mjs: how each begins and how it ends.
-// Each is async (cluster, node) => done when the client is gone; node counts from 0.
+// The kinds of connections that churn.test.mjs opens and closes. Each kind is an async function (cluster, node) that
+// returns when the client has disconnected. `node` is a zero-based index.
 import { randomBytes } from "node:crypto";
 import net from "node:net";
 import { Duplex } from "node:stream";
@@ -8,10 +8,10 @@ import { deflateRawSync } from "node:zlib";
 import { Client, until } from "./lib.mjs";
 
 const port = (cluster, node) => Number(new URL(cluster.info.nodes[node].url).port);
-/** Resolves when a socket has ended in whatever way. */
+/** Resolves when the socket has closed, with or without an error. */
 const ended = (socket) => new Promise((done) => { socket.on("error", () => {}); socket.once("close", done); });
 
-/** A frame's bytes as a client sends them, masked; opcode 0 goes on, 1 is text. */
+/** Returns the bytes of a masked client frame. Opcode 0 is a continuation, and opcode 1 is text. */
 export function frame(payload, { opcode = 1, fin = true, compressed = false } = {}) {
   const mask = randomBytes(4);
   const head = Buffer.alloc(payload.length < 126 ? 2 : 4);
@@ -24,10 +24,9 @@ export function frame(payload, { opcode = 1, fin = true, compressed = false } = 
 const text = JSON.stringify({ body: randomBytes(6000).toString("hex") });
 const deflated = deflateRawSync(Buffer.from(text)).subarray(0, 6000);
 
-/**
- * Logs in with compression on, sends the first fragment of a compressed message and half of the second, and is gone.
- * The pong between them says that the server has inflated the first one. at: 0 while the login itself comes in pieces.
- */
+/** Logs in with compression, sends the first fragment of a compressed message and half of the second, and disconnects. A
+ * pong between the fragments proves that the server has inflated the first one. If `role` is empty, the client does not
+ * log in. */
 export async function cutMidMessage(cluster, node, role = "publisher") {
   const began = Date.now();
   const client = role ? await cluster.client(role, { node, ...(role === "subscriber" && { capacity: 1 }) }) : await Client.open(cluster.info.nodes[node].url, cluster.ca);
@@ -36,7 +35,7 @@ export async function cutMidMessage(cluster, node, role = "publisher") {
   socket.write(frame(deflated.subarray(0, 3000), { fin: false, compressed: true }));
   const pong = new Promise((done, fail) => {
     client.socket.once("pong", done);
-    client.socket.once("close", (code) => fail(new Error(`${role || "a stranger"} is closed with ${code} after ${Date.now() - began} ms, before the pong`)));
+    client.socket.once("close", (code) => fail(new Error(`${role || "an unauthenticated client"} is closed with ${code} after ${Date.now() - began} ms, before the pong`)));
   });
   client.socket.ping();
   await pong;
@@ -57,7 +56,7 @@ async function loginFails(cluster, node, fields, code) {
   await client.closed;
 }
 
-/** A TCP connection that sends these bytes and is cut, or waits until the server has had enough. */
+/** Sends the bytes over plain TCP and disconnects. If isPatient is true, waits until the server closes instead. */
 async function bare(cluster, node, bytes, isPatient = false) {
   const socket = net.connect(port(cluster, node), "127.0.0.1");
   const end = ended(socket);
@@ -66,7 +65,7 @@ async function bare(cluster, node, bytes, isPatient = false) {
   await end;
 }
 
-/** A handshake that is cut when the server has sent its part. */
+/** Starts a TLS handshake and disconnects when the server's first response arrives. */
 async function halfHandshake(cluster, node) {
   const socket = net.connect(port(cluster, node), "127.0.0.1");
   const end = ended(socket);
@@ -76,7 +75,7 @@ async function halfHandshake(cluster, node) {
   await end;
 }
 
-/** TLS, and then these bytes. */
+/** Completes the TLS handshake, and then behaves like bare(). */
 async function overTls(cluster, node, bytes, isPatient = false) {
   const socket = tls.connect({ port: port(cluster, node), host: "localhost", ca: cluster.ca, servername: "localhost" });
   const end = ended(socket);
@@ -93,7 +92,7 @@ async function takeAll(client, count) {
   return messages;
 }
 
-/** Messages that a wave takes: enough must be waiting when it begins. */
+/** The capacity of the subscribers. Enough messages for all of them must be waiting when a wave begins. */
 export const CAPACITY = 3;
 
 export const kinds = {

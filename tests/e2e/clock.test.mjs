@@ -5,7 +5,7 @@ import { existsSync, readFileSync, readdirSync, renameSync, writeFileSync } from
 import { join } from "node:path";
 import { test } from "node:test";
 import { program, root, until } from "./lib.mjs";
-import { readLog, scrape, value } from "./ops.mjs";
+import { readLog, scrape, value } from "./monitoring.mjs";
 import { Topics, numbered } from "./subscriptions.mjs";
 
 const OUTAGE_SECS = 8 * 3600;

@@ -1,5 +1,5 @@
-// The manual's "Connect and log in", "Why a connection closed" and the limits of a connection, byte by byte: at the
-// leader and through a follower, which must not be told apart.
+// Tests the WebSocket handshake, login, close codes and connection limits with raw bytes. Each case runs on the leader
+// and on a follower, which must behave identically.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -14,19 +14,19 @@ const LIMIT = 65536; // max-ws-msg-len
 const MESSAGE_SECS = 2;
 const DEFLATE = "permessage-deflate; client_no_context_takeover; server_no_context_takeover";
 
-let cluster, places;
+let cluster, targets;
 before(async () => {
   cluster = await Cluster.up({ nodes: 3, set: { "message-timeout-secs": MESSAGE_SECS } });
   const leader = await cluster.waitLeader();
   const of = (id) => cluster.info.nodes.find((n) => n.id === id);
   const follower = cluster.info.nodes.find((n) => n.id !== leader).id;
-  places = [{ name: "leader", node: of(leader) }, { name: "follower", node: of(follower) }];
+  targets = [{ name: "leader", node: of(leader) }, { name: "follower", node: of(follower) }];
 }, { timeout: 120000 });
 after(() => cluster?.down());
 
-/** A case for the leader and for a follower, both at once. */
+/** Defines a test that runs concurrently on the leader and on a follower. */
 function everywhere(name, fn, options = {}) {
-  test(name, { timeout: 60000, ...options }, () => Promise.all(places.map(async ({ name: where, node }) => {
+  test(name, { timeout: 60000, ...options }, () => Promise.all(targets.map(async ({ name: where, node }) => {
     try {
       await fn(node, where);
     } catch (error) {
@@ -48,7 +48,7 @@ async function rawLogin(node, role = "publisher", options = {}, more = {}) {
 }
 
 async function withAdmin(fn) {
-  const admin = await cluster.admin({ node: cluster.info.nodes.indexOf(places[0].node) });
+  const admin = await cluster.admin({ node: cluster.info.nodes.indexOf(targets[0].node) });
   try {
     return await fn(admin);
   } finally {
@@ -56,7 +56,7 @@ async function withAdmin(fn) {
   }
 }
 
-/** Sets settings for as long as fn runs. */
+/** Changes queue settings while fn runs, and restores them afterwards. */
 async function withSettings(values, fn) {
   return withAdmin(async (admin) => {
     const was = await admin.ask({ cmd: "getcfg" });
@@ -70,7 +70,7 @@ async function withSettings(values, fn) {
   });
 }
 
-/** The bodies of all messages in the queue, deleted on the way. */
+/** Deletes all messages in the queue and returns their bodies. */
 async function takeAll() {
   return withAdmin(async (admin) => {
     const bodies = [];
@@ -87,7 +87,7 @@ async function takeAll() {
 
 // --- HTTP and TLS --------------------------------------------------------------------------------
 
-const NOT_OURS = {
+const INVALID_UPGRADES = {
   "a GET without an upgrade": "GET / HTTP/1.1\r\nHost: localhost\r\n\r\n",
   "another path": () => upgrade({ line: "GET /chat HTTP/1.1" }),
   "a query": () => upgrade({ line: "GET /?a=b HTTP/1.1" }),
@@ -126,7 +126,7 @@ const NOT_OURS = {
 };
 
 everywhere("a request that is not a WebSocket upgrade receives a complete 400 response and no reset", async (node) => {
-  await Promise.all(Object.entries(NOT_OURS).map(async ([name, request]) => {
+  await Promise.all(Object.entries(INVALID_UPGRADES).map(async ([name, request]) => {
     const wire = await Wire.tls(node.url, cluster.ca);
     wire.write(typeof request === "function" ? request() : request);
     await wire.end().catch((error) => { throw new Error(`${name}: ${error.message}`); });
@@ -141,7 +141,7 @@ everywhere("a request that is not a WebSocket upgrade receives a complete 400 re
 
 everywhere("a large request body does not hide the 400", async (node) => {
   const wire = await Wire.tls(node.url, cluster.ca);
-  wire.socket.pause(); // as a client that writes all before it reads
+  wire.socket.pause(); // Act as a client that writes everything before it reads.
   wire.write("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 4000000\r\n\r\n");
   for (let i = 0; i < 40; i++) {
     wire.write(Buffer.alloc(100000, 120));
@@ -152,9 +152,9 @@ everywhere("a large request body does not hide the 400", async (node) => {
   assert.match(wire.got.toString("latin1"), /^HTTP\/1\.1 400 /);
 });
 
-everywhere("an upgrade in single bytes, in any spelling, is taken", async (node) => {
+everywhere("an upgrade request is accepted byte by byte and in any letter case", async (node) => {
   const wire = await Raw.tls(node.url, cluster.ca);
-  const key = "AQIDBAUGBwgJCgsMDQ4PEC=="; // as in RFC 6455: its last bits are not zero
+  const key = "AQIDBAUGBwgJCgsMDQ4PEC=="; // As in the example in RFC 6455, the padding bits of this key are not zero.
   const text = `GET / HTTP/1.1\r\nhOST:LOCALHOST:443\r\nuPGRADE: foo, WebSocket\r\nconnection:keep-alive,\tUPGRADE\r\nSEC-WEBSOCKET-KEY: ${key}\r\nsec-websocket-version:13\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n`;
   for (const byte of Buffer.from(text)) wire.write(Buffer.from([byte]));
   await wire.until(() => wire.head !== null, "the answer");
@@ -164,14 +164,14 @@ everywhere("an upgrade in single bytes, in any spelling, is taken", async (node)
   wire.destroy();
 });
 
-everywhere("a host names the queue", async (node) => {
+everywhere("the Host header selects the queue", async (node) => {
   for (const host of ["demo.q.localhost", "DEMO.q.localhost:9443", "demo.q.localhost.", "127.0.0.1", "[::1]:9443", "localhost"]) {
     const r = await rawLogin(node, "publisher", { host });
     r.destroy();
   }
 });
 
-everywhere("TLS 1.2 and newer, with forward secrecy; nothing older; a client may offer HTTP/2", async (node) => {
+everywhere("only TLS 1.2 or newer with forward secrecy is accepted, and a client may offer HTTP/2", async (node) => {
   for (const version of ["TLSv1.2", "TLSv1.3"]) {
     const r = await rawLogin(node, "publisher", { minVersion: version, maxVersion: version, ALPNProtocols: ["h2", "http/1.1"] });
     assert.equal(r.socket.getProtocol(), version);
@@ -183,7 +183,7 @@ everywhere("TLS 1.2 and newer, with forward secrecy; nothing older; a client may
   await assert.rejects(Wire.tls(node.url, cluster.ca, { minVersion: "TLSv1", maxVersion: "TLSv1.1", ciphers: "DEFAULT:@SECLEVEL=0" }));
 });
 
-everywhere("HTTP without TLS gets a 400, anything else nothing", async (node) => {
+everywhere("plaintext HTTP gets a 400, and other plaintext gets no response", async (node) => {
   const http = await Wire.tcp(node.url);
   http.write(upgrade());
   await http.end();
@@ -196,8 +196,8 @@ everywhere("HTTP without TLS gets a 400, anything else nothing", async (node) =>
   }
 });
 
-test("the queue is at its IPv6 address too", { skip: !Object.values(networkInterfaces()).flat().some((a) => a.address === "::1") }, async () => {
-  for (const { node } of places) {
+test("the listener also accepts IPv6 connections", { skip: !Object.values(networkInterfaces()).flat().some((a) => a.address === "::1") }, async () => {
+  for (const { node } of targets) {
     const r = await rawLogin({ url: node.url.replace("localhost", "[::1]") }, "subscriber");
     r.destroy();
   }
@@ -205,7 +205,7 @@ test("the queue is at its IPv6 address too", { skip: !Object.values(networkInter
 
 // --- The login -----------------------------------------------------------------------------------
 
-everywhere("a data frame before the login's reply ends the connection: no reply, nothing published", async (node, where) => {
+everywhere("a data frame before the login reply closes the connection without replying or publishing", async (node, where) => {
   const publish = (name) => frame(JSON.stringify({ body: `${where} ${name}` }));
   const behind = {
     "a message": () => [publish("a message")],
@@ -223,7 +223,7 @@ everywhere("a data frame before the login's reply ends the connection: no reply,
   }
 });
 
-everywhere("control frames during the login are no offence", async (node) => {
+everywhere("control frames are allowed during the login", async (node) => {
   const r = await raw(node);
   r.write(frame("before", { opcode: 9 }), frame("unasked", { opcode: 10 }), frame(JSON.stringify(loginOf("publisher"))), frame("during", { opcode: 9 }));
   assert.equal((await r.reply()).status, "Success.");
@@ -231,7 +231,7 @@ everywhere("control frames during the login are no offence", async (node) => {
   r.destroy();
 });
 
-everywhere("a failed login: the reply, then the end without a close frame and without a reset", async (node) => {
+everywhere("a failed login gets a reply, and then the connection ends without a close frame or a reset", async (node) => {
   const login = loginOf("publisher");
   const bad = {
     100: "Hello", 102: Buffer.from(JSON.stringify(login)), 103: { ...login, username: 1 }, 107: { ...login, password: "wrong" },
@@ -257,7 +257,7 @@ everywhere("the last reply reaches a client that reads late and has sent much mo
     const r = role ? await rawLogin(node, role) : await raw(node);
     r.socket.pause();
     r.write(words);
-    await until(() => r.socket.readableLength > 0); // the rest comes behind the reply
+    await until(() => r.socket.readableLength > 0); // Send the rest only after the reply has arrived.
     for (let i = 0; i < 26; i++) {
       r.write(frame("x".repeat(50000)));
       await sleep(100);
@@ -268,9 +268,9 @@ everywhere("the last reply reaches a client that reads late and has sent much mo
   }));
 });
 
-test("the time to log in covers TCP, TLS, the upgrade and the login, however slowly they come", { timeout: 60000 }, async () => {
+test("the login timeout covers TCP, TLS, the upgrade and the login request", { timeout: 60000 }, async () => {
   const calm = await cluster.publisher();
-  /** Sends something each 50 ms until the connection ends, or for longer than any of them may last. */
+  /** Sends data every 50 ms until the connection ends, for at most 10 seconds. */
   const again = async (wire, next) => {
     for (let i = 0; i < 200 && !wire.ended && !wire.closed && !wire.error; i++) {
       wire.write(next(i));
@@ -293,18 +293,18 @@ test("the time to log in covers TCP, TLS, the upgrade and the login, however slo
     },
   };
   await withSettings({ "no-reply-timeout-secs": 1 }, async () => {
-    await Promise.all(places.flatMap(({ node, name: where }) => Object.entries(slow).map(async ([name, begin]) => {
+    await Promise.all(targets.flatMap(({ node, name: where }) => Object.entries(slow).map(async ([name, begin]) => {
       const started = Date.now();
-      const wire = await begin(node).catch(() => null); // on a slow machine the time runs out in the handshake
+      const wire = await begin(node).catch(() => null); // On a slow machine, the timeout can expire during the handshake.
       await wire?.gone();
       const took = Date.now() - started;
       assert.ok(took > 800 && took < 6000, `${where}, ${name}: closed after ${took} ms`);
       assert.equal(wire?.closeCode, undefined, name);
     })));
-    // Those that are logged in have no limit, and a wrong password is answered in spite of a short one.
+    // The timeout does not apply after login, and a wrong password still gets its reply despite the short timeout.
     await sleep(500);
     assert.equal((await calm.ask({ body: "still here" })).status, "Success.");
-    for (const { node } of places) {
+    for (const { node } of targets) {
       const reply = await until(async () => (await raw(node)).ask(loginOf("admin", { password: "wrong" })));
       assert.equal(reply.code, 107);
     }
@@ -313,10 +313,10 @@ test("the time to log in covers TCP, TLS, the upgrade and the login, however slo
   calm.drop();
 });
 
-everywhere("the time to log in changes at once for those who have not", async (node, where) => {
+everywhere("a new login timeout applies immediately to unauthenticated connections", async (node, where) => {
   if (where !== "leader") return;
-  const LOGIN_SECS = 10; // that they would have else
-  const waiting = await raw(places[1].node);
+  const LOGIN_SECS = 10; // The default login timeout.
+  const waiting = await raw(targets[1].node);
   const here = await raw(node);
   await sleep(1100);
   await withSettings({ "no-reply-timeout-secs": 1 }, () => Promise.all([waiting.gone(LOGIN_SECS * 500), here.gone(LOGIN_SECS * 500)]));
@@ -324,8 +324,8 @@ everywhere("the time to log in changes at once for those who have not", async (n
 
 // --- Close codes -----------------------------------------------------------------------------------
 
-/** What offends, whoever says it and whenever. */
-const OFFENCES = {
+/** Protocol violations and their close codes, which are the same for every role and before login. */
+const VIOLATIONS = {
   "an unmasked frame": [1002, () => frame("{}", { masked: false })],
   "RSV1 without compression": [1002, () => frame("{}", { rsv: 4 })],
   "RSV2": [1002, () => frame("{}", { rsv: 2 })],
@@ -351,9 +351,9 @@ const OFFENCES = {
   "a head that says 2^62 bytes": [1009, () => frame("x", { length: 2 ** 62 })],
 };
 
-everywhere("each close code, for every role and before the login", async (node) => {
+everywhere("each protocol violation gets its close code, for every role and before login", async (node) => {
   for (const role of [null, ...roles]) {
-    await Promise.all(Object.entries(OFFENCES).map(async ([name, [code, bytes]]) => {
+    await Promise.all(Object.entries(VIOLATIONS).map(async ([name, [code, bytes]]) => {
       const r = role ? await rawLogin(node, role) : await raw(node);
       r.write(bytes());
       assert.equal(await r.closing().catch((error) => { throw new Error(`${role}, ${name}: ${error.message}`); }), code, `${role}, ${name}`);
@@ -362,7 +362,7 @@ everywhere("each close code, for every role and before the login", async (node) 
   }
 });
 
-everywhere("a message that does not arrive whole in time: 1008, also as the login", async (node) => {
+everywhere("a message that stays incomplete closes the connection with 1008, also before login", async (node) => {
   for (const role of [null, "publisher"]) {
     await Promise.all([
       [frame('{"body":', { fin: false })],
@@ -370,7 +370,7 @@ everywhere("a message that does not arrive whole in time: 1008, also as the logi
     ].map(async (frames) => {
       const r = role ? await rawLogin(node, role) : await raw(node);
       const started = Date.now();
-      for (let i = 0; i < 20 && !r.ended && !r.closed; i++) { // what goes on makes the time no longer
+      for (let i = 0; i < 20 && !r.ended && !r.closed; i++) { // Further fragments must not extend the timeout.
         if (i < frames.length) r.write(frames[i]);
         else if (frames.length > 1) r.write(frame("x", { opcode: 0, fin: false }));
         await sleep(600);
@@ -382,7 +382,7 @@ everywhere("a message that does not arrive whole in time: 1008, also as the logi
   }
 });
 
-everywhere("a close frame is answered with its code, behind all replies due before", async (node) => {
+everywhere("a close frame is echoed with its code after all pending replies", async (node) => {
   for (const code of [1000, 1001, 1003, 1011, 3000, 4999]) {
     const r = await rawLogin(node, "publisher");
     r.write(closeFrame(code, "good bye é"));
@@ -403,13 +403,14 @@ everywhere("a close frame is answered with its code, behind all replies due befo
   assert.equal(await empty.closing(), null);
 });
 
-everywhere("what came whole before the end of the stream is done", async (node, where) => {
+everywhere("complete requests that precede the end of the stream are processed", async (node, where) => {
   const bodies = [];
   for (let i = 0; i < 10; i++) {
     const r = await rawLogin(node, "publisher");
     const mine = [0, 1, 2].map((k) => `${where} end ${i}.${k}`);
     bodies.push(...mine);
-    r.socket.end(Buffer.concat(mine.map((body) => frame(JSON.stringify({ body }))))); // data, close_notify and FIN together
+    // The data, close_notify and FIN arrive together.
+    r.socket.end(Buffer.concat(mine.map((body) => frame(JSON.stringify({ body })))));
     await r.gone();
   }
   const key = `${where} end `;
@@ -428,7 +429,7 @@ everywhere("what came whole before the end of the stream is done", async (node, 
 
 // --- Frames ----------------------------------------------------------------------------------------
 
-everywhere("a message of exactly the limit: whole, in fragments, packed; one byte more: 1009", async (node, where) => {
+everywhere("a message at the size limit is accepted unfragmented, fragmented and compressed, and one more byte gives 1009", async (node, where) => {
   const start = `{"body":"${where} exact `;
   const sized = (size) => `${start}${"x".repeat(size - start.length - 2)}"}`;
   const r = await rawLogin(node, "publisher", { extensions: DEFLATE });
@@ -444,7 +445,7 @@ everywhere("a message of exactly the limit: whole, in fragments, packed; one byt
   assert.equal(await r.closing(), 1009);
 });
 
-everywhere("a compressed bomb: 1009 at once, also as the login", async (node) => {
+everywhere("a decompression bomb closes the connection with 1009, also before login", async (node) => {
   const bomb = pack(Buffer.alloc(50 << 20, 0x20));
   assert.ok(bomb.length < LIMIT);
   for (const role of [null, "subscriber"]) {
@@ -454,7 +455,7 @@ everywhere("a compressed bomb: 1009 at once, also as the login", async (node) =>
   }
 });
 
-everywhere("a message in 131,000 fragments ends with 1009, also as the login", async (node) => {
+everywhere("a message in 131,000 fragments closes the connection with 1009, also before login", async (node) => {
   const many = Buffer.concat(Array(131000).fill(frame("", { opcode: 0, fin: false })));
   for (const role of [null, "publisher"]) {
     const r = role ? await rawLogin(node, role) : await raw(node);
@@ -463,7 +464,7 @@ everywhere("a message in 131,000 fragments ends with 1009, also as the login", a
   }
 });
 
-everywhere("a compressed message that cannot be unpacked: 1011, also as the login", async (node) => {
+everywhere("invalid compressed data closes the connection with 1011, also before login", async (node) => {
   const whole = pack(JSON.stringify({ body: "abc".repeat(100) }));
   const broken = {
     "a block of type 3": Buffer.from([0x07, 0xff, 0xff]), "cut in the middle": whole.subarray(0, whole.length >> 1),
@@ -493,7 +494,8 @@ everywhere("compressed text that is not UTF-8: 1007; RSV1 on a continuation or a
   }
 });
 
-/** Offers, and what must be agreed: null is no compression, else the parameters beside the two without context. */
+/** Compression offers and the expected result. null means no compression. A string holds the parameters that follow the
+ * two no_context_takeover parameters. */
 const OFFERS = [
   ["permessage-deflate", ""], ["permessage-deflate; client_max_window_bits", ""], ["permessage-deflate; client_max_window_bits=8", ""],
   ["permessage-deflate; client_max_window_bits=15; server_no_context_takeover", ""], ["permessage-deflate; client_no_context_takeover", ""],
@@ -508,7 +510,7 @@ const OFFERS = [
   ["permessage-deflate; server_max_window_bits=10; server_max_window_bits=10", null], ["permessage-bzip2", null], ["x-webkit-deflate-frame", null], ["permessage-deflate;;", null], ["=", null],
 ];
 
-everywhere("every offer of permessage-deflate is answered as RFC 7692 says, and what is agreed works", async (node, where) => {
+everywhere("permessage-deflate is negotiated as RFC 7692 specifies, and the agreed parameters work", async (node, where) => {
   await Promise.all(OFFERS.map(async ([offer, agreed], i) => {
     const queuetype = "copy";
     const subscriber = await rawLogin(node, "subscriber", { extensions: offer }, { queuetype });
@@ -528,7 +530,7 @@ everywhere("every offer of permessage-deflate is answered as RFC 7692 says, and 
   }));
 });
 
-everywhere("compressed messages in every form", async (node, where) => {
+everywhere("compressed messages are accepted in every valid form", async (node, where) => {
   const r = await rawLogin(node, "publisher", { extensions: "permessage-deflate" });
   const body = `${where} ${"häßlich 😀 ".repeat(500)}`;
   const text = JSON.stringify({ body });
@@ -565,7 +567,7 @@ everywhere("every character may be split between fragments", async (node, where)
   r.destroy();
 });
 
-everywhere("pings are answered in order, each with its bytes, and take no part in a message", async (node) => {
+everywhere("pings between fragments are echoed in order and do not affect the message", async (node) => {
   const r = await rawLogin(node, "admin");
   const payloads = Array.from({ length: 300 }, (_, i) => randomBytes(i % 126));
   r.write(frame('{"cmd":', { fin: false }), ...payloads.map((p) => frame(p, { opcode: 9 })), frame('"getlivestats"}', { opcode: 0 }));
@@ -574,22 +576,22 @@ everywhere("pings are answered in order, each with its bytes, and take no part i
   r.destroy();
 });
 
-test("clean up", async () => {
+test("no rejected or copy-mode message was stored", async () => {
   const bodies = await takeAll();
   assert.ok(bodies.length > 0);
-  assert.deepEqual(bodies.filter((body) => /a message|binary|offer/.test(body)), [], "what must not be published");
+  assert.deepEqual(bodies.filter((body) => /a message|binary|offer/.test(body)), [], "these messages must not be stored");
 });
 
-// --- Slots and passwords -----------------------------------------------------------------------------
+// --- Connection limit and password guessing ---
 
-// A cluster of its own for these. It has never seen its logins when the guessing begins.
+// These tests use a separate cluster, whose password cache is empty when the guessing begins.
 let small;
 before(async () => { small = await Cluster.up({ nodes: 1, set: { "max-tasks": 4 } }); }, { timeout: 90000 });
 after(() => small?.down());
 
-/** Runs attack.mjs while fn runs; gives how often each code was answered. */
+/** Runs password_guesser.mjs while fn runs, and returns the number of replies with each code. */
 async function underAttack(options, fn) {
-  const child = spawn(process.execPath, [join(root, "tests", "e2e", "attack.mjs"), JSON.stringify(options)], { stdio: ["pipe", "pipe", "inherit"] });
+  const child = spawn(process.execPath, [join(root, "tests", "e2e", "password_guesser.mjs"), JSON.stringify(options)], { stdio: ["pipe", "pipe", "inherit"] });
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   try {
     assert.equal((await lines.next()).value, "guessing");
@@ -601,7 +603,7 @@ async function underAttack(options, fn) {
   }
 }
 
-test("a hundred connections that guess passwords do not keep others out", { timeout: 60000 }, async () => {
+test("100 connections that guess passwords do not block other logins", { timeout: 60000 }, async () => {
   const [{ url }] = small.info.nodes;
   const { username } = small.info.logins.publisher;
   const timed = async (role, options, more = {}) => {
@@ -614,13 +616,13 @@ test("a hundred connections that guess passwords do not keep others out", { time
   };
   const calm = await timed("publisher", {});
   const counts = await underAttack({ urls: [url], ca: small.info.ca, usernames: [username, "nobody"], connections: 100, localAddress: "127.0.0.1" }, async () => {
-    await sleep(3000); // until they all wait for their answers
+    await sleep(3000); // Wait until all attackers are waiting for replies.
     const took = {
       "known already, from the attackers' address": await timed("publisher", { family: 4, localAddress: "127.0.0.1" }),
       "new, from another address": await timed("subscriber", { family: 4, localAddress: "127.0.0.2" }, { capacity: 1 }),
       "another new one": await timed("admin", { family: 4, localAddress: "127.0.0.3" }),
     };
-    // A busy machine needs longer for one scrypt than a second; a hundred would take fifty times as long.
+    // One scrypt can take more than a second on a busy machine. Waiting for 100 would take about 50 times as long.
     for (const [who, ms] of Object.entries(took)) assert.ok(ms < Math.max(2000, 20 * calm), `${who}: ${ms} ms, and ${calm} without an attack`);
   });
   assert.deepEqual(Object.keys(counts), ["107"]);
@@ -641,7 +643,7 @@ test("the server silently drops connections above its limit, and reuses a freed 
   await open[3].closed;
   const again = await until(() => small.publisher(), undefined, 20);
   assert.equal((await again.ask({ body: "x" })).status, "Success.");
-  // A saved session takes none of the slots.
+  // A saved session does not occupy a connection slot.
   assert.ok((await open[1].message()).id);
   await open[1].drop();
   const next = await until(() => small.publisher(), undefined, 20);

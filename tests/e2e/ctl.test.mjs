@@ -1,5 +1,5 @@
-// holdfastctl as its users and their scripts meet it: one JSON document from every command, exit codes by kind of failure,
-// help, options that are refused, contexts, logins, questions, completions, tables.
+// Tests holdfastctl as users and scripts run it: JSON output, exit codes, help, invalid options, contexts, credentials,
+// confirmation prompts, completions and tables.
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -16,9 +16,9 @@ const canScript = hasProgram("script", "--version");
 const EXIT = { done: 0, failed: 1, usage: 2, noLeader: 3, notFound: 4, exists: 5, unreachable: 6, refused: 7, denied: 8, timeout: 9 };
 
 let cluster, home, socket, logins;
-const documents = []; // for the last test: a start of jq costs as much as ten of holdfastctl
+const documents = []; // The JSON outputs, which the last test passes to jq together because jq is slow to start.
 
-/** Without what the caller's environment says of queues. */
+/** Returns a minimal environment without the caller's HOLDFAST_ variables. */
 function environment(more = {}) {
   const env = { PATH: process.env.PATH, HOME: home, ...more };
   if (process.env.ASAN_OPTIONS) env.ASAN_OPTIONS = process.env.ASAN_OPTIONS;
@@ -40,21 +40,21 @@ async function ctlAsync(args) {
 const wss = () => ["--url", cluster.info.url, "--ca", cluster.info.ca, "--login-file", logins];
 const node = () => ["--socket", socket];
 
-/** A sub that waits a second for a message that does not come. Again, if that second passes before it is logged in. */
-async function subInVain(...args) {
+/** Runs `sub` until it times out waiting for a message. Retries if the timeout expires before the login completes. */
+async function subUntilTimeout(...args) {
   const r = await until(() => {
     const run = ctl(["sub", ...args, "--timeout", "1", ...wss()]);
-    assert.match(run.stderr + run.stdout, /no message in time/);
+    assert.match(run.stderr + run.stdout, /timed out waiting for a message/);
     return run;
   });
   assert.equal(r.status, EXIT.timeout);
   return r;
 }
 
-/** Standard output as its one document; a failure says what and how. */
+/** Parses standard output as one JSON document. Asserts that a failure includes its error and exit code. */
 function document(r, what) {
   let value;
-  assert.doesNotThrow(() => { value = JSON.parse(r.stdout); }, `${what}: no one document: '${r.stdout}' (${r.stderr})`);
+  assert.doesNotThrow(() => { value = JSON.parse(r.stdout); }, `${what}: not a single JSON document: '${r.stdout}' (${r.stderr})`);
   assert.equal(typeof value, "object", what);
   documents.push(r.stdout);
   if (r.status !== 0 && value.ok === undefined) {
@@ -96,7 +96,7 @@ test("every command has help with all its options, as text and as a document", (
   }
 });
 
-test("a noun alone is explained by help, and needs a verb else", () => {
+test("help explains a noun, and a noun without a verb is a usage error", () => {
   for (const noun of new Set(table().filter((c) => c.verb).map((c) => c.noun))) {
     const help = ctl(["help", noun]);
     assert.equal(help.status, 0);
@@ -108,7 +108,7 @@ test("a noun alone is explained by help, and needs a verb else", () => {
   }
 });
 
-/** {option: a value that it takes, or null for a flag}, from the help of all commands. */
+/** Reads the help of all commands, and maps each option to a valid value, or to null for a flag. */
 function optionValues(commands) {
   const values = {};
   for (const c of commands)
@@ -117,31 +117,31 @@ function optionValues(commands) {
   return values;
 }
 
-test("an option that a command does not take is refused by name", () => {
+test("an option that a command does not accept is rejected by name", () => {
   const commands = table();
   const values = optionValues(commands);
   const all = Object.keys(values);
-  let turn = 0;
+  let round = 0;
   for (const c of commands) {
     const refused = all.filter((option) => !c.options.includes(option));
-    for (const option of [refused[turn % refused.length], refused[(turn * 7 + 3) % refused.length]]) {
+    for (const option of [refused[round % refused.length], refused[(round * 7 + 3) % refused.length]]) {
       const given = values[option] === null ? `--${option}` : `--${option}=${values[option]}`;
       const r = ctl([...words(c), ...anyArguments(c), given, "--json"]);
       assert.equal(r.status, EXIT.usage, `${name(c)} ${given}: ${r.stdout}`);
       assert.equal(document(r, name(c)).error, `${name(c)} does not take --${option}`);
     }
-    turn++;
+    round++;
   }
 });
 
-test("what is no command, no option or too much is one document too", () => {
+test("an unknown command, unknown option or extra argument prints one JSON error", () => {
   for (const [args, error] of [
-    [[], /a command is wanted/], [["nonsense"], /no command 'nonsense'/], [["queue", "nonsense"], /no command 'queue nonsense'/], [["queue"], /wants a verb/], [["queue", "lst"], /no command 'queue lst' \('queue list'\?\): see/], [["quue", "list"], /\('queue'\?\)/],
-    [["queue", "list", "--sokcet", "x"], /no option --sokcet \(--socket\?\): --help/],
+    [[], /a command is required/], [["nonsense"], /no command 'nonsense'/], [["queue", "nonsense"], /no command 'queue nonsense'/], [["queue"], /requires a verb/], [["queue", "lst"], /no command 'queue lst' \('queue list'\?\): see/], [["quue", "list"], /\('queue'\?\)/],
+    [["queue", "list", "--sokcet", "x"], /no option --sokcet \(--socket\?\): add --help/],
     [["queue", "list", "more"], /usage: holdfastctl queue list/], [["queue", "show"], /usage: holdfastctl queue show NAME/], [["--nonsense"], /no option --nonsense/],
-    [["queue", "list", "--timeout", "0"], /--timeout takes a whole number from 1 to 86400/], [["queue", "create", "a", "--tier", "gold"], /--tier takes standard\|dev/],
-    [["help", "nonsense"], /no command 'nonsense'/], [["completion", "csh"], /usage: holdfastctl completion/], [["cfg", "set", "a", ...wss()], /no NAME=VALUE/],
-    [["queue", "show", "\xff".repeat(3), "--socket"], /--socket needs a value/], [["stats", "day", "yesterday", ...wss()], /no day/],
+    [["queue", "list", "--timeout", "0"], /--timeout takes an integer from 1 to 86400/], [["queue", "create", "a", "--tier", "gold"], /--tier takes standard\|dev/],
+    [["help", "nonsense"], /no command 'nonsense'/], [["completion", "csh"], /usage: holdfastctl completion/], [["cfg", "set", "a", ...wss()], /not of the form NAME=VALUE/],
+    [["queue", "show", "\xff".repeat(3), "--socket"], /--socket needs a value/], [["stats", "day", "yesterday", ...wss()], /invalid date/],
   ]) {
     const r = ctl(["--json", ...args]);
     assert.equal(r.status, EXIT.usage, args.join(" "));
@@ -150,29 +150,29 @@ test("what is no command, no option or too much is one document too", () => {
   }
 });
 
-test("every command that finds nobody fails with one document", () => {
+test("every command fails with one JSON document if the server is unreachable", () => {
   const nowhere = join(home, "nowhere");
   for (const c of table().filter((d) => d.noun !== "help" && d.noun !== "context")) {
     const given = [...words(c), ...anyArguments(c), "--json"];
     if (c.options.includes("yes")) given.push("--yes");
     if (c.options.includes("config")) given.push("--config", nowhere);
-    const ways = [];
-    if (c.socket) ways.push(["--socket", nowhere]);
-    if (c.wss) ways.push(["--url", "wss://127.0.0.1:1/", "--login-file", logins, "--timeout", "5"]);
-    if (c.machine && !c.socket) ways.push([]);
-    for (const way of ways) {
-      const r = ctl([...given, ...way], { env: { HOME: home } });
+    const transports = [];
+    if (c.socket) transports.push(["--socket", nowhere]);
+    if (c.wss) transports.push(["--url", "wss://127.0.0.1:1/", "--login-file", logins, "--timeout", "5"]);
+    if (c.machine && !c.socket) transports.push([]);
+    for (const transport of transports) {
+      const r = ctl([...given, ...transport], { env: { HOME: home } });
       if (c.machine) document(r, name(c));
       else {
-        assert.ok([EXIT.unreachable, EXIT.usage, EXIT.failed].includes(r.status), `${name(c)} ${way}: ${r.status} ${r.stderr}`);
+        assert.ok([EXIT.unreachable, EXIT.usage, EXIT.failed].includes(r.status), `${name(c)} ${transport}: ${r.status} ${r.stderr}`);
         document(r, name(c));
       }
-      if (!c.machine && c.wss && way[0] === "--url") assert.equal(r.status === EXIT.usage || r.status === EXIT.unreachable, true, r.stderr);
+      if (!c.machine && c.wss && transport[0] === "--url") assert.equal(r.status === EXIT.usage || r.status === EXIT.unreachable, true, r.stderr);
     }
   }
 }, { timeout: 120000 });
 
-/** Every command against a queue or node, once: what to give it, and the exit code when it is not 0. */
+/** Returns one invocation of every command: its name, its arguments, and its exit code if that is not 0. */
 function calls() {
   const id = ctl(["pub", "one", ...wss()]).stdout.trim();
   const dead = ctl(["pub", "two", ...wss()]).stdout.trim();
@@ -206,7 +206,7 @@ function calls() {
     ["top", ["--count", "1"]], ["pub", ["four"]], ["sub", ["--count", "1"]],
   ];
 }
-/** Tested where what they need is there; here only that they fail with one document. */
+/** These commands are tested in other files. This file checks only that they fail with one JSON document. */
 const elsewhere = ["audit", "notifications", "cluster replace", "cluster invite", "cert node", "cert server"];
 
 test("every command prints one document with --json", () => {
@@ -215,58 +215,58 @@ test("every command prints one document with --json", () => {
   for (const [which, args = [], ...status] of calls()) {
     const c = commands.find((d) => name(d) === which);
     assert.ok(c, `${which}: no such command`);
-    const way = c.noun === "context" ? [] : c.socket ? node() : c.wss ? wss() : [];
-    const r = ctl([...words(c), ...args, ...way, "--json"]);
+    const transport = c.noun === "context" ? [] : c.socket ? node() : c.wss ? wss() : [];
+    const r = ctl([...words(c), ...args, ...transport, "--json"]);
     if (status.length === 0 || status[0] !== undefined) assert.equal(r.status, status[0] ?? 0, `${which}: ${r.stdout} ${r.stderr}`);
     document(r, which);
     called.push(which);
   }
-  assert.deepEqual(commands.map(name).filter((c) => !called.includes(c) && !elsewhere.includes(c)), [], "commands without a call here");
+  assert.deepEqual(commands.map(name).filter((c) => !called.includes(c) && !elsewhere.includes(c)), [], "these commands are missing from calls()");
 });
 
-test("what works over the control socket and over wss does the same", () => {
+test("commands behave the same over the control socket and over wss", () => {
   const publish = (body) => ctl(["pub", body, ...wss()]).stdout.trim();
-  const ways = [[...node(), "--queue", "demo"], wss()];
+  const transports = [[...node(), "--queue", "demo"], wss()];
   const json = (...args) => document(ctl([...args, "--json"]), args.join(" "));
   ctl(["msg", "purge", "--yes", ...wss()]);
-  for (const way of ways) {
+  for (const transport of transports) {
     const ids = [publish("a"), publish("b"), publish("c")];
     for (const id of ids) assert.equal(ctl(["dlq", "move", id, ...wss()]).status, 0);
-    assert.equal(json("dlq", "redrive", "--all", "--dry-run", ...way).redriven, 3);
-    assert.equal(json("dlq", "redrive", ids[0], ...way).redriven, 1);
-    assert.equal(json("dlq", "redrive", "--count", "1", ...way).redriven, 1);
-    assert.equal(ctl(["dlq", "redrive", ids[0], ...way]).status, EXIT.notFound);
-    assert.equal(ctl(["dlq", "redrive", ids[2], "--all", ...way]).status, EXIT.usage);
-    assert.equal(ctl(["dlq", "redrive", ...way]).status, EXIT.usage);
-    const history = json("msg", "history", ids[0], ...way);
+    assert.equal(json("dlq", "redrive", "--all", "--dry-run", ...transport).redriven, 3);
+    assert.equal(json("dlq", "redrive", ids[0], ...transport).redriven, 1);
+    assert.equal(json("dlq", "redrive", "--count", "1", ...transport).redriven, 1);
+    assert.equal(ctl(["dlq", "redrive", ids[0], ...transport]).status, EXIT.notFound);
+    assert.equal(ctl(["dlq", "redrive", ids[2], "--all", ...transport]).status, EXIT.usage);
+    assert.equal(ctl(["dlq", "redrive", ...transport]).status, EXIT.usage);
+    const history = json("msg", "history", ids[0], ...transport);
     assert.deepEqual(history.events.map((e) => [e.event, e.reason]), [["received", undefined], ["dead", "moved"], ["redriven", undefined]]);
-    assert.match(ctl(["msg", "history", ids[0], ...way]).stdout, /waiting, deliveries 0\n\S+Z +received\n\S+Z +dead \(moved\)\n\S+Z +redriven/);
-    assert.equal(json("dlq", "purge", "--filter", "reason=nack", "--yes", ...way).purged, 0);
-    assert.equal(ctl(["dlq", "purge", "--filter", "nonsense=1", "--yes", ...way]).status, EXIT.usage);
-    assert.equal(json("dlq", "purge", "--filter", "reason=moved", "--yes", ...way).purged, 1);
-    assert.equal(json("msg", "purge", "--dry-run", ...way).purged, 2);
-    assert.equal(ctl(["msg", "purge", ...way]).status, EXIT.usage); // nobody can be asked
-    assert.equal(json("msg", "purge", "--yes", ...way).purged, 2);
+    assert.match(ctl(["msg", "history", ids[0], ...transport]).stdout, /waiting, deliveries 0\n\S+Z +received\n\S+Z +dead \(moved\)\n\S+Z +redriven/);
+    assert.equal(json("dlq", "purge", "--filter", "reason=nack", "--yes", ...transport).purged, 0);
+    assert.equal(ctl(["dlq", "purge", "--filter", "nonsense=1", "--yes", ...transport]).status, EXIT.usage);
+    assert.equal(json("dlq", "purge", "--filter", "reason=moved", "--yes", ...transport).purged, 1);
+    assert.equal(json("msg", "purge", "--dry-run", ...transport).purged, 2);
+    assert.equal(ctl(["msg", "purge", ...transport]).status, EXIT.usage); // There is no terminal for the confirmation.
+    assert.equal(json("msg", "purge", "--yes", ...transport).purged, 2);
   }
-  const added = ways.map((way) => json("msg", "add", `"quoted" \\ and ü`, "--key", "k", "--delay", "60", ...way).id);
+  const added = transports.map((transport) => json("msg", "add", `"quoted" \\ and ü`, "--key", "k", "--delay", "60", ...transport).id);
   const dead = publish("dead");
-  assert.equal(ctl(["dlq", "move", dead, ...ways[0]]).status, 0);
+  assert.equal(ctl(["dlq", "move", dead, ...transports[0]]).status, 0);
   const asked = [["msg", "list"], ["msg", "get", added[0]], ["dlq", "list"], ["dlq", "get", dead], ["cfg", "get"], ["cfg", "get", "max-tasks"], ["stats", "day"], ["usage", "day", "--totals"],
     ["msg", "get", dead], ["dlq", "get", "nonsense"], ["cfg", "set", "max-tasks=7"], ["cfg", "set", "stats-frequency-secs=1"], ["stats", "day", "1999-01-01"]];
   for (const args of asked) {
-    const [here, there] = ways.map((way) => ctl([...args, ...way]));
+    const [here, there] = transports.map((transport) => ctl([...args, ...transport]));
     assert.deepEqual([here.status, here.stdout, here.stderr], [there.status, there.stdout, there.stderr], args.join(" "));
   }
-  assert.deepEqual(json("msg", "list", ...ways[0]).messages.map((m) => m.id), added);
-  assert.equal(json("stats", "live", ...ways[0]).messages, 3);
-  assert.equal(ctl(["msg", "delete", added[0], "--yes", ...ways[0]]).status, 0);
-  assert.equal(ctl(["dlq", "delete", dead, "--yes", ...ways[0]]).status, 0);
-  assert.equal(ctl(["msg", "purge", "--yes", ...ways[0]]).status, 0);
-  assert.match(ctl(["msg", "list", ...node(), ...wss()]).stderr, /--socket asks a node/);
+  assert.deepEqual(json("msg", "list", ...transports[0]).messages.map((m) => m.id), added);
+  assert.equal(json("stats", "live", ...transports[0]).messages, 3);
+  assert.equal(ctl(["msg", "delete", added[0], "--yes", ...transports[0]]).status, 0);
+  assert.equal(ctl(["dlq", "delete", dead, "--yes", ...transports[0]]).status, 0);
+  assert.equal(ctl(["msg", "purge", "--yes", ...transports[0]]).status, 0);
+  assert.match(ctl(["msg", "list", ...node(), ...wss()]).stderr, /--socket cannot be combined with --url/);
   assert.equal(ctl(["msg", "purge", "--queue", "demo", "--yes", ...wss()]).status, EXIT.usage);
 });
 
-test("dead letters are listed with reason and time, and chosen as a purge chooses them", async () => {
+test("dlq list shows the reason and time, and accepts the same filters as a purge", async () => {
   ctl(["msg", "purge", "--all", "--yes", ...node()]);
   ctl(["dlq", "purge", "--yes", ...node()]);
   const moved = ctl(["pub", "a", "--key", "batch/7", ...wss()]).stdout.trim();
@@ -286,10 +286,10 @@ test("dead letters are listed with reason and time, and chosen as a purge choose
   assert.match(lines[0], /^id +bytes +type +reason +dead since \(UTC\)$/);
   assert.match(lines[2], / nack +\d\d-\d\d \d\d:\d\d:\d\d$/);
   for (const line of lines) assert.ok(line.length <= 80, line);
-  for (const way of [wss(), node()])
-    for (const [filter, error] of [["older=1h", /whole seconds.*older=3600/], ["older=soon", /whole seconds/], ["reson=nack", /reason=nack\|moved\|damaged\|attempts, older=SECS/], ["reason=nak", /there is reason=nack/],
+  for (const transport of [wss(), node()])
+    for (const [filter, error] of [["older=1h", /number of seconds.*older=3600/], ["older=soon", /number of seconds/], ["reson=nack", /reason=nack\|moved\|damaged\|attempts, older=SECS/], ["reason=nak", /the reason must be nack/],
       ["key=a,key=b", /key= twice/], ["key=", /key=PUBLISHERKEY/]]) {
-      const r = ctl(["dlq", "purge", "--yes", "--json", "--filter", filter, ...way]);
+      const r = ctl(["dlq", "purge", "--yes", "--json", "--filter", filter, ...transport]);
       assert.equal(r.status, EXIT.usage, filter);
       assert.match(document(r, filter).error, error);
     }
@@ -298,8 +298,8 @@ test("dead letters are listed with reason and time, and chosen as a purge choose
   assert.equal(ctl(["dlq", "purge", "--yes", ...node()]).status, 0);
 });
 
-test("a message that standard output does not take is not acknowledged", () => {
-  ctl(["msg", "purge", "--all", "--yes", ...node()]); // whatever is there
+test("sub does not acknowledge a message that it cannot write to standard output", () => {
+  ctl(["msg", "purge", "--all", "--yes", ...node()]); // Remove the messages of earlier tests.
   assert.equal(ctl(["pub", "kept", ...wss()]).status, 0);
   const full = spawnSync("sh", ["-c", 'exec "$0" "$@" >/dev/full', program, "sub", "--count", "1", ...wss()], { encoding: "utf8", timeout: 60000, env: environment() });
   assert.equal(full.status, EXIT.failed);
@@ -307,20 +307,20 @@ test("a message that standard output does not take is not acknowledged", () => {
   assert.equal(ctl(["sub", "--count", "1", ...wss()]).stdout, "kept\n");
 });
 
-test("commands that go on print a document a line", async () => {
+test("streaming commands print one JSON document per line", async () => {
   const lines = (r) => r.stdout.trimEnd().split("\n").map((line) => JSON.parse(line));
   const pub = ctl(["pub", "-", "--json", ...wss()], { input: "a\nb\n" });
   assert.equal(pub.status, 0, pub.stderr);
   assert.equal(lines(pub).length, 2);
   for (const line of lines(pub)) assert.equal(line.status, "Success.");
   assert.equal(lines(ctl(["sub", "--count", "2", "--json", ...wss()])).length, 2);
-  ctl(["msg", "purge", "--all", "--yes", ...node()]); // whatever else is there
+  ctl(["msg", "purge", "--all", "--yes", ...node()]); // Remove the messages of earlier tests.
   ctl(["pub", "-", ...wss()], { input: "1\n2\n3\n4\n5\n6\n7\n8\n" });
   const bodies = (r) => lines(r).map((m) => m.body).join("");
-  assert.equal(bodies(ctl(["sub", "--count", "3", "--json", ...wss()])), "123", "no more than asked for, though more come");
-  // The last acknowledgement makes room for one, which goes back; no other is disturbed.
+  assert.equal(bodies(ctl(["sub", "--count", "3", "--json", ...wss()])), "123", "sub must not print more than --count messages");
+  // The last ack frees capacity for one more message, which is then requeued. The others keep their order.
   assert.match(bodies(ctl(["sub", "--count", "5", "--json", ...wss()])), /^(45678|56784)$/);
-  document(await subInVain("--count", "1", "--json"), "sub");
+  document(await subUntilTimeout("--count", "1", "--json"), "sub");
   assert.equal(ctl(["sub", "--no-ack", "--count", "300", ...wss()]).status, EXIT.usage);
   const top = ctl(["top", "--count", "2", "--json", ...node()]);
   assert.equal(top.status, 0, top.stderr);
@@ -329,7 +329,7 @@ test("commands that go on print a document a line", async () => {
   assert.match(ctl(["top", "--count", "2", ...node()]).stdout, /in\/s[^]*demo +\d+ +\d+ +\d+ +- [^]*demo +\d+ +\d+ +\d+ +0 /);
 });
 
-/** A control socket that answers with one exit code, or with nothing. */
+/** Starts a fake control socket that replies with this exit code, or never replies if the code is null. */
 async function fakeNode(code, text = "said") {
   const path = join(home, `fake${code}.sock`);
   const server = net.createServer((c) => {
@@ -349,7 +349,7 @@ test("each kind of failure has its exit code", async () => {
     fake.close();
   }
   const silent = await fakeNode(null);
-  const mute = net.createServer((c) => c.once("data", () => c.destroy())); // as a node that knows no leader
+  const mute = net.createServer((c) => c.once("data", () => c.destroy())); // This server behaves like a node without a leader.
   await new Promise((done) => mute.listen(0, "127.0.0.1", done));
   const wrong = join(home, "wrong.json");
   const login = { username: cluster.info.logins.admin.username, password: "wrong" };
@@ -385,7 +385,7 @@ test("each kind of failure has its exit code", async () => {
     [EXIT.exists, ["queue", "create", "demo", ...node()]],
     [EXIT.unreachable, ["queue", "list", "--socket", join(home, "none.sock")]],
     [EXIT.unreachable, ["stats", "live", "--url", "wss://127.0.0.1:1/", "--login-file", logins]],
-    [EXIT.unreachable, ["stats", "live", "--url", cluster.info.url, "--login-file", logins]], // a CA that is not known
+    [EXIT.unreachable, ["stats", "live", "--url", cluster.info.url, "--login-file", logins]], // The server's CA is not trusted.
     [EXIT.refused, ["cfg", "set", "stats-frequency-secs=1", ...wss()]],
     [EXIT.denied, ["stats", "live", "--url", cluster.info.url, "--ca", cluster.info.ca, "--login-file", wrong]],
     [EXIT.denied, ["pub", "x", "--url", cluster.info.url, "--ca", cluster.info.ca, "--login-file", wrong]],
@@ -399,7 +399,7 @@ test("each kind of failure has its exit code", async () => {
   mute.close();
 });
 
-test("a node that does not know a command yet is said to be older", async () => {
+test("a node that lacks a command is reported as an older version", async () => {
   const old = await fakeNode(EXIT.usage, "there is no command 'admin ask'");
   const r = await ctlAsync(["msg", "list", "--json", "--socket", old.path]);
   assert.equal(r.status, EXIT.refused);
@@ -407,10 +407,10 @@ test("a node that does not know a command yet is said to be older", async () => 
   old.close();
 });
 
-test("a file that may not be read is no right, wherever it is given", () => {
+test("an unreadable file gives the permission exit code in every command", () => {
   const file = join(home, "closed");
   writeFileSync(file, "x", { mode: 0o000 });
-  const isRoot = process.getuid() === 0; // who may read all: another one, to whom the folder is closed
+  const isRoot = process.getuid() === 0; // Root can read every file, so run the command as an unprivileged user.
   for (const args of [["cert", "show", file], ["data", "init", "--config", file], ["backup", "verify", file], ["restore", program, "--config", file],
     ["stats", "live", "--url", cluster.info.url, "--login-file", file]]) {
     const r = spawnSync(program, args, { encoding: "utf8", timeout: 60000, cwd: "/", env: environment({ HOME: "/" }), ...(isRoot ? { uid: 65534, gid: 65534 } : {}) });
@@ -418,23 +418,23 @@ test("a file that may not be read is no right, wherever it is given", () => {
   }
 });
 
-test("a failure says what it was about and what helps", () => {
+test("an error names its cause and the fix", () => {
   const error = (...args) => document(ctl([...args, "--json"]), args.join(" ")).error;
   assert.match(error("stats", "live", "--url", cluster.info.url, "--login-file", logins), /pass --ca FILE/);
   const clusterPort = readFileSync(join(cluster.dir, "node1", "holdfast.conf"), "utf8").match(/^cluster-listen = (\S+)$/m)[1];
   const there = (url, ca = cluster.info.ca) => error("stats", "live", "--url", url, "--ca", ca, "--login-file", logins);
-  assert.match(there(cluster.info.url, join(cluster.dir, "cluster-ca.pem")), /cluster-ca\.pem has not signed the server's certificate: that was 'Holdfast CA ca'/);
+  assert.match(there(cluster.info.url, join(cluster.dir, "cluster-ca.pem")), /cluster-ca\.pem did not issue the server's certificate: the issuer is 'Holdfast CA ca'/);
   assert.match(there(`wss://${clusterPort}/`), /the cluster port of a node.*websocket-listen/);
-  assert.match(there(`${cluster.info.url}queues/demo`), /demo: its path is not the name of a queue/);
+  assert.match(there(`${cluster.info.url}queues/demo`), /demo: the path is not a queue name/);
   assert.match(there("wss://127.0.0.1:1/,wss://127.0.0.1:2/"), /^127\.0\.0\.1:1, 127\.0\.0\.1:2: Connection refused$/);
   assert.match(error("stats", "live", "--context", "nowhere"), /there is no context 'nowhere'/);
-  assert.match(error("stats", "live", ...wss(), "--login-file", cluster.info.ca), /ca\.pem: there is no login in it/);
+  assert.match(error("stats", "live", ...wss(), "--login-file", cluster.info.ca), /ca\.pem: the file contains no login/);
   assert.match(error("cluster", "format-version", "2", ...node()), /every member must be running a release that supports it/);
   assert.match(error("cfg", "get", "stats-frequency", ...node()), /no setting stats-frequency \(stats-frequency-secs\?\)/);
-  assert.match(error("queue", "list", "--socket", join(home, "none.sock")), /holdfastd does not run.*--socket.*none\.sock: No such file or directory$/);
+  assert.match(error("queue", "list", "--socket", join(home, "none.sock")), /check that holdfastd is running.*--socket.*none\.sock: No such file or directory$/);
   const typed = join(home, "typed.json");
-  for (const [text, why] of [[{ publisher: { username: "a", pasword: "b" } }, /has 'pasword': username and password are wanted/], [{ logins: { publihser: {} } }, /'publihser' is no role/],
-    [{ publisher: { username: "a" } }, /the login of the publisher has no password/], [{ admin: { username: "a", password: "b" } }, /no login for the role publisher in it, but for admin/]]) {
+  for (const [text, why] of [[{ publisher: { username: "a", pasword: "b" } }, /unknown field 'pasword': use username and password/], [{ logins: { publihser: {} } }, /'publihser' is not a role/],
+    [{ publisher: { username: "a" } }, /the login of the publisher has no password/], [{ admin: { username: "a", password: "b" } }, /no login for the role publisher in the file, only for admin/]]) {
     writeFileSync(typed, JSON.stringify(text));
     assert.match(error("pub", "x", ...wss(), "--login-file", typed), why);
   }
@@ -444,7 +444,7 @@ test("a failure says what it was about and what helps", () => {
     assert.match(error(...args, "--config", config), /bad\.conf:2: unknown key 'node-name'/);
 });
 
-test("all addresses are tried, and the first that answers is taken", async () => {
+test("all addresses are tried, and the first one that responds is used", async () => {
   const silent = net.createServer((c) => c.on("error", () => {}));
   await new Promise((done) => silent.listen(0, "127.0.0.1", done));
   const urls = ["wss://127.0.0.1:1/", `wss://127.0.0.1:${silent.address().port}/`, "wss://nowhere.invalid/", cluster.info.url];
@@ -456,20 +456,20 @@ test("all addresses are tried, and the first that answers is taken", async () =>
   assert.equal(ctl(["stats", "live", ...more], { env: { HOLDFAST_URL: urls.slice(1).join(" ") } }).status, 0);
   const none = await ctlAsync(["stats", "live", "--url", urls[1], ...more, "--timeout", "1", "--json"]);
   assert.equal(none.status, EXIT.noLeader);
-  assert.match(document(none, "stats live").error, /took the connection and said nothing for 1 s/);
+  assert.match(document(none, "stats live").error, /accepted the connection but sent nothing for 1 s/);
   assert.equal(ctl(["context", "delete", "many", "--yes"]).status, 0);
   silent.close();
 });
 
-test("a new node that is not reached is named with its address", () => {
+test("an unreachable new node is reported with its address", () => {
   const r = ctl(["cluster", "replace", "1", "9", "127.0.0.1:9", "--yes", "--timeout", "1", "--json", ...node()]);
   assert.equal(r.status, EXIT.timeout);
-  assert.match(document(r, "cluster replace").error, /node 9 is not reached at 127\.0\.0\.1:9 .*cluster-listen.*give this command again/);
+  assert.match(document(r, "cluster replace").error, /node 9 has not connected at 127\.0\.0\.1:9 .*cluster-listen.*run this command again/);
   assert.match(ctl(["cluster", "members", ...node()]).stdout, / 9 +stand-by +NO +- +127\.0\.0\.1:9\n/);
   assert.equal(ctl(["cluster", "remove", "9", "--yes", ...node()]).status, 0);
 });
 
-test("a body that the queue does not take is said to be too long", () => {
+test("an oversized body is reported as too long", () => {
   for (const size of [70000, 3000000]) {
     const r = ctl(["pub", "-", "--json", ...wss()], { input: "x".repeat(size) });
     assert.equal(r.status, EXIT.refused, r.stderr);
@@ -480,12 +480,12 @@ test("a body that the queue does not take is said to be too long", () => {
   assert.match(document(add, "msg add").error, /too long/);
 });
 
-test("a try for which no time is left does not hide why the others failed", async (t) => {
+test("an attempt with no time left does not hide the errors of earlier attempts", async (t) => {
   let tries = 0;
   const mute = net.createServer((c) => c.once("data", async () => {
     c.destroy();
     if (++tries !== 3) return;
-    await sleep(100); // of the 400 ms until the next try
+    await sleep(100); // The next attempt is due after 400 ms.
     child.kill("SIGSTOP");
     await sleep(2000);
     child.kill("SIGCONT");
@@ -502,7 +502,7 @@ const sessions = () => JSON.parse(ctl(["session", "list", "--json", ...node()]).
 test("sub leaves no session behind, however it ends", async () => {
   ctl(["msg", "purge", "--all", "--yes", ...node()]);
   ctl(["pub", "-", ...wss()], { input: "1\n2\n3\n" });
-  await subInVain("--count", "9");
+  await subUntilTimeout("--count", "9");
   assert.deepEqual(sessions(), []);
   const child = spawn(program, ["sub", "--no-ack", ...wss()], { env: environment(), stdio: ["ignore", "pipe", "inherit"] });
   const ended = new Promise((done) => child.on("close", done));
@@ -514,7 +514,7 @@ test("sub leaves no session behind, however it ends", async () => {
   assert.equal(ctl(["sub", "--count", "1", ...wss()]).stdout, "held\n");
 });
 
-test("bench leaves a queue in use alone unless told otherwise", async () => {
+test("bench does not consume from a queue in use without --yes", async () => {
   const bench = (...more) => ctl(["bench", "--publishers", "1", "--subscribers", "1", "--count", "5", "--json", ...wss(), ...more]);
   ctl(["msg", "purge", "--all", "--yes", ...node()]);
   assert.equal(bench().status, 0);
@@ -522,12 +522,13 @@ test("bench leaves a queue in use alone unless told otherwise", async () => {
   const refused = bench();
   assert.equal(refused.status, EXIT.usage);
   assert.match(document(refused, "bench").error, /messages 1, subscribers 0.*--yes/);
-  assert.equal(bench("--subscribers", "0").status, 0); // it consumes nothing
+  assert.equal(bench("--subscribers", "0").status, 0); // Without subscribers, bench consumes nothing.
   assert.equal(ctl(["sub", "--count", "1", ...wss()]).stdout, "precious\n");
   ctl(["msg", "purge", "--all", "--yes", ...node()]);
   const one = join(home, "subscriber.json");
   writeFileSync(one, JSON.stringify({ publisher: cluster.info.logins.publisher, subscriber: cluster.info.logins.subscriber }));
-  assert.equal(bench("--login-file", one).status, EXIT.usage); // it cannot look
+  // Without admin credentials, bench cannot check whether the queue is in use.
+  assert.equal(bench("--login-file", one).status, EXIT.usage);
   assert.equal(bench("--login-file", one, "--yes").status, 0);
   const other = await cluster.subscriber(1);
   assert.match(document(bench(), "bench").error, /subscribers 1/);
@@ -550,20 +551,20 @@ test("the secret of an access key is shown once, and rules may be given one by o
   assert.equal(ctl(["key", "rotate", "billing", "--yes", ...node()]).status, EXIT.notFound);
 });
 
-test("what queue create and login rotate print for people is a login file too", () => {
+test("the text output of queue create and login rotate works as a login file", () => {
   const file = join(home, "made.txt");
-  const way = ["--url", cluster.info.url, "--ca", cluster.info.ca, "--host", "made.q.localhost", "--login-file", file];
+  const transport = ["--url", cluster.info.url, "--ca", cluster.info.ca, "--host", "made.q.localhost", "--login-file", file];
   writeFileSync(file, ctl(["queue", "create", "made", ...node()]).stdout, { mode: 0o600 });
-  for (const args of [["pub", "x"], ["sub", "--count", "1"], ["stats", "live"]]) assert.equal(ctl([...args, ...way]).status, 0, args.join(" "));
+  for (const args of [["pub", "x"], ["sub", "--count", "1"], ["stats", "live"]]) assert.equal(ctl([...args, ...transport]).status, 0, args.join(" "));
   writeFileSync(file, ctl(["login", "rotate", "publisher", "--queue", "made", "--yes", ...node()]).stdout);
-  assert.equal(ctl(["pub", "x", ...way]).status, 0);
-  assert.match(ctl(["stats", "live", ...way]).stderr, /no login for the role admin in it/);
+  assert.equal(ctl(["pub", "x", ...transport]).status, 0);
+  assert.match(ctl(["stats", "live", ...transport]).stderr, /no login for the role admin in the file/);
   writeFileSync(file, "publisher: x\n");
-  assert.match(ctl(["pub", "x", ...way]).stderr, /there is no login in it: what 'queue create' or 'login rotate' printed is wanted/);
+  assert.match(ctl(["pub", "x", ...transport]).stderr, /contains no login: use the output of 'queue create' or 'login rotate'/);
   assert.equal(ctl(["queue", "delete", "made", "--yes", ...node()]).status, 0);
 });
 
-test("what login rotate printed is a login file, and a context keeps its other logins", () => {
+test("the JSON output of login rotate works as a login file, and a context keeps its other logins", () => {
   assert.equal(ctl(["queue", "create", "third", "--tier", "dev", ...node()]).status, 0);
   const rotated = ctl(["login", "rotate", "publisher", "--queue", "demo", "--yes", "--json", ...node()]);
   const file = join(home, "rotated.json");
@@ -583,20 +584,20 @@ test("what login rotate printed is a login file, and a context keeps its other l
   assert.equal(ctl(["queue", "delete", "third", "--yes", ...node()]).status, 0);
 });
 
-test("what was made is said, as text and as a document", () => {
-  const make = (folder, id) => {
-    const conf = readFileSync(join(cluster.dir, "node1", "holdfast.conf"), "utf8").replaceAll(join(cluster.dir, "node1"), join(home, folder)).replace(/^node-id = 1$/m, `node-id = ${id}`);
-    mkdirSync(join(home, folder));
-    writeFileSync(join(home, `${folder}.conf`), conf);
-    return ["--config", join(home, `${folder}.conf`)];
+test("data init and cluster join report the created directory as text and as JSON", () => {
+  const make = (dir, id) => {
+    const conf = readFileSync(join(cluster.dir, "node1", "holdfast.conf"), "utf8").replaceAll(join(cluster.dir, "node1"), join(home, dir)).replace(/^node-id = 1$/m, `node-id = ${id}`);
+    mkdirSync(join(home, dir));
+    writeFileSync(join(home, `${dir}.conf`), conf);
+    return ["--config", join(home, `${dir}.conf`)];
   };
-  assert.match(ctl(["data", "init", ...make("made1", 1)]).stdout, /^node 1: \S*made1\S* is made, for a new cluster\n$/);
+  assert.match(ctl(["data", "init", ...make("made1", 1)]).stdout, /^node 1: created \S*made1\S* for a new cluster\n$/);
   const made = document(ctl(["data", "init", ...make("made2", 1), "--json"]), "data init");
   assert.deepEqual([made.node, made.created], [1, "a new cluster"]);
-  assert.match(ctl(["cluster", "join", ...make("made3", 2)]).stdout, /^node 2: \S*made3\S* is made, for a cluster that takes it in\n$/);
+  assert.match(ctl(["cluster", "join", ...make("made3", 2)]).stdout, /^node 2: created \S*made3\S* for joining an existing cluster\n$/);
 });
 
-test("tables have heads, and times for people", () => {
+test("tables have headers and human-readable times", () => {
   ctl(["msg", "purge", "--all", "--yes", ...node()]);
   ctl(["pub", "x", "--delay", "5400", ...wss()]);
   const list = ctl(["msg", "list", ...wss()]).stdout.trimEnd().split("\n");
@@ -609,9 +610,10 @@ test("tables have heads, and times for people", () => {
   assert.match(got, /^recdat +\d{4}-\d\d-\d\d \d\d:\d\d:\d\d UTC$/m);
   assert.match(got, /^delay +1h(30m|29m\d*s?)/m);
   assert.match(ctl(["login", "list", ...node()]).stdout, /^queue +role +username +connections\n/);
-  assert.match(ctl(["cluster", "members", ...node()]).stdout, /^node +role +reached +lag +address\n +1 +leader +yes/);
-  const folder = join(home, "shown");
-  assert.match(ctl(["cert", "ca", folder, "--days", "7"]).stdout, /CN=Holdfast CA shown\n[^]* [67] days left\n/); // whole ones: a second later 6
+  assert.match(ctl(["cluster", "members", ...node()]).stdout, /^node +role +connected +lag +address\n +1 +leader +yes/);
+  const dir = join(home, "shown");
+  // Days are rounded down, so 7 becomes 6 after one second.
+  assert.match(ctl(["cert", "ca", dir, "--days", "7"]).stdout, /CN=Holdfast CA shown\n[^]* [67] days left\n/);
 });
 
 test("a login comes from the environment, and never from an argument", () => {
@@ -620,16 +622,16 @@ test("a login comes from the environment, and never from an argument", () => {
   assert.equal(ctl(["stats", "live"], { env }).status, 0);
   assert.equal(ctl(["pub", "x"], { env }).status, EXIT.denied);
   assert.equal(ctl(["pub", "x"], { env: { ...env, HOLDFAST_USERNAME: publisher.username, HOLDFAST_PASSWORD: publisher.password } }).status, 0);
-  // A file goes before the environment, and without any there is nobody to ask.
+  // A login file overrides the environment. Without either, the command fails because it cannot prompt.
   assert.equal(ctl(["pub", "x", "--login-file", logins], { env }).status, 0);
   const none = ctl(["stats", "live", "--json"], { env: { ...env, HOLDFAST_USERNAME: "" } });
   assert.equal(none.status, EXIT.usage);
   assert.match(document(none, "stats live").error, /HOLDFAST_USERNAME/);
-  assert.match(ctl(["stats", "live"]).stderr, /where is the queue/);
+  assert.match(ctl(["stats", "live"]).stderr, /the queue's address is required/);
   for (const c of table()) assert.ok(!c.options.some((option) => /pass/.test(option)), name(c));
 });
 
-test("contexts keep address and logins where only their owner reads them", () => {
+test("contexts store the address and credentials in a file that only the owner can read", () => {
   const file = join(home, ".config", "holdfast", "contexts", "one.json");
   assert.equal(ctl(["context", "set", "one"]).status, EXIT.usage);
   const set = ctl(["context", "set", "one", ...wss(), "--json"]);
@@ -639,19 +641,19 @@ test("contexts keep address and logins where only their owner reads them", () =>
   assert.equal(statSync(join(home, ".config", "holdfast")).mode & 0o777, 0o700);
   for (const args of [["list"], ["show", "one"], ["list", "--json"], ["show", "one", "--json"]])
     for (const { password } of Object.values(cluster.info.logins)) assert.ok(!ctl(["context", ...args]).stdout.includes(password));
-  assert.equal(ctl(["stats", "live"]).status, EXIT.usage); // none is in use
+  assert.equal(ctl(["stats", "live"]).status, EXIT.usage); // No context is selected yet.
   assert.equal(ctl(["stats", "live", "--context", "one"]).status, 0);
   assert.equal(ctl(["context", "use", "one"]).status, 0);
   assert.equal(ctl(["stats", "live"]).status, 0);
   assert.equal(ctl(["pub", "x"]).status, 0);
-  // What works over the control socket too goes where all else goes.
+  // Commands that also support the control socket use the selected context too.
   assert.equal(document(ctl(["dlq", "purge", "--yes", "--json"]), "dlq purge").queue, undefined);
   assert.equal(ctl(["dlq", "purge", "--yes", "--context", "one"]).status, 0);
   assert.equal(ctl(["dlq", "purge", "--yes", ...node()]).status, 0);
-  // Another address gets no password of it.
+  // The context's password is never sent to another address.
   assert.equal(ctl(["stats", "live", "--url", cluster.info.url, "--ca", cluster.info.ca]).status, EXIT.usage);
   assert.equal(ctl(["stats", "live"], { env: { HOLDFAST_URL: cluster.info.url, HOLDFAST_CA: cluster.info.ca } }).status, EXIT.usage);
-  // Changed in part: the logins stay.
+  // Changing only the URL preserves the credentials.
   assert.equal(ctl(["context", "set", "one", "--url", "wss://127.0.0.1:1/"]).status, 0);
   assert.equal(ctl(["stats", "live"]).status, EXIT.unreachable);
   assert.equal(ctl(["context", "set", "one", "--url", cluster.info.url]).status, 0);
@@ -660,21 +662,21 @@ test("contexts keep address and logins where only their owner reads them", () =>
     chmodSync(file, mode);
     const r = ctl(["stats", "live", "--json"]);
     assert.equal(r.status, EXIT.denied);
-    assert.match(document(r, "stats live").error, /one\.json: others may read/);
+    assert.match(document(r, "stats live").error, /one\.json: other users may be able to read/);
   }
   chmodSync(file, 0o600);
-  for (const text of ['{"url":7}', "{}"]) { // by hand
+  for (const text of ['{"url":7}', "{}"]) { // These are invalid manual edits.
     writeFileSync(file, text);
     assert.equal(ctl(["stats", "live", "--login-file", logins]).status, EXIT.failed, text);
   }
-  assert.equal(ctl(["context", "delete", "one"]).status, EXIT.usage); // nobody can be asked
+  assert.equal(ctl(["context", "delete", "one"]).status, EXIT.usage); // There is no terminal for the confirmation.
   assert.equal(ctl(["context", "delete", "one", "--yes"]).status, 0);
   assert.equal(ctl(["context", "show", "one"]).status, EXIT.notFound);
   assert.equal(ctl(["context", "show"]).status, EXIT.notFound);
   for (const bad of ["../one", ".one", "", "a/b", "a".repeat(65)]) assert.equal(ctl(["context", "show", bad]).status, EXIT.usage, bad);
 });
 
-/** Runs a line on a terminal of some width, with keys typed when the output has what is waited for. */
+/** Runs holdfastctl on a terminal of the given width. Each step waits for an output text and then types its keys. */
 async function onTerminal(args, columns, steps, env = {}) {
   const line = `stty cols ${columns} rows 20; exec "$CTL" "$@"`;
   const quoted = args.map((a) => `'${a}'`).join(" ");
@@ -683,14 +685,14 @@ async function onTerminal(args, columns, steps, env = {}) {
   child.stdout.on("data", (d) => { out += d; });
   const ended = new Promise((done) => child.on("close", done));
   for (const [wanted, keys] of steps) {
-    await until(() => out.includes(wanted), 15000).catch(() => assert.fail(`'${wanted}' does not come: ${out}`));
+    await until(() => out.includes(wanted), 15000).catch(() => assert.fail(`'${wanted}' did not appear: ${out}`));
     child.stdin.write(keys);
   }
   const status = await ended;
   return { status, out };
 }
 
-test("a terminal is asked before something is destroyed", { skip: !canScript }, async () => {
+test("a destructive command asks for confirmation on a terminal", { skip: !canScript }, async () => {
   assert.equal(ctl(["queue", "create", "doomed", ...node()]).status, 0);
   const no = await onTerminal(["queue", "delete", "doomed", ...node()], 100, [["[y/N]", "n\n"]]);
   assert.equal(no.status, EXIT.usage);
@@ -700,7 +702,7 @@ test("a terminal is asked before something is destroyed", { skip: !canScript }, 
   assert.equal(ctl(["queue", "show", "doomed", ...node()]).status, EXIT.notFound);
 });
 
-test("a purge asks about the queue and the number of messages", { skip: !canScript }, async () => {
+test("the purge prompt names the queue and the number of messages", { skip: !canScript }, async () => {
   ctl(["msg", "purge", "--all", "--yes", ...node()]);
   ctl(["dlq", "purge", "--yes", ...node()]);
   const ids = ["a", "b", "c"].map((body) => ctl(["pub", body, ...wss()]).stdout.trim());
@@ -709,10 +711,10 @@ test("a purge asks about the queue and the number of messages", { skip: !canScri
     const r = await onTerminal(args, 100, [[`${question} [y/N]`, "n\n"]]);
     assert.equal(r.status, EXIT.usage, r.out);
   };
-  await no(["msg", "purge", ...node()], "Delete 2 waiting messages of the queue demo?");
-  await no(["msg", "purge", "--count", "1", ...node()], "Delete 1 waiting message of the queue demo?");
-  await no(["dlq", "purge", ...node()], "Delete 1 dead letter of the queue demo?");
-  await no(["dlq", "purge", "--filter", "reason=nack", ...wss()], `Delete 0 dead letters of the queue at ${cluster.info.url}?`);
+  await no(["msg", "purge", ...node()], "Delete 2 waiting messages from the queue demo?");
+  await no(["msg", "purge", "--count", "1", ...node()], "Delete 1 waiting message from the queue demo?");
+  await no(["dlq", "purge", ...node()], "Delete 1 dead letter from the queue demo?");
+  await no(["dlq", "purge", "--filter", "reason=nack", ...wss()], `Delete 0 dead letters from the queue at ${cluster.info.url}?`);
   const yes = await onTerminal(["msg", "purge", ...wss()], 100, [["Delete 2 waiting messages", "y\n"]]);
   assert.equal(yes.status, 0, yes.out);
   assert.match(yes.out, /purged: 2 messages/);
@@ -722,7 +724,7 @@ test("a purge asks about the queue and the number of messages", { skip: !canScri
   assert.equal(nowhere.out.match(/there is no context/g)?.length, 1, nowhere.out);
 });
 
-test("a password is asked for without showing it", { skip: !canScript }, async () => {
+test("the password prompt does not echo", { skip: !canScript }, async () => {
   const { username, password } = cluster.info.logins.admin;
   const r = await onTerminal(["stats", "live", "--url", cluster.info.url, "--ca", cluster.info.ca], 100, [["Username: ", `${username}\n`], ["Password: ", `${password}\n`]]);
   assert.equal(r.status, 0, r.out);
@@ -730,7 +732,7 @@ test("a password is asked for without showing it", { skip: !canScript }, async (
   assert.ok(r.out.includes(username) && !r.out.includes(password));
 });
 
-test("tables are cut to the terminal, and are whole in a file", { skip: !canScript }, async () => {
+test("tables are truncated to the terminal's width, but not when redirected", { skip: !canScript }, async () => {
   const long = "a-queue-whose-name-is-long-enough-to-be-cut-somewhere";
   assert.equal(ctl(["queue", "create", long, ...node()]).status, 0);
   assert.ok(ctl(["queue", "list", ...node()]).stdout.includes(long));
@@ -742,14 +744,14 @@ test("tables are cut to the terminal, and are whole in a file", { skip: !canScri
   assert.equal(ctl(["queue", "delete", long, "--yes", ...node()]).status, 0);
 });
 
-test("top is a live view that q ends, and puts the terminal back", { skip: !canScript }, async () => {
+test("top is a live view that quits on q and restores the terminal", { skip: !canScript }, async () => {
   const r = await onTerminal(["top", ...node()], 80, [["demo", ""], ["\x1b[J\x1b[H", "q"]]);
   assert.equal(r.status, 0, r.out);
   assert.ok(r.out.startsWith("\x1b[?1049h") && r.out.trimEnd().endsWith("\x1b[?1049l"), JSON.stringify(r.out.slice(-80)));
   assert.match(r.out, /node 1 \(leader\), leader 1/);
 });
 
-test("rolling says why a node does not answer, and what is wrong with its line", () => {
+test("deploy/rolling reports usage errors and unreachable nodes", () => {
   const rolling = (...args) => spawnSync(join(root, "deploy", "rolling"), args, { encoding: "utf8", timeout: 60000, env: environment() });
   for (const args of [[], ["--nonsense"], ["--via"], ["--wait", "soon", "a"]]) {
     const r = rolling(...args);
@@ -758,43 +760,44 @@ test("rolling says why a node does not answer, and what is wrong with its line",
   }
   const silent = rolling("--via", "sh -c", "--ctl", `${program} --socket ${join(home, "nobody.sock")}`, "--dry-run", "a");
   assert.equal(silent.status, 1);
-  assert.match(silent.stderr, /a does not answer: .*nobody\.sock: No such file or directory \(exit 6\): nothing was done/);
+  assert.match(silent.stderr, /a is not responding: .*nobody\.sock: No such file or directory \(exit 6\)\. No nodes were changed/);
   const good = rolling("--via", "sh -c", "--ctl", `${program} --socket ${socket}`, "--dry-run", "a");
   assert.equal(good.stdout, "order: a\n", good.stderr);
 });
 
-test("the completions are those of the table, and complete", () => {
-  const folder = join(root, "deploy", "completion");
+test("the completion scripts cover every command and option", () => {
+  const dir = join(root, "deploy", "completion");
   for (const shell of ["bash", "zsh", "fish"]) {
     const text = ctl(["completion", shell]).stdout;
     for (const c of table())
       for (const word of [...words(c), ...c.options]) assert.match(text, new RegExp(`\\b${word}\\b`), `${shell}: ${name(c)}`);
   }
-  const env = { ...process.env, PATH: `${dirname(program)}:${process.env.PATH}` }; // what is installed asks the program
+  // The installed completion scripts call holdfastctl.
+  const env = { ...process.env, PATH: `${dirname(program)}:${process.env.PATH}` };
   const complete = (line) => spawnSync("bash", ["-c", `source "$1"; read -ra COMP_WORDS <<<"$2"; [[ $2 == *" " ]] && COMP_WORDS+=("")
-    COMP_CWORD=$((\${#COMP_WORDS[@]} - 1)); _holdfastctl; printf '%s\\n' "\${COMPREPLY[@]}"`, "_", join(folder, "holdfastctl"), line], { encoding: "utf8", env }).stdout.trim().split("\n");
+    COMP_CWORD=$((\${#COMP_WORDS[@]} - 1)); _holdfastctl; printf '%s\\n' "\${COMPREPLY[@]}"`, "_", join(dir, "holdfastctl"), line], { encoding: "utf8", env }).stdout.trim().split("\n");
   assert.deepEqual(complete("holdfastctl qu"), ["queue"]);
   assert.deepEqual(complete("holdfastctl --socket /x --json queue del"), ["delete"]);
   assert.deepEqual(complete("holdfastctl queue create x --tier "), ["standard", "dev"]);
   assert.deepEqual(complete("holdfastctl context set x --"), table().find((c) => name(c) === "context set").options.map((o) => `--${o}`));
   if (hasProgram("fish", "--version")) {
-    const fish = (line) => spawnSync("fish", ["--no-config", "-c", `source ${join(folder, "holdfastctl.fish")}; complete -C '${line}'`], { encoding: "utf8", env }).stdout;
+    const fish = (line) => spawnSync("fish", ["--no-config", "-c", `source ${join(dir, "holdfastctl.fish")}; complete -C '${line}'`], { encoding: "utf8", env }).stdout;
     assert.match(fish("holdfastctl --socket /x queue cr"), /^create\t/);
     assert.doesNotMatch(fish("holdfastctl queue list --"), /--tier/);
   }
 });
 
-test("the path of a run that writes stays as it was when the disk says no", () => {
+test("context set fails without removing a file that blocks its directory", () => {
   const blocked = join(home, "blocked");
   mkdirSync(blocked);
-  writeFileSync(join(blocked, "holdfast"), "a file where a folder should be");
+  writeFileSync(join(blocked, "holdfast"), "a file where a directory should be");
   const r = ctl(["context", "set", "x", ...wss(), "--json"], { env: { XDG_CONFIG_HOME: blocked } });
   assert.notEqual(r.status, 0);
   document(r, "context set");
   assert.ok(existsSync(join(blocked, "holdfast")));
 });
 
-test("jq reads each of the documents above as one", { skip: !hasJq }, () => {
+test("jq parses each collected output as one document", { skip: !hasJq }, () => {
   const jq = spawnSync("jq", ["-s", "length"], { input: documents.join("\n"), encoding: "utf8" });
   assert.equal(jq.stdout, `${documents.length}\n`, jq.stderr);
 });

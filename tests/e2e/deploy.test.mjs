@@ -1,5 +1,4 @@
-// What deploy/ does for whoever runs a cluster: the version that says which commit it is, an upgrade that notices when it was
-// none, and a local cluster that says what it did not do.
+// Tests the scripts in deploy/: the version string, the checks of a rolling upgrade, and the warnings of local-cluster.
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -9,23 +8,23 @@ import { after, before, test } from "node:test";
 import { Cluster, program, root } from "./lib.mjs";
 
 let cluster;
-let folder;
+let workDir;
 before(async () => {
-  folder = mkdtempSync(join(tmpdir(), "holdfast-deploy-"));
+  workDir = mkdtempSync(join(tmpdir(), "holdfast-deploy-"));
   cluster = await Cluster.up({ nodes: 3 });
 }, { timeout: 120000 });
 after(() => {
   cluster?.down();
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(workDir, { recursive: true, force: true });
 });
 
 const run = (command, args, options) => spawnSync(command, args, { encoding: "utf8", timeout: 120000, ...options });
 
-test("the version names the commit, and changes after it; without git it is what the sources brought along", () => {
-  const tree = join(folder, "tree");
+test("the version names the commit and marks local changes, also in a source archive without git", () => {
+  const tree = join(workDir, "tree");
   mkdirSync(join(tree, "deploy"), { recursive: true });
   for (const file of ["configure.ac", "deploy/version", ".gitattributes"]) copyFileSync(join(root, file), join(tree, file));
-  writeFileSync(join(tree, "deploy/commit"), "$Format:%ct %h$\n"); // as it is in git
+  writeFileSync(join(tree, "deploy/commit"), "$Format:%ct %h$\n"); // This is the file's content in git.
   const version = (at = tree) => run(join(at, "deploy/version"), []).stdout.trim();
   const git = (...args) => {
     const r = run("git", ["-C", tree, "-c", "user.name=a", "-c", "user.email=a@example.net", ...args], { env: { ...process.env, GIT_COMMITTER_DATE: "1797497303 +0100" } });
@@ -42,16 +41,16 @@ test("the version names the commit, and changes after it; without git it is what
   assert.equal(version(), committed);
   writeFileSync(join(tree, "new"), "not a part of it\n");
   assert.equal(version(), committed);
-  const archive = join(folder, "archive");
+  const archive = join(workDir, "archive");
   mkdirSync(archive);
-  git("archive", "-o", join(folder, "a.tar"), "HEAD");
-  assert.equal(run("tar", ["-xf", join(folder, "a.tar"), "-C", archive]).status, 0);
+  git("archive", "-o", join(workDir, "a.tar"), "HEAD");
+  assert.equal(run("tar", ["-xf", join(workDir, "a.tar"), "-C", archive]).status, 0);
   assert.equal(version(archive), committed, "of an archive without git");
   writeFileSync(join(tree, "deploy/commit"), "changed\n");
   assert.equal(version(), `${committed}+`);
 });
 
-test("both programs and the nodes say the same version", async () => {
+test("both programs and the nodes report the same version", async () => {
   const [, version] = run(program("server", "holdfastd"), ["--version"]).stdout.match(/^holdfastd (\S+)\n$/);
   assert.equal(run(program("ctl", "holdfastctl"), ["--version"]).stdout, `holdfastctl ${version}\n`);
   const page = await (await fetch(`${cluster.info.nodes[0].metrics}/status`)).json();
@@ -60,7 +59,7 @@ test("both programs and the nodes say the same version", async () => {
   assert.ok(Math.abs(Date.now() - status.started_ms) < 600000, `started at ${status.started_ms}`);
 });
 
-test("rolling is done only when every node is another process, of the version that was installed", () => {
+test("rolling succeeds only if every node was restarted with the installed version", () => {
   const again = `${root}/deploy/local-cluster stop $N --dir ${cluster.dir} && ${root}/deploy/local-cluster start $N --dir ${cluster.dir}`;
   const rolling = (action) => run(join(root, "deploy/rolling"), ["--via", "env N={} sh -c", "--do", action,
     "--ctl", `${program("ctl", "holdfastctl")} --socket ${cluster.dir}/node$N/control.sock`, "1", "2", "3"]);
@@ -68,29 +67,29 @@ test("rolling is done only when every node is another process, of the version th
   const before = started();
   const nothing = rolling("true");
   assert.equal(nothing.status, 1, nothing.stdout);
-  assert.match(nothing.stderr, /^rolling: \d was not restarted by 'true': it is still the process from before, of version \S+ .*without --do/);
+  assert.match(nothing.stderr, /^rolling: \d was not restarted by 'true': the old process of version \S+ is still running .*without --do/);
   assert.deepEqual(started(), before);
   const other = rolling(`: ./holdfast_99.0_amd64.deb; ${again}`);
   assert.equal(other.status, 1, other.stdout);
   assert.match(other.stderr, /^rolling: \d was restarted, but runs version \S+, not 99\.0, which was installed/);
   const good = rolling(again);
   assert.equal(good.status, 0, good.stderr);
-  assert.match(good.stdout, /\ndone: 3 nodes, version \S+, as before\n$/);
+  assert.match(good.stdout, /\ndone: 3 nodes, version \S+, unchanged\n$/);
   started().forEach((ms, i) => assert.ok(ms > before[i]));
   const { version } = cluster.ctl(1, "cluster", "status");
   const twice = rolling(`false ./holdfast_${version}_amd64.deb`);
   assert.equal(twice.status, 0, twice.stderr);
-  assert.match(twice.stdout, /1: runs version \S+ already\n/);
+  assert.match(twice.stdout, /1: already runs version \S+\n/);
 });
 
 const localCluster = (...args) => run(join(root, "deploy/local-cluster"), [...args, "--dir", cluster.dir]);
 
-test("the pid file is good for kill", () => {
+test("the pid file contains only the process id", () => {
   const { pid } = JSON.parse(localCluster("up", "--json").stdout).nodes[0];
   assert.equal(readFileSync(join(cluster.dir, "node1/pid"), "utf8"), `${pid}\n`);
 });
 
-test("up says what of a --set does not count yet, and how it will", () => {
+test("up reports the --set values that are not in effect yet, and how to apply them", () => {
   const set = ["up", "--set", "max-messages=7", "--set", "drain-secs=0"];
   const first = localCluster(...set);
   assert.equal(first.status, 0, first.stderr);
@@ -102,15 +101,15 @@ test("up says what of a --set does not count yet, and how it will", () => {
   assert.match(localCluster("up", "--set", "cluster-token=other").stderr, /cluster-token cannot be changed in a cluster that has data/);
 });
 
-test("the start of a node that was put out says so", async () => {
+test("starting a removed node reports that it was removed", async () => {
   const leader = await cluster.waitLeader();
   const id = String(leader % 3 + 1);
   cluster.ctl(leader, "cluster", "remove", id, "--yes");
   assert.equal(localCluster("stop", id).status, 0);
   const r = localCluster("start", id);
   assert.equal(r.status, 1);
-  assert.match(r.stderr, new RegExp(`^local-cluster: node ${id} was put out of the cluster .*ADDING A NODE`));
+  assert.match(r.stderr, new RegExp(`^local-cluster: node ${id} was removed from the cluster .*ADDING A NODE`));
   const up = localCluster("up");
   assert.equal(up.status, 0, up.stderr);
-  assert.match(up.stderr, new RegExp(`node ${id} was put out`));
+  assert.match(up.stderr, new RegExp(`node ${id} was removed from the cluster`));
 });

@@ -1,13 +1,13 @@
-// TERM: leadership goes to another node, clients are let go over drain-secs, the node ends with 0.
+// Tests SIGTERM. The node must transfer its leadership, close its clients gradually over drain-secs, and exit with 0.
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Cluster, Client, program, until } from "./lib.mjs";
-import { get, parseLogfmt, readLog } from "./ops.mjs";
+import { get, parseLogfmt, readLog } from "./monitoring.mjs";
 
 const DRAIN_SECS = 8;
-const SOON_MS = 6000; // what takes longer has waited for drain-secs
+const SOON_MS = 6000; // A node that takes longer than this has waited for drain-secs.
 const CLIENTS = 60;
 
 let cluster;
@@ -23,7 +23,8 @@ after(() => {
 
 const nodeOf = (id) => cluster.info.nodes.find((n) => n.id === id);
 
-/** Who serves, as the nodes themselves say: a child of this test is not known to local-cluster. */
+/** Returns the id of the serving leader, or 0. Queries the nodes directly, because local-cluster does not know the nodes
+ * that this test started. */
 async function serving() {
   for (const node of cluster.info.nodes) {
     const page = await get(`${node.metrics}/status`).catch(() => null);
@@ -41,7 +42,7 @@ async function makeLeader(id) {
   }, undefined, 300);
 }
 
-/** Stops a node of the cluster and runs it again as a child of this test, which learns its exit code. */
+/** Restarts a node as a child process of this test, so that its exit code is available. */
 async function adopt(id) {
   const node = nodeOf(id);
   cluster.run("stop", String(id));
@@ -73,10 +74,10 @@ test("a follower closes its clients one after the other, and exits with 0", asyn
   const draining = await until(() => child.text.split("\n").slice(0, -1).find((line) => line.includes("event=node.draining")));
   const from = Date.parse(parseLogfmt(draining).ts);
   const refused = await until(() => Client.open(nodeOf(id).url, cluster.ca).then((c) => c.drop().then(() => false), () => true));
-  assert.ok(refused, "nobody new is taken");
+  assert.ok(refused, "a draining node must reject new connections");
   assert.match((await get(`${nodeOf(id).metrics}/readyz`)).text, /stopping/);
   const isThere = (c) => c.closeCode === undefined;
-  await until(async () => { // the one that is asked may be the next to go
+  await until(async () => { // Retry, because the chosen client may be the next one to be closed.
     const reply = await clients.findLast(isThere).ask({ body: "while draining", durability: 1 });
     assert.equal(reply.status, "Success.");
     return true;
@@ -85,11 +86,11 @@ test("a follower closes its clients one after the other, and exits with 0", asyn
   const end = await ended;
   assert.deepEqual([end.code, end.signal], [0, null], child.text);
   const windowMs = DRAIN_SECS * 1000;
-  for (const part of [0.25, 0.5, 0.75]) { // a slow machine can only make them later
+  for (const part of [0.25, 0.5, 0.75]) { // A slow machine can only delay the closes.
     const closed = at.filter((t) => t < windowMs * part).length / CLIENTS;
     assert.ok(closed < part + 0.2, `${closed} of all were closed after ${part} of the time`);
   }
-  assert.ok(at[CLIENTS / 4] < windowMs * 0.75, "they do not all go at the end");
+  assert.ok(at[CLIENTS / 4] < windowMs * 0.75, "the closes must be spread over drain-secs");
   assert.ok(at.at(-1) < 1.5 * windowMs && end.ms < 2 * windowMs, `${at.at(-1)} ms, ${end.ms} ms`);
   cluster.run("start", String(id));
 });
@@ -104,9 +105,9 @@ test("a follower without clients does not wait", async () => {
   cluster.run("start", String(id));
 });
 
-test("a leader hands over first, then lets its own clients go, and ends with 0", async () => {
+test("a leader transfers leadership, then closes its clients and exits with 0", async () => {
   const id = await cluster.waitLeader();
-  const child = await adopt(id); // another one leads now
+  const child = await adopt(id); // The restart has made another node the leader.
   await makeLeader(id);
   const c = await cluster.publisher({ node: id - 1 });
   const elsewhere = await until(() => cluster.publisher({ node: (id % 3) }));
@@ -123,7 +124,7 @@ test("a leader hands over first, then lets its own clients go, and ends with 0",
   for (const node of cluster.info.nodes) readLog(node);
 });
 
-test("without a majority a node ends all the same, with 0", async () => {
+test("a node without a quorum still exits with 0", async () => {
   const leader = await cluster.waitLeader();
   const id = [1, 2, 3].find((n) => n !== leader);
   const child = await adopt(id);

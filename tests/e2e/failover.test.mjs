@@ -1,4 +1,4 @@
-// The leader is killed in the middle of the work, stopped in order, and frozen.
+// Tests failover by killing, stopping and pausing nodes while clients are active.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Cluster, sleep, until } from "./lib.mjs";
@@ -7,18 +7,18 @@ let cluster;
 before(async () => { cluster = await Cluster.up({ nodes: 3, set: { "saved-session-timeout-secs": 60, "election-timeout-ms": 1000 } }); }, { timeout: 120000 });
 after(() => cluster?.down());
 
-const LONGEST_MS = 10000; // without a confirm; a reply that never comes takes twice as long
+const LONGEST_MS = 10000; // The longest allowed gap between confirmations. The reply timeout is twice as long.
 
-/** Publishes until told to stop, at whatever node answers; gives the bodies that were confirmed. */
+/** Publishes on any available node until stop() is called, and collects the confirmed bodies in `confirmed`. */
 function publishing(name) {
   const confirmed = new Set();
-  let going = true;
+  let isRunning = true;
   let longest = 0;
   const work = (async () => {
     let client = null;
     let node = 0;
     let last = Date.now();
-    for (let i = 0; going; i++) {
+    for (let i = 0; isRunning; i++) {
       const body = `${name}-${i}`;
       try {
         client ??= await cluster.publisher({ node: node++ % 3 });
@@ -34,7 +34,7 @@ function publishing(name) {
     }
     client?.drop();
   })();
-  return { confirmed, stop: async () => { going = false; await work; return longest; } };
+  return { confirmed, stop: async () => { isRunning = false; await work; return longest; } };
 }
 
 async function drain() {
@@ -72,7 +72,7 @@ for (const how of ["kill", "stop"]) {
   });
 }
 
-test("a session is resumed on the new leader with what it held and its place in the line", async () => {
+test("a session resumes on the new leader with its in-flight messages and its position in the consumer order", async () => {
   const leader = await cluster.waitLeader();
   const at = cluster.info.nodes.findIndex((n) => n.id === leader);
   const first = await cluster.subscriber(2, { node: at });
@@ -93,7 +93,7 @@ test("a session is resumed on the new leader with what it held and its place in 
   await cluster.command("start", String(leader));
 });
 
-test("clients of the other nodes stay: what was under way is stored once, and comes once", async () => {
+test("clients of other nodes stay connected, and pending messages are stored and delivered once", async () => {
   const leader = await cluster.waitLeader();
   const subscriber = await until(() => cluster.subscriber(1000, { node: leader % 3 }));
   const publisher = await until(() => cluster.publisher({ node: (leader + 1) % 3 }));
@@ -115,7 +115,7 @@ test("clients of the other nodes stay: what was under way is stored once, and co
   await cluster.command("start", String(leader));
 });
 
-test("a frozen leader confirms nothing; another one takes over, and answers its clients when it thaws", async () => {
+test("a paused leader confirms nothing, and its clients get their replies from the new leader when it resumes", async () => {
   const leader = await cluster.waitLeader();
   const at = cluster.info.nodes.findIndex((n) => n.id === leader);
   const publisher = await cluster.publisher({ node: at });
@@ -131,7 +131,7 @@ test("a frozen leader confirms nothing; another one takes over, and answers its 
   assert.deepEqual([...await drain()], ["meanwhile", "into the ice"]);
 });
 
-test("a client whose node hangs takes its session up at another one", async () => {
+test("a client whose node hangs resumes its session on another node", async () => {
   const leader = await cluster.waitLeader();
   const at = cluster.info.nodes.findIndex((n) => n.id === leader);
   const hanging = cluster.info.nodes[(at + 1) % 3].id;
@@ -139,7 +139,7 @@ test("a client whose node hangs takes its session up at another one", async () =
   const publisher = await cluster.publisher({ node: at });
   const { id } = await publisher.ask({ body: "held" });
   assert.equal((await first.message()).id, id);
-  await cluster.command("pause", String(hanging)); // to the leader its clients are connected
+  await cluster.command("pause", String(hanging)); // The leader still considers this node's clients connected.
   const again = await until(() => cluster.client("subscriber", { node: (at + 2) % 3, sessionid: first.loginReply.sessionid, replay: true }), undefined, 300);
   assert.equal((await again.message()).id, id);
   assert.equal((await again.ask({ id, ack: 1 })).status, "Success.");
@@ -149,9 +149,9 @@ test("a client whose node hangs takes its session up at another one", async () =
   await first.closed;
 });
 
-test("all nodes stand still and go on: the leader stays, and nobody is cut", async () => {
+test("pausing and resuming all nodes causes no election and no disconnect", async () => {
   const term = () => cluster.ctl(1, "cluster", "status").term;
-  for (let round = 1; ; round++) { // a busy machine may take a leader's time away on top of ours
+  for (let round = 1; ; round++) { // Retry, because a busy machine can stall the leader further and cause an election.
     await cluster.waitLeader();
     const before = term();
     const clients = await until(() => Promise.all(cluster.info.nodes.map((_, node) => cluster.subscriber(1, { node }))));
@@ -164,6 +164,6 @@ test("all nodes stand still and go on: the leader stays, and nobody is cut", asy
     const isSame = term() === before;
     for (const c of clients) c.drop();
     if (isSame) return assert.deepEqual(replies.map((r) => r.value?.status ?? r.reason.message), all.map(() => "Success."));
-    assert.ok(round < 5, "another term each time");
+    assert.ok(round < 5, "the term changed in every round");
   }
 });

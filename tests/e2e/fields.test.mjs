@@ -1,10 +1,12 @@
-// Bad input: each field of each request, absent, null, of a wrong type, empty, at its limit, one over, huge and twice. Nothing crashes, the
-// code is the manual's, the connection stays or closes as they say, and a refused request changes nothing.
-// The tables are in fields/: a row is what is sent, the expected code and what becomes of the connection.
+// Tests invalid input on the WebSocket protocol. Each field of each request is sent absent, null, mistyped, empty, at
+// its limit, above its limit, huge and duplicated. The server must return the specified code, keep or close the
+// connection as specified, and leave the queue unchanged after a rejected request.
+//
+// The tables are in fields/. Each row has the request, the expected code and the expected state of the connection.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import * as admins from "./fields/admin.mjs";
-import { UNKNOWN_ID, objectText, raw, wholeForms } from "./fields/json.mjs";
+import { UNKNOWN_ID, objectText, raw, integerForms } from "./fields/json.mjs";
 import * as logins from "./fields/login.mjs";
 import * as publishing from "./fields/publish.mjs";
 import { NOT_UTF8, NO_CODE, row, tooBig } from "./fields/rows.mjs";
@@ -14,30 +16,30 @@ import * as subscribing from "./fields/subscriber.mjs";
 import { Cluster, until } from "./lib.mjs";
 
 const MESSAGES_MAX = 24;
-const MEMORY_MOST = 8 << 20;
-let cluster, admin, holder, base, held;
+const MEMORY_MAX = 8 << 20;
+let cluster, admin, consumer, base, held;
 
-/** A queue with a message in each place: held by holder (one of durability 0 too), delayed, dead. None waits. */
+/** Prepares a queue with two in-flight messages (one of durability 0), a delayed message and a dead letter. */
 before(async () => {
   cluster = await Cluster.up({ nodes: 1,
-    set: { "saved-session-timeout-secs": 3600, "max-messages": MESSAGES_MAX, "max-messages-memory": MEMORY_MOST } });
+    set: { "saved-session-timeout-secs": 3600, "max-messages": MESSAGES_MAX, "max-messages-memory": MEMORY_MAX } });
   base = logins.bases(cluster.info.logins);
   admin = await cluster.admin();
-  holder = await cluster.subscriber(2);
+  consumer = await cluster.subscriber(2);
   const publisher = await cluster.publisher();
   const publish = async (fields) => (await publisher.ask(fields)).id;
   held = { dead: await publish({ body: "dead" }) };
-  await holder.message();
+  await consumer.message();
   await admin.ask({ cmd: "movetodlq", id: held.dead });
-  await holder.take((f) => f.movedtodlq, "a notice");
+  await consumer.take((f) => f.movedtodlq, "a notice");
   held = { ...held, durable: await publish({ body: "held" }), volatile: await publish({ body: "held", durability: 0 }),
     delayed: await publish({ body: "later", delay: 172800 }) };
-  assert.deepEqual([(await holder.message()).id, (await holder.message()).id], [held.durable, held.volatile]);
+  assert.deepEqual([(await consumer.message()).id, (await consumer.message()).id], [held.durable, held.volatile]);
   await publisher.drop();
 }, { timeout: 60000 });
 after(() => cluster?.down());
 
-/** A group of rows: what they say, and that the queue looks as before when they are through. */
+/** Defines a test that runs `body` and then asserts that the queue is unchanged. */
 function group(name, body) {
   test(name, { timeout: 120000 }, async () => {
     await until(async () => (await admin.ask({ cmd: "getlivestats" })).csv === "4,0,1,0,1,2,1,1,3");
@@ -47,7 +49,7 @@ function group(name, body) {
   });
 }
 
-/** The connection of a role, for rows that leave it open. */
+/** Runs `use` with a new connection of the role, and closes it afterwards. */
 async function opened(role, more, use) {
   const c = await cluster.client(role, more);
   try {
@@ -57,7 +59,7 @@ async function opened(role, more, use) {
   }
 }
 
-/** The rows on a connection of that role, which is there before and after. */
+/** Runs the rows on one connection of the role, and asserts that the queue is unchanged. */
 async function open(role, more, rows, each) {
   await opened(role, more, async (c) => {
     const earlier = await snapshot(admin);
@@ -70,7 +72,7 @@ async function fresh(rows, options) {
   assertNone(await runFresh(cluster, rows, options), rows.length);
 }
 
-/** The message is what the row says; then it is deleted. */
+/** Compares the stored message with the row and deletes it. Returns a description of the difference, or "". */
 async function stored(r, reply) {
   const found = await admin.ask({ cmd: "getmsg", id: reply.id });
   const { body, type, publisherkey } = found.msg ?? {};
@@ -79,12 +81,12 @@ async function stored(r, reply) {
   try {
     assert.deepEqual([now, gone], [r.message, { status: "Success." }]);
   } catch {
-    return `stored otherwise: ${JSON.stringify(now).slice(0, 300)}`;
+    return `unexpected stored message: ${JSON.stringify(now).slice(0, 300)}`;
   }
   return "";
 }
 
-/** One more message is held by nobody: the counters with it are these. Then it is deleted. */
+/** Adds a message, asserts that the live counters equal `csv`, and deletes the message. */
 async function waits(csv) {
   const { id } = await admin.ask({ cmd: "addmsg", body: "waits" });
   assert.equal((await admin.ask({ cmd: "getlivestats" })).csv, csv);
@@ -95,10 +97,10 @@ async function waits(csv) {
 
 group("login: the fields of every role", () => fresh(logins.common(base)));
 group("login: capacity, sessionid and replay", () => fresh(logins.subscribing(base)));
-group("login: what is no login",
+group("login: malformed requests",
   () => fresh([...logins.malformed(base, objectText(base.publisher)), ...NOT_UTF8,
     ...tooBig((size) => objectText([...base.publisher, ["nothing", raw("x".repeat(size - objectText(base.publisher).length - 13))]]))]));
-group("login: what is taken", () => fresh(logins.taken(base)));
+group("login: valid requests", () => fresh(logins.accepted(base)));
 
 group("login: a refused resume leaves the saved session as it was", async () => {
   const subscriber = await cluster.subscriber(1);
@@ -117,7 +119,7 @@ group("login: a refused resume leaves the saved session as it was", async () => 
   const again = await cluster.client("subscriber", { sessionid, replay: true });
   assert.equal((await again.message()).id, id);
   await fresh(rows.slice(0, 1).map((r) => ({ ...r, code: 109, name: "the session was resumed" })));
-  // Its capacity too is the one it had: a second message waits.
+  // The session's capacity is also unchanged, so a second message waits.
   await waits("6,0,2,0,1,3,1,1,5");
   assert.equal((await again.ask({ id, ack: 1 })).status, "Success.");
   assert.equal((await again.ask({ logout: true })).status, "Logout Success.");
@@ -125,53 +127,53 @@ group("login: a refused resume leaves the saved session as it was", async () => 
 });
 
 const inLogin = (to, rows) => carry(to, rows, { closes: NO_CODE });
-group("login: a publish in it that is refused",
+group("login: an invalid embedded publish",
   () => fresh([...inLogin(base.publisher, publishing.REFUSED), ...inLogin(base.publisher, publishing.MALFORMED)]));
-group("login: a publish in it that is taken", () => fresh(carry(base.publisher, publishing.TAKEN), { each: stored }));
-group("login: a publish in it that a copy queue refuses",
+group("login: a valid embedded publish", () => fresh(carry(base.publisher, publishing.ACCEPTED), { each: stored }));
+group("login: an embedded publish that copy mode rejects",
   () => fresh(inLogin(base.copyPublisher, publishing.REFUSED_BY_COPY.filter((r) => r.code !== 206))));
 
 // --- Publishers ---
 
 group("publish: refused", () => open("publisher", {}, [...publishing.REFUSED, ...publishing.NO_BODY, ...publishing.MALFORMED]));
-group("publish: taken", () => open("publisher", {}, publishing.TAKEN, stored));
-group("publish: plain text and binary frames are messages", () => open("publisher", {}, publishing.WHOLE_FRAMES, stored));
+group("publish: accepted", () => open("publisher", {}, publishing.ACCEPTED, stored));
+group("publish: plain text and binary frames are messages", () => open("publisher", {}, publishing.RAW_FRAMES, stored));
 const published = (size) => objectText([["body", raw("x".repeat(size - 11))]]);
-group("publish: what closes the connection", () => fresh([...NOT_UTF8, ...tooBig(published)], { login: base.publisher }));
+group("publish: requests that close the connection", () => fresh([...NOT_UTF8, ...tooBig(published)], { login: base.publisher }));
 group("publish: a message of max-ws-msg-len",
   () => open("publisher", {}, [{ name: "at the limit", text: published(65536), code: 0,
     message: { body: "x".repeat(65525), type: 1, delay: 0, durability: 1, publisherkey: undefined } }], stored));
 
 group("copy: refused", () => open("publisher", { queuetype: "copy" },
   [...publishing.REFUSED_BY_COPY, ...publishing.MALFORMED.filter((r) => r.code === 100)]));
-group("copy: taken, and delivered as it was sent", () => opened("subscriber", { queuetype: "copy" }, async (copies) => {
+group("copy: accepted and delivered unchanged", () => opened("subscriber", { queuetype: "copy" }, async (copies) => {
   const delivered = async (r, reply) => {
     const { body, type, recdat, ...rest } = await copies.message();
     const isSame = body === r.message.body && type === r.message.type && Number.isInteger(recdat) && Object.keys(rest).length === 0;
-    return isSame && reply.subscribers === 1 && reply.id === undefined ? "" : `delivered otherwise: ${JSON.stringify([type, recdat, rest, reply, body]).slice(0, 300)}`;
+    return isSame && reply.subscribers === 1 && reply.id === undefined ? "" : `unexpected delivery: ${JSON.stringify([type, recdat, rest, reply, body]).slice(0, 300)}`;
   };
-  await open("publisher", { queuetype: "copy" }, [...publishing.TAKEN_ANYWHERE, ...publishing.WHOLE_FRAMES], delivered);
+  await open("publisher", { queuetype: "copy" }, [...publishing.ACCEPTED_ANYWHERE, ...publishing.RAW_FRAMES], delivered);
   assert.deepEqual(copies.frames, []);
 }));
 
 // --- Subscribers ---
 
 group("subscriber: refused", async (earlier) => {
-  const elsewhere = [held.delayed, held.dead, holder.loginReply.sessionid];
+  const elsewhere = [held.delayed, held.dead, consumer.loginReply.sessionid];
   const rows = subscribing.refused({ held: held.durable, nacked: held.volatile, elsewhere });
-  assertNone(await runOpen(holder, rows), rows.length);
+  assertNone(await runOpen(consumer, rows), rows.length);
   await assertUnchanged(admin, earlier);
-  // Its capacity too is what it was: a third message waits.
+  // The subscriber's capacity is also unchanged, so a third message waits.
   await waits("5,0,1,0,1,2,1,1,4");
 });
-group("subscriber: a message that another one holds",
+group("subscriber: a message that is in flight to another subscriber",
   () => open("subscriber", { capacity: 1 },
     [held.durable, held.volatile].flatMap((id) => ["0", "1"].map((ack) => row([["id", raw(id)]], "ack", ack, 301)))));
-group("subscriber: what closes the connection",
+group("subscriber: requests that close the connection",
   () => fresh([...subscribing.CLOSING, ...NOT_UTF8, ...tooBig((size) => `{"capacity":1,"a":"${"x".repeat(size - 20)}"}`)],
     { login: base.subscriber }));
-group("subscriber: taken", () => opened("publisher", {}, (publisher) => opened("subscriber", { capacity: 1 }, async (subscriber) => {
-  for (const [value, isAck] of wholeForms(0, 1)) {
+group("subscriber: accepted", () => opened("publisher", {}, (publisher) => opened("subscriber", { capacity: 1 }, async (subscriber) => {
+  for (const [value, isAck] of integerForms(0, 1)) {
     const { id } = await publisher.ask({ body: "taken" });
     assert.equal((await subscriber.message()).id, id);
     assertNone(await runOpen(subscriber, [{ ...row([["id", raw(id)]], "ack", value, 0, { context: "1.50" }), keys: ["context", "id", "status"] }]),
@@ -179,7 +181,7 @@ group("subscriber: taken", () => opened("publisher", {}, (publisher) => opened("
     assert.equal((await admin.ask({ cmd: isAck === 1 ? "getmsg" : "getdlqmsg", id })).code, isAck === 1 ? 301 : undefined, `ack ${value}`);
     if (isAck === 0) assert.equal((await admin.ask({ cmd: "deldlqmsg", id })).status, "Success.");
   }
-  const capacities = wholeForms(1, 2, 1024).map(([value]) => ({ ...row([], "capacity", value, 0), keys: ["status"] }));
+  const capacities = integerForms(1, 2, 1024).map(([value]) => ({ ...row([], "capacity", value, 0), keys: ["status"] }));
   assertNone(await runOpen(subscriber, capacities), capacities.length);
   subscriber.send({ logout: true, context: "bye" });
   assert.deepEqual(await subscriber.reply(), { context: "bye", status: "Logout Success." });
@@ -187,13 +189,13 @@ group("subscriber: taken", () => opened("publisher", {}, (publisher) => opened("
 })));
 
 group("copy subscriber: refused", () => open("subscriber", { queuetype: "copy" }, subscribing.REFUSED_OF_COPY));
-group("copy subscriber: what closes the connection", () => fresh([...subscribing.CLOSING, ...NOT_UTF8], { login: base.copySubscriber }));
+group("copy subscriber: requests that close the connection", () => fresh([...subscribing.CLOSING, ...NOT_UTF8], { login: base.copySubscriber }));
 
 // --- Administrators ---
 
 const today = () => { const d = new Date(); return [d.getUTCFullYear(), d.getUTCMonth() + 1, d.getUTCDate()]; };
 
-group("admin: cmd", () => open("admin", {}, [...admins.COMMAND, ...admins.COMMAND_TAKEN]));
+group("admin: cmd", () => open("admin", {}, [...admins.COMMAND, ...admins.COMMAND_ACCEPTED]));
 group("admin: subscribe", () => open("admin", {}, admins.SUBSCRIBE));
 group("admin: getstats", () => open("admin", {}, admins.history("getstats", "average", today())));
 group("admin: getusage", () => open("admin", {}, admins.history("getusage", "totals", today())));
@@ -207,17 +209,17 @@ for (const [cmd, isOfDead] of [["getmsg", false], ["delmsg", false], ["movetodlq
 }
 const added = [["cmd", '"addmsg"']];
 group("admin: addmsg, refused", () => open("admin", {}, carry(added, [...publishing.REFUSED, ...publishing.NO_BODY])));
-group("admin: addmsg, taken", () => open("admin", {}, carry(added, publishing.TAKEN), stored));
-group("admin: what closes the connection", () => fresh([
+group("admin: addmsg, accepted", () => open("admin", {}, carry(added, publishing.ACCEPTED), stored));
+group("admin: requests that close the connection", () => fresh([
   ...admins.CLOSING, ...carry(added, publishing.MALFORMED.filter((r) => r.code === 100), { closes: NO_CODE }), ...NOT_UTF8,
   ...tooBig((size) => `{"cmd":"getcfg","a":"${"x".repeat(size - 23)}"}`),
 ], { login: base.admin }));
 
 group("admin: setcfg, refused", () => open("admin", {}, [...settings.REFUSED, ...settings.MIXED]));
-group("admin: setcfg, taken", async ({ settings: { ...all } }) => {
+group("admin: setcfg, accepted", async ({ settings: { ...all } }) => {
   const original = Object.keys(settings.WRITABLE).map((name) => [name, raw(all[name][1])]);
   const restore = { name: "restore", members: [["cmd", '"setcfg"'], ...original], code: 0 };
-  await open("admin", {}, settings.TAKEN.flatMap((r) => [{ ...r, keys: undefined }, restore]), async (r) => {
+  await open("admin", {}, settings.ACCEPTED.flatMap((r) => [{ ...r, keys: undefined }, restore]), async (r) => {
     if (r.settings === undefined) return "";
     const now = await admin.ask({ cmd: "getcfg" });
     const wrong = Object.entries(all).filter(([name, [, value]]) => now[name][1] !== (r.settings[name] ?? value));
@@ -225,10 +227,10 @@ group("admin: setcfg, taken", async ({ settings: { ...all } }) => {
   });
 });
 
-// --- Limits that an administrator moved ---
+// --- Changed limits ---
 
-/** Settings for as long as use runs. */
-async function having(changes, use) {
+/** Changes queue settings while `use` runs, and restores them afterwards. */
+async function withSettings(changes, use) {
   const { settings: now } = await snapshot(admin);
   const set = async (values) => assert.deepEqual(await admin.ask({ cmd: "setcfg", ...values }), { status: "Success." });
   await set(changes);
@@ -241,7 +243,7 @@ async function having(changes, use) {
 
 const messageOf = (body, type) => ({ body, type, delay: 0, durability: 1, publisherkey: undefined });
 for (const size of [1024, 1048576]) {
-  group(`limits: max-ws-msg-len of ${size}`, () => having({ "max-ws-msg-len": size }, async () => {
+  group(`limits: max-ws-msg-len of ${size}`, () => withSettings({ "max-ws-msg-len": size }, async () => {
     const binary = Buffer.alloc(size, 0xa5);
     const atLimit = [
       { name: "an object", text: published(size), message: messageOf("x".repeat(size - 11), 1) },
@@ -255,14 +257,14 @@ for (const size of [1024, 1048576]) {
     await fresh(over.map((r, i) => ({ ...r, name: `${atLimit[i].name}, one byte over`, closes: 1009 })), { login: base.publisher });
   }));
 }
-group("limits: max-subscriber-capacity of 5", () => having({ "max-subscriber-capacity": 5 }, async () => {
+group("limits: max-subscriber-capacity of 5", () => withSettings({ "max-subscriber-capacity": 5 }, async () => {
   await open("subscriber", { capacity: 5 },
     [...["6", "6.0", "1024", "1025", "0"].map((value) => row([], "capacity", value, 300)), row([], "capacity", "5", 0),
       row([], "capacity", "0.5e1", 0)]);
   await fresh(["6", "6.0", "1024", "1025", "0"].map((value) => ({ ...row(base.subscriber, "capacity", value, 300), closes: NO_CODE })));
 }));
 
-/** Rows for a queue that takes nothing more: code, whichever way it is published; what is wrong with a field comes first. */
+/** Asserts that a full queue returns `code` for every form of publish, and that field errors take precedence. */
 async function full(code, body) {
   const base210 = [["body", raw(body)]];
   const rows = [
@@ -276,7 +278,7 @@ async function full(code, body) {
   await open("publisher", { queuetype: "copy" }, [{ ...row(base210, "nothing", "1", 0), keys: ["status", "subscribers"] }]);
 }
 
-/** Fills the queue with count messages of that body for as long as use runs. */
+/** Adds `count` messages with this body while `use` runs, and deletes them afterwards. */
 async function filled(count, body, use) {
   const ids = [];
   for (let i = 0; i < count; i++) ids.push((await admin.ask({ cmd: "addmsg", body, delay: 172800 })).id);
@@ -287,13 +289,13 @@ async function filled(count, body, use) {
   }
 }
 
-group("limits: as many messages as the queue can hold", () => filled(MESSAGES_MAX - 4, "x", () => full(210, "one more")));
-group("limits: all the memory for messages",
-  () => having({ "max-ws-msg-len": 1048576 }, () => filled(9, "x".repeat(900000), () => full(211, "x".repeat(300000)))));
+group("limits: max-messages is reached", () => filled(MESSAGES_MAX - 4, "x", () => full(210, "one more")));
+group("limits: max-messages-memory is reached",
+  () => withSettings({ "max-ws-msg-len": 1048576 }, () => filled(9, "x".repeat(900000), () => full(211, "x".repeat(300000)))));
 
-// --- Requests that were sent at once ---
+// --- Pipelined requests ---
 
-group("together: refused and taken requests are answered in order", async () => {
+group("pipelining: valid and invalid requests get their replies in order", async () => {
   const mixed = publishing.REFUSED.flatMap((r,
     i) => (i % 20 === 0 ? [{ name: "a good one between", members: [["body", '"x"'], ["delay", "7"]], code: 0, keys: ["id", "status"] }, r] : [r]));
   await opened("publisher", { queuetype: "copy" }, async (c) => {
@@ -301,7 +303,7 @@ group("together: refused and taken requests are answered in order", async () => 
     assertNone(await runTogether(c, rows), rows.length);
   });
   await opened("admin", {}, async (c) => {
-    const rows = [...settings.REFUSED, ...admins.COMMAND, ...admins.COMMAND_TAKEN, ...admins.page("getmsgs", held.durable)];
+    const rows = [...settings.REFUSED, ...admins.COMMAND, ...admins.COMMAND_ACCEPTED, ...admins.page("getmsgs", held.durable)];
     assertNone(await runTogether(c, rows), rows.length);
   });
   await opened("publisher", {}, async (c) => {
@@ -313,7 +315,7 @@ group("together: refused and taken requests are answered in order", async () => 
     assert.equal(ids.length, count);
   });
 });
-group("together: what comes behind a request that closes the connection is not done", async () => {
+group("pipelining: requests after one that closes the connection are ignored", async () => {
   const behind = async (role, more, bad, good) => {
     const c = await cluster.client(role, more);
     c.send(bad);
@@ -335,7 +337,7 @@ group("together: what comes behind a request that closes the connection is not d
 
 // --- Roles ---
 
-group("roles: a request of another role is refused, or is a message", async () => {
+group("roles: a request of another role is rejected", async () => {
   const requests = { publish: [["body", '"x"']], ack: [["id", raw(UNKNOWN_ID)], ["ack", "1"]], logout: [["logout", "true"]],
     command: [["cmd", '"setcfg"'], ["max-ws-msg-len", "2000"]] };
   const all = (list, code) => list.map((name) => ({ name, members: requests[name], code }));
@@ -345,10 +347,10 @@ group("roles: a request of another role is refused, or is a message", async () =
   await open("subscriber", { queuetype: "copy" }, all(["publish", "ack", "logout", "command"], 306));
 });
 
-test("nothing crashed: the same process still serves, ends in order, and its log names no fault", async () => {
+test("the original process is still running, stops cleanly and has logged no error", async () => {
   const { pid } = cluster.info.nodes[0];
   assert.equal(JSON.parse(cluster.run("status", "--json")).nodes[0].pid, pid);
-  for (const id of [held.durable, held.volatile]) assert.equal((await holder.ask({ id, ack: 1 })).status, "Success.");
+  for (const id of [held.durable, held.volatile]) assert.equal((await consumer.ask({ id, ack: 1 })).status, "Success.");
   await cluster.command("stop", "1");
   assert.doesNotMatch(cluster.run("logs", "1"), /runtime error|Sanitizer|[Aa]ssertion|level=error/);
 });

@@ -12,7 +12,7 @@ after(() => cluster?.down());
 
 const configOf = (id) => join(cluster.dir, `node${id}`, "holdfast.conf");
 const dataOf = (id) => join(cluster.dir, `node${id}`, "data");
-const run = (folder, name, ...args) => spawnSync(program(folder, name), args, { encoding: "utf8", timeout: 60000, stdio: ["ignore", "pipe", "pipe"] });
+const run = (dir, name, ...args) => spawnSync(program(dir, name), args, { encoding: "utf8", timeout: 60000, stdio: ["ignore", "pipe", "pipe"] });
 
 /** Sets the version in a file's header to the pre-release value 1, and corrects the header's checksum. */
 function markAsPreRelease(path, headerBytes) {

@@ -1,4 +1,5 @@
-// Garbage on every port never brings a node down, and damage in a log is named.
+// Tests a node under hostile conditions: garbage input, descriptor and memory exhaustion, and a corrupt log. Also
+// checks that no password remains in memory.
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
@@ -16,8 +17,8 @@ after(() => cluster?.down());
 const config = () => readFileSync(join(cluster.dir, "node1", "holdfast.conf"), "utf8");
 const port = (key) => Number(config().match(new RegExp(`^${key} *=.*?:(\\d+)`, "m"))[1]);
 
-/** Sends bytes and waits until the other side ends, or has had a moment for them. */
-function throwAt(where, bytes) {
+/** Sends the bytes and waits until the server closes the connection, or for 100 ms. */
+function sendBytes(where, bytes) {
   return new Promise((done) => {
     const socket = net.connect(where);
     socket.on("error", () => done());
@@ -27,7 +28,8 @@ function throwAt(where, bytes) {
   });
 }
 
-/** How often the words stand in what a process can write to; null: it may not be read. */
+/** Counts the occurrences of the strings in the process's writable memory. Returns null if the memory cannot be
+ * read. */
 function countInMemory(pid, words) {
   let count = 0;
   let memory;
@@ -45,7 +47,7 @@ function countInMemory(pid, words) {
   return count;
 }
 
-test("a node's memory has no password, neither of those it made nor of those it was told", async (t) => {
+test("a node's memory contains no generated or received password", async (t) => {
   const { pid } = cluster.info.nodes[0];
   if (countInMemory(pid, ["no"]) === null) return t.skip("needs root");
   const passwords = Object.values(cluster.info.logins).map((login) => login.password);
@@ -54,24 +56,24 @@ test("a node's memory has no password, neither of those it made nor of those it 
   const client = await Client.open(cluster.info.nodes[0].url, cluster.ca);
   client.send(wrong);
   await client.closed;
-  const plain = `\0id\0${wrong.password}`; // and by SASL, at the door of AMQP
+  const plain = `\0id\0${wrong.password}`; // Also send the password with SASL over AMQP.
   const sized = (text) => String.fromCharCode(text.length) + text;
   const init = `\x02\x01\0\0\0SA\xc0${sized(`\x02\xa3${sized("PLAIN")}\xa0${sized(plain)}`)}`;
   const socket = net.connect(port("amqp-listen"), "127.0.0.1").resume();
   socket.write(`AMQP\x03\x01\0\0\0\0\0${String.fromCharCode(4 + init.length)}${init}`, "latin1");
   await once(socket, "close");
   assert.equal(countInMemory(pid, passwords), 0);
-  assert.ok(countInMemory(pid, [cluster.login("publisher").username]) > 0); // it can find what is there
+  assert.ok(countInMemory(pid, [cluster.login("publisher").username]) > 0); // This proves that the search works.
 });
 
-test("garbage on every port leaves the node at work", async () => {
-  const places = ["websocket-listen", "sqs-listen", "sqs-tls-listen", "amqp-anonymous-listen", "amqp-listen", "amqp-tls-listen", "cluster-listen"].map(port).map((p) => ({ host: "127.0.0.1", port: p }));
-  places.push({ path: cluster.info.nodes[0].socket });
+test("a node keeps working after garbage on every port", async () => {
+  const addresses = ["websocket-listen", "sqs-listen", "sqs-tls-listen", "amqp-anonymous-listen", "amqp-listen", "amqp-tls-listen", "cluster-listen"].map(port).map((p) => ({ host: "127.0.0.1", port: p }));
+  addresses.push({ path: cluster.info.nodes[0].socket });
   const loads = [
     Buffer.alloc(0), Buffer.from("GET / HTTP/1.1\r\n\r\n"), Buffer.from("\r\n\r\n\0\r\nQUIT\n"), Buffer.from('{"argv":[]}\n'), Buffer.from('{"argv":["cluster",7]}\n'),
     Buffer.from("{}\n".repeat(1000)), Buffer.alloc(2 << 20, 0x16), Buffer.from([0x16, 3, 1, 0xff, 0xff]), randomBytes(100000), Buffer.alloc(100000, 0xff),
   ];
-  for (const place of places) await Promise.all(loads.map((bytes) => throwAt(place, bytes)));
+  for (const address of addresses) await Promise.all(loads.map((bytes) => sendBytes(address, bytes)));
   const subscriber = await cluster.subscriber(1);
   const publisher = await cluster.publisher();
   const { id } = await publisher.ask({ body: "still here", durability: 2 });
@@ -82,7 +84,7 @@ test("garbage on every port leaves the node at work", async () => {
   assert.ok(existsSync(`/proc/${cluster.info.nodes[0].pid}`));
 });
 
-test("silent strangers beyond all descriptors keep nobody out, and nothing from the node", async () => {
+test("idle unauthenticated connections above the descriptor limit block neither clients nor the node's own files", async () => {
   cluster.run("stop", "1");
   const start = [join(root, "deploy", "local-cluster"), "start", "1", "--dir", cluster.dir];
   execFileSync("sh", ["-c", 'ulimit -n 512 && exec "$@"', "sh", ...start], { timeout: 60000 });
@@ -90,17 +92,18 @@ test("silent strangers beyond all descriptors keep nobody out, and nothing from 
   assert.match(readFileSync(join(cluster.dir, "node1", "log"), "utf8"), /event=fd_limit.low limit=512 clients=256 /);
   const publisher = await cluster.publisher();
   let ended = 0;
-  const strangers = Array.from({ length: 600 }, (_, i) => net.connect({ host: "127.0.0.1", port: port(i % 2 ? "websocket-listen" : "sqs-listen") }));
-  for (const socket of strangers) socket.on("error", () => {}).on("close", () => ended++).resume();
-  await until(() => ended > 300); // they gave way to those that came behind them
+  const idleSockets = Array.from({ length: 600 }, (_, i) => net.connect({ host: "127.0.0.1", port: port(i % 2 ? "websocket-listen" : "sqs-listen") }));
+  for (const socket of idleSockets) socket.on("error", () => {}).on("close", () => ended++).resume();
+  await until(() => ended > 300); // Older unauthenticated connections are evicted for newer ones.
   (await cluster.subscriber(1)).drop();
-  for (let i = 0; i < 300; i++) await publisher.ask({ body: "x".repeat(60000), durability: 2 }); // another segment
+  // This makes the node open another segment.
+  for (let i = 0; i < 300; i++) await publisher.ask({ body: "x".repeat(60000), durability: 2 });
   publisher.drop();
   cluster.ctl(1, "cluster", "status");
-  for (const socket of strangers) socket.destroy();
+  for (const socket of idleSockets) socket.destroy();
 });
 
-test("a log that is damaged in more than a body is refused with file and offset, and nothing changes on the disk", async () => {
+test("a corrupt record header stops the start with the file and offset, and the disk is unchanged", async () => {
   const publisher = await cluster.publisher();
   for (let i = 0; i < 50; i++) await publisher.ask({ body: `body ${i} ${"x".repeat(500)}`, durability: 2 });
   publisher.drop();
@@ -108,7 +111,7 @@ test("a log that is damaged in more than a body is refused with file and offset,
   const dir = join(cluster.dir, "node1", "data", "log");
   const file = readdirSync(dir).map((name) => join(dir, name)).find((path) => readFileSync(path).includes("body 10 "));
   const size = statSync(file).size;
-  const at = readFileSync(file).indexOf("body 10 ") - 2; // the checksum of the record's head
+  const at = readFileSync(file).indexOf("body 10 ") - 2; // This is the checksum of the record's header.
   const fd = openSync(file, "r+");
   const byte = Buffer.alloc(1);
   readSync(fd, byte, 0, 1, at);
@@ -126,7 +129,7 @@ test("a log that is damaged in more than a body is refused with file and offset,
   assert.deepEqual(readdirSync(dir), names);
 });
 
-test("a node with little memory refuses messages before it is used up, and lets in who takes them when it has even less", async () => {
+test("a node under memory pressure rejects messages, and still admits clients that remove them", async () => {
   const small = await Cluster.up({ nodes: 1, dataKiB: 640 << 10, set: { "max-messages-memory": 1 << 30 } });
   try {
     let publisher = await small.publisher();

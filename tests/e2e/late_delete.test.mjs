@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { after, before, test } from "node:test";
 import { Cluster, root } from "./lib.mjs";
-import { HttpConnection, sqsRequest } from "./pull.mjs";
+import { HttpConnection, sqsRequest } from "./sqs_smq.mjs";
 
 let cluster;
 before(async () => { cluster = await Cluster.up({ nodes: 1 }); }, { timeout: 60000 });
@@ -11,7 +11,7 @@ after(() => cluster?.down());
 
 /** Sends one message with a key to `destination`, then runs a function of late_delete.py on `queue`. */
 async function check(name, queue, destination = queue) {
-  const { access_key: key, nodes: [{ pull: endpoint }] } = cluster.info;
+  const { access_key: key, nodes: [{ sqs: endpoint }] } = cluster.info;
   const request = sqsRequest(key, "SendMessage", { QueueUrl: destination, MessageBody: "job", MessageGroupId: "customer-7" });
   assert.equal((await HttpConnection.once(endpoint, request)).status, 200);
   const env = { ENDPOINT: endpoint, AWS_ACCESS_KEY_ID: key.id, AWS_SECRET_ACCESS_KEY: key.secret };

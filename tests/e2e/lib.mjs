@@ -1,4 +1,5 @@
-// What the end-to-end tests share: clusters of real processes and clients over the package ws.
+// The shared helpers of the end-to-end tests: clusters of real processes, and WebSocket clients based on the ws
+// package.
 import { execFile, execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import net from "node:net";
@@ -11,25 +12,25 @@ import WebSocket from "ws";
 export const root = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 const script = join(root, "deploy", "local-cluster");
 export const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
-/** For what is not async: nothing else of this process goes on meanwhile. */
+/** Sleeps synchronously, which blocks the entire process. */
 export const sleepNow = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 
-// Deadlines tell a fault from a machine that is busy: nothing waits this long that goes well.
+// These timeouts are long, so that only a fault reaches them and a busy machine does not.
 export const REPLY_MS = 20000;
 const CONDITION_MS = 30000;
-// A node that gets no time for a second must not cost the others their leader in the middle of a test about something
-// else. A leader that is ended is followed at once all the same. Tests of a frozen one have the default, 1000.
+// A long election timeout prevents a short stall from causing an election during an unrelated test. A leader that exits
+// is still replaced immediately. Tests that pause a leader set the default of 1000 ms.
 const CALM_ELECTION_MS = 4000;
-// Left to itself a new cluster is nearly always led by node 1, and a test that counts on that would fail by chance.
+// Node 1 almost always leads a new cluster. Choosing another node exposes tests that rely on that by accident.
 const FIRST_LEADER = 2;
 
-/** A program of the build: of HOLDFAST_BIN if that is set. folder: of its sources. */
-export function program(folder, name) {
+/** Returns the path of a built program, in HOLDFAST_BIN if that is set. `dir` is its directory below src. */
+export function program(dir, name) {
   const base = process.env.HOLDFAST_BIN ?? join(root, "build");
-  return [join(base, name), join(base, "src", folder, name)].find((path) => existsSync(path));
+  return [join(base, name), join(base, "src", dir, name)].find((path) => existsSync(path));
 }
 
-/** Waits until fn gives something true; its last error is thrown at the deadline. */
+/** Polls until fn returns a true value, and returns that value. Throws fn's last error after `ms`. */
 export async function until(fn, ms = CONDITION_MS, every = 50) {
   const end = Date.now() + ms;
   let last = new Error("the condition was not met");
@@ -55,7 +56,7 @@ export function crc32c(bytes) {
   return (crc ^ 0xffffffff) >>> 0;
 }
 
-const PORTS = 90; // of a cluster
+const PORTS = 90; // The number of ports that one cluster uses.
 
 async function isFree(port) {
   return new Promise((done) => {
@@ -75,11 +76,11 @@ async function freeBase() {
   throw new Error("no free ports");
 }
 
-/** What holdfastctl prints. When it fails, the error has its words. */
+/** Runs holdfastctl and returns its standard output. Throws an error with its standard error if it fails. */
 export const printed = (...args) => execFileSync(program("ctl", "holdfastctl"), args, { encoding: "utf8", stdio: "pipe" });
 
 export class Cluster {
-  /** dataKiB: how much the nodes may allocate (RLIMIT_DATA). */
+  /** Starts a cluster with the settings in `set`. `dataKiB` limits each node's memory (RLIMIT_DATA). */
   static async up({ nodes = 3, set = {}, dataKiB = "unlimited" } = {}) {
     const c = new Cluster();
     const settings = Object.entries({ "election-timeout-ms": CALM_ELECTION_MS, ...set }).flatMap(([name, value]) => ["--set", `${name}=${value}`]);
@@ -91,7 +92,7 @@ export class Cluster {
         break;
       } catch (error) {
         rmSync(c.dir, { recursive: true, force: true });
-        if (tries === 1 || !/ in use/.test(error.stderr)) throw error; // else somebody was faster
+        if (tries === 1 || !/ in use/.test(error.stderr)) throw error; // Retry only if another process took a port first.
       }
     }
     c.ca = readFileSync(c.info.ca);
@@ -99,7 +100,7 @@ export class Cluster {
     return c;
   }
 
-  /** Hands leadership to that node, unless it has it. */
+  /** Transfers leadership to the node, unless it is already the leader. */
   leadBy(id) {
     return until(() => this.leader() === id || (this.ctl(id, "cluster", "step-down", "--to", String(id)) && this.leader() === id));
   }
@@ -108,7 +109,7 @@ export class Cluster {
     return execFileSync(script, [...args, "--dir", this.dir], { encoding: "utf8", timeout: 60000 }).trim();
   }
 
-  /** Does not block the event loop. */
+  /** Runs local-cluster like run(), but without blocking the event loop. */
   async command(...args) {
     return new Promise((done, fail) => {
       execFile(script, [...args, "--dir", this.dir], { encoding: "utf8", timeout: 60000 }, (error, out) => (error ? fail(error) : done(out.trim())));
@@ -123,12 +124,12 @@ export class Cluster {
     }
   }
 
-  /** Of the nodes as they run now. */
+  /** Returns the current process ids of the nodes. */
   pids() {
     return this.info.nodes.map(({ id }) => Number(readFileSync(join(this.dir, `node${id}`, "pid"), "utf8")));
   }
 
-  /** Waits until there is a leader, another one than that. */
+  /** Waits for a leader other than `not`, and returns its id. */
   async waitLeader(not = 0) {
     return until(() => {
       const id = this.leader();
@@ -136,7 +137,7 @@ export class Cluster {
     });
   }
 
-  /** holdfastctl on one node's control socket: the parsed --json document. */
+  /** Runs holdfastctl on a node's control socket and returns the parsed --json output. */
   ctl(id, ...args) {
     const socket = this.info.nodes.find((n) => n.id === id).socket;
     return JSON.parse(execFileSync(program("ctl", "holdfastctl"), ["--json", "--socket", socket, ...args], { encoding: "utf8", timeout: 30000 }));
@@ -154,10 +155,11 @@ export class Cluster {
     return { ...this.info.logins[role], role, queuetype: "distribute", ...more };
   }
 
-  /** A client that is logged in; node counts from 0, socket has options of the package ws. */
+  /** Returns a logged-in client. `node` is a zero-based index, and `socket` has options for the ws package. */
   async client(role, { node = 0, socket, ...more } = {}) {
     const c = await Client.open(this.info.nodes[node].url, this.ca, socket);
-    c.loginReply = await c.ask(this.login(role, more)).catch((error) => { c.drop(); throw error; }); // or it would be in the way of the next try
+    // An open connection could block the next attempt.
+    c.loginReply = await c.ask(this.login(role, more)).catch((error) => { c.drop(); throw error; });
     if (c.loginReply.status !== "Success.") throw new Error(`login: ${JSON.stringify(c.loginReply)}`);
     return c;
   }
@@ -175,9 +177,10 @@ export class Cluster {
   }
 }
 
-const contexts = new WeakMap(); // by CA: to make one takes a millisecond, and some tests connect thousands of times
+const contexts = new WeakMap(); // TLS contexts, cached by CA. Creating one takes 1 ms, and some tests connect thousands of times.
 
-/** What a client trusts. A context would overrule options of TLS: with any options there is none. */
+/** Returns the TLS options that trust the CA. A cached context would override other options, so it is used only without
+ * them. */
 function trusting(ca, options) {
   if (!Buffer.isBuffer(ca) || Object.keys(options).length > 0) return { ca };
   if (!contexts.has(ca)) contexts.set(ca, createSecureContext({ ca }));
@@ -213,7 +216,7 @@ export class Client {
       if (Date.now() > end) throw new Error(`no ${what} within ${ms} ms`);
       await new Promise((done) => {
         const timer = setTimeout(done, Math.max(1, end - Date.now()));
-        this.waiting.push(() => { clearTimeout(timer); done(); }); // else the process would stay for it at the end
+        this.waiting.push(() => { clearTimeout(timer); done(); }); // A pending timer would delay the exit of the process.
       });
     }
   }

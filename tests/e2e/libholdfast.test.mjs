@@ -1,5 +1,5 @@
-// libholdfast as a C programmer gets it: installed, found by pkg-config, and with the README's program.
-// How it behaves through faults is in tests/clients/scenarios.json.
+// Tests the installed libholdfast: pkg-config, exported symbols and the README's program. tests/clients/scenarios.json
+// tests its behaviour under faults.
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -36,34 +36,34 @@ for (const kind of ["shared", "static"])
     assert.equal(run(`./${kind}`, ...there), "got Order 1234 is ready\n");
   });
 
-test("both export the functions of the manual page and nothing else", () => {
+test("both libraries export exactly the functions in the man page", () => {
   const wanted = read("man/libholdfast.3").match(/(?<=^\.Nm )holdfast_\w+/gm).sort();
   assert.deepEqual(symbols("--defined-only", "--dynamic", join(libdir, "libholdfast.so")), wanted);
   assert.deepEqual(symbols("--defined-only", "--extern-only", join(libdir, "libholdfast.a")), wanted);
 });
 
-test("it needs only OpenSSL, and has no call that prints, exits or sets a signal handler", () => {
+test("the library needs only OpenSSL, and never prints, exits or sets a signal handler", () => {
   const shared = join(libdir, "libholdfast.so");
   const needed = run("readelf", "-d", shared).match(/(?<=NEEDED.*\[)lib\w+/g);
   assert.deepEqual(needed.sort(), ["libc", "libcrypto", "libssl"]);
-  const rude = /^_*(std(out|err)|v?[fd]?printf(_chk)?|f?puts|perror|syslog|exit|signal|sigaction|mallopt)$/;
-  assert.deepEqual(symbols("--undefined-only", "--dynamic", shared).filter((name) => rude.test(name)), []);
+  const forbidden = /^_*(std(out|err)|v?[fd]?printf(_chk)?|f?puts|perror|syslog|exit|signal|sigaction|mallopt)$/;
+  assert.deepEqual(symbols("--undefined-only", "--dynamic", shared).filter((name) => forbidden.test(name)), []);
 });
 
-test("threads, callbacks and the limits of a consumer", () => {
+test("threads, callbacks and consumer limits work", () => {
   run(join(build, "tests/clients/calls"), ...there);
   const { messages, saved_sessions } = cluster.ctl(1, "queue", "show", "demo");
   assert.deepEqual([messages, saved_sessions], [0, 0]);
 });
 
-test("a copy queue loses nothing to a handler that is behind", async (t) => {
-  const way = ["--copy", "--url", there[0], "--login-file", there[1], "--ca", there[2]];
-  const sub = spawn(program("ctl", "holdfastctl"), ["sub", "--capacity", "2", "--count", "101", "--timeout", "120", ...way]);
+test("a slow handler loses no copy messages", async (t) => {
+  const options = ["--copy", "--url", there[0], "--login-file", there[1], "--ca", there[2]];
+  const sub = spawn(program("ctl", "holdfastctl"), ["sub", "--capacity", "2", "--count", "101", "--timeout", "120", ...options]);
   const ended = once(sub, "close");
   t.after(() => sub.kill());
-  await until(() => printed("pub", "first", ...way) === "1\n");
+  await until(() => printed("pub", "first", ...options) === "1\n");
   const body = "x".repeat(4000);
-  printed("pub", body, "--count", "100", ...way); // more than its pipe takes
+  printed("pub", body, "--count", "100", ...options); // This is more than the subscriber's output pipe can buffer.
   assert.equal((await sub.stdout.toArray()).join(""), `first\n${`${body}\n`.repeat(100)}`);
   assert.deepEqual(await ended, [0, null]);
 });

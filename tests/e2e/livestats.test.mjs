@@ -1,12 +1,12 @@
-// The live counters are what is there: after a bit of everything, with the leader killed in the middle of it and another
-// one that hands over, each column equals what a count by listing gives, and what the clients themselves hold.
+// Tests the live counters after a mixed workload with a failover, and again after a leadership transfer. Each counter
+// must match the message listings and the clients' own in-flight messages.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Cluster, sleep, until } from "./lib.mjs";
 import { Administrator, LONG_DELAY, Publisher, Subscriber } from "./livestats_load.mjs";
 
 const PAGE = 100;
-const SAVED_SECS = 60; // a session that nobody can resume, its id being lost, is gone after that
+const SAVED_SECS = 60; // A session whose id was lost with a reply expires after this time.
 
 let cluster;
 let publishers;
@@ -24,7 +24,7 @@ async function live() {
   return { messages, publishers: publisherCount, subscribers: subscriberCount, saved, admins, held, dead, delayed, durable };
 }
 
-/** All rows of a list, from the start, or from the end. */
+/** Returns all rows of a listing, which is paged from the start or from the end. */
 async function list(cmd, isBackwards) {
   const rows = [];
   for (let id = ""; ;) {
@@ -40,7 +40,7 @@ async function list(cmd, isBackwards) {
   }
 }
 
-/** The counters, as a count of everything gives them. */
+/** Computes the expected counters from the listings and the clients. */
 async function count(saved) {
   const [rows, dead] = [await list("getmsgs"), await list("getdlqmsgs")];
   assert.deepEqual(await list("getmsgs", true), rows);
@@ -58,7 +58,7 @@ async function count(saved) {
   };
 }
 
-/** Waits until what was on its way has arrived: the counters are the counted ones. */
+/** Waits until the live counters equal the computed counters, and returns them. */
 async function compare(t, what, saved = 0) {
   const counters = await until(async () => { const now = await live(); assert.deepEqual(now, await count(saved)); return now; }, (SAVED_SECS + 30) * 1000, 100);
   t.diagnostic(`${what}: ${Object.entries(counters).map(([name, value]) => `${name} ${value}`).join(", ")}`);
@@ -76,8 +76,8 @@ async function load() {
   await sleep(3000);
   await cluster.command("start", String(leader));
   await Promise.all(actors().map((actor) => actor.stop()));
-  await publishers[0].publish(500); // more than the subscribers may hold
-  await sleep(1200); // the short delays end
+  await publishers[0].publish(500); // This exceeds the subscribers' total capacity.
+  await sleep(1200); // Wait for the short delays to end.
 }
 
 test("the live counters equal a count of everything", async (t) => {
@@ -92,7 +92,7 @@ test("the live counters equal a count of everything", async (t) => {
   const leader = await cluster.waitLeader();
   cluster.ctl(leader, "cluster", "step-down");
   await cluster.waitLeader(leader);
-  assert.ok(actors().every(({ client }) => client?.closeCode === undefined), "all stay");
+  assert.ok(actors().every(({ client }) => client?.closeCode === undefined), "all clients must stay connected");
   await subscribers[5].comeBack();
-  assert.deepEqual(await compare(t, "after a hand-over, all back"), counters); // durability 0 too
+  assert.deepEqual(await compare(t, "after a leadership transfer and a resume"), counters); // Messages of durability 0 also survive a transfer.
 });

@@ -1,5 +1,5 @@
-// The load of livestats.test.mjs: clients that do a bit of everything until they are told to stop, and that know
-// afterwards what they hold. Random, but each choice is possible at any time, so no seed is needed to read a failure.
+// The workload of livestats.test.mjs. The clients send random requests until they are stopped, and track their
+// in-flight messages. Every choice is valid at any time, so a failure can be understood without a seed.
 import assert from "node:assert/strict";
 import { Client, sleep, until } from "./lib.mjs";
 
@@ -10,22 +10,23 @@ const pick = (list) => list[below(list.length)];
 export const LONG_DELAY = 3600;
 const TRIES = 40;
 
-/** Its body begins with its durability, which a delivery does not tell. */
+/** Returns a message with a random durability. The body starts with that number, because deliveries do not include
+ * it. */
 function anyDurability(text) {
   const durability = below(3);
   return { body: `${durability}${text}`, durability };
 }
 
-/** A client that comes back, at another node, for as long as it is wanted. */
+/** A client that reconnects to another node after each failure, until it is stopped. */
 class Actor {
   constructor(cluster, index) {
-    Object.assign(this, { cluster, node: index % 3, going: true, client: null });
+    Object.assign(this, { cluster, node: index % 3, isRunning: true, client: null });
     this.work = this.run();
-    this.work.catch(() => {}); // stop() tells
+    this.work.catch(() => {}); // stop() reports the error.
   }
 
   async run() {
-    while (this.going) {
+    while (this.isRunning) {
       try {
         this.client ??= await this.connect();
         await this.act();
@@ -44,7 +45,7 @@ class Actor {
     this.client = null;
   }
 
-  /** Connects if it is not connected, however long it takes a cluster to find a leader. */
+  /** Connects if necessary, and retries while the cluster elects a leader. */
   comeBack() {
     return until(async () => {
       if (this.client?.closeCode !== undefined) this.client = null;
@@ -53,9 +54,9 @@ class Actor {
     }, 60000, 100);
   }
 
-  /** Ends the work; the client stays connected. */
+  /** Stops the workload. The client stays connected. */
   stop() {
-    this.going = false;
+    this.isRunning = false;
     return this.work;
   }
 }
@@ -96,37 +97,38 @@ export class Subscriber extends Actor {
   }
 
   forget() {
-    Object.assign(this, { sessionid: "", mayBeGone: true, tries: 0, story: "no reply was lost" });
+    Object.assign(this, { sessionid: "", mayBeGone: true, tries: 0, lastError: "no reply was lost" });
   }
 
-  /** Resumes its session, whatever it takes, and what it holds comes again; one that may not be there gets a while. */
+  /** Logs in, and resumes the session with redelivery if there is one. A session that may no longer exist is abandoned
+   * after TRIES attempts. */
   async connect() {
     this.held.clear();
     const client = await Client.open(this.cluster.info.nodes[this.node].url, this.cluster.ca);
-    client.socket.on("message", () => this.sort(client));
+    client.socket.on("message", () => this.trackFrame(client));
     const resume = this.sessionid ? { sessionid: this.sessionid, replay: true } : {};
-    const lost = (error) => { // it may have been resumed under a new id, which nobody knows now
+    const lost = (error) => { // The session may have been resumed under a new id that was lost with the reply.
       this.mayBeGone = true;
-      this.story = error.message;
+      this.lastError = error.message;
       client.drop();
       throw error;
     };
     const reply = await client.ask(this.cluster.login("subscriber", { capacity: this.capacity, ...resume })).catch(lost);
     if (reply.code === 109 && this.mayBeGone && ++this.tries > TRIES) this.forget();
-    if (reply.status !== "Success.") throw new Error(`login: ${JSON.stringify(reply)}, try ${this.tries}, ${this.mayBeGone ? "may be gone" : "is there"}; ${this.story}`);
+    if (reply.status !== "Success.") throw new Error(`login: ${JSON.stringify(reply)}, try ${this.tries}, ${this.mayBeGone ? "may be gone" : "is there"}; ${this.lastError}`);
     Object.assign(this, { sessionid: reply.sessionid, tries: 0, isLeaving: false });
     return client;
   }
 
-  /** Takes the newest frame away if it is no reply. */
-  sort(client) {
+  /** Removes the newest frame and updates the in-flight set, unless the frame is a reply. */
+  trackFrame(client) {
     const frame = client.frames.at(-1);
     if (frame?.status !== undefined) return;
     client.frames.pop();
     if (frame.deleted || frame.movedtodlq) {
       this.held.delete(frame.id);
     } else {
-      // A durable message proves that the next leader knows the session, unless a logout is on its way.
+      // A durable delivery proves that the next leader knows the session, unless a logout is pending.
       if (!frame.body.startsWith("0") && !this.isLeaving) this.mayBeGone = false;
       this.held.add(frame.id);
     }
@@ -145,7 +147,7 @@ export class Subscriber extends Actor {
   }
 
   async logout() {
-    this.mayBeGone = this.isLeaving = true; // if the reply does not come
+    this.mayBeGone = this.isLeaving = true; // The session's state is unknown if the reply is lost.
     await this.client.ask({ logout: true });
     this.client = null;
     this.forget();

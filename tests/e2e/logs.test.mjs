@@ -1,5 +1,5 @@
-// The log at its highest level, in both formats: every line is one, from the first byte to the last, whoever wrote it;
-// no body, password or id of a session is in it; and every event has a name that the manual page lists.
+// Tests the debug log in both formats. Every line must parse, contain no body, password or session id, and use an event
+// name that the man page lists.
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { execFileSync, spawnSync } from "node:child_process";
@@ -8,7 +8,7 @@ import net from "node:net";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { Cluster, Client, program, root, until } from "./lib.mjs";
-import { get, parseLogfmt, readLog } from "./ops.mjs";
+import { get, parseLogfmt, readLog } from "./monitoring.mjs";
 
 const clusters = [];
 after(() => { for (const c of clusters) c.down(); });
@@ -17,7 +17,7 @@ const server = program("server", "holdfastd");
 
 const documented = new Set([...readFileSync(join(root, "man/holdfastd.8"), "utf8").matchAll(/^\.It Li (.+)$/gm)].flatMap((m) => m[1].split(/[ ,]+/)));
 
-/** Bodies, ids of sessions and messages, passwords that went over the wire. */
+/** Runs a workload and returns the bodies, ids and passwords that it sent or received. */
 async function scenario(cluster) {
   const secrets = Object.values(cluster.info.logins).map((l) => l.password);
   const body = () => {
@@ -40,7 +40,7 @@ async function scenario(cluster) {
   secrets.push(again.loginReply.sessionid);
   const admin = await cluster.admin();
   for (const cmd of ["getcfg", "getlivestats", "getmsgs", "getdlqmsgs"]) await admin.ask({ cmd });
-  // What is refused must not be quoted either.
+  // Rejected input must not be logged either.
   const bad = await Client.open(cluster.info.nodes[0].url, cluster.ca);
   bad.send({ ...cluster.login("publisher"), password: body() });
   await bad.closed;
@@ -48,7 +48,7 @@ async function scenario(cluster) {
   broken.send(`{"username":"${body()}\n`);
   await broken.closed;
   for (const p of [{ body: body(), durability: 7 }, { body: { a: body() } }]) await publishers[0].ask(p).catch(() => {});
-  // Strangers on every port.
+  // Send garbage that imitates log lines to each port.
   for (const url of cluster.info.nodes.flatMap((n) => [n.url, n.metrics, `http://127.0.0.1:${Number(new URL(n.url).port) + 10}`]))
     await new Promise((done) => {
       const s = net.connect(Number(new URL(url).port), "127.0.0.1", () => s.end("\x00\xff event=forged\nts=2026 level=error\r\n\r\n"));
@@ -60,7 +60,7 @@ async function scenario(cluster) {
   return secrets;
 }
 
-async function upset(cluster) {
+async function disrupt(cluster) {
   const leader = await cluster.waitLeader();
   cluster.run("kill", String(leader));
   await cluster.waitLeader(leader);
@@ -73,11 +73,11 @@ async function upset(cluster) {
 }
 
 for (const format of ["logfmt", "json"])
-  test(`every line is ${format}, and tells no secret`, { timeout: 180000 }, async () => {
+  test(`every line is valid ${format} and contains no secret`, { timeout: 180000 }, async () => {
     const cluster = await Cluster.up({ nodes: 3, set: { "log-level": "debug", "log-format": format, "message-timeout-secs": 1 } });
     clusters.push(cluster);
     const secrets = await scenario(cluster);
-    await upset(cluster);
+    await disrupt(cluster);
     cluster.run("down");
     const events = new Set();
     for (const node of cluster.info.nodes) {
@@ -95,7 +95,7 @@ for (const format of ["logfmt", "json"])
     for (const event of events) assert.ok(documented.has(event), `${event} is not in man/holdfastd.8`);
   });
 
-test("a server that does not start says so in lines of the same form", () => {
+test("startup errors are logged in the same format", () => {
   const cluster = clusters[0];
   const config = readFileSync(join(cluster.info.nodes[0].dir, "holdfast.conf"), "utf8");
   const run = (name, text) => {

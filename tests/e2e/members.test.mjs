@@ -1,5 +1,5 @@
-// Who belongs to a cluster: what is refused and with which exit code, no answer without a quorum but by a deadline, and
-// what is left of a lost majority. tests/drills/members has the changes under load.
+// Tests membership commands: invalid requests, invitations, timeouts without a quorum, and recovery after a lost
+// majority. The drills test membership changes under load.
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { chmodSync, chownSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -18,7 +18,7 @@ const ctl = program("ctl", "holdfastctl");
 const server = program("server", "holdfastd");
 const nodeOf = (id) => cluster.info.nodes.find((n) => n.id === id);
 
-/** One command; with --json there is always one document. */
+/** Runs holdfastctl with --json, and returns its exit code, standard error and parsed output. */
 function run(...args) {
   const r = spawnSync(ctl, ["--json", ...args], { encoding: "utf8", timeout: 60000, stdio: ["ignore", "pipe", "pipe"] });
   return { code: r.status, err: r.stderr, out: r.stdout.trim() === "" ? {} : JSON.parse(r.stdout) };
@@ -49,27 +49,27 @@ const REFUSED = [
   [4, "cluster", "step-down", "--to", "9"],
   [2, "cluster", "format-version", "0"],
   [2, "cluster", "remove", "x", "--yes"],
-  [2, "cluster", "remove", "3"], // not confirmed, and nobody to ask
+  [2, "cluster", "remove", "3"], // There is no --yes and no terminal.
   [2, "cluster", "format-version", "two"],
   [2, "cluster", "invite", "4"],
   [2, "cluster", "replace", "3", "3", "127.0.0.1:1", "--yes"],
   [2, "cluster", "join"],
   [2, "cluster", "recover"],
 ];
-test("what makes no sense is refused with its code, and changes nothing", () => {
+test("an invalid membership command fails with its exit code and changes nothing", () => {
   for (const [code, ...args] of REFUSED) {
     const r = args[1] === "join" || args[1] === "recover" ? run(...args) : at(1, ...args);
     assert.equal(r.code, code, `${args.join(" ")}: ${r.err}`);
-    assert.ok(r.out.error, `${args.join(" ")} says why in its document`);
+    assert.ok(r.out.error, `${args.join(" ")} must have an error in its JSON output`);
   }
-  assert.equal(at(1, "cluster", "remove", "7", "--yes").code, 0, "who is no member is gone already");
+  assert.equal(at(1, "cluster", "remove", "7", "--yes").code, 0, "removing a non-member must succeed");
   assert.deepEqual(at(1, "cluster", "members").out.members.map((m) => [m.id, m.role !== "stand-by"]), [[1, true], [2, true], [3, true]]);
 });
 
-test("an invitation says what a new node needs; a configuration that does not fit is told line by line", () => {
+test("an invitation has the new node's settings, and join reports each mismatched setting", () => {
   const file = join(cluster.dir, "invite.json");
   assert.equal(at(1, "cluster", "invite", "4", "127.0.0.1:1", "--out", file).code, 0);
-  assert.equal(at(1, "cluster", "invite", "4", "127.0.0.1:1", "--out", file).code, 5, "it is never written over");
+  assert.equal(at(1, "cluster", "invite", "4", "127.0.0.1:1", "--out", file).code, 5, "an invitation must not be overwritten");
   const invite = JSON.parse(readFileSync(file, "utf8"));
   assert.equal(invite.node, 4);
   assert.match(invite.ca, /BEGIN CERTIFICATE/);
@@ -80,32 +80,33 @@ test("an invitation says what a new node needs; a configuration that does not fi
     writeFileSync(conf, text);
     return run("cluster", "join", "--config", conf, "--invite", file);
   };
-  assert.match(tryWith(lines).err, /node-id is 1, the invitation is for node 4/);
+  assert.match(tryWith(lines).err, /node-id is 1, but the invitation is for node 4/);
   const four = lines.replace(/^node-id = 1$/m, "node-id = 4");
   assert.match(tryWith(four.replace(/^cluster-token = .*$/m, "cluster-token = other")).err, /cluster-token = /);
-  const three = invite.initial_cluster.split(",")[2]; // one that is there and not named
+  const three = invite.initial_cluster.split(",")[2]; // This existing member is omitted from the configuration.
   assert.match(tryWith(four.replace(`,${three}`, "")).err, new RegExp(`initial-cluster = ${three}`));
-  assert.match(tryWith(four).err, /the invitation has none/, "its own entry is not needed");
-  assert.match(tryWith(four.replace(/^initial-cluster = .*$/m, `initial-cluster = ${invite.initial_cluster}`)).err, /cluster.pem.*the invitation has none|the invitation has none/);
+  assert.match(tryWith(four).err, /is not included in the invitation/, "its own entry is not needed");
+  assert.match(tryWith(four.replace(/^initial-cluster = .*$/m, `initial-cluster = ${invite.initial_cluster}`)).err, /cluster.pem.*is not included in the invitation|is not included in the invitation/);
   assert.ok(!existsSync(join(cluster.dir, "node4", "data")), "nothing was made");
 });
 
-test("an invitation is signed by an authority of the nodes alone", () => {
+test("an invitation can be signed only by the cluster's CA", () => {
   const invite = (ca, out) => at(1, "cluster", "invite", "4", "127.0.0.1:1", "--ca-cert", join(cluster.dir, `${ca}.pem`),
     "--ca-key", join(cluster.dir, `${ca}.key`), "--out", join(cluster.dir, out));
   const wrong = invite("ca", "wrong.json");
   assert.equal(wrong.code, 1);
-  assert.match(wrong.err, /ca\.pem is not among the authorities of the node's cluster-ca/);
+  assert.match(wrong.err, /ca\.pem is not among the authorities in the node's cluster-ca/);
   assert.ok(!existsSync(join(cluster.dir, "wrong.json")), "nothing was written");
   assert.equal(invite("cluster-ca", "right.json").code, 0);
   assert.match(JSON.parse(readFileSync(join(cluster.dir, "right.json"), "utf8")).cert, /BEGIN CERTIFICATE/);
 });
 
-test("a node that joined and was not added yet says what it is", async () => {
+test("a node that has joined but was not added reports that state", async () => {
   const dir = join(cluster.dir, "node9");
   mkdirSync(dir);
-  const text = readFileSync(join(nodeOf(1).dir, "holdfast.conf"), "utf8").replace(/^(pull|amqp|admin)-.*\n/gm, "");
-  const free = [18, 8, 28].map((i) => Number(text.match(/^websocket-listen = .*:([0-9]+)$/m)[1]) + i); // those of a ninth node
+  const text = readFileSync(join(nodeOf(1).dir, "holdfast.conf"), "utf8").replace(/^(sqs|amqp|admin)-.*\n/gm, "");
+  // These are the ports of a ninth node.
+  const free = [18, 8, 28].map((i) => Number(text.match(/^websocket-listen = .*:([0-9]+)$/m)[1]) + i);
   const invitation = join(cluster.dir, "nine.json");
   assert.equal(at(1, "cluster", "invite", "9", `127.0.0.1:${free[0]}`, "--ca-cert", join(cluster.dir, "cluster-ca.pem"),
     "--ca-key", join(cluster.dir, "cluster-ca.key"), "--out", invitation).code, 0);
@@ -126,13 +127,13 @@ test("a node that joined and was not added yet says what it is", async () => {
     assert.deepEqual(shown.members.map((m) => m.role), ["unknown", "unknown", "unknown", "joining"]);
     const plain = spawnSync(ctl, ["--socket", socket, "cluster", "members"], { encoding: "utf8" }).stdout;
     assert.match(plain, /^ *9 +joining /m);
-    assert.match(plain, /it waits to be added \(cluster add 9\)/);
+    assert.match(plain, /not a member yet: add it with 'cluster add 9'/);
   } finally {
     child.kill("SIGKILL");
   }
 });
 
-/** Runs a node that local-cluster would wait for in vain. */
+/** Starts a node directly, because local-cluster would wait for it to become ready. */
 function runNode(dir) {
   const child = spawn(server, ["--config", join(dir, "holdfast.conf")], { stdio: ["ignore", "ignore", "pipe"] });
   child.text = "";
@@ -142,7 +143,7 @@ function runNode(dir) {
 
 const ELECTION_MS = 1000;
 
-test("a voter with a wiped disk has no vote before it has everything, also when its directory was made anew", async () => {
+test("a voter with a wiped disk does not vote until it has caught up, even after data init", async () => {
   const c = await Cluster.up({ nodes: 3, set: { "election-timeout-ms": ELECTION_MS } });
   const children = [];
   try {
@@ -158,9 +159,9 @@ test("a voter with a wiped disk has no vote before it has everything, also when 
     rmSync(join(dir(2), "data"), { recursive: true });
     assert.equal(run("data", "init", "--config", join(dir(2), "holdfast.conf")).code, 0);
     for (const id of [1, 2]) children.push(runNode(dir(id)));
-    // Node 1 lacks the five messages; with the vote of 2 it would lead without them.
+    // Node 1 lacks the five messages. With the vote of node 2, it would become the leader and lose them.
     await until(() => children[1].text.includes("event=node.empty_data_dir"));
-    await until(() => [1, 2].every((id) => ask(id, "cluster", "status").role)); // they can be asked
+    await until(() => [1, 2].every((id) => ask(id, "cluster", "status").role)); // Wait until both control sockets reply.
     const until_ = performance.now() + 4 * ELECTION_MS;
     while (performance.now() < until_) {
       assert.notEqual(ask(1, "cluster", "status").role, "leader");
@@ -184,7 +185,7 @@ test("a voter with a wiped disk has no vote before it has everything, also when 
   }
 });
 
-test("a node is removed through its own socket, the leader too, and is told the truth", async () => {
+test("a leader or follower can be removed through its own socket, and then reports its removal", async () => {
   const c = await Cluster.up({ nodes: 3 });
   try {
     const leader = await c.waitLeader();
@@ -194,11 +195,11 @@ test("a node is removed through its own socket, the leader too, and is told the 
       const removed = ask("cluster", "remove", String(id), "--yes");
       assert.equal(removed.code, 0, removed.err);
       assert.equal(removed.out.done, true);
-      assert.equal(ask("cluster", "remove", String(id), "--yes").code, 0, "again: it is gone");
+      assert.equal(ask("cluster", "remove", String(id), "--yes").code, 0, "a repeated removal must succeed");
       const refused = ask("queue", "list");
       assert.equal(refused.code, 7);
-      assert.match(refused.err, /not a member: ask one of them/);
-      assert.match(ask("cluster", "members").out.note, /no member any more/);
+      assert.match(refused.err, /has been removed from the cluster: run the command on a member/);
+      assert.match(ask("cluster", "members").out.note, /no longer a member/);
     }
     const last = [1, 2, 3].find((id) => id !== leader && id !== other);
     assert.deepEqual(c.ctl(last, "cluster", "members").members.map((m) => m.id), [last]);
@@ -207,7 +208,7 @@ test("a node is removed through its own socket, the leader too, and is told the 
   }
 });
 
-test("what root writes into a node's directory belongs to the node's user, and a recovery says when it is done", { skip: process.getuid() !== 0 }, async () => {
+test("files that root writes belong to the node's user, and recover reports its result", { skip: process.getuid() !== 0 }, async () => {
   const c = await Cluster.up({ nodes: 3 });
   const user = 65534;
   try {
@@ -215,11 +216,11 @@ test("what root writes into a node's directory belongs to the node's user, and a
     const { dir } = c.info.nodes[0];
     const data = join(dir, "data");
     const all = () => readdirSync(data, { recursive: true }).map((name) => join(data, name));
-    for (const folder of [c.dir, dir]) chmodSync(folder, 0o711);
+    for (const parent of [c.dir, dir]) chmodSync(parent, 0o711);
     for (const path of [data, ...all()]) chownSync(path, user, user);
     const recover = () => spawnSync(ctl, ["cluster", "recover", "--config", join(dir, "holdfast.conf"), "--yes"], { encoding: "utf8" });
     assert.match(recover().stdout, /^Recovered: node 1 is the only member\. Start it\.\n/);
-    assert.match(recover().stdout, /^Nothing to do: node 1 is the only voter already/);
+    assert.match(recover().stdout, /^Nothing to do: node 1 is already the only voter/);
     assert.deepEqual(all().filter((path) => statSync(path).uid !== user), []);
     rmSync(data, { recursive: true });
     chownSync(dir, user, user);
@@ -230,7 +231,7 @@ test("what root writes into a node's directory belongs to the node's user, and a
   }
 });
 
-test("without a quorum a change is refused by a deadline; what is left can go on alone", async () => {
+test("a change without a quorum times out, and the surviving node can be recovered alone", async () => {
   const publisher = await cluster.client("publisher");
   for (let i = 0; i < 20; i++) assert.equal((await publisher.ask({ body: `kept ${i}`, durability: 2 })).status, "Success.");
   const leader = await cluster.waitLeader();
@@ -243,14 +244,14 @@ test("without a quorum a change is refused by a deadline; what is left can go on
   assert.equal(removed.code, 3, removed.err);
   assert.ok(performance.now() - from < 25000, "it does not hang");
   const conf = join(nodeOf(leader).dir, "holdfast.conf");
-  assert.equal(run("cluster", "recover", "--config", conf, "--yes").code, 5, "it runs: refused");
+  assert.equal(run("cluster", "recover", "--config", conf, "--yes").code, 5, "recover must reject a running node");
   cluster.run("kill", String(leader));
   assert.equal(run("cluster", "recover", "--config", conf).code, 2, "not confirmed");
   const last = run("data", "check", join(nodeOf(leader).dir, "data")).out;
   const recovered = run("cluster", "recover", "--config", conf, "--yes");
   assert.equal(recovered.code, 0, recovered.err);
-  assert.match(recovered.err, /lost for ever/);
-  assert.deepEqual([recovered.out.last_index, recovered.out.last_term], [last.last_index, last.last_term], "data check says what counts");
+  assert.match(recovered.err, /lost permanently/);
+  assert.deepEqual([recovered.out.last_index, recovered.out.last_term], [last.last_index, last.last_term], "data check must report the recovered position");
   assert.equal(run("cluster", "recover", "--config", conf, "--yes").code, 0, "again: nothing to do");
   cluster.run("start", String(leader));
   await until(() => at(leader, "cluster", "status").out.serving, 40000);
@@ -259,7 +260,7 @@ test("without a quorum a change is refused by a deadline; what is left can go on
   const got = new Set();
   while (got.size < 20) got.add((await subscriber.message()).body);
   assert.ok(got.has("kept 0") && got.has("kept 19"));
-  // The others' old disks are those of another cluster now: they are turned away.
+  // The other nodes' data now belongs to a different cluster, so they are rejected.
   const back = runNode(nodeOf(one).dir);
   await until(() => /not a member of this cluster/.test(back.text)).finally(() => back.kill("SIGKILL"));
   assert.deepEqual(at(leader, "cluster", "members").out.members.map((m) => m.id), [leader]);

@@ -1,4 +1,4 @@
-// openapi.json against the server: it has every command, and each is given here once. api.mjs checks requests and answers.
+// Checks openapi.json against the server by sending every command once. api.mjs validates the requests and replies.
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { after, before, test } from "node:test";
@@ -15,16 +15,16 @@ before(async () => {
 });
 after(() => cluster.down());
 
-test("it is valid OpenAPI, and is served without a key", async () => {
+test("the description is valid OpenAPI and is served without a key", async () => {
   const served = JSON.parse((await api.fetch("GET", "/v1/openapi.json", { headers: { authorization: undefined } })).body);
   assert.deepEqual(served, description);
   assert.deepEqual(await new Validator().validate(served), { valid: true });
 });
 
-test("it has every command of the node, with every option", async () => {
+test("the description has every command and option of the node", async () => {
   for (const usage of (await api.ok("command/list")).commands) {
     const [noun, verb] = usage.split(" ");
-    if (noun === "backup") continue; // by /v1/control
+    if (noun === "backup") continue; // Backups use /v1/control.
     const operation = description.paths[`/v1/${noun}/${verb}`]?.post;
     assert.ok(operation, usage);
     const { properties } = operation.requestBody.content["application/json"].schema;
@@ -97,6 +97,7 @@ test("keys, events and the cluster", async () => {
   await api.ok("cluster/step-down", { to: api.nodeId });
 });
 
-test("nothing is described that was not seen to work", () => {
-  assert.deepEqual(Object.keys(description.paths).filter((path) => !Api.succeeded.has(path)), ["/v1/control"]); // admin_port.test.mjs has it
+test("every described path has succeeded at least once", () => {
+  // admin_port.test.mjs tests that path.
+  assert.deepEqual(Object.keys(description.paths).filter((path) => !Api.succeeded.has(path)), ["/v1/control"]);
 });

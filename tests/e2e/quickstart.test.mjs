@@ -1,5 +1,4 @@
-// The manual's quick start through each of three nodes, and three clients on three nodes that pass
-// messages to one another.
+// Runs the base protocol's quick start on each of three nodes, and passes messages between clients on different nodes.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Cluster, until } from "./lib.mjs";
@@ -9,7 +8,7 @@ before(async () => { cluster = await Cluster.up({ nodes: 3 }); }, { timeout: 120
 after(() => cluster?.down());
 
 for (const node of [0, 1, 2]) {
-  test(`the manual's quick start through node ${node + 1}`, async () => {
+  test(`the base protocol's quick start works on node ${node + 1}`, async () => {
     const subscriber = await cluster.subscriber(1, { node });
     assert.match(subscriber.loginReply.sessionid, /^[0-9a-f]{8}-[0-9a-f]{4}-7/);
     const publisher = await cluster.publisher({ node });
@@ -33,7 +32,7 @@ test("three clients on three nodes pass messages to one another", async () => {
     publishers.push(await cluster.publisher({ node }));
     subscribers.push(await cluster.subscriber(1, { node }));
   }
-  // Whoever gets a message acknowledges it and passes the next number on through its own node.
+  // Each receiver acknowledges its message and publishes the next number on its own node.
   await publishers[0].ask({ body: "0" });
   const seen = [];
   const work = subscribers.map(async (subscriber, i) => {

@@ -1,4 +1,4 @@
-// A client of hand-made bytes: what no WebSocket library would send, and how exactly a connection ends.
+// A byte-level WebSocket client. It can send invalid frames and observe exactly how a connection ends.
 import { once } from "node:events";
 import net from "node:net";
 import tls from "node:tls";
@@ -8,7 +8,7 @@ import { REPLY_MS, sleep } from "./lib.mjs";
 
 const TAIL = Buffer.from([0, 0, 0xff, 0xff]);
 
-/** A message as permessage-deflate packs it (RFC 7692 section 7.2.1). */
+/** Compresses a message for permessage-deflate (RFC 7692, section 7.2.1). */
 export function pack(data, options = {}) {
   const z = deflateRawSync(data, { finishFlush: constants.Z_SYNC_FLUSH, ...options });
   return z.subarray(0, z.length - TAIL.length);
@@ -16,7 +16,8 @@ export function pack(data, options = {}) {
 
 const unpack = (data) => inflateRawSync(Buffer.concat([data, TAIL]), { finishFlush: constants.Z_SYNC_FLUSH });
 
-/** One frame of a client. rsv: 4 is RSV1. length: what the head says, if not the truth. */
+/** Returns the bytes of a client frame. An `rsv` of 4 sets RSV1. `length` overrides the payload length in the
+ * header. */
 export function frame(payload = "", { opcode = 1, fin = true, rsv = 0, masked = true, length } = {}) {
   const data = Buffer.isBuffer(payload) ? payload : Buffer.from(payload);
   const size = length ?? data.length;
@@ -43,7 +44,7 @@ export const closeFrame = (code, reason = "") => {
   return frame(payload, { opcode: 8 });
 };
 
-/** The upgrade as text. headers: changed or, with undefined, left out. */
+/** Returns an upgrade request. `headers` override the defaults, and the value undefined omits a header. */
 export function upgrade({ line = "GET / HTTP/1.1", host = "localhost", headers = {}, more = "" } = {}) {
   const all = {
     Host: host, Upgrade: "websocket", Connection: "Upgrade",
@@ -53,13 +54,13 @@ export function upgrade({ line = "GET / HTTP/1.1", host = "localhost", headers =
   return `${line}\r\n${lines.join("")}${more}\r\n`;
 }
 
-/** A TCP or TLS connection whose bytes and whose end are looked at. */
+/** A TCP or TLS connection that records the received bytes and how it ends. */
 export class Wire {
   #waiting = [];
   got = Buffer.alloc(0);
-  ended = false;  // the server's end of stream came
-  closed = false; // and nothing is left of the connection
-  error = null;   // a reset, for example
+  ended = false;  // The server has ended its stream.
+  closed = false; // The socket is fully closed.
+  error = null;   // The socket's error, such as a reset.
 
   static async tcp(url, options = {}) {
     const { hostname, port } = new URL(url);
@@ -106,14 +107,14 @@ export class Wire {
     if (!this.socket.destroyed) this.socket.write(Buffer.concat(parts.map((part) => (Buffer.isBuffer(part) ? part : Buffer.from(part)))));
   }
 
-  /** Waits for the server's end of stream; a reset is an error. */
+  /** Waits until the server ends its stream. Throws if the connection is reset. */
   async end(ms) {
     await this.until(() => this.ended || this.closed || this.error, "the end of the connection", ms);
     if (this.error) throw this.error;
     this.socket.destroy();
   }
 
-  /** Waits for any end. */
+  /** Waits until the connection ends, with or without an error. */
   async gone(ms) {
     await this.until(() => this.ended || this.closed || this.error, "the end of the connection", ms);
     this.socket.destroy();
@@ -124,11 +125,11 @@ export class Wire {
   }
 }
 
-/** A WebSocket over a wire: frames as they come. */
+/** A WebSocket connection that records every received frame. */
 export class Raw extends Wire {
   head = null;
   frames = [];
-  closeCode = undefined; // null: a close frame without a code
+  closeCode = undefined; // The received close code, or null if the close frame had none.
 
   static async open(node, ca, { host = "localhost", extensions, headers, ...options } = {}) {
     const raw = await Raw.tls(node.url, ca, options);
@@ -203,7 +204,7 @@ export class Raw extends Wire {
     return this.reply(ms);
   }
 
-  /** Waits for the server's end; gives the code of its close frame (undefined: there was none). */
+  /** Waits until the server ends its stream. Returns the close code, or undefined if there was no close frame. */
   async closing(ms) {
     await this.end(ms);
     return this.closeCode;

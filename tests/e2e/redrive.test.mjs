@@ -1,4 +1,5 @@
-// The dead letters of subscriptions, their redrive, and the limits of runs. Names begin with the rows that they test.
+// Tests the dead letters of subscriptions, their redrive, and the limits on tasks. A prefix such as D1 in a test name
+// is the id of the requirement that it checks.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { until } from "./lib.mjs";
@@ -7,7 +8,7 @@ import { EARLY, numbered, Topics } from "./subscriptions.mjs";
 const REJECT = { ack: 0, reason: "no such author" };
 let t;
 
-/** A new subscription with so many dead letters; gives their ids. */
+/** Creates a subscription with `count` dead letters and returns their ids. */
 async function withDead(name, count, ...options) {
   const ids = await t.publish(await t.pair(name, ...options), numbered(count));
   await t.consume(name, count, REJECT);
@@ -41,17 +42,17 @@ test("D1 each subscription has its own dead letters, which the dlq commands find
   await until(() => new Set([1, 2, 3].map((id) => t.cluster.ctl(id, "cluster", "digest").digest ?? id)).size === 1);
 });
 
-test("a dead letter that had to stay with its subscription is listed among the others", async () => {
+test("a dead letter that stayed in its subscription because of an id conflict is listed with the others", async () => {
   await t.json("msg purge --queue d1-other --yes");
   const ids = await t.publish("d1-topic", numbered(3));
-  await t.json("msg move --queue d1-other --to d1.dlq --filter key=k1"); // its id is taken there
+  await t.json("msg move --queue d1-other --to d1.dlq --filter key=k1"); // This message's id now exists in the dead-letter queue.
   await t.consume("d1", 3, REJECT);
   await t.json(`msg delete ${ids[1]} --queue d1.dlq --yes`);
   assert.deepEqual([await listed("msg", "d1.dlq"), await listed("dlq", "d1")], [[ids[0], ids[2]], ids]);
   assert.deepEqual(await listed("dlq", "d1", "--before", ids[2], "--count", "1"), [ids[1]]);
 });
 
-test("D3 D4 a message dies after max-deliveries; until then its key is blocked and others flow", async () => {
+test("D3 D4 a message is dead-lettered after max-deliveries, and blocks only its own key until then", async () => {
   const messages = [{ body: "poison", publisherkey: "a" }, { body: "behind", publisherkey: "a" }, { body: "other", publisherkey: "b" }];
   const ids = await t.publish(await t.pair("d3"), messages);
   const c = await t.client("d3", "subscriber", { capacity: 10 });
@@ -65,7 +66,7 @@ test("D3 D4 a message dies after max-deliveries; until then its key is blocked a
   assert.deepEqual(await listed("dlq", "d3", "--filter", "reason=attempts"), [ids[0]]);
 });
 
-test("R2 some of the oldest, or one, are redriven before the answer", async () => {
+test("R2 a redrive of one message or of the oldest messages completes before the reply", async () => {
   const ids = await withDead("r2", 6);
   const admin = await t.client("r2", "admin");
   assert.equal((await t.json("dlq redrive --queue r2 --count 2 --dry-run")).redriven, 2);
@@ -75,12 +76,12 @@ test("R2 some of the oldest, or one, are redriven before the answer", async () =
   assert.deepEqual(await listed("msg", "r2"), [ids[0], ids[1], ids[4]]);
   await t.refused(4, /no such message/, `dlq redrive ${ids[4]} --queue r2`);
   await t.refused(2, /at most 1000/, "dlq redrive --queue r2 --count 1001");
-  await t.refused(2, /name the subscription/, "dlq redrive --queue r2.dlq --all");
+  await t.refused(2, /specify the subscription/, "dlq redrive --queue r2.dlq --all");
   assert.equal((await admin.ask({ cmd: "redrive", count: 1 })).code, 663);
   assert.match((await t.remote("r2", "dlq redrive --all")).out, /finished: 3 of 3/);
 });
 
-test("R4 a redriven message goes behind newer ones of its key, as it was, with all its deliveries", async () => {
+test("R4 a redriven message follows newer messages of its key, unchanged and with a reset delivery count", async () => {
   const [id] = await withDead("r4", 1, "max-deliveries=2");
   const [newer] = await t.publish("r4-topic", numbered(1, 3));
   await t.json("dlq redrive --queue r4 --all");
@@ -89,11 +90,11 @@ test("R4 a redriven message goes behind newer ones of its key, as it was, with a
   assert.equal((await t.json("dlq redrive --queue r4 --all")).moved, 2);
 });
 
-test("L1 L3 S1 one run of each kind at a time; it is cancelled by a command or by a pause", async () => {
+test("L1 L3 S1 only one task of each kind runs at a time, and a command or a pause cancels it", async () => {
   await withDead("l1", 300);
   const starts = ["dlq redrive --queue l1 --all --rate 1 --no-wait", `replay start --subscription l1 --from ${EARLY} --rate 1 --no-wait`];
   const [redrive, replay] = [await t.json(starts[0]), await t.json(starts[1])];
-  for (const start of [...starts, "dlq redrive --queue l1 --count 1"]) await t.refused(7, /is running already/, start);
+  for (const start of [...starts, "dlq redrive --queue l1 --count 1"]) await t.refused(7, /is already running/, start);
   assert.deepEqual((await t.json("replay list --subscription l1")).tasks.map((r) => [r.task, r.state]), [[replay.task, "running"]]);
   await t.refused(4, /no such replay/, `replay cancel ${redrive.task}`);
   const cancelled = await t.json(`replay cancel ${replay.task}`);
@@ -108,13 +109,13 @@ test("L1 L3 S1 one run of each kind at a time; it is cancelled by a command or b
   await t.json("dlq redrive --queue l1 --all");
 });
 
-test("S1 a run that fails says why", async () => {
+test("S1 a failed task reports the reason", async () => {
   await withDead("s1", 3);
   await t.json("subscription set s1 max-messages=1");
   await t.refused(1, /failed: 1 of 3 .*message count/, "dlq redrive --queue s1 --count 3");
 });
 
-test("L3 L4 runs are for who manages the subscription; who has only the topic sees them, and not who", async () => {
+test("L3 L4 tasks require manage on the subscription, and the topic's administrator sees them without the actor", async () => {
   await withDead("l4", 1);
   const withKey = async (username, rules) => t.client("l4", "admin", { username, password: (await t.json(`key create ${username} --allow ${rules}`)).secret });
   const [vendor, reader, owner] = [await withKey("vendor", "l4:manage"), await withKey("reader", "l4:inspect,consume"), await t.client("l4-topic", "admin")];
@@ -136,7 +137,7 @@ test("L3 L4 runs are for who manages the subscription; who has only the topic se
   assert.equal((await vendor.ask({ cmd: "replay start", from: "1h ago" })).code, 637);
 });
 
-test("R1 L2 a redrive of all and the counts of the day outlive a failover and a restart", async () => {
+test("R1 L2 a full redrive and the daily counts survive a failover and a restart", async () => {
   const ids = await withDead("r1", 100, "max-redrives-per-day=1", "max-replays-per-day=1");
   const replay = "replay start --subscription r1 --key none --from";
   await t.refused(7, /in the future/, replay, "2999-01-01");
@@ -144,7 +145,7 @@ test("R1 L2 a redrive of all and the counts of the day outlive a failover and a 
   const first = await t.json(replay, "1h ago");
   const { task: run, state } = await t.json("dlq redrive --queue r1 --all --rate 25 --no-wait");
   assert.equal(state, "running");
-  await until(() => t.json(`dlq move ${ids[0]} --queue r1`)); // dies meanwhile
+  await until(() => t.json(`dlq move ${ids[0]} --queue r1`)); // This message is dead-lettered again while the task runs.
   await t.failOver();
   for (const verb of ["kill", "start"]) for (const id of ["1", "2", "3"]) await t.cluster.command(verb, id);
   assert.equal((await until(() => t.json(`task watch ${run}`))).moved, 100);

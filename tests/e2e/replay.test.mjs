@@ -1,4 +1,5 @@
-// Replays, and subscriptions that catch up. Names begin with the rows that they test.
+// Tests replays, and subscriptions that catch up from the archive. A prefix such as P2 in a test name is the id of the
+// requirement that it checks.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +8,7 @@ import { root, until } from "./lib.mjs";
 import { byKey, EARLY, numbered, Topics } from "./subscriptions.mjs";
 
 let t;
-let news; // messages as they were first delivered, each accepted later than the one before
+let news; // The messages as they were first delivered, with strictly increasing timestamps.
 
 const replay = (name, ...more) => t.json(`replay start --subscription ${name} --from ${EARLY}`, ...more);
 const timeOf = (m) => new Date(m.accepted_at).toISOString();
@@ -23,21 +24,21 @@ before(async () => {
 }, { timeout: 120000 });
 after(() => t?.cluster.down());
 
-test("P2 a range has its beginning and not its end", async () => {
+test("P2 a time range includes its start and excludes its end", async () => {
   assert.equal((await t.json(`replay start --subscription p --from ${timeOf(news[1])} --to ${timeOf(news[4])}`)).moved, 3);
   assert.deepEqual(bodies(await t.consume("p", 3)), ["1", "2", "3"]);
 });
 
-test("P2 a range that is refused is told what there is", async () => {
+test("P2 the error for an invalid range describes the archive's contents", async () => {
   await t.refused(7, /in the future: topic p-topic has 6 messages from \S+Z up to now/, "replay start --subscription p --from 2999-01-01T00:00Z");
   await t.refused(7, /after its end/, "replay start --subscription p --from now --to", "1h ago");
   await t.json(`topic set ${await t.pair("p2")} archive-max-bytes=0`);
   await t.publish("p2-topic", numbered(1));
   for (const line of ["replay start --subscription p2", "subscription create late --topic p2-topic"])
-    await t.refused(7, /before the archive: topic p2-topic has 0 messages/, line, "--from", "1h ago");
+    await t.refused(7, /before the start of the archive: topic p2-topic has 0 messages/, line, "--from", "1h ago");
 });
 
-test("P3 only that subscription gets it, through its filter as it is now", async () => {
+test("P3 a replay reaches only its subscription, through the current filter", async () => {
   await t.json("subscription create p3 --topic p-topic --kinds article");
   await t.json("subscription set p3 --kinds video");
   assert.equal((await replay("p3")).moved, 3);
@@ -45,14 +46,14 @@ test("P3 only that subscription gets it, through its filter as it is now", async
   assert.equal((await t.show("p")).messages, 0);
 });
 
-test("P4 replayed messages are the old ones, marked, in order within each key", async () => {
+test("P4 replayed messages are unchanged, marked as replayed and ordered within each key", async () => {
   await replay("p");
   const got = await t.consume("p", 6);
   assert.deepEqual(byKey(got), byKey(news));
   assert.deepEqual(got.sort((a, b) => a.body - b.body), news.map((m) => ({ ...m, replayed: true })));
 });
 
-test("P9 a dry run says how many and how long, and delivers nothing", async () => {
+test("P9 a dry run reports the count and duration, and delivers nothing", async () => {
   const dry = await replay("p", "--dry-run", "--rate", "1");
   assert.deepEqual([dry.state, dry.moved, dry.estimate_ms], ["finished", 6, Math.max(6000, dry.ended_ms - dry.started_ms)]);
   assert.match((await t.remote("p", `replay start --from ${EARLY} --key k1 --dry-run`)).out, /2 messages would be replayed to p, .* at least [\d.]+ s/);
@@ -67,7 +68,7 @@ test("P5 a replay waits at 10,000 messages, and new ones arrive meanwhile", asyn
   await t.publish("p5-topic", numbered(1));
   const { messages, replay: { state, moved } } = await t.show("p5");
   assert.deepEqual([messages, state, moved], [10001, "running", 10000]);
-  await until(async () => /no room/.test((await t.json(`replay show ${run}`)).waits_for));
+  await until(async () => /subscription is full/.test((await t.json(`replay show ${run}`)).waits_for));
   await t.json("msg purge --queue p5 --yes");
   assert.equal((await t.json(`replay watch ${run}`)).moved, 10050);
 });
@@ -102,7 +103,8 @@ test("a subscription that was full, paused or made with --from catches up in ord
   assert.deepEqual(bodies(await t.consume("middle", 2)), ["4", "5"]);
 });
 
-/** Gives the commands of a part of a manual page, and compares what it shows of their output; "..." stands for anything. */
+/** Runs the commands in a section of a man page and compares their output with the page, where "..." matches
+ * anything. */
 async function follow(text) {
   for (const [, line, shown] of text.replaceAll("\\e\n", "").matchAll(/^# holdfastctl (.*)\n((?:[^#.].*\n)*)/gm)) {
     const words = line.match(/'[^']*'|\S+/g).map((word) => word.replaceAll("'", ""));
@@ -111,23 +113,23 @@ async function follow(text) {
   }
 }
 
-test("the day after goes as holdfast-topics(7) tells it", async () => {
-  const [setup, dayAfter] = readFileSync(join(root, "man", "holdfast-topics.7"), "utf8").split(".Ss The day after");
+test("the recovery example in holdfast-topics(7) works as documented", async () => {
+  const [setup, dayAfter] = readFileSync(join(root, "man", "holdfast-topics.7"), "utf8").split(".Ss Recovering from a consumer bug");
   await follow(setup);
   const articles = numbered(40).map((m) => ({ ...m, kind: "article" }));
   await t.publish("news", articles.slice(0, 12));
   await t.consume("cms", 12, { ack: 0 });
   await t.publish("news", [...articles.slice(12), { body: "clip", kind: "video" }]);
   await Promise.all([t.consume("cms", 28), t.consume("app", 41)]);
-  const [mended] = await Promise.all([t.consume("cms", 12 + 40), follow(dayAfter)]);
-  assert.deepEqual(byKey(mended.filter((m) => m.replayed)), byKey(articles));
+  const [redelivered] = await Promise.all([t.consume("cms", 12 + 40), follow(dayAfter)]);
+  assert.deepEqual(byKey(redelivered.filter((m) => m.replayed)), byKey(articles));
   assert.equal((await t.show("app")).messages, 0);
 });
 
-test("P7 a replay goes on where it was when the leader dies", async () => {
+test("P7 a replay continues from its position after a failover", async () => {
   await t.publish(await t.pair("p7"), numbered(90));
   await t.json("msg purge --queue p7 --yes");
-  await t.json("subscription set p7 max-messages=40"); // so that it stops in the middle
+  await t.json("subscription set p7 max-messages=40"); // This limit stalls the replay halfway.
   const { task: run } = await replay("p7", "--no-wait");
   await until(async () => (await t.json(`replay show ${run}`)).moved > 0);
   await t.failOver();

@@ -76,7 +76,7 @@ const converged = (ids = ALL) => until(() => {
   const views = ids.map((id) => {
     const status = cluster.ctl(id, "cluster", "status");
     assert.ok(status.ready && status.recovering === false && status.applied_index === status.last_index, JSON.stringify(status));
-    return [status.applied_index, status.chain, cluster.ctl(id, "cluster", "digest").digest];
+    return [status.applied_index, status.applied_hash, cluster.ctl(id, "cluster", "digest").digest];
   });
   for (const view of views) assert.deepEqual(view, views[0]);
   return true;
@@ -155,7 +155,7 @@ test("a record that decodes but fails an assertion is skipped, and a node with i
   for (const node of [1, 3]) {
     const { skipped } = skip(node, index, "--yes").json;
     assert.deepEqual(summary(skipped).slice(0, 2), [["queue-create", "demo"], ["publish", id]]);
-    assert.match(skipped[0].reason, /this queue exists/);
+    assert.match(skipped[0].reason, /a queue with this name already exists/);
   }
   const refused = skip(2, index, "--yes");
   assert.equal(refused.status, REFUSED);

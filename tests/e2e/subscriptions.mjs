@@ -1,20 +1,20 @@
-// What the tests of topics' commands share: holdfastctl, and clients of any name.
+// The shared helpers of the topic tests: holdfastctl commands, and clients of any queue, topic or subscription.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { Client, Cluster, program, until } from "./lib.mjs";
 
-/** A time before every message of a test. */
+/** A time that is earlier than every message of a test. */
 export const EARLY = new Date(Date.now() - 3600000).toISOString();
 
-/** holdfastctl: its exit code and what it printed. */
+/** Runs holdfastctl and returns its exit code and output. */
 export function holdfastctl(args, env = {}) {
   return new Promise((done) => execFile(program("ctl", "holdfastctl"), args, { env: { ...process.env, ...env } },
     (error, out, err) => done({ code: error?.code ?? 0, out, err })));
 }
 
 export class Topics {
-  made = {}; // what create printed, by name
-  node = 0; // the one that is asked
+  made = {}; // The output of each create command, by name.
+  node = 0; // The zero-based index of the node that receives the requests.
 
   static async up(nodes) {
     const t = new Topics();
@@ -23,7 +23,7 @@ export class Topics {
     return t;
   }
 
-  /** line: words with blanks between; more: words that may have blanks. */
+  /** Runs holdfastctl on the current node. `line` is split at spaces, and `more` is not. */
   ctl(line, ...more) {
     return holdfastctl([...line.split(" "), ...more, "--socket", this.cluster.info.nodes[this.node].socket]);
   }
@@ -36,20 +36,20 @@ export class Topics {
     return document;
   }
 
-  async refused(exit, words, line, ...more) {
+  async refused(exit, pattern, line, ...more) {
     const r = await this.ctl(line, ...more);
-    assert.match(r.err, words, line);
+    assert.match(r.err, pattern, line);
     assert.equal(r.code, exit, r.err);
   }
 
-  /** A topic NAME-topic with the subscription NAME, which has these options. Gives the topic. */
+  /** Creates the topic NAME-topic and its subscription NAME with these options. Returns the topic's name. */
   async pair(name, ...options) {
     await this.json(`topic create ${name}-topic`);
     await this.json(`subscription create ${name} --topic ${name}-topic`, ...options);
     return `${name}-topic`;
   }
 
-  /** As a client, with the administrator's login of that name. */
+  /** Runs holdfastctl over WebSocket with the admin credentials of `name`. */
   remote(name, line) {
     const { username, password } = this.made[name].logins.admin;
     return holdfastctl([...line.split(" "), "--url", this.url(name), "--ca", this.cluster.info.ca], { HOLDFAST_USERNAME: username, HOLDFAST_PASSWORD: password });
@@ -63,14 +63,14 @@ export class Topics {
     return new URL(name, this.cluster.info.nodes[this.node].url).href;
   }
 
-  /** With the name's own login, unless more has another one. The reply is in loginReply. */
+  /** Logs in with the credentials of `name`, unless `more` overrides them. The reply is stored in loginReply. */
   async client(name, role, more = {}) {
     const c = await Client.open(this.url(name), this.cluster.ca);
     c.loginReply = await c.ask({ ...this.made[name]?.logins[role], role, queuetype: "distribute", ...more });
     return c;
   }
 
-  /** Gives their ids. */
+  /** Publishes the messages and returns their ids. */
   async publish(topic, messages) {
     const c = await this.client(topic, "publisher");
     for (const m of messages) c.send({ durability: 1, ...m });
@@ -80,7 +80,7 @@ export class Topics {
     return ids;
   }
 
-  /** Takes so many messages, and answers each. */
+  /** Receives `count` messages, settles each with `answer` and returns them. */
   async consume(name, count, answer = { ack: 1 }) {
     const c = await this.client(name, "subscriber", { capacity: 100 });
     const got = [];
@@ -93,7 +93,7 @@ export class Topics {
     return got;
   }
 
-  /** Kills the leader, and starts it again when the others have a new one. */
+  /** Kills the leader, and restarts it after the other nodes have elected a new one. */
   async failOver() {
     const old = await this.cluster.waitLeader();
     await this.cluster.command("kill", String(old));
@@ -103,7 +103,7 @@ export class Topics {
   }
 }
 
-/** Messages with the bodies "0", "1" and so on, of three keys in turn. */
+/** Returns messages with consecutive numbers as bodies, which rotate through three message keys. */
 export const numbered = (count, first = 0) => Array.from({ length: count }, (_, i) => ({ body: String(first + i), publisherkey: `k${(first + i) % 3}` }));
-/** The bodies of each key, in their order. */
+/** Groups the bodies by message key, in delivery order. */
 export const byKey = (messages) => messages.reduce((keys, m) => ({ ...keys, [m.publisherkey]: [...(keys[m.publisherkey] ?? []), m.body] }), {});

@@ -1,4 +1,4 @@
-// The commands of topics and subscriptions, over the control socket and over wss, and who may give them.
+// Tests the topic and subscription commands and their permissions, over the control socket and over WebSocket.
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { until } from "./lib.mjs";
@@ -11,7 +11,7 @@ async function key(name, rules) {
   return { username: name, password: (await t.json(`key create ${name} --allow`, rules)).secret };
 }
 
-/** rows: [code, request]; 0 is success. */
+/** Sends the request of each [code, request] row and asserts its code, where 0 means success. */
 async function expect(client, rows) {
   for (const [code, request] of rows) {
     const reply = await client.ask(request);
@@ -27,7 +27,7 @@ before(async () => {
 }, { timeout: 120000 });
 after(() => t?.cluster.down());
 
-test("each kind is listed as what it is, with the settings that it has", async () => {
+test("queues, topics and subscriptions are listed with their kind and their applicable settings", async () => {
   await t.publish("news", numbered(2));
   const { queues } = await t.json("queue list");
   const has = (q) => ["archive-days", "max-replays-per-day", "lease-secs", "dead-letter-queue"].filter((s) => s in q.settings).join(" ");
@@ -43,25 +43,25 @@ test("each kind is listed as what it is, with the settings that it has", async (
   assert.match((await t.ctl("subscription show cms")).out, /kinds article,video, prefix news\/\nlive: lag 0, missed 0[^]*max-deliveries +5/);
 });
 
-test("what cannot be done is said, and changes nothing", async () => {
+test("an invalid command fails with an explanation and changes nothing", async () => {
   const all = async () => [(await t.json("queue list")).queues.map((q) => q.settings), await t.json("subscription list")];
   const was = await all();
   for (const row of [
-    [5, /there is a subscription 'cms' already/, "topic create cms"],
-    [2, /lease-secs is no setting of a topic/, "topic create t lease-secs=5"],
-    [2, /archive-days is no setting of a queue/, "queue set demo archive-days=5"],
-    [2, /dead-letter-queue is no setting of a subscription/, "queue set cms dead-letter-queue=demo"],
+    [5, /a subscription named 'cms' already exists/, "topic create cms"],
+    [2, /lease-secs does not apply to a topic/, "topic create t lease-secs=5"],
+    [2, /archive-days does not apply to a queue/, "queue set demo archive-days=5"],
+    [2, /dead-letter-queue does not apply to a subscription/, "queue set cms dead-letter-queue=demo"],
     [7, /is a topic/, "queue set demo dead-letter-queue=news"],
-    [2, /name it with --topic/, "subscription create s"],
-    [4, /no topic 'demo': that is a queue/, "subscription create s --topic demo"],
-    [2, /1 to 116 of/, `subscription create ${"s".repeat(117)} --topic news`],
-    [2, /a kind has 1 to 64/, "subscription set cms lease-secs=7 --kinds a,,b"],
-    [7, /key-mode changes only/, "subscription set app key-mode=none --kinds a"],
+    [2, /specify it with --topic/, "subscription create s"],
+    [4, /no topic 'demo': that name belongs to a queue/, "subscription create s --topic demo"],
+    [2, /1 to 116 characters/, `subscription create ${"s".repeat(117)} --topic news`],
+    [2, /each kind must have 1 to 64/, "subscription set cms lease-secs=7 --kinds a,,b"],
+    [7, /key-mode can be changed only/, "subscription set app key-mode=none --kinds a"],
     [4, /no subscription 'news'/, "subscription delete news --yes"],
     [7, /still has subscriptions \(2\)/, "queue delete news --yes"],
-    [7, /is deleted with it/, "queue delete cms.dlq --yes"],
-    [2, /needs --from/, "replay start --subscription cms"],
-    [2, /is no time.* with its zone/, "replay start --subscription cms --from 2026-11-09T10:00"],
+    [7, /delete the subscription instead/, "queue delete cms.dlq --yes"],
+    [2, /requires --from/, "replay start --subscription cms"],
+    [2, /invalid time.* with a zone/, "replay start --subscription cms --from 2026-11-09T10:00"],
   ]) await t.refused(...row);
   assert.deepEqual(await all(), was);
 });
@@ -91,7 +91,7 @@ test("over wss the commands are the same, and are answered in order", async () =
   ]);
 });
 
-test("bad requests are refused, and the operator's commands are out of reach", async () => {
+test("invalid requests and operator-only commands are rejected over wss", async () => {
   const c = await t.client("cms", "admin", await key("root", "*:admin,manage"));
   const many = Object.fromEntries(Array.from({ length: 64 }, (_, i) => [`s${i}`, 1]));
   await expect(c, [
@@ -106,7 +106,7 @@ test("bad requests are refused, and the operator's commands are out of reach", a
   assert.deepEqual((await t.json("task list")).tasks, []);
 });
 
-test("an access key logs in as an administrator with its own rights, until it ends", async () => {
+test("an access key logs in as an administrator with its own permissions, until it is deleted", async () => {
   const reader = await key("reader", "app:inspect");
   const code = async (...args) => (await t.client(...args)).loginReply.code;
   assert.deepEqual([await code("cms", "admin", reader), await code("app", "publisher", reader), await code("app", "admin", { ...reader, password: reader.password.slice(0, -1) })],
@@ -127,7 +127,7 @@ test("an access key logs in as an administrator with its own rights, until it en
   await expect(c, [[DENIED, { cmd: "getcfg" }], [DENIED, { cmd: "topic list" }]]);
 });
 
-test("L4 who has a subscription alone cannot undo what its topic's owner has decided, and sees no other", async () => {
+test("L4 a subscription's administrator cannot override the topic's owner or see other subscriptions", async () => {
   for (const login of [{}, await key("vendor", "cms:manage")]) {
     const c = await t.client("cms", "admin", login);
     await expect(c, [
@@ -148,14 +148,14 @@ test("L4 who has a subscription alone cannot undo what its topic's owner has dec
   assert.deepEqual([kinds, prefix, settings["lease-secs"], settings["max-replays-per-day"]], ["article,video", "news/", 90, 9]);
 });
 
-test("holdfastctl says the same as a client and on a node", async () => {
+test("holdfastctl prints the same output over wss and over the control socket", async () => {
   const remote = (line) => t.remote("news", line);
   for (const line of ["subscription list", "subscription show app", "topic set news archive-days=30 --json", "topic set news archive-days=0", "subscription set cms --kinds , --json"])
     assert.deepEqual(await remote(line), await t.ctl(line));
   assert.equal((await remote("topic delete news --yes")).code, 8);
 });
 
-test("a client that goes, and a node that stops, in the middle of commands leave all whole", async () => {
+test("confirmed commands survive a client disconnect and a node stop during other commands", async () => {
   const login = await key("hasty", "*:admin");
   const [gone, stays] = [await t.client("demo", "admin", login), await t.client("demo", "admin", login)];
   gone.socket.send(JSON.stringify({ cmd: "topic create", name: "gone" }), () => gone.drop());

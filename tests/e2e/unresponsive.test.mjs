@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { Connection } from "./amqp.mjs";
 import { Cluster, sleep, until } from "./lib.mjs";
-import { get, readLog, scrape, value } from "./ops.mjs";
+import { get, readLog, scrape, value } from "./monitoring.mjs";
 import { PeerProxies } from "./proxy.mjs";
-import { HttpConnection, elements, smqRequest, sqsRequest } from "./pull.mjs";
+import { HttpConnection, elements, smqRequest, sqsRequest } from "./sqs_smq.mjs";
 
 const ELECTION_MS = 2000;
 let proxies, cluster, key, leader, follower, other, followerPid;

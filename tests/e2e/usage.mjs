@@ -1,18 +1,18 @@
-// What a process has used of the machine, as /proc tells it.
+// Reads a process's memory and CPU usage from /proc.
 import { readFileSync, readdirSync, writeFileSync } from "node:fs";
 
 const statusKiB = (pid, name) => Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]);
 
 export const residentKiB = (pid) => statusKiB(pid, "VmRSS");
 
-/** Gives a function that tells by how many KiB the process has grown from now on, at its peak. */
+/** Returns a function that reports the peak growth of the process's resident memory since this call, in KiB. */
 export function watchGrowth(pid) {
-  writeFileSync(`/proc/${pid}/clear_refs`, "5"); // the peak begins anew
+  writeFileSync(`/proc/${pid}/clear_refs`, "5"); // This resets the peak.
   const before = residentKiB(pid);
   return () => statusKiB(pid, "VmHWM") - before;
 }
 
-/** Microseconds on a processor, of all threads that are there. */
+/** Returns the total CPU time of the process's current threads, in microseconds. */
 export function processorUs(pid) {
   return readdirSync(`/proc/${pid}/task`).reduce((us, task) => us + parseInt(readFileSync(`/proc/${pid}/task/${task}/schedstat`, "utf8"), 10) / 1000, 0);
 }

@@ -1,2 +1,2 @@
-// The WebSocket package, from where tests/run installs it.
+// Re-exports the ws package for scripts outside tests/e2e, where tests/run installs it.
 export { default as WebSocket } from "ws";

@@ -1,4 +1,4 @@
-/* What the fuzz targets share: the entry point, and how an oracle fails. */
+/* Helpers that all fuzz targets share. */
 #ifndef HF_TESTS_FUZZ_H
 #define HF_TESTS_FUZZ_H
 
@@ -14,11 +14,11 @@ require_at(bool holds, const char *file, int line)
 {
     if (holds)
         return;
-    (void)fprintf(stderr, "%s:%d: what is required here does not hold\n", file, line);
+    (void)fprintf(stderr, "%s:%d: requirement failed\n", file, line);
     abort();
 }
 
-/* Must hold for every input. */
+/* Aborts if a property that must hold for every input is false. */
 #define require(...) require_at((__VA_ARGS__), __FILE__, __LINE__)
 
 #if defined(__has_feature)
@@ -29,7 +29,8 @@ require_at(bool holds, const char *file, int line)
 #endif
 
 #ifdef FUZZ_COUNTS_MEMORY
-/* Not from 0: what was allocated before the count began may be freed. */
+/* Starts in the middle of the range, because blocks from before the counting began may
+ * be freed. */
 static _Thread_local size_t thread_heap_bytes = SIZE_MAX / 2;
 
 static inline void
@@ -47,9 +48,9 @@ free_cb(const volatile void *block)
 }
 #endif
 
-/* A count that rises and falls by the bytes that this thread allocates and frees: the
- * difference of two bounds what an input makes us hold. The heap of the process will not
- * do, since the fuzzer has a thread of its own. Always 0 in a build that cannot tell. */
+/* Returns a counter of the bytes that this thread has allocated and not freed. Only the
+ * difference between two calls is meaningful. The process heap is unsuitable because
+ * libFuzzer has its own thread. Returns 0 in a build without AddressSanitizer. */
 static inline size_t
 allocated_bytes(void)
 {

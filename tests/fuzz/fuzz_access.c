@@ -1,7 +1,5 @@
-/* Fuzz target of rpc/access: an access key's rules.
- *
- * Besides not crashing: what is taken is written in one way, which is read as the same.
- */
+/* Fuzzes rpc/access, the parser of access key rules. Accepted rules must survive a
+ * round trip through formatting and parsing. */
 #include "rpc/access.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -1,7 +1,6 @@
-/* Fuzz target of admin/http_api. The input is what a client sends to the admin port.
- *
- * Besides not crashing: only the good key reaches the core, and what it asks becomes a command
- * or a refusal. */
+/* Fuzzes admin/http_api with the bytes that a client sends to the admin port. Only
+ * requests with the valid access key may reach the core, and each must become a command
+ * or an error. */
 #include "admin/command.h"
 #include "admin/http_api.h"
 #include "admin/json_request.h"
@@ -11,7 +10,7 @@
 
 #include <string.h>
 
-#define TURNS 30
+#define ITERATIONS 30
 
 static void
 done_cb(void *ctx, struct command *command)
@@ -53,7 +52,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     http_context_init(&site, &protocol, 1, NULL, 1);
     struct http_conn *c = http_conn_new(&site, 1, true, 1);
     require(c != NULL);
-    for (size_t i = 0, used = 0; i < TURNS; i++, io.now_ms += 1000) {
+    for (size_t i = 0, used = 0; i < ITERATIONS; i++, io.now_ms += 1000) {
         used += http_conn_parse(c, slice_of(data + used, size - used), &io);
         http_conn_tick(c, true, &io);
         bytes_clear(&out);

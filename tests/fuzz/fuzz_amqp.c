@@ -1,10 +1,9 @@
-/* Fuzz target of protocol/amqp and protocol/content: a whole connection, with a real
- * broker behind it.
+/* Fuzzes protocol/amqp and protocol/content with one connection to a real broker.
  *
- * The first byte says whether a login is needed. Then come steps: one byte that says
- * which, one of size, and so many bytes. Besides not crashing: all that the client is
- * sent is whole frames, every message has a form for other doors, each request is
- * answered, and in the end nothing is held (rig_fini()). */
+ * The first byte selects whether a login is required. Each following step is a type
+ * byte, a size byte and that many bytes of data. The client must receive only complete
+ * frames, every message must be convertible for the other protocols, and every request
+ * must get a reply. rig_fini() checks that nothing is leaked. */
 #include "base/text.h"
 #include "protocol/amqp/message.h"
 #include "protocol/content/amqp_value.h"
@@ -46,9 +45,9 @@ check_content(const struct message *m)
 }
 
 static void
-check_frames(const struct bytes *heard)
+check_frames(const struct bytes *received)
 {
-    struct reader r = reader_of(slice_of(heard->data, heard->size));
+    struct reader r = reader_of(slice_of(received->data, received->size));
     while (reader_left(&r) > 0) {
         struct slice header = read_slice(&r, 8);
         struct amqp_value performative;
@@ -60,7 +59,7 @@ check_frames(const struct bytes *heard)
     }
 }
 
-/* What a topic takes is a message still when it has the topic's annotations. */
+/* Checks that a valid message remains valid after a topic's annotations are added. */
 static void
 check_annotated(struct slice message)
 {
@@ -82,7 +81,8 @@ check_annotated(struct slice message)
     blob_put(d.body);
 }
 
-/* Of another door: data are its attributes, and its body takes several small frames. */
+/* Publishes data as an AMQP message, or as the attributes of another protocol's message
+ * whose body needs several small frames. */
 static void
 publish(struct rig *r, bool is_amqp, struct slice data)
 {
@@ -111,7 +111,7 @@ take_step(struct rig *r, enum step step, struct slice data)
         rig_frame(r, step == STEP_SASL_FRAME, step == STEP_OTHER_CHANNEL, data);
         break;
     case STEP_BYTES:
-        (void)sockets_take(&r->sockets, data);
+        (void)sockets_feed(&r->sockets, data);
         break;
     case STEP_RUN:
         rig_run(r);
@@ -121,13 +121,13 @@ take_step(struct rig *r, enum step step, struct slice data)
         publish(r, step == STEP_PUBLISH_AMQP, data);
         break;
     case STEP_TURN:
-        (void)rig_turn(r);
+        (void)rig_step(r);
         break;
     case STEP_WAIT:
         rig_wait(r, 21000);
         break;
     case STEP_DEAF:
-        r->is_deaf = !r->is_deaf;
+        r->is_stalled = !r->is_stalled;
         break;
     case STEP_KEY:
         rig_set_key(r, "new", "secret", data.size == 0 ? "d*:publish" : "*:consume");
@@ -150,7 +150,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         take_step(&rig, step, read_slice(&in, read_u8(&in)));
     }
     rig_run(&rig);
-    check_frames(&rig.heard);
+    check_frames(&rig.received);
     const struct queue *q = world_queue(&rig.world);
     for (struct tree_node *n = q == NULL ? NULL : tree_first(&q->messages); n != NULL;
          n = tree_next(n))

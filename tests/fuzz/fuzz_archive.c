@@ -1,9 +1,9 @@
-/* Fuzz target of src/archive: a keeper among two good ones gets any frames, and anything
- * happens to its files. The input is steps of four bytes: what, to which segment, and two
- * numbers.
+/* Fuzzes src/archive. One of three archive stores receives arbitrary frames and suffers
+ * arbitrary file damage. The input consists of four-byte steps: the operation, the
+ * segment and two arguments.
  *
- * Besides not crashing: a frame that is taken is what the encoder makes of it, no frame
- * makes the keeper give wrong bytes, and in the end its files are whole again. */
+ * An accepted frame must encode to the same bytes, and no frame may make the store
+ * return wrong data. At the end, the store must have repaired its files. */
 #include "archive/frame.h"
 #include "base/crc32c.h"
 #include "tests/fuzz/fuzz.h"
@@ -21,13 +21,13 @@ enum step {
     FLIP,
     CUT,
     RESTART,
-    ROOM,
+    DISK_SIZE,
     SYNC,
     KINDS
 };
 
 static void
-send_raw(struct kept *n, struct slice body)
+send_raw(struct store_node *n, struct slice body)
 {
     struct archive_frame frame;
     if (archive_frame_decode(body, &frame) == ST_OK) {
@@ -35,14 +35,14 @@ send_raw(struct kept *n, struct slice body)
         require(slice_equal(blob_slice(again), body));
         blob_put(again);
     }
-    kept_receive(n, 3, blob_copy(body));
+    store_node_receive(n, 3, blob_copy(body));
 }
 
 static void
 take_step(struct stores *t, struct reader *r, bool *is_touched)
 {
     static const uint8_t zeros[256];
-    struct kept *n = &t->nodes[0];
+    struct store_node *n = &t->nodes[0];
     uint32_t count = state_queue(t->state, 1)->topic->count;
     enum step step = (enum step)(read_u8(r) % KINDS);
     const struct listed_segment s = stores_segment(t, 1, read_u8(r) % count);
@@ -56,7 +56,7 @@ take_step(struct stores *t, struct reader *r, bool *is_touched)
     if (step == RAW_FRAME)
         send_raw(n, read_slice(r, x));
     if (step == FRAME)
-        kept_receive(n, 2 + x / 4u % 2, archive_frame_encode(&frame));
+        store_node_receive(n, 2 + x / 4u % 2, archive_frame_encode(&frame));
     if (step == PUBLISH)
         stores_publish(t, 1 + x % 2u, y);
     if (step == TRIM && count > 1)
@@ -66,7 +66,7 @@ take_step(struct stores *t, struct reader *r, bool *is_touched)
         t->now_ms += 16u * y;
         stores_run(t, x % 8u);
     }
-    if (step == READ && kept_read(n, s, 0, x % 2) != NULL && !*is_touched) {
+    if (step == READ && store_node_read(n, s, 0, x % 2) != NULL && !*is_touched) {
         stores_run(t, 0);
         require(crc32c(0, n->read->data, n->read->size) == s.crc ||
                 n->status.report.lost > 0);
@@ -77,15 +77,15 @@ take_step(struct stores *t, struct reader *r, bool *is_touched)
         require(memfiles_table(&n->files).truncate(&n->files, s.name, x) == ST_OK);
     if (step == RESTART) {
         memfiles_power_cut(&n->files, x);
-        kept_start(n);
-        kept_list(n, y % 2);
+        store_node_start(n);
+        store_node_list(n, y % 2);
     }
-    if (step == ROOM)
+    if (step == DISK_SIZE)
         n->files.total_bytes = 8u * x;
     if (step == SYNC) {
         n->files.fails_writes = x % 2;
         n->files.fails_syncs = y % 2;
-        kept_sync(n);
+        store_node_sync(n);
     }
     *is_touched = step == FLIP || step == CUT || (*is_touched && step != RESTART);
 }
@@ -96,7 +96,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct stores t;
     struct memfiles *files = &t.nodes[0].files;
     struct reader r = reader_of(slice_of(data, size));
-    bool is_touched = false; /* a file was changed behind the keeper's back */
+    bool is_touched = false; /* A file was changed without the store's knowledge. */
     stores_init(&t, 150);
     for (int i = 0; i < 3; i++)
         stores_publish(&t, 1, 8);

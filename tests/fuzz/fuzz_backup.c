@@ -1,11 +1,11 @@
-/* Fuzz target of backup/format: a backup.
+/* Fuzzes backup/format, the reader of backup files.
  *
- *   0  u8   bit 0: the checksums are put right; the rest: size of a piece, less one
+ *   0  u8   bit 0: fix the checksums. Other bits: the chunk size minus 1.
  *   1  ...  the file
  *
- * Besides not crashing: in pieces or whole is the same; what is refused says where;
- * what is taken gave out as many bytes as its head says, and is byte for byte what the
- * writer makes of them; and no more memory is held than one piece and what came. */
+ * The result must not depend on how the input is split, and an error must name an
+ * offset. An accepted file must yield the number of bytes in its header, and the writer
+ * must reproduce it. Memory use is bounded by the input size plus the chunk buffers. */
 #include "backup/format.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
@@ -24,7 +24,7 @@ take_cb(void *ctx, struct slice snapshot)
     return ST_OK;
 }
 
-/* Head, pieces and end get the checksums of what is in them. */
+/* Recomputes the checksums of the header, the chunks and the trailer. */
 static void
 fix(struct bytes *file)
 {
@@ -80,7 +80,8 @@ read_file(struct slice file,
     return st;
 }
 
-/* Written again it is the same, but for the counts, which are whatever it said. */
+/* Checks that the writer reproduces the file, except for the trailer with its
+ * counts. */
 static void
 check_again(struct slice file,
             const struct bytes *snapshot,

@@ -1,13 +1,12 @@
-/* Fuzz target of cluster/frame_reader, cluster/frame and raft/wire: what other nodes send.
+/* Fuzzes cluster/frame_reader, cluster/frame and raft/wire with frames from a peer.
  *
- *   0  u8   bit 0: checksums are put right; bit 1: the limit is that of a hello; the
- *           rest: size of a piece, less one
+ *   0  u8   bit 0: fix the checksums. Bit 1: use the size limit of a hello frame.
+ *           Other bits: the chunk size minus 1.
  *   1  ...  frames
  *
- * Besides not crashing: every frame that is whole comes out, and every cut gives the
- * same, also when bodies are read in place; nothing is allocated that the limit does
- * not allow; and a body that a decoder takes is exactly what its encoder makes of the
- * result. */
+ * Every complete frame must be returned, regardless of how the input is split and
+ * whether bodies are read in place. Allocations must stay within the size limit. An
+ * accepted body must encode to the same bytes. */
 #include "base/crc32c.h"
 #include "base/limits.h"
 #include "base/mem.h"
@@ -22,7 +21,7 @@
 #define APPEND_ENTRY      24
 #define CHUNK_HEADER      40
 #define MAX_BYTES         (64u << 10)
-#define FRAMES_PLUS_BYTES 256u /* of a blob, beside its body */
+#define FRAMES_PLUS_BYTES 256u /* The overhead of a blob. */
 
 static struct rlog_entry entries[RLOG_WIRE_ENTRIES_MAX];
 
@@ -45,7 +44,7 @@ fix_append(uint8_t *body, size_t size)
     }
 }
 
-/* The checksums inside of bodies, then those of frames. */
+/* Recomputes the checksums inside each body, and then that of its frame. */
 static void
 fix_frames(uint8_t *data, size_t size)
 {
@@ -64,7 +63,8 @@ fix_frames(uint8_t *data, size_t size)
     }
 }
 
-/* How many frames there are to be had, when all checksums are right. */
+/* Returns the number of frames that the reader must return if all checksums are
+ * valid. */
 static uint32_t
 count_frames(struct slice data, uint32_t max_bytes)
 {
@@ -201,7 +201,8 @@ snapshot_ack_again(struct slice body, struct bytes *out)
     return true;
 }
 
-/* What later versions add behind a hello is not read, so only its beginning is back. */
+/* The decoder ignores fields that later versions append to a hello, so only the prefix
+ * is compared. */
 static bool
 hello_again(struct slice body, struct bytes *out)
 {
@@ -254,7 +255,7 @@ check_body(uint8_t kind, struct blob *body)
 }
 
 struct outcome {
-    uint32_t crc; /* of all frames */
+    uint32_t crc; /* Covers all frames. */
     uint32_t frames;
     enum status status;
 };
@@ -267,7 +268,8 @@ add_frame(struct outcome *o, uint8_t kind, struct slice body)
     o->frames++;
 }
 
-/* Takes a piece; in_place: what belongs to a body goes straight there. */
+/* Feeds one chunk to the reader. With in_place, body bytes are copied directly into the
+ * body. */
 static enum status
 take_chunk(struct frame_reader *in, struct slice *rest, bool in_place)
 {
@@ -315,7 +317,7 @@ take_all(struct slice data, uint32_t max_bytes, size_t chunk, bool in_place)
     frame_reader_init(&in, max_bytes);
     for (size_t at = 0; at < data.size && o.status == ST_OK; at += chunk) {
         size_t count = data.size - at < chunk ? data.size - at : chunk;
-        uint8_t *copy = mem_alloc(count); /* exact, for the address sanitizer */
+        uint8_t *copy = mem_alloc(count); /* Exact size, for AddressSanitizer. */
         memcpy(copy, data.data + at, count);
         o.status = take_frames(&in, slice_of(copy, count), in_place, &o);
         mem_free(copy);

@@ -1,8 +1,8 @@
-/* Fuzz target of admin/json_request, the arguments of commands and base/calendar. The input is
- * an administrator's request of two words.
+/* Fuzzes admin/json_request, command arguments and base/calendar with a JSON admin
+ * request.
  *
- * Besides not crashing: only a command that asks for rights is let through, its words are
- * UTF-8, and a refusal has a code and a reason in UTF-8. */
+ * Only commands that check permissions may be accepted, and their arguments must be
+ * UTF-8. A rejection must have a code and a UTF-8 reason. */
 #include "admin/args.h"
 #include "admin/command.h"
 #include "admin/commands/table.h"

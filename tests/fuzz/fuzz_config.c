@@ -1,9 +1,8 @@
-/* Fuzz target of config/config: the configuration file.
+/* Fuzzes config/config with the content of a configuration file.
  *
- * The input is the file. Besides not crashing: read twice is the same; what is refused
- * is said with the file's name, and an unknown key with the line it stands in; what is
- * taken is in range, has no byte that a text cannot have, and written down again reads
- * as the same. */
+ * Reading the file twice must give the same result. An error must name the file, and
+ * the line of an unknown key. An accepted file must have no zero byte, its values must
+ * be in range, and they must survive a round trip. */
 #include "config/config.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -13,7 +12,7 @@
 #include <unistd.h>
 
 #define ERROR_BYTES 320
-/* What still fits into a line with its key. */
+/* The longest value that fits on a line with its key. */
 #define ITEM_BYTES  170
 
 static char path[64];
@@ -64,7 +63,7 @@ put_members(struct bytes *out, const struct rlog_members *members)
                      members->members[i].address);
 }
 
-/* The config as a file, every key. */
+/* Formats the configuration as a file. */
 static void
 put_config(struct bytes *out, const struct config *c)
 {
@@ -145,7 +144,7 @@ fits_lines(const struct config *c)
            strlen(c->control_socket) <= ITEM_BYTES;
 }
 
-/* Written down and read, it is what it was. */
+/* Checks that the configuration survives a round trip. */
 static void
 check_again(const struct config *c)
 {
@@ -164,7 +163,7 @@ check_again(const struct config *c)
     bytes_fini(&second);
 }
 
-/* The n-th line, from 1; empty when there is none. */
+/* Returns line n, counting from 1, or an empty slice. */
 static struct slice
 find_line(struct slice text, unsigned long n)
 {
@@ -178,10 +177,10 @@ find_line(struct slice text, unsigned long n)
     return end == NULL ? text : slice_of(text.data, (size_t)(end - text.data));
 }
 
-/* "PATH:LINE: unknown key 'NAME'": NAME begins that line, or what it is continued by.
- */
+/* Checks the line number in "PATH:LINE: unknown key 'NAME'". That line must contain
+ * NAME or be a continuation line. */
 static void
-check_place(const char *error, struct slice text)
+check_line_number(const char *error, struct slice text)
 {
     static const char unknown[] = ": unknown key '";
     char *rest = NULL;
@@ -209,7 +208,7 @@ check_refusal(const char *error, enum status status, struct slice text)
     require(memchr(error, '\0', ERROR_BYTES) != NULL);
     require(strncmp(error, path, strlen(path)) == 0);
     require(error[strlen(path)] == ':' && strlen(error) > strlen(path) + 2);
-    check_place(error, text);
+    check_line_number(error, text);
 }
 
 int

@@ -1,14 +1,15 @@
-/* Fuzz target of raft/disk/format and raft/disk/scan: the files of the log.
+/* Fuzzes raft/disk/format and raft/disk/scan with the files of the Raft log.
  *
- *   0  u8   bits 0 and 1: what follows; bit 2: checksums are put right; bit 3: the
- *           machine crashed; bit 4: the last stop was clean
+ *   0  u8   bits 0 and 1: the mode. Bit 2: fix the checksums. Bit 3: the machine
+ *           crashed. Bit 4: the last stop was clean.
  *
- * 0: one small file or head; what is taken comes back when it is written again.
- * 1: u16, bytes of the first segment, then of the second; whatever a scan takes is in
- *    order and lies where it says.
- * 2: u8 damage, u8 segment, u16 offset, u8 size, then a script of logmaker.h: the scan
- *    finds exactly what it may, and refuses exactly when something is lost that was
- *    synced. */
+ * - Mode 0: The rest is a small file or a header. If accepted, it must survive a round
+ *   trip.
+ * - Mode 1: The rest is the first segment's size as u16, followed by two segments.
+ *   Accepted entries must be in order and at their reported locations.
+ * - Modes 2 and 3: The rest is u8 damage, u8 segment, u16 offset, u8 size and a script
+ *   (logmaker.h). The scan must find exactly the expected records, and must fail if and
+ *   only if an fsynced record is lost. */
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "raft/disk/internal.h"
@@ -24,7 +25,7 @@
 
 static struct disk disk = {.log_fd = -1};
 static char dir[] = "/tmp/holdfast-fuzz-XXXXXX";
-static uint32_t files; /* segments that are in the directory */
+static uint32_t files; /* The number of segments in the directory. */
 
 static void
 remove_files(void)
@@ -64,7 +65,8 @@ add_file(const struct bytes *b)
     require(close(fd) == 0);
 }
 
-/* The entries a scan found are in order, and each lies whole where it says. */
+/* Checks that the entries are in order, and that each is intact at its reported
+ * location. */
 static void
 check_entries(const struct disk_scan *s, const struct bytes *segments)
 {
@@ -150,7 +152,7 @@ check_segments(struct reader *r, bool is_fixed)
     bytes_fini(&segments[1]);
 }
 
-/* The found entries are those that the first count records leave. */
+/* Checks that the scan found the entries that the first count records produce. */
 static void
 check_found(const struct disk_scan *found, const struct logmaker *m, uint32_t count)
 {
@@ -192,8 +194,7 @@ check_script(struct reader *r)
     uint32_t expected = logmaker_expected(&m, disk.boot.is_crashed, disk.boot.number);
     enum status status = scan(m.segments, m.segment_count, &found);
     if (status == ST_OK && found.has_record && found.first != 1) {
-        /* What is missing in front is for raft/disk/recovery.c to see, which refuses too.
-         */
+        /* raft/disk/recovery.c detects and rejects missing entries at the start. */
         disk_scan_fini(&found);
         status = ST_CORRUPT;
     }
@@ -268,7 +269,7 @@ record_again(const uint8_t *in, uint8_t *out)
     return ST_OK;
 }
 
-/* What is written of what was taken is taken, and is written the same again. */
+/* Checks that re-encoding an accepted input gives a valid and stable encoding. */
 static void
 check_format(struct reader *r, bool is_fixed)
 {
@@ -276,7 +277,7 @@ check_format(struct reader *r, bool is_fixed)
         size_t size;
         const char *magic;
         enum status (*again)(const uint8_t *in, uint8_t *out);
-        size_t from; /* bytes that are as they were: fields, without what is unused */
+        size_t from; /* The byte range that re-encoding must preserve. */
         size_t to;
     } formats[FORMATS] = {
         {META_BYTES, "HFMETADT", meta_again, 16, 65},
@@ -287,7 +288,7 @@ check_format(struct reader *r, bool is_fixed)
     };
     unsigned kind = read_u8(r) % FORMATS;
     size_t size = formats[kind].size;
-    uint8_t *in = mem_calloc(3, size); /* exact, for the address sanitizer */
+    uint8_t *in = mem_calloc(3, size); /* Exact size, for AddressSanitizer. */
     uint8_t *once = in + size;
     uint8_t *twice = once + size;
     size_t count = reader_left(r) < size ? reader_left(r) : size;

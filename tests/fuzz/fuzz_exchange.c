@@ -1,10 +1,10 @@
-/* Fuzz target of protocol/http: a connection of the pull API.
+/* Fuzzes protocol/http with the bytes of one connection.
  *
- *   0  u8   how the bytes come: in pieces of so many, 0 is all at once
+ *   0  u8   the chunk size, or 0 for a single chunk
  *   1  ...  the bytes
  *
- * Besides not crashing: however the bytes come, the same requests reach the door and
- * the same responses leave; nothing that is kept grows beyond its bounds. */
+ * The requests that reach the handler and the responses must not depend on how the
+ * input is split. All buffers must stay within their limits. */
 #include "base/mem.h"
 #include "protocol/http/server.h"
 #include "tests/fuzz/fuzz.h"
@@ -20,9 +20,9 @@ is_for(const struct http_request *r)
     return r->path.size < 2 || r->path.data[1] != 'n';
 }
 
-/* Says what it was asked, so that outputs can be compared. */
+/* Echoes the request in the response, so that outputs can be compared. */
 static struct api_request *
-ask(struct http_exchange *x)
+build_request(struct http_exchange *x)
 {
     const struct http_request *r = x->request;
     struct slice name;
@@ -68,14 +68,14 @@ refuse(struct http_exchange *x)
 
 static const struct http_handler protocol = {.name = "fuzz",
                                              .is_for = is_for,
-                                             .build_request = ask,
+                                             .build_request = build_request,
                                              .build_response = reply,
                                              .refuse = refuse};
 static const struct http_handler *const protocols[] = {&protocol};
 
-/* Calls come back at once. */
+/* Replies to API requests immediately. */
 static void
-reply_calls(struct http_conn *c, struct http_io *io)
+reply_to_requests(struct http_conn *c, struct http_io *io)
 {
     while (io->to_core->first != NULL) {
         struct rpc_msg *rpc = (struct rpc_msg *)(void *)io->to_core->first;
@@ -85,7 +85,7 @@ reply_calls(struct http_conn *c, struct http_io *io)
     }
 }
 
-/* What it leaves stays in input. */
+/* Parses as much as possible, and leaves the remainder in input. */
 static void
 take_all(struct http_conn *c, struct bytes *input, struct http_io *io)
 {
@@ -98,12 +98,13 @@ take_all(struct http_conn *c, struct bytes *input, struct http_io *io)
         if (used > 0)
             memmove(input->data, input->data + used, input->size);
         was_waiting = http_conn_is_waiting(c);
-        reply_calls(c, io);
+        reply_to_requests(c, io);
     } while (was_waiting);
     require(input->size <= LIMIT_HTTP_HEADER_BYTES);
 }
 
-/* All that is written, but for the leave to go on: that depends on what has come. */
+/* Collects the connection's output, except for "100 Continue", which depends on how the
+ * input is split. */
 static void
 run(struct slice data, size_t chunk, struct bytes *ret_out)
 {

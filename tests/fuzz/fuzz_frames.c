@@ -1,10 +1,10 @@
-/* Fuzz target of protocol/websocket/frame and protocol/websocket/deflate: a
- * client's frames.
+/* Fuzzes protocol/websocket/frame and protocol/websocket/deflate with a client's
+ * frames.
  *
- * The first byte says whether compression is agreed, the limit and how the input is
- * cut. Besides not crashing: every cut gives the same events, a text is UTF-8 and no
- * message is above the limit; and our own frame of it, turned into a client's, comes
- * back. */
+ * The first byte selects compression, the size limit and the chunk size. The events
+ * must not depend on how the input is split. Text must be UTF-8, no message may
+ * exceed the limit, and each message must survive a round trip through the server's
+ * encoder. */
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/text.h"
@@ -16,12 +16,13 @@
 static struct ws_codec *codec;
 
 struct outcome {
-    uint32_t crc; /* of all events */
+    uint32_t crc; /* Covers all events. */
     uint32_t events;
     bool is_within;
 };
 
-/* The frame that we would send, masked and sent back. */
+/* Encodes the message as the server would, masks the frame and checks that it decodes
+ * to the same message. */
 static void
 check_echo(const struct ws_event *event)
 {

@@ -1,20 +1,20 @@
-/* Fuzz target of what nodes say to each other about clients: items of both ways, frames of a
- * channel, and loans.
+/* Fuzzes the traffic between gateways: encoded messages in both directions, channel
+ * frames and body references.
  *
- *   0  u8   modulo 4: 0 items to the leader; 1 items from it; 2 frames for a gateway, each
- *           behind a byte with its size; 3 a frame with loans
- *           the rest of it: the verb of the call that an answer is for
- *   1  ...  those bytes
+ *   0  u8   modulo 4: 0 for messages to the leader, 1 for messages from it, 2 for gateway
+ *           frames that each follow a size byte, 3 for a frame with body references.
+ *           The quotient selects the API operation that a reply belongs to.
+ *   1  ...  the data
  *
- * Besides not crashing and not leaking: what the leader has read travels again; a delivery has
- * the bytes that its fields speak of; a gateway answers no request twice. */
+ * A decoded request must survive a round trip, a delivery must contain the bytes that
+ * its fields describe, and a gateway must not reply to a request twice. */
 #include "gateway/body_ref.h"
 #include "rpc/api_request.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/unit/gateway/travel.h"
+#include "tests/unit/gateway/round_trip.h"
 
 #define LEADER  2
-#define CLIENTS 4 /* from 1 on, each with the request of that number */
+#define CLIENTS 4 /* Numbered from 1. Each has one pending request. */
 
 static void
 check_up(struct slice items)
@@ -23,7 +23,7 @@ check_up(struct slice items)
     struct encoded_msg item;
     while (encoded_next(&reader, &item)) {
         struct rpc_msg *rpc = decode_request(&item);
-        require(rpc == NULL || travels_up(rpc));
+        require(rpc == NULL || request_round_trips(rpc));
         rpc_free(rpc);
     }
 }
@@ -36,7 +36,7 @@ find_cb(void *ctx, const struct uuid *id)
 }
 
 static struct rpc_msg *
-asked_new(enum rpc_kind kind, uint64_t conn, enum api_operation verb)
+pending_request_new(enum rpc_kind kind, uint64_t conn, enum api_operation verb)
 {
     if (kind != RPC_API_REQUEST)
         return &request_new(kind, conn, slice_of(NULL, 0))->rpc;
@@ -54,7 +54,7 @@ check_down(struct slice items, enum api_operation verb)
     while (encoded_next(&reader, &item)) {
         struct rpc_msg *rpc = NULL;
         if (rpc_is_request(item.kind)) {
-            rpc = asked_new(item.kind, item.conn, verb);
+            rpc = pending_request_new(item.kind, item.conn, verb);
             enum status st = decode_reply(&c, &item, rpc);
             require(decode_reply(&c, &item, rpc) == st);
         } else if (decode_push(&c, &item, &rpc) == ST_OK && item.kind == RPC_DELIVERY) {
@@ -83,8 +83,9 @@ event_cb(void *ctx, const char *event, const char *fields)
     (void)fields;
 }
 
-/* Welcomed in reign 1 with serial number 1. Clients 1 to 3 log in, the first with a message;
- * the last one calls. */
+/* Creates a gateway that the leader has accepted in epoch 1 with serial number 1.
+ * Clients 1 to 3 send logins, the first with a message. Client 4 sends an API
+ * request. */
 static struct gateway *
 gateway_with_clients(struct state *state)
 {
@@ -99,8 +100,8 @@ gateway_with_clients(struct state *state)
     require(gateway_receive(g, LEADER, &welcome, NULL, 1) == ST_OK);
     gateway_tick(g, view, 1);
     for (uint64_t conn = 1; conn <= CLIENTS; conn++) {
-        struct rpc_msg *rpc =
-            asked_new(conn < CLIENTS ? RPC_LOGIN : RPC_API_REQUEST, conn, API_RECEIVE);
+        struct rpc_msg *rpc = pending_request_new(
+            conn < CLIENTS ? RPC_LOGIN : RPC_API_REQUEST, conn, API_RECEIVE);
         if (conn == 1)
             CONTAINER_OF(rpc, struct request, rpc)->login->publish.body =
                 blob_copy(slice_from_text("a body that is lent"));
@@ -111,7 +112,7 @@ gateway_with_clients(struct state *state)
 }
 
 static void
-turn(struct gateway *g, uint64_t now_ms, unsigned replies[CLIENTS + 1])
+iterate(struct gateway *g, uint64_t now_ms, unsigned replies[CLIENTS + 1])
 {
     struct mail_list out = {NULL, NULL};
     gateway_tick(g, (struct gateway_view){.leader = LEADER}, now_ms);
@@ -135,11 +136,11 @@ check_frames(struct gateway *g, struct state *state, struct slice frames)
         struct gateway_header header;
         if (gateway_frame_read(blob_slice(frame), &header) == ST_OK &&
             gateway_receive(g, LEADER, &header, frame, now_ms) == ST_OK)
-            turn(g, now_ms += 20, replies);
+            iterate(g, now_ms += 20, replies);
         blob_put(frame);
     }
     state->epoch_floor_ms++;
-    turn(g, now_ms, replies);
+    iterate(g, now_ms, replies);
 }
 
 static void

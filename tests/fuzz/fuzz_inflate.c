@@ -1,13 +1,13 @@
-/* Fuzz target of protocol/websocket/deflate: packed messages of clients.
+/* Fuzzes protocol/websocket/deflate with compressed client messages.
  *
- *   0  u8   which limit
- *   1  u8   bytes of a fragment, less one
- *   2  ...  the packed message as it is on the wire, without its last four bytes
+ *   0  u8   selects the size limit
+ *   1  u8   the fragment size minus 1
+ *   2  ...  the compressed message as sent, without its last four bytes
  *
- * Besides not crashing: the outcome is what zlib alone makes of the bytes, given one by
- * one; no message is above the limit and no more memory is held than the limit and
- * zlib's window; the same message in fragments gives the same through frame.c; and
- * what was unpacked comes back when it is packed. */
+ * The result must equal that of plain zlib fed one byte at a time. No message may
+ * exceed the limit, and memory use is bounded by the limit plus zlib's state. The same
+ * message in fragments must give the same result through frame.c, and must survive
+ * compression by the server. */
 #include "base/mem.h"
 #include "protocol/websocket/deflate.h"
 #include "protocol/websocket/frame.h"
@@ -18,23 +18,23 @@
 
 #define STREAM_BYTES (48u << 10) /* zlib's state and window */
 #define AT_BLOCK_END 128
-#define PACK_MAX     4096 /* larger ones take long */
+#define PACK_MAX     4096 /* Compressing larger messages is too slow. */
 #define FINAL        0x80
 #define PACKED       0x40
 
-/* That of a network thread: it has seen every message before. */
+/* Reused for all inputs, like the codec of a network thread. */
 static struct ws_codec *codec;
 
 static const size_t limits[] = {0, 1, 100, 1024, 4095, 4096, 16384, 65536};
 
-/* One more byte of the message; what is there counts against max. */
+/* Feeds one byte to zlib. Stops when the output exceeds max_bytes. */
 static int
 inflate_byte(z_stream *z, uint8_t byte, size_t max_bytes, struct bytes *out)
 {
     int result;
     z->next_in = &byte;
     z->avail_in = 1;
-    do { /* each turn gives output or takes the byte */
+    do { /* Each iteration produces output or consumes the byte. */
         uint8_t chunk[512];
         z->next_out = chunk;
         z->avail_out = sizeof chunk;
@@ -44,7 +44,8 @@ inflate_byte(z_stream *z, uint8_t byte, size_t max_bytes, struct bytes *out)
     return result;
 }
 
-/* What the wire's bytes and their tail are by zlib alone. */
+/* The reference implementation, which decompresses the message and its implied tail
+ * with plain zlib. */
 static enum status
 inflate_slowly(struct slice packed, size_t max_bytes, struct bytes *out)
 {
@@ -77,33 +78,34 @@ static void
 check_limit(struct slice packed, size_t max_bytes, enum status expected, size_t size)
 {
     struct slice message = {NULL, 0};
-    require(ws_unpack(codec, packed, max_bytes, &message) == expected);
+    require(ws_decompress(codec, packed, max_bytes, &message) == expected);
     if (expected == ST_OK)
         require(message.size == size && size <= max_bytes);
 }
 
-/* What a new codec holds afterwards, and that it gives all of it back. */
+/* Checks the memory use of a new codec, and that it frees everything. */
 static void
 check_memory(struct slice packed, size_t max_bytes, enum status expected)
 {
     struct slice message = {NULL, 0};
     size_t before = allocated_bytes();
     struct ws_codec *fresh = ws_codec_new();
-    require(ws_unpack(fresh, packed, max_bytes, &message) == expected);
+    require(ws_decompress(fresh, packed, max_bytes, &message) == expected);
     require(allocated_bytes() <= before + max_bytes + STREAM_BYTES);
     ws_codec_free(fresh);
     require(allocated_bytes() <= before);
 }
 
-/* Packs it as the server would, and reads that. */
+/* Compresses the message as the server would, and checks that it decompresses
+ * correctly. */
 static void
 check_pack(struct slice message, uint8_t window_bits)
 {
     struct slice packed, back;
-    if (!ws_pack(codec, window_bits, message, &packed))
+    if (!ws_compress(codec, window_bits, message, &packed))
         return;
     require(packed.size < message.size);
-    require(ws_unpack(codec, packed, message.size, &back) == ST_OK);
+    require(ws_decompress(codec, packed, message.size, &back) == ST_OK);
     require(slice_equal(back, message));
 }
 
@@ -137,7 +139,8 @@ put_fragments(struct bytes *out, struct slice packed, size_t fragment)
     put_frame(out, FINAL | start, packed);
 }
 
-/* The message in frames: the packed form has a limit of its own, an eighth above. */
+/* Checks the message as a sequence of frames. The compressed form has its own limit,
+ * which is about an eighth higher. */
 static void
 check_frames(struct slice packed,
              size_t fragment,
@@ -173,7 +176,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (codec == NULL)
         codec = ws_codec_new();
     size_t max_bytes = limits[data[0] % (sizeof limits / sizeof limits[0])];
-    uint8_t *copy = mem_alloc(size - 2); /* exact, for the address sanitizer */
+    uint8_t *copy = mem_alloc(size - 2); /* Exact size, for AddressSanitizer. */
     memcpy(copy, data + 2, size - 2);
     struct slice packed = slice_of(copy, size - 2);
     struct bytes out = {0};

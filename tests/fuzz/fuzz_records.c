@@ -1,40 +1,42 @@
-/* Fuzz target of queue/record_decode, queue/salvage and queue/apply: entries of the
- * log.
+/* Fuzzes queue/record_decode, queue/salvage and queue/apply with log entries.
  *
- *   0  u8   bit 0: checksums of publish records are put right; bit 1: of bodies too
+ *   0  u8   bit 0: fix the checksums of publish records. Bit 1: also those of bodies.
  *   1  ...  an entry
  *
- * Besides not crashing: what is decoded encodes to the same bytes, and of a whole entry
- * with one byte changed the salvage says whether that was in a body. Then the decoded
- * records are bent to fit (records_fit.h) and applied, a NOOP ending each entry, to a
- * leader and to a follower: both keep the invariants of queue/state.h and stay equal, a
- * rollback is as if nothing had been, what is passed on makes no difference to what is
- * replicated, and an image of the end loads as that. */
+ * A decoded entry must encode to the same bytes. If one byte of a valid entry is
+ * changed, the salvage code must report whether that byte was in a body.
+ *
+ * The decoded records are then made valid (records_fit.h) and applied to a leader and a
+ * follower, with a NOOP ending each entry. Both states must satisfy the invariants of
+ * queue/state.h and stay equal. A rollback must restore the previous state, messages
+ * forwarded in a leadership transfer must not affect the replicated state, and a
+ * snapshot must reproduce the final state. */
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "queue/record_skip.h"
 #include "queue/salvage.h"
 #include "queue/snapshot_write.h"
 #include "queue/undo.h"
-#include "tests/fuzz/good.h"
 #include "tests/fuzz/records_fit.h"
+#include "tests/fuzz/valid_state.h"
 
 #include <string.h>
 
-#define RECORD_HEADER        5  /* type, size */
-#define PUBLISH_HEADER_BYTES 56 /* later fields, key and body are after it */
+#define RECORD_HEADER        5  /* The type and the size. */
+#define PUBLISH_HEADER_BYTES 56 /* Optional fields, the key and the body follow. */
 #define STEP_MS              7
 #define RECORDS_MAX          256
 
-struct run {
-    struct fit leader; /* has the journal */
+struct replicas {
+    struct fit leader; /* Has the undo log. */
     struct fit follower;
     struct undo_log *undo_log;
     struct bytes entry;
     uint64_t index;
     uint64_t timestamp_ms;
-    uint64_t digest; /* of both, before the entry */
-    bool is_heir;    /* the entry has an EPOCH of the follower's own */
+    uint64_t digest; /* The digest of both states before the entry. */
+    /* The entry has an EPOCH record that makes the follower the leader. */
+    bool is_successor;
 };
 
 static void
@@ -67,14 +69,14 @@ fix_entry(uint8_t *entry, size_t size, bool with_bodies)
 }
 
 static bool
-lies_within(struct slice lq, struct slice complete)
+lies_within(struct slice inner, struct slice complete)
 {
-    return lq.size == 0 ||
-           (lq.data >= complete.data && lq.data + lq.size <= slice_end(complete));
+    return inner.size == 0 || (inner.data >= complete.data &&
+                               inner.data + inner.size <= slice_end(complete));
 }
 
-/* Decodes it all; when it is an entry, the same bytes come out again. True when it is
- * one, and all bodies are whole. */
+/* Decodes the entry and checks that it encodes to the same bytes. Returns true if the
+ * entry is valid and all its bodies are intact. */
 static bool
 check_decoding(struct slice entry)
 {
@@ -108,7 +110,7 @@ check_decoding(struct slice entry)
     return status == ST_NOTFOUND && can_encode;
 }
 
-/* Whether the byte is one of a publish record's body. */
+/* Returns true if the byte is in the body of a publish record. */
 static bool
 is_in_body(struct slice entry, size_t at)
 {
@@ -124,7 +126,7 @@ is_in_body(struct slice entry, size_t at)
     return false;
 }
 
-/* Damages one byte of a whole entry. */
+/* Corrupts one byte of a valid entry and checks the salvage result. */
 static void
 check_salvage(uint8_t *entry, size_t size, size_t at)
 {
@@ -139,12 +141,12 @@ check_salvage(uint8_t *entry, size_t size, size_t at)
 }
 
 static void
-begin_entry(struct run *task)
+begin_entry(struct replicas *pair)
 {
-    task->timestamp_ms += STEP_MS;
-    task->index += 2;
-    bytes_clear(&task->entry);
-    entry_begin(&task->entry, task->timestamp_ms);
+    pair->timestamp_ms += STEP_MS;
+    pair->index += 2;
+    bytes_clear(&pair->entry);
+    entry_begin(&pair->entry, pair->timestamp_ms);
 }
 
 static void
@@ -165,41 +167,41 @@ has_volatile(const struct state *s)
     return false;
 }
 
-/* What was passed on is for the next EPOCH, when that is the follower's own, and for
- * nobody else. */
+/* Checks that forwarded durability-0 messages survive the next EPOCH record only on the
+ * node that becomes the leader. */
 static void
-check_volatile(struct run *task)
+check_volatile(struct replicas *pair)
 {
-    struct state *s = task->follower.state;
-    require(task->is_heir || s->has_transferred || !has_volatile(s));
+    struct state *s = pair->follower.state;
+    require(pair->is_successor || s->has_transferred || !has_volatile(s));
     if (!s->has_transferred)
-        state_drop_volatile(s); /* as a leader that loses its leadership */
-    check_state(s, task->digest);
-    task->is_heir = false;
+        state_drop_volatile(s); /* As a deposed leader does. */
+    check_state(s, pair->digest);
+    pair->is_successor = false;
 }
 
-/* The leader has done what is in the entry. It takes it back, and then does it again as
- * the follower does, from the bytes. */
+/* Rolls back the leader's changes of this entry, and then applies the encoded entry to
+ * the leader and the follower. */
 static void
-end_entry(struct run *task)
+end_entry(struct replicas *pair)
 {
-    struct state *leader = task->leader.state;
-    struct slice entry = slice_of(task->entry.data, task->entry.size);
+    struct state *leader = pair->leader.state;
+    struct slice entry = slice_of(pair->entry.data, pair->entry.size);
     uint64_t applied = leader->applied;
-    undo_log_mark(leader, task->index, task->timestamp_ms);
+    undo_log_mark(leader, pair->index, pair->timestamp_ms);
     uint64_t digest = state_digest(leader);
     check_state(leader, digest);
     undo_log_rollback(leader);
-    check_state(leader, task->digest);
+    check_state(leader, pair->digest);
     require(leader->applied == applied);
-    state_apply(leader, task->index, entry);
+    state_apply(leader, pair->index, entry);
     check_state(leader, digest);
-    undo_log_commit(leader, task->index);
-    require(undo_log_is_empty(task->undo_log));
-    state_apply(task->follower.state, task->index, entry);
-    check_state(task->follower.state, digest);
-    task->digest = digest;
-    check_volatile(task);
+    undo_log_commit(leader, pair->index);
+    require(undo_log_is_empty(pair->undo_log));
+    state_apply(pair->follower.state, pair->index, entry);
+    check_state(pair->follower.state, digest);
+    pair->digest = digest;
+    check_volatile(pair);
 }
 
 static bool
@@ -214,35 +216,37 @@ is_volatile(const struct state *s, const struct uuid *id)
     return false;
 }
 
-/* A leader passes on what only it has: a PUBLISH of durability 0, and its ASSIGN. */
+/* Returns true for the records of a leadership transfer, which are a PUBLISH of
+ * durability 0 and its ASSIGN. */
 static bool
-is_passed_on(const struct run *task, const struct record *record)
+is_forwarded(const struct replicas *pair, const struct record *record)
 {
     struct record_message bent = record->message;
     if (record->type == RECORD_PUBLISH)
         return record->publish.fields.durability == 0;
-    if (record->type != RECORD_ASSIGN || !task->follower.state->has_transferred)
+    if (record->type != RECORD_ASSIGN || !pair->follower.state->has_transferred)
         return false;
-    fit_bend_id(&bent.id);
-    return is_volatile(task->follower.state, &bent.id);
+    fit_id(&bent.id);
+    return is_volatile(pair->follower.state, &bent.id);
 }
 
-/* In an entry of its own: the leader that wrote it has it already. */
+/* Applies such a record to the follower only, in a separate entry. The leader already
+ * has the message. */
 static void
-pass_on(struct run *task, struct record *record)
+forward(struct replicas *pair, struct record *record)
 {
-    struct state *leader = task->leader.state;
-    end_entry(task);
-    begin_entry(task);
-    if (fit_record(&task->follower, record))
-        entry_add(&task->entry, record);
-    struct slice entry = slice_of(task->entry.data, task->entry.size);
-    state_apply(task->follower.state, task->index, entry);
-    undo_log_mark(leader, task->index, task->timestamp_ms);
-    undo_log_commit(leader, task->index);
-    task->digest = state_digest(leader);
-    check_state(task->follower.state, task->digest);
-    begin_entry(task);
+    struct state *leader = pair->leader.state;
+    end_entry(pair);
+    begin_entry(pair);
+    if (fit_record(&pair->follower, record))
+        entry_add(&pair->entry, record);
+    struct slice entry = slice_of(pair->entry.data, pair->entry.size);
+    state_apply(pair->follower.state, pair->index, entry);
+    undo_log_mark(leader, pair->index, pair->timestamp_ms);
+    undo_log_commit(leader, pair->index);
+    pair->digest = state_digest(leader);
+    check_state(pair->follower.state, pair->digest);
+    begin_entry(pair);
 }
 
 static void
@@ -265,19 +269,19 @@ check_snapshot(struct state *s, uint64_t digest)
 }
 
 static void
-apply_record(struct run *task, struct record *record)
+apply_record(struct replicas *pair, struct record *record)
 {
     if (record->type == RECORD_NOOP) {
-        end_entry(task);
-        begin_entry(task);
-    } else if (is_passed_on(task, record)) {
-        pass_on(task, record);
-    } else if (fit_record(&task->leader, record)) {
-        entry_add(&task->entry, record);
-        state_apply_record(task->leader.state, record, task->timestamp_ms);
+        end_entry(pair);
+        begin_entry(pair);
+    } else if (is_forwarded(pair, record)) {
+        forward(pair, record);
+    } else if (fit_record(&pair->leader, record)) {
+        entry_add(&pair->entry, record);
+        state_apply_record(pair->leader.state, record, pair->timestamp_ms);
         if (record->type == RECORD_EPOCH && record->leader % 2 == 1) {
-            state_inherit(task->follower.state);
-            task->is_heir = true;
+            state_accept_transfer(pair->follower.state);
+            pair->is_successor = true;
         }
     }
 }
@@ -290,22 +294,22 @@ check_applying(struct slice entry)
     if (entry_open(&reader, entry) != ST_OK ||
         reader.timestamp_ms + STEP_MS * (3 * RECORDS_MAX) >= RECORD_TIME_LIMIT)
         return;
-    struct run task = {.timestamp_ms = reader.timestamp_ms};
-    task.leader.state = state_new();
-    task.follower.state = state_new();
-    task.undo_log = undo_log_new();
-    task.leader.state->undo_log = task.undo_log;
-    task.digest = state_digest(task.follower.state);
-    begin_entry(&task);
+    struct replicas pair = {.timestamp_ms = reader.timestamp_ms};
+    pair.leader.state = state_new();
+    pair.follower.state = state_new();
+    pair.undo_log = undo_log_new();
+    pair.leader.state->undo_log = pair.undo_log;
+    pair.digest = state_digest(pair.follower.state);
+    begin_entry(&pair);
     for (int i = 0; i < RECORDS_MAX && entry_next(&reader, &record) == ST_OK; i++)
-        apply_record(&task, &record);
-    end_entry(&task);
-    check_snapshot(task.follower.state, task.digest);
-    state_free(task.leader.state);
-    state_free(task.follower.state);
-    undo_log_free(task.undo_log);
-    bytes_fini(&task.entry);
-    bytes_fini(&task.leader.published);
+        apply_record(&pair, &record);
+    end_entry(&pair);
+    check_snapshot(pair.follower.state, pair.digest);
+    state_free(pair.leader.state);
+    state_free(pair.follower.state);
+    undo_log_free(pair.undo_log);
+    bytes_fini(&pair.entry);
+    bytes_fini(&pair.leader.published);
 }
 
 int
@@ -314,7 +318,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size < 1)
         return 0;
     size_t before = allocated_bytes();
-    uint8_t *copy = mem_alloc(size - 1); /* exact, for the address sanitizer */
+    uint8_t *copy = mem_alloc(size - 1); /* Exact size, for AddressSanitizer. */
     memcpy(copy, data + 1, size - 1);
     if ((data[0] & 1) != 0)
         fix_entry(copy, size - 1, (data[0] & 2) != 0);

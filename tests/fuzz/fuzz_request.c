@@ -1,19 +1,18 @@
-/* Fuzz target of protocol/websocket/request and protocol/websocket/reply: what clients
- * send, and what is answered.
+/* Fuzzes protocol/websocket/request and protocol/websocket/reply with client messages.
  *
- *   0  u8   bits 0 and 1: the role (3: a login); bit 2: a copy queue; bit 3: a binary
- *           frame; bit 4: the answer is a failure
+ *   0  u8   bits 0 and 1: the role, or 3 for a login. Bit 2: a copy queue.
+ *           Bit 3: a binary frame. Bit 4: the reply is a failure.
  *   1  ...  the message
  *
- * Besides not crashing: a parser that has read all before says the same as a new one; a
- * role makes its own requests only; what is taken is in the manual's range, texts are
- * UTF-8 and a body is what was sent; an answer and a delivery are JSON objects, and a
- * delivery has the size that was computed. */
+ * A reused parser must agree with a new one, and each role may produce only its own
+ * requests. Accepted values must be in the ranges of holdfast-protocol(7), text must be
+ * UTF-8, and a body must equal the input. Replies and deliveries must be JSON objects,
+ * and a delivery must have its computed size. */
 #include "base/text.h"
 #include "protocol/websocket/reply.h"
 #include "protocol/websocket/request.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/unit/gateway/travel.h"
+#include "tests/unit/gateway/round_trip.h"
 
 #include <string.h>
 
@@ -22,9 +21,9 @@
 static struct request_parser *parser;
 static struct json_object table;
 
-/* What the input stands for. */
-struct said {
-    struct request_source speaker;
+/* The decoded fuzzer input. */
+struct input {
+    struct request_source source;
     bool is_login;
     bool is_text;
     struct slice payload;
@@ -122,9 +121,9 @@ check_delivery(const struct publish_fields *f)
     bytes_fini(&out);
 }
 
-/* The body of a message that is no JSON object, against what was sent. */
+/* Checks the body of a message that is not a JSON object against the input. */
 static void
-check_plain(const struct said *m, struct slice body, uint8_t type)
+check_plain(const struct input *m, struct slice body, uint8_t type)
 {
     struct bytes out = {0};
     require(type == (m->is_text ? 1 : 2));
@@ -137,7 +136,7 @@ check_plain(const struct said *m, struct slice body, uint8_t type)
 }
 
 static void
-check_publish(const struct said *m, const struct publish_fields *f)
+check_publish(const struct input *m, const struct publish_fields *f)
 {
     if (f->body == NULL)
         return;
@@ -158,7 +157,7 @@ check_publish(const struct said *m, const struct publish_fields *f)
 }
 
 static void
-check_login(const struct said *m, const struct request *r)
+check_login(const struct input *m, const struct request *r)
 {
     const struct login_fields *f = r->login;
     require(r->ends == (r->code != 0) && f->queue == 1);
@@ -191,7 +190,7 @@ check_settings(const struct record_settings_set *set)
 }
 
 static void
-check_admin(const struct said *m, const struct request *r)
+check_admin(const struct input *m, const struct request *r)
 {
     const struct admin_fields *f = r->admin;
     require(f->command <= ADMIN_REMOTE);
@@ -216,24 +215,24 @@ check_admin(const struct said *m, const struct request *r)
         require(f->settings.count > 0);
 }
 
-/* A role makes its own requests, and refusals. */
+/* Returns true if the client's role may produce this kind of request. */
 static bool
-is_of_role(const struct said *m, enum rpc_kind kind)
+is_of_role(const struct input *m, enum rpc_kind kind)
 {
     if (m->is_login)
         return kind == RPC_LOGIN;
     if (kind == RPC_REFUSED)
         return true;
-    if (m->speaker.role == ROLE_PUBLISHER)
+    if (m->source.role == ROLE_PUBLISHER)
         return kind == RPC_PUBLISH;
-    if (m->speaker.role == ROLE_ADMIN)
+    if (m->source.role == ROLE_ADMIN)
         return kind == RPC_ADMIN;
-    return m->speaker.type == QUEUE_DISTRIBUTE &&
+    return m->source.type == QUEUE_DISTRIBUTE &&
            (kind == RPC_SETTLE || kind == RPC_CAPACITY || kind == RPC_LOGOUT);
 }
 
 static void
-check_request(const struct said *m, const struct request *r)
+check_request(const struct input *m, const struct request *r)
 {
     require(r->code == 0 || (r->code >= FAILURE_FIRST && r->code < FAILURE_END));
     require(is_of_role(m, r->rpc.kind) && r->rpc.conn == 1);
@@ -241,7 +240,7 @@ check_request(const struct said *m, const struct request *r)
     if (r->rpc.kind == RPC_PUBLISH) {
         const struct publish_fields *f = &r->publish;
         require((r->code == 0) == (f->body != NULL));
-        require(m->speaker.type == QUEUE_DISTRIBUTE || r->code != 0 ||
+        require(m->source.type == QUEUE_DISTRIBUTE || r->code != 0 ||
                 (f->fields.delay_secs == 0 && f->fields.key_size == 0));
         check_publish(m, f);
     } else if (r->rpc.kind == RPC_LOGIN) {
@@ -256,11 +255,11 @@ check_request(const struct said *m, const struct request *r)
 }
 
 static struct request *
-parse(struct request_parser *p, const struct said *m)
+parse(struct request_parser *p, const struct input *m)
 {
     struct request *r = m->is_login
                             ? request_parse_login(p, 1, 1, m->is_text, m->payload)
-                            : request_parse(p, &m->speaker, m->is_text, m->payload);
+                            : request_parse(p, &m->source, m->is_text, m->payload);
     require(r != NULL);
     return r;
 }
@@ -289,10 +288,10 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         parser = request_parser_new();
         json_object_init(&table);
     }
-    struct said m = {
-        .speaker = {.conn = 1,
-                    .role = (enum login_role)(data[0] & 3),
-                    .type = (data[0] & 4) != 0 ? QUEUE_COPY : QUEUE_DISTRIBUTE},
+    struct input m = {
+        .source = {.conn = 1,
+                   .role = (enum login_role)(data[0] & 3),
+                   .type = (data[0] & 4) != 0 ? QUEUE_COPY : QUEUE_DISTRIBUTE},
         .is_login = (data[0] & 3) == LOGIN,
         .is_text = (data[0] & 8) == 0,
         .payload = slice_of(data + 1, size - 1),
@@ -303,7 +302,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct request *r = parse(parser, &m);
     struct request *again = parse(fresh, &m);
     require(is_same_request(r, again));
-    require(travels_up(&r->rpc));
+    require(request_round_trips(&r->rpc));
     check_request(&m, r);
     check_reply(r, (data[0] & 16) != 0);
     rpc_free(&r->rpc);

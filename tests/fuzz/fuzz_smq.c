@@ -1,13 +1,11 @@
-/* Fuzz target of protocol/smq: requests that are signed well, and whatever the core
- * says.
+/* Fuzzes protocol/smq with signed requests and arbitrary replies from the core.
  *
- *   0  u8   what the core answers: bits 0 to 2 the call's code, 3 to 5 that of its
- *           first entry, 6 messages, 7 more of a list
- *   1  ...  the request's first line without its version, LF, the body; or LF, and a
- *           whole request, signed by whoever made it up
+ *   0  u8   the core's reply. Bits 0 to 2: the request's code. Bits 3 to 5: the first
+ *           entry's code. Bit 6: it has messages. Bit 7: a list has more entries.
+ *   1  ...  the request line without its version, LF and the body, which the target
+ *           signs. Alternatively, LF and a raw request.
  *
- * Besides not crashing: a call is within its contract, and a response is XML or empty.
- */
+ * An API request must respect its limits, and a response must be XML or empty. */
 #include "base/mem.h"
 #include "base/text.h"
 #include "protocol/http/hash.h"
@@ -44,7 +42,7 @@ make_keys(void)
     return keys;
 }
 
-/* first: "METHOD target" */
+/* Writes a signed request. first is "METHOD target". */
 static void
 put_request(struct slice first, struct slice body, struct bytes *out)
 {
@@ -141,7 +139,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         fill_reply(api_request, data[0]);
         http_conn_deliver(c, &api_request->rpc, &io);
     }
-    if (first.size > 0) /* else there may be no response, or several */
+    if (first.size > 0) /* A raw request may produce no response or several. */
         check_response(&out);
     http_conn_close(c, &io);
     http_context_fini(&site);

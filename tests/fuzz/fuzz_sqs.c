@@ -1,13 +1,13 @@
-/* Fuzz target of src/protocol/sqs: the whole door, with the unit tests' core behind it.
+/* Fuzzes src/protocol/sqs, with the stub core of the unit tests.
  *
- *   0  u8   0: the body of a JSON request, 1: of a form, both signed as they should be;
- *           2: a whole request, signed by whoever made it up; 3: the attributes of a
- *           message that is there, kept by this door or (16) by the WebSocket one.
- *           From bit 2 on: the action (JSON) or whether the message is received as XML
- *   1  ...  that
+ *   0  u8   bits 0 and 1: the mode. 0 is a JSON body and 1 a form body, which the target
+ *           signs. 2 is a raw request. 3 is the attributes of a stored message, in the
+ *           SQS format or, with bit 4, in the WebSocket format.
+ *           The higher bits select the JSON action, or an XML response in mode 3.
+ *   1  ...  the data
  *
- * Besides not crashing: an answer is JSON or XML, nobody is let in without a key, and
- * what the door asks of the core is within the contract. */
+ * A response must be JSON or XML, an unsigned request must fail, and an API request
+ * must respect its limits. */
 #include "base/json_walk.h"
 #include "base/text.h"
 #include "protocol/http/header.h"
@@ -56,7 +56,8 @@ add_header(struct http_request *r, const char *name, const char *value)
         (struct http_header){slice_from_text(name), slice_from_text(value)};
 }
 
-/* With the key k, as a client would. auth has room for the header. */
+/* Signs the request with the access key "k". auth is the buffer for the header
+ * value. */
 static void
 sign(struct http_request *r, const char *names, char *auth, size_t auth_size)
 {
@@ -87,7 +88,7 @@ sign(struct http_request *r, const char *names, char *auth, size_t auth_size)
 }
 
 static void
-check_call(const struct api_request *api_request)
+check_api_request(const struct api_request *api_request)
 {
     require(api_request->entries <= API_ENTRIES &&
             api_request->queue_size <= API_NAME_BYTES);
@@ -129,7 +130,7 @@ check_response(const struct http_response *r)
     require(json_walk_is_done(&walk));
 }
 
-/* Returns the status. */
+/* Handles a request and returns the HTTP status. */
 static unsigned
 exchange(struct core *core, const struct http_request *request)
 {
@@ -140,7 +141,7 @@ exchange(struct core *core, const struct http_request *request)
                               .state = context};
     struct api_request *api_request = http_handler_sqs.build_request(&x);
     if (api_request != NULL) {
-        check_call(api_request);
+        check_api_request(api_request);
         (void)core_reply(core, api_request);
         x.request = NULL;
         http_handler_sqs.build_response(&x, api_request);
@@ -154,7 +155,7 @@ exchange(struct core *core, const struct http_request *request)
     return status;
 }
 
-/* body: a JSON object for the action, or a form when action is NULL. */
+/* Sends a signed request. body is a JSON object, or a form if action is NULL. */
 static unsigned
 call_action(struct core *core, const char *action, struct slice body)
 {
@@ -200,7 +201,8 @@ receive_with(struct core *core, struct slice attributes, uint8_t how)
         return;
     for (size_t i = 0; (how & 16) == 0 && i < attributes.size; i++)
         if (attributes.data[i] >= 0x80)
-            return; /* a size that cuts a character: this door keeps none such */
+            /* A size could split a character, which the SQS handler never stores. */
+            return;
     m.send.publish.body = blob_copy(attributes);
     m.send.publish.fields.type = 1;
     m.send.attributes_size = (uint32_t)attributes.size;

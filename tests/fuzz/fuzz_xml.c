@@ -1,7 +1,5 @@
-/* Fuzz target of protocol/http/xml: what clients send as XML.
- *
- * Besides not crashing: what is taken is within the limits, is UTF-8 that XML can
- * carry, and comes back the same when it is written and read again. */
+/* Fuzzes protocol/http/xml. An accepted document must respect the limits, and its text
+ * must be UTF-8 that is valid in XML and survives a round trip. */
 #include "base/text.h"
 #include "protocol/http/xml.h"
 #include "tests/fuzz/fuzz.h"

@@ -1,11 +1,11 @@
-/* Log maker: reads the script, writes the segments. */
+/* Builds and damages log segments for fuzz_disk.c (see logmaker.h). */
 #include "tests/fuzz/logmaker.h"
 
 #include "base/crc32c.h"
 
 #include <string.h>
 
-#define TAIL_BYTES 64 /* zeros behind the last record of a segment */
+#define TAIL_BYTES 64 /* The zeros after the last record of a segment. */
 
 static uint64_t
 salt_of(uint32_t segment)
@@ -107,9 +107,9 @@ logmaker_fini(struct logmaker *m)
         bytes_fini(&m->segments[i]);
 }
 
-/* Bytes [from, to) of a segment have changed. */
+/* Records that the bytes [from, to) of a segment have changed. */
 static void
-note_change(struct logmaker *m, uint32_t segment, size_t from, size_t to)
+record_change(struct logmaker *m, uint32_t segment, size_t from, size_t to)
 {
     if (from < SEGMENT_HEADER_BYTES) {
         m->is_header_damaged = true;
@@ -139,23 +139,24 @@ logmaker_damage(struct logmaker *m, const struct damage_at *at)
         break;
     case DAMAGE_FLIP:
         b->data[offset] ^= (uint8_t)(1u << at->size % 8);
-        note_change(m, segment, offset, offset + 1);
+        record_change(m, segment, offset, offset + 1);
         break;
     case DAMAGE_ZERO:
         for (size_t i = offset; i < b->size && i < offset + at->size; i++) {
             if (b->data[i] != 0)
-                note_change(m, segment, i, i + 1);
+                record_change(m, segment, i, i + 1);
             b->data[i] = 0;
         }
         break;
     case DAMAGE_CUT:
-        note_change(m, segment, offset, b->size);
+        record_change(m, segment, offset, b->size);
         b->size = offset;
         break;
     }
 }
 
-/* A process that was killed leaves a beginning of what it wrote, never the end. */
+/* Returns true if the record's last byte was written. A killed process leaves only a
+ * prefix of a write. */
 static bool
 is_written_to_its_end(const struct logmaker *m, const struct made_record *made)
 {
@@ -165,7 +166,7 @@ is_written_to_its_end(const struct logmaker *m, const struct made_record *made)
            b->data[end - 1] != 0;
 }
 
-/* Whether something that is left says that the record was synced. */
+/* Returns true if the remaining data proves that the lost record was fsynced. */
 static bool
 is_known_synced(const struct logmaker *m, const struct made_record *lost, bool crashed)
 {
@@ -186,9 +187,9 @@ is_known_synced(const struct logmaker *m, const struct made_record *lost, bool c
     return false;
 }
 
-/* The last segment, with nothing behind its head: made ahead, and not yet used. */
+/* Returns true for an unused, preallocated last segment. */
 static bool
-is_made_ahead(const struct logmaker *m, uint32_t segment)
+is_preallocated(const struct logmaker *m, uint32_t segment)
 {
     const struct bytes *b = &m->segments[segment];
     size_t at = SEGMENT_HEADER_BYTES;
@@ -202,7 +203,7 @@ uint32_t
 logmaker_expected(const struct logmaker *m, bool is_crashed, uint64_t clean_number)
 {
     uint32_t kept = 0;
-    if (m->is_header_damaged && !is_made_ahead(m, m->damaged))
+    if (m->is_header_damaged && !is_preallocated(m, m->damaged))
         return UINT32_MAX;
     while (kept < m->count && m->records[kept].is_complete)
         kept++;

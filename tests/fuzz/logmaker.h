@@ -1,15 +1,15 @@
-/* Log maker: a log of segments as the disk's writer leaves it, from a script of bytes,
- * then damaged in one place; and what a scan of it must say.
+/* Builds log segments from a script as the disk writer would, damages them in one
+ * place, and predicts the result of a scan.
  *
- * A script byte: the low three bits are the operation, the others its argument.
+ * In each script byte, the low three bits are the operation and the others are its
+ * argument.
  *
- *   0  the segment ends, synced, and the next begins
- *   1  all so far is known to be synced
- *   2  the next record replaces the last entries, in a new term
- *   *  a record with a payload of so many bytes
+ *   0       Ends and fsyncs the segment, and starts the next.
+ *   1       Marks all records so far as fsynced.
+ *   2       Makes the next record replace the last entries, in a new term.
+ *   others  Appends a record whose payload size is the argument.
  *
- * Behind the last record of the last segment there is a mark when the script's length
- * is odd. */
+ * If the script's length is odd, a sync marker follows the last record. */
 #ifndef HF_TESTS_LOGMAKER_H
 #define HF_TESTS_LOGMAKER_H
 
@@ -24,17 +24,18 @@ struct made_record {
     uint32_t segment;
     uint32_t offset;
     struct record_header header;
-    bool is_header_complete; /* after the damage */
+    bool is_header_complete; /* False if the damage hit the header. */
     bool is_complete;
 };
 
 struct logmaker {
     struct bytes segments[MAKER_SEGMENTS];
     uint32_t segment_count;
-    struct made_record records[MAKER_RECORDS + 1]; /* and a mark */
-    uint32_t count;                                /* of records */
-    bool has_mark;                                 /* records[count] is one */
-    bool is_header_damaged;                        /* of segment damaged */
+    /* The extra slot is for a sync marker. */
+    struct made_record records[MAKER_RECORDS + 1];
+    uint32_t count;         /* Excludes the sync marker. */
+    bool has_mark;          /* records[count] is a sync marker. */
+    bool is_header_damaged; /* The header of segments[damaged] was hit. */
     uint32_t damaged;
     uint64_t synced;
 };
@@ -45,14 +46,14 @@ struct damage_at {
     enum damage kind;
     uint32_t segment;
     uint32_t offset;
-    uint32_t size; /* of what is zeroed */
+    uint32_t size; /* The number of bytes to zero. */
 };
 
 void logmaker_init(struct logmaker *m, struct slice script);
 void logmaker_fini(struct logmaker *m);
 void logmaker_damage(struct logmaker *m, const struct damage_at *at);
-/* How many records a scan finds, when it may: UINT32_MAX when it must refuse.
- * clean_number: of the clean stop, 0 for none. */
+/* Returns the number of records that a scan must find, or UINT32_MAX if it must fail.
+ * clean_number is the record count at a clean stop, or 0. */
 uint32_t
 logmaker_expected(const struct logmaker *m, bool is_crashed, uint64_t clean_number);
 

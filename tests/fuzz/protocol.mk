@@ -1,10 +1,10 @@
-# The libFuzzer targets of src/protocol and src/protocol. Included only with --enable-fuzz.
-check_PROGRAMS += tests/fuzz/fuzz-http tests/fuzz/fuzz-frames tests/fuzz/fuzz-request \
-	tests/fuzz/fuzz-inflate tests/fuzz/fuzz-door
+# The libFuzzer targets of the WebSocket, SQS and AMQP protocols. Included only with --enable-fuzz.
+check_PROGRAMS += tests/fuzz/fuzz-handshake tests/fuzz/fuzz-frames tests/fuzz/fuzz-request \
+	tests/fuzz/fuzz-inflate tests/fuzz/fuzz-websocket
 
-tests_fuzz_fuzz_http_SOURCES = tests/fuzz/fuzz_http.c tests/fuzz/fuzz.h
-tests_fuzz_fuzz_http_LDADD = $(WEBSOCKET_LIBS)
-tests_fuzz_fuzz_http_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_handshake_SOURCES = tests/fuzz/fuzz_handshake.c tests/fuzz/fuzz.h
+tests_fuzz_fuzz_handshake_LDADD = $(WEBSOCKET_LIBS)
+tests_fuzz_fuzz_handshake_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 
 tests_fuzz_fuzz_frames_SOURCES = tests/fuzz/fuzz_frames.c tests/fuzz/fuzz.h
 tests_fuzz_fuzz_frames_LDADD = $(WEBSOCKET_LIBS)
@@ -22,10 +22,10 @@ check_PROGRAMS += tests/fuzz/fuzz-sqs
 tests_fuzz_fuzz_sqs_SOURCES = tests/fuzz/fuzz_sqs.c tests/fuzz/fuzz.h tests/unit/protocol/sqs/core.c tests/unit/protocol/sqs/core.h
 tests_fuzz_fuzz_sqs_LDADD = $(SQS_LIBS)
 tests_fuzz_fuzz_sqs_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
-tests_fuzz_fuzz_door_SOURCES = tests/fuzz/fuzz_door.c tests/fuzz/fuzz.h \
+tests_fuzz_fuzz_websocket_SOURCES = tests/fuzz/fuzz_websocket.c tests/fuzz/fuzz.h \
 	tests/unit/protocol/sockets.c tests/unit/protocol/sockets.h
-tests_fuzz_fuzz_door_LDADD = $(WEBSOCKET_LIBS)
-tests_fuzz_fuzz_door_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
+tests_fuzz_fuzz_websocket_LDADD = $(WEBSOCKET_LIBS)
+tests_fuzz_fuzz_websocket_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 
 check_PROGRAMS += tests/fuzz/fuzz-amqp
 tests_fuzz_fuzz_amqp_SOURCES = tests/fuzz/fuzz_amqp.c tests/fuzz/fuzz.h $(AMQP_RIG)

@@ -1,4 +1,4 @@
-/* Fit: one function a kind of record. */
+/* Implements records_fit.h, with one function per kind of record. */
 #include "tests/fuzz/records_fit.h"
 
 #include "base/limits.h"
@@ -14,21 +14,21 @@
 
 #define IDS 16
 
-/* Queue numbers from here on are taken as they come. */
+/* Queue numbers from this value on are not adjusted. */
 #define NUMBER_KEPT UINT32_C(0xfffffff0)
 
 void
-fit_bend_id(struct uuid *id)
+fit_id(struct uuid *id)
 {
     uint8_t last = id->b[UUID_SIZE - 1] % IDS;
     memset(id, 0, sizeof *id);
     id->b[UUID_SIZE - 1] = last;
 }
 
-/* As it is when it is above all orders in use, else the next one. False: there is none
- * left that a record can say. */
+/* Raises the order above all orders in use. Returns false if the result does not fit in
+ * a record. */
 static bool
-bend_order(const struct queue *q, uint64_t *order)
+fit_order(const struct queue *q, uint64_t *order)
 {
     if (*order < q->next_order)
         *order = q->next_order;
@@ -69,9 +69,9 @@ fit_create(const struct state *s, struct record *record)
 static bool
 fit_publish(const struct queue *q, struct record_publish *publish)
 {
-    fit_bend_id(&publish->id);
+    fit_id(&publish->id);
     record_publish_set_body(publish, publish->key, publish->body);
-    return bend_order(q, &publish->order) && queue_message(q, &publish->id) == NULL;
+    return fit_order(q, &publish->order) && queue_message(q, &publish->id) == NULL;
 }
 
 static struct slice
@@ -83,7 +83,7 @@ last_published(const struct fit *fit)
                                 size - ENTRY_HEADER_BYTES);
 }
 
-/* Its kind is "a" or "b". */
+/* Gives the message the kind "a" or "b". */
 static bool
 fit_topic_publish(struct fit *fit, const struct queue *q, struct record *record)
 {
@@ -129,7 +129,7 @@ fit_subscription(const struct state *s,
     return true;
 }
 
-/* With the last message that was published to a topic. */
+/* Uses the last message that was published to a topic. */
 static bool
 fit_feed(const struct fit *fit, const struct queue *q, struct record_feed *feed)
 {
@@ -148,29 +148,30 @@ fit_feed(const struct fit *fit, const struct queue *q, struct record_feed *feed)
            (!uuid_is_zero(&feed->task) || q->subscription->fields.is_behind);
 }
 
-/* Whether a record of this type may meet a message in this place. */
+/* Returns true if a record of this type may refer to a message in this state. */
 static bool
-place_fits(enum record_type type, enum message_state place)
+state_fits(enum record_type type, enum message_state state)
 {
     if (type == RECORD_ASSIGN)
-        return place == MESSAGE_WAITING;
+        return state == MESSAGE_WAITING;
     if (type == RECORD_DELETE || type == RECORD_MOVE_TO_DLQ)
-        return place != MESSAGE_DEAD;
+        return state != MESSAGE_DEAD;
     if (type == RECORD_DLQ_DELETE || type == RECORD_REDRIVE)
-        return place == MESSAGE_DEAD;
+        return state == MESSAGE_DEAD;
     if (type == RECORD_ACK)
-        return place == MESSAGE_UNACKED || place == MESSAGE_LEASED;
-    return place == MESSAGE_UNACKED; /* nack, release */
+        return state == MESSAGE_UNACKED || state == MESSAGE_LEASED;
+    return state == MESSAGE_UNACKED; /* NACK and RELEASE. */
 }
 
-/* The first order where dead letters of q go, if they go anywhere. */
+/* Adjusts the first order in q's dead-letter queue, or sets it to 0 if there is
+ * none. */
 static bool
-bend_dead_order(const struct state *s, const struct queue *q, uint64_t *order)
+fit_dead_order(const struct state *s, const struct queue *q, uint64_t *order)
 {
     const struct queue *to = queue_dead_target(s, q);
     if (to == NULL)
         *order = 0;
-    return to == NULL || bend_order(to, order);
+    return to == NULL || fit_order(to, order);
 }
 
 static bool
@@ -179,16 +180,16 @@ fit_message(const struct state *s,
             enum record_type type,
             struct record_message *fields)
 {
-    fit_bend_id(&fields->id);
+    fit_id(&fields->id);
     const struct message *m = queue_message(q, &fields->id);
-    if (m == NULL || !place_fits(type, m->state))
+    if (m == NULL || !state_fits(type, m->state))
         return false;
     if (m->fields.durability == 0 && type != RECORD_ASSIGN)
-        return false; /* passed on: gone before any other record is applied */
+        return false; /* A forwarded message is gone before any other record applies. */
     if (type == RECORD_RELEASE || type == RECORD_REDRIVE)
-        return bend_order(q, &fields->order);
+        return fit_order(q, &fields->order);
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
-        return bend_dead_order(s, q, &fields->dead_order);
+        return fit_dead_order(s, q, &fields->dead_order);
     if (type != RECORD_ASSIGN)
         return true;
     const struct session *x = pick_session(q, fields->session);
@@ -201,7 +202,7 @@ fit_message(const struct state *s,
 static bool
 fit_lease(const struct queue *q, enum record_type type, struct record_lease *fields)
 {
-    fit_bend_id(&fields->id);
+    fit_id(&fields->id);
     const struct message *m = queue_message(q, &fields->id);
     bool is_new = type == RECORD_LEASE;
     if (m == NULL || m->delivery.lease == UINT32_MAX)
@@ -217,14 +218,14 @@ fit_lease(const struct queue *q, enum record_type type, struct record_lease *fie
 static bool
 fit_return(const struct state *s, const struct queue *q, struct record_return *fields)
 {
-    fit_bend_id(&fields->id);
+    fit_id(&fields->id);
     const struct message *m = queue_message(q, &fields->id);
     return m != NULL && m->fields.durability > 0 && m->deliveries > 0 &&
            (m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED) &&
-           bend_order(q, &fields->order) && bend_dead_order(s, q, &fields->dead_order);
+           fit_order(q, &fields->order) && fit_dead_order(s, q, &fields->dead_order);
 }
 
-/* So many as are over. */
+/* Sets the count to the number of expired leases. */
 static bool
 fit_leases_over(const struct fit *fit,
                 const struct queue *q,
@@ -234,8 +235,8 @@ fit_leases_over(const struct fit *fit,
     const struct message *m = leased_first(q);
     for (; m != NULL && m->until_ms <= fit->state->timestamp_ms; m = leased_next(m))
         fields->count += m->fields.durability > 0;
-    return fields->count > 0 && bend_order(q, &fields->order) &&
-           bend_dead_order(fit->state, q, &fields->dead_order);
+    return fields->count > 0 && fit_order(q, &fields->order) &&
+           fit_dead_order(fit->state, q, &fields->dead_order);
 }
 
 static bool
@@ -245,7 +246,7 @@ fit_session(const struct state *s,
             struct record_session *fields)
 {
     if (type == RECORD_SESSION_OPEN || type == RECORD_SESSION_RESUME) {
-        fit_bend_id(&fields->id);
+        fit_id(&fields->id);
         if (queue_session(q, &fields->id) != NULL)
             return false;
     }
@@ -260,11 +261,10 @@ fit_session(const struct state *s,
         return false;
     fields->session = x->number;
     return (type != RECORD_SESSION_END && type != RECORD_SESSION_CLOSE) ||
-           (bend_order(q, &fields->order) &&
-            bend_dead_order(s, q, &fields->dead_order));
+           (fit_order(q, &fields->order) && fit_dead_order(s, q, &fields->dead_order));
 }
 
-/* So many as there are. */
+/* Sets the count to the number of matching durable messages. */
 static bool
 fit_bulk(const struct queue *q, struct record_bulk *fields)
 {
@@ -275,28 +275,28 @@ fit_bulk(const struct queue *q, struct record_bulk *fields)
     while ((m = bulk_next(&bulk)) != NULL)
         count += m->fields.durability > 0;
     fields->count = count;
-    return count > 0 && (!fields->is_redrive || bend_order(q, &fields->order));
+    return count > 0 && (!fields->is_redrive || fit_order(q, &fields->order));
 }
 
 static bool
-fit_run(const struct state *s, const struct queue *q, struct queue_task *task)
+fit_task(const struct queue *q, struct queue_task *task)
 {
-    fit_bend_id(&task->id);
-    task->moved %= UINT32_MAX; /* steps add to it */
+    fit_id(&task->id);
+    task->moved %= UINT32_MAX; /* Leaves headroom for later steps. */
     return (q->subscription != NULL || !task_is_replay(task->kind)) &&
            (task->state != TASK_RUNNING ||
             task_running(q, task->kind) == task_by_id(q, &task->id));
 }
 
-/* Its first move alone. */
+/* Keeps only the step's first move. */
 static bool
 fit_step(struct fit *fit, const struct queue *q, struct record_task_step *step)
 {
     struct uuid id;
     uint64_t order = get_u64(step->moves.data + UUID_SIZE);
     memcpy(id.b, step->moves.data, UUID_SIZE);
-    fit_bend_id(&id);
-    fit_bend_id(&step->id);
+    fit_id(&id);
+    fit_id(&step->id);
     const struct queue_task *task = task_by_id(q, &step->id);
     const struct message *m =
         task == NULL ? NULL
@@ -305,7 +305,7 @@ fit_step(struct fit *fit, const struct queue *q, struct record_task_step *step)
         !task_matches(task, m))
         return false;
     const struct queue *to = task_destination(fit->state, task, m);
-    if (to == NULL || to->topic != NULL || !bend_order(to, &order))
+    if (to == NULL || to->topic != NULL || !fit_order(to, &order))
         return false;
     memcpy(fit->move, id.b, UUID_SIZE);
     put_u64(fit->move + UUID_SIZE, order);
@@ -313,7 +313,7 @@ fit_step(struct fit *fit, const struct queue *q, struct record_task_step *step)
     return true;
 }
 
-/* For the first dead letter: it has a trail. */
+/* Uses the first dead letter, if it has a message history. */
 static bool
 fit_reason(const struct queue *q, struct record_reason *fields)
 {
@@ -325,7 +325,7 @@ fit_reason(const struct queue *q, struct record_reason *fields)
     return m->history != NULL;
 }
 
-/* Rows come in time order. */
+/* Keeps the rows in time order. */
 static bool
 fit_row(struct fit *fit, uint64_t *at_secs)
 {
@@ -388,7 +388,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
         record->count %= (uint32_t)q->dedups.count + 1;
         return record->count > 0;
     case RECORD_TASK_SET:
-        return fit_run(fit->state, q, &record->task);
+        return fit_task(q, &record->task);
     case RECORD_TASK_STEP:
         return fit_step(fit, q, &record->step);
     case RECORD_QUEUE_DELETE:

@@ -1,8 +1,9 @@
-/* Fit: turns any decoded record into one that a leader could have written.
+/* Turns an arbitrary decoded record into one that a leader could have written.
  *
- * What the leader guarantees before it writes a record (there is such a queue, the
- * message waits, orders grow...) is made true where that is possible: names are bent to
- * the nearest thing that is there. Values that no rule speaks of stay as they are. */
+ * A leader guarantees preconditions before it writes a record. For example, the queue
+ * exists, the message is waiting, and orders increase. Where possible, this module
+ * establishes them by mapping references to existing objects. Unconstrained values stay
+ * unchanged. */
 #ifndef HF_TESTS_RECORDS_FIT_H
 #define HF_TESTS_RECORDS_FIT_H
 
@@ -12,15 +13,17 @@
 
 struct fit {
     struct state *state;
-    uint64_t row_secs;             /* of the last row */
-    uint8_t move[TASK_MOVE_BYTES]; /* what the last step of a run borrows */
-    uint8_t envelope[ENVELOPE_HEADER_BYTES + 1]; /* and the last publish to a topic */
-    struct bytes published; /* an entry with that one; the caller frees it */
+    uint64_t row_secs;             /* The time of the last statistics row. */
+    uint8_t move[TASK_MOVE_BYTES]; /* Storage for the last task step. */
+    /* Storage for the last topic publish. */
+    uint8_t envelope[ENVELOPE_HEADER_BYTES + 1];
+    struct bytes published; /* An entry with that publish. The caller frees it. */
 };
 
-/* Ids are made few, so that records meet each other. */
-void fit_bend_id(struct uuid *id);
-/* False: no leader could write it now. The slices of record still borrow. */
+/* Maps an id to one of 16 values, so that records refer to the same messages. */
+void fit_id(struct uuid *id);
+/* Adjusts the record. Returns false if no leader could write it in this state. The
+ * record does not own its slices. */
 bool fit_record(struct fit *fit, struct record *record);
 
 #endif

@@ -1,4 +1,5 @@
-# The libFuzzer targets of src/server, src/archive and src/gateway. Included only with --enable-fuzz.
+# The libFuzzer targets of the admin port, the archive, backups, the configuration and the gateway. Included only with
+# --enable-fuzz.
 check_PROGRAMS += tests/fuzz/fuzz-admin tests/fuzz/fuzz-archive tests/fuzz/fuzz-backup tests/fuzz/fuzz-command tests/fuzz/fuzz-config
 check_PROGRAMS += tests/fuzz/fuzz-gateway
 

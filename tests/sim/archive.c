@@ -1,5 +1,6 @@
-/* A node's archive: the real keeper on files in memory. Its thread is modelled: it works
- * when the node's loop turns, and a sync keeps it busy for a while. */
+/* A simulated node's archive, which is the real archive store on in-memory files. The
+ * archive thread is modelled. It processes jobs after each iteration of the node's
+ * event loop, and an fsync keeps it busy for a random time. */
 #include "sim.h"
 
 #include "archive/store.h"
@@ -49,10 +50,10 @@ post(void *ctx, struct archive_job *job)
 }
 
 static struct mail *
-take_all(struct mail_list *chain)
+take_all(struct mail_list *mails)
 {
-    struct mail *first = chain->first;
-    *chain = (struct mail_list){0};
+    struct mail *first = mails->first;
+    *mails = (struct mail_list){0};
     return first;
 }
 
@@ -61,7 +62,7 @@ take(void *ctx, bool is_waiting)
 {
     struct sim_node *n = ctx;
     if (is_waiting)
-        sim_violation(n->sim, "node %u stands still for its archive", n->id);
+        sim_violation(n->sim, "node %u blocks while it waits for its archive", n->id);
     return take_all(&n->archive->done);
 }
 
@@ -125,7 +126,8 @@ sim_archives_finish(struct sim *s)
         const char *what =
             s->nodes[i].is_member ? sim_archive_difference(&s->nodes[i]) : NULL;
         if (what != NULL)
-            sim_violation(s, "archive: node %u differs from the catalogue: %s", i,
-                          what);
+            sim_violation(s,
+                          "archive: the files of node %u differ from the manifest: %s",
+                          i, what);
     }
 }

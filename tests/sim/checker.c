@@ -1,22 +1,22 @@
-/* Checker: the messages that clients published, and what leaves a node. */
+/* Tracks the messages that clients have published, and checks the output of brokers. */
 #include "checker.h"
 
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "client.h"
-#include "words.h"
+#include "outputs.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
 struct checker {
-    struct known **all; /* by key, from 1 */
+    struct known **all; /* Indexed by key - 1. */
     uint64_t count;
     uint64_t capacity;
     struct map ids;
-    struct uuid newest; /* the highest id that was told and counts */
-    uint64_t chain_count;
+    struct uuid newest; /* The highest confirmed id that a crash cannot undo. */
+    uint64_t session_count;
     struct checker_config config;
     struct histories *histories;
 };
@@ -54,9 +54,9 @@ checker_config(struct checker *k)
 }
 
 uint64_t
-checker_next_chain(struct checker *k)
+checker_next_session(struct checker *k)
 {
-    return ++k->chain_count;
+    return ++k->session_count;
 }
 
 uint64_t
@@ -68,7 +68,8 @@ checker_count(const struct checker *k)
 bool
 checker_is_sure(const struct sim *s, const struct known *m)
 {
-    return !m->is_fuzzy && (s->options.mode == MODE_KILLS || m->fields.durability != 1);
+    return !m->is_uncertain &&
+           (s->options.mode == MODE_KILLS || m->fields.durability != 1);
 }
 
 struct known *
@@ -78,7 +79,7 @@ checker_known(struct checker *k, uint64_t key)
     return k->all[key - 1];
 }
 
-/* --- bodies: made from the key alone --- */
+/* --- Bodies, which are derived from the key alone --- */
 
 static uint64_t
 mix(uint64_t key)
@@ -108,7 +109,7 @@ type_of(uint64_t key)
     return mix(key + 2) % 8 == 0 ? 2 : 1;
 }
 
-/* "m0000000012" and letters, then the publisher's key. */
+/* Writes a prefix such as "m0000000012", then letters, then the message key. */
 static void
 make_body(uint64_t key, uint8_t *out)
 {
@@ -154,11 +155,11 @@ checker_by_body(struct checker *k, struct sim *s, const struct blob *body)
 {
     uint64_t key = 0;
     if (body->size < 12 || body->data[0] != 'm')
-        sim_violation(s, "body-intact: a body that nobody published");
+        sim_violation(s, "body-intact: a body was never published");
     for (int i = 1; i < 11; i++)
         key = key * 10 + (uint64_t)(body->data[i] - '0');
     if (key == 0 || key > k->count)
-        sim_violation(s, "no-phantom: a body with a key that nobody used");
+        sim_violation(s, "no-phantom: a body contains a key that no publisher used");
     return checker_known(k, key);
 }
 
@@ -179,15 +180,15 @@ checker_message(struct sim *s,
                 const struct message_fields *fields)
 {
     struct message_fields wanted = m->fields;
-    wanted.received_ms = fields->received_ms; /* the broker's */
+    wanted.received_ms = fields->received_ms; /* The broker sets this field. */
     wanted.body_crc = fields->body_crc;
     if (memcmp(fields, &wanted, sizeof wanted) != 0)
-        sim_violation(s, "fields-intact: m%llu was published with others",
+        sim_violation(s, "fields-intact: the fields of m%llu have changed",
                       (unsigned long long)m->key);
     checker_body(s, m, body);
 }
 
-/* --- ids --- */
+/* --- Ids --- */
 
 static bool
 has_id(const void *key, const struct map_node *node)
@@ -210,30 +211,31 @@ has_message(struct sim_node *n, const struct uuid *id)
 }
 
 static struct known *
-twin_of(struct checker *k,
-        struct sim *s,
-        struct sim_node *leader,
-        struct known *m,
-        const struct uuid *id)
+duplicate_of(struct checker *k,
+             struct sim *s,
+             struct sim_node *leader,
+             struct known *m,
+             const struct uuid *id)
 {
-    struct known *twin = checker_by_id(k, id);
+    struct known *duplicate = checker_by_id(k, id);
     uint8_t durability = m->fields.durability;
-    if (twin != NULL && twin->body_key == m->key)
-        return twin;
-    /* The answers that a leader keeps for a hand-over end with their client. */
+    if (duplicate != NULL && duplicate->body_key == m->key)
+        return duplicate;
+    /* The replies that a leader buffers for a leadership transfer are dropped when
+     * their client disconnects. */
     bool is_left =
         has_message(leader, &m->id) && (durability > 0 || !m->has_no_publisher);
-    if (++m->twins >= m->asks || durability == 2 || is_left ||
-        (durability == 1 && !stay_may_be_undone(s)))
+    if (++m->duplicates >= m->publish_requests || durability == 2 || is_left ||
+        (durability == 1 && !commits_may_be_undone(s)))
         sim_violation(s, "published-once: m%llu (d%u) has two ids",
                       (unsigned long long)m->key, durability);
-    twin = checker_publish(k, s, &m->fields);
-    twin->body_key = m->key;
-    twin->fields = m->fields;
-    twin->sent_us = m->sent_us;
-    twin->floor = m->floor;
-    s->counts.twins++;
-    return twin;
+    duplicate = checker_publish(k, s, &m->fields);
+    duplicate->body_key = m->key;
+    duplicate->fields = m->fields;
+    duplicate->sent_us = m->sent_us;
+    duplicate->floor = m->floor;
+    s->counts.duplicates++;
+    return duplicate;
 }
 
 struct known *
@@ -244,25 +246,26 @@ checker_bind(struct checker *k,
              const struct uuid *id)
 {
     if (m->has_id && uuid_compare(&m->id, id) != 0)
-        m = twin_of(k, s, leader, m, id);
+        m = duplicate_of(k, s, leader, m, id);
     if (m->has_id)
         return m;
     const struct known *other = checker_by_id(k, id);
     if (other != NULL)
-        sim_violation(s, "published-once: m%llu and m%llu have one id",
+        sim_violation(s, "published-once: m%llu and m%llu have the same id",
                       (unsigned long long)m->key, (unsigned long long)other->key);
     if (uuid_compare(id, &m->floor) <= 0) {
         other = checker_by_id(k, &m->floor);
-        sim_violation(
-            s,
-            "id-order: m%llu (d%u, %llu ms) has an id below that of m%llu (d%u, "
-            "%llu ms), which was told before",
-            (unsigned long long)m->key, m->fields.durability,
-            (unsigned long long)uuid7_ms(id), (unsigned long long)other->key,
-            other->fields.durability, (unsigned long long)uuid7_ms(&m->floor));
+        sim_violation(s,
+                      "id-order: m%llu (d%u, %llu ms) has a lower id than m%llu (d%u, "
+                      "%llu ms), which was confirmed earlier",
+                      (unsigned long long)m->key, m->fields.durability,
+                      (unsigned long long)uuid7_ms(id), (unsigned long long)other->key,
+                      other->fields.durability,
+                      (unsigned long long)uuid7_ms(&m->floor));
     }
     if (m->is_refused)
-        sim_violation(s, "refused: m%llu is there", (unsigned long long)m->key);
+        sim_violation(s, "rejected: m%llu was stored although its publish was rejected",
+                      (unsigned long long)m->key);
     m->has_id = true;
     m->id = *id;
     map_insert(&k->ids, &m->in_ids, map_hash(id, sizeof *id));
@@ -280,13 +283,13 @@ checker_publish_reported(struct checker *k,
     m->reported_us = s->now_us;
     m->epoch = conn->epoch;
     s->counts.published[m->fields.durability]++;
-    /* An id that a machine crash may undo can be passed under. */
+    /* If a machine crash can undo this id, later ids may be lower. */
     bool counts = s->options.mode == MODE_KILLS || m->fields.durability == 2;
     if (counts && uuid_compare(id, &k->newest) > 0)
         k->newest = *id;
 }
 
-/* --- tries --- */
+/* --- Settlement attempts --- */
 
 struct known *
 checker_pick(struct checker *k, struct sim *s, bool is_dead)
@@ -295,7 +298,7 @@ checker_pick(struct checker *k, struct sim *s, bool is_dead)
         uint64_t back = sim_range(s, 0, is_dead ? 400 : 60);
         struct known *m =
             k->all[k->count - 1 - (back < k->count ? back : k->count - 1)];
-        if (m->has_id && !m->is_fuzzy && (!is_dead || m->dead_tries > 0 || i == 7))
+        if (m->has_id && !m->is_uncertain && (!is_dead || m->dead_tries > 0 || i == 7))
             return m;
     }
     return NULL;
@@ -329,21 +332,21 @@ void
 checker_unknown(struct checker *k, struct sim_client *c, const struct op *op)
 {
     (void)k;
-    if (op->kind == OP_LOGIN && op->is_resume && c->chain != NULL) {
-        c->chain->doubts++;
-        c->chain->doubt_epoch = c->conn->epoch;
+    if (op->kind == OP_LOGIN && op->is_resume && c->session != NULL) {
+        c->session->doubts++;
+        c->session->doubt_epoch = c->conn->epoch;
     }
-    if (c->chain != NULL && op->capacity > c->chain->max)
-        c->chain->max = op->capacity;
+    if (c->session != NULL && op->capacity > c->session->max)
+        c->session->max = op->capacity;
 }
 
 void
 checker_redriven(struct sim *s, struct known *m)
 {
     struct list_node *node;
-    m->is_fuzzy = false;
+    m->is_uncertain = false;
     m->redriven_us = s->now_us;
-    /* The one that put it there; others may be on their way. */
+    /* Removes the attempt that dead-lettered the message. Others may be in transit. */
     m->tries--;
     m->dead_tries--;
     m->admin_tries -= m->gone == GONE_MOVED;
@@ -351,13 +354,14 @@ checker_redriven(struct sim *s, struct known *m)
     m->gone_us = 0;
     m->last_conn = 0;
     m->reported_us = s->now_us;
-    /* Whoever lost it to an administrator while away does not know that. */
+    /* A client that was disconnected when an administrator removed the message still
+     * lists it as in flight. */
     while ((node = list_first(&m->holdings)) != NULL)
-        checker_let_go(CONTAINER_OF(node, struct holding, in_message));
+        checker_release(CONTAINER_OF(node, struct holding, in_message));
     s->counts.redriven++;
 }
 
-/* --- what leaves --- */
+/* --- Broker output --- */
 
 /* Checks a delay against cluster time and against the time that has really passed. Cluster
  * time follows the majority of the wall clocks, and a node that has just started takes it
@@ -395,56 +399,59 @@ check_delivery(struct checker *k,
     unsigned long long key = m->key;
     checker_body(s, m, d->body);
     if (d->fields.body_size != m->fields.body_size || d->fields.type != m->fields.type)
-        sim_violation(s, "body-intact: m%llu is delivered as another", key);
+        sim_violation(s, "body-intact: m%llu is delivered with another size or type",
+                      key);
     s->counts.delivered++;
-    if (m->is_fuzzy)
-        checker_redriven(s, m); /* this shows it */
+    if (m->is_uncertain)
+        /* The delivery proves that the redrive was committed. */
+        checker_redriven(s, m);
     if (m->gone != GONE_NOT && checker_is_sure(s, m))
         sim_violation(s,
                       "no-redelivery: m%llu (d%u) was settled (%u) at %llu us and is "
                       "delivered to client %u",
                       key, m->fields.durability, m->gone,
                       (unsigned long long)m->gone_us, conn->client);
-    m->gone = GONE_NOT; /* if it was, a machine crash has undone it */
-    /* One that was moved to the DLQ before its delay ended comes back without. */
+    m->gone = GONE_NOT; /* A machine crash has undone any settlement. */
+    /* A redriven message has no delay, even if its original delay has not ended. */
     if (m->redriven_us == 0)
         check_delay(s, b, m, d);
     if (m->last_conn == conn->number && m->last_epoch == conn->epoch)
         sim_violation(s, "m%llu is delivered twice on one connection", key);
-    struct chain *chain = s->clients[conn->client].chain;
-    uint64_t number = chain == NULL ? 0 : chain->number;
-    sim_say(s, "n%u -> c%u: m%llu (d%u), session %llu", conn->node, conn->client, key,
-            m->fields.durability, (unsigned long long)number);
+    struct known_session *session = s->clients[conn->client].session;
+    uint64_t number = session == NULL ? 0 : session->number;
+    sim_log_client(s, "n%u -> c%u: m%llu (d%u), session %llu", conn->node, conn->client,
+                   key, m->fields.durability, (unsigned long long)number);
     LIST_FOREACH (node, &m->holdings) {
         struct holding *h = CONTAINER_OF(node, struct holding, in_message);
-        if (h->chain->number == number)
+        if (h->session->number == number)
             h->replay_conn = 0;
         else if (h->stolen_us == 0)
             h->stolen_us = s->now_us;
     }
-    if (chain != NULL && m->fields.durability > 0)
-        chain->has_received = true;
-    m->last_chain = number;
+    if (session != NULL && m->fields.durability > 0)
+        session->has_received = true;
+    m->last_session = number;
     m->last_us = s->now_us;
     m->last_conn = conn->number;
     m->last_epoch = conn->epoch;
 }
 
-/* A new leader gives notice of all that a client has and its session does not. */
+/* A revocation normally needs an admin operation. A new leader also revokes messages
+ * that a reattached client has but its session lacks. */
 static void
-check_notice(struct checker *k,
-             struct sim *s,
-             const struct sim_conn *conn,
-             const struct revocation *n)
+check_revocation(struct checker *k,
+                 struct sim *s,
+                 const struct sim_conn *conn,
+                 const struct revocation *n)
 {
     struct known *m = checker_by_id(k, &n->id);
     bool is_lost = m != NULL && m->fields.durability == 0 &&
                    !has_message(&s->nodes[conn->leader], &n->id);
     bool is_explained = m != NULL && conn->attached_epoch == conn->epoch &&
-                        (is_lost || m->redriven_us != 0 || stay_may_be_undone(s));
+                        (is_lost || m->redriven_us != 0 || commits_may_be_undone(s));
     if (m == NULL || (m->admin_tries == 0 && !is_explained))
-        sim_violation(s, "a notice of what no administrator did");
-    m->noticed_conn = conn->number;
+        sim_violation(s, "a message is revoked although no administrator removed it");
+    m->revoked_conn = conn->number;
 }
 
 void
@@ -454,7 +461,7 @@ checker_emitted(struct checker *k,
                 const struct rpc_msg *rpc)
 {
     if (s->clients[conn->client].kind == CLIENT_TOPIC)
-        return; /* judged when it arrives */
+        return; /* Topic messages are checked when they arrive. */
     if (s->clients[conn->client].kind == CLIENT_LINK) {
         links_reported(s, conn, rpc);
     } else if (rpc->kind <= RPC_REFUSED) {
@@ -468,6 +475,6 @@ checker_emitted(struct checker *k,
         else
             copy_emitted(s, conn, d);
     } else if (rpc->kind == RPC_REVOCATION) {
-        check_notice(k, s, conn, (const struct revocation *)(const void *)rpc);
+        check_revocation(k, s, conn, (const struct revocation *)(const void *)rpc);
     }
 }

@@ -1,17 +1,19 @@
-/* Checker: what clients were told, compared with what happens.
+/* The checker compares the replies and deliveries that clients receive with the
+ * behaviour of the cluster.
  *
- * It works in order of virtual time and judges a parcel at the moment it leaves a
- * broker for a client that still listens (words.h): that is a promise. In MODE_KILLS
- * everything counts that has durability 1 or 2. In MODE_CHAOS a machine crash may undo
- * what was only written: there a message counts when its durability is 2, and what a
- * session holds does not count. The checks are those of the drills:
+ * It checks an RPC message at the virtual time when a broker sends it to a connected
+ * client (outputs.h). From then on, the message is a promise that the cluster must
+ * keep. In MODE_KILLS, promises about durability 1 and 2 are binding. In MODE_CHAOS, a
+ * machine crash may undo entries that were written but not fsynced. Only messages of
+ * durability 2 are binding there, and a session's in-flight messages are not.
  *
- *  no-loss, no-phantom, published-once, body-intact, no-redelivery, settled-once,
- *  hold-kept, one-holder, capacity, replay-complete, resume-works, id-order,
- *  fresh-reads, fields-intact, d0-not-rejected, not-early, order (of replies, and in which
- *  messages are given out);
- *  and of the nodes: their invariants, one history, one state, counters that equal a
- *  count. */
+ * The client checks have the same names as in the drills: no-loss, no-phantom,
+ * published-once, body-intact, no-redelivery, settled-once, stays-in-flight, one-consumer,
+ * capacity, replay-complete, resume-works, id-order, fresh-reads, fields-intact,
+ * d0-not-rejected, not-early and order (of replies and of deliveries).
+ *
+ * The node checks verify the invariants of each node, that all nodes have the same
+ * history and state, and that counters match a recount. */
 #ifndef HF_SIM_CHECKER_H
 #define HF_SIM_CHECKER_H
 
@@ -28,66 +30,74 @@ enum gone {
     GONE_MOVED,
 };
 
-/* A message that a client published, or tried to. */
+/* A message that a client has published or has tried to publish. */
 struct known {
-    struct map_node in_ids; /* has_id */
-    struct list holdings;   /* sessions that have it, by what their clients know */
+    struct map_node in_ids; /* Linked if has_id is true. */
+    /* The sessions whose clients believe that they have it in flight. */
+    struct list holdings;
     uint64_t key;
-    uint64_t body_key; /* the same, but of a twin: that of its publish */
+    /* Equals key, except that a duplicate has the key of the original. */
+    uint64_t body_key;
     struct uuid id;
-    struct uuid floor; /* ids told before it was sent are not above this */
+    /* The highest id that was confirmed before this message was sent. */
+    struct uuid floor;
     uint64_t sent_us;
-    uint64_t reported_us; /* its publish was confirmed, 0 = not */
-    uint64_t epoch;       /* in which it was */
-    uint64_t gone_us;     /* a settle of any kind was confirmed */
+    uint64_t reported_us; /* When the publish was confirmed, or 0. */
+    uint64_t epoch;       /* The leader epoch of that confirmation. */
+    uint64_t gone_us;     /* When a settlement was confirmed. */
     uint64_t dlq_deleted_us;
-    uint64_t last_chain; /* to whom it was sent last, when, and on which connection */
+    /* The session, time, connection and leader epoch of the last delivery. */
+    uint64_t last_session;
     uint64_t last_us;
     uint64_t last_conn;
     uint64_t last_epoch;
-    uint64_t got_conn;     /* whose client has been given it and has it still, or 0 */
-    uint64_t noticed_conn; /* the last one that was to be told that it is taken away */
-    uint32_t asks;         /* how often brokers were asked to publish it */
-    uint32_t twins;        /* other messages that came of that */
-    bool has_no_publisher; /* a leader had heard of its end when it was last asked */
-    struct message_fields fields; /* as published */
-    uint32_t tries;               /* settles of any kind, sent and not refused */
-    uint32_t dead_tries;          /* of these, into the DLQ */
-    uint32_t admin_tries;         /* of these, by administrators */
-    uint32_t dlq_tries;           /* deletes from the DLQ */
+    uint64_t got_conn; /* The connection that has the message in flight, or 0. */
+    /* The last connection that was sent a revocation of the message. */
+    uint64_t revoked_conn;
+    uint32_t
+        publish_requests; /* The number of publish requests that reached a broker. */
+    uint32_t duplicates;  /* The number of duplicates that those requests created. */
+    /* At the last publish request, a leader knew that the publisher had
+     * disconnected. */
+    bool has_no_publisher;
+    struct message_fields fields; /* As published. */
+    uint32_t tries;               /* Settlements that were sent and not rejected. */
+    uint32_t dead_tries;          /* The tries that dead-letter the message. */
+    uint32_t admin_tries;         /* The tries by administrators. */
+    uint32_t dlq_tries; /* Attempts to delete it from the dead-letter queue. */
     enum gone gone : 8;
     bool has_id;
-    bool is_fuzzy;        /* a redrive of it has an outcome that nobody knows (yet) */
-    uint64_t redriven_us; /* it was dead, and this is when its return was known; or 0 */
-    bool is_seen;         /* in the walk over a state */
-    bool is_refused;      /* there was no room for it */
+    bool is_uncertain;    /* A redrive of the message has an unknown outcome. */
+    uint64_t redriven_us; /* When the checker learned of its redrive, or 0. */
+    bool is_seen;         /* Found in the scan of the final state. */
+    bool is_refused;      /* The publish was rejected for lack of disk space. */
 };
 
-/* A session, as its client sees it, through all its resumes. */
-struct chain {
+/* A consumer session as its client sees it, across all resumes. */
+struct known_session {
     struct list held;
     uint32_t held_count;
-    uint32_t bound;    /* it holds no more than so many */
-    uint64_t bound_us; /* when that was asked for */
-    uint32_t max;      /* its highest capacity ever */
-    uint32_t doubts;   /* resumes without a reply since the last with one */
+    uint32_t bound;    /* The current limit on in-flight messages. */
+    uint64_t bound_us; /* When that limit was requested. */
+    uint32_t max;      /* The highest capacity that it has had. */
+    uint32_t doubts;   /* Resumes without a reply since the last one with a reply. */
     uint64_t number;
     struct uuid id;
-    struct uuid next_id; /* told, not received yet */
+    struct uuid next_id; /* Sent to the client, but not received yet. */
     uint64_t doubt_epoch;
-    uint64_t conn;     /* the last one on which it was logged in */
-    bool is_known;     /* the client has its id */
-    bool has_received; /* something durable */
+    uint64_t conn;     /* The connection of the last login. */
+    bool is_known;     /* The client has received the session id. */
+    bool has_received; /* It was sent a durable message. */
 };
 
 struct holding {
-    struct list_node in_chain;
+    struct list_node in_session;
     struct list_node in_message;
     struct known *message;
-    struct chain *chain;
+    struct known_session *session;
     uint64_t epoch;
-    uint64_t stolen_us;   /* since when somebody else has it, 0 = nobody */
-    uint64_t replay_conn; /* it must come again on that connection, 0 = none */
+    uint64_t stolen_us;   /* When the message went to another session, or 0. */
+    uint64_t replay_conn; /* The connection on which it must be redelivered, or 0. */
 };
 
 struct checker *checker_new(void);
@@ -95,144 +105,192 @@ void checker_free(struct checker *k);
 
 /* --- Clients --- */
 
-/* A new message with these fields, but for those of its body and key. */
+/* Registers a new message. The checker chooses the fields that describe the body and
+ * the message key. */
 struct known *
 checker_publish(struct checker *k, struct sim *s, const struct message_fields *fields);
+
+/* Fills in a publish request with the fields and the body of m. */
 void checker_fill(const struct known *m, struct publish_fields *publish);
+
+/* Returns the message with this key, which must exist. */
 struct known *checker_known(struct checker *k, uint64_t key);
-/* One to try something with, or NULL. */
+/* Returns a random recent message for an admin operation, or NULL. */
 struct known *checker_pick(struct checker *k, struct sim *s, bool is_dead);
-/* A redrive of it was committed. */
+/* Records that a redrive of the message was committed. */
 void checker_redriven(struct sim *s, struct known *m);
-/* The op is about to be sent. */
+/* Records that the operation is about to be sent. */
 void checker_try(struct checker *k, const struct op *op);
-/* A parcel reaches a broker. */
-void checker_asked(struct checker *k, struct sim *s, const struct rpc_msg *rpc);
-/* The reply that was judged is lost with its leader, and there will be another. */
-void checker_ask_again(struct sim *s, const struct sim_conn *conn, const struct op *op);
-/* No reply will come. */
+/* Records that an RPC message has reached a broker. */
+void checker_on_request(struct checker *k, struct sim *s, const struct rpc_msg *rpc);
+/* Records that a checked reply was lost with its leader, so the request is retried. */
+void checker_on_retry(struct sim *s, const struct sim_conn *conn, const struct op *op);
+/* Records that the operation will never get a reply. */
 void checker_unknown(struct checker *k, struct sim_client *c, const struct op *op);
-/* A parcel leaves for a client that listens. */
+/* Checks an RPC message that a broker sends to a connected client. */
 void checker_emitted(struct checker *k,
                      struct sim *s,
                      const struct sim_conn *conn,
                      const struct rpc_msg *rpc);
 
-/* checker_hold.c: sessions and what they hold */
-struct chain *
-checker_new_chain(struct checker *k, const struct uuid *id, uint32_t capacity);
-void checker_end_chain(struct checker *k,
-                       struct sim_client *c); /* without one: nothing */
-void checker_logged_in(struct chain *chain);  /* the reply has arrived */
-void
-checker_set_capacity(const struct sim *s, struct chain *chain, const struct op *op);
-struct holding *checker_holding(const struct chain *chain, const struct known *m);
+/* --- Sessions and their in-flight messages: checker_sessions.c --- */
+struct known_session *
+checker_new_session(struct checker *k, const struct uuid *id, uint32_t capacity);
+void checker_end_session(struct checker *k,
+                         struct sim_client *c); /* Does nothing if c has no session. */
+void checker_logged_in(
+    struct known_session *session); /* Call it when the login reply arrives. */
+
+/* Records a confirmed capacity change. */
+void checker_set_capacity(const struct sim *s,
+                          struct known_session *session,
+                          const struct op *op);
+
+/* Returns the record of m being in flight for the session, or NULL. */
+struct holding *checker_holding(const struct known_session *session,
+                                const struct known *m);
+
+/* Returns true if the session must still have the message in flight. */
 bool checker_is_held(const struct holding *h, const struct sim_conn *conn);
-void checker_let_go(struct holding *h);
+
+/* Removes a message from its session's in-flight list. */
+void checker_release(struct holding *h);
+
+/* Adds m to the in-flight list of the client's session. */
 void checker_hold(struct checker *k, struct sim_client *c, struct known *m);
-/* A message has arrived; NULL when the client does not hold it. */
+/* Records that a delivery has reached the client. Returns the message, or NULL if the
+ * client does not have it in flight. */
 struct known *checker_got(struct checker *k,
                           struct sim *s,
                           struct sim_client *c,
                           const struct delivery *d);
+
+/* Records that a revocation has reached the client. */
 void
-checker_noticed(struct checker *k, struct sim_client *c, const struct revocation *n);
-/* A request of the session that was sent then was carried out: it held what it held. */
-void checker_prove(struct sim *s, const struct chain *chain, uint64_t sent_us);
+checker_revoked(struct checker *k, struct sim_client *c, const struct revocation *n);
+/* Checks one-consumer after a request that the session sent at sent_us has succeeded. The
+ * success proves that the session still existed at that time. */
+void
+checker_prove(struct sim *s, const struct known_session *session, uint64_t sent_us);
+
+/* Checks a successful resume, and records which messages it must redeliver. */
 void checker_resumed(struct checker *k,
                      struct sim *s,
                      const struct sim_conn *conn,
                      const struct op *op,
                      const struct uuid *id);
+
+/* Checks that the cluster was allowed to reject a resume. */
 void checker_not_resumed(struct checker *k,
                          struct sim *s,
                          const struct sim_conn *conn,
                          const struct op *op);
-/* A reply to something later leaves: what had to be replayed was. */
+/* Checks that all redeliveries of a resume were sent before a later reply. */
 void checker_replayed(struct sim *s, const struct sim_conn *conn);
 
-/* checker_order.c: from now on, of all that this process gives out */
+/* Starts to check the order of all deliveries in this process (checker_order.c). */
 void checker_watch_order(struct sim *s);
-/* That world, for the checks that the linker puts between the parts of the queue. */
+/* Returns the running simulation, for the checks in linker wrappers. */
 struct sim *checker_world(void);
 
-/* checker_told.c: what replies say */
+/* Checks the content of a reply (checker_replies.c). */
 void checker_reported(struct checker *k,
                       struct sim *s,
                       const struct sim_conn *conn,
                       const struct request *r);
 
-/* checker.c, for these */
+/* Returns true if the cluster must keep its promises about m in this mode. */
 bool checker_is_sure(const struct sim *s, const struct known *m);
-/* m has that id: once and for all. Gives m, or its twin: the message of that id, where a
- * publish may be carried out again because nothing is left of the first time at that leader. */
+/* Binds m to id permanently and returns m. If m already has another id, returns the
+ * duplicate with this id instead. A duplicate is allowed only if the leader has no
+ * record of the first publish. */
 struct known *checker_bind(struct checker *k,
                            struct sim *s,
                            struct sim_node *leader,
                            struct known *m,
                            const struct uuid *id);
+
+/* Returns the message with this id, or NULL. */
 struct known *checker_by_id(const struct checker *k, const struct uuid *id);
+
+/* Checks that the body is the one that was published. */
 void checker_body(struct sim *s, const struct known *m, const struct blob *body);
-/* The whole message: nothing that was published with it is lost. */
+/* Checks that the body and all fields are as they were published. */
 void checker_message(struct sim *s,
                      const struct known *m,
                      const struct blob *body,
                      const struct message_fields *fields);
+
+/* Returns the message that a body identifies. An unknown body is a violation. */
 struct known *
 checker_by_body(struct checker *k, struct sim *s, const struct blob *body);
+
+/* Records that a publish was confirmed with this id. */
 void checker_publish_reported(struct checker *k,
                               struct sim *s,
                               struct known *m,
                               const struct sim_conn *conn,
                               const struct uuid *id);
 struct checker_config {
-    uint32_t value; /* the setting that was confirmed, 0 = none yet */
-    uint32_t open;  /* others whose reply was not seen, and may not come */
+    uint32_t value; /* The last confirmed value of the setting, or 0. */
+    uint32_t open;  /* The number of changes that have no reply so far. */
 };
 struct checker_config *checker_config(struct checker *k);
-uint64_t checker_next_chain(struct checker *k); /* a number */
+uint64_t checker_next_session(struct checker *k); /* Returns a new session number. */
 
 /* --- The log: oracle.c --- */
 
 struct oracle;
 struct oracle *oracle_new(void);
 void oracle_free(struct oracle *o);
-/* The node is deleted; one of that name is another. */
+/* Forgets the votes of a deleted node, because its id can be reused. */
 void oracle_forget(struct oracle *o, const struct sim_node *n);
-/* A frame leaves a node, whatever becomes of it. */
+/* Checks a frame when a node sends it, even if the frame is then lost. */
 void oracle_sent(struct oracle *o,
                  struct sim *s,
                  const struct sim_node *n,
                  uint64_t to,
                  const struct rlog_frame *frame);
-/* What it has applied since the last time. */
+/* Checks the entries that the node has applied since the last call. */
 void oracle_applied(struct oracle *o,
                     struct sim *s,
                     struct sim_node *n,
                     const struct rlog_status *log);
+
+/* Checks that the node uses the newest membership on its disk. */
 void oracle_members(struct sim *s, const struct sim_node *n);
+
+/* Checks that a new leader has every committed entry. */
 void oracle_elected(const struct oracle *o, struct sim *s, const struct sim_node *n);
-uint64_t oracle_entries(const struct oracle *o); /* committed so far */
+
+/* Returns the committed entry count. */
+uint64_t oracle_entries(const struct oracle *o);
 
 /* --- Nodes: checker_state.c --- */
 
-struct histories; /* what was applied at each index */
+struct histories; /* The applied hash and the state digest at each index. */
 struct histories *histories_new(void);
 void histories_free(struct histories *h);
 struct histories *checker_histories(struct checker *k);
+
+/* Checks one node's invariants, and compares its history with that of the others. */
 void checker_node(struct checker *k, struct sim *s, struct sim_node *n);
-/* Its broker lets something out (checker_stay.c). */
-void checker_silent(struct sim *s, struct sim_node *n);
-/* checker_node() of all nodes; and again later. */
-void checker_look(struct checker *k, struct sim *s);
-/* Its state is exactly what is committed: compared with others at that index. */
+/* Checks that a leader that sends output need not be fenced (checker_failover.c). */
+void checker_fencing(struct sim *s, struct sim_node *n);
+/* Runs checker_node() on all running nodes and schedules the next check. */
+void checker_all_nodes(struct checker *k, struct sim *s);
+/* Compares the node's state with that of other nodes at the same index. The state must
+ * contain only committed changes. */
 void checker_digest(struct checker *k, struct sim *s, struct sim_node *n);
-/* Where a majority is well and connected there is a leader before long. */
-void checker_service(struct sim *s);
-/* Nothing is on its way: all nodes have applied the same, nothing is open. */
+/* Checks that a leader emerges soon if a quorum is healthy and connected. */
+void checker_availability(struct sim *s);
+/* Returns true if all nodes have applied the same entries and nothing is pending. */
 bool checker_is_quiet(struct sim *s);
+
+/* Checks the final state against all promises made to clients. */
 void checker_finish(struct checker *k, struct sim *s);
-/* How many messages clients tried to publish: keys 1 to this. */
+/* Returns the number of messages that clients tried to publish. Their keys start at
+ * 1. */
 uint64_t checker_count(const struct checker *k);
 
 #endif

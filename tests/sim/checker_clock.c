@@ -121,8 +121,8 @@ sim_check_convergence(struct sim *s)
         return;
     }
     /* The broker's time is that of the leader's last tick. */
-    int64_t offset_ms =
-        offset_ms_of(s, leader) + (int64_t)(s->now_us - leader->last_turn_us) / 1000;
+    int64_t offset_ms = offset_ms_of(s, leader) +
+                        (int64_t)(s->now_us - leader->last_iteration_us) / 1000;
     uint64_t members = rlog_members_generation(replica_rlog(leader->replica));
     if (c->stable_epoch != leader->epoch || c->stable_members != members) {
         c->stable_epoch = leader->epoch;

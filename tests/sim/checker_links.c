@@ -1,24 +1,25 @@
-/* Checker: links. All their messages have durability 2.
+/* Checks AMQP links. All their messages have durability 2.
  *
- *  credit      a link is sent no more than it has asked for,
- *  one-link    and nothing that another one holds,
- *  gone        or that was finished or taken;
- *  counted     no two deliveries of a message that are seen have the same count, and none
- *              one above the cap;
- *  given-back  a link of an earlier leader waits for its node no longer than LIMIT_FAILOVER_WAIT_MS,
- *              and in the end there is none;
- *  no-loss     what nobody has tried to finish is there, unless links may take,
- *  sent-once   and only once, however often it was sent.
+ *   credit          A link receives no more messages than it has credit for.
+ *   one-link        A message is in flight on at most one link.
+ *   stays-deleted   A settled or presettled message is never delivered again.
+ *   delivery-count  The deliveries that clients see have distinct counts, and none
+ *                   exceeds the limit.
+ *   link-released   A link from an earlier leader waits at most LIMIT_FAILOVER_WAIT_MS
+ *                   for its node, and no link remains at the end.
+ *   no-loss         A message exists until a client tries to settle it, unless links
+ *                   are presettled.
+ *   sent-once       A message is stored once, however often it is sent.
  *
- * Times to live are in checker_order.c. */
+ * checker_order.c checks the time to live. */
 #include "base/mem.h"
 #include "client.h"
-#include "words.h"
+#include "outputs.h"
 
 #include <string.h>
 
 bool
-links_may_take(const struct sim *s)
+links_may_presettle(const struct sim *s)
 {
     return s->options.world % 5 < 2;
 }
@@ -35,11 +36,11 @@ struct linked *
 links_message(struct sim *s, uint64_t number)
 {
     if (number == 0 || number > s->linked_count)
-        sim_violation(s, "no-phantom: a link is given what nobody sent");
+        sim_violation(s, "no-phantom: a link receives a message that was never sent");
     return &s->linked[number - 1];
 }
 
-/* Wrong clocks can make an outage of all seem longer than a dedupid is kept. */
+/* Wrong clocks can make a full outage appear longer than the deduplication window. */
 static bool
 are_a_window_apart(const struct uuid *a, const struct uuid *b)
 {
@@ -56,7 +57,7 @@ bind_id(struct sim *s, uint64_t number, const struct uuid *id)
         if (!are_a_window_apart(&m->id, id))
             sim_violation(s, "sent-once: l%llu has two ids",
                           (unsigned long long)number);
-        m->has_twin = true;
+        m->has_duplicate = true;
     }
     m->id = *id;
     return m;
@@ -69,17 +70,18 @@ reported_delivery(struct sim *s, const struct sim_conn *conn, const struct deliv
     unsigned long long number = get_u64(d->body->data);
     struct linked *m = bind_id(s, number, &d->id);
     const struct sim_conn *consumer = sim_conn_find(s, m->consumer);
-    sim_say(s, "n%u -> c%u: l%llu, delivery %u", conn->node, conn->client, number,
-            d->deliveries);
+    sim_log_client(s, "n%u -> c%u: l%llu, delivery %u", conn->node, conn->client,
+                   number, d->deliveries);
     bool is_kept = m->consumer_epoch == conn->epoch ||
-                   (m->has_passed && !stay_may_be_undone(s) && consumer != NULL &&
+                   (m->has_passed && !commits_may_be_undone(s) && consumer != NULL &&
                     consumer->heard_epoch == conn->epoch);
     if (consumer != NULL && consumer->is_server_open && consumer->learned_us == 0 &&
-        consumer->epoch == conn->epoch && is_kept && !m->has_twin)
-        sim_violation(s, "one-link: l%llu is held by client %u", number,
+        consumer->epoch == conn->epoch && is_kept && !m->has_duplicate)
+        sim_violation(s, "one-link: l%llu is already in flight for client %u", number,
                       consumer->client);
-    if (m->is_gone && !m->has_twin)
-        sim_violation(s, "gone: l%llu was finished and is given again", number);
+    if (m->is_gone && !m->has_duplicate)
+        sim_violation(s, "stays-deleted: l%llu was settled and is delivered again",
+                      number);
     m->is_gone = l->is_presettled;
     m->consumer = conn->number;
     m->consumer_epoch = conn->epoch;
@@ -93,12 +95,12 @@ links_passed(struct sim *s, const struct sim_conn *conn, const struct delivery *
     unsigned long long number = get_u64(d->body->data);
     struct linked *m = links_message(s, number);
     if (conn->emitted > s->clients[conn->client].link.limit)
-        sim_violation(s, "credit: client %u is sent l%llu without", conn->client,
+        sim_violation(s, "credit: client %u is sent l%llu without credit", conn->client,
                       number);
     m->has_passed = m->has_passed || m->consumer == conn->number;
 }
 
-/* One of an earlier leader waits for its node; any other goes at once. */
+/* A link from an earlier leader waits for its node. Other links end immediately. */
 static uint64_t
 kept_until_ms(const struct session *x, uint64_t began_ms)
 {
@@ -106,9 +108,10 @@ kept_until_ms(const struct session *x, uint64_t began_ms)
     return (is_awaited ? began_ms + LIMIT_FAILOVER_WAIT_MS : x->saved_ms) + 1000;
 }
 
-/* began_ms: of the reign; 0: it is the end, and there may be none at all. */
+/* began_ms is the start of the leader epoch. It is 0 at the end of the simulation, when
+ * no link may remain. */
 static void
-check_given_back(struct sim *s, const struct state *state, uint64_t began_ms)
+check_link_released(struct sim *s, const struct state *state, uint64_t began_ms)
 {
     const struct queue *q = state_queue_by_name(state, slice_from_text(LINKS_QUEUE));
     for (struct tree_node *n = q == NULL ? NULL : tree_first(&q->session_order);
@@ -116,7 +119,7 @@ check_given_back(struct sim *s, const struct state *state, uint64_t began_ms)
         const struct session *x = CONTAINER_OF(n, struct session, in_session_order);
         if (began_ms == 0 ||
             (x->is_saved && state->timestamp_ms > kept_until_ms(x, began_ms)))
-            sim_violation(s, "given-back: link %llu is over and still there",
+            sim_violation(s, "link-released: link %llu has ended but still exists",
                           (unsigned long long)x->number);
     }
 }
@@ -136,24 +139,24 @@ links_reported(struct sim *s, const struct sim_conn *conn, const struct rpc_msg 
     if (rpc->kind == RPC_PUBLISH) {
         bind_id(s, number, &r->reply.id)->is_confirmed = true;
         if (!conn->is_from_log)
-            check_given_back(s, replica_state(s->nodes[conn->leader].replica),
-                             s->epochs[conn->epoch].began_ms);
+            check_link_released(s, replica_state(s->nodes[conn->leader].replica),
+                                s->epochs[conn->epoch].began_ms);
     }
     if (rpc->kind == RPC_SETTLE && r->settle.outcome <= OUTCOME_ACK)
         links_message(s, number)->is_gone = true;
 }
 
-/* An assignment is written and not synced: in MODE_CHAOS a machine crash may undo one. */
+/* An assignment is not fsynced, so a machine crash may undo it in MODE_CHAOS. */
 void
 links_seen(struct sim *s, const struct delivery *d)
 {
     unsigned long long number = get_u64(d->body->data);
     struct linked *m = links_message(s, number);
     if (d->deliveries > LINKS_DELIVERIES ||
-        (s->options.mode == MODE_KILLS && !m->has_twin &&
+        (s->options.mode == MODE_KILLS && !m->has_duplicate &&
          (m->counts_seen >> d->deliveries & 1) != 0))
-        sim_violation(s, "counted: l%llu is seen with the count %u", number,
-                      d->deliveries);
+        sim_violation(s, "delivery-count: l%llu has the repeated or excessive count %u",
+                      number, d->deliveries);
     m->counts_seen |= 1u << d->deliveries;
 }
 
@@ -161,13 +164,14 @@ void
 links_finish(struct sim *s, const struct state *state)
 {
     const struct queue *q = state_queue_by_name(state, slice_from_text(LINKS_QUEUE));
-    check_given_back(s, state, 0);
+    check_link_released(s, state, 0);
     for (unsigned long long number = 1; number <= s->linked_count; number++) {
         const struct linked *m = links_message(s, number);
         bool is_there = q != NULL && queue_message(q, &m->id) != NULL;
-        if (m->is_confirmed && !m->may_be_gone && !is_there && !links_may_take(s))
-            sim_violation(s, "no-loss: l%llu is gone", number);
-        if (m->is_gone && is_there && !m->has_twin)
-            sim_violation(s, "gone: l%llu was finished and is there", number);
+        if (m->is_confirmed && !m->may_be_gone && !is_there && !links_may_presettle(s))
+            sim_violation(s, "no-loss: l%llu is lost", number);
+        if (m->is_gone && is_there && !m->has_duplicate)
+            sim_violation(s, "stays-deleted: l%llu was settled but still exists",
+                          number);
     }
 }

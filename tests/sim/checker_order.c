@@ -1,21 +1,21 @@
-/* Checker: which message is given out (order, fair, not-late), judged when the leader
- * gives one to a session or leases it. The rules are written here again, so that nobody
- * changes them unseen. */
+/* Checks the leader's choice of the next message (order, fair, not-late) when it
+ * assigns or leases a message. The rules are deliberately duplicated here, so that a
+ * change in the broker cannot go unnoticed. */
 #include "checker.h"
 
 #include "broker/internal.h"
 #include "links.h"
+#include "outputs.h"
 #include "pull.h"
 #include "queue/leased.h"
 #include "queue/message_history.h"
 #include "queue/waiting.h"
 #include "topics.h"
-#include "words.h"
 
-/* With more messages than that it would take too long to look at all. */
-#define LOOK_MAX 500
+/* The order is not checked in larger queues, because the scan would be too slow. */
+#define SCAN_MAX 500
 
-static struct sim *world; /* a process runs one */
+static struct sim *world; /* A process runs one simulation. */
 
 void
 checker_watch_order(struct sim *s)
@@ -48,8 +48,8 @@ check_order(const struct message *m, uint64_t now_ms)
         if (other->state == MESSAGE_WAITING && other->ready_ms <= now_ms &&
             goes_before(other, m))
             sim_violation(world,
-                          "order: the message of order %llu is given out, and that of "
-                          "order %llu waits",
+                          "order: the message with order %llu is delivered before the "
+                          "waiting message with order %llu",
                           (unsigned long long)m->order,
                           (unsigned long long)other->order);
     }
@@ -70,10 +70,10 @@ __wrap_message_assign(struct state *s,
                       struct session *to,
                       uint64_t now_ms)
 {
-    if (s->undo_log != NULL && m->queue->messages.count <= LOOK_MAX)
+    if (s->undo_log != NULL && m->queue->messages.count <= SCAN_MAX)
         check_order(m, now_ms);
     if (m->fields.ttl_ms != 0 && now_ms >= m->fields.received_ms + LINKS_TTL_MS)
-        sim_violation(world, "not-late: a message is given after its time to live");
+        sim_violation(world, "not-late: a message is delivered after its time to live");
     if (consumer_of(to) != NULL && consumer_of(to)->client != NULL)
         unresponsive_check_delivery(world, s, consumer_of(to)->client->origin);
     __real_message_assign(s, m, to, now_ms);
@@ -94,11 +94,14 @@ check_fair(const struct message *m, uint64_t now_ms)
     const struct message *other = waiting_first(m->queue);
     for (; other != NULL; other = waiting_next(other))
         if (other->ready_ms <= now_ms && count_leased(other) < count_leased(m))
-            sim_violation(world, "fair: a key with %u held goes before one with %u",
-                          count_leased(m), count_leased(other));
+            sim_violation(
+                world,
+                "fair: a key with %u in-flight messages is served before a key with %u",
+                count_leased(m), count_leased(other));
 }
 
-/* Retention counts from the acceptance, or from within a second after the last redrive. */
+/* Retention starts when the message is accepted, or at most a second after its last
+ * redrive. */
 static void
 check_retention(const struct message *m, uint64_t now_ms)
 {
@@ -108,8 +111,9 @@ check_retention(const struct message *m, uint64_t now_ms)
         if (m->history->events[i].kind == MSG_HISTORY_REDRIVEN)
             since_ms = m->history->events[i].at_ms + 1000;
     if (keep_ms != 0 && now_ms > since_ms + keep_ms)
-        sim_violation(world, "not-late: a message is given %llu ms after its retention",
-                      (unsigned long long)(now_ms - since_ms - keep_ms));
+        sim_violation(
+            world, "not-late: a message is delivered %llu ms after its retention ended",
+            (unsigned long long)(now_ms - since_ms - keep_ms));
 }
 
 void __real_message_lease(struct state *s,
@@ -135,6 +139,6 @@ __wrap_message_lease(struct state *s,
     if (m->queue->subscription == NULL)
         check_retention(m, now_ms);
     else if (s->undo_log != NULL)
-        topics_giving(world, m);
+        topics_check_delivery(world, m);
     __real_message_lease(s, m, lease, now_ms);
 }

@@ -1,17 +1,18 @@
-/* Checker: leases. What a message's holder was promised, and what others are given:
+/* Checks the leases of the SQS and SMQ APIs.
  *
- *  one-lease      nobody gets a message before the lease of another is over,
- *  void-handle    and from then on that one's handle does nothing, except in an SQS delete,
- *  max-deliveries it is given so many times at most, and as often again for each run,
- *  not-early      and not before its delay or its retry delay is over,
- *  gone           nor ever again after a delete was confirmed, as SQS confirms it,
- *  key-order      where keys keep their order none is given while an earlier one lives,
- *  key-limit      where they have a limit (of one) none while another one is leased,
- *  undelivered    a lease that is released as undelivered never reaches a client,
- *  no-loss        but as long as nobody has tried to finish it, it is there,
- *  sent-once      and only once, however often it was sent.
+ *   one-lease       A message is not delivered while an earlier lease is active.
+ *   stale-handle    After a redelivery, the old receipt handle has no effect, except in
+ *                   an SQS delete.
+ *   max-deliveries  A message does not exceed the delivery limit, which each task resets.
+ *   not-early       A message is not delivered before its delay or retry delay ends.
+ *   stays-deleted   A message is not delivered after SQS would have confirmed its delete.
+ *   key-order       With ordered keys, a message waits for earlier messages of its key.
+ *   key-limit       With a key limit of 1, one message per key is leased at a time.
+ *   undelivered     A lease that is released as undelivered never reaches a client.
+ *   no-loss         A message exists until a client tries to delete it.
+ *   sent-once       A message is stored once, however often it is sent.
  *
- * Leases are written and not synced: in MODE_CHAOS a machine crash may undo one. */
+ * Leases are not fsynced, so a machine crash may undo one in MODE_CHAOS. */
 #include "base/mem.h"
 #include "client.h"
 #include "queue/message_history.h"
@@ -25,40 +26,41 @@
 
 struct pulled {
     struct uuid id;
-    uint64_t reported_us; /* its send was confirmed, 0 = not */
-    uint64_t until_ms;    /* its holder has it until then */
-    uint64_t ready_ms;    /* nobody is given it before; 0 = not known */
+    uint64_t reported_us; /* When the send was confirmed, or 0. */
+    uint64_t until_ms;    /* The end of the current lease. */
+    uint64_t ready_ms;    /* The earliest next delivery, or 0 if unknown. */
     uint32_t delay_secs;
-    uint32_t given;      /* times that it has left for somebody */
-    uint32_t deliveries; /* as it said the last time */
-    uint32_t lives;      /* times that this count began again */
-    uint32_t lease; /* of the last delivery that was judged; 0 after it was revoked */
+    uint32_t given;      /* The number of deliveries to clients. */
+    uint32_t deliveries; /* The delivery count in the last reply. */
+    uint32_t lives;      /* How often that count was reset. */
+    /* The lease of the last checked delivery, or 0 if it was revoked. */
+    uint32_t lease;
     uint64_t passed_leases;   /* bit n: a client was sent lease n */
     uint64_t released_leases; /* bit n: lease n was released as undelivered */
-    bool is_tried;            /* a delete was sent */
-    bool is_gone;             /* and confirmed */
+    bool is_tried;            /* A delete was sent. */
+    bool is_gone;             /* A delete was confirmed. */
     /* When a delete was confirmed to a client that may not have had the latest lease, or
      * 0. Replies that were decided before that delete can still be in transit. */
     uint64_t late_delete_us;
 };
 
 struct pulls {
-    struct pulled *all; /* by key, from 1 */
+    struct pulled *all; /* Indexed by key - 1. */
     uint64_t count;
     uint64_t capacity;
-    uint64_t runs; /* starts that were tried */
+    uint64_t tasks; /* The number of attempts to start a task. */
 };
 
 struct pull_world
 pull_world(const struct sim *s)
 {
     uint64_t bits = s->options.world / 4;
-    bool has_runs = bits / 4 % 2 == 1;
+    bool has_tasks = bits / 4 % 2 == 1;
     return (struct pull_world){
         .key_mode = (enum key_mode)(bits % 4),
-        .has_runs = has_runs,
+        .has_tasks = has_tasks,
         .kind = bits / 8 % 2 == 0 ? TASK_MOVE : TASK_REDRIVE,
-        .deliveries = has_runs ? 1 + (bits % 5 == 0) : 3,
+        .deliveries = has_tasks ? 1 + (bits % 5 == 0) : 3,
         .retention_secs = bits % 3 == 2 ? 4 : 0,
     };
 }
@@ -84,7 +86,7 @@ pull_publish(struct sim *s, uint32_t delay_secs)
     return p->count;
 }
 
-/* The last letter is the message's key. */
+/* The last letter of the body is the message key. */
 void
 pull_fill(const struct sim *s, uint64_t key, struct api_send *send)
 {
@@ -99,9 +101,9 @@ pull_fill(const struct sim *s, uint64_t key, struct api_send *send)
 }
 
 void
-pull_try_run(struct sim *s)
+pull_try_task(struct sim *s)
 {
-    s->pulls->runs++;
+    s->pulls->tasks++;
 }
 
 static uint64_t
@@ -147,8 +149,8 @@ pull_is_short(const struct sim *s)
     return left < PULL_MESSAGES;
 }
 
-/* Given back, it may be anybody's at once; so may one whose lease was over and went
- * on by this. */
+/* A timeout of 0 releases the message, so it may be delivered again immediately. That
+ * also applies if the lease had already expired. */
 void
 pull_try(struct sim *s,
          const struct sim_client *c,
@@ -187,25 +189,27 @@ check_given(struct sim *s,
     unsigned long long key = key_of(s, m);
     uint64_t begin_ms = got->until_ms - 1000 * secs;
     if (is_deleted_before_request(m, c))
-        sim_violation(s, "gone: p%llu was finished and is given again", key);
+        sim_violation(s, "stays-deleted: p%llu was deleted and is delivered again",
+                      key);
     if (begin_ms < got->fields.received_ms + 1000 * m->delay_secs)
         sim_violation(s, "not-early: p%llu has a delay of %u s", key, m->delay_secs);
     if (s->options.mode != MODE_KILLS)
         return;
     if (begin_ms < m->until_ms)
         sim_violation(
-            s, "one-lease: p%llu is given at %llu ms and leased until %llu ms", key,
+            s, "one-lease: p%llu is delivered at %llu ms but leased until %llu ms", key,
             (unsigned long long)begin_ms, (unsigned long long)m->until_ms);
     if (begin_ms < m->ready_ms)
-        sim_violation(s, "not-early: p%llu came back and waits until %llu ms", key,
-                      (unsigned long long)m->ready_ms);
+        sim_violation(
+            s, "not-early: p%llu is delivered before its retry delay ends at %llu ms",
+            key, (unsigned long long)m->ready_ms);
     m->lives += got->deliveries <= m->deliveries;
-    if (m->lives > s->pulls->runs || got->deliveries > pull_world(s).deliveries)
-        sim_violation(s, "max-deliveries: p%llu is given for the %uth time", key,
-                      m->given + 1);
+    if (m->lives > s->pulls->tasks || got->deliveries > pull_world(s).deliveries)
+        sim_violation(s, "max-deliveries: p%llu exceeds the limit with delivery %u",
+                      key, m->given + 1);
 }
 
-/* Then it stands behind later ones. */
+/* A redriven message is queued behind later messages. */
 static bool
 was_redriven(const struct message *m)
 {
@@ -215,7 +219,7 @@ was_redriven(const struct message *m)
     return false;
 }
 
-/* What is confirmed and was not tried to finish lives, or is dead. */
+/* Returns true if other is a confirmed, earlier message that must still precede m. */
 static bool
 lives_before(const struct queue *q, const struct pulled *other, const struct pulled *m)
 {
@@ -225,7 +229,7 @@ lives_before(const struct queue *q, const struct pulled *other, const struct pul
     return earlier != NULL && earlier->state != MESSAGE_DEAD && !was_redriven(earlier);
 }
 
-/* Against the others of its key, when it is given at begin_ms. */
+/* Checks a delivery of m at begin_ms against the other messages with its key. */
 static void
 check_key(struct sim *s,
           const struct sim_conn *conn,
@@ -237,22 +241,23 @@ check_key(struct sim *s,
     bool is_ordered = pull_world(s).key_mode == KEY_MODE_ORDERED;
     bool is_limited = pull_world(s).key_mode == KEY_MODE_LIMIT &&
                       s->options.mode == MODE_KILLS &&
-                      pull_world(s).retention_secs == 0; /* expiry ends leases */
+                      pull_world(s).retention_secs == 0; /* Expiry ends leases. */
     unsigned long long key = key_of(s, m);
     for (uint64_t i = 2 - key % 2; q != NULL && i <= s->pulls->count; i += 2) {
         const struct pulled *other = &s->pulls->all[i - 1];
         if (other == m || other->is_tried)
             continue;
         if (is_ordered && lives_before(q, other, m))
-            sim_violation(s, "key-order: p%llu is given before p%llu is done", key,
-                          (unsigned long long)i);
+            sim_violation(s, "key-order: p%llu is delivered before p%llu is deleted",
+                          key, (unsigned long long)i);
         if (is_limited && other->until_ms > begin_ms)
-            sim_violation(s, "key-limit: p%llu is given while p%llu is leased", key,
+            sim_violation(s, "key-limit: p%llu is delivered while p%llu is leased", key,
                           (unsigned long long)i);
     }
 }
 
-/* After its last delivery it dies, and a run brings it back without a delay. */
+/* Records a lease. After the last delivery there is no retry delay, because the message
+ * is dead-lettered and a task can return it immediately. */
 static void
 hold(const struct sim *s, struct pulled *m, uint64_t until_ms)
 {
@@ -292,8 +297,8 @@ reported_settle(struct sim *s,
     if (s->options.mode == MODE_KILLS &&
         (m->given != c->pull.given || is_deleted_before_request(m, c)))
         sim_violation(s,
-                      "void-handle: client %u was given p%llu as the %uth and acts on "
-                      "it; it was given %u times",
+                      "stale-handle: client %u uses the handle of p%llu from delivery "
+                      "%u, but there were %u deliveries",
                       c->id, (unsigned long long)key_of(s, m), c->pull.given, m->given);
     if (api_request->operation == API_DELETE)
         m->is_gone = true;
@@ -307,12 +312,12 @@ pull_reported(struct sim *s,
               const struct api_request *api_request)
 {
     const struct sim_client *c = &s->clients[conn->client];
-    sim_say(s, "n%u -> c%u: call %u: %u, %u, %u messages", conn->node, c->id,
-            api_request->operation, api_request->code,
-            api_request->results == NULL ? 0 : api_request->results[0].code,
-            api_request->message_count);
+    sim_log_client(s, "n%u -> c%u: API request %u: %u, %u, %u messages", conn->node,
+                   c->id, api_request->operation, api_request->code,
+                   api_request->results == NULL ? 0 : api_request->results[0].code,
+                   api_request->message_count);
     if (api_request->code != 0)
-        return; /* the queue was lost with its leader */
+        return; /* The queue was lost with its leader. */
     s->counts.calls++;
     if (api_request->operation == API_SEND && api_request->results[0].code == 0) {
         struct pulled *m = &s->pulls->all[c->pull.sent - 1];
@@ -324,10 +329,11 @@ pull_reported(struct sim *s,
         const struct api_message *got = &api_request->messages[i];
         struct pulled *m = by_body(s, got->body);
         if (m == NULL)
-            sim_violation(s, "no-phantom: a call gives what nobody sent");
-        sim_say(s, "c%u has p%llu until %llu ms, given %u times", c->id,
-                (unsigned long long)key_of(s, m), (unsigned long long)got->until_ms,
-                got->deliveries);
+            sim_violation(
+                s, "no-phantom: an API reply contains a message that was never sent");
+        sim_log_client(s, "c%u has p%llu until %llu ms, delivery %u", c->id,
+                       (unsigned long long)key_of(s, m),
+                       (unsigned long long)got->until_ms, got->deliveries);
         bind_id(s, m, &got->handle.id);
         if (api_request->operation == API_PEEK)
             continue;
@@ -342,7 +348,7 @@ pull_reported(struct sim *s,
     if (api_request->operation == API_DELETE || api_request->operation == API_EXTEND)
         reported_settle(s, c, api_request);
     for (uint32_t i = 0; i < api_request->task_count; i++)
-        runs_reported(s, c, &api_request->tasks[i]);
+        tasks_reported(s, c, &api_request->tasks[i]);
 }
 
 /* Leases from 64 on are not tracked. */
@@ -380,7 +386,8 @@ pull_released(struct sim *s, const struct message *released)
     struct pulled *m = by_body(s, released->body);
     if (m == NULL)
         return;
-    sim_say(s, "p%llu is released as undelivered", (unsigned long long)key_of(s, m));
+    sim_log_client(s, "p%llu is released as undelivered",
+                   (unsigned long long)key_of(s, m));
     m->released_leases |= lease_bit(released->delivery.lease);
     check_undelivered(s, m);
 }
@@ -408,15 +415,15 @@ pull_finish(struct sim *s, const struct state *state)
                           queue_message(pull_source(state, q), &m->id) != NULL);
         if (m->reported_us != 0 && !m->is_tried && !is_there &&
             pull_world(s).retention_secs == 0)
-            sim_violation(s, "no-loss: p%llu, confirmed at %llu us, is gone",
+            sim_violation(s, "no-loss: p%llu, confirmed at %llu us, is lost",
                           (unsigned long long)i + 1,
                           (unsigned long long)m->reported_us);
         if (m->is_gone && is_there)
-            sim_violation(s, "gone: p%llu was finished and is there",
+            sim_violation(s, "stays-deleted: p%llu was deleted but still exists",
                           (unsigned long long)i + 1);
     }
     if (q != NULL)
-        runs_finish(s, pull_source(state, q));
+        tasks_finish(s, pull_source(state, q));
 }
 
 void

@@ -1,5 +1,6 @@
-/* Checker: the nodes. One history, one state, all invariants, and at the end exactly
- * what was confirmed and not settled. */
+/* Checks the nodes. All nodes must have the same history and state and satisfy their
+ * invariants. At the end, the state must contain exactly the messages that were
+ * confirmed and not settled. */
 #include "base/mem.h"
 #include "checker.h"
 #include "client.h"
@@ -9,7 +10,7 @@
 #include <string.h>
 
 struct histories {
-    uint64_t *chains; /* by index; 0 = not known */
+    uint64_t *applied_hashes; /* The applied hash at each index, or 0 if unknown. */
     uint64_t *digests;
     uint64_t capacity;
 };
@@ -23,7 +24,7 @@ histories_new(void)
 void
 histories_free(struct histories *h)
 {
-    mem_free(h->chains);
+    mem_free(h->applied_hashes);
     mem_free(h->digests);
     mem_free(h);
 }
@@ -36,9 +37,11 @@ reach(struct histories *h, uint64_t index)
     uint64_t capacity = h->capacity == 0 ? 4096 : h->capacity * 2;
     while (capacity <= index)
         capacity *= 2;
-    h->chains = mem_realloc(h->chains, capacity * sizeof *h->chains);
+    h->applied_hashes =
+        mem_realloc(h->applied_hashes, capacity * sizeof *h->applied_hashes);
     h->digests = mem_realloc(h->digests, capacity * sizeof *h->digests);
-    memset(h->chains + h->capacity, 0, (capacity - h->capacity) * sizeof *h->chains);
+    memset(h->applied_hashes + h->capacity, 0,
+           (capacity - h->capacity) * sizeof *h->applied_hashes);
     memset(h->digests + h->capacity, 0, (capacity - h->capacity) * sizeof *h->digests);
     h->capacity = capacity;
 }
@@ -57,11 +60,11 @@ compare(struct sim *s,
         uint64_t value,
         const char *what)
 {
-    value |= 1; /* 0 is not known */
+    value |= 1; /* 0 means unknown. */
     if (*known == 0)
         *known = value;
     else if (*known != value)
-        sim_violation(s, "fork: node %u has another %s", n->id, what);
+        sim_violation(s, "fork: node %u has a different %s", n->id, what);
 }
 
 void
@@ -75,7 +78,7 @@ checker_digest(struct checker *k, struct sim *s, struct sim_node *n)
     compare(s, n, &h->digests[state->applied], state_digest(state), "state");
 }
 
-/* --- counters --- */
+/* --- Counters --- */
 
 static void
 count_tree(const struct tree *tree, uint64_t now_ms, uint64_t *columns)
@@ -108,10 +111,10 @@ check_counters(struct sim *s, struct sim_node *n)
     static const int counted[] = {0, 3, 5, 6, 7, 8};
     for (size_t i = 0; i < sizeof counted / sizeof counted[0]; i++)
         if (columns[counted[i]] != live.columns[counted[i]])
-            sim_violation(s, "node %u: getlivestats column %d is %llu, there are %llu",
-                          n->id, counted[i],
-                          (unsigned long long)live.columns[counted[i]],
-                          (unsigned long long)columns[counted[i]]);
+            sim_violation(
+                s, "node %u: getlivestats column %d is %llu, but a recount gives %llu",
+                n->id, counted[i], (unsigned long long)live.columns[counted[i]],
+                (unsigned long long)columns[counted[i]]);
 }
 
 void
@@ -123,14 +126,15 @@ checker_node(struct checker *k, struct sim *s, struct sim_node *n)
     const struct state *state = replica_state(n->replica);
     if (is_one_history(s) && !mutant_breaks(BROKEN_CHAIN)) {
         reach(h, log.applied_index);
-        compare(s, n, &h->chains[log.applied_index], log.applied_hash, "history");
+        compare(s, n, &h->applied_hashes[log.applied_index], log.applied_hash,
+                "history");
     }
     oracle_members(s, n);
     char fault[STATE_FAULT_BYTES];
     if (!state_check(state, fault))
         sim_violation(s, "node %u: state_check: %s", n->id, fault);
-    runs_look(s, state);
-    topics_look(s, state);
+    tasks_check_state(s, state);
+    topics_check_state(s, state);
     const char *what = broker_check(replica_broker(n->replica));
     if (what != NULL)
         sim_violation(s, "node %u: broker_check: %s", n->id, what);
@@ -156,39 +160,40 @@ __wrap_entry_add(struct bytes *out, const struct record *record)
         __real_entry_add(out, record);
 }
 
-/* --- service --- */
+/* --- Availability --- */
 
-#define SERVICE_US 5000000 /* so soon after a majority is back */
+/* A leader must serve within this time after a quorum is available. */
+#define SERVICE_US 5000000
 
 static bool
-is_fit(const struct sim *s, const struct sim_node *n)
+is_healthy(const struct sim *s, const struct sim_node *n)
 {
-    /* Without a log it knows no members, and does not vote. */
+    /* A node without a log knows no members and does not vote. */
     return sim_disk_last(n->disk) > 0 && n->is_alive && !n->is_dying && n->is_member &&
-           !n->is_crashed && !n->is_blank && s->now_us >= n->backlog_us &&
+           !n->is_crashed && !n->is_empty && s->now_us >= n->backlog_us &&
            s->now_us >= n->paused_until_us && !sim_disk_is_disturbed(n->disk);
 }
 
-/* All of those that are fit reach each other. */
+/* Returns true if a quorum is healthy and all healthy nodes can reach each other. */
 static bool
-is_majority_fit(const struct sim *s)
+is_quorum_healthy(const struct sim *s)
 {
     uint32_t members = 0;
     uint32_t fit = 0;
     for (uint32_t i = 1; i <= s->node_count; i++) {
         members += s->nodes[i].is_member;
-        if (!is_fit(s, &s->nodes[i]))
+        if (!is_healthy(s, &s->nodes[i]))
             continue;
         fit++;
         for (uint32_t j = 1; j <= s->node_count; j++)
-            if (is_fit(s, &s->nodes[j]) && sim_is_cut(s, i, j))
+            if (is_healthy(s, &s->nodes[j]) && sim_is_cut(s, i, j))
                 return false;
     }
     return fit > members / 2;
 }
 
-/* Everybody is there, gated or not: where none is blank, the best log leads (relaxed
- * rule of the gate). */
+/* Returns true if all members are running and connected, and none is empty. The node
+ * with the most complete log can then be elected even if nodes are recovering. */
 static bool
 is_complete(const struct sim *s)
 {
@@ -197,7 +202,7 @@ is_complete(const struct sim *s)
         if (!n.is_member)
             continue;
         n.is_crashed = false;
-        if (!is_fit(s, &n))
+        if (!is_healthy(s, &n))
             return false;
         for (uint32_t j = 1; j <= s->node_count; j++)
             if (s->nodes[j].is_member && sim_is_cut(s, i, j))
@@ -207,27 +212,27 @@ is_complete(const struct sim *s)
 }
 
 void
-checker_service(struct sim *s)
+checker_availability(struct sim *s)
 {
-    bool is_clear = sim_weather(s, FAULT_LOSS) == 0 &&
-                    sim_weather(s, FAULT_SLOW) <= 5 && sim_operator_is_idle(s);
+    bool is_clear = sim_fault_rate(s, FAULT_LOSS) == 0 &&
+                    sim_fault_rate(s, FAULT_SLOW) <= 5 && sim_operator_is_idle(s);
     for (uint32_t i = 1; i <= s->node_count; i++)
         if (s->nodes[i].is_alive && s->nodes[i].is_serving)
             s->served_us = s->now_us;
     bool is_soon = is_complete(s);
-    if (!is_clear || (!is_soon && !is_majority_fit(s)))
+    if (!is_clear || (!is_soon && !is_quorum_healthy(s)))
         s->served_us = s->now_us;
     if (s->now_us > s->served_us + SERVICE_US)
         sim_violation(s,
-                      "service: a majority is well and connected, and no leader "
-                      "serves since %llu us",
+                      "availability: a quorum is healthy and connected, but no leader "
+                      "has served since %llu us",
                       (unsigned long long)s->served_us);
 }
 
 void
-checker_look(struct checker *k, struct sim *s)
+checker_all_nodes(struct checker *k, struct sim *s)
 {
-    checker_service(s);
+    checker_availability(s);
     for (uint32_t i = 1; i <= s->node_count; i++) {
         struct sim_node *n = &s->nodes[i];
         if (n->is_alive && !n->is_dying && s->now_us >= n->paused_until_us)
@@ -236,7 +241,7 @@ checker_look(struct checker *k, struct sim *s)
     sim_push(s, s->now_us + 500000, &(struct sim_event){.type = EVENT_CHECK});
 }
 
-/* --- the end --- */
+/* --- Final state --- */
 
 bool
 checker_is_quiet(struct sim *s)
@@ -274,22 +279,22 @@ check_convergence(struct sim *s, const struct sim_node *leader)
         if (!n->is_member)
             continue;
         if (!n->is_alive)
-            sim_violation(s, "the end: node %u is down", n->id);
+            sim_violation(s, "final-state: node %u is down", n->id);
         rlog_get_status(replica_rlog(n->replica), &log);
         if (log.is_recovering)
-            sim_violation(s, "the end: node %u is still gated", n->id);
+            sim_violation(s, "final-state: node %u is still recovering", n->id);
         if (log.applied_index != want.applied_index ||
             (log.applied_hash != want.applied_hash && !mutant_breaks(BROKEN_CHAIN)))
-            sim_violation(s, "the end: node %u is at %llu, leader %u at %llu", n->id,
-                          (unsigned long long)log.applied_index, leader->id,
+            sim_violation(s, "final-state: node %u is at %llu, leader %u at %llu",
+                          n->id, (unsigned long long)log.applied_index, leader->id,
                           (unsigned long long)want.applied_index);
         if (replica_state(n->replica)->applied != log.applied_index)
-            sim_violation(s, "the end: node %u has open batches", n->id);
+            sim_violation(s, "final-state: node %u has open batches", n->id);
         if (state_digest(replica_state(n->replica)) != digest)
-            sim_violation(s,
-                          "the end: node %u has another state at %llu (leader: %llu)",
-                          n->id, (unsigned long long)log.applied_index,
-                          (unsigned long long)replica_state(leader->replica)->applied);
+            sim_violation(
+                s, "final-state: node %u has a different state at %llu (leader: %llu)",
+                n->id, (unsigned long long)log.applied_index,
+                (unsigned long long)replica_state(leader->replica)->applied);
     }
 }
 
@@ -300,17 +305,21 @@ check_there(struct sim *s, struct known *m, const struct message *found)
     bool is_dead = found->state == MESSAGE_DEAD;
     m->is_seen = true;
     if (is_dead && m->fields.durability == 0)
-        sim_violation(s, "the end: m%llu is dead and has durability 0", key);
+        sim_violation(s, "final-state: m%llu is a dead letter but has durability 0",
+                      key);
     if (!checker_is_sure(s, m))
         return;
     if (!is_dead && m->gone != GONE_NOT)
-        sim_violation(s, "the end: m%llu (d%u) was settled (%u) and is in the queue",
+        sim_violation(s,
+                      "final-state: m%llu (d%u) was settled (%u) and is in the queue",
                       key, m->fields.durability, m->gone);
     if (is_dead &&
-        ((m->dead_tries == 0 && m->redriven_us == 0 && !m->is_fuzzy) ||
+        ((m->dead_tries == 0 && m->redriven_us == 0 && !m->is_uncertain) ||
          m->dlq_deleted_us != 0 || m->gone == GONE_ACK || m->gone == GONE_DELETED))
-        sim_violation(s, "dlq-exact: m%llu (d%u, settled %u) is there at the end", key,
-                      m->fields.durability, m->gone);
+        sim_violation(s,
+                      "dlq-exact: m%llu (d%u, settled %u) is an unexpected dead letter "
+                      "at the end",
+                      key, m->fields.durability, m->gone);
 }
 
 static void
@@ -333,13 +342,12 @@ check_missing(struct sim *s, const struct known *m)
         !checker_is_sure(s, m))
         return;
     if (m->tries == 0)
-        sim_violation(s, "no-loss: m%llu (d%u, confirmed at %llu us) is gone",
+        sim_violation(s, "no-loss: m%llu (d%u, confirmed at %llu us) is lost",
                       (unsigned long long)m->key, m->fields.durability,
                       (unsigned long long)m->reported_us);
     if (is_dead && m->dlq_tries == 0)
         sim_violation(s,
-                      "no-loss: m%llu (d%u) was put into the dead letter queue at %llu "
-                      "us and is not there",
+                      "no-loss: m%llu (d%u) was dead-lettered at %llu us and is lost",
                       (unsigned long long)m->key, m->fields.durability,
                       (unsigned long long)m->gone_us);
 }
@@ -349,12 +357,12 @@ checker_finish(struct checker *k, struct sim *s)
 {
     struct sim_node *leader = sim_leader(s);
     if (leader == NULL)
-        sim_violation(s, "the end: there is no leader");
+        sim_violation(s, "final-state: there is no leader");
     for (uint32_t i = 0; i < s->client_count; i++)
         if (!s->clients[i].is_gone)
-            sim_violation(s, "the end: client %u could not finish", i);
+            sim_violation(s, "final-state: client %u could not finish", i);
     if (!sim_operator_is_idle(s))
-        sim_violation(s, "the end: a change of members is not done");
+        sim_violation(s, "final-state: a membership change is incomplete");
     check_convergence(s, leader);
     sim_archives_finish(s);
     for (uint32_t i = 1; i <= s->node_count; i++)
@@ -362,7 +370,7 @@ checker_finish(struct checker *k, struct sim *s)
             checker_node(k, s, &s->nodes[i]);
     const struct queue *q = sim_queue(leader);
     if (q == NULL)
-        sim_violation(s, "the end: there is no queue");
+        sim_violation(s, "final-state: there is no queue");
     pull_finish(s, replica_state(leader->replica));
     links_finish(s, replica_state(leader->replica));
     topics_finish(s, replica_state(leader->replica));
@@ -371,12 +379,13 @@ checker_finish(struct checker *k, struct sim *s)
     for (uint64_t key = 1; key <= checker_count(k); key++)
         check_missing(s, checker_known(k, key));
     if (tree_first(&q->session_order) != NULL)
-        sim_violation(s, "the end: a session is left");
+        sim_violation(s, "final-state: a session is left");
     struct tree_node *left = tree_first(&q->messages);
     if (left != NULL)
-        sim_violation(s, "no-stuck: %llu messages are left and nobody got them: m%llu",
-                      (unsigned long long)q->messages.count,
-                      (unsigned long long)checker_by_body(
-                          k, s, CONTAINER_OF(left, struct message, in_ids)->body)
-                          ->key);
+        sim_violation(
+            s, "no-stuck: %llu messages were never consumed, starting with m%llu",
+            (unsigned long long)q->messages.count,
+            (unsigned long long)checker_by_body(
+                k, s, CONTAINER_OF(left, struct message, in_ids)->body)
+                ->key);
 }

@@ -1,13 +1,15 @@
-/* Checker: topics. The names are those of the rows that the end-to-end tests have too.
+/* Checks topics and subscriptions.
  *
- *  P3  a consumer gets only what its filter lets pass, and no replay of another;
- *  P4  a message has the same id, sequence number and time wherever it is seen, and those of
- *      one key come in order, the new ones and the replayed ones each;
- *  P7  nothing is left out, and nothing comes again that was deleted;
- *  R3  a message is in the subscription or among its dead letters, never in both or neither;
- *  D4  no message is given while an earlier one of its key is there; in the end all flowed.
+ *   topic-filter     A consumer receives only messages that match its filter, and no
+ *                    replay of another subscription.
+ *   topic-order      A message has the same id, sequence number and time everywhere. New
+ *                    and replayed messages of a key each arrive in order.
+ *   topic-no-gap     No message is skipped, and no deleted message is delivered again.
+ *   topic-one-queue  A message is either in the subscription or in its dead-letter queue.
+ *   topic-key-order  A message waits for earlier messages of its key, and all
+ *                    subscriptions are drained at the end.
  *
- * Gaps are allowed only when a full disk has cost the archive something. */
+ * Gaps are allowed only if a full disk has forced the archive to drop messages. */
 #include "topics.h"
 
 #include "queue/subscription.h"
@@ -42,7 +44,7 @@ is_wanted(const struct news *news,
     return role != NEWS_ODD || number % 2 == 1;
 }
 
-/* Of the key of that number, nothing before it has been left out. */
+/* Checks that no earlier message with the same key was skipped. */
 static void
 check_no_gap(struct sim *s, enum news_role role, bool is_replayed, uint64_t number)
 {
@@ -50,24 +52,26 @@ check_no_gap(struct sim *s, enum news_role role, bool is_replayed, uint64_t numb
     for (; number > last + NEWS_KEYS; number -= NEWS_KEYS)
         if (is_wanted(s->news, role, is_replayed, number - NEWS_KEYS) &&
             !has_lost_archive(s))
-            sim_violation(s, "P7: %s was not given %st%" PRIu64, news_name(role),
-                          is_replayed ? "the replayed " : "", number - NEWS_KEYS);
+            sim_violation(s, "topic-no-gap: %s did not receive %st%" PRIu64,
+                          news_name(role), is_replayed ? "the replayed " : "",
+                          number - NEWS_KEYS);
 }
 
-/* Gives its number. */
+/* Checks the sequence number, id and time of m, and returns the sequence number. */
 static uint64_t
 check_same(struct sim *s, const struct api_message *m)
 {
     uint64_t number = get_u64(m->body->data);
     if (number > NEWS_MESSAGES || envelope_of(m->body, &m->fields).sequence != number)
-        sim_violation(s, "P4: t%" PRIu64 " has another sequence number", number);
+        sim_violation(s, "topic-order: t%" PRIu64 " has another sequence number",
+                      number);
     if (s->news->messages[number].received_ms == 0) {
         s->news->messages[number].received_ms = m->fields.received_ms;
         s->news->messages[number].id = m->handle.id;
     }
     if (s->news->messages[number].received_ms != m->fields.received_ms ||
         uuid_compare(&s->news->messages[number].id, &m->handle.id) != 0)
-        sim_violation(s, "P4: t%" PRIu64 " has another id or time", number);
+        sim_violation(s, "topic-order: t%" PRIu64 " has another id or time", number);
     return number;
 }
 
@@ -79,22 +83,25 @@ topics_seen(struct sim *s, enum news_role role, const struct api_message *m)
     const char *name = news_name(role);
     struct news_stream *stream =
         &s->news->streams[role][is_replayed][number % NEWS_KEYS];
-    sim_say(s, "%s has t%" PRIu64 "%s", name, number, is_replayed ? ", replayed" : "");
+    sim_log_client(s, "%s has t%" PRIu64 "%s", name, number,
+                   is_replayed ? ", replayed" : "");
     s->counts.of_topics++;
     s->counts.replayed += is_replayed;
     if (!is_wanted(s->news, role, is_replayed, number))
-        sim_violation(s, "P3: t%" PRIu64 " is not for %s", number, name);
+        sim_violation(s, "topic-filter: t%" PRIu64 " is not for %s", number, name);
     if (number == stream->last && stream->is_deleted)
-        sim_violation(s, "P7: %s has deleted t%" PRIu64 " and gets it again", name,
-                      number);
+        sim_violation(s, "topic-no-gap: %s has deleted t%" PRIu64 " and gets it again",
+                      name, number);
     if (number == stream->last)
         return stream;
-    if (role != NEWS_LATE) { /* deaths and redrives change the order */
+    if (role != NEWS_LATE) { /* Dead-lettering and redrives change the order. */
         if (number < stream->last)
-            sim_violation(s, "P4: %s gets t%" PRIu64 " behind t%" PRIu64, name, number,
-                          stream->last);
+            sim_violation(s, "topic-order: %s gets t%" PRIu64 " behind t%" PRIu64, name,
+                          number, stream->last);
         if (stream->last != 0 && !stream->may_be_deleted)
-            sim_violation(s, "D4: %s gets t%" PRIu64 " and has not finished t%" PRIu64,
+            sim_violation(s,
+                          "topic-key-order: %s gets t%" PRIu64
+                          " and has not finished t%" PRIu64,
                           name, number, stream->last);
         check_no_gap(s, role, is_replayed, number);
     }
@@ -103,43 +110,43 @@ topics_seen(struct sim *s, enum news_role role, const struct api_message *m)
 }
 
 void
-topics_giving(struct sim *s, const struct message *m)
+topics_check_delivery(struct sim *s, const struct message *m)
 {
     for (struct tree_node *n = tree_first(&m->queue->messages); n != NULL;
          n = tree_next(n)) {
         const struct message *other = CONTAINER_OF(n, struct message, in_ids);
         if (other->order < m->order && slice_equal(message_key(other), message_key(m)))
-            sim_violation(s, "D4: t%" PRIu64 " overtakes t%" PRIu64,
+            sim_violation(s, "topic-key-order: t%" PRIu64 " overtakes t%" PRIu64,
                           get_u64(m->body->data), get_u64(other->body->data));
     }
 }
 
 static void
-count_places(const struct queue *q, uint8_t *places)
+count_copies(const struct queue *q, uint8_t *copies)
 {
     for (struct tree_node *n = tree_first(&q->messages); n != NULL; n = tree_next(n))
-        places[get_u64(CONTAINER_OF(n, struct message, in_ids)->body->data) %
+        copies[get_u64(CONTAINER_OF(n, struct message, in_ids)->body->data) %
                (NEWS_MESSAGES + 1)]++;
 }
 
 void
-topics_look(struct sim *s, const struct state *state)
+topics_check_state(struct sim *s, const struct state *state)
 {
-    uint8_t places[NEWS_MESSAGES + 1] = {0};
+    uint8_t copies[NEWS_MESSAGES + 1] = {0};
     const struct queue *q = news_queue(state, NEWS_LATE);
     if (q == NULL)
         return;
-    count_places(q, places);
-    count_places(queue_dead_target(state, q), places);
+    count_copies(q, copies);
+    count_copies(queue_dead_target(state, q), copies);
     bool has_lost = has_lost_archive(s);
     uint64_t end =
         q->subscription->topic->topic->end.sequence - subscription_lag(q->subscription);
     for (uint64_t number = 1; number < end && number <= NEWS_MESSAGES; number++)
-        if (places[number] > 1 ||
-            (places[number] == 0 && !s->news->messages[number].may_be_deleted &&
+        if (copies[number] > 1 ||
+            (copies[number] == 0 && !s->news->messages[number].may_be_deleted &&
              !has_lost))
-            sim_violation(s, "R3: t%" PRIu64 " is in %u places", number,
-                          places[number]);
+            sim_violation(s, "topic-one-queue: t%" PRIu64 " is in %u queues", number,
+                          copies[number]);
 }
 
 void
@@ -151,13 +158,14 @@ topics_finish(struct sim *s, const struct state *state)
             continue;
         const struct queue_task *task = task_by_age(q, 0);
         if (q->counts.messages > 0 || q->subscription->fields.is_behind)
-            sim_violation(
-                s,
-                "D4: in the end %s has %" PRIu64 " messages, and is %" PRIu64 " behind",
-                q->name, q->counts.messages, subscription_lag(q->subscription));
+            sim_violation(s,
+                          "topic-key-order: in the end %s has %" PRIu64
+                          " messages, and is %" PRIu64 " behind",
+                          q->name, q->counts.messages,
+                          subscription_lag(q->subscription));
         if (task != NULL && task->state != TASK_FINISHED &&
             (task->state == TASK_RUNNING || !has_lost_archive(s)))
-            sim_violation(s, "P7: the run of %s has not finished", q->name);
+            sim_violation(s, "topic-no-gap: the task of %s has not finished", q->name);
         for (uint64_t i = 1; role != NEWS_LATE && i <= NEWS_KEYS; i++) {
             check_no_gap(s, role, false, s->news->confirmed + i);
             check_no_gap(s, role, task != NULL, s->news->confirmed + i);

@@ -1,6 +1,6 @@
 /* Checker: followers that are stopped or cut off, and the mutants that break these rules.
  *
- *  paused    A leader gives no new message to a node if no gateway frame has arrived in one of the
+ *  paused    A leader sends no new message to a node if no gateway frame has arrived in one of the
  *            two directions for an election timeout, unless the leader itself was stopped.
  *  resumed   After the faults have ended, a node whose frames arrive does not stay paused.
  *  ready     A follower accepts no clients if none of its gateway frames has reached its leader
@@ -11,14 +11,15 @@
 #include "broker/internal.h"
 #include "checker.h"
 #include "gateway/internal.h"
+#include "gateway/leader_internal.h"
+#include "outputs.h"
 #include "pull.h"
-#include "words.h"
 
 #define ELECTION_US (UINT64_C(1000) * SIM_ELECTION_MS)
 #define ROUNDING_US 2000 /* nodes count whole milliseconds */
 #define RESUME_US   1500000
 
-/* What the checker knew at the last gateway_leader_tick() of one leader. */
+/* The checker's view of one leader at its last gateway_leader_tick(). */
 struct leader_view {
     uint64_t epoch;
     uint64_t checked_us;
@@ -54,14 +55,15 @@ check_peer(struct sim *s,
         !origin_is_paused(replica_broker(leader->replica), peer->origin))
         view->excused_us[peer->peer] = s->now_us;
     if (s->now_us > view->excused_us[peer->peer] + RESUME_US)
-        sim_violation(s, "resumed: node %u is back, and leader %u keeps it paused",
-                      (unsigned)peer->peer, leader->id);
+        sim_violation(
+            s, "resumed: node %u is responsive again, but leader %u keeps it paused",
+            (unsigned)peer->peer, leader->id);
 }
 
 WRAPPED(gateway_leader_tick);
 
 void
-__wrap_gateway_leader_tick(struct leader_side *h, uint64_t now_ms)
+__wrap_gateway_leader_tick(struct gateway_leader *h, uint64_t now_ms)
 {
     struct sim *s = checker_world();
     const struct sim_node *leader = &s->nodes[h->options.own->options.node];
@@ -72,9 +74,9 @@ __wrap_gateway_leader_tick(struct leader_side *h, uint64_t now_ms)
     if (s->now_us + ROUNDING_US > view->checked_us + ELECTION_US / 2)
         view->stopped_us = s->now_us;
     view->checked_us = s->now_us;
-    EACH_PEER(peer, h)
-    if (peer->peer != 0)
-        check_peer(s, leader, peer);
+    EACH_PEER (peer, h)
+        if (peer->peer != 0)
+            check_peer(s, leader, peer);
 }
 
 void
@@ -88,8 +90,8 @@ unresponsive_check_delivery(struct sim *s, const struct state *state, uint16_t o
         for (uint32_t peer = 1; peer <= s->node_count; peer++)
             if (views[id].unresponsive[peer] == origin)
                 sim_violation(
-                    s, "paused: leader %u gives a message to unresponsive node %u", id,
-                    peer);
+                    s, "paused: leader %u delivers a message to unresponsive node %u",
+                    id, peer);
     }
 }
 
@@ -100,9 +102,9 @@ unresponsive_check_ready(struct sim *s, const struct sim_node *n)
         !gateway_status(n->gateway)->accepts_clients)
         return;
     if (s->now_us > arrived_us[n->id][n->epoch_leader] + 2 * ELECTION_US)
-        sim_violation(s,
-                      "ready: node %u accepts clients, and its leader does not hear it",
-                      n->id);
+        sim_violation(
+            s, "ready: node %u accepts clients, but its frames do not reach the leader",
+            n->id);
 }
 
 /* --- Released messages --- */
@@ -114,7 +116,7 @@ __wrap_api_new_release(const struct rpc_msg *reply)
 {
     struct api_request *release = __real_api_new_release(reply);
     if (release != NULL) {
-        words_revoked(checker_world(), reply);
+        outputs_revoked(checker_world(), reply);
         pull_revoked(checker_world(),
                      CONTAINER_OF(reply, const struct api_request, rpc));
     }

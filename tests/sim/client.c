@@ -1,5 +1,5 @@
-/* Clients: what all kinds have in common. Requests are numbered; replies must come in
- * the order of the requests on a connection. */
+/* Code that all kinds of simulated client share. Requests are numbered, and the replies
+ * on a connection must arrive in the order of the requests. */
 #include "client.h"
 
 #include "base/mem.h"
@@ -55,11 +55,11 @@ client_wake_in(struct sim *s, struct sim_client *c, uint64_t us)
 }
 
 bool
-client_is_impatient(const struct sim *s, const struct sim_client *c)
+client_has_timed_out(const struct sim *s, const struct sim_client *c)
 {
     if (c->first_op == c->next_op)
         return false;
-    return s->now_us > c->ops[c->first_op % CLIENT_OPS].sent_us + c->patience_us;
+    return s->now_us > c->ops[c->first_op % CLIENT_OPS].sent_us + c->timeout_us;
 }
 
 bool
@@ -122,8 +122,9 @@ take_reply(struct sim *s, struct sim_client *c, const struct request *r)
         memcpy(&number, r->context, sizeof number);
     struct op *op = client_op(c, number);
     if (op == NULL || number != c->first_op)
-        sim_violation(s, "order: client %u was answered %llu and waits for %llu", c->id,
-                      (unsigned long long)number, (unsigned long long)c->first_op);
+        sim_violation(s, "order: client %u received reply %llu but expects reply %llu",
+                      c->id, (unsigned long long)number,
+                      (unsigned long long)c->first_op);
     struct op done = *op;
     c->first_op++;
     bool is_login = done.kind == OP_LOGIN || r->rpc.kind == RPC_LOGIN;
@@ -158,12 +159,12 @@ take_rpc(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
             subscriber_got(s, c, (const struct delivery *)(const void *)rpc);
         break;
     case RPC_REVOCATION:
-        checker_noticed(s->checker, c, (const struct revocation *)(const void *)rpc);
+        checker_revoked(s->checker, c, (const struct revocation *)(const void *)rpc);
         break;
     case RPC_PUSH:
     case RPC_DRAINED:
-    case RPC_PROBE: /* it answers */
-    case RPC_CLOSE: /* the hang-up follows */
+    case RPC_PROBE: /* The simulated client always responds. */
+    case RPC_CLOSE: /* A disconnect follows. */
         break;
     case RPC_ADMIN_REQUEST:
     case RPC_API_REQUEST:
@@ -182,8 +183,8 @@ wake(struct sim *s, struct sim_client *c)
 {
     if (c->is_gone)
         return;
-    if (client_is_impatient(s, c)) {
-        sim_say(s, "c%u is impatient", c->id);
+    if (client_has_timed_out(s, c)) {
+        sim_log_client(s, "c%u timed out", c->id);
         away(s, c);
     } else if (c->kind == CLIENT_PUBLISHER) {
         publisher_wake(s, c);
@@ -222,7 +223,7 @@ sim_client_event(struct sim *s, struct sim_event *e)
         return;
     }
     if (c->conn == conn) {
-        sim_say(s, "c%u is hung up on", c->id);
+        sim_log_client(s, "c%u is disconnected", c->id);
         away(s, c);
     }
 }
@@ -235,7 +236,7 @@ open_one(struct sim *s, enum client_kind kind)
     c->kind = kind;
     c->first_op = c->next_op = 1;
     c->window = (uint32_t)sim_range(s, 1, kind == CLIENT_PUBLISHER ? 8 : 3);
-    c->patience_us = sim_range(s, 1500000, 7000000);
+    c->timeout_us = sim_range(s, 1500000, 7000000);
     uint64_t heal_us = s->options.duration_ms * 1000;
     c->leave_us = heal_us + (kind == CLIENT_SUBSCRIBER ? SIM_LEAVE_US : SIM_STOP_US);
     client_wake_in(s, c, sim_range(s, 400000, 1200000));
@@ -270,7 +271,7 @@ sim_clients_open(struct sim *s)
     }
     for (uint64_t i = 0; i < subscribers; i++)
         open_one(s, CLIENT_SUBSCRIBER);
-    /* The last one takes what the others leave. */
+    /* The last subscriber consumes the messages that the others leave. */
     s->clients[s->client_count - 1].leave_us += 5000000;
 }
 
@@ -278,6 +279,6 @@ void
 sim_clients_close(struct sim *s)
 {
     for (uint32_t i = 0; i < s->client_count; i++)
-        checker_end_chain(s->checker, &s->clients[i]);
+        checker_end_session(s->checker, &s->clients[i]);
     mem_free(s->clients);
 }

@@ -1,4 +1,4 @@
-/* Clients, inside: what publishers, subscribers and administrators share. */
+/* Internal declarations that all kinds of simulated client share. */
 #ifndef HF_SIM_CLIENT_H
 #define HF_SIM_CLIENT_H
 
@@ -9,7 +9,7 @@
 #include "sim.h"
 #include "topics.h"
 
-#define CLIENT_OPS 16 /* outstanding at most */
+#define CLIENT_OPS 16 /* The maximum number of pending requests. */
 
 enum client_kind {
     CLIENT_PUBLISHER,
@@ -24,38 +24,39 @@ enum client_kind {
 
 enum op_kind {
     OP_LOGIN,
-    OP_PUBLISH, /* also one in a login */
+    OP_PUBLISH, /* Includes a publish inside a login. */
     OP_SETTLE,
     OP_CAPACITY,
     OP_LOGOUT,
     OP_ADMIN,
-    OP_COPY, /* a publish to the copy queue */
+    OP_COPY, /* A publish to the copy queue. */
 };
 
-/* One request, until its reply. Its number is the request's context. */
+/* A pending request. Its number is sent as the request's context. */
 struct op {
     uint64_t number;
     enum op_kind kind;
-    bool is_reported; /* the checker has seen its reply leave */
-    bool is_ack;      /* SETTLE */
-    bool was_held;    /* SETTLE: by all that we know the session held it */
-    bool is_resume;   /* LOGIN */
+    bool is_reported; /* The checker has seen the broker send the reply. */
+    bool is_ack;      /* For OP_SETTLE. */
+    bool was_held;    /* For OP_SETTLE: the session had the message in flight. */
+    bool is_resume;   /* For OP_LOGIN. */
     bool is_replay;
     enum admin_command command;
     uint32_t capacity;
-    uint32_t value; /* setcfg */
+    uint32_t value; /* For setcfg. */
     struct known *message;
     uint64_t sent_us;
 };
 
-/* A copy queue's message: the publisher's connection, the how manyth on it. */
+/* Identifies a copy message by its publisher's connection and its sequence number on
+ * that connection. */
 struct copy_mark {
     uint64_t conn;
     uint64_t number;
 };
 
 struct redrive {
-    struct known *message; /* NULL: none under way */
+    struct known *message; /* NULL if no redrive is in progress. */
     uint32_t node;
     uint32_t incarnation;
     uint64_t lead;
@@ -65,83 +66,105 @@ struct redrive {
 struct sim_client {
     uint32_t id;
     enum client_kind kind;
-    bool is_open;  /* logged in */
-    bool is_gone;  /* has left for good */
-    bool is_fresh; /* subscriber: has logged in anew since publishing stopped */
+    bool is_open; /* The client is logged in. */
+    bool is_gone; /* The client has left permanently. */
+    /* The subscriber has started a new session since publishing stopped. */
+    bool is_fresh;
     uint32_t window;
-    struct sim_conn *conn; /* NULL: away */
+    struct sim_conn *conn; /* NULL while disconnected. */
     struct op ops[CLIENT_OPS];
-    uint64_t first_op; /* outstanding are first_op to next_op - 1 */
+    uint64_t first_op; /* The operations first_op to next_op - 1 are pending. */
     uint64_t next_op;
     uint64_t wake_number;
-    uint64_t patience_us;
-    struct chain *chain; /* subscriber: its session, NULL = none */
-    uint64_t resume_us;  /* not before */
+    uint64_t timeout_us;
+    struct known_session *session; /* The subscriber's session, or NULL. */
+    uint64_t resume_us;            /* The earliest time for a resume. */
     uint64_t give_up_us;
     uint64_t leave_us;
-    struct redrive redrive; /* administrator */
+    struct redrive redrive; /* For an administrator. */
     struct pull_client pull;
     struct link_client link;
     struct topic_client topic;
-    uint64_t copy_number;  /* copy publisher: published on this connection */
-    uint64_t copies_conn;  /* copy subscriber: copies is about this connection */
-    uint64_t copies_epoch; /* and this reign: at a failover some are lost or repeated */
-    struct copy_mark copies[SIM_CLIENTS_MAX]; /* by client: the last that was sent */
+    /* The number of copy messages published on this connection. */
+    uint64_t copy_number;
+    uint64_t copies_conn; /* The connection that copies refers to. */
+    /* The leader epoch that copies refers to. A failover can lose or repeat copy
+     * messages. */
+    uint64_t copies_epoch;
+    /* The last copy message delivered from each publisher. */
+    struct copy_mark copies[SIM_CLIENTS_MAX];
 };
 
 /* client.c */
-struct op *client_op(struct sim_client *c, uint64_t number); /* outstanding, or NULL */
+
+/* NULL unless it is pending. */
+struct op *client_op(struct sim_client *c, uint64_t number);
+
+/* Returns true if the client can start another operation. */
 bool client_has_capacity(const struct sim_client *c);
-/* A new op; there is room. */
+/* Starts a new operation. client_has_capacity() must be true. */
 struct op *client_begin(struct sim *s, struct sim_client *c, enum op_kind kind);
-/* A request with the op's number as its context. */
+/* Creates a request with the operation's number as its context. */
 struct request *
 client_request(const struct sim_client *c, const struct op *op, enum rpc_kind kind);
+
+/* Sends a request and takes ownership of it. */
 void client_send(struct sim *s, struct sim_client *c, struct request *r);
-/* A connection with a login request to fill in and send; false: refused, try later. */
+/* Opens a connection and creates a login request for the caller to complete and send.
+ * Returns false if the connection is refused. */
 bool client_connect(struct sim *s,
                     struct sim_client *c,
                     enum op_kind kind,
                     enum login_role role,
                     struct request **ret_request);
-/* Lets go of its connection (NULL is fine); what is outstanding is unknown. */
+/* Closes the client's connection, if any. Pending requests get an unknown outcome. */
 void client_drop(struct sim *s, struct sim_client *c);
+
+/* Sets the client's timer, which cancels any earlier one. */
 void client_wake_in(struct sim *s, struct sim_client *c, uint64_t us);
-/* The oldest request has waited too long. */
-bool client_is_impatient(const struct sim *s, const struct sim_client *c);
+/* Returns true if the oldest pending request has timed out. */
+bool client_has_timed_out(const struct sim *s, const struct sim_client *c);
 
 /* client_publish.c */
 void publisher_wake(struct sim *s, struct sim_client *c);
-/* Fills in a publish with a new message. */
+/* Fills in a publish request with a new message. */
 void client_fill_publish(struct sim *s, struct op *op, struct publish_fields *publish);
 
 /* client_admin.c */
 void admin_wake(struct sim *s, struct sim_client *c);
 
-/* client_redrive.c: for an administrator, now and then */
+/* Starts an administrator's redrive or polls its outcome (client_redrive.c). */
 void client_redrive(struct sim *s, struct sim_client *c);
 
 /* client_copy.c */
 void copy_wake(struct sim *s, struct sim_client *c);
-/* The leader of its reign is asked to publish that. */
-void copy_asked(struct sim *s, struct sim_conn *conn, const struct blob *body);
-/* Checks: a delivery leaves for a subscriber; a reply does for a publisher. */
+/* Records that a copy publish has reached the leader. */
+void copy_on_request(struct sim *s, struct sim_conn *conn, const struct blob *body);
+/* Checks a copy delivery when the broker sends it. */
 void copy_emitted(struct sim *s, const struct sim_conn *conn, const struct delivery *d);
+
+/* Checks the reply to a copy publish. */
 void
 copy_reported(struct sim *s, const struct sim_conn *conn, const struct reply *reply);
 
 /* client_subscribe.c */
 void subscriber_wake(struct sim *s, struct sim_client *c);
+
+/* Handles a reply that has reached a subscriber. */
 void subscriber_reply(struct sim *s,
                       struct sim_client *c,
                       const struct op *op,
                       const struct request *r);
+
+/* Handles a delivery that has reached a subscriber. */
 void subscriber_got(struct sim *s, struct sim_client *c, const struct delivery *d);
+
+/* Settles the message with this key when its timer fires. */
 void subscriber_settle_time(struct sim *s, struct sim_client *c, uint64_t key);
-/* Its connection is gone. */
+/* Handles the loss of the subscriber's connection. */
 void subscriber_away(struct sim *s, struct sim_client *c);
 
-/* EVENT_CLIENT: what its number says. */
-#define CLIENT_SETTLES (UINT64_C(1) << 62) /* | key of the message */
+/* A flag in the number of an EVENT_CLIENT, which makes the client settle a message. */
+#define CLIENT_SETTLES (UINT64_C(1) << 62) /* The low bits are the message's key. */
 
 #endif

@@ -1,4 +1,5 @@
-/* An administrator: publishes, reads, deletes, moves, and changes a setting. */
+/* A simulated administrator, which publishes, reads, deletes and moves messages and
+ * changes a setting. */
 #include "client.h"
 
 static enum admin_command
@@ -10,7 +11,8 @@ a_command(struct sim *s)
         ADMIN_MOVETODLQ, ADMIN_GETDLQMSG,  ADMIN_GETDLQMSG,    ADMIN_DELDLQMSG,
         ADMIN_GETMSGS,   ADMIN_GETDLQMSGS, ADMIN_GETLIVESTATS, ADMIN_GETCFG,
     };
-    /* A setting is synced: none while the plan wants a lower durability. */
+    /* A setting change is fsynced, so none is sent while the plan forces a lower
+     * durability. */
     if (sim_chance(s, 20) && sim_durability(s, 2) == 2)
         return ADMIN_SETCFG;
     return commands[sim_range(s, 0, sizeof commands / sizeof commands[0] - 1)];
@@ -41,7 +43,7 @@ fill(struct sim *s, struct op *op, struct admin_fields *fields)
     case ADMIN_GETSTATS:
     case ADMIN_GETUSAGE:
         return true;
-    case ADMIN_REDRIVE: /* by an operator: client_redrive.c */
+    case ADMIN_REDRIVE: /* client_redrive.c performs redrives. */
     case ADMIN_PURGE:
     case ADMIN_AUDIT:
     case ADMIN_NOTIFICATIONS:

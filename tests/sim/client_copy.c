@@ -1,5 +1,6 @@
-/* Clients of the copy queue: publishers send numbered messages, subscribers get each
- * one that is published while they are logged in, once and in order. */
+/* Simulated clients of the copy queue. Publishers send numbered messages. A subscriber
+ * must receive every message that is published while it is logged in, once and in
+ * order. */
 #include "client.h"
 
 #include <stdio.h>
@@ -8,7 +9,8 @@
 
 #define BODY_BYTES 40
 
-/* "c007 0000000123 0000000045": the client, its connection, the how manyth on it. */
+/* Returns a body such as "c007 0000000123 0000000045", which contains the client, its
+ * connection and the sequence number on that connection. */
 static struct blob *
 make_body(const struct sim_client *c, uint64_t number)
 {
@@ -35,7 +37,7 @@ read_body(const struct blob *body, struct copy_mark *ret_mark, uint32_t *ret_cli
 }
 
 void
-copy_asked(struct sim *s, struct sim_conn *conn, const struct blob *body)
+copy_on_request(struct sim *s, struct sim_conn *conn, const struct blob *body)
 {
     struct copy_mark mark;
     uint32_t from;
@@ -54,16 +56,18 @@ copy_emitted(struct sim *s, const struct sim_conn *conn, const struct delivery *
     uint32_t from;
     if (!read_body(d->body, &mark, &from) || d->body->size != d->fields.body_size ||
         c->kind != CLIENT_COPY_SUBSCRIBER)
-        sim_violation(s, "copy: client %u is sent what nobody published", c->id);
+        sim_violation(s, "copy: client %u is sent a message that was never published",
+                      c->id);
     if (c->copies_conn != conn->number || c->copies_epoch != conn->epoch) {
         memset(c->copies, 0, sizeof c->copies);
         c->copies_conn = conn->number;
         c->copies_epoch = conn->epoch;
     }
     const struct copy_mark *last = &c->copies[from];
-    /* What an older connection had sent may arrive after its successor's first. */
+    /* Messages from a publisher's old connection may arrive after the first message
+     * from its new connection. */
     bool is_next = last->conn != mark.conn || mark.number == last->number + 1;
-    /* One that has stayed is sent all that this leader publishes. */
+    /* A reattached subscriber must receive every message that this leader publishes. */
     const struct sim_conn *publisher = sim_conn_find(s, mark.conn);
     if (conn->attached_epoch == conn->epoch && mark.conn > last->conn &&
         publisher->copy_epoch == conn->epoch)
@@ -75,8 +79,8 @@ copy_emitted(struct sim *s, const struct sim_conn *conn, const struct delivery *
     if (mark.conn >= last->conn)
         c->copies[from] = mark;
     s->counts.copies_delivered++;
-    sim_say(s, "n%u -> c%u: copy %llu of c%u", conn->node, c->id,
-            (unsigned long long)mark.number, from);
+    sim_log_client(s, "n%u -> c%u: copy %llu of c%u", conn->node, c->id,
+                   (unsigned long long)mark.number, from);
 }
 
 void
@@ -85,11 +89,12 @@ copy_reported(struct sim *s, const struct sim_conn *conn, const struct reply *re
     uint64_t open = 0;
     for (uint32_t i = 0; i < s->client_count; i++)
         open += s->clients[i].kind == CLIENT_COPY_SUBSCRIBER;
-    /* Those whose end the node has not noticed count, too. */
+    /* The count includes closed connections that the node has not noticed yet. */
     if (reply->code != 0 ||
         (reply->shape == REPLY_SUBSCRIBERS && reply->number > open * 64))
-        sim_violation(s, "copy: client %u is told %u, %llu subscribers", conn->client,
-                      reply->code, (unsigned long long)reply->number);
+        sim_violation(
+            s, "copy: client %u receives code %u and a count of %llu subscribers",
+            conn->client, reply->code, (unsigned long long)reply->number);
     s->counts.copies += reply->shape == REPLY_SUBSCRIBERS;
 }
 

@@ -1,5 +1,6 @@
-/* Clients with a link. A producer repeats what had no answer. A consumer grants credit,
- * drains, gives every outcome, and drops with what it holds. */
+/* Simulated AMQP clients. A producer retries a publish that got no reply. A consumer
+ * grants credit, drains, settles with every outcome, and disconnects with messages in
+ * flight. */
 #include "client.h"
 
 #include <assert.h>
@@ -16,7 +17,7 @@ attach(struct sim *s, struct sim_client *c)
 {
     struct link_client *l = &c->link;
     struct request *r = request_about(c, RPC_LOGIN, 0);
-    l->is_presettled = links_may_take(s) && sim_chance(s, 400);
+    l->is_presettled = links_may_presettle(s) && sim_chance(s, 400);
     l->limit = l->held_count = 0;
     l->heard_us = s->now_us;
     r->login->role = l->is_producer ? ROLE_PUBLISHER : ROLE_SUBSCRIBER;
@@ -85,8 +86,7 @@ void
 links_wake(struct sim *s, struct sim_client *c)
 {
     c->is_gone = s->now_us >= c->leave_us;
-    if (c->is_gone || s->now_us > c->link.heard_us + c->patience_us ||
-        sim_chance(s, 40))
+    if (c->is_gone || s->now_us > c->link.heard_us + c->timeout_us || sim_chance(s, 40))
         client_drop(s, c);
     if (c->is_gone)
         return;
@@ -115,8 +115,8 @@ links_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
     if (rpc->kind != RPC_DELIVERY)
         return;
     const struct delivery *d = CONTAINER_OF(rpc, struct delivery, rpc);
-    if (!l->is_presettled &&
-        sim_chance(s, 100)) { /* as a door whose credit was taken back */
+    /* Imitates the AMQP listener after the client has withdrawn its credit. */
+    if (!l->is_presettled && sim_chance(s, 100)) {
         settle(s, c, get_u64(d->body->data), OUTCOME_UNSEEN);
         return;
     }

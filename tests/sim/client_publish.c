@@ -1,5 +1,5 @@
-/* Publishers: a window of publishes, now and then one in the login, a drop in between.
- */
+/* Simulated publishers. Each keeps a window of pending publishes, sometimes publishes
+ * inside its login, and sometimes disconnects. */
 #include "client.h"
 
 #include <assert.h>
@@ -10,7 +10,8 @@ a_durability(struct sim *s)
     uint64_t x = sim_range(s, 1, 8);
     if (x == 1)
         return 0;
-    /* One entry that is synced makes all before it safe: some worlds go without. */
+    /* One fsynced entry makes all earlier entries durable, so some seeds avoid
+     * durability 2. */
     if (s->is_lazy)
         return sim_chance(s, 15) ? 2 : 1;
     return x <= 5 ? 1 : 2;

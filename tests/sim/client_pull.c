@@ -1,7 +1,7 @@
-/* Clients of the pull API: each sends messages to a queue of their own, receives some
- * with a lease, and finishes them, gives them back, keeps them longer or forgets them;
- * peeks, uses handles that are over, repeats sends, and starts, lists and cancels runs. What they
- * may be told is in checker_pull.c and checker_run.c. */
+/* Simulated clients of the SQS and SMQ APIs, which use a separate queue. They send
+ * messages, receive them with a lease, and then delete, release, extend or abandon
+ * them. They also peek, use expired receipt handles, retry sends, and start, list and
+ * cancel tasks. checker_pull.c and checker_tasks.c check the replies. */
 #include "client.h"
 
 #include "broker/broker.h"
@@ -9,7 +9,8 @@
 
 #include <assert.h>
 
-/* The queue may have to be made again: its making was lost with a leader. */
+/* Returns true if the queue exists, and otherwise creates it. The creation may have to
+ * be repeated after a failover. */
 static bool
 has_queue(struct sim *s)
 {
@@ -29,7 +30,7 @@ has_queue(struct sim *s)
     if (dead != NULL)
         spec.settings[SETTING_DEAD_LETTER_QUEUE] = dead->number;
     else if (world.kind == TASK_MOVE)
-        spec.name = dead_name; /* that one first */
+        spec.name = dead_name; /* The dead-letter queue must exist first. */
     spec.settings[SETTING_MAX_DELIVERIES] = world.deliveries;
     spec.settings[SETTING_RETENTION_SECS] = world.retention_secs;
     spec.settings[SETTING_DEDUP_WINDOW_SECS] =
@@ -43,7 +44,7 @@ has_queue(struct sim *s)
 }
 
 static struct api_request *
-call_about(const struct sim_client *c, enum api_operation verb)
+new_request(const struct sim_client *c, enum api_operation verb)
 {
     struct api_request *api_request =
         api_request_new(verb, c->conn->number, slice_from_text(PULL_QUEUE), 1);
@@ -54,7 +55,7 @@ call_about(const struct sim_client *c, enum api_operation verb)
 static struct api_request *
 make_send(struct sim *s, struct sim_client *c, uint64_t key)
 {
-    struct api_request *api_request = call_about(c, API_SEND);
+    struct api_request *api_request = new_request(c, API_SEND);
     c->pull.sent = key;
     c->pull.is_unsure = true;
     pull_fill(s, key, api_request->send);
@@ -78,13 +79,13 @@ make_move(struct sim *s, struct sim_client *c)
     assert(api_request != NULL);
     api_request->count = API_TASKS;
     api_request->rate = some_rate(s);
-    api_request->task = c->pull.run.id;
+    api_request->task = c->pull.task.id;
     if (verb == API_MOVE_START)
-        pull_try_run(s);
+        pull_try_task(s);
     return api_request;
 }
 
-/* No call starts a redrive: the node is asked, as by an operator. */
+/* No API request starts a redrive, so this calls the leader's broker directly. */
 static void
 start_redrive(struct sim *s)
 {
@@ -93,7 +94,7 @@ start_redrive(struct sim *s)
         state_queue_by_name(replica_state(n->replica), slice_from_text(PULL_QUEUE));
     struct task_spec spec = {.kind = TASK_REDRIVE, .rate = some_rate(s)};
     if (broker_start_task(replica_broker(n->replica), q, &spec) == 0)
-        pull_try_run(s);
+        pull_try_task(s);
     sim_node_wake(s, n);
 }
 
@@ -101,19 +102,19 @@ static struct api_request *
 make_receive(struct sim *s, struct sim_client *c)
 {
     struct api_request *api_request =
-        call_about(c, sim_chance(s, 100) ? API_PEEK : API_RECEIVE);
+        new_request(c, sim_chance(s, 100) ? API_PEEK : API_RECEIVE);
     api_request->has_lease = api_request->has_wait = true;
     api_request->lease_secs = (uint32_t)sim_range(s, 1, PULL_LEASE_SECS);
     api_request->wait_secs = (uint32_t)sim_range(s, 0, 2);
     return api_request;
 }
 
-/* Mostly it is done; or more time is asked for, or it is given back. */
+/* Creates a request that deletes the message, extends its lease or releases it. */
 static struct api_request *
 make_settle(struct sim *s, struct sim_client *c)
 {
     bool is_done = sim_chance(s, 200);
-    struct api_request *api_request = call_about(c, is_done ? API_DELETE : API_EXTEND);
+    struct api_request *api_request = new_request(c, is_done ? API_DELETE : API_EXTEND);
     if (sim_chance(s, 500))
         api_request->flags |= API_ACCEPTS_OVERDUE;
     if (is_done && api_request->flags != 0 && sim_chance(s, 700))
@@ -128,19 +129,19 @@ make_settle(struct sim *s, struct sim_client *c)
 }
 
 static void
-ask(struct sim *s, struct sim_client *c)
+send_request(struct sim *s, struct sim_client *c)
 {
     struct api_request *api_request;
     struct pull_world world = pull_world(s);
-    bool is_for_run =
-        world.has_runs && !s->is_stopping && c->pull.sent != 0 && sim_chance(s, 80);
-    if (is_for_run && world.kind == TASK_REDRIVE && has_queue(s))
+    bool is_for_task =
+        world.has_tasks && !s->is_stopping && c->pull.sent != 0 && sim_chance(s, 80);
+    if (is_for_task && world.kind == TASK_REDRIVE && has_queue(s))
         start_redrive(s);
-    if (is_for_run && world.kind == TASK_MOVE)
+    if (is_for_task && world.kind == TASK_MOVE)
         api_request = make_move(s, c);
     else if (c->pull.has_handle && s->now_us < c->pull.busy_until_us)
         return;
-    else if (c->pull.has_handle && sim_chance(s, world.has_runs ? 600 : 900))
+    else if (c->pull.has_handle && sim_chance(s, world.has_tasks ? 600 : 900))
         api_request = make_settle(s, c);
     else if (c->pull.sent != 0 && sim_chance(s, c->pull.is_unsure ? 700 : 100))
         api_request = make_send(s, c, c->pull.sent);
@@ -159,7 +160,7 @@ void
 pull_wake(struct sim *s, struct sim_client *c)
 {
     bool is_asking = c->conn != NULL && c->pull.conn == c->conn->number;
-    bool is_late = is_asking && s->now_us > c->pull.asked_us + c->patience_us + 2000000;
+    bool is_late = is_asking && s->now_us > c->pull.asked_us + c->timeout_us + 2000000;
     if (s->now_us >= c->leave_us && (!is_asking || is_late)) {
         client_drop(s, c);
         c->is_gone = true;
@@ -168,14 +169,14 @@ pull_wake(struct sim *s, struct sim_client *c)
     if (is_late || (c->conn != NULL && sim_chance(s, 10)))
         client_drop(s, c);
     if (c->conn == NULL && c->pull.conn != 0) {
-        /* What it asked last may still arrive, whatever it asks now. */
+        /* The last request may still arrive after any later request. */
         c->pull.conn = 0;
         c->pull.has_handle = false;
     }
     if (c->conn == NULL && has_queue(s))
         c->conn = sim_conn_open(s, c->id);
     if (c->conn != NULL && c->pull.conn != c->conn->number)
-        ask(s, c);
+        send_request(s, c);
     client_wake_in(s, c, sim_range(s, 20000, c->conn == NULL ? 300000 : 100000));
 }
 
@@ -187,7 +188,7 @@ pull_got(struct sim *s, struct sim_client *c, const struct api_request *api_requ
         c->pull.handle = api_request->messages[0].handle;
         c->pull.has_handle = true;
         c->pull.given = pull_given(s, &api_request->messages[0]);
-        bool is_slow = sim_chance(s, 400); /* for longer than it may, perhaps */
+        bool is_slow = sim_chance(s, 400); /* A slow client may exceed its lease. */
         c->pull.busy_until_us = s->now_us + sim_range(s, 0, is_slow ? 4500000 : 300000);
     } else if (api_request->operation == API_EXTEND &&
                api_request->results[0].code == 0) {
@@ -197,6 +198,6 @@ pull_got(struct sim *s, struct sim_client *c, const struct api_request *api_requ
     } else if (api_request->operation == API_SEND) {
         c->pull.is_unsure = false;
     } else if (api_request->task_count > 0) {
-        c->pull.run = api_request->tasks[0];
+        c->pull.task = api_request->tasks[0];
     }
 }

@@ -1,5 +1,5 @@
-/* An operator takes a dead letter back among the waiting messages. The node is asked
- * without a connection, and says later whether the batch was committed. */
+/* A simulated operator that redrives a dead letter. It calls the leader's broker
+ * without a connection, and later polls whether the batch was committed. */
 #include "client.h"
 
 #include "broker/access.h"
@@ -10,12 +10,12 @@ static bool
 is_fit(const struct sim *s, const struct known *m)
 {
     return m->has_id && m->fields.durability > 0 && m->reported_us != 0 &&
-           !m->is_fuzzy && (m->gone == GONE_NACK || m->gone == GONE_MOVED) &&
+           !m->is_uncertain && (m->gone == GONE_NACK || m->gone == GONE_MOVED) &&
            m->tries == 1 && m->dead_tries == 1 && m->dlq_tries == 0 &&
            m->dlq_deleted_us == 0 && m->gone_us + 20000 < s->now_us;
 }
 
-/* In the DLQ of the node that leads, and nobody is about to settle it. */
+/* Returns a dead letter that no client is about to settle, or NULL. */
 static struct known *
 pick(struct sim *s)
 {
@@ -43,7 +43,7 @@ redrive(struct sim *s, struct sim_node *n, const struct known *m, uint64_t *ret_
     if (sim_chance(s, 500))
         return broker_redrive(b, name, &m->id, ret_batch);
     for (size_t i = UUID_SIZE; i > 0 && bulk.after.b[i - 1]-- == 0; i--)
-        ; /* the id just before */
+        ; /* Decrements the id by one. */
     enum status st = broker_bulk(b, name, &bulk, false, &result);
     if (st != ST_OK)
         return st;
@@ -51,8 +51,8 @@ redrive(struct sim *s, struct sim_node *n, const struct known *m, uint64_t *ret_
     return result.count == 1 ? ST_OK : ST_NOTFOUND;
 }
 
-/* A new login, beside which the old one is kept for a while: nobody notices, but all
- * nodes must know the same. */
+/* Rotates queue credentials and keeps the old ones valid for a short time. Clients
+ * should not notice, but all nodes must reach the same state. */
 static void
 rotate(struct sim_node *n, const struct known *m)
 {
@@ -67,7 +67,8 @@ rotate(struct sim_node *n, const struct known *m)
         n->sim->rotated_us[set.role] = n->sim->now_us;
 }
 
-/* The same with access keys, which come, change and go. */
+/* Creates, changes or deletes an access key, to check that all nodes reach the same
+ * state. */
 static void
 change_access(struct sim_node *n, const struct known *m)
 {
@@ -97,11 +98,11 @@ begin(struct sim *s, struct sim_client *c)
     rotate(n, m);
     change_access(n, m);
     enum status st = redrive(s, n, m, &x->batch);
-    sim_say(s, "c%u redrives m%llu on n%u: %s", c->id, (unsigned long long)m->key,
-            n->id, status_name(st));
-    if (st != ST_OK) /* by a leader of old, perhaps: it does not know */
+    sim_log_client(s, "c%u redrives m%llu on n%u: %s", c->id,
+                   (unsigned long long)m->key, n->id, status_name(st));
+    if (st != ST_OK) /* A deposed leader may not have the dead letter. */
         return;
-    m->is_fuzzy = true;
+    m->is_uncertain = true;
     x->message = m;
     x->node = n->id;
     x->incarnation = n->incarnation;
@@ -124,7 +125,7 @@ client_redrive(struct sim *s, struct sim_client *c)
         st = replica_batch_status(n->replica, x->lead, x->batch);
     if (st == ST_AGAIN)
         return;
-    if (st == ST_OK && x->message->is_fuzzy)
+    if (st == ST_OK && x->message->is_uncertain)
         checker_redriven(s, x->message);
-    x->message = NULL; /* else nobody knows, and it stays fuzzy */
+    x->message = NULL; /* If the outcome is unknown, is_uncertain stays set. */
 }

@@ -1,8 +1,8 @@
-/* Subscribers: hold messages, ack and nack them after a while or never, change their
- * capacity, log out, drop and resume (sometimes too late), forget.
+/* Simulated subscribers. They ack or nack messages after a delay or never, change their
+ * capacity, log out, disconnect, resume (sometimes too late) and abandon sessions.
  *
- * When publishing has stopped each logs out once and in anew, so that it knows of all
- * that it holds, and acks everything. */
+ * After publishing has stopped, each subscriber starts a new session, so that it knows
+ * all its in-flight messages, and acks everything. */
 #include "client.h"
 
 #include <assert.h>
@@ -17,15 +17,15 @@ log_in(struct sim *s, struct sim_client *c)
     }
     struct op *op = client_op(c, c->first_op);
     op->capacity = s->is_stopping ? 16 : (uint32_t)sim_range(s, 1, 16);
-    if (c->chain != NULL) {
+    if (c->session != NULL) {
         op->is_resume = r->login->has_session = r->login->has_session_id = true;
         op->is_replay = r->login->replay = sim_chance(s, 600);
-        r->login->session = c->chain->id;
+        r->login->session = c->session->id;
         if (sim_chance(s, 500))
             op->capacity = 0;
     }
-    sim_say(s, "c%u -> n%u: login%s%s", c->id, c->conn->node,
-            op->is_resume ? ", resume" : "", op->is_replay ? ", replay" : "");
+    sim_log_client(s, "c%u -> n%u: login%s%s", c->id, c->conn->node,
+                   op->is_resume ? ", resume" : "", op->is_replay ? ", replay" : "");
     r->login->has_capacity = op->capacity != 0;
     r->login->capacity = op->capacity;
     client_send(s, c, r);
@@ -35,9 +35,9 @@ log_in(struct sim *s, struct sim_client *c)
 void
 subscriber_away(struct sim *s, struct sim_client *c)
 {
-    if (c->chain != NULL && !c->chain->is_known)
-        checker_end_chain(s->checker, c);
-    if (c->chain == NULL) {
+    if (c->session != NULL && !c->session->is_known)
+        checker_end_session(s->checker, c);
+    if (c->session == NULL) {
         client_wake_in(s, c, sim_range(s, 1000, 400000));
         return;
     }
@@ -45,7 +45,7 @@ subscriber_away(struct sim *s, struct sim_client *c)
     if (!s->is_stopping && sim_chance(s, 80))
         wait = sim_range(s, 2500000, 6000000);
     if (!s->is_stopping && sim_chance(s, 70)) {
-        checker_end_chain(s->checker, c); /* forgets */
+        checker_end_session(s->checker, c); /* Abandons the session. */
         wait = sim_range(s, 1000, 100000);
     }
     c->resume_us = s->now_us + wait;
@@ -61,10 +61,10 @@ settle(struct sim *s, struct sim_client *c, struct holding *h, bool is_ack)
     op->message = m;
     op->is_ack = is_ack;
     op->was_held = checker_is_held(h, c->conn);
-    checker_let_go(h);
+    checker_release(h);
     checker_try(s->checker, op);
-    sim_say(s, "c%u -> n%u: %s m%llu", c->id, c->conn->node, is_ack ? "ack" : "nack",
-            (unsigned long long)m->key);
+    sim_log_client(s, "c%u -> n%u: %s m%llu", c->id, c->conn->node,
+                   is_ack ? "ack" : "nack", (unsigned long long)m->key);
     struct request *r = client_request(c, op, RPC_SETTLE);
     r->settle.id = m->id;
     r->settle.has_id = true;
@@ -72,11 +72,11 @@ settle(struct sim *s, struct sim_client *c, struct holding *h, bool is_ack)
     client_send(s, c, r);
 }
 
-/* A few are left for capacity changes and the logout. */
+/* Reserves a few operations for capacity changes and the logout. */
 static bool
 may_settle(const struct sim_client *c)
 {
-    return c->conn != NULL && c->is_open && c->chain != NULL &&
+    return c->conn != NULL && c->is_open && c->session != NULL &&
            c->next_op - c->first_op < CLIENT_OPS - 4;
 }
 
@@ -92,11 +92,12 @@ settle_in(struct sim *s, struct sim_client *c, const struct known *m, uint64_t u
 void
 subscriber_settle_time(struct sim *s, struct sim_client *c, uint64_t key)
 {
-    struct holding *h = c->chain == NULL
-                            ? NULL
-                            : checker_holding(c->chain, checker_known(s->checker, key));
-    /* The logout of drain() waits for all replies: each ack would bring the next
-     * message and put it off, for as long as messages wait. */
+    struct holding *h =
+        c->session == NULL
+            ? NULL
+            : checker_holding(c->session, checker_known(s->checker, key));
+    /* The logout in drain() waits for all replies. Each ack would trigger another
+     * delivery and postpone the logout until the queue is empty. */
     if (h == NULL || (s->is_stopping && !c->is_fresh))
         return;
     if (may_settle(c))
@@ -109,14 +110,14 @@ static void
 plan(struct sim *s, struct sim_client *c, const struct known *m)
 {
     if (!s->is_stopping && sim_chance(s, 60))
-        return; /* never */
+        return; /* The message is never settled. */
     bool is_slow = !s->is_stopping && sim_chance(s, 60);
     settle_in(s, c, m,
               is_slow ? sim_range(s, 200000, 2500000)
                       : sim_range(s, 300, s->is_stopping ? 2000 : 30000));
 }
 
-/* An ack that crosses the replay of its message. */
+/* Detects an ack that is in transit while its message is redelivered. */
 static bool
 is_being_settled(struct sim_client *c, const struct uuid *id)
 {
@@ -153,7 +154,7 @@ log_out(struct sim *s, struct sim_client *c)
 {
     struct op *op = client_begin(s, c, OP_LOGOUT);
     client_send(s, c, client_request(c, op, RPC_LOGOUT));
-    checker_end_chain(s->checker, c);
+    checker_end_session(s->checker, c);
 }
 
 void
@@ -166,25 +167,25 @@ subscriber_reply(struct sim *s,
         bool is_over = op->is_resume && s->now_us >= c->give_up_us;
         client_drop(s, c);
         if (is_over)
-            checker_end_chain(s->checker, c);
+            checker_end_session(s->checker, c);
         client_wake_in(s, c, sim_range(s, 100000, 600000));
         return;
     }
     if (op->kind == OP_LOGIN) {
-        checker_logged_in(c->chain);
+        checker_logged_in(c->session);
         c->is_fresh = s->is_stopping && !op->is_resume;
-        LIST_FOREACH (node, &c->chain->held)
-            plan(s, c, CONTAINER_OF(node, struct holding, in_chain)->message);
+        LIST_FOREACH (node, &c->session->held)
+            plan(s, c, CONTAINER_OF(node, struct holding, in_session)->message);
     }
-    if (op->kind == OP_CAPACITY && c->chain != NULL)
-        checker_set_capacity(s, c->chain, op);
+    if (op->kind == OP_CAPACITY && c->session != NULL)
+        checker_set_capacity(s, c->session, op);
     if (op->kind == OP_SETTLE && r->reply.code == FAILURE_NACK) {
         checker_hold(s->checker, c, op->message);
         settle_in(s, c, op->message, 1000);
     }
 }
 
-/* Publishing has stopped: everything is to be acked. */
+/* Acks all messages after publishing has stopped. */
 static void
 drain(struct sim *s, struct sim_client *c)
 {
@@ -193,12 +194,12 @@ drain(struct sim *s, struct sim_client *c)
             log_out(s, c);
         return;
     }
-    LIST_FOREACH_SAFE (node, &c->chain->held) {
+    LIST_FOREACH_SAFE (node, &c->session->held) {
         if (may_settle(c))
-            settle(s, c, CONTAINER_OF(node, struct holding, in_chain), true);
+            settle(s, c, CONTAINER_OF(node, struct holding, in_session), true);
     }
     if (s->now_us < c->leave_us || c->first_op != c->next_op ||
-        c->chain->held_count > 0)
+        c->session->held_count > 0)
         return;
     log_out(s, c);
     c->is_gone = true;
@@ -210,7 +211,7 @@ act(struct sim *s, struct sim_client *c)
     if (sim_chance(s, 60)) {
         change_capacity(s, c);
     } else if (sim_chance(s, 50)) {
-        sim_say(s, "c%u drops", c->id);
+        sim_log_client(s, "c%u disconnects", c->id);
         client_drop(s, c);
         subscriber_away(s, c);
         return;
@@ -225,16 +226,16 @@ subscriber_wake(struct sim *s, struct sim_client *c)
 {
     if (c->conn == NULL) {
         if (s->now_us >= c->leave_us) {
-            checker_end_chain(s->checker, c);
+            checker_end_session(s->checker, c);
             c->is_gone = true;
-        } else if (c->chain != NULL && s->now_us < c->resume_us) {
+        } else if (c->session != NULL && s->now_us < c->resume_us) {
             client_wake_in(s, c, c->resume_us - s->now_us);
         } else {
             log_in(s, c);
         }
         return;
     }
-    if (c->is_open && c->chain != NULL && client_has_capacity(c)) {
+    if (c->is_open && c->session != NULL && client_has_capacity(c)) {
         if (!s->is_stopping) {
             act(s, c);
             return;

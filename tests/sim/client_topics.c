@@ -1,4 +1,4 @@
-/* Clients of topics: the publisher, who is the operator too, and the consumers. */
+/* Simulated clients of topics. The publisher also acts as the operator. */
 #include "client.h"
 
 #include "broker/task.h"
@@ -19,7 +19,7 @@ news_queue(const struct state *state, enum news_role role)
     return state_queue_by_name(state, slice_from_text(news_name(role)));
 }
 
-/* --- The operator, who asks the leader itself and asks again for what was lost --- */
+/* --- The operator, which calls the leader directly and repeats lost changes --- */
 
 static void
 create_topics(struct broker *b)
@@ -28,7 +28,8 @@ create_topics(struct broker *b)
     settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
     spec.settings[SETTING_DEDUP_WINDOW_SECS] =
         setting_info(SETTING_DEDUP_WINDOW_SECS)->max;
-    spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 128 * NEWS_MESSAGES; /* just enough */
+    /* Just large enough. */
+    spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 128 * NEWS_MESSAGES;
     (void)!broker_create_topic(b, &spec);
     spec.name = slice_from_text("noise");
     spec.settings[SETTING_DEFAULT_DURABILITY] = 1;
@@ -55,7 +56,8 @@ subscribe(struct broker *b, const struct queue *topic, enum news_role role)
     (void)!broker_create_subscription(b, &spec);
 }
 
-/* Of messages whose times the checker knows. Slow, so that leaders die in the middle. */
+/* Starts a replay of messages whose times the checker knows. The replay is often slow,
+ * so that leaders fail during it. */
 static void
 replay(struct sim *s, struct broker *b, const struct queue *q)
 {
@@ -99,10 +101,10 @@ operate(struct sim *s, struct sim_node *n)
         (void)!broker_start_task(b, q, &redrive);
 }
 
-/* --- Calls --- */
+/* --- API requests --- */
 
 static struct api_request *
-call_about(const struct sim_client *c, enum api_operation verb, const char *name)
+new_request(const struct sim_client *c, enum api_operation verb, const char *name)
 {
     struct api_request *api_request =
         api_request_new(verb, c->conn->number, slice_from_text(name), 1);
@@ -116,7 +118,7 @@ publish(struct sim *s, const struct sim_client *c)
     bool is_news = s->news->confirmed < NEWS_MESSAGES && sim_chance(s, 600);
     uint64_t number = is_news ? s->news->confirmed + 1 : sim_random(s);
     struct api_request *api_request =
-        call_about(c, API_SEND, is_news ? news_name(NEWS_PUBLISHER) : "noise");
+        new_request(c, API_SEND, is_news ? news_name(NEWS_PUBLISHER) : "noise");
     uint8_t *body = (uint8_t *)api_request->send->dedup;
     put_u64(body, number);
     struct publish_parts parts = {
@@ -131,14 +133,15 @@ publish(struct sim *s, const struct sim_client *c)
     return api_request;
 }
 
-/* What it holds is mostly deleted; or given back, or forgotten. */
+/* Creates the consumer's next request. It usually deletes its message, and sometimes
+ * releases or abandons it. */
 static struct api_request *
 consume(struct sim *s, struct sim_client *c)
 {
     struct topic_client *t = &c->topic;
     if (t->held == NULL || (!s->is_healed && sim_chance(s, 40))) {
         struct api_request *api_request =
-            call_about(c, API_RECEIVE, news_name(t->role));
+            new_request(c, API_RECEIVE, news_name(t->role));
         api_request->has_wait = true;
         api_request->wait_secs = 1;
         t->held = NULL;
@@ -146,7 +149,7 @@ consume(struct sim *s, struct sim_client *c)
     }
     bool is_done = s->is_healed || sim_chance(s, t->role == NEWS_LATE ? 600 : 950);
     struct api_request *api_request =
-        call_about(c, is_done ? API_DELETE : API_EXTEND, news_name(t->role));
+        new_request(c, is_done ? API_DELETE : API_EXTEND, news_name(t->role));
     api_request->handles[0] = t->handle;
     t->held->may_be_deleted |= is_done;
     s->news->messages[t->held->last].may_be_deleted |= is_done && t->role == NEWS_LATE;

@@ -1,12 +1,12 @@
-/* Connections of clients. A node learns that a client is gone when the
- * RPC_CLOSED arrives, up to three seconds later; a client learns that a node is gone
- * by EVENT_HANGUP. What is on its way when a node dies may be lost. */
+/* Simulated client connections. A node learns of a disconnect from an RPC_CLOSED, up to
+ * three seconds later. A client learns of one from an EVENT_HANGUP. Data in transit may
+ * be lost when a node crashes. */
 #include "conn.h"
 
 #include "base/mem.h"
 #include "checker.h"
+#include "outputs.h"
 #include "rpc/api_request.h"
-#include "words.h"
 
 #include <assert.h>
 
@@ -30,7 +30,7 @@ conn_new(struct sim *s, uint32_t client, const struct sim_node *n)
     c->node = c->leader = n->id;
     c->opened_us = s->now_us;
     list_init(&c->replies);
-    list_init(&c->news);
+    list_init(&c->pushes);
     c->epoch = n->epoch;
     c->is_client_open = c->is_server_open = true;
     return c;
@@ -51,14 +51,14 @@ void
 sim_conns_free(struct sim *s)
 {
     for (uint64_t i = 0; i < s->conn_count; i++) {
-        words_forget(s->conns[i]);
+        outputs_forget(s->conns[i]);
         mem_free(s->conns[i]);
     }
     mem_free(s->conns);
 }
 
 bool
-sim_conn_listens(const struct sim_conn *c)
+sim_conn_is_open(const struct sim_conn *c)
 {
     return c->is_client_open && c->is_server_open && !c->is_stuck && !c->is_ending;
 }
@@ -72,14 +72,14 @@ sim_conn_learned(struct sim *s, struct sim_conn *c)
         c->doubt_us = s->now_us;
 }
 
-/* Returns a random one-way latency between a client and its node. */
+/* Returns a random one-latency latency between a client and its node. */
 static uint64_t
-way_us(struct sim *s)
+latency_us(struct sim *s)
 {
-    uint64_t way = sim_range(s, 50, 2000);
+    uint64_t latency = sim_range(s, 50, 2000);
     if (sim_chance(s, 5))
-        way = sim_range(s, 10000, 200000);
-    return way;
+        latency = sim_range(s, 10000, 200000);
+    return latency;
 }
 
 static uint64_t
@@ -120,7 +120,8 @@ push_signal(struct sim *s, struct sim_conn *c, enum rpc_kind kind, uint64_t at_u
     push_up(s, c, later(&c->signal_free_us, at_us), &signal->rpc);
 }
 
-/* The node's sockets find out; the broker is told how much the client may have. */
+/* Schedules the RPC_CLOSED, which reports how many deliveries the client may have
+ * received. */
 static void
 push_closed(struct sim *s, struct sim_conn *c)
 {
@@ -139,7 +140,7 @@ push_closed(struct sim *s, struct sim_conn *c)
     push_signal(s, c, RPC_CLOSED, s->now_us + wait);
 }
 
-/* Both ends find out by themselves. */
+/* Blocks the connection. Each end detects that independently. */
 static void
 get_stuck(struct sim *s, struct sim_conn *c)
 {
@@ -159,12 +160,12 @@ sim_conn_send(struct sim *s, struct sim_conn *c, struct rpc_msg *rpc)
         c->has_login = true;
     if (rpc->kind == RPC_LOGIN)
         c->role = CONTAINER_OF(rpc, struct request, rpc)->login->role;
-    uint64_t way = way_us(s);
+    uint64_t latency = latency_us(s);
     if (c->is_stuck || !c->is_server_open) {
         rpc_free(rpc);
         return;
     }
-    push_up(s, c, later(&c->up_free_us, s->now_us + way), rpc);
+    push_up(s, c, later(&c->up_free_us, s->now_us + latency), rpc);
 }
 
 void
@@ -178,7 +179,8 @@ sim_conn_drop(struct sim *s, struct sim_conn *c)
     c->is_stuck = true;
 }
 
-/* Requests in flight go down with their connection, not those in the mailbox. */
+/* Requests in transit are lost with their connection, but those in the mailbox are
+ * not. */
 bool
 sim_conns_admit(struct sim *s, const struct sim_node *n, const struct rpc_msg *p)
 {
@@ -191,7 +193,7 @@ sim_conns_admit(struct sim *s, const struct sim_node *n, const struct rpc_msg *p
     return true;
 }
 
-/* The node ends it; what it has said before still arrives (or not). */
+/* Closes the node's end. Data that was already sent may or may not arrive. */
 static void
 end_server(struct sim *s, struct sim_conn *c)
 {
@@ -238,14 +240,14 @@ sim_conns_cut_one(struct sim *s)
 }
 
 static void
-note_delivery(struct sim *s, struct sim_conn *c, const struct rpc_msg *rpc)
+record_delivery(struct sim *s, struct sim_conn *c, const struct rpc_msg *rpc)
 {
     const struct delivery *d = (const struct delivery *)(const void *)rpc;
     c->emitted++;
     c->emitted_bytes += d->charge_bytes;
     if (!s->is_paced && !sim_chance(s, 100))
         return;
-    /* Those before it first, now and then. */
+    /* Reports the progress of all deliveries so far. */
     if (!c->is_stuck && c->has_login) {
         c->reported = c->emitted;
         c->reported_bytes = c->emitted_bytes;
@@ -268,8 +270,8 @@ deliver(struct sim *s, struct sim_node *n, struct rpc_msg *rpc)
 {
     struct sim_conn *c = sim_conn_find(s, rpc->conn);
     if (c == NULL || c->node != n->id)
-        sim_violation(s, "node %u speaks on connection %llu, which it has not", n->id,
-                      (unsigned long long)rpc->conn);
+        sim_violation(s, "node %u sends on connection %llu, which it does not serve",
+                      n->id, (unsigned long long)rpc->conn);
     if (!c->is_server_open || c->is_ending) {
         struct api_request *release =
             api_new_release(rpc); /* as deliver_discard() does */
@@ -281,12 +283,12 @@ deliver(struct sim *s, struct sim_node *n, struct rpc_msg *rpc)
         return;
     }
     if (rpc->kind == RPC_DELIVERY)
-        note_delivery(s, c, rpc);
-    uint64_t way = way_us(s);
+        record_delivery(s, c, rpc);
+    uint64_t latency = latency_us(s);
     bool is_end = ends_it(rpc);
     if (c->is_client_open && !c->is_stuck) {
-        words_passed(s, c, rpc);
-        sim_push(s, later(&c->down_free_us, s->now_us + way),
+        outputs_passed(s, c, rpc);
+        sim_push(s, later(&c->down_free_us, s->now_us + latency),
                  &(struct sim_event){.type = EVENT_RPC,
                                      .target = c->client,
                                      .number = c->number << 5 | (uint64_t)rpc->kind,
@@ -296,7 +298,7 @@ deliver(struct sim *s, struct sim_node *n, struct rpc_msg *rpc)
     }
     if (!is_end)
         return;
-    /* The net thread closes it and tells the broker, as always. */
+    /* The network thread closes the connection and notifies the broker. */
     c->is_ending = true;
     if (!c->is_stuck)
         push_closed(s, c);
@@ -306,13 +308,13 @@ deliver(struct sim *s, struct sim_node *n, struct rpc_msg *rpc)
 }
 
 void
-sim_conns_deliver(struct sim *s, struct sim_node *n, struct mail_list *chain)
+sim_conns_deliver(struct sim *s, struct sim_node *n, struct mail_list *mails)
 {
-    for (struct mail *mail = chain->first, *next; mail != NULL; mail = next) {
+    for (struct mail *mail = mails->first, *next; mail != NULL; mail = next) {
         next = mail->next;
         deliver(s, n, CONTAINER_OF(mail, struct rpc_msg, mail));
     }
-    *chain = (struct mail_list){NULL, NULL};
+    *mails = (struct mail_list){NULL, NULL};
 }
 
 bool

@@ -1,8 +1,9 @@
-/* The modelled disk: one append-only record stream. What a process wrote survives its
- * death; a machine crash may take any suffix that was not synced, and tears the record
- * at the cut. Term and vote and finished snapshots are durable at once. A full disk
- * takes a reserve of records, or a snapshot instead of it; then what is appended waits.
- */
+/* The simulated disk, which is one append-only stream of records.
+ *
+ * Written records survive a process crash. A machine crash can lose any suffix that was
+ * not fsynced, and it tears the record at that point. The term, the vote and finished
+ * snapshots are durable immediately. A full disk accepts either a reserve of records or
+ * one snapshot, and further appends wait. */
 #include "disk.h"
 
 #include "base/crc32c.h"
@@ -12,9 +13,10 @@
 #include <assert.h>
 #include <string.h>
 
-#define UNTRIM 40 /* entries that a start finds again at most */
+/* The maximum number of trimmed entries that reappear at a restart. */
+#define UNTRIM 40
 
-/* --- the view: which record holds which index --- */
+/* --- The view, which maps each index to its record --- */
 
 static void
 view_set(struct sim_disk *d, uint64_t index, uint64_t record)
@@ -31,7 +33,7 @@ view_set(struct sim_disk *d, uint64_t index, uint64_t record)
         d->view = mem_realloc(d->view, d->view_capacity * sizeof *d->view);
     }
     d->view[at] = record;
-    d->view_count = at + 1; /* what was after it is replaced */
+    d->view_count = at + 1; /* Drops all later entries. */
 }
 
 uint64_t
@@ -88,7 +90,7 @@ sim_disk_push(struct sim_disk *d,
                                  .object = object});
 }
 
-/* --- operations --- */
+/* --- Operations --- */
 
 static enum status
 write_term(void *ctx, uint64_t term, uint64_t vote)
@@ -176,7 +178,7 @@ trim(void *ctx, uint64_t keep_first)
     uint64_t gone = keep_first - d->view_first;
     if (gone > d->view_count)
         gone = d->view_count;
-    /* What no start can find again need not be kept in memory. */
+    /* Frees the payloads of entries that cannot reappear at a restart. */
     for (uint64_t i = 0; i < gone && d->view_first + i + 2 * UNTRIM < keep_first; i++) {
         struct rlog_entry *e = &d->records[d->view[i]].entry;
         blob_put(e->blob);
@@ -228,7 +230,7 @@ static const struct rlog_disk_ops OPS = {
     .health = health,
 };
 
-/* --- completions --- */
+/* --- Completions --- */
 
 static void
 fail(struct sim_disk *d, struct rlog *rlog)
@@ -240,7 +242,7 @@ fail(struct sim_disk *d, struct rlog *rlog)
         n->is_failing = false;
         return;
     }
-    sim_log(d->sim, "n%u a sync fails", d->node);
+    sim_log(d->sim, "n%u fsync fails", d->node);
     rlog_on_failed(rlog, ST_IO, "the log could not be synced");
 }
 
@@ -282,7 +284,7 @@ sim_disk_event(struct sim_disk *d,
         rlog_on_synced(rlog, d->written - d->base, now_ms);
 }
 
-/* --- life --- */
+/* --- Lifecycle --- */
 
 struct sim_disk *
 sim_disk_new(struct sim *s, uint32_t node)
@@ -322,7 +324,7 @@ static void
 drop_from(struct sim_disk *d, uint64_t keep)
 {
     for (uint64_t i = keep; i < d->count; i++)
-        blob_put(d->records[i].entry.blob); /* NULL is fine */
+        blob_put(d->records[i].entry.blob); /* Accepts NULL. */
     d->count = keep;
 }
 
@@ -335,7 +337,7 @@ sim_disk_discard(struct sim_disk *d, uint64_t first)
     d->install_position = d->count;
 }
 
-/* Rebuilds the view from what is left of the stream, as a start would. */
+/* Rebuilds the view from the surviving records, as log recovery would. */
 static void
 rebuild_view(struct sim_disk *d)
 {
@@ -344,7 +346,7 @@ rebuild_view(struct sim_disk *d)
     for (uint64_t i = d->install_position; i < d->count; i++) {
         uint64_t index = d->records[i].entry.index;
         if (index < d->keep_first)
-            d->view_count = 0; /* it replaced all after it; itself it was trimmed */
+            d->view_count = 0; /* This trimmed entry replaced all later entries. */
         else if (index <= d->view_first + d->view_count)
             view_set(d, index, i);
     }
@@ -352,7 +354,7 @@ rebuild_view(struct sim_disk *d)
         return;
     if (mutant_breaks(BROKEN_R9))
         return;
-    /* R9. */
+    /* Rule R9: discard a log that does not connect to the snapshot. */
     const struct rlog_snapshot_meta *meta = &d->snapshots[0].meta;
     const struct rlog_entry *at = sim_disk_entry(d, meta->index);
     bool is_joined = at != NULL ? at->term == meta->term
@@ -383,14 +385,14 @@ sim_disk_open(struct sim_disk *d)
         };
     }
     d->claimed = 0;
-    d->base = d->count; /* all that is there is durable: open syncs it */
+    d->base = d->count; /* Opening the log fsyncs all existing records. */
     d->written = d->synced = d->count;
     d->is_syncing = d->wants_sync = false;
     d->busy_until_us = d->written_us = d->slow_sync_ends_us = 0;
     return &d->rlog_disk;
 }
 
-/* Segments that were to be removed may be there still. */
+/* Models trimmed segments whose deletion did not complete. */
 static void
 untrim(struct sim_disk *d)
 {
@@ -415,7 +417,7 @@ sim_disk_stop(struct sim_disk *d, bool is_machine)
     sim_log(d->sim, "n%u disk: stream %llu written %llu synced %llu kept %llu", d->node,
             (unsigned long long)d->count, (unsigned long long)d->written,
             (unsigned long long)d->synced, (unsigned long long)keep);
-    /* The record at the cut is torn, and cut off at the start. */
+    /* The first lost record is torn, and log recovery truncates it. */
     d->sim->counts.torn += is_machine && keep < d->count;
     drop_from(d, keep);
     if (is_machine)

@@ -1,4 +1,4 @@
-/* The modelled disk, inside: for disk.c and disk_snapshot.c alone. */
+/* Internal declarations of the simulated disk. */
 #ifndef HF_SIM_DISK_H
 #define HF_SIM_DISK_H
 
@@ -11,7 +11,7 @@ struct sim_record {
 };
 
 struct sim_snapshot {
-    struct rlog_snapshot_meta meta; /* index 0: none */
+    struct rlog_snapshot_meta meta; /* The index is 0 if there is no snapshot. */
     struct bytes data;
     uint32_t holds;
 };
@@ -22,36 +22,39 @@ struct sim_disk {
     struct rlog_disk rlog_disk;
     uint64_t term, vote;           /* durable */
     uint64_t late_term, late_vote; /* BROKEN_VOTE: not yet durable */
-    struct sim_record *records; /* the stream since the last truncation of the model */
-    uint64_t count;             /* records in the stream */
+    struct sim_record *records;    /* The append-only record stream. */
+    uint64_t count;                /* records in the stream */
     uint64_t capacity;
-    uint64_t base;       /* records that were there at open: position 0 */
-    uint64_t written;    /* of count */
-    uint64_t synced;     /* of count */
-    uint64_t lost_from;  /* BROKEN_R10: a failed sync lost what is after it */
-    uint64_t keep_first; /* entries below were trimmed */
-    uint64_t min_first;  /* and those below this are not in the stream any more */
+    uint64_t base;       /* The record count at open, which is position 0. */
+    uint64_t written;    /* The number of written records. */
+    uint64_t synced;     /* The number of fsynced records. */
+    uint64_t lost_from;  /* BROKEN_R10: the first record that a failed fsync lost. */
+    uint64_t keep_first; /* Entries below this index were trimmed. */
+    uint64_t min_first;  /* Entries below this index cannot reappear at a restart. */
     uint64_t *view;      /* index - view_first -> record number */
     uint64_t view_first, view_count, view_capacity;
-    struct sim_snapshot
-        snapshots[SIM_SNAPSHOTS]; /* [0] is in force; older ones while held */
+    /* The current snapshot, followed by older ones that are still in use. */
+    struct sim_snapshot snapshots[SIM_SNAPSHOTS];
     uint32_t snapshot_count;
     struct sim_snapshot local; /* being written */
     struct sim_snapshot incoming;
     uint64_t local_generation, incoming_generation;
-    bool is_local_finished; /* it is whole: a death may find it in force, or not */
-    bool is_installing;     /* so is the incoming one, with the log or without */
+    /* The local snapshot is complete, so it may survive a crash. */
+    bool is_local_finished;
+    /* The incoming snapshot may survive a crash, with or without the old log. */
+    bool is_installing;
     uint64_t busy_until_us;
     uint64_t written_us; /* when the last append is written */
     uint64_t stall_until_us;
-    uint64_t slow_until_us, slow_ms; /* a sync then takes so long */
-    bool has_writes_waiting;         /* for such a sync; else they go on beside it */
+    uint64_t slow_until_us, slow_ms; /* Until slow_until_us, an fsync takes slow_ms. */
+    /* Writes wait for a slow fsync instead of running beside it. */
+    bool has_writes_waiting;
     uint64_t slow_sync_ends_us;
     uint64_t full_until_us;
-    uint64_t reserve_left; /* records that a full disk still takes */
+    uint64_t reserve_left; /* The number of records that a full disk still accepts. */
     uint64_t sync_began_us;
-    uint64_t claimed;          /* up to here sim_disk_claim() has looked */
-    uint64_t install_position; /* what is before it in the stream was discarded */
+    uint64_t claimed;          /* The last index that sim_disk_claim() has verified. */
+    uint64_t install_position; /* Records before this position were discarded. */
     bool is_syncing;
     bool wants_sync;
 };
@@ -62,11 +65,12 @@ void sim_disk_push(struct sim_disk *d,
                    uint64_t at_us,
                    uint64_t number,
                    void *object);
-/* A disk's work ends after what it did before; it takes least to most. */
+/* Returns the completion time of an operation that takes min_us to max_us and starts
+ * after all earlier ones. */
 uint64_t sim_disk_done_at(struct sim_disk *d, uint64_t min_us, uint64_t max_us);
-/* The record that holds index, which must be in the view. */
+/* Returns the number of the record that contains index, which must be in the view. */
 uint64_t sim_disk_record(const struct sim_disk *d, uint64_t index);
-/* The log is discarded; the next entry is first. */
+/* Discards the log. The next entry has the index first. */
 void sim_disk_discard(struct sim_disk *d, uint64_t first);
 
 /* disk_snapshot.c: operations of struct rlog_disk_ops. */
@@ -88,8 +92,9 @@ void sim_snapshot_event(struct sim_disk *d,
                         const struct sim_snapshot_event *e,
                         struct rlog *rlog,
                         uint64_t now_ms);
-/* The process ended: what was under way is gone or just done, nothing is held. */
+/* Handles a process exit. Each pending snapshot is either lost or completed, and all
+ * snapshots are released. */
 void sim_snapshots_stop(struct sim_disk *d);
-void sim_snapshots_drop(struct sim_disk *d); /* all of them */
+void sim_snapshots_drop(struct sim_disk *d); /* Deletes all snapshots. */
 
 #endif

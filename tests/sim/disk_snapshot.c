@@ -1,5 +1,5 @@
-/* Snapshots of the modelled disk: durable when they are finished; an installed one
- * takes the place of the whole log in one step. */
+/* Snapshots on the simulated disk. A snapshot is durable when it is finished. An
+ * installed snapshot replaces the entire log in one step. */
 #include "disk.h"
 
 #include "base/crc32c.h"
@@ -54,9 +54,9 @@ seal(struct sim_snapshot *snapshot)
     snapshot->meta.crc = crc32c(0, snapshot->data.data, snapshot->data.size);
 }
 
-/* All of the reserve, or room. */
+/* On a full disk, a snapshot uses up the entire reserve. */
 static bool
-has_room_for_snapshot(struct sim_disk *d)
+has_space_for_snapshot(struct sim_disk *d)
 {
     if (d->sim->now_us >= d->full_until_us)
         return true;
@@ -69,11 +69,11 @@ void
 sim_snapshot_finish(void *ctx)
 {
     struct sim_disk *d = ctx;
-    bool has_capacity = has_room_for_snapshot(d);
+    bool has_capacity = has_space_for_snapshot(d);
     uint64_t at =
         d->sim->now_us > d->stall_until_us ? d->sim->now_us : d->stall_until_us;
     if (at < d->slow_until_us)
-        at += d->slow_ms * 1000; /* a snapshot is synced too */
+        at += d->slow_ms * 1000; /* A snapshot is fsynced too. */
     seal(&d->local);
     d->is_local_finished = has_capacity;
     push_snapshot(d, has_capacity ? RLOG_SNAPSHOT_STORED : RLOG_SNAPSHOT_FAILED,
@@ -121,7 +121,7 @@ sim_incoming_finish(void *ctx)
     struct rlog_snapshot_meta wanted = d->incoming.meta;
     seal(&d->incoming);
     bool is_valid = wanted.size_bytes == d->incoming.meta.size_bytes &&
-                    wanted.crc == d->incoming.meta.crc && has_room_for_snapshot(d);
+                    wanted.crc == d->incoming.meta.crc && has_space_for_snapshot(d);
     push_snapshot(d, is_valid ? RLOG_SNAPSHOT_COMPLETE : RLOG_SNAPSHOT_REFUSED,
                   d->incoming_generation, 0,
                   d->sim->now_us + sim_range(d->sim, 1000, 20000));
@@ -154,7 +154,7 @@ find_snapshot(struct sim_disk *d, uint64_t index)
     return NULL;
 }
 
-/* Those that are neither in force nor held go. */
+/* Deletes the snapshots that are neither current nor in use. */
 static void
 drop_old(struct sim_disk *d)
 {
@@ -169,7 +169,7 @@ drop_old(struct sim_disk *d)
 }
 
 static void
-put_in_force(struct sim_disk *d, struct sim_snapshot *snapshot)
+make_current(struct sim_disk *d, struct sim_snapshot *snapshot)
 {
     drop_old(d);
     assert(d->snapshot_count < SIM_SNAPSHOTS);
@@ -221,19 +221,19 @@ sim_snapshot_event(struct sim_disk *d,
     bool is_local =
         e->event == RLOG_SNAPSHOT_STORED || e->event == RLOG_SNAPSHOT_FAILED;
     if (e->generation != (is_local ? d->local_generation : d->incoming_generation))
-        return; /* cancelled meanwhile */
+        return; /* The snapshot was cancelled. */
     struct rlog_snapshot_meta meta = is_local ? d->local.meta : d->incoming.meta;
     s->counts.snapshots_refused +=
         e->event == RLOG_SNAPSHOT_FAILED || e->event == RLOG_SNAPSHOT_REFUSED;
     if (e->event == RLOG_SNAPSHOT_STORED)
-        put_in_force(d, &d->local);
+        make_current(d, &d->local);
     if (is_local) {
         snapshot_clear(&d->local);
         d->is_local_finished = false;
     }
     if (e->event == RLOG_SNAPSHOT_INSTALLED) {
         d->is_installing = false;
-        put_in_force(d, &d->incoming);
+        make_current(d, &d->incoming);
         sim_disk_discard(d, meta.index + 1);
     }
     rlog_on_snapshot(rlog, e->event, &meta, e->bytes, now_ms);
@@ -243,8 +243,8 @@ sim_snapshot_event(struct sim_disk *d,
         sim_trigger(s, TRIGGER_INSTALLED, d->node, 0);
 }
 
-/* What was about to be put in force: it is, or not; and when an install was, the log
- * may have been discarded or not (R9 finds out). */
+/* Decides randomly whether a finished snapshot survives a crash. After an interrupted
+ * install, the old log may also survive, which rule R9 must detect. */
 static void
 end_pending(struct sim_disk *d)
 {
@@ -252,11 +252,11 @@ end_pending(struct sim_disk *d)
         d->is_local_finished &&
         (d->snapshot_count == 0 || d->local.meta.index > d->snapshots[0].meta.index);
     if (is_newer && sim_chance(d->sim, 500))
-        put_in_force(d, &d->local);
+        make_current(d, &d->local);
     if (!d->is_installing || sim_chance(d->sim, 400))
         return;
     uint64_t first = d->incoming.meta.index + 1;
-    put_in_force(d, &d->incoming);
+    make_current(d, &d->incoming);
     if (sim_chance(d->sim, 400))
         sim_disk_discard(d, first);
 }

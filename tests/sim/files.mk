@@ -1,23 +1,22 @@
-# The simulator. The log and the replica are compiled a second time, with small windows and
-# snapshot chunks, as the logs are small here. Mutants show that the checker notices: those of
-# the log are in copies of it (tests/mutants); for those of the broker and the queue the linker
-# puts mutant_wrap.c in between.
+# The simulator. The Raft log and the replica are compiled a second time with small windows and snapshot chunks,
+# because the simulated logs are small. The Raft mutants are edited copies of the sources (tests/mutants). The broker
+# and queue mutants are linker wrappers (mutant_wrap.c).
 check_PROGRAMS += tests/sim/holdfast-sim
 tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/archive.c tests/unit/archive/memfiles.c tests/unit/archive/memfiles.h \
 	tests/sim/checker.c tests/sim/checker.h \
 	tests/sim/checker_clock.c \
-	tests/sim/checker_hold.c \
+	tests/sim/checker_sessions.c \
 	tests/sim/checker_links.c \
 	tests/sim/checker_order.c \
 	tests/sim/checker_pull.c \
-	tests/sim/checker_run.c \
+	tests/sim/checker_tasks.c \
 	tests/sim/checker_state.c \
-	tests/sim/checker_stay.c \
-	tests/sim/checker_told.c \
+	tests/sim/checker_failover.c \
+	tests/sim/checker_replies.c \
 	tests/sim/checker_topics.c \
 	tests/sim/checker_unresponsive.c \
-	tests/sim/checker_words.c tests/sim/words.h \
+	tests/sim/checker_outputs.c tests/sim/outputs.h \
 	tests/sim/client.c tests/sim/client.h \
 	tests/sim/client_admin.c \
 	tests/sim/client_copy.c \
@@ -29,7 +28,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/client_topics.c tests/sim/topics.h \
 	tests/sim/conn.c tests/sim/conn.h \
 	tests/sim/disk.c tests/sim/disk.h \
-	tests/sim/disk_look.c \
+	tests/sim/disk_faults.c \
 	tests/sim/disk_snapshot.c \
 	tests/sim/link.c \
 	tests/sim/main.c \
@@ -37,7 +36,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/mutant_clock.c \
 	tests/sim/mutant_links.c \
 	tests/sim/mutant_pull.c \
-	tests/sim/mutant_stay.c \
+	tests/sim/mutant_failover.c \
 	tests/sim/mutant_topics.c \
 	tests/sim/mutant_wrap.c \
 	tests/sim/nemesis.c \

@@ -1,6 +1,6 @@
-/* Links: frames between nodes in order, with delay. A frame may be dropped, come twice
- * or overtake others; a link may be cut (also one way) and is reset when either end
- * dies. */
+/* Simulated peer links, which normally deliver frames in order after a delay. A frame
+ * can be dropped, duplicated or reordered. A link can be cut in one or both directions,
+ * and it is reset when either node crashes. */
 #include "sim.h"
 
 #include "base/mem.h"
@@ -50,14 +50,15 @@ push_frame(struct sim *s,
                                  .object = f});
 }
 
-/* When it arrives: in its order, unless it overtakes or is overtaken. */
+/* Returns a frame's arrival time, which preserves order unless FAULT_SHUFFLE
+ * applies. */
 static uint64_t
 arrival(struct sim *s, uint32_t from, uint64_t to)
 {
     uint64_t at = s->now_us + sim_range(s, 80, 1500);
-    if (sim_chance(s, sim_weather(s, FAULT_SLOW)))
+    if (sim_chance(s, sim_fault_rate(s, FAULT_SLOW)))
         at += sim_range(s, 1000, 200000);
-    if (sim_chance(s, sim_weather(s, FAULT_SHUFFLE)))
+    if (sim_chance(s, sim_fault_rate(s, FAULT_SHUFFLE)))
         return at + sim_range(s, 0, 20000);
     if (at <= s->link_free_us[from][to])
         at = s->link_free_us[from][to] + 1;
@@ -66,7 +67,7 @@ arrival(struct sim *s, uint32_t from, uint64_t to)
 }
 
 static void
-tell(struct sim *s, uint32_t from, uint64_t to, uint8_t kind)
+fire_triggers(struct sim *s, uint32_t from, uint64_t to, uint8_t kind)
 {
     if (kind == RLOG_FRAME_SNAPSHOT_OFFER)
         sim_trigger(s, TRIGGER_OFFER, from, (uint32_t)to);
@@ -83,20 +84,21 @@ sim_link_send(struct sim *s, uint32_t from, uint64_t to, const struct rlog_frame
         return;
     oracle_sent(s->oracle, s, a, to, frame);
     if (!a->is_linked[to] || !b->is_alive || sim_is_cut(s, from, (uint32_t)to) ||
-        sim_chance(s, sim_weather(s, FAULT_LOSS)))
+        sim_chance(s, sim_fault_rate(s, FAULT_LOSS)))
         return;
     struct blob *body = flatten(frame);
     uint64_t at = arrival(s, from, to);
-    if (sim_chance(s, sim_weather(s, FAULT_TWICE))) {
+    if (sim_chance(s, sim_fault_rate(s, FAULT_TWICE))) {
         uint64_t late_us =
             sim_chance(s, 100) ? sim_range(s, 100000, 4000000) : sim_range(s, 1, 50000);
         push_frame(s, a, b, frame->kind, blob_get(body), at + late_us);
     }
     push_frame(s, a, b, frame->kind, body, at);
-    tell(s, from, to, frame->kind);
+    fire_triggers(s, from, to, frame->kind);
 }
 
-/* number: peer, with bit 32 for up and bit 33 for refused. */
+/* Schedules an EVENT_LINK. Its number is the peer, with bit 32 for is_up and bit 33 for
+ * is_refused. */
 static void
 push_change(
     struct sim *s, struct sim_node *a, uint32_t peer, bool is_up, bool is_refused)
@@ -104,7 +106,7 @@ push_change(
     uint64_t number = peer | (uint64_t)is_up << 32 | (uint64_t)is_refused << 33;
     uint64_t at_us = s->now_us + sim_range(s, 100, 5000);
     if (at_us <= a->link_reported_us[peer])
-        at_us = a->link_reported_us[peer] + 1; /* in their order */
+        at_us = a->link_reported_us[peer] + 1; /* Preserves the order of changes. */
     a->link_reported_us[peer] = at_us;
     sim_push(s, at_us,
              &(struct sim_event){.type = EVENT_LINK,
@@ -123,7 +125,8 @@ sim_links_update(struct sim *s)
             bool want = b->is_alive && i != j;
             if (want == a->is_linked[j])
                 continue;
-            /* A cut link is noticed late or never; a dead process at once. */
+            /* A node notices a crashed peer immediately, but a cut link late or
+             * never. */
             a->is_linked[j] = want;
             push_change(s, a, j, want, !want && !sim_is_cut(s, j, i));
         }

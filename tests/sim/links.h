@@ -1,57 +1,68 @@
-/* The queue of links in the simulation (broker/link.h): its clients and what they may be
- * told. Not the links between nodes: those are link.c. */
+/* The simulated clients of AMQP links (broker/link.h) and their checks. For the links
+ * between nodes, see link.c. */
 #ifndef HF_SIM_LINKS_H
 #define HF_SIM_LINKS_H
 
 #include "conn.h"
 
-#define LINKS_QUEUE      "links" /* it comes into being by being used */
-#define LINKS_DELIVERIES 5       /* as such a queue has it */
-#define LINKS_TTL_MS     700     /* of every fourth message */
+#define LINKS_QUEUE      "links" /* The first attach creates this queue. */
+#define LINKS_DELIVERIES 5       /* The delivery limit of such a queue. */
+#define LINKS_TTL_MS     700     /* The time to live of every fourth message. */
 #define LINKS_HELD       8
 
 struct sim_client;
 
-/* What such a client knows of its one link. */
+/* A client's view of its single link. */
 struct link_client {
     bool is_producer;
     bool is_presettled;
-    uint64_t unsure; /* a message whose publish had no answer, or 0 */
-    uint64_t limit;  /* of its credit; it never falls */
+    uint64_t unsure; /* The message whose publish has no reply yet, or 0. */
+    uint64_t limit;  /* The credit limit, which never decreases. */
     uint64_t heard_us;
     uint64_t held[LINKS_HELD];
     uint32_t held_count;
 };
 
-/* A message. Its number, from 1 on, is its body, its dedupid and its requests' context. */
+/* A message sent on a link. Its number, which starts at 1, is also its body, its
+ * deduplication id and the context of its requests. */
 struct linked {
     struct uuid id;
-    uint64_t consumer; /* the connection that was sent it and has said nothing, or 0 */
-    uint64_t consumer_epoch; /* in which it was sent */
-    bool has_passed;         /* its node has given it to that client */
-    uint32_t
-        counts_seen; /* a bit for each count of deliveries that a client has seen */
+    uint64_t consumer;       /* The connection that has the message in flight, or 0. */
+    uint64_t consumer_epoch; /* The leader epoch of that delivery. */
+    bool has_passed;         /* The delivery has left the consumer's node. */
+    uint32_t counts_seen; /* One bit for each delivery count that a client has seen. */
     bool is_confirmed;
-    bool may_be_gone; /* somebody tried to finish it, or it has a time to live */
+    bool may_be_gone; /* A client tried to remove it, or it has a time to live. */
     bool is_gone;
-    bool has_twin; /* stored again, as it may be: what is told of it may be either's */
+    /* It was legitimately stored twice, so a delivery may be of either copy. */
+    bool has_duplicate;
 };
 
 /* client_links.c */
 void links_wake(struct sim *s, struct sim_client *c);
+
+/* Handles an RPC message that has reached a link client. */
 void links_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc);
 
 /* checker_links.c */
-bool links_may_take(const struct sim *s); /* in this world */
+
+/* Returns true if this seed uses presettled links. */
+bool links_may_presettle(const struct sim *s);
+
+/* Registers a new message and returns its number. */
 uint64_t links_new(struct sim *s);
+
+/* Returns the message with this number. An unknown number is a violation. */
 struct linked *links_message(struct sim *s, uint64_t number);
-/* A parcel leaves a broker for a client that listens. */
+/* Checks an RPC message that a broker sends to a connected client. */
 void
 links_reported(struct sim *s, const struct sim_conn *conn, const struct rpc_msg *rpc);
-/* A delivery leaves the client's node. */
+/* Checks a delivery when it leaves the client's node. */
 void links_passed(struct sim *s, const struct sim_conn *conn, const struct delivery *d);
-/* A delivery has reached the client's program. */
+/* Checks a delivery when it reaches the client application. */
 void links_seen(struct sim *s, const struct delivery *d);
+
+/* Checks the final state of the links' queue. */
 void links_finish(struct sim *s, const struct state *state);
 
 #endif

@@ -9,7 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#define CONTROL_WORLDS 8 /* in which the real code must pass the plan of a mutant */
+/* The number of worlds in which the real code must pass a mutant's plan. */
+#define CONTROL_WORLDS 8
 
 static void
 usage(void)
@@ -74,7 +75,7 @@ set_plan(struct run_settings *t, struct plan *plan, const char *text)
 {
     const char *wrong = NULL;
     if (!plan_parse(text, plan, &wrong)) {
-        (void)fprintf(stderr, "not a plan, from here on: %s\n", wrong);
+        (void)fprintf(stderr, "invalid plan at: %s\n", wrong);
         exit(2);
     }
     t->options.plan = plan;
@@ -119,7 +120,7 @@ set_value(struct command *c, const char *name, const char *value)
     }
 }
 
-/* True: it has no value. */
+/* Returns true if name is an option without a value. */
 static bool
 set_flag(struct command *c, const char *name)
 {
@@ -166,7 +167,7 @@ parse(struct command *c, int argc, char **argv)
         t->jobs = 1;
 }
 
-/* --- what came of it --- */
+/* --- Results --- */
 
 static void
 print_faults(const struct sim_counts *c)
@@ -180,31 +181,30 @@ print_faults(const struct sim_counts *c)
                      (unsigned long long)c->faults[i]);
         comma = ", ";
     }
-    (void)printf("; %llu by triggers, %llu passed over\n",
-                 (unsigned long long)c->triggered, (unsigned long long)c->passed_over);
+    (void)printf("; %llu by triggers, %llu skipped\n", (unsigned long long)c->triggered,
+                 (unsigned long long)c->skipped);
 }
 
 static void
 print_counts(const struct sim_counts *c)
 {
-    (void)printf("nodes: elections %llu, reigns %llu, freezes %llu, gates opened %llu, "
-                 "torn tails %llu, rejoined blank %llu, member changes %llu, snapshots "
-                 "%llu (refused %llu), installs %llu, fatal errors %llu\n",
+    (void)printf("nodes: elections %llu, leader epochs %llu, fenced %llu, recoveries "
+                 "%llu, torn tails %llu, rejoined empty %llu, membership changes %llu, "
+                 "snapshots %llu (refused %llu), installs %llu, fatal errors %llu\n",
                  (unsigned long long)c->elections, (unsigned long long)c->epochs,
-                 (unsigned long long)c->freezes, (unsigned long long)c->gates,
+                 (unsigned long long)c->fencings, (unsigned long long)c->recoveries,
                  (unsigned long long)c->torn, (unsigned long long)c->rejoins,
                  (unsigned long long)c->members, (unsigned long long)c->snapshots,
                  (unsigned long long)c->snapshots_refused,
                  (unsigned long long)c->installs, (unsigned long long)c->fatals);
-    (void)printf("clients: confirmed of durability 0 %llu, 1 %llu, 2 %llu; no room "
+    (void)printf("clients: confirmed with durability 0 %llu, 1 %llu, 2 %llu; disk full "
                  "%llu; settled %llu; deliveries %llu; resumed %llu (refused %llu); "
-                 "commands %llu "
-                 "(reads %llu); redriven %llu; copies %llu (delivered %llu); "
-                 "calls %llu (leases %llu, repeated sends %llu); moved by runs %llu; "
-                 "given to links %llu\n",
+                 "commands %llu (reads %llu); redriven %llu; copies %llu (delivered "
+                 "%llu); API requests %llu (leases %llu, repeated sends %llu); moved "
+                 "by tasks %llu; link deliveries %llu\n",
                  (unsigned long long)c->published[0],
                  (unsigned long long)c->published[1],
-                 (unsigned long long)c->published[2], (unsigned long long)c->no_room,
+                 (unsigned long long)c->published[2], (unsigned long long)c->disk_full,
                  (unsigned long long)c->settled, (unsigned long long)c->delivered,
                  (unsigned long long)c->resumed, (unsigned long long)c->resumes_refused,
                  (unsigned long long)c->admin, (unsigned long long)c->reads,
@@ -214,11 +214,11 @@ print_counts(const struct sim_counts *c)
                  (unsigned long long)c->moved, (unsigned long long)c->linked);
     (void)printf("topics: %llu messages received, %llu of them replayed\n",
                  (unsigned long long)c->of_topics, (unsigned long long)c->replayed);
-    (void)printf("staying: attached %llu, answers from the log %llu, asked again %llu "
-                 "(published again %llu), closed by their node %llu; frames with loans "
-                 "%llu, later parts of frames %llu\n",
+    (void)printf("failover: reattached %llu, replies from the log %llu, retried %llu "
+                 "(duplicates %llu), closed by their node %llu; frames with body "
+                 "references %llu, continuation frames %llu\n",
                  (unsigned long long)c->attached, (unsigned long long)c->recovered,
-                 (unsigned long long)c->asked_again, (unsigned long long)c->twins,
+                 (unsigned long long)c->retried, (unsigned long long)c->duplicates,
                  (unsigned long long)c->closed, (unsigned long long)c->body_refs,
                  (unsigned long long)c->parts);
     print_faults(c);
@@ -258,7 +258,7 @@ do_many(const struct run_settings *t)
     return total.failed > 0 || total.passed == 0 ? 1 : 0;
 }
 
-/* A run that fails shows the mutant only if the real code passes it. */
+/* A failure counts as a detection only if the real code passes the same run. */
 static bool
 passes_unbroken(struct run_settings t, uint64_t number)
 {
@@ -292,14 +292,14 @@ find_mutant(const struct command *c, const struct mutant *m)
     run_many(&t, &total);
     bool is_found = total.failed > 0 && passes_unbroken(t, total.first_failed);
     if (is_found)
-        (void)printf("mutant %-7s found by %s %4llu: %s; %s\n", m->name,
+        (void)printf("mutant %-24s found by %s %4llu: %s; %s\n", m->name,
                      m->plan == NULL ? "seed" : "its plan in world",
                      (unsigned long long)total.first_failed, m->what,
                      total.first_reason);
     else if (total.failed > 0)
-        (void)printf("mutant %-7s NOT shown: the real code fails too\n", m->name);
+        (void)printf("mutant %-24s NOT confirmed: the real code fails too\n", m->name);
     else
-        (void)printf("mutant %-7s NOT found by %llu seeds: %s\n", m->name,
+        (void)printf("mutant %-24s NOT found by %llu seeds: %s\n", m->name,
                      (unsigned long long)total.passed, m->what);
     (void)fflush(stdout);
     return is_found;

@@ -1,7 +1,6 @@
-/* Mutants: faults built in on purpose, to show that the checker notices. Each breaks
- * one rule of the log (in a copy of it: tests/mutants), of the modelled disk, or of the
- * queue (mutant_wrap.c stands between the parts of the queue and changes what passes).
- */
+/* Mutants are deliberate bugs that show that the checks can fail. Each breaks one rule
+ * of the Raft log (in an edited copy, see tests/mutants), of the simulated disk, or of
+ * the broker and queue (in a linker wrapper, see mutant_wrap.c). */
 #ifndef HF_SIM_MUTANT_H
 #define HF_SIM_MUTANT_H
 
@@ -13,19 +12,20 @@ struct mutant {
     const char *name;
     const char *what;
     enum broken broken;
-    /* For what is too rare at random: a directed plan, which is tried in one world
-     * after the other. It should work in one of ten or more: any change of the
-     * simulator or the product makes other worlds of the same numbers. */
+    /* A targeted fault plan for a bug that random faults rarely expose, or NULL. The
+     * plan is tried in successive worlds. It should succeed in at least one world in
+     * ten, because any code change alters the events of each world. */
     const char *plan;
-    bool needs_members; /* only seeds where nodes come and go can show it */
-    bool needs_chaos;   /* only MODE_CHAOS */
+    bool needs_members; /* Only seeds with membership changes can detect it. */
+    bool needs_chaos;   /* Only MODE_CHAOS can detect it. */
 };
 
 size_t mutant_count(void);
 const struct mutant *mutant_at(size_t i);
 const struct mutant *mutant_find(const char *name); /* or NULL */
 
-/* Declares both sides of a function that the linker wraps (files.mk). */
+/* Declares the __real_ and __wrap_ versions of a function that the linker wraps
+ * (files.mk). */
 #define WRAPPED(name) __typeof__(name) __real_##name, __wrap_##name
 
 #endif

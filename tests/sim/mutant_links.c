@@ -1,4 +1,5 @@
-/* The mutants of links, times to live and reasons, made as those of mutant_wrap.c are. */
+/* The mutants of AMQP links, times to live and failure reasons. mutant_wrap.c explains
+ * the wrapping. */
 #include "broker/internal.h"
 #include "broker/link.h"
 #include "broker/publish.h"

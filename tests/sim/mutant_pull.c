@@ -1,5 +1,5 @@
-/* The mutants of repeated publishes, retention and runs, made as those of mutant_wrap.c
- * are. */
+/* The mutants of deduplication, retention and tasks. mutant_wrap.c explains the
+ * wrapping. */
 #include "broker/api.h"
 #include "broker/timer.h"
 #include "mutant.h"
@@ -69,7 +69,7 @@ __wrap_task_set(struct state *s, struct queue *q, const struct queue_task *task)
     __real_task_set(s, q, &changed);
 }
 
-/* Set while a new leader takes up the runs of a queue. */
+/* True while a new leader resumes the tasks of a queue. */
 static bool is_resuming;
 
 struct part;

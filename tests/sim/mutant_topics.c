@@ -1,5 +1,6 @@
-/* The mutants of topics, made as those of mutant_wrap.c are. All nodes break the rule alike, so
- * that checker_topics.c has to find it, and not the comparison of their states. */
+/* The mutants of topics. All nodes break a rule in the same way, so the comparison of
+ * states cannot detect it and checker_topics.c must. mutant_wrap.c explains the
+ * wrapping. */
 #include "broker/internal.h"
 #include "broker/topics.h"
 #include "mutant.h"
@@ -31,7 +32,7 @@ __wrap_queue_replay(struct state *s,
     return __real_queue_replay(s, q, &changed, body, now_ms);
 }
 
-struct feed_result
+struct backfill_result
 __wrap_backfill_replay(struct broker *b,
                        struct backfill *f,
                        const struct queue_task *task,
@@ -43,7 +44,7 @@ __wrap_backfill_replay(struct broker *b,
         changed.cursor =
             topic_seek(f->lq->queue->subscription->topic->topic, task->from_ms);
     if (is_taken_over && mutant_breaks(BROKEN_SHORT))
-        return (struct feed_result){.is_done = true};
+        return (struct backfill_result){.is_done = true};
     return __real_backfill_replay(b, f, &changed, max);
 }
 

@@ -1,6 +1,6 @@
-/* The mutants of the broker and the queue. The linker puts the functions below between
- * the parts of the real code (--wrap, files.mk): a call of NAME comes to __wrap_NAME,
- * and __real_NAME is the real one. Without a mutant each passes on what it is given. */
+/* The mutants of the broker and the queue. The linker's --wrap option (files.mk)
+ * redirects each call of NAME to __wrap_NAME, and __real_NAME is the original function.
+ * If no mutant is selected, each wrapper only calls the original. */
 #include "broker/batch.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
@@ -15,7 +15,7 @@
 
 #include <string.h>
 
-/* --- broker --- */
+/* --- Broker --- */
 
 bool
 __real_broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_batch);
@@ -55,7 +55,7 @@ __wrap_reply_id(struct broker *b,
 uint64_t __real_batch_barrier(struct broker *b);
 uint64_t __wrap_batch_barrier(struct broker *b);
 
-/* A frozen leader still waits: that is another mutant. */
+/* A fenced leader still waits, because another mutant covers that case. */
 uint64_t
 __wrap_batch_barrier(struct broker *b)
 {
@@ -64,7 +64,7 @@ __wrap_batch_barrier(struct broker *b)
     return __real_batch_barrier(b);
 }
 
-/* --- queue --- */
+/* --- Queue --- */
 
 struct undo_record *__real_undo_log_add(struct state *s, enum undo_kind kind);
 struct undo_record *__wrap_undo_log_add(struct state *s, enum undo_kind kind);
@@ -80,8 +80,8 @@ __wrap_undo_log_add(struct state *s, enum undo_kind kind)
 void __real_state_apply(struct state *s, uint64_t index, struct slice entry);
 void __wrap_state_apply(struct state *s, uint64_t index, struct slice entry);
 
-/* An entry that is applied again some entries later, as far as that says nothing: a
- * session that was saved is saved once more. On one node at a time. */
+/* BROKEN_TWICE applies a SESSION_SAVE record again 20 entries later, on one node at a
+ * time. It uses that record type because the repetition causes no immediate error. */
 void
 __wrap_state_apply(struct state *s, uint64_t index, struct slice entry)
 {
@@ -110,7 +110,7 @@ __wrap_state_apply(struct state *s, uint64_t index, struct slice entry)
         }
 }
 
-/* The first message that a session holds for which a connection may come back. */
+/* Requeues the first in-flight message of the first session that has one. */
 static void
 drop_a_hold(struct state *s, uint64_t now_ms)
 {
@@ -129,7 +129,7 @@ drop_a_hold(struct state *s, uint64_t now_ms)
     }
 }
 
-/* The leases that end first. */
+/* Cancels the earliest lease of each queue. */
 static void
 drop_a_lease(struct state *s, uint64_t now_ms)
 {
@@ -138,7 +138,8 @@ drop_a_lease(struct state *s, uint64_t now_ms)
         struct message *m = leased_first(q);
         if (m == NULL || m->deliveries > 1)
             continue;
-        struct message_position position = message_waits_at(m, m->order, now_ms);
+        struct message_position position =
+            message_waiting_position(m, m->order, now_ms);
         message_move(s, m, &position, NULL);
     }
 }
@@ -161,7 +162,7 @@ __wrap_message_move(struct state *s,
     struct message_position position = *to;
     bool is_back = m->state == MESSAGE_LEASED && to->state == MESSAGE_WAITING;
     if (is_back && mutant_breaks(BROKEN_HANDLE))
-        position.given.lease = 0;
+        position.delivery.lease = 0;
     if (is_back && mutant_breaks(BROKEN_COUNT))
         position.deliveries = 0;
     if (is_back && mutant_breaks(BROKEN_RETRY) && event != NULL)
@@ -169,7 +170,7 @@ __wrap_message_move(struct state *s,
     struct queue *from = m->queue;
     bool is_run =
         event != NULL && event->kind == MSG_HISTORY_REDRIVEN && to->queue != from;
-    if (is_run && mutant_breaks(BROKEN_ANEW))
+    if (is_run && mutant_breaks(BROKEN_TASK_RESET))
         position.deliveries = m->deliveries;
     if (is_run && mutant_breaks(BROKEN_BOTH)) {
         struct record_publish copy = message_publish(m);
@@ -180,7 +181,8 @@ __wrap_message_move(struct state *s,
     __real_message_move(s, m, &position, event);
 }
 
-/* The first that waits, if it has come back from another queue. */
+/* Deletes the first waiting message of each queue if it was moved from another
+ * queue. */
 static void
 drop_a_moved(struct state *s)
 {
@@ -297,7 +299,8 @@ void __wrap_session_end(struct state *s,
                         uint64_t first_order,
                         uint64_t now_ms);
 
-/* A durable one: those of durability 0 are not on every node. */
+/* BROKEN_END deletes a durable message, because only the leader has messages of
+ * durability 0. */
 void
 __wrap_session_end(struct state *s,
                    struct session *x,
@@ -321,7 +324,8 @@ enum status __real_snapshot_loader_finish(struct snapshot_loader *l,
 enum status __wrap_snapshot_loader_finish(struct snapshot_loader *l,
                                           struct state **ret_state);
 
-/* The digest in the image was right: the loader is what is wrong. */
+/* Corrupts the state after the snapshot's digest was verified, as a bug in the loader
+ * would. */
 enum status
 __wrap_snapshot_loader_finish(struct snapshot_loader *l, struct state **ret_state)
 {

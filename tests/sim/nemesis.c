@@ -1,47 +1,48 @@
-/* Nemesis: carries out the plan (plan.h), until the heal.
+/* The nemesis injects the faults of the plan (plan.h) until the fault phase ends.
  *
- * MODE_KILLS promises nothing lost of durability 1 when one machine at a time goes
- * down, whatever happens to processes: a machine crashes only when all others have
- * recovered from the like. Data is set aside on one node at a time in both modes: on
- * two it may be the last copy; and not during a change of members, when one more may
- * not know yet that it has a vote. What is not allowed, or not possible, is passed
- * over. */
+ * MODE_KILLS promises that durability 1 survives any process crashes and one machine
+ * crash at a time. A machine therefore crashes only if all others have recovered. In
+ * both modes, only one node at a time has its data quarantined, because a second node
+ * could have the last copy. Data is not quarantined during a membership change either,
+ * when a node may not know yet that it is a voter. A fault that is not allowed or not
+ * possible is skipped. */
 #include "base/mem.h"
 #include "raft/rlog.h"
 #include "sim.h"
 
 #include <string.h>
 
-#define WEATHERS 4 /* LOSS, SLOW, TWICE, SHUFFLE */
+#define RATE_FAULTS 4 /* LOSS, SLOW, TWICE, SHUFFLE */
 
 struct sim_nemesis {
     struct plan plan;
-    uint32_t seen[PLAN_FAULTS_MAX]; /* of the trigger, since its time */
+    /* How often each fault's trigger has fired since the fault's time. */
+    uint32_t seen[PLAN_FAULTS_MAX];
     bool is_awaited[TRIGGER_COUNT];
     uint64_t cut_until_us[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1];
     uint64_t flap_until_us[SIM_NODES_MAX + 1];
     uint64_t flap_us[SIM_NODES_MAX + 1];
-    uint64_t weather_until_us[WEATHERS];
-    uint32_t weather[WEATHERS];
+    uint64_t rate_until_us[RATE_FAULTS];
+    uint32_t rate[RATE_FAULTS];
     uint64_t durability_until_us;
     uint8_t durability;
     uint32_t marked;
 };
 
-/* A fault that is carried out, and on whom. */
-struct deed {
+/* A fault with its resolved target nodes. */
+struct injection {
     const struct fault *fault;
-    struct sim_node *who;  /* NULL: nobody */
-    struct sim_node *peer; /* the same */
+    struct sim_node *who;  /* NULL if there is no target. */
+    struct sim_node *peer; /* NULL if there is no peer. */
 };
 
-/* --- who --- */
+/* --- Targets --- */
 
-/* It has lost what it had, or may have, and has not all of it again. */
+/* Returns true if the node may have lost data and has not recovered yet. */
 static bool
 is_lossy(const struct sim_node *n)
 {
-    return n->is_crashed || n->is_failing || n->is_blank;
+    return n->is_crashed || n->is_failing || n->is_empty;
 }
 
 static bool
@@ -62,7 +63,7 @@ member_count(const struct sim *s)
     return count;
 }
 
-/* The k-th member after that node, by id and round. */
+/* Returns the k-th member after node id, in cyclic order of ids. */
 static struct sim_node *
 after(struct sim *s, uint32_t id, uint32_t k)
 {
@@ -102,7 +103,7 @@ resolve(struct sim *s, struct who who, uint32_t it, uint32_t peer)
     return NULL;
 }
 
-/* --- processes and machines --- */
+/* --- Processes and machines --- */
 
 static void
 restart_in(struct sim *s, const struct sim_node *n, uint64_t us)
@@ -124,7 +125,7 @@ may_fall(const struct sim *s, const struct sim_node *n, bool is_machine)
 }
 
 static bool
-take_down(struct sim *s, const struct deed *d, bool is_machine)
+take_down(struct sim *s, const struct injection *d, bool is_machine)
 {
     if (!may_fall(s, d->who, is_machine))
         return false;
@@ -134,9 +135,9 @@ take_down(struct sim *s, const struct deed *d, bool is_machine)
     return true;
 }
 
-/* Found at the next start: what is left of the data is worth nothing. */
+/* Models corruption that is detected at the next start and makes all data unusable. */
 static bool
-flip(struct sim *s, const struct deed *d)
+flip(struct sim *s, const struct injection *d)
 {
     if (d->who == NULL || !d->who->is_member || one_is_lossy(s) ||
         member_count(s) < 3 || !sim_operator_is_idle(s))
@@ -149,7 +150,7 @@ flip(struct sim *s, const struct deed *d)
 }
 
 static bool
-fail_sync(struct sim *s, const struct deed *d)
+fail_sync(struct sim *s, const struct injection *d)
 {
     if (!may_fall(s, d->who, true) || d->who->is_failing)
         return false;
@@ -159,7 +160,7 @@ fail_sync(struct sim *s, const struct deed *d)
 }
 
 static bool
-pause_node(struct sim *s, const struct deed *d)
+pause_node(struct sim *s, const struct injection *d)
 {
     struct sim_node *n = d->who;
     uint64_t length_us = d->fault->length_ms * 1000;
@@ -170,7 +171,7 @@ pause_node(struct sim *s, const struct deed *d)
     return true;
 }
 
-/* --- links --- */
+/* --- Peer links --- */
 
 bool
 sim_is_cut(const struct sim *s, uint32_t from, uint32_t to)
@@ -192,7 +193,7 @@ cut(struct sim *s, uint32_t from, uint32_t to, uint64_t length_ms)
 }
 
 static bool
-isolate(struct sim *s, const struct deed *d, bool is_from, bool is_to)
+isolate(struct sim *s, const struct injection *d, bool is_from, bool is_to)
 {
     if (d->who == NULL)
         return false;
@@ -206,7 +207,7 @@ isolate(struct sim *s, const struct deed *d, bool is_from, bool is_to)
 }
 
 static bool
-cut_one(struct sim *s, const struct deed *d)
+cut_one(struct sim *s, const struct injection *d)
 {
     if (d->who == NULL || d->peer == NULL)
         return false;
@@ -215,7 +216,7 @@ cut_one(struct sim *s, const struct deed *d)
 }
 
 static bool
-flap(struct sim *s, const struct deed *d)
+flap(struct sim *s, const struct injection *d)
 {
     if (d->who == NULL || d->fault->value <= 0)
         return false;
@@ -233,27 +234,27 @@ uncut(struct sim *s)
 }
 
 static bool
-set_weather(struct sim *s, const struct fault *f)
+set_rate(struct sim *s, const struct fault *f)
 {
     uint32_t i = f->kind - FAULT_LOSS;
-    s->nemesis->weather_until_us[i] = s->now_us + f->length_ms * 1000;
-    s->nemesis->weather[i] = (uint32_t)f->value;
+    s->nemesis->rate_until_us[i] = s->now_us + f->length_ms * 1000;
+    s->nemesis->rate[i] = (uint32_t)f->value;
     return true;
 }
 
 uint32_t
-sim_weather(const struct sim *s, enum fault_kind kind)
+sim_fault_rate(const struct sim *s, enum fault_kind kind)
 {
     uint32_t i = kind - FAULT_LOSS;
     uint32_t permille =
-        s->now_us < s->nemesis->weather_until_us[i] ? s->nemesis->weather[i] : 0;
+        s->now_us < s->nemesis->rate_until_us[i] ? s->nemesis->rate[i] : 0;
     return kind == FAULT_SLOW && permille < 5 ? 5 : permille;
 }
 
-/* --- the rest --- */
+/* --- Other faults --- */
 
 static bool
-disturb_disk(struct sim *s, const struct deed *d)
+disturb_disk(struct sim *s, const struct injection *d)
 {
     uint64_t until_us = s->now_us + d->fault->length_ms * 1000;
     if (d->who == NULL)
@@ -268,7 +269,7 @@ disturb_disk(struct sim *s, const struct deed *d)
 }
 
 static bool
-jump(struct sim *s, const struct deed *d)
+jump(struct sim *s, const struct injection *d)
 {
     if (d->who == NULL)
         return false;
@@ -277,7 +278,7 @@ jump(struct sim *s, const struct deed *d)
 }
 
 static bool
-transfer(struct sim *s, const struct deed *d)
+transfer(struct sim *s, const struct injection *d)
 {
     struct sim_node *leader = sim_leader(s);
     if (leader == NULL || leader->is_dying)
@@ -315,7 +316,7 @@ sim_durability(const struct sim *s, uint8_t chosen)
 }
 
 static bool
-carry_out(struct sim *s, const struct deed *d)
+inject(struct sim *s, const struct injection *d)
 {
     switch (d->fault->kind) {
     case FAULT_KILL:
@@ -344,7 +345,7 @@ carry_out(struct sim *s, const struct deed *d)
     case FAULT_SLOW:
     case FAULT_TWICE:
     case FAULT_SHUFFLE:
-        return set_weather(s, d->fault);
+        return set_rate(s, d->fault);
     case FAULT_DURABLE:
         return set_durability(s, d->fault);
     case FAULT_STALL:
@@ -363,7 +364,7 @@ carry_out(struct sim *s, const struct deed *d)
     case FAULT_GROW:
     case FAULT_SHRINK:
     case FAULT_REPLACE:
-        return sim_operator_ask(s, d->fault->kind, d->who);
+        return sim_operator_request(s, d->fault->kind, d->who);
     case FAULT_KIND_COUNT:
         break;
     }
@@ -371,29 +372,30 @@ carry_out(struct sim *s, const struct deed *d)
 }
 
 static void
-attempt(struct sim *s, struct deed d)
+attempt(struct sim *s, struct injection d)
 {
     char text[160];
     fault_print(d.fault, text, sizeof text);
     sim_log(s, "!! %s%s%.*s", text, d.who == NULL ? "" : ": n", d.who == NULL ? 0 : 1,
             d.who == NULL ? "" : &"012345"[d.who->id]);
-    if (!carry_out(s, &d)) {
-        sim_log(s, "!! passed over");
-        s->counts.passed_over++;
+    if (!inject(s, &d)) {
+        sim_log(s, "!! skipped");
+        s->counts.skipped++;
         return;
     }
     s->counts.faults[d.fault->kind]++;
     s->counts.triggered += d.fault->trigger != TRIGGER_NONE;
 }
 
-/* number: the fault, then it and its peer. */
+/* The event's number contains the fault's index, the trigger's node and the trigger's
+ * peer. */
 void
 sim_fault(struct sim *s, const struct sim_event *event)
 {
     const struct fault *f = &s->nemesis->plan.faults[event->number & 0xffffff];
     uint32_t it = (uint32_t)(event->number >> 24) & 0xf;
     uint32_t peer = (uint32_t)(event->number >> 28) & 0xf;
-    struct deed d = {.fault = f};
+    struct injection d = {.fault = f};
     if (s->is_healed)
         return;
     d.peer = resolve(s, f->peer, it, peer);
@@ -463,7 +465,7 @@ sim_nemesis_close(struct sim *s)
     mem_free(s->nemesis);
 }
 
-/* Twice: first the faults end, then publishing does. */
+/* The first call ends the faults, and the second call ends publishing. */
 void
 sim_heal(struct sim *s)
 {
@@ -474,6 +476,6 @@ sim_heal(struct sim *s)
     s->is_healed = true;
     sim_log(s, "!! heal");
     (void)uncut(s);
-    memset(s->nemesis->weather_until_us, 0, sizeof s->nemesis->weather_until_us);
+    memset(s->nemesis->rate_until_us, 0, sizeof s->nemesis->rate_until_us);
     sim_push(s, s->now_us + SIM_STOP_US, &(struct sim_event){.type = EVENT_HEAL});
 }

@@ -1,9 +1,9 @@
-/* Nodes: start, kill, pause, and the turn of the loop. */
+/* Starts, kills and pauses simulated nodes, and runs their event loop iterations. */
 #include "sim.h"
 
 #include "base/mem.h"
 #include "checker.h"
-#include "words.h"
+#include "outputs.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -37,7 +37,8 @@ begin_epoch(struct sim *s, struct sim_node *n)
     }
     struct rlog_status log;
     rlog_get_status(replica_rlog(n->replica), &log);
-    s->epochs[0] = (struct sim_epoch){.term = 0}; /* of connections that had none */
+    /* Epoch 0 is for connections that have not reached a leader. */
+    s->epochs[0] = (struct sim_epoch){.term = 0};
     s->epochs[n->epoch] = (struct sim_epoch){
         .began_us = s->now_us,
         .term = log.term,
@@ -83,7 +84,7 @@ fatal_cb(void *ctx, enum status reason, const char *what)
 {
     struct sim_node *n = ctx;
     struct sim *s = n->sim;
-    /* After several machine crashes a node may have applied what is gone. */
+    /* After several machine crashes, a node may have applied entries that were lost. */
     if (!n->is_failing && (s->options.mode == MODE_KILLS || s->machine_crashes == 0))
         sim_violation(s, "node %u: fatal: %s: %s", n->id, status_name(reason), what);
     sim_log(s, "n%u fatal: %s: %s", n->id, status_name(reason), what);
@@ -109,19 +110,19 @@ event_cb(void *ctx, const char *event, const char *fields)
     struct sim_node *n = ctx;
     struct sim *s = n->sim;
     sim_log(s, "n%u %s %s", n->id, event, fields);
-    stay_event(s, n, event, fields);
+    failover_on_event(s, n, event, fields);
     if (strcmp(event, "leader.elected") == 0)
         elected(s, n);
     if (strcmp(event, "snapshot.encoded") == 0)
         s->counts.snapshots++;
     if (strcmp(event, "leader.fenced") == 0)
-        s->counts.freezes++;
-    /* replica is NULL while it opens: that is a restart, not an install. */
+        s->counts.fencings++;
+    /* replica is NULL during startup, when the snapshot is loaded and not installed. */
     if (strcmp(event, "snapshot.restored") == 0 && n->replica != NULL) {
         s->counts.installs++;
         s->has_restarted = true;
     }
-    /* Here the state is exactly what is committed, on a leader too. */
+    /* At these events, even a leader's state contains only committed changes. */
     if (n->replica != NULL && (strcmp(event, "snapshot.begun") == 0 ||
                                strcmp(event, "snapshot.restored") == 0))
         checker_digest(s->checker, s, n);
@@ -139,7 +140,8 @@ random_cb(void *ctx, void *out, size_t size)
 static uint64_t
 grace_ms(const struct sim *s)
 {
-    /* Short in some seeds, so that data is lost that may be lost. */
+    /* Some seeds use a short grace period, so that permitted data loss really
+     * happens. */
     return s->options.mode == MODE_CHAOS ? s->grace_ms : 0;
 }
 
@@ -156,9 +158,9 @@ open_replica(struct sim *s, struct sim_node *n)
                 .grace_ms = grace_ms(s),
                 .seed = sim_random(s),
                 .is_crashed =
-                    n->is_crashed && !(n->is_blank && mutant_breaks(BROKEN_REJOIN)),
+                    n->is_crashed && !(n->is_empty && mutant_breaks(BROKEN_REJOIN)),
                 .is_rejoining =
-                    (n->is_blank || n->is_joining) && !mutant_breaks(BROKEN_REJOIN),
+                    (n->is_empty || n->is_joining) && !mutant_breaks(BROKEN_REJOIN),
             },
         .broker =
             {
@@ -187,14 +189,14 @@ void
 sim_node_start(struct sim *s, struct sim_node *n)
 {
     n->incarnation++;
-    n->started_us = n->last_turn_us = s->now_us;
+    n->started_us = n->last_iteration_us = s->now_us;
     n->members_index = n->seen_applied = 0;
     s->has_restarted = s->has_restarted || s->now_us > 0;
     n->is_alive = true;
     n->is_dying = false;
     n->is_serving = false;
     n->epoch_leader = 0;
-    n->turn_at_us = UINT64_MAX;
+    n->iteration_at_us = UINT64_MAX;
     n->paused_until_us = n->backlog_us = 0;
     memset(n->is_linked, 0, sizeof n->is_linked);
     memset(n->sees, 0, sizeof n->sees);
@@ -229,30 +231,30 @@ sim_node_kill(struct sim *s, struct sim_node *n, bool is_machine)
 void
 sim_node_quarantine(struct sim *s, struct sim_node *n)
 {
-    sim_log(s, "n%u data is set aside", n->id);
+    sim_log(s, "n%u data is quarantined", n->id);
     sim_disk_wipe(n->disk, false);
-    n->is_crashed = n->is_blank = true;
+    n->is_crashed = n->is_empty = true;
     n->fatal_count = 0;
     s->counts.rejoins++;
 }
 
 static bool
-another_is_blank(const struct sim *s, const struct sim_node *n)
+another_is_empty(const struct sim *s, const struct sim_node *n)
 {
     for (uint32_t i = 1; i <= s->node_count; i++)
-        if (i != n->id && s->nodes[i].is_blank)
+        if (i != n->id && s->nodes[i].is_empty)
             return true;
     return false;
 }
 
-/* What an operator does: the first times, start again; then move the data aside, keep
- * term and vote, and come back blank and gated; never on two nodes at once. After a
- * sync that failed nothing that was not synced counts. */
+/* Acts as an operator would. After the first two fatal errors, it restarts the node.
+ * After the third, it quarantines the data and keeps the term and the vote, unless
+ * another node is empty. A failed fsync loses all data that was not fsynced. */
 void
 sim_node_die(struct sim *s, struct sim_node *n)
 {
     bool is_failing = n->is_failing;
-    bool is_worthless = !is_failing && n->fatal_count > 2 && !another_is_blank(s, n) &&
+    bool is_worthless = !is_failing && n->fatal_count > 2 && !another_is_empty(s, n) &&
                         sim_operator_is_idle(s);
     uint64_t down_us = n->restart_us != 0 ? n->restart_us : sim_range(s, 20000, 500000);
     n->restart_us = 0;
@@ -267,22 +269,22 @@ sim_node_die(struct sim *s, struct sim_node *n)
 }
 
 static void
-schedule_turn(struct sim *s, struct sim_node *n, uint64_t at_us)
+schedule_iteration(struct sim *s, struct sim_node *n, uint64_t at_us)
 {
-    if (n->turn_at_us <= at_us)
+    if (n->iteration_at_us <= at_us)
         return;
-    n->turn_at_us = at_us;
+    n->iteration_at_us = at_us;
     sim_push(s, at_us,
-             &(struct sim_event){.type = EVENT_TURN,
+             &(struct sim_event){.type = EVENT_ITERATION,
                                  .target = n->id,
                                  .incarnation = n->incarnation,
-                                 .number = ++n->turn_number});
+                                 .number = ++n->iteration_number});
 }
 
 void
 sim_node_wake(struct sim *s, struct sim_node *n)
 {
-    schedule_turn(s, n, s->now_us + sim_range(s, 5, 60));
+    schedule_iteration(s, n, s->now_us + sim_range(s, 5, 60));
 }
 
 struct queue *
@@ -325,7 +327,7 @@ create_queue(struct sim *s, struct sim_node *n)
     s->queue_node = n->id;
     s->queue_lead = replica_lead_count(n->replica);
     if (broker_create_queue(b, &spec, &s->queue_batch) != ST_OK)
-        sim_violation(s, "the queue cannot be made");
+        sim_violation(s, "cannot create the queue");
 }
 
 static void
@@ -340,18 +342,18 @@ reply_passwords(struct sim_node *n)
 }
 
 static void
-let_out(struct sim *s, struct sim_node *n)
+send_outputs(struct sim *s, struct sim_node *n)
 {
-    struct mail_list chain = {0};
-    replica_take_rpcs(n->replica, sim_node_now_ms(s), &chain);
-    sim_conns_deliver(s, n, &chain);
+    struct mail_list mails = {0};
+    replica_take_rpcs(n->replica, sim_node_now_ms(s), &mails);
+    sim_conns_deliver(s, n, &mails);
     n->is_reported_gone = false;
     unresponsive_check_ready(s, n);
     if (replica_accepts_clients(n->replica))
-        n->welcomed_us = s->now_us;
+        n->accepted_us = s->now_us;
 }
 
-/* The net threads ended what is no longer there. */
+/* Passes the received requests to the replica while it accepts them. */
 static void
 take_requests(struct sim *s, struct sim_node *n)
 {
@@ -363,26 +365,26 @@ take_requests(struct sim *s, struct sim_node *n)
     (void)s;
 }
 
-/* What others wait for. */
+/* Detects the end of recovery, and reports applied entries to the oracle. */
 static void
 watch(struct sim *s, struct sim_node *n)
 {
     struct rlog_status log;
     rlog_get_status(replica_rlog(n->replica), &log);
-    if (!log.is_recovering && (n->is_crashed || n->is_blank || n->is_joining)) {
+    if (!log.is_recovering && (n->is_crashed || n->is_empty || n->is_joining)) {
         sim_log(s, "n%u has recovered", n->id);
-        n->is_crashed = n->is_blank = n->is_joining = false;
-        s->counts.gates++;
-        sim_trigger(s, TRIGGER_GATE, n->id, 0);
+        n->is_crashed = n->is_empty = n->is_joining = false;
+        s->counts.recoveries++;
+        sim_trigger(s, TRIGGER_RECOVERED, n->id, 0);
     }
     oracle_applied(s->oracle, s, n, &log);
 }
 
 static void
-after_turn(struct sim *s, struct sim_node *n)
+after_iteration(struct sim *s, struct sim_node *n)
 {
-    n->turns++;
-    if (n->turns % 256 == 0)
+    n->iterations++;
+    if (n->iterations % 256 == 0)
         checker_node(s->checker, s, n);
     watch(s, n);
     if (s->now_us > n->started_us + 3000000)
@@ -394,13 +396,13 @@ after_turn(struct sim *s, struct sim_node *n)
     uint64_t delay_us = at > now ? (at - now) * 1000 : 200;
     if (delay_us > 1000000)
         delay_us = 1000000;
-    schedule_turn(s, n, s->now_us + delay_us);
+    schedule_iteration(s, n, s->now_us + delay_us);
 }
 
 static void
-turn(struct sim *s, struct sim_node *n)
+iterate(struct sim *s, struct sim_node *n)
 {
-    n->turn_at_us = UINT64_MAX;
+    n->iteration_at_us = UINT64_MAX;
     replica_tick(n->replica, sim_node_now_ms(s), wall_ms(s, n));
     if (n->is_dying)
         return;
@@ -410,12 +412,12 @@ turn(struct sim *s, struct sim_node *n)
     replica_end_iteration(n->replica, sim_node_now_ms(s));
     if (n->is_dying)
         return;
-    let_out(s, n);
-    n->last_turn_us = s->now_us;
-    after_turn(s, n);
+    send_outputs(s, n);
+    n->last_iteration_us = s->now_us;
+    after_iteration(s, n);
 }
 
-/* What a dead process has sent still arrives until its end is noticed. */
+/* Frames from a crashed process still arrive until the receiver notices the crash. */
 static void
 take_frame(struct sim *s, struct sim_node *n, const struct sim_frame *f)
 {
@@ -456,9 +458,9 @@ take_request(struct sim *s, struct sim_node *n, struct sim_event *e)
 void
 sim_node_event(struct sim *s, struct sim_node *n, struct sim_event *e)
 {
-    if (e->type == EVENT_TURN) {
-        if (e->number == n->turn_number)
-            turn(s, n);
+    if (e->type == EVENT_ITERATION) {
+        if (e->number == n->iteration_number)
+            iterate(s, n);
         return;
     }
     if (e->type == EVENT_FRAME)
@@ -471,7 +473,7 @@ sim_node_event(struct sim *s, struct sim_node *n, struct sim_event *e)
         sim_disk_event(n->disk, e, replica_rlog(n->replica), sim_node_now_ms(s));
     if (n->is_dying)
         return;
-    if (n->is_crashed || n->is_blank || n->is_joining)
+    if (n->is_crashed || n->is_empty || n->is_joining)
         watch(s, n);
     sim_node_wake(s, n);
 }

@@ -1,8 +1,8 @@
-/* Operator: adds and removes nodes, one at a time, by the steps that the server takes
- * (raft/change.h). A new node starts with an empty directory made to join. A node that
- * was removed goes on for a while, then its data is deleted.
+/* A simulated operator that adds and removes nodes one at a time, with the same steps
+ * as the server (raft/change.h). A new node starts with an empty data directory. A
+ * removed node keeps running for a while, and then its data is deleted.
  *
- * What is wanted is kept until it is done, through whatever happens to leaders. */
+ * A requested change is retried until it completes, regardless of leader changes. */
 #include "base/mem.h"
 #include "checker.h"
 #include "raft/change.h"
@@ -13,8 +13,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#define WISHES_MAX 8
-#define VOTERS_MIN 3
+#define CHANGES_MAX 8
+#define VOTERS_MIN  3
 
 struct target {
     uint32_t node;
@@ -22,18 +22,19 @@ struct target {
 };
 
 struct sim_operator {
-    struct target wishes[WISHES_MAX]; /* the first is under way */
+    struct target changes[CHANGES_MAX]; /* The first change is in progress. */
     uint32_t count;
-    uint64_t leave_us[SIM_NODES_MAX + 1]; /* removed: when its process ends, 0 = not */
+    /* When a removed node's process ends, or 0. */
+    uint64_t leave_us[SIM_NODES_MAX + 1];
 };
 
-/* --- wishes --- */
+/* --- Requested changes --- */
 
 static bool
 is_wanted(const struct sim_operator *o, uint32_t node)
 {
     for (uint32_t i = 0; i < o->count; i++)
-        if (o->wishes[i].node == node)
+        if (o->changes[i].node == node)
             return true;
     return false;
 }
@@ -48,7 +49,7 @@ find_spare(const struct sim *s)
     return 0;
 }
 
-/* When all that is wanted is done. */
+/* Returns the number of members after all requested changes. */
 static uint32_t
 members_then(const struct sim *s)
 {
@@ -57,9 +58,9 @@ members_then(const struct sim *s)
     for (uint32_t i = 1; i <= s->node_count; i++)
         count += s->nodes[i].is_member;
     for (uint32_t i = 0; i < o->count; i++) {
-        if (o->wishes[i].is_removal)
+        if (o->changes[i].is_removal)
             count--;
-        else if (!s->nodes[o->wishes[i].node].is_member)
+        else if (!s->nodes[o->changes[i].node].is_member)
             count++;
     }
     return count;
@@ -68,18 +69,18 @@ members_then(const struct sim *s)
 static bool
 target(struct sim_operator *o, uint32_t node, bool is_removal)
 {
-    if (o->count == WISHES_MAX)
+    if (o->count == CHANGES_MAX)
         return false;
-    o->wishes[o->count++] = (struct target){.node = node, .is_removal = is_removal};
+    o->changes[o->count++] = (struct target){.node = node, .is_removal = is_removal};
     return true;
 }
 
 bool
-sim_operator_ask(struct sim *s, enum fault_kind kind, const struct sim_node *n)
+sim_operator_request(struct sim *s, enum fault_kind kind, const struct sim_node *n)
 {
     struct sim_operator *o = s->operator;
     bool is_removal = kind != FAULT_GROW;
-    if (!s->options.has_members || o->count + 2 > WISHES_MAX)
+    if (!s->options.has_members || o->count + 2 > CHANGES_MAX)
         return false;
     if (is_removal && (n == NULL || !n->is_member || is_wanted(o, n->id)))
         return false;
@@ -103,16 +104,18 @@ sim_operator_is_idle(const struct sim *s)
     return o->count == 0;
 }
 
-/* --- steps --- */
+/* --- Steps --- */
 
-/* The steps of raft/change.h wait for the change before, so they hardly ever meet the
- * log's own refusal (G9). A caller that does not wait must do no harm either. */
+/* The steps of raft/change.h wait for the previous change, so they rarely reach the
+ * log's own check (G9). This function checks that a second change is rejected. */
 static void
 propose_again(struct sim *s, struct sim_node *leader, const struct rlog_members *m)
 {
     uint64_t index = 0;
     if (rlog_change_members(replica_rlog(leader->replica), m, &index) == ST_OK)
-        sim_violation(s, "one-change: node %u takes a change while one is under way",
+        sim_violation(s,
+                      "one-change: node %u accepts a membership change while another "
+                      "is in progress",
                       leader->id);
 }
 
@@ -125,7 +128,7 @@ propose(struct sim *s, struct sim_node *leader, const struct rlog_members *m)
         size_t used = strlen(text);
         (void)snprintf(text + used, sizeof text - used, " %u%s",
                        (unsigned)m->members[i].id,
-                       m->members[i].is_voter ? "" : "(stand-by)");
+                       m->members[i].is_voter ? "" : "(standby)");
     }
     enum status st = rlog_change_members(replica_rlog(leader->replica), m, &index);
     sim_log(s, "n%u proposes members%s: %s at %llu", leader->id, text, status_name(st),
@@ -143,10 +146,10 @@ static void
 done(struct sim_operator *o)
 {
     o->count--;
-    memmove(&o->wishes[0], &o->wishes[1], o->count * sizeof o->wishes[0]);
+    memmove(&o->changes[0], &o->changes[1], o->count * sizeof o->changes[0]);
 }
 
-/* What was removed and has had its time: stopped, and all of it deleted. */
+/* Stops removed nodes whose time has come, and deletes their data. */
 static void
 clear_away(struct sim *s)
 {
@@ -158,8 +161,8 @@ clear_away(struct sim *s)
         o->leave_us[i] = 0;
         if (n->is_alive)
             sim_node_kill(s, n, false);
-        n->incarnation++; /* nor is it started again */
-        n->is_crashed = n->is_blank = n->is_joining = n->is_failing = false;
+        n->incarnation++; /* Cancels any pending restart. */
+        n->is_crashed = n->is_empty = n->is_joining = n->is_failing = false;
         sim_log(s, "n%u is deleted", n->id);
         sim_disk_wipe(n->disk, true);
         sim_archive_wipe(n);
@@ -167,7 +170,7 @@ clear_away(struct sim *s)
     }
 }
 
-/* A new machine: its data directory was made to join. */
+/* Starts a new node with an empty data directory. */
 static void
 bring_up(struct sim *s, struct sim_node *n)
 {
@@ -183,7 +186,7 @@ bring_up(struct sim *s, struct sim_node *n)
 static void
 finish(struct sim *s)
 {
-    const struct target *w = &s->operator->wishes[0];
+    const struct target *w = &s->operator->changes[0];
     if (w->is_removal) {
         s->nodes[w->node].is_member = false;
         s->operator->leave_us[w->node] =
@@ -196,7 +199,7 @@ static void
 advance(struct sim *s)
 {
     struct sim_node *leader = sim_leader(s);
-    const struct target *w = &s->operator->wishes[0];
+    const struct target *w = &s->operator->changes[0];
     struct rlog_status log;
     struct rlog_members now;
     struct rlog_members next;
@@ -232,9 +235,9 @@ sim_operator_event(struct sim *s)
 {
     const struct sim_operator *o = s->operator;
     clear_away(s);
-    /* After the heal nothing new is begun. */
+    /* No new change starts after the fault phase. */
     if (s->is_healed && o->count > 0 &&
-        (o->wishes[0].is_removal || s->nodes[o->wishes[0].node].is_member))
+        (o->changes[0].is_removal || s->nodes[o->changes[0].node].is_member))
         s->operator->count = 1;
     else if (s->is_healed)
         s->operator->count = 0;

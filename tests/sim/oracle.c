@@ -1,26 +1,26 @@
-/* Oracle: what the nodes say to each other and do with their logs, held against the
- * rules of Raft. It sees all frames as they leave, and all disks.
+/* The oracle checks the nodes' frames and logs against the rules of Raft. It sees every
+ * frame when it is sent, and every disk.
  *
- *  one-leader    nobody else leads in a term (entries and snapshots are a leader's)
- *  term-durable  no frame is of a later term than its sender's disk (R1)
- *  one-vote      a vote is on the disk when it is told, and is the only one of its term
- *  claim         what an answer says is stored is: written, or synced where it must be
- *                (R2, R3, R4), and it is the leader's entry (G1)
- *  one-history   what is applied at an index is the same for all and for ever
- *  members       a node goes by the last change in its log, or else by its snapshot
- *  completeness  who is elected has everything that was committed in earlier terms */
+ *   one-leader    Only one node sends entries and snapshots in a term.
+ *   term-durable  No frame has a later term than its sender's disk (R1).
+ *   one-vote      A vote is on disk before it is sent, and a node votes once per term.
+ *   ack-durable   An acknowledged entry is written, or fsynced if it requires that (R2,
+ *                 R3, R4), and it equals the leader's entry (G1).
+ *   one-history   All nodes always apply the same entry at an index.
+ *   members       A node uses the last membership in its log, or else in its snapshot.
+ *   completeness  A new leader has every entry that was committed in earlier terms. */
 #include "base/mem.h"
 #include "checker.h"
 #include "gateway/frame.h"
+#include "outputs.h"
 #include "raft/members.h"
 #include "raft/wire.h"
 #include "replica/clock.h"
-#include "words.h"
 
 #include <string.h>
 
 struct committed {
-    uint64_t term; /* 0: not known */
+    uint64_t term; /* 0 if unknown. */
     uint64_t in;   /* the term in which it was committed, or a later one */
     uint32_t crc;
 };
@@ -33,7 +33,7 @@ struct oracle {
     struct committed *entries; /* by index */
     uint64_t entry_capacity;
     uint64_t last; /* highest index that was applied */
-    uint64_t safe; /* up to here a majority had it synced: nothing undoes it */
+    uint64_t safe; /* A quorum has fsynced the entries up to this index. */
 };
 
 struct oracle *
@@ -62,7 +62,7 @@ oracle_forget(struct oracle *o, const struct sim_node *n)
     o->vote_term[n->id] = o->vote_for[n->id] = 0;
 }
 
-/* The array's next capacity, with count elements zeroed after the old ones. */
+/* Grows the array until it contains index, and zeroes the new elements. */
 static void *
 grow(void *array, uint64_t *capacity, uint64_t index, size_t size)
 {
@@ -78,7 +78,7 @@ grow(void *array, uint64_t *capacity, uint64_t index, size_t size)
     return grown;
 }
 
-/* --- frames --- */
+/* --- Frames --- */
 
 static void
 check_leads(struct oracle *o, struct sim *s, const struct sim_node *n, uint64_t term)
@@ -99,8 +99,9 @@ check_term(struct sim *s, const struct sim_node *n, uint64_t term, const char *w
     sim_disk_get_term(n->disk, &durable, &vote);
     if (term > durable)
         sim_violation(
-            s, "term-durable: node %u says %s of term %llu, on its disk is %llu", n->id,
-            what, (unsigned long long)term, (unsigned long long)durable);
+            s,
+            "term-durable: node %u sends %s of term %llu, but its disk has term %llu",
+            n->id, what, (unsigned long long)term, (unsigned long long)durable);
 }
 
 static void
@@ -119,8 +120,9 @@ check_vote(struct oracle *o,
         return;
     sim_disk_get_term(n->disk, &durable, &vote);
     if (durable == m->term && vote != to)
-        sim_violation(s, "one-vote: node %u votes for %llu, on its disk is %llu", n->id,
-                      (unsigned long long)to, (unsigned long long)vote);
+        sim_violation(
+            s, "one-vote: node %u votes for %llu, but its disk has a vote for %llu",
+            n->id, (unsigned long long)to, (unsigned long long)vote);
     if (m->term < o->vote_term[n->id] ||
         (m->term == o->vote_term[n->id] && to != o->vote_for[n->id]))
         sim_violation(
@@ -140,12 +142,14 @@ check_result(const struct oracle *o,
              uint64_t to,
              const struct raft_append_entries_result *m)
 {
-    check_term(s, n, m->term, "an answer");
+    check_term(s, n, m->term, "a reply");
     if (m->rejected != 0 || m->last_log_index == 0)
         return;
     unsigned long long index = m->last_log_index;
     if (!sim_disk_claim(n->disk, m->last_log_index))
-        sim_violation(s, "claim: node %u says it has stored up to %llu", n->id, index);
+        sim_violation(
+            s, "ack-durable: node %u acknowledges entry %llu before it is stored",
+            n->id, index);
     const struct sim_node *leader = &s->nodes[to];
     const struct rlog_entry *mine = sim_disk_entry(n->disk, m->last_log_index);
     const struct rlog_entry *its = sim_disk_entry(leader->disk, m->last_log_index);
@@ -155,13 +159,14 @@ check_result(const struct oracle *o,
     sim_disk_get_term(leader->disk, &term, &vote);
     if (is_leader && term == m->term && mine != NULL && its != NULL &&
         mine->term != its->term)
-        sim_violation(s,
-                      "claim: node %u has at %llu another entry than its leader %llu",
-                      n->id, index, (unsigned long long)to);
+        sim_violation(
+            s,
+            "ack-durable: node %u has a different entry at %llu than its leader %llu",
+            n->id, index, (unsigned long long)to);
 }
 
-/* The begin of an AppendEntries (raft/wire.c): decoding all of it costs more than the
- * rest of the simulator. */
+/* Reads only the term of an AppendEntries (raft/wire.c). Decoding the entire frame
+ * would cost more than the rest of the simulator. */
 static uint64_t
 term_of_append(struct slice header)
 {
@@ -207,11 +212,11 @@ kind_name(uint8_t kind)
     if (kind == CLUSTER_CLOCK_FRAME)
         return "time";
     if (kind == GATEWAY_FRAME || kind == GATEWAY_BODY_REF_FRAME)
-        return kind == GATEWAY_FRAME ? "gateway" : "loan";
+        return kind == GATEWAY_FRAME ? "gateway" : "body-ref";
     return kind < sizeof names / sizeof names[0] ? names[kind] : names[0];
 }
 
-/* What elections and time are about. */
+/* Logs the content of election and clock frames. */
 static void
 log_small(struct sim *s, const struct rlog_frame *frame)
 {
@@ -232,7 +237,7 @@ log_small(struct sim *s, const struct rlog_frame *frame)
              rlog_wire_get_position(frame->header, &p) == ST_OK)
         sim_log(s, "  log ends at %llu of term %llu%s",
                 (unsigned long long)p.last_index, (unsigned long long)p.last_term,
-                p.is_recovering ? ", gated" : "");
+                p.is_recovering ? ", recovering" : "");
     else if (frame->kind == CLUSTER_CLOCK_FRAME)
         sim_log(s, "  cluster time %llu of term %llu%s",
                 (unsigned long long)get_u64(frame->header.data + 16),
@@ -240,7 +245,8 @@ log_small(struct sim *s, const struct rlog_frame *frame)
                 frame->header.data[1] != 0 ? ", leads" : "");
 }
 
-/* The head of the frame that has holes (gateway/body_ref.h), which is never in one. */
+/* Extracts the header of the inner frame from a frame with body references
+ * (gateway/body_ref.h). The header never contains a reference. */
 static struct rlog_frame
 without_body_refs(struct slice header)
 {
@@ -281,14 +287,14 @@ oracle_sent(struct oracle *o,
     check_term(s, n, term, "entries");
 }
 
-/* --- what is applied --- */
+/* --- Applied entries --- */
 
 static void
-note_applied(struct oracle *o,
-             struct sim *s,
-             const struct sim_node *n,
-             uint64_t term,
-             const struct rlog_entry *e)
+record_applied(struct oracle *o,
+               struct sim *s,
+               const struct sim_node *n,
+               uint64_t term,
+               const struct rlog_entry *e)
 {
     o->entries = grow(o->entries, &o->entry_capacity, e->index, sizeof *o->entries);
     struct committed *known = &o->entries[e->index];
@@ -296,8 +302,9 @@ note_applied(struct oracle *o,
     if (known->term != 0 && !is_same) {
         bool is_final = s->options.mode == MODE_KILLS || s->machine_crashes == 0 ||
                         e->index <= o->safe;
-        /* A leader of before that slept: a follower had acknowledged it as written, and
-         * lost it with its machine. The next leader's messages set it right. */
+        /* A deposed leader that was paused can apply an entry that a follower
+         * acknowledged as written and then lost in a machine crash. The next leader
+         * corrects that. */
         bool is_late = term < known->in && !e->is_sync && e->type == RLOG_COMMAND;
         if (is_late && s->options.mode != MODE_KILLS && s->machine_crashes > 0)
             return;
@@ -307,7 +314,8 @@ note_applied(struct oracle *o,
                           "another was committed in term %llu",
                           n->id, (unsigned long long)e->index,
                           (unsigned long long)e->term, (unsigned long long)known->term);
-        /* What was only written has been undone, with all after it. */
+        /* The crash has undone this entry, which was not fsynced, and all later
+         * ones. */
         for (uint64_t i = e->index; i <= o->last; i++)
             o->entries[i].term = 0;
         known->term = 0;
@@ -315,7 +323,7 @@ note_applied(struct oracle *o,
     }
     if (known->term == 0) {
         *known = (struct committed){e->term, term, e->crc};
-        words_logged(s, e);
+        outputs_logged(s, e);
     }
     if (e->index > o->last)
         o->last = e->index;
@@ -334,11 +342,11 @@ oracle_applied(struct oracle *o,
     while (n->seen_applied < log->applied_index) {
         const struct rlog_entry *e = sim_disk_entry(n->disk, ++n->seen_applied);
         if (e != NULL)
-            note_applied(o, s, n, log->term, e);
+            record_applied(o, s, n, log->term, e);
     }
 }
 
-/* --- members --- */
+/* --- Membership --- */
 
 void
 oracle_members(struct sim *s, const struct sim_node *n)
@@ -352,13 +360,13 @@ oracle_members(struct sim *s, const struct sim_node *n)
     uint64_t logged_index = sim_disk_members(n->disk, &logged);
     if (used_index != logged_index || !rlog_members_equal(&used, &logged))
         sim_violation(s,
-                      "members: node %u goes by %u members of entry %llu, its log "
+                      "members: node %u uses the %u members of entry %llu, but its log "
                       "has %u at %llu",
                       n->id, used.count, (unsigned long long)used_index, logged.count,
                       (unsigned long long)logged_index);
 }
 
-/* --- who is elected --- */
+/* --- Elections --- */
 
 void
 oracle_elected(const struct oracle *o, struct sim *s, const struct sim_node *n)
@@ -375,8 +383,8 @@ oracle_elected(const struct oracle *o, struct sim *s, const struct sim_node *n)
     const struct rlog_entry *e = sim_disk_entry(n->disk, index);
     if (e == NULL || e->term != o->entries[index].term)
         sim_violation(s,
-                      "completeness: node %u is elected and has not entry %llu of term "
-                      "%llu, which was committed (its log ends at %llu)",
+                      "completeness: node %u is elected without the committed entry "
+                      "%llu of term %llu (its log ends at %llu)",
                       n->id, (unsigned long long)index,
                       (unsigned long long)o->entries[index].term,
                       (unsigned long long)sim_disk_last(n->disk));

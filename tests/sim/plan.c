@@ -1,11 +1,11 @@
-/* Plans made from a seed: single faults with weights that each seed has of its own
- * (some kinds do not happen at all), and scripts of several that look for one weakness.
- */
+/* Generates a plan from a seed. A plan mixes single faults with scripts, which combine
+ * several faults to probe one weakness. Each seed has its own weights, and some kinds
+ * have the weight 0. */
 #include "plan.h"
 
 #include <string.h>
 
-struct maker {
+struct generator {
     const struct plan_options *options;
     struct plan *plan;
     uint64_t random;
@@ -13,7 +13,7 @@ struct maker {
 };
 
 static uint64_t
-draw(struct maker *k)
+draw(struct generator *k)
 {
     uint64_t z = (k->random += UINT64_C(0x9E3779B97F4A7C15));
     z = (z ^ (z >> 30)) * UINT64_C(0xBF58476D1CE4E5B9);
@@ -22,13 +22,13 @@ draw(struct maker *k)
 }
 
 static uint64_t
-range(struct maker *k, uint64_t min, uint64_t max)
+range(struct generator *k, uint64_t min, uint64_t max)
 {
     return min + draw(k) % (max - min + 1);
 }
 
 static bool
-chance(struct maker *k, uint32_t permille)
+chance(struct generator *k, uint32_t permille)
 {
     return draw(k) % 1000 < permille;
 }
@@ -51,21 +51,21 @@ static const struct who it = {WHO_IT, 0};
 static const struct who peer = {WHO_PEER, 0};
 
 static struct who
-a_follower(struct maker *k)
+a_follower(struct generator *k)
 {
     uint64_t others = k->options->nodes > 1 ? k->options->nodes - 1 : 1;
     return (struct who){WHO_FOLLOWER, (uint32_t)range(k, 1, others)};
 }
 
 static struct who
-a_node(struct maker *k)
+a_node(struct generator *k)
 {
     uint64_t max = k->options->nodes + (k->options->has_members ? 2 : 0);
     return node(range(k, 1, max > 5 ? 5 : max));
 }
 
 static struct who
-anybody(struct maker *k)
+anybody(struct generator *k)
 {
     uint64_t x = range(k, 1, 10);
     if (x <= 4)
@@ -73,9 +73,10 @@ anybody(struct maker *k)
     return x <= 7 ? a_follower(k) : a_node(k);
 }
 
-/* after_ms from now; the fault for more to be filled in. */
+/* Adds a fault after_ms from now, and returns it so that the caller can set more
+ * fields. */
 static struct fault *
-put(struct maker *k,
+put(struct generator *k,
     uint64_t after_ms,
     enum fault_kind kind,
     struct who who,
@@ -103,13 +104,13 @@ on(struct fault *f, enum trigger trigger, uint64_t nth, uint64_t delay_ms)
 }
 
 static uint64_t
-down_ms(struct maker *k)
+down_ms(struct generator *k)
 {
     return chance(k, 150) ? range(k, 2500, 7000) : range(k, 20, 2500);
 }
 
 static uint64_t
-pause_ms(struct maker *k)
+pause_ms(struct generator *k)
 {
     if (chance(k, 200))
         return range(k, 2500, 6000);
@@ -117,14 +118,14 @@ pause_ms(struct maker *k)
 }
 
 static uint64_t
-cut_ms(struct maker *k)
+cut_ms(struct generator *k)
 {
     return chance(k, 300) ? range(k, 20, 300) : range(k, 100, 3000);
 }
 
-/* What stops a node for a moment, of the kinds that need no permission. */
+/* Adds a random fault that interrupts a node and is allowed in every mode. */
 static struct fault *
-put_stop(struct maker *k, uint64_t after_ms, struct who who)
+put_stop(struct generator *k, uint64_t after_ms, struct who who)
 {
     switch (range(k, 0, 5)) {
     case 0:
@@ -140,10 +141,10 @@ put_stop(struct maker *k, uint64_t after_ms, struct who who)
     }
 }
 
-/* --- single faults --- */
+/* --- Single faults --- */
 
 static void
-kill_some(struct maker *k)
+kill_some(struct generator *k)
 {
     uint32_t permille = chance(k, 500) ? 1000 : 600;
     bool is_machine = k->options->is_chaos && chance(k, 500);
@@ -153,7 +154,7 @@ kill_some(struct maker *k)
 }
 
 static void
-cut_some(struct maker *k)
+cut_some(struct generator *k)
 {
     uint64_t max = k->options->nodes + (k->options->has_members ? 1 : 0);
     for (uint64_t i = 1; i <= max; i++)
@@ -163,7 +164,7 @@ cut_some(struct maker *k)
 }
 
 static int64_t
-a_jump(struct maker *k)
+a_jump(struct generator *k)
 {
     if (chance(k, 500))
         return (int64_t)range(k, 0, 7200000) - 3600000;
@@ -172,12 +173,12 @@ a_jump(struct maker *k)
 
 enum length { LENGTH_NONE, LENGTH_DOWN, LENGTH_PAUSE, LENGTH_CUT, LENGTH_RANGE };
 
-/* What a single fault of each kind looks like. */
+/* The parameter ranges of each kind of single fault. */
 struct shape {
     bool has_who;
     enum length length;
-    uint32_t min_ms, max_ms; /* LENGTH_RANGE */
-    uint32_t min, max;       /* value */
+    uint32_t min_ms, max_ms; /* For LENGTH_RANGE. */
+    uint32_t min, max;       /* The range of the value. */
 };
 
 static const struct shape shapes[FAULT_KIND_COUNT] = {
@@ -209,7 +210,7 @@ static const struct shape shapes[FAULT_KIND_COUNT] = {
 };
 
 static uint64_t
-a_length(struct maker *k, const struct shape *shape)
+a_length(struct generator *k, const struct shape *shape)
 {
     switch (shape->length) {
     case LENGTH_NONE:
@@ -227,7 +228,7 @@ a_length(struct maker *k, const struct shape *shape)
 }
 
 static void
-put_single(struct maker *k, enum fault_kind kind)
+put_single(struct generator *k, enum fault_kind kind)
 {
     const struct shape *shape = &shapes[kind];
     if (kind == FAULT_CUT && chance(k, 400)) {
@@ -246,13 +247,13 @@ put_single(struct maker *k, enum fault_kind kind)
         f->who = a_node(k);
 }
 
-/* --- scripts --- */
+/* --- Scripts --- */
 
-/* What hangs on one machine: a follower is cut off, the other loses its machine and
- * comes back, and must then do without the leader: after a while, or as soon as its
- * gate opens. */
+/* Leaves the newest entries on one machine. One follower is isolated, and the other has
+ * a machine crash and restarts. The leader then fails, either after a delay or as soon
+ * as that follower has recovered. */
 static void
-squeeze(struct maker *k)
+script_last_copy(struct generator *k)
 {
     uint64_t cut = range(k, 20, 300);
     uint64_t gap = range(k, 10, 200);
@@ -265,7 +266,7 @@ squeeze(struct maker *k)
     if (is_flip && chance(k, 700)) {
         on(put_stop(k, cut, marked(0)), TRIGGER_INSTALLED, 1, range(k, 0, 3));
     } else if (chance(k, 600)) {
-        on(put_stop(k, 0, marked(0)), TRIGGER_GATE, 1, chance(k, 700) ? 0 : 1);
+        on(put_stop(k, 0, marked(0)), TRIGGER_RECOVERED, 1, chance(k, 700) ? 0 : 1);
     } else if (k->options->is_chaos && chance(k, 500)) {
         put(k, cut + gap, chance(k, 500) ? FAULT_CRASH : FAULT_KILL, marked(0), out);
     } else {
@@ -274,9 +275,10 @@ squeeze(struct maker *k)
     k->now_ms += cut + gap + out;
 }
 
-/* A follower falls behind until it needs a snapshot, and the transfer is cut. */
+/* Makes a follower fall behind until it needs a snapshot, and interrupts the
+ * transfer. */
 static void
-lag(struct maker *k)
+lag(struct generator *k)
 {
     uint64_t away = range(k, 800, 3500);
     put(k, 0, FAULT_MARK, leader, 0);
@@ -298,9 +300,10 @@ lag(struct maker *k)
     k->now_ms += away;
 }
 
-/* Around elections: who votes or is elected does not stay. */
+/* Interrupts nodes just after they vote, win an election, start or truncate their
+ * log. */
 static void
-upset(struct maker *k)
+script_elections(struct generator *k)
 {
     static const enum trigger triggers[] = {TRIGGER_VOTE, TRIGGER_ELECTED,
                                             TRIGGER_SERVING, TRIGGER_START,
@@ -318,10 +321,10 @@ upset(struct maker *k)
     k->now_ms += range(k, 300, 1500);
 }
 
-/* Two machines crash and forget what they had only written, while the third, which has
- * applied it, is away for longer than the gate's grace may be. */
+/* Crashes two machines, which lose their unsynced entries. The third node has applied
+ * those entries, and its isolation can outlast the recovery grace period. */
 static void
-forget(struct maker *k)
+script_lost_writes(struct generator *k)
 {
     uint64_t away = range(k, 1500, 3500);
     uint32_t witness = (uint32_t)range(k, 0, 2);
@@ -333,9 +336,9 @@ forget(struct maker *k)
     k->now_ms += away;
 }
 
-/* In the middle of a change of members. */
+/* Interrupts nodes during a membership change. */
 static void
-change(struct maker *k)
+change(struct generator *k)
 {
     static const enum fault_kind kinds[] = {FAULT_GROW, FAULT_SHRINK, FAULT_REPLACE};
     put(k, 0, kinds[range(k, 0, 2)], anybody(k), 0)->value = chance(k, 500);
@@ -353,7 +356,7 @@ change(struct maker *k)
 /* All clocks step by the same amount. In half of the cases that happens during an outage,
  * and one node's clock follows only some time after the restart. */
 static void
-step_clocks(struct maker *k)
+step_clocks(struct generator *k)
 {
     int64_t skew_ms = a_jump(k);
     uint64_t down = chance(k, 500) ? range(k, 20, 1500) : 0;
@@ -368,10 +371,10 @@ step_clocks(struct maker *k)
 }
 
 enum script {
-    SCRIPT_SQUEEZE,
+    SCRIPT_LAST_COPY,
     SCRIPT_LAG,
-    SCRIPT_UPSET,
-    SCRIPT_FORGET,
+    SCRIPT_ELECTIONS,
+    SCRIPT_LOST_WRITES,
     SCRIPT_CHANGE,
     SCRIPT_CLOCKS,
     SCRIPT_MANY,
@@ -380,20 +383,20 @@ enum script {
 #define KINDS (FAULT_KIND_COUNT + SCRIPT_MANY + 1)
 
 static void
-put_kind(struct maker *k, uint32_t kind)
+put_kind(struct generator *k, uint32_t kind)
 {
     switch (kind - FAULT_KIND_COUNT) {
-    case SCRIPT_SQUEEZE:
-        squeeze(k);
+    case SCRIPT_LAST_COPY:
+        script_last_copy(k);
         break;
     case SCRIPT_LAG:
         lag(k);
         break;
-    case SCRIPT_UPSET:
-        upset(k);
+    case SCRIPT_ELECTIONS:
+        script_elections(k);
         break;
-    case SCRIPT_FORGET:
-        forget(k);
+    case SCRIPT_LOST_WRITES:
+        script_lost_writes(k);
         break;
     case SCRIPT_CHANGE:
         change(k);
@@ -418,11 +421,12 @@ weight(const struct plan_options *o, uint32_t kind)
     uint64_t x = (z ^ (z >> 27)) % 8;
     bool is_change = kind == FAULT_GROW || kind == FAULT_SHRINK ||
                      kind == FAULT_REPLACE || kind == FAULT_KIND_COUNT + SCRIPT_CHANGE;
-    bool is_for_three = kind == FAULT_FLIP || kind == FAULT_KIND_COUNT + SCRIPT_SQUEEZE;
+    bool is_for_three =
+        kind == FAULT_FLIP || kind == FAULT_KIND_COUNT + SCRIPT_LAST_COPY;
     if (kind == FAULT_MARK || (is_change && !o->has_members) ||
         (is_for_three && o->nodes < 3))
         return 0;
-    if (kind == FAULT_KIND_COUNT + SCRIPT_FORGET && !o->is_chaos)
+    if (kind == FAULT_KIND_COUNT + SCRIPT_LOST_WRITES && !o->is_chaos)
         return 0;
     if (kind == FAULT_UNCUT)
         return 5;
@@ -439,10 +443,10 @@ weight(const struct plan_options *o, uint32_t kind)
 void
 plan_make(const struct plan_options *options, struct plan *ret_plan)
 {
-    struct maker k = {.options = options,
-                      .plan = ret_plan,
-                      .random = options->seed * 2654435761u + 977,
-                      .now_ms = 1500};
+    struct generator k = {.options = options,
+                          .plan = ret_plan,
+                          .random = options->seed * 2654435761u + 977,
+                          .now_ms = 1500};
     uint64_t sum = 0;
     ret_plan->count = 0;
     for (uint32_t kind = 0; kind < KINDS; kind++)

@@ -1,18 +1,24 @@
-/* Plan: what goes wrong in a run, as a list that can be read, cut down and run again.
+/* A plan is the list of faults in one simulation. It can be printed, reduced and run
+ * again.
  *
- * A fault has a time, or waits from that time on for something to happen (a trigger).
- * As text, faults separated by commas:
+ * A fault occurs at a given time, or at a trigger after that time. The text form is a
+ * comma-separated list of faults:
  *
- *   TIME[/TRIGGER[*NTH][+DELAY]] KIND WHO[>PEER] [LENGTH [VALUE]]
+ *   TIME[/TRIGGER[*NTH][+DELAY]] KIND TARGET[>PEER] [LENGTH [VALUE]]
  *
- *   1500 kill leader 300            the leader's process is gone for 300 ms
- *   2000 cut n1>n3 800              nothing passes from node 1 to node 3
- *   900/chunk*3+2 crash peer 50     2 ms after the third chunk of a snapshot was sent
- *                                   since 900: its receiver's machine crashes
+ *   1500 kill leader 300          Kills the leader's process for 300 ms.
+ *   2000 cut n1>n3 800            Drops all frames from node 1 to node 3.
+ *   900/chunk*3+2 crash peer 50   Crashes the receiver's machine 2 ms after the third
+ *                                 snapshot chunk since time 900.
  *
- * Times are in ms. WHO: n1 to n5; leader; f1, f2 .. (members after the leader, by id);
- * m0, m1 .. (the same around the node that `mark` remembered); it and peer (of the
- * trigger); all; - for nobody. */
+ * Times are in milliseconds. TARGET and PEER have these forms:
+ *
+ *   n1 to n5     The node with that id.
+ *   leader       The current leader.
+ *   f1, f2 ...   The members after the leader, in order of id.
+ *   m0, m1 ...   The node that `mark` recorded, and the members after it.
+ *   it, peer     The node that fired the trigger, and its peer.
+ *   all, -       All members, and no node. */
 #ifndef HF_SIM_PLAN_H
 #define HF_SIM_PLAN_H
 
@@ -23,59 +29,59 @@
 #define PLAN_FAULTS_MAX 400
 
 enum fault_kind {
-    FAULT_KILL,     /* who's process dies; it starts again after length */
-    FAULT_CRASH,    /* who's machine does: what was not synced may be lost or torn */
-    FAULT_FLIP,     /* it is stopped, and a bit of its data flips: comes back blank */
-    FAULT_EIO,      /* who's next sync fails; it is down for length */
-    FAULT_PAUSE,    /* who's process stands still for length */
-    FAULT_ISOLATE,  /* nothing passes to and from who */
-    FAULT_MUTE,     /* nothing passes from who */
-    FAULT_DEAF,     /* nothing passes to who */
-    FAULT_CUT,      /* nothing passes from who to peer */
-    FAULT_FLAP,     /* who is isolated every other value ms */
-    FAULT_UNCUT,    /* all cuts end */
-    FAULT_LOSS,     /* value per mille of all frames are lost */
-    FAULT_SLOW,     /* value per mille come up to 200 ms late */
-    FAULT_TWICE,    /* value per mille come twice */
-    FAULT_SHUFFLE,  /* value per mille overtake others */
-    FAULT_DURABLE,  /* all that publishers send has durability value */
-    FAULT_STALL,    /* who's disk does nothing for length */
-    FAULT_SLUGGISH, /* who's syncs take value ms each */
-    FAULT_FULL,     /* who's disk has no room for length */
-    FAULT_JUMP,     /* who's wall clock is value ms off */
-    FAULT_TRANSFER, /* the leader hands over to who */
-    FAULT_CLIENTS,  /* value connections of clients go dead */
-    FAULT_MARK,     /* remembers who */
-    FAULT_GROW,     /* an operator adds a node: stand-by, caught up, voter */
-    FAULT_SHRINK,   /* an operator removes who, at once or as a stand-by first */
-    FAULT_REPLACE,  /* the one, then the other */
+    FAULT_KILL,     /* Kills the target's process and restarts it after length. */
+    FAULT_CRASH,    /* Crashes its machine, which can lose or tear unsynced data. */
+    FAULT_FLIP,     /* Stops it and corrupts its data, so it restarts empty. */
+    FAULT_EIO,      /* Fails its next fsync, after which it is down for length. */
+    FAULT_PAUSE,    /* Pauses its process for length. */
+    FAULT_ISOLATE,  /* Drops all frames to and from the target. */
+    FAULT_MUTE,     /* Drops all frames from the target. */
+    FAULT_DEAF,     /* Drops all frames to the target. */
+    FAULT_CUT,      /* Drops all frames from the target to the peer. */
+    FAULT_FLAP,     /* Isolates and reconnects the target every value ms. */
+    FAULT_UNCUT,    /* Ends all network partitions. */
+    FAULT_LOSS,     /* Drops value per mille of all frames. */
+    FAULT_SLOW,     /* Delays value per mille of all frames by up to 200 ms. */
+    FAULT_TWICE,    /* Duplicates value per mille of all frames. */
+    FAULT_SHUFFLE,  /* Reorders value per mille of all frames. */
+    FAULT_DURABLE,  /* Forces all publishers to use durability value. */
+    FAULT_STALL,    /* Stalls the target's disk for length. */
+    FAULT_SLUGGISH, /* Makes each of its fsyncs take value ms. */
+    FAULT_FULL,     /* Makes its disk full for length. */
+    FAULT_JUMP,     /* Sets the offset of its wall clock to value ms. */
+    FAULT_TRANSFER, /* Transfers the leadership to the target. */
+    FAULT_CLIENTS,  /* Blocks value client connections. */
+    FAULT_MARK,     /* Records the target as m0. */
+    FAULT_GROW,     /* Adds a node as a standby and then promotes it. */
+    FAULT_SHRINK,   /* Removes the target from the cluster. */
+    FAULT_REPLACE,  /* Adds a node and then removes the target. */
     FAULT_KIND_COUNT,
 };
 
 enum trigger {
     TRIGGER_NONE,
-    TRIGGER_START,      /* it starts */
-    TRIGGER_GATE,       /* its restart gate opens */
-    TRIGGER_VOTE,       /* it votes for peer */
-    TRIGGER_ELECTED,    /* it is elected */
-    TRIGGER_SERVING,    /* it serves clients */
-    TRIGGER_OFFER,      /* it offers peer a snapshot */
-    TRIGGER_CHUNK,      /* it sends peer a chunk of one */
-    TRIGGER_INSTALLING, /* it puts a received snapshot in force */
-    TRIGGER_INSTALLED,  /* and has */
-    TRIGGER_STORED,     /* a snapshot of its own is stored */
-    TRIGGER_CHANGE,     /* it, the leader, proposes new members */
-    TRIGGER_CHANGED,    /* new members reach it */
-    TRIGGER_TRUNCATE,   /* it replaces entries of its log */
+    TRIGGER_START,      /* A node starts. */
+    TRIGGER_RECOVERED,  /* A node finishes recovering. */
+    TRIGGER_VOTE,       /* A node votes for the peer. */
+    TRIGGER_ELECTED,    /* A node is elected. */
+    TRIGGER_SERVING,    /* A leader starts to serve clients. */
+    TRIGGER_OFFER,      /* A node offers a snapshot to the peer. */
+    TRIGGER_CHUNK,      /* A node sends a snapshot chunk to the peer. */
+    TRIGGER_INSTALLING, /* A node starts to install a received snapshot. */
+    TRIGGER_INSTALLED,  /* A node has installed a snapshot. */
+    TRIGGER_STORED,     /* A node has stored its own snapshot. */
+    TRIGGER_CHANGE,     /* The leader proposes a membership change. */
+    TRIGGER_CHANGED,    /* A node applies a membership change. */
+    TRIGGER_TRUNCATE,   /* A node replaces entries in its log. */
     TRIGGER_COUNT,
 };
 
 enum who_kind {
     WHO_NOBODY,
-    WHO_NODE, /* number: its id */
+    WHO_NODE, /* number is the node id. */
     WHO_LEADER,
-    WHO_FOLLOWER, /* number: from 1 */
-    WHO_MARKED,   /* number: from 0 */
+    WHO_FOLLOWER, /* number starts at 1. */
+    WHO_MARKED,   /* number starts at 0. */
     WHO_IT,
     WHO_PEER,
     WHO_ALL,
@@ -103,23 +109,23 @@ struct plan {
     struct fault faults[PLAN_FAULTS_MAX];
 };
 
-/* What a plan is made for. */
+/* The parameters for generating a plan. */
 struct plan_options {
     uint64_t seed;
     uint64_t duration_ms;
     uint64_t nodes;
-    bool has_members; /* nodes come and go */
+    bool has_members; /* The plan includes membership changes. */
     bool is_chaos;
 };
 
 const char *fault_name(enum fault_kind kind);
-/* The seed's own. */
+/* Generates the plan of a seed. */
 void plan_make(const struct plan_options *options, struct plan *ret_plan);
-/* False: it is not one; *ret_wrong says where it goes wrong. */
+/* Parses a plan. On a syntax error, returns false and points ret_wrong at the error. */
 bool plan_parse(const char *text, struct plan *ret_plan, const char **ret_wrong);
-/* Cut off when it is longer than size. */
+/* Formats a fault, truncated to size bytes. */
 void fault_print(const struct fault *f, char *out, size_t size);
-/* Allocated; to be freed with mem_free(). */
+/* Formats a plan. The caller frees the result with mem_free(). */
 char *plan_print(const struct plan *plan);
 
 #endif

@@ -1,4 +1,4 @@
-/* Plans as text, and text as plans. */
+/* Parses and formats the text form of plans (plan.h). */
 #include "plan.h"
 
 #include "base/mem.h"
@@ -27,7 +27,7 @@ static const char *const kind_names[FAULT_KIND_COUNT] = {
 static const char *const trigger_names[TRIGGER_COUNT] = {
     [TRIGGER_NONE] = "",
     [TRIGGER_START] = "start",
-    [TRIGGER_GATE] = "gate",
+    [TRIGGER_RECOVERED] = "recovered",
     [TRIGGER_VOTE] = "vote",
     [TRIGGER_ELECTED] = "elected",
     [TRIGGER_SERVING] = "serving",
@@ -59,7 +59,7 @@ fault_name(enum fault_kind kind)
     return kind_names[kind];
 }
 
-/* --- reading --- */
+/* --- Parsing --- */
 
 static bool
 read_number(const char **at, uint64_t *ret_value)
@@ -79,7 +79,7 @@ skip_space(const char **at)
         (*at)++;
 }
 
-/* A word of letters, or "-". */
+/* Returns the length of a token, which is a run of letters or "-". */
 static size_t
 word_size(const char *at)
 {
@@ -196,7 +196,7 @@ plan_parse(const char *text, struct plan *ret_plan, const char **ret_wrong)
     return true;
 }
 
-/* --- writing --- */
+/* --- Formatting --- */
 
 static void
 add_text(char *out, size_t size, const char *text)

@@ -1,5 +1,5 @@
-/* Runner: many runs, each in a process of its own, which writes what it has to say, and
- * at the end of a good one its result, into a pipe. */
+/* Runs simulations in child processes. A child writes its output to a pipe, followed by
+ * a struct sim_result if it succeeds. */
 #include "runner.h"
 
 #include "base/mem.h"
@@ -14,14 +14,14 @@
 #include <time.h>
 #include <unistd.h>
 
-#define CPU_SECS     120 /* of one run */
-#define REPEAT_EVERY 64  /* every so often a run is done twice */
+#define CPU_SECS     120 /* The CPU limit of one run. */
+#define REPEAT_EVERY 64  /* One run in this many is repeated to check determinism. */
 
 struct job {
-    pid_t pid; /* 0: free */
+    pid_t pid; /* 0 if the slot is free. */
     int fd;
     uint64_t number;
-    bool is_again; /* the second time: the trace must be the same */
+    bool is_again; /* This is a repetition, which must give the same trace. */
     uint64_t trace;
     size_t size;
     struct run_outcome outcome;
@@ -32,10 +32,10 @@ struct pool {
     struct job *jobs;
     struct run_total *total;
     uint64_t next;
-    uint64_t end_secs; /* 0: no limit */
+    uint64_t end_secs; /* 0 if there is no time limit. */
 };
 
-/* --- what a number says --- */
+/* --- Options --- */
 
 void
 run_plan(const struct sim_options *o, struct plan *ret_plan)
@@ -108,7 +108,7 @@ run_reason(const struct run_outcome *outcome, char *out, size_t size)
         (void)snprintf(out, size, "exit status %d", WEXITSTATUS(outcome->status));
 }
 
-/* --- a process --- */
+/* --- Child processes --- */
 
 static void
 child(const struct sim_options *options, int fd)
@@ -164,7 +164,7 @@ finish(struct job *job)
     o->text[job->size] = '\0';
 }
 
-/* Keeps the last bytes. True at the end. */
+/* Reads output and keeps its tail. Returns true when the child has exited. */
 static bool
 take_output(struct job *job)
 {
@@ -197,7 +197,7 @@ run_one(const struct sim_options *options, struct run_outcome *ret_outcome)
     mem_free(job);
 }
 
-/* --- many --- */
+/* --- Ranges of seeds --- */
 
 static void
 add_counts(struct sim_counts *total, const struct sim_counts *one)
@@ -221,8 +221,8 @@ print_failure(const struct run_settings *t, const struct job *job, const char *r
     (void)fflush(stdout);
 }
 
-/* A plan that is printed can be read and is the same: what a report says can be
- * replayed. */
+/* Returns true if the plan survives printing and parsing, so that a failure report can
+ * be reproduced. */
 static bool
 can_be_replayed(const struct sim_options *options)
 {
@@ -278,7 +278,7 @@ account(struct pool *pool, struct job *job)
     }
     run_reason(o, reason, sizeof reason);
     if (job->is_again)
-        (void)snprintf(reason, sizeof reason, "the same seed has another trace");
+        (void)snprintf(reason, sizeof reason, "the same seed gave a different trace");
     if (total->failed++ == 0) {
         total->first_failed = job->number;
         memcpy(total->first_reason, reason, sizeof reason);
@@ -307,7 +307,7 @@ has_more(const struct pool *pool)
 }
 
 static void
-look(struct pool *pool, const struct pollfd *fds, nfds_t count)
+read_outputs(struct pool *pool, const struct pollfd *fds, nfds_t count)
 {
     for (uint64_t i = 0; i < pool->settings->jobs; i++)
         for (nfds_t j = 0; j < count; j++)
@@ -330,7 +330,7 @@ run_many(const struct run_settings *t, struct run_total *ret_total)
         .end_secs = t->minutes > 0 ? now_secs() + t->minutes * 60 : 0,
     };
     memset(ret_total, 0, sizeof *ret_total);
-    for (;;) { /* bound: the seeds */
+    for (;;) { /* Bounded by the number of seeds. */
         nfds_t count = 0;
         for (uint64_t i = 0; i < t->jobs; i++) {
             struct job *job = &pool.jobs[i];
@@ -342,7 +342,7 @@ run_many(const struct run_settings *t, struct run_total *ret_total)
         if (count == 0)
             break;
         (void)poll(fds, count, -1);
-        look(&pool, fds, count);
+        read_outputs(&pool, fds, count);
     }
     mem_free(pool.jobs);
 }

@@ -1,4 +1,4 @@
-/* Runner: worlds in processes of their own, one or many at a time. */
+/* The runner executes each simulation in its own process, singly or in parallel. */
 #ifndef HF_SIM_RUNNER_H
 #define HF_SIM_RUNNER_H
 
@@ -7,54 +7,57 @@
 #define RUN_TEXT_BYTES 16384
 #define RUN_JOBS_MAX   64
 
-/* Which runs: what is not fixed depends on the seed. */
+/* Selects a range of simulations. Options that are not fixed are derived from the
+ * seed. */
 struct run_settings {
     const char *program;
-    struct sim_options options; /* seed, world, nodes 0: by the seed */
+    struct sim_options options; /* If nodes is 0, the seed determines it. */
     uint64_t from;
     uint64_t seeds;
-    uint64_t minutes; /* 0: no limit */
+    uint64_t minutes; /* The time limit, or 0. */
     uint64_t jobs;
-    bool is_both;        /* modes */
-    bool is_mixed;       /* has_members */
-    bool is_world_fixed; /* options.world is */
-    bool is_seed_fixed;  /* options.seed is, and the numbers are worlds */
+    bool is_both;        /* Alternates between the two modes. */
+    bool is_mixed;       /* The seed determines has_members. */
+    bool is_world_fixed; /* Uses options.world for every run. */
+    bool is_seed_fixed;  /* Uses options.seed for every run, and varies the world. */
     bool wants_shrink;
 };
 
 struct run_outcome {
     bool is_valid;
-    int status;                /* of the process, as by waitpid() */
-    struct sim_result result;  /* when good */
-    char text[RUN_TEXT_BYTES]; /* else the last that it said */
+    int status;                /* The process status from waitpid(). */
+    struct sim_result result;  /* Set if is_valid is true. */
+    char text[RUN_TEXT_BYTES]; /* The end of the process's output. */
 };
 
-/* All that a number of the range says. */
+/* Derives the options for one number of the range. */
 void run_options(const struct run_settings *t,
                  uint64_t number,
                  struct sim_options *ret_options);
-/* The plan that it follows. */
+/* Returns the plan that a simulation with these options follows. */
 void run_plan(const struct sim_options *options, struct plan *ret_plan);
-/* Runs it in a process of its own, to the end. */
+/* Runs one simulation in a child process and waits for it. */
 void run_one(const struct sim_options *options, struct run_outcome *ret_outcome);
-/* In words: why it was not good. */
+/* Formats the reason for a failure. */
 void run_reason(const struct run_outcome *outcome, char *out, size_t size);
-/* The command that runs it again. plan: printed when it is not the seed's own. */
+/* Prints the command that repeats the run. It includes the plan unless the seed
+ * generates it. */
 void run_command(const struct run_settings *t, const struct sim_options *options);
 
 struct run_total {
     uint64_t passed;
     uint64_t failed;
-    uint64_t repeated;     /* runs done twice, with the same trace */
-    uint64_t first_failed; /* which seed, or world of a plan */
+    uint64_t repeated;     /* The runs that were repeated and gave the same trace. */
+    uint64_t first_failed; /* The seed, or the world if the plan is fixed. */
     char first_reason[200];
     struct sim_counts counts;
 };
-/* All of the range; with a mutant only until one fails. Prints what fails. */
+/* Runs the entire range and prints each failure. With a mutant, it stops at the first
+ * failure. */
 void run_many(const struct run_settings *t, struct run_total *ret_total);
 
-/* shrink.c: the smallest plan that it finds and that still fails in the same way;
- * prints it. */
+/* Searches for the smallest plan that fails in the same way, and prints it
+ * (shrink.c). */
 void shrink(const struct run_settings *t, const struct sim_options *options);
 
 #endif

@@ -1,7 +1,7 @@
-/* Shrinking: from a plan that fails to a small one that fails in the same way. Whole
- * parts of it are left out, halves, then quarters, at last single faults (ddmin); then
- * what is left is halved in time. Each try is run in a few worlds: what is left out
- * changes all that is drawn after it, and what fails may want another chance. */
+/* Reduces a failing plan to a small plan that fails in the same way. It removes halves,
+ * then quarters and finally single faults (ddmin), and then halves the parameters of
+ * the remaining faults. Each candidate runs in several worlds, because removing a fault
+ * changes all later random numbers. */
 #include "runner.h"
 
 #include "base/mem.h"
@@ -10,21 +10,22 @@
 #include <string.h>
 #include <sys/wait.h>
 
-#define WORLDS   4   /* for one try */
-#define RUNS_MAX 600 /* for all */
+#define WORLDS   4   /* The number of worlds per candidate. */
+#define RUNS_MAX 600 /* The limit for all candidates together. */
 
 struct shrinker {
     const struct run_settings *settings;
     struct sim_options options;
-    struct plan plan; /* the smallest that fails, in options.world */
+    struct plan plan; /* The smallest plan that fails in options.world. */
     struct plan tried;
     struct run_outcome outcome;
-    char kind[64]; /* how it fails */
+    char kind[64]; /* The name of the failed check. */
     int signal;
     uint32_t runs;
 };
 
-/* "VIOLATION at 12.3 ms: no-loss: .." is of the kind no-loss. */
+/* Extracts the check name, such as no-loss from "VIOLATION at 12.3 ms: no-loss:
+ * ...". */
 static void
 kind_of(const struct run_outcome *outcome, char *out, size_t size)
 {
@@ -57,7 +58,7 @@ fails(struct shrinker *k)
     return false;
 }
 
-/* All but [from, to). */
+/* Returns true if the plan still fails without the faults [from, to). */
 static bool
 can_go(struct shrinker *k, uint32_t from, uint32_t to)
 {
@@ -88,7 +89,7 @@ leave_out(struct shrinker *k)
     }
 }
 
-/* Halves one number of a fault as often as it goes. */
+/* Halves one parameter of a fault for as long as the plan still fails. */
 static void
 halve(struct shrinker *k, uint32_t i, int which)
 {
@@ -163,7 +164,7 @@ shrink(const struct run_settings *t, const struct sim_options *options)
     run_plan(options, &k->plan);
     run_one(options, &k->outcome);
     if (k->outcome.is_valid) {
-        (void)printf("it passes: there is nothing to shrink\n");
+        (void)printf("the run passes, so there is nothing to shrink\n");
     } else {
         kind_of(&k->outcome, k->kind, sizeof k->kind);
         leave_out(k);

@@ -1,13 +1,14 @@
-/* Simulator: whole nodes (log, state, broker) in one process, in virtual time.
+/* The simulator runs an entire cluster in one process with virtual time.
  *
- * One seed is one run: the same seed gives the same events in the same order (the trace
- * digest proves it). Real code: raft/, src/queue, src/broker, src/replica,
- * src/gateway.
- * Modelled: the disk (disk.c), the links between nodes (link.c), clients (client.c), an
- * operator who adds and removes nodes (operator.c) and what goes wrong: the seed's plan
- * (plan.h), carried out by nemesis.c. checker.c compares what clients were told with
- * what happened, oracle.c what the nodes do with the rules of Raft. Time is in
- * microseconds since the begin of the run. */
+ * The same seed always produces the same events in the same order, which the trace
+ * digest verifies. The nodes run the real code of raft/, src/queue, src/broker,
+ * src/replica and src/gateway. The simulator models the disks (disk.c), the peer links
+ * (link.c), the clients (client.c) and an operator that adds and removes nodes
+ * (operator.c). nemesis.c injects the faults of the seed's plan (plan.h). checker.c
+ * checks the promises made to clients, and oracle.c checks the rules of Raft.
+ *
+ * A world is the seed of all random choices other than the plan. Time is in
+ * microseconds since the start of the simulation. */
 #ifndef HF_SIM_H
 #define HF_SIM_H
 
@@ -23,53 +24,56 @@
 #define SIM_CLIENTS_MAX 31
 #define SIM_ELECTION_MS 300
 #define SIM_SAVED_SECS  2 /* saved-session-timeout-secs */
-/* A slow link (link.c): so late is what nodes know of each other's time. */
+/* The maximum delay on a slow peer link (link.c), and so the maximum age of a node's
+ * knowledge of another node's time. */
 #define LATE_FRAME_US   250000
 
-/* After the heal: when publishers stop, when subscribers leave, when it ends. */
+/* The times after the fault phase at which publishers stop, subscribers leave and the
+ * simulation ends. */
 #define SIM_STOP_US  5000000
 #define SIM_LEAVE_US 11000000
 #define SIM_QUIET_US 20000000
 
 enum sim_mode {
-    MODE_KILLS, /* process kills, one machine crash at a time: nothing confirmed with
-                   durability 1 or 2 may be lost */
-    MODE_CHAOS, /* any number of machine crashes: durability 2 may not be lost */
+    /* Process kills and one machine crash at a time. Durability 1 and 2 must
+     * survive. */
+    MODE_KILLS,
+    MODE_CHAOS, /* Any number of machine crashes. Durability 2 must survive. */
 };
 
 enum sim_detail {
     DETAIL_NONE,
-    DETAIL_NODES,  /* what happens to nodes */
-    DETAIL_ALL,    /* and to clients */
-    DETAIL_FRAMES, /* and every frame between nodes */
+    DETAIL_NODES,  /* Logs node events. */
+    DETAIL_ALL,    /* Also logs client events. */
+    DETAIL_FRAMES, /* Also logs every frame between nodes. */
 };
 
 struct sim_options {
-    uint64_t seed;        /* of the plan */
-    uint64_t world;       /* of all else */
-    uint64_t nodes;       /* the first members */
-    uint64_t duration_ms; /* until the faults end */
+    uint64_t seed;        /* The random seed of the plan. */
+    uint64_t world;       /* The random seed of everything else. */
+    uint64_t nodes;       /* The initial number of members. */
+    uint64_t duration_ms; /* The length of the fault phase. */
     enum sim_mode mode;
-    bool has_members;            /* nodes come and go */
-    const struct plan *plan;     /* NULL: the seed's own */
+    bool has_members;            /* Enables membership changes. */
+    const struct plan *plan;     /* NULL to generate the plan from the seed. */
     const struct mutant *mutant; /* or NULL */
     enum sim_detail detail;
 };
 
 enum sim_event_type {
-    EVENT_FRAME,   /* to a node from a node */
-    EVENT_TURN,    /* a node's loop turns */
-    EVENT_WRITTEN, /* a node's disk */
+    EVENT_FRAME,     /* A frame reaches a node. */
+    EVENT_ITERATION, /* A node runs an event loop iteration. */
+    EVENT_WRITTEN,   /* A disk write completes. */
     EVENT_SYNCED,
-    EVENT_SNAPSHOT, /* a node's disk, about snapshots */
-    EVENT_LINK,     /* a link comes up or goes down */
-    EVENT_REQUEST,  /* a parcel reaches a node */
-    EVENT_RPC,      /* a parcel reaches a client */
-    EVENT_HANGUP,   /* a client learns that its connection is gone */
-    EVENT_CLIENT,   /* a client's own time */
-    EVENT_FAULT,    /* number: of the plan; target and incarnation: of a trigger */
+    EVENT_SNAPSHOT, /* A snapshot operation completes. */
+    EVENT_LINK,     /* A peer link goes up or down. */
+    EVENT_REQUEST,  /* An RPC message reaches a node. */
+    EVENT_RPC,      /* An RPC message reaches a client. */
+    EVENT_HANGUP,   /* A client learns that its connection is closed. */
+    EVENT_CLIENT,   /* A client's timer fires. */
+    EVENT_FAULT,    /* A fault is injected. See sim_fault(). */
     EVENT_RESTART,
-    EVENT_DIE, /* a node that had a fatal error */
+    EVENT_DIE, /* A node exits after a fatal error. */
     EVENT_OPERATOR,
     EVENT_CHECK,
     EVENT_HEAL,
@@ -80,10 +84,11 @@ struct sim_event {
     uint64_t at_us;
     uint64_t order;
     enum sim_event_type type;
-    uint32_t target;      /* node or client */
-    uint32_t incarnation; /* of the node: events of a dead one are dropped */
+    uint32_t target; /* node or client */
+    /* Events for an earlier incarnation of the node are dropped. */
+    uint32_t incarnation;
     uint64_t number;
-    bool is_late; /* it waited for a node that was stopped */
+    bool is_late; /* The event was deferred because its node was paused. */
     void *object; /* owned by the event */
 };
 
@@ -101,20 +106,20 @@ struct sim_snapshot_event {
     uint64_t generation;
 };
 
-/* What happened, for the summary: numbers alone, so that those of seeds can be added.
- */
+/* Statistics for the summary. All fields must be uint64_t, because the runner adds them
+ * as an array. */
 struct sim_counts {
-    uint64_t faults[FAULT_KIND_COUNT]; /* that were carried out */
-    uint64_t triggered;                /* of these, by a trigger */
-    uint64_t passed_over;              /* not possible or not allowed then */
+    uint64_t faults[FAULT_KIND_COUNT]; /* The faults that were injected. */
+    uint64_t triggered;                /* Those that a trigger started. */
+    uint64_t skipped;                  /* Faults that were impossible or not allowed. */
     uint64_t virtual_ms, entries, events;
-    uint64_t elections, epochs, freezes, snapshots, snapshots_refused, installs;
-    uint64_t gates, torn, fatals, rejoins, members;
-    uint64_t published[3], no_room;
+    uint64_t elections, epochs, fencings, snapshots, snapshots_refused, installs;
+    uint64_t recoveries, torn, fatals, rejoins, members;
+    uint64_t published[3], disk_full;
     uint64_t settled, delivered, resumed, resumes_refused, reads, admin, redriven;
     uint64_t copies, copies_delivered;
     uint64_t calls, leased, repeated, moved, linked, of_topics, replayed;
-    uint64_t attached, recovered, asked_again, closed, twins, body_refs, parts;
+    uint64_t attached, recovered, retried, closed, duplicates, body_refs, parts;
 };
 
 struct sim_archive;  /* archive.c */
@@ -124,59 +129,63 @@ struct sim_client;   /* client.h */
 struct sim_nemesis;  /* nemesis.c */
 struct sim_operator; /* operator.c */
 
-/* One leadership, from when it serves. */
+/* A leader epoch, which starts when the leader begins to serve. */
 struct sim_epoch {
     uint64_t began_us;
-    uint64_t ended_us; /* 0: it goes on */
+    uint64_t ended_us; /* 0 while the epoch continues. */
     uint64_t term;
-    uint64_t began_ms; /* by cluster time */
+    uint64_t began_ms; /* In cluster time. */
     uint64_t last_ms;  /* cluster time at its last tick */
-    bool has_copied;   /* it was asked to publish to the copy queue */
+    bool has_copied;   /* The leader received a publish to the copy queue. */
 };
 
 struct sim_node {
     struct sim *sim;
     uint32_t id;
     bool is_alive;
-    bool is_member;  /* or on its way to be one, or not yet quite gone */
+    bool is_member;  /* Also true while the node is being added or removed. */
     bool is_crashed; /* down, or not yet recovered, after a machine crash */
-    bool is_blank;   /* its data was set aside: gated without grace */
-    bool is_joining; /* new, and not all is here yet: the same */
+    /* Its data was quarantined, so it recovers without a grace period. */
+    bool is_empty;
+    /* It is new and has not caught up, and it has no grace period either. */
+    bool is_joining;
     bool is_failing; /* its next sync fails */
-    bool is_dying;   /* fatal: nothing happens any more until it is killed */
+    bool is_dying;   /* It had a fatal error and ignores events until it is killed. */
     bool is_serving;
     uint32_t incarnation;
-    uint32_t fatal_count; /* since it last kept up */
-    uint64_t restart_us;  /* after a fatal error: how long it stays down, 0 = any */
+    uint32_t fatal_count; /* Fatal errors since it last ran for 3 seconds. */
+    uint64_t restart_us; /* The downtime after a fatal error, or 0 for a random time. */
     uint64_t started_us;
     uint64_t paused_until_us;
-    uint64_t backlog_us;    /* until then it works on what came while it was stopped */
-    int64_t clock_skew_ms;  /* of the wall clock */
-    int64_t max_skew_ms;    /* the largest that it has had */
-    uint64_t members_index; /* the last that it is known to have applied */
-    uint64_t seen_applied;  /* oracle.c */
-    uint64_t epoch;         /* number of its present leadership, 0 = none */
-    uint64_t turn_number;   /* of the TURN event that counts */
-    uint64_t turn_at_us;    /* when that one is due */
+    /* When it has processed the events that arrived during a pause. */
+    uint64_t backlog_us;
+    int64_t clock_skew_ms; /* The offset of its wall clock. */
+    int64_t max_skew_ms;   /* The largest offset so far. */
+    /* The last membership entry that it is known to have applied. */
+    uint64_t members_index;
+    uint64_t seen_applied;     /* The last index that oracle.c has checked. */
+    uint64_t epoch;            /* Its current leader epoch, or 0. */
+    uint64_t iteration_number; /* The number of the only valid EVENT_ITERATION. */
+    uint64_t iteration_at_us;  /* When that event is due. */
     struct sim_disk *disk;
     struct sim_archive *archive;
     struct replica *replica;
     struct list rpcs; /* requests that have arrived (struct rpc_msg.in_queue) */
-    bool is_linked[SIM_NODES_MAX + 1]; /* our sending link to that node is up */
-    uint64_t
-        link_reported_us[SIM_NODES_MAX + 1]; /* when the newest change of it is seen */
-    bool sees[SIM_NODES_MAX + 1];            /* it was told so */
-    uint64_t turns;
-    uint64_t last_turn_us;
-    /* Its gateway (checker_stay.c): */
+    bool is_linked[SIM_NODES_MAX + 1]; /* The outgoing link to that node is up. */
+    /* When the node sees the link's latest change. */
+    uint64_t link_reported_us[SIM_NODES_MAX + 1];
+    bool sees[SIM_NODES_MAX + 1]; /* The node believes that the link is up. */
+    uint64_t iterations;
+    uint64_t last_iteration_us;
+    /* The remaining fields describe its gateway, for checker_failover.c. */
     struct gateway *gateway;
-    uint64_t epoch_floor_ms; /* of the EPOCH that it follows */
+    uint64_t epoch_floor_ms; /* Identifies the EPOCH record that it follows. */
     uint64_t epoch_leader;
-    uint64_t welcomed_us;  /* when it last took clients */
-    bool is_recovering;    /* what leaves now may be from the log */
-    bool is_blind;         /* it has installed a snapshot since that EPOCH */
-    bool was_given_up;     /* by any leader, ever */
-    bool is_reported_gone; /* of that, since its last turn */
+    uint64_t accepted_us;     /* When it last accepted clients. */
+    bool is_recovering;       /* Its current outputs may come from the log. */
+    bool has_skipped_entries; /* It has installed a snapshot since that EPOCH record. */
+    bool was_dropped;         /* A leader has dropped its gateway at some time. */
+    bool is_reported_gone;    /* It has learned of that since its last iteration. */
 };
 
 /* The state of checker_clock.c. An offset is a clock's time minus the true time. */
@@ -199,7 +208,7 @@ struct sim {
     struct sim_event *heap;
     size_t heap_count;
     size_t heap_capacity;
-    uint32_t node_count; /* that there can be */
+    uint32_t node_count; /* Includes spare nodes. */
     struct sim_node nodes[SIM_NODES_MAX + 1];
     struct sim_nemesis *nemesis;
     struct sim_operator *operator;
@@ -209,15 +218,15 @@ struct sim {
     uint64_t queue_batch;
     uint64_t queue_lead;
     uint32_t queue_node;
-    uint64_t machine_crashes; /* and what is like one */
-    uint64_t grace_ms;        /* of the restart gate, MODE_CHAOS */
+    uint64_t machine_crashes; /* Includes failed fsyncs. */
+    uint64_t grace_ms;        /* The recovery grace period in MODE_CHAOS. */
     struct sim_clock_check clock;
-    uint64_t served_us; /* the last time somebody did, or nobody could be expected to */
-    bool has_restarted; /* a node has, or has installed a snapshot */
-    bool is_busy;       /* this seed: many publishes */
-    bool is_lazy;       /* this seed: hardly anything is of durability 2 */
-    bool is_paced;      /* this seed: small write queues */
-    bool is_stopping;   /* publishers and administrators are done */
+    uint64_t served_us; /* When a leader last served, or could not be expected to. */
+    bool has_restarted; /* A node has restarted or installed a snapshot. */
+    bool is_busy;       /* This world has a high publish rate. */
+    bool is_lazy;       /* This world rarely uses durability 2. */
+    bool is_paced;      /* This world has small write queues. */
+    bool is_stopping;   /* Publishers and administrators have finished. */
     struct sim_client *clients;
     uint32_t client_count;
     struct sim_conn **conns; /* by number, from 1 */
@@ -226,26 +235,33 @@ struct sim {
     struct sim_epoch *epochs; /* by number, from 1 */
     uint64_t epoch_count;
     uint64_t epoch_capacity;
-    struct list unsaid;              /* checker_words.c */
-    uint64_t rotated_us[ROLE_COUNT]; /* when that login was last changed, or 0 */
+    struct list unchecked; /* checker_outputs.c */
+    /* When each role's credentials last changed, or 0. */
+    uint64_t rotated_us[ROLE_COUNT];
     struct checker *checker;
     struct pulls *pulls;   /* checker_pull.c */
     struct linked *linked; /* links.h */
     uint64_t linked_count;
-    struct news *news; /* topics.h; NULL: this seed has no topics */
+    struct news *news; /* NULL if this world has no topics (topics.h). */
     struct oracle *oracle;
     struct sim_counts counts;
 };
 
 /* world.c */
 uint64_t sim_random(struct sim *s);
+
+/* Returns a random number from min to max, inclusive. */
 uint64_t sim_range(struct sim *s, uint64_t min, uint64_t max);
+
+/* Returns true with a probability of permille / 1000. */
 bool sim_chance(struct sim *s, uint32_t permille);
+
+/* Schedules a copy of the event at at_us. */
 void sim_push(struct sim *s, uint64_t at_us, const struct sim_event *event);
-/* A line of the trace: of a node, or (sim_say) of a client. */
+/* Prints a trace line about a node. sim_log_client() does the same for a client. */
 void sim_log(struct sim *s, const char *format, ...) PRINTF_LIKE(2, 3);
-void sim_say(struct sim *s, const char *format, ...) PRINTF_LIKE(2, 3);
-/* Prints what is wrong with the seed and ends the process (exit status 3). */
+void sim_log_client(struct sim *s, const char *format, ...) PRINTF_LIKE(2, 3);
+/* Prints a violation and exits with status 3. */
 void sim_violation(struct sim *s, const char *format, ...) PRINTF_LIKE(2, 3)
     __attribute__((noreturn));
 
@@ -254,7 +270,7 @@ struct sim_result {
     uint64_t events;
     struct sim_counts counts;
 };
-/* Runs one seed to its end in this process, which ran none before. */
+/* Runs one simulation to its end. A process can call it only once. */
 void sim_run(const struct sim_options *options, struct sim_result *ret_result);
 
 /* checker_clock.c */
@@ -272,41 +288,66 @@ void sim_check_convergence(struct sim *s);
 
 /* disk.c, snapshots in disk_snapshot.c */
 struct sim_disk *sim_disk_new(struct sim *s, uint32_t node);
+
+/* Writes the initial membership entry. */
 void sim_disk_format(struct sim_disk *d, const struct rlog_members *members);
-struct rlog_disk *sim_disk_open(struct sim_disk *d); /* before each start */
-/* The node died: what is on the disk now is what the next start finds. */
+struct rlog_disk *sim_disk_open(struct sim_disk *d); /* Call it before each start. */
+/* Decides which data survives a crash of the process or the machine. */
 void sim_disk_stop(struct sim_disk *d, bool is_machine);
-/* All data is moved aside; term and vote stay, or (is_new) do not. */
+/* Deletes the log and snapshots. Also resets the term and the vote if is_new is
+ * true. */
 void sim_disk_wipe(struct sim_disk *d, bool is_new);
+
+/* Reports a completed disk operation to the Raft log. */
 void sim_disk_event(struct sim_disk *d,
                     const struct sim_event *event,
                     struct rlog *rlog,
                     uint64_t now_ms);
 void sim_disk_free(struct sim_disk *d);
+
+/* Blocks all disk operations until until_us. */
 void sim_disk_stall(struct sim_disk *d, uint64_t until_us);
+
+/* Makes each fsync take sync_ms until until_us. */
 void sim_disk_slow(struct sim_disk *d, uint64_t until_us, uint64_t sync_ms);
+
+/* Makes the disk full until until_us. */
 void sim_disk_fill(struct sim_disk *d, uint64_t until_us);
-bool sim_disk_was_full(const struct sim_disk *d);     /* or is: some seconds ago */
-bool sim_disk_is_disturbed(const struct sim_disk *d); /* by any of these, now */
-/* For the oracle. The entry at index of the log as appended, or NULL. */
+bool sim_disk_was_full(const struct sim_disk *d); /* Covers the last few seconds. */
+
+/* Returns true if the disk is stalled, slow, full or busy. */
+bool sim_disk_is_disturbed(const struct sim_disk *d);
+/* Returns the appended entry at index, or NULL. */
 const struct rlog_entry *sim_disk_entry(const struct sim_disk *d, uint64_t index);
-/* Whether everything up to index is stored as its kind wants it. */
+/* Returns true if all entries up to index are written, and fsynced where required. */
 bool sim_disk_claim(struct sim_disk *d, uint64_t index);
+
+/* Returns the durable term and vote. */
 void
 sim_disk_get_term(const struct sim_disk *d, uint64_t *ret_term, uint64_t *ret_vote);
-uint64_t sim_disk_snapshot(const struct sim_disk *d); /* index of the newest, or 0 */
-uint64_t sim_disk_last(const struct sim_disk *d);     /* index of the last entry */
-/* The newest members in log and snapshot; returns the index of their entry, or 0. */
+
+/* Returns the newest snapshot's index, or 0. */
+uint64_t sim_disk_snapshot(const struct sim_disk *d);
+uint64_t sim_disk_last(const struct sim_disk *d); /* Returns the last entry's index. */
+/* Finds the newest membership in the log or snapshot. Returns its index, or 0. */
 uint64_t sim_disk_members(const struct sim_disk *d, struct rlog_members *ret_members);
 
 /* archive.c */
-struct archive_worker sim_archive_open(struct sim_node *n); /* before each start */
-/* After each turn; gives the node's time at which it wants the next. */
+
+/* Call it before each start. */
+struct archive_worker sim_archive_open(struct sim_node *n);
+/* Processes archive jobs after an iteration. Returns the node time at which it must be
+ * called again. */
 uint64_t sim_archive_work(struct sim *s, struct sim_node *n);
+
+/* Drops pending archive jobs. A machine crash also loses unsynced data. */
 void sim_archive_stop(struct sim *s, struct sim_node *n, bool is_machine);
-void sim_archive_wipe(struct sim_node *n); /* of one that is down */
-/* How its files differ from its catalogue, or NULL; at the end that is a violation. */
+void sim_archive_wipe(struct sim_node *n); /* The node must be down. */
+/* Describes how the node's archive files differ from its manifest, or returns NULL. A
+ * difference at the end is a violation. */
 const char *sim_archive_difference(struct sim_node *n);
+
+/* Checks that every member's archive files match its manifest. */
 void sim_archives_finish(struct sim *s);
 
 /* link.c */
@@ -314,61 +355,83 @@ void sim_link_send(struct sim *s,
                    uint32_t from,
                    uint64_t to,
                    const struct rlog_frame *frame);
-/* Makes is_linked true and false as nodes live. */
+/* Updates is_linked after a node has started or stopped. */
 void sim_links_update(struct sim *s);
 
 /* node.c */
 uint64_t sim_node_now_ms(const struct sim *s);
+
+/* Starts a node from the contents of its disk. */
 void sim_node_start(struct sim *s, struct sim_node *n);
+
+/* Kills a node's process, or crashes its machine if is_machine is true. */
 void sim_node_kill(struct sim *s, struct sim_node *n, bool is_machine);
-/* A turn soon. */
+/* Schedules an event loop iteration soon. */
 void sim_node_wake(struct sim *s, struct sim_node *n);
+
+/* Passes an event to a running node. */
 void sim_node_event(struct sim *s, struct sim_node *n, struct sim_event *event);
-/* Its disk or log gave up: kills it and starts it again later. */
+/* Kills a node after a fatal error and schedules its restart. */
 void sim_node_die(struct sim *s, struct sim_node *n);
-/* Its data is set aside: blank, and gated until it has caught up. */
+/* Quarantines the node's data. The node is then empty and recovering. */
 void sim_node_quarantine(struct sim *s, struct sim_node *n);
-/* When it ended or the next began, whichever was first; there is a next. */
+/* Returns when the epoch ended or the next one began, whichever was first. The next
+ * epoch must exist. */
 uint64_t sim_epoch_over_us(const struct sim *s, uint64_t epoch);
-struct sim_node *sim_leader(struct sim *s);  /* one that serves, or NULL */
-struct queue *sim_queue(struct sim_node *n); /* the queue in its state, or NULL */
+struct sim_node *sim_leader(struct sim *s);  /* Returns a serving leader, or NULL. */
+struct queue *sim_queue(struct sim_node *n); /* Returns the main queue, or NULL. */
 
 /* client.c */
 void sim_clients_open(struct sim *s);
 void sim_clients_close(struct sim *s);
+
+/* Passes an event to its client. */
 void sim_client_event(struct sim *s, struct sim_event *event);
 
 /* conn.c */
-/* Ends all connections of a node that has died. */
+/* Closes all connections of a node that has crashed. */
 void sim_conns_hang_up(struct sim *s, const struct sim_node *n);
-/* Nothing passes on one of them any more; its ends learn it later. */
+/* Blocks a random connection. Its ends notice that later. */
 void sim_conns_cut_one(struct sim *s);
-/* Parcels leave a node; takes them. */
-void sim_conns_deliver(struct sim *s, struct sim_node *n, struct mail_list *chain);
-/* A parcel arrives at a node: whether its connection is still there. */
+/* Sends a node's RPC messages to their clients, and takes ownership of them. */
+void sim_conns_deliver(struct sim *s, struct sim_node *n, struct mail_list *mails);
+/* Returns true if the connection of an arriving RPC message is still open. */
 bool sim_conns_admit(struct sim *s, const struct sim_node *n, const struct rpc_msg *p);
 void sim_conns_free(struct sim *s);
 
 /* nemesis.c */
 void sim_nemesis_open(struct sim *s);
 void sim_nemesis_close(struct sim *s);
+
+/* Injects the fault of an EVENT_FAULT. */
 void sim_fault(struct sim *s, const struct sim_event *event);
-/* Something happened that faults may wait for; peer may be 0. Not from inside a call
- * of a node's code alone: the fault comes as an event of its own. */
+/* Fires a trigger that faults may wait for. peer may be 0. It is safe to call from a
+ * node's callback, because each fault runs as a separate event. */
 void sim_trigger(struct sim *s, enum trigger trigger, uint32_t it, uint32_t peer);
+
+/* Returns true if frames in this direction are currently dropped. */
 bool sim_is_cut(const struct sim *s, uint32_t from, uint32_t to);
-/* LOSS, SLOW, TWICE, SHUFFLE: per mille now. */
-uint32_t sim_weather(const struct sim *s, enum fault_kind kind);
-/* Of a publish: the one that its client has chosen, unless the plan says another. */
+/* Returns the current rate of FAULT_LOSS, FAULT_SLOW, FAULT_TWICE or FAULT_SHUFFLE, in
+ * per mille. */
+uint32_t sim_fault_rate(const struct sim *s, enum fault_kind kind);
+/* Returns the durability for a publish, which is chosen unless the plan overrides
+ * it. */
 uint8_t sim_durability(const struct sim *s, uint8_t chosen);
+
+/* Ends the fault phase. A second call ends publishing. */
 void sim_heal(struct sim *s);
 
-/* operator.c: one change of members at a time, never forgotten before it is done */
+/* operator.c */
 void sim_operator_open(struct sim *s);
 void sim_operator_close(struct sim *s);
-/* False: not possible now. */
-bool sim_operator_ask(struct sim *s, enum fault_kind kind, const struct sim_node *n);
+/* Requests a membership change. Returns false if it is not possible now. */
+bool
+sim_operator_request(struct sim *s, enum fault_kind kind, const struct sim_node *n);
+
+/* Performs the next step of the current membership change. */
 void sim_operator_event(struct sim *s);
+
+/* Returns true if no membership change is pending. */
 bool sim_operator_is_idle(const struct sim *s);
 
 #endif

@@ -1,9 +1,10 @@
-/* Topics in the simulation: their clients, and what those may be given.
+/* The simulated clients of topics, and their checks.
  *
- * One publisher sends to the topic "news" and repeats each message until it is confirmed, so
- * the n-th message has the sequence number n. Its key is n % 3, its kind "odd" or "even".
- * Each subscription has one consumer. A second topic, "noise", has durability 1 and a small
- * archive: only the comparisons of states and archives look at it. */
+ * One publisher sends to the topic "news" and retries each message until it is
+ * confirmed, so message n has the sequence number n. Its key is n % 3, and its kind is
+ * "odd" or "even". Each subscription has one consumer. A second topic, "noise", has
+ * durability 1 and a small archive. Only the comparisons of states and archives check
+ * that topic. */
 #ifndef HF_SIM_TOPICS_H
 #define HF_SIM_TOPICS_H
 
@@ -16,38 +17,41 @@
 struct sim_client;
 
 enum news_role {
-    NEWS_SMALL, /* is often full, and sometimes paused */
-    NEWS_ODD,   /* has a filter, and gets one replay */
-    NEWS_LATE, /* is made later, from the beginning; its messages die and are redriven */
+    NEWS_SMALL, /* A subscription that is often full and sometimes paused. */
+    NEWS_ODD,   /* A subscription with a filter and one replay. */
+    /* A subscription that is created later and starts at the first message. Its
+     * messages are dead-lettered and redriven. */
+    NEWS_LATE,
     NEWS_SUBSCRIPTIONS,
-    NEWS_PUBLISHER = NEWS_SUBSCRIPTIONS, /* and operator */
+    NEWS_PUBLISHER = NEWS_SUBSCRIPTIONS, /* Also acts as the operator. */
 };
 
-/* What a consumer has had of one key, either new or replayed. */
+/* A consumer's progress through the new or the replayed messages of one key. */
 struct news_stream {
-    uint64_t last; /* sequence number; 0: none */
+    uint64_t last; /* The last sequence number, or 0. */
     bool may_be_deleted;
     bool is_deleted;
 };
 
 struct topic_client {
     enum news_role role;
-    uint64_t conn; /* on which it waits for an answer, or 0 */
+    uint64_t conn; /* The connection with a pending request, or 0. */
     uint64_t asked_us;
     struct api_receipt_handle handle;
-    struct news_stream *held; /* the handle is of its last one; or NULL */
+    /* The stream whose last message handle refers to, or NULL. */
+    struct news_stream *held;
 };
 
 struct news {
     uint64_t confirmed;
-    bool has_lost;    /* the archive has dropped something */
-    uint64_t from_ms; /* the replay's range; 0: not chosen yet */
+    bool has_lost;    /* The archive has dropped messages. */
+    uint64_t from_ms; /* The start of the replay's range, or 0 until it is chosen. */
     uint64_t before_ms;
     struct news_stream streams[NEWS_SUBSCRIPTIONS][2][NEWS_KEYS];
     struct {
         struct uuid id;
-        uint64_t received_ms; /* 0: nobody has been given it */
-        bool may_be_deleted;  /* from NEWS_LATE */
+        uint64_t received_ms; /* 0 until a consumer receives the message. */
+        bool may_be_deleted;  /* The consumer of NEWS_LATE has sent a delete. */
     } messages[NEWS_MESSAGES + 1];
 };
 
@@ -56,16 +60,22 @@ const char *news_name(enum news_role role);
 const struct queue *news_queue(const struct state *state,
                                enum news_role role); /* or NULL */
 void topics_wake(struct sim *s, struct sim_client *c);
+
+/* Handles a reply that has reached a topic client. */
 void
 topics_got(struct sim *s, struct sim_client *c, const struct api_request *api_request);
 
 /* checker_topics.c */
-/* A consumer has received it. Gives its stream. */
+/* Checks a message that a consumer has received, and returns its stream. */
 struct news_stream *
 topics_seen(struct sim *s, enum news_role role, const struct api_message *m);
-/* The leader is about to give it out. */
-void topics_giving(struct sim *s, const struct message *m);
-void topics_look(struct sim *s, const struct state *state);
+/* Checks a message that the leader is about to deliver. */
+void topics_check_delivery(struct sim *s, const struct message *m);
+
+/* Checks that each message of NEWS_LATE is in exactly one queue. */
+void topics_check_state(struct sim *s, const struct state *state);
+
+/* Checks that all subscriptions are drained without gaps. */
 void topics_finish(struct sim *s, const struct state *state);
 
 #endif

@@ -1,4 +1,5 @@
-/* World: virtual time, the order of events, randomness, and the run of one seed. */
+/* The core of the simulator: virtual time, the event queue, random numbers and the main
+ * loop. */
 #include "sim.h"
 
 #include "base/map.h"
@@ -65,7 +66,8 @@ sim_push(struct sim *s, uint64_t at_us, const struct sim_event *event)
     insert(s, &e);
 }
 
-/* Later, in its old order among the others: links and disks must not be reordered. */
+/* Defers an event and keeps its original order, because links and disks must not be
+ * reordered. */
 static void
 put_off(struct sim *s, uint64_t at_us, struct sim_event *event)
 {
@@ -114,7 +116,7 @@ sim_log(struct sim *s, const char *format, ...)
 }
 
 void
-sim_say(struct sim *s, const char *format, ...)
+sim_log_client(struct sim *s, const char *format, ...)
 {
     va_list args;
     if (s->options.detail < DETAIL_ALL)
@@ -159,18 +161,19 @@ free_object(struct sim_event *e)
     e->object = NULL;
 }
 
-/* A node that stops finds all that came meanwhile when it goes on: in order, one after
- * the other, with turns of its loop in between. */
+/* Defers the events of a paused node. When the node resumes, it processes them in
+ * order, with event loop iterations in between. Returns true if e was deferred. */
 static bool
 wait_for_node(struct sim *s, struct sim_node *n, struct sim_event *e)
 {
-    bool is_behind = e->type != EVENT_TURN && !e->is_late && s->now_us < n->backlog_us;
+    bool is_behind =
+        e->type != EVENT_ITERATION && !e->is_late && s->now_us < n->backlog_us;
     if (s->now_us >= n->paused_until_us && !is_behind)
         return false;
     if (n->backlog_us < n->paused_until_us)
         n->backlog_us = n->paused_until_us;
     uint64_t at = n->backlog_us;
-    if (e->type == EVENT_TURN)
+    if (e->type == EVENT_ITERATION)
         at = n->paused_until_us;
     else
         n->backlog_us += sim_range(s, 1, 40);
@@ -185,7 +188,7 @@ dispatch(struct sim *s, struct sim_event *e)
     struct sim_node *n = &s->nodes[e->target < SIM_NODES_MAX + 1 ? e->target : 0];
     switch (e->type) {
     case EVENT_FRAME:
-    case EVENT_TURN:
+    case EVENT_ITERATION:
     case EVENT_WRITTEN:
     case EVENT_SYNCED:
     case EVENT_SNAPSHOT:
@@ -215,7 +218,7 @@ dispatch(struct sim *s, struct sim_event *e)
         sim_operator_event(s);
         break;
     case EVENT_CHECK:
-        checker_look(s->checker, s);
+        checker_all_nodes(s->checker, s);
         sim_check_convergence(s);
         break;
     case EVENT_HEAL:
@@ -278,8 +281,9 @@ close_world(struct sim *s)
     mem_free(s->heap);
 }
 
-/* A busy world may leave a backlog that takes longer than SIM_QUIET_US to work off.
- * Time is added for it; clients that never finish are still found, only later. */
+/* A busy world can leave a backlog that takes longer than SIM_QUIET_US to consume,
+ * so the simulation is extended. Clients that never finish are still detected, but
+ * later. */
 static bool
 is_draining(const struct sim *s)
 {
@@ -295,7 +299,7 @@ static void
 run_events(struct sim *s)
 {
     unsigned tries = 0;
-    for (;;) { /* bound: EVENT_END */
+    for (;;) { /* Bounded by EVENT_END. */
         struct sim_event e = pop(s);
         s->now_us = e.at_us;
         trace(s, &e);
@@ -330,7 +334,7 @@ make_world(const struct sim_options *options)
     s->is_busy = sim_chance(s, 250);
     s->is_lazy = sim_chance(s, 400);
     s->grace_ms = sim_chance(s, 500) ? 6000 : sim_range(s, 100, 1500);
-    list_init(&s->unsaid);
+    list_init(&s->unchecked);
     map_seed(1, 2);
     mutant_choose(options->mutant == NULL ? BROKEN_NOTHING : options->mutant->broken);
     s->checker = checker_new();

@@ -1,9 +1,9 @@
-"""What the style checks share: the project's files, its exceptions, and how a check ends.
+"""Shared code of the style checks: file listing, exceptions and the final report.
 
-Exceptions are in the file `exceptions`, one a line: KIND WHAT  # reason. A reason is required, and an
-exception that nothing needs any more is an error: limits tighten, never loosen.
+Each line of the file `exceptions` has the form "KIND SUBJECT  # reason". The reason is required, and an unused
+exception is an error.
 
-For shell scripts: `common.py [FOLDER...]` prints the files, each ended by a zero byte.
+For shell scripts, `common.py [DIRECTORY...]` prints the file names, each terminated by a zero byte.
 """
 import os
 import re
@@ -15,14 +15,14 @@ os.chdir(ROOT)
 NOT_CODE = re.compile(r"""//[^\n]*|/\*.*?(?:\*/|\Z)|"(?:[^"\\\n]|\\.)*["\n]|'(?:[^'\\\n]|\\.)*['\n]""", re.S)
 
 
-def files(*folders, ends=()):
-    """Files that are in the repository or would be, under the given folders."""
+def files(*directories, ends=()):
+    """Returns the files below the directories that git tracks or does not ignore."""
     if os.path.exists(".git"):
-        git = subprocess.run(["git", "ls-files", "-co", "--exclude-standard", "-z", "--", *folders],
+        git = subprocess.run(["git", "ls-files", "-co", "--exclude-standard", "-z", "--", *directories],
                              stdout=subprocess.PIPE, check=True)
         names = git.stdout.decode().split("\0")
-    else:  # an unpacked release
-        names = [os.path.join(d, f) for top in folders or ["."] for d, _, fs in os.walk(top) for f in fs
+    else:  # An unpacked release.
+        names = [os.path.join(d, f) for top in directories or ["."] for d, _, fs in os.walk(top) for f in fs
                  if "/build" not in d and "node_modules" not in d]
         names = [n.removeprefix("./") for n in names]
     return sorted({n for n in names if n and os.path.isfile(n) and (not ends or n.endswith(tuple(ends)))})
@@ -34,7 +34,7 @@ def read(name):
 
 
 def code_only(text):
-    """C source with comments and the insides of strings blanked out; line numbers stay."""
+    """Returns C source without comments and string contents. Line numbers are preserved."""
     def blank(match):
         found = match[0]
         if found.startswith("//"):
@@ -68,14 +68,16 @@ class Check:
     def error(self, text):
         self.errors.append(text)
 
-    def end(self, looked_at, unbuilt=()):
-        """Prints and exits. Exceptions of the kinds in unbuilt were not looked for: nothing was built."""
+    def end(self, checked, unbuilt=()):
+        """Prints the result and exits. Unused exceptions of the kinds in unbuilt are allowed, because nothing was
+        built.
+        """
         for key, where in self.exceptions.items():
             if key not in self.used and key[0] not in unbuilt:
-                self.errors.append(f"{where}: nothing needs this exception any more: take it out")
+                self.errors.append(f"{where}: this exception is unused. Remove it.")
         for text in self.errors:
             print(text)
-        print(f"looked at {looked_at}; {len(self.errors)} to mend")
+        print(f"checked {checked}: {len(self.errors)} error{'' if len(self.errors) == 1 else 's'}")
         sys.exit(1 if self.errors else 0)
 
 

@@ -21,13 +21,13 @@ class Command:
 
 
 def options():
-    """{OPTION_ID: (name, kind of value or None)}"""
+    """Returns {option id: (name, kind of value or None)}."""
     found = re.findall(r'^    X\((\w+), (\w+), \w+, "([a-z-]+)"', read(OPTIONS), re.M)
     return {key: (name, None if kind == "FLAG" else kind) for key, kind, name in found}
 
 
 def commands():
-    """All rows, with the names of the options that each takes."""
+    """Returns all commands, each with the names of its options."""
     text = read(TABLE)
     ways = {"ON_SOCKET": "SOCKET_OPTIONS", "ON_WSS": "WSS_OPTIONS"}
     ways = {way: set(re.findall(r"OPT\((\w+)\)", re.search(rf"#define {name}((?:.*\\\n)*.*)", text)[1])) for way, name in ways.items()}

@@ -1,8 +1,8 @@
 # shellcheck shell=bash
-# What a slow tool has found nothing in is not given to it again. Sourced, in the root of the tree. build/style/NAME
-# has a sum of each such file, below a line with all else that the tool's word depends on.
+# Caches the files that have passed a slow tool. Source it in the root of the tree. build/style/NAME contains a hash of
+# the tool's version and configuration, followed by the hash of each file that passed.
 
-# not_passed NAME CONDITIONS FILE...: sets `unseen` to the files that did not pass as they are now.
+# not_passed NAME CONDITIONS FILE...: sets `unseen` to the files whose current content has not passed.
 not_passed() {
     local list=build/style/$1 conditions
     conditions=$(sha1sum <<<"$2")
@@ -10,11 +10,11 @@ not_passed() {
     sums=$(echo "$conditions" && sha1sum -- "$@")
     unseen=("$@")
     [[ -f $list && $(head -n 1 "$list") == "$conditions" ]] || return 0
-    # shellcheck disable=SC2034 # the caller's
+    # shellcheck disable=SC2034 # The caller uses it.
     mapfile -t unseen < <(grep -vxFf "$list" <<<"$sums" | cut -c 43-)
 }
 
-# all_passed NAME: all the files of the last not_passed, as they were then.
+# all_passed NAME: records that all files of the last not_passed call have passed.
 all_passed() {
     [[ -w build ]] || return 0
     mkdir -p build/style

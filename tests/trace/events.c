@@ -1,4 +1,5 @@
-/* Events: a line is words; words with "=" are options. */
+/* Parses and executes transcript events. A line consists of words, and a word with "="
+ * is an option. */
 #include "tests/trace/events.h"
 
 #include "base/mem.h"
@@ -34,7 +35,7 @@ stage_fini(struct stage *stage)
 }
 
 static void
-complain(struct stage *stage, const char *what, const char *detail)
+report_error(struct stage *stage, const char *what, const char *detail)
 {
     stage->is_broken = true;
     bytes_printf(&stage->out, "> BROKEN %s: %s\n", what, detail);
@@ -59,7 +60,7 @@ word(const struct words *words, size_t index)
     return index < words->count ? words->words[index] : "";
 }
 
-/* The value of an option; "" for a word alone; NULL when it is not there. */
+/* Returns the value of an option, "" for a flag, or NULL if it is absent. */
 static const char *
 option(const struct words *words, const char *name)
 {
@@ -222,7 +223,7 @@ find_command(const char *name, enum admin_command *ret_command)
 static void
 fill_bulk(const struct words *words, struct admin_fields *fields)
 {
-    const char *place = option(words, "place");
+    const char *scope = option(words, "scope");
     fields->bulk.is_one = option(words, "id") != NULL;
     fields->bulk.scope = BULK_DLQ;
     fields->bulk.is_dry = option(words, "dry") != NULL;
@@ -230,8 +231,8 @@ fill_bulk(const struct words *words, struct admin_fields *fields)
     fields->bulk.after = fields->id;
     fields->bulk.older_secs = (uint32_t)number(words, "older", 0);
     fields->bulk.reasons = (uint8_t)number(words, "reasons", 0);
-    if (place != NULL && strcmp(place, "dlq") != 0)
-        fields->bulk.scope = strcmp(place, "all") == 0 ? BULK_ALL : BULK_WAITING;
+    if (scope != NULL && strcmp(scope, "dlq") != 0)
+        fields->bulk.scope = strcmp(scope, "all") == 0 ? BULK_ALL : BULK_WAITING;
 }
 
 static void
@@ -241,7 +242,7 @@ on_admin(struct stage *stage, const struct words *words)
     struct admin_fields *fields = r->admin;
     r->code = (uint16_t)number(words, "code", 0);
     if (!find_command(word(words, 2), &fields->command))
-        complain(stage, "no such command", word(words, 2));
+        report_error(stage, "no such command", word(words, 2));
     fields->has_subscribe = option(words, "subscribe") != NULL;
     fields->subscribe_secs = (uint32_t)number(words, "subscribe", 0);
     fields->flag = option(words, "one") != NULL;
@@ -257,7 +258,7 @@ on_admin(struct stage *stage, const struct words *words)
     fill_publish(words, &fields->publish);
     fill_bulk(words, fields);
     if (fields->command == ADMIN_SETCFG && !fill_settings(words, 3, &fields->settings))
-        complain(stage, "no such setting", word(words, 3));
+        report_error(stage, "no such setting", word(words, 3));
     world_send(&stage->world, r);
 }
 
@@ -282,7 +283,7 @@ on_create(struct stage *stage, const struct words *words)
     struct record_settings_set set = {0};
     world_spec(&spec, word(words, 1));
     if (!fill_settings(words, 2, &set))
-        complain(stage, "no such setting", word(words, 2));
+        report_error(stage, "no such setting", word(words, 2));
     for (uint32_t i = 0; i < set.count; i++)
         spec.settings[set.items[i].id] = set.items[i].value;
     uint64_t batch;
@@ -312,10 +313,10 @@ on_operator(struct stage *stage, const struct words *words)
 }
 
 static bool
-take_one(struct stage *stage)
+submit_one(struct stage *stage)
 {
     bool is_sync;
-    const struct world_entry *entry = world_take(&stage->world, &is_sync);
+    const struct world_entry *entry = world_submit(&stage->world, &is_sync);
     if (entry != NULL)
         show_entry(&stage->show, blob_slice(entry->blob));
     return entry != NULL;
@@ -330,7 +331,7 @@ on_log(struct stage *stage, const struct words *words)
         world_commit_one(w);
         return;
     }
-    while (take_one(stage))
+    while (submit_one(stage))
         ;
     while (strcmp(what, "commit") == 0 && world_commit_one(w))
         ;
@@ -347,21 +348,21 @@ on_world(struct stage *stage, const struct words *words)
         world_stop(w);
     else if (strcmp(what, "fail-over") == 0)
         world_fail_over(w);
-    else if (strcmp(what, "hand-over") == 0)
-        world_hand_over(w);
-    else if (strcmp(what, "pass-on") == 0)
+    else if (strcmp(what, "transfer") == 0)
+        world_transfer_leadership(w);
+    else if (strcmp(what, "begin-transfer") == 0)
         (void)broker_begin_transfer(w->b);
-    else if (strcmp(what, "keep") == 0)
+    else if (strcmp(what, "abort-transfer") == 0)
         broker_abort_transfer(w->b);
-    else if (strcmp(what, "hold") == 0)
+    else if (strcmp(what, "fence") == 0)
         broker_pause_output(w->b, true);
-    else if (strcmp(what, "unhold") == 0)
+    else if (strcmp(what, "unfence") == 0)
         broker_pause_output(w->b, false);
     else
         broker_barrier(w->b);
 }
 
-/* "+500ms", "+3s". */
+/* Advances the time by an amount such as "+500ms" or "+3s". */
 static void
 on_tick(struct stage *stage, const struct words *words)
 {
@@ -370,7 +371,7 @@ on_tick(struct stage *stage, const struct words *words)
     if (strcmp(unit, "s") == 0)
         ms *= 1000;
     else if (strcmp(unit, "ms") != 0)
-        complain(stage, "no such time", word(words, 1));
+        report_error(stage, "no such time", word(words, 1));
     world_tick(&stage->world, ms);
 }
 
@@ -390,24 +391,43 @@ static const struct {
     const char *name;
     void (*run)(struct stage *stage, const struct words *words);
 } events[] = {
-    {"login", on_login},        {"verified", on_verified},    {"publish", on_publish},
-    {"ack", on_settle},         {"nack", on_settle},          {"capacity", on_simple},
-    {"logout", on_simple},      {"refused", on_simple},       {"admin", on_admin},
-    {"close", on_signal},       {"progress", on_signal},      {"create", on_create},
-    {"delete", on_operator},    {"redrive", on_operator},     {"take", on_log},
-    {"commit", on_log},         {"commit-one", on_log},       {"lead", on_world},
-    {"stop-leading", on_world}, {"fail-over", on_world},      {"hand-over", on_world},
-    {"pass-on", on_world},      {"keep", on_world},           {"hold", on_world},
-    {"unhold", on_world},       {"barrier", on_world},        {"tick", on_tick},
-    {"live", on_live},          {"end-session", on_operator},
+    {"login", on_login},
+    {"verified", on_verified},
+    {"publish", on_publish},
+    {"ack", on_settle},
+    {"nack", on_settle},
+    {"capacity", on_simple},
+    {"logout", on_simple},
+    {"refused", on_simple},
+    {"admin", on_admin},
+    {"close", on_signal},
+    {"progress", on_signal},
+    {"create", on_create},
+    {"delete", on_operator},
+    {"redrive", on_operator},
+    {"submit", on_log},
+    {"commit", on_log},
+    {"commit-one", on_log},
+    {"lead", on_world},
+    {"stop-leading", on_world},
+    {"fail-over", on_world},
+    {"transfer", on_world},
+    {"begin-transfer", on_world},
+    {"abort-transfer", on_world},
+    {"fence", on_world},
+    {"unfence", on_world},
+    {"barrier", on_world},
+    {"tick", on_tick},
+    {"live", on_live},
+    {"end-session", on_operator},
 };
 
 static void
 show_rpcs(struct stage *stage)
 {
-    struct mail_list chain = {NULL, NULL};
+    struct mail_list pending = {NULL, NULL};
     struct rpc_msg *rpc;
-    while ((rpc = world_rpc(&stage->world, &chain)) != NULL) {
+    while ((rpc = world_rpc(&stage->world, &pending)) != NULL) {
         show_rpc(&stage->show, rpc);
         rpc_free(rpc);
     }
@@ -424,12 +444,12 @@ stage_event(struct stage *stage, const char *line)
     while (i < count && strcmp(events[i].name, word(&words, 0)) != 0)
         i++;
     if (i == count) {
-        complain(stage, "no such event", line);
+        report_error(stage, "no such event", line);
         return;
     }
     events[i].run(stage, &words);
     show_rpcs(stage);
     const char *fault = world_check(&stage->world);
     if (fault != NULL)
-        complain(stage, "check", fault);
+        report_error(stage, "check", fault);
 }

@@ -1,5 +1,5 @@
-/* Events: the lines of a transcript, carried out on a world. tests/trace/README lists
- * them. */
+/* Executes the events of a transcript on a test broker. tests/trace/README lists the
+ * events. */
 #ifndef HF_TESTS_TRACE_EVENTS_H
 #define HF_TESTS_TRACE_EVENTS_H
 
@@ -9,13 +9,14 @@
 struct stage {
     struct world world;
     struct show show;
-    struct bytes out; /* what the last event gave */
-    bool is_broken;   /* a check failed, or a line was not understood */
+    struct bytes out; /* The output of the last event. */
+    bool is_broken;   /* A check failed, or a line was invalid. */
 };
 
 void stage_init(struct stage *stage);
 void stage_fini(struct stage *stage);
-/* Carries out one line; what it gave is in stage->out as lines that begin with ">". */
+/* Executes one line, and stores its output in stage->out as lines that start with
+ * ">". */
 void stage_event(struct stage *stage, const char *line);
 
 #endif

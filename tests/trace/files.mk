@@ -1,4 +1,4 @@
-# The runner of the broker's transcripts. It shares the world of the broker's unit tests.
+# The runner of the broker's transcripts. It uses the fixture of the broker's unit tests.
 check_PROGRAMS += tests/trace/run-traces
 tests_trace_run_traces_SOURCES = \
 	tests/trace/run-traces.c \

@@ -1,11 +1,12 @@
-/* run-traces: plays transcripts of the broker and compares what it does.
+/* Runs broker transcripts and compares the output with the expected output.
  *
- *   run-traces [--update] FILE|FOLDER...
+ *   run-traces [--update] FILE|DIRECTORY...
  *
- * A transcript is sections that begin with "== title"; each starts with a new world. In
- * a section, lines that begin with "#" and empty lines are for the reader, lines that
- * begin with ">" are what the event before them gave, all others are events. --update
- * writes what was given into the file. The last line is "N passed, N failed". */
+ * A transcript consists of sections that start with "== title", each with a new broker.
+ * Empty lines and lines that start with "#" are comments. Lines that start with ">" are
+ * the expected output of the preceding event. All other lines are events. --update
+ * writes the actual output into the file. The last line printed is "N passed, N
+ * failed". */
 #include "queue/record_check.h"
 #include "tests/trace/events.h"
 
@@ -23,11 +24,11 @@ struct totals {
     bool is_update;
 };
 
-/* One section as it stands and as it was played. */
+/* The expected and the actual text of one section. */
 struct section {
     char title[LINE_MAX];
     struct bytes expected;
-    struct bytes given;
+    struct bytes actual;
     struct stage *stage;
 };
 
@@ -50,15 +51,15 @@ is_same_line(const char *a, const char *a_end, const char *b, const char *b_end)
     return a_end - a == b_end - b && memcmp(a, b, (size_t)(a_end - a)) == 0;
 }
 
-/* Both sides, the first dozen differences marked. Events are the same on both, so a
- * line that the other side has not is one that begins with ">". */
+/* Prints a diff with at most 12 differences. Both sides have the same events, so only
+ * lines that start with ">" can differ. */
 static void
-print_difference(const struct bytes *expected, const struct bytes *given)
+print_difference(const struct bytes *expected, const struct bytes *actual)
 {
     const char *a = (const char *)expected->data;
-    const char *b = (const char *)given->data;
+    const char *b = (const char *)actual->data;
     const char *a_end = a + expected->size;
-    const char *b_end = b + given->size;
+    const char *b_end = b + actual->size;
     for (unsigned shown = 0; (a < a_end || b < b_end) && shown < 12;) {
         const char *a_line = a < a_end ? line_end(a, a_end) : a_end;
         const char *b_line = b < b_end ? line_end(b, b_end) : b_end;
@@ -87,13 +88,13 @@ section_end(struct section *s, const char *file, struct totals *totals)
     if (s->stage == NULL)
         return;
     bool is_same = slice_equal(slice_of(s->expected.data, s->expected.size),
-                               slice_of(s->given.data, s->given.size));
+                               slice_of(s->actual.data, s->actual.size));
     bool is_valid = !s->stage->is_broken && (is_same || totals->is_update);
     totals->passed += is_valid;
     totals->failed += !is_valid;
     if (!is_valid) {
         printf("FAIL %s: %s\n", file, s->title);
-        print_difference(&s->expected, &s->given);
+        print_difference(&s->expected, &s->actual);
     }
     stage_fini(s->stage);
     free(s->stage);
@@ -105,7 +106,7 @@ section_begin(struct section *s, const char *line)
 {
     snprintf(s->title, sizeof s->title, "%s", line + 3);
     bytes_clear(&s->expected);
-    bytes_clear(&s->given);
+    bytes_clear(&s->actual);
     s->stage = calloc(1, sizeof *s->stage);
     if (s->stage == NULL)
         abort();
@@ -125,11 +126,11 @@ play_line(struct section *s, const char *line)
     put_line(&s->expected, line);
     if (line[0] == '>')
         return;
-    put_line(&s->given, line);
+    put_line(&s->actual, line);
     if (line[0] == '#' || line[0] == '\0')
         return;
     stage_event(s->stage, line);
-    bytes_put(&s->given, s->stage->out.data, s->stage->out.size);
+    bytes_put(&s->actual, s->stage->out.data, s->stage->out.size);
 }
 
 static bool
@@ -159,7 +160,7 @@ play_file(const char *file, struct totals *totals)
         bool is_title = strncmp(line, "== ", 3) == 0;
         if (is_title || section.stage == NULL) {
             if (section.stage != NULL)
-                bytes_put(&text, section.given.data, section.given.size);
+                bytes_put(&text, section.actual.data, section.actual.size);
             section_end(&section, file, totals);
             put_line(&text, line);
             if (is_title)
@@ -169,7 +170,7 @@ play_file(const char *file, struct totals *totals)
         }
     }
     if (section.stage != NULL)
-        bytes_put(&text, section.given.data, section.given.size);
+        bytes_put(&text, section.actual.data, section.actual.size);
     section_end(&section, file, totals);
     fclose(f);
     if (totals->is_update && !write_file(file, &text)) {
@@ -178,7 +179,7 @@ play_file(const char *file, struct totals *totals)
     }
     bytes_fini(&text);
     bytes_fini(&section.expected);
-    bytes_fini(&section.given);
+    bytes_fini(&section.actual);
 }
 
 static int

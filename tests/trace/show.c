@@ -1,4 +1,4 @@
-/* Show: a line for each record and parcel. */
+/* Formats records and RPC messages as transcript lines (see show.h). */
 #include "tests/trace/show.h"
 
 #include <assert.h>
@@ -291,10 +291,11 @@ show_rpc(struct show *show, const struct rpc_msg *rpc)
     } else if (rpc->kind == RPC_DELIVERY) {
         show_delivery(show, (const struct delivery *)(const void *)rpc);
     } else if (rpc->kind == RPC_REVOCATION) {
-        const struct revocation *notice = (const struct revocation *)(const void *)rpc;
-        bytes_printf(out, "> notice %" PRIu64 " %s %s\n", rpc->conn,
-                     notice->is_moved ? "moved" : "deleted",
-                     name_of(&show->messages, &notice->id));
+        const struct revocation *revocation =
+            (const struct revocation *)(const void *)rpc;
+        bytes_printf(out, "> revocation %" PRIu64 " %s %s\n", rpc->conn,
+                     revocation->is_moved ? "moved" : "deleted",
+                     name_of(&show->messages, &revocation->id));
     } else if (rpc->kind == RPC_PUSH) {
         const struct push *push = (const struct push *)(const void *)rpc;
         bytes_printf(out, "> push %" PRIu64 " ", rpc->conn);

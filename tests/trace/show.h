@@ -1,7 +1,7 @@
-/* Show: records and parcels as the lines of a transcript.
+/* Formats records and RPC messages as transcript lines.
  *
- * Message ids become #1, #2, ... and session ids S1, S2, ... in the order in which they
- * are first seen, so that a transcript does not depend on ids. */
+ * Message ids become #1, #2 and so on, and session ids become S1, S2 and so on, in the
+ * order of first appearance. A transcript therefore does not depend on actual ids. */
 #ifndef HF_TESTS_TRACE_SHOW_H
 #define HF_TESTS_TRACE_SHOW_H
 
@@ -18,17 +18,17 @@ struct names {
 struct show {
     struct names messages;
     struct names sessions;
-    struct bytes *out; /* borrowed */
+    struct bytes *out; /* Not owned. */
 };
 
 void show_init(struct show *show, struct bytes *out);
-/* The name of an id, a new one if it has none yet; valid until the next call but three.
- */
+/* Returns the name of an id, and assigns one if necessary. The result is valid for the
+ * next three calls. */
 const char *name_of(struct names *names, const struct uuid *id);
-/* "#3" or "S1": false when there is no such name. */
+/* Looks up a name such as "#3" or "S1". Returns false if it is unknown. */
 bool name_find(const struct names *names, const char *name, struct uuid *ret_id);
 
-/* "> entry written" or "synced", and a line for each record. */
+/* Prints "> entry written" or "> entry synced", and one line per record. */
 void show_entry(struct show *show, struct slice entry);
 void show_rpc(struct show *show, const struct rpc_msg *rpc);
 

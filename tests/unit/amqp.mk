@@ -1,10 +1,10 @@
-# The unit tests of src/protocol/amqp, with a real broker behind it, and of src/protocol/content.
+# Unit tests of src/protocol/amqp, which run against a real broker, and of src/protocol/content.
 AMQP_RIG = tests/unit/protocol/amqp/rig.c tests/unit/protocol/amqp/rig.h tests/unit/broker/world.c tests/unit/protocol/sockets.c
 check_PROGRAMS += tests/unit/test-amqp
 tests_unit_test_amqp_SOURCES = $(AMQP_RIG) \
 	tests/unit/protocol/amqp/main.c \
 	tests/unit/protocol/amqp/notation.c tests/unit/protocol/amqp/notation.h \
-	tests/unit/protocol/amqp/talk.c tests/unit/protocol/amqp/talk.h \
+	tests/unit/protocol/amqp/client.c tests/unit/protocol/amqp/client.h \
 	tests/unit/protocol/amqp/test_connection.c \
 	tests/unit/protocol/amqp/test_consumer.c \
 	tests/unit/protocol/amqp/test_content.c \

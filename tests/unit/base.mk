@@ -1,4 +1,4 @@
-# tests/unit/test-base: the unit tests of src/base, one file a module.
+# Unit tests of src/base, with one file for each module.
 check_PROGRAMS += tests/unit/test-base
 tests_unit_test_base_SOURCES = \
 	tests/unit/base/main.c \

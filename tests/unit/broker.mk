@@ -2,7 +2,7 @@
 check_PROGRAMS += tests/unit/test-broker
 tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/main.c tests/unit/broker/suites.h \
-	tests/unit/broker/calls.c tests/unit/broker/calls.h \
+	tests/unit/broker/api_helpers.c tests/unit/broker/api_helpers.h \
 	tests/unit/broker/model.c tests/unit/broker/model.h \
 	tests/unit/broker/model_events.c \
 	tests/unit/broker/news.c tests/unit/broker/news.h \
@@ -13,7 +13,7 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_bulk.c \
 	tests/unit/broker/test_api.c \
 	tests/unit/broker/test_clock.c \
-	tests/unit/broker/test_damaged.c \
+	tests/unit/broker/test_corrupt.c \
 	tests/unit/broker/test_entry_size.c \
 	tests/unit/broker/test_ids.c \
 	tests/unit/broker/test_keys.c \
@@ -25,8 +25,8 @@ tests_unit_test_broker_SOURCES = \
 	tests/unit/broker/test_rpc.c \
 	tests/unit/broker/test_queues.c \
 	tests/unit/broker/test_replay.c \
-	tests/unit/broker/test_room.c \
-	tests/unit/broker/test_rows.c \
+	tests/unit/broker/test_admission.c \
+	tests/unit/broker/test_stats.c \
 	tests/unit/broker/test_tasks.c \
 	tests/unit/broker/test_send.c \
 	tests/unit/broker/test_topics.c \

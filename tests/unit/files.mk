@@ -1,5 +1,6 @@
-# One program a folder, named tests/unit/test-FOLDER (check_PROGRAMS; run by tests/run unit).
-# What they share comes last in the line of libraries. Only what asserts has a call to wrap.
+# Each directory has one test program, tests/unit/test-DIRECTORY, which `tests/run unit` runs. UNIT_LIBS contains the
+# shared helpers and must be last in the link line. marks.c is in a library so that only programs with assertions link
+# its wrapper.
 check_LIBRARIES += tests/unit/libunit.a
 tests_unit_libunit_a_SOURCES = tests/unit/temp_dir.c tests/unit/temp_dir.h tests/unit/marks.c
 UNIT_LIBS = tests/unit/libunit.a $(CHECK_LIBS)

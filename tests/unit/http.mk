@@ -1,4 +1,4 @@
-# The unit tests of src/protocol/http, one file a module.
+# Unit tests of src/protocol/http, with one file for each module.
 check_PROGRAMS += tests/unit/test-http
 tests_unit_test_http_SOURCES = \
 	tests/unit/protocol/http/main.c \

@@ -1,6 +1,10 @@
-/* Marks: what an assertion that holds tells check, which writes it to the parent process at once, so that a crash can
- * be placed. A test that asserts a million times spends most of its time on that. So the first thousand of a test are
- * told, then one in a thousand: a crash came "after this point" all the same. */
+/* Limits the cost of passing assertions in the check library.
+ *
+ * Every passing assertion calls _mark_point(), which writes its position to the parent
+ * process so that a crash can be located. A test with a million assertions spends most
+ * of its time on those writes. This wrapper forwards the first thousand calls of a
+ * test, and then one call in a thousand. The report that a crash came "after this
+ * point" remains true. */
 #include <stdatomic.h>
 
 void __real__mark_point(const char *file, int line);
@@ -9,7 +13,7 @@ void __wrap__mark_point(const char *file, int line);
 void
 __wrap__mark_point(const char *file, int line)
 {
-    static atomic_uint reported; /* each test has a process of its own */
+    static atomic_uint reported; /* Each test runs in its own process. */
     unsigned count = atomic_fetch_add_explicit(&reported, 1, memory_order_relaxed);
     if (count < 1000 || count % 1000 == 0)
         __real__mark_point(file, line);

@@ -1,4 +1,4 @@
-# tests/unit/test-net: the unit tests of src/net, with a core that is made up.
+# Unit tests of src/net, which run against a fake core thread.
 check_PROGRAMS += tests/unit/test-net
 tests_unit_test_net_SOURCES = \
 	tests/unit/net/certificate.c tests/unit/net/certificate.h \
@@ -8,14 +8,14 @@ tests_unit_test_net_SOURCES = \
 	tests/unit/net/rig.c tests/unit/net/rig.h \
 	tests/unit/net/suites.h \
 	tests/unit/net/test_flow.c \
-	tests/unit/net/test_hostile.c \
+	tests/unit/net/test_invalid_input.c \
 	tests/unit/net/test_limits.c \
 	tests/unit/net/test_line.c \
 	tests/unit/net/test_login.c \
 	tests/unit/net/test_many.c \
 	tests/unit/net/test_node.c \
 	tests/unit/net/test_metrics_listener.c \
-	tests/unit/net/test_parts.c \
-	tests/unit/net/test_unread.c \
+	tests/unit/net/test_admission.c \
+	tests/unit/net/test_memory.c \
 	tests/unit/net/test_waiting.c
 tests_unit_test_net_LDADD = $(NET_LIBS) $(UNIT_LIBS)

@@ -1,12 +1,13 @@
-/* Quiet: for tests whose subject complains because it has to: an assertion that holds,
- * a line in the log, an error for people. Nobody is to read it when they pass. */
+/* Hides the expected output on stderr of tests that trigger an assertion, a log line or
+ * an error message on purpose. */
 #ifndef HF_TESTS_UNIT_QUIET_H
 #define HF_TESTS_UNIT_QUIET_H
 
 #include <stdio.h>
 #include <stdlib.h>
 
-/* A fixture; Check's own words go to standard output. TEST_LOG=1 shows all. */
+/* Redirects stderr to /dev/null unless TEST_LOG is set. The check library writes its
+ * own results to stdout. */
 static inline void
 quiet(void)
 {

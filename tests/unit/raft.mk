@@ -1,5 +1,5 @@
-# The unit tests of raft/. Copies of the log in which single rules can be broken (tests/mutants)
-# prove that each would be missed.
+# The unit tests of raft/. They link mutants of the Raft log (tests/mutants), in which single rules can be disabled, to
+# prove that each rule is necessary.
 check_PROGRAMS += tests/unit/test-raft
 tests_unit_test_raft_SOURCES = \
 	tests/unit/raft/main.c tests/unit/raft/suites.h \
@@ -9,11 +9,11 @@ tests_unit_test_raft_SOURCES = \
 	tests/unit/raft/scenario.c tests/unit/raft/scenario.h \
 	tests/unit/raft/test_change.c \
 	tests/unit/raft/test_conflict.c \
-	tests/unit/raft/test_heard.c \
+	tests/unit/raft/test_learn_commit.c \
 	tests/unit/raft/test_disk.c \
 	tests/unit/raft/test_disk_quarantine.c \
 	tests/unit/raft/test_disk_check.c \
-	tests/unit/raft/test_disk_damage.c \
+	tests/unit/raft/test_disk_corruption.c \
 	tests/unit/raft/test_disk_failures.c \
 	tests/unit/raft/test_disk_full.c \
 	tests/unit/raft/test_disk_install.c \

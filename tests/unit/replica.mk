@@ -1,4 +1,4 @@
-# The unit tests of src/replica, with disks in memory.
+# The unit tests of src/replica, which use in-memory disks.
 check_PROGRAMS += tests/unit/test-replica
 tests_unit_test_replica_SOURCES = \
 	tests/unit/replica/main.c \

@@ -1,4 +1,4 @@
-# The unit tests of src/protocol/smq, one file a module.
+# Unit tests of src/protocol/smq, with one file for each module.
 check_PROGRAMS += tests/unit/test-smq
 tests_unit_test_smq_SOURCES = \
 	tests/unit/protocol/smq/main.c \

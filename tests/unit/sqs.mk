@@ -1,4 +1,4 @@
-# The unit tests of src/protocol/sqs, and the requests of real clients.
+# Unit tests of src/protocol/sqs, including requests recorded from real clients.
 check_PROGRAMS += tests/unit/test-sqs
 tests_unit_test_sqs_SOURCES = \
 	tests/unit/protocol/sqs/core.c tests/unit/protocol/sqs/core.h \

@@ -1,4 +1,4 @@
-/* Folder: made, filled and removed. */
+/* Implements the temporary directory helpers. */
 #include "tests/unit/temp_dir.h"
 
 #include <check.h>

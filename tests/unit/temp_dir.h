@@ -1,13 +1,16 @@
-/* Folder: files that a test needs, below a folder of its own (mkdtemp()). */
+/* Creates and removes test files below a temporary directory, which the test creates
+ * with mkdtemp(). */
 #ifndef HF_TESTS_UNIT_TEMP_DIR_H
 #define HF_TESTS_UNIT_TEMP_DIR_H
 
 #include "base/status.h"
 
-/* A file below root, with all folders on the way. */
+/* Writes formatted text to the file root/name and creates any missing parent
+ * directories. */
 void dir_put(const char *root, const char *name, const char *format, ...)
     PRINTF_LIKE(3, 4);
-/* With all that is in it. */
+
+/* Removes root and all its contents. */
 void dir_remove(const char *root);
 
 #endif

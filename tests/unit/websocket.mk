@@ -1,4 +1,4 @@
-# The unit tests of src/protocol/websocket, one file a module.
+# Unit tests of src/protocol/websocket, with one file for each module.
 check_PROGRAMS += tests/unit/test-websocket
 tests_unit_test_websocket_SOURCES = \
 	tests/unit/protocol/websocket/test_host.c \

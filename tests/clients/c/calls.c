@@ -1,5 +1,8 @@
-/* calls URL LOGIN-FILE CA-FILE: what scenarios.json cannot ask, because only the C library
- * has it: threads, callbacks, limits of a consumer. Wants an empty queue, and leaves one. */
+/* Tests the features that only the C library has, which scenarios.json cannot cover:
+ * threads, callbacks and consumer limits.
+ *
+ * Usage: calls URL LOGIN-FILE CA-FILE. The queue must be empty, and is empty again
+ * afterwards. */
 #include "client/holdfast.h"
 
 #include <assert.h>
@@ -33,7 +36,7 @@ expect(const char *body)
 }
 
 static void
-what_would_end_the_connection_is_refused_at_once(void)
+invalid_messages_are_rejected_before_sending(void)
 {
     const struct holdfast_publication bad[] = {
         {.text = "\xff"},
@@ -47,13 +50,13 @@ what_would_end_the_connection_is_refused_at_once(void)
 }
 
 static void
-confirm_cb(const struct holdfast_publish_result *logged_reply,
+confirm_cb(const struct holdfast_publish_result *result,
            const struct holdfast_error *error,
            void *next)
 {
     const struct holdfast_publication m = {.text = next};
     sigset_t blocked;
-    assert(error == NULL && strlen(logged_reply->id) == HOLDFAST_ID_SIZE - 1);
+    assert(error == NULL && strlen(result->id) == HOLDFAST_ID_SIZE - 1);
     assert(pthread_sigmask(SIG_BLOCK, NULL, &blocked) == 0);
     assert(sigismember(&blocked, SIGPIPE) && sigismember(&blocked, SIGTERM));
     assert(publish(m) == HOLDFAST_INVALID);
@@ -84,7 +87,7 @@ keep_cb(struct holdfast_message *m, void *context)
 }
 
 static void
-what_is_kept_goes_back_and_an_idle_consumer_returns(void)
+unacked_messages_are_requeued_and_idle_consumers_time_out(void)
 {
     const struct holdfast_consume_options idle = {.idle_timeout_ms = 50};
     assert(publish((struct holdfast_publication){.text = "kept"}) == 0);
@@ -131,9 +134,9 @@ main(int argc, char **argv)
     const struct holdfast_options options = {
         .urls = argv[1], .login = argv[2], .ca = argv[3], .max_pending = 1};
     assert(holdfast_connect(&options, &client, NULL) == 0);
-    what_would_end_the_connection_is_refused_at_once();
+    invalid_messages_are_rejected_before_sending();
     a_callback_may_publish_but_not_wait();
-    what_is_kept_goes_back_and_an_idle_consumer_returns();
+    unacked_messages_are_requeued_and_idle_consumers_time_out();
     threads_share_a_client_and_one_stop_ends_all();
     assert(holdfast_close(client, NULL) == 0);
     return 0;

@@ -1,5 +1,7 @@
-/* The driver of libholdfast for scenarios.json: driver publish|consume NAME=VALUE...
- * It does that one job, and prints a line of JSON for all that happens. */
+/* The libholdfast driver for scenarios.json. It publishes or consumes, and prints each
+ * event as a line of JSON. ../README.md specifies its interface.
+ *
+ * Usage: driver publish|consume NAME=VALUE... */
 #include "base/json.h"
 #include "client/holdfast.h"
 
@@ -77,7 +79,7 @@ event_print(struct event *e)
 }
 
 static void
-say(const char *name, const struct holdfast_error *error)
+emit(const char *name, const struct holdfast_error *error)
 {
     struct event e;
     event_begin(&e, name, error);
@@ -95,25 +97,25 @@ listener_cb(enum holdfast_event event,
         [HOLDFAST_SESSION_LOST] = "session-lost",
     };
     (void)context;
-    say(names[event], reason);
+    emit(names[event], reason);
 }
 
 /* --- Publishing --- */
 
 static void
-confirm_cb(const struct holdfast_publish_result *logged_reply,
+confirm_cb(const struct holdfast_publish_result *result,
            const struct holdfast_error *error,
            void *n)
 {
     struct event e;
     event_begin(&e, error == NULL ? "published" : "failed", error);
     json_put_u64(&e.w, "n", (uintptr_t)n);
-    event_put(&e, "id", logged_reply != NULL ? logged_reply->id : NULL);
+    event_put(&e, "id", result != NULL ? result->id : NULL);
     event_print(&e);
     pending--;
 }
 
-/* In place. Returns the new size. */
+/* Decodes hexadecimal text in place and returns the new size. */
 static size_t
 unhex(char *text, size_t size)
 {
@@ -127,7 +129,8 @@ publish_one(const struct holdfast_publication *m, uintptr_t n)
 {
     struct holdfast_error error;
     struct event e;
-    /* A scenario's timeout begins when there is room, the library's with the call. */
+    /* A scenario's timeout starts when the message is accepted, but the library's
+     * timeout starts with the call. So wait until the library can accept it. */
     while (m->timeout_ms != 0 && pending > 0 && pending == number("max-pending"))
         (void)usleep(POLL_US);
     pending++;
@@ -183,7 +186,7 @@ publish(struct holdfast_error *error)
 /* --- Consuming --- */
 
 static void
-say_message(const struct holdfast_message *m)
+emit_message(const struct holdfast_message *m)
 {
     struct event e;
     struct bytes hex = {0};
@@ -215,7 +218,7 @@ static enum holdfast_verdict
 handler_cb(struct holdfast_message *m, void *gate)
 {
     struct slice body = slice_of(m->body, m->size);
-    say_message(m);
+    emit_message(m);
     while (slice_begins_with(body, "wait") && access(gate, F_OK) != 0)
         (void)usleep(POLL_US);
     if (slice_begins_with(body, "fail") && m->deliveries < 3)
@@ -261,15 +264,15 @@ main(int argc, char **argv)
     };
     struct holdfast *connected = NULL;
     struct holdfast_error error;
-    (void)signal(SIGPIPE, SIG_DFL); /* the library must never let one through */
+    (void)signal(SIGPIPE, SIG_DFL); /* The library must never raise SIGPIPE. */
     (void)signal(SIGTERM, stop_cb);
     int code = holdfast_connect(&options, &connected, &error);
     client = connected;
     if (code == 0 && !is_stopped)
         code = strcmp(argv[1], "publish") == 0 ? publish(&error) : consume(&error);
     if (code != 0)
-        say("error", &error);
+        emit("error", &error);
     client = NULL;
-    say("closed", holdfast_close(connected, &error) != 0 ? &error : NULL);
+    emit("closed", holdfast_close(connected, &error) != 0 ? &error : NULL);
     return EXIT_SUCCESS;
 }

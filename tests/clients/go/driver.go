@@ -1,4 +1,4 @@
-// The driver of the Go library; ../README.md has the contract.
+// The Go library's driver for scenarios.json. ../README.md specifies its interface.
 package main
 
 import (
@@ -28,7 +28,7 @@ func number(name string) int {
 
 func seconds(name string) time.Duration { return time.Duration(number(name)) * time.Second }
 
-func say(event string, line fields, err error) {
+func emit(event string, line fields, err error) {
 	line["event"] = event
 	var failure *holdfast.Error
 	if errors.As(err, &failure) {
@@ -61,7 +61,7 @@ func publish(queue *holdfast.Queue) error {
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		pending := queue.Submit(ctx, body, options)
-		say("accepted", fields{"n": n}, nil)
+		emit("accepted", fields{"n": n}, nil)
 		if args["timeout"] != "" {
 			time.AfterFunc(seconds("timeout"), cancel)
 		}
@@ -70,9 +70,9 @@ func publish(queue *holdfast.Queue) error {
 			defer results.Done()
 			defer cancel()
 			if result := <-pending; result.Err != nil {
-				say("failed", fields{"n": n}, result.Err)
+				emit("failed", fields{"n": n}, result.Err)
 			} else {
-				say("published", fields{"n": n, "id": result.ID}, nil)
+				emit("published", fields{"n": n, "id": result.ID}, nil)
 			}
 		}(n)
 	}
@@ -90,7 +90,7 @@ func handle(_ context.Context, m holdfast.Message) error {
 	if m.Binary {
 		line["body"], line["hex"] = nil, hex.EncodeToString(m.Body)
 	}
-	say("message", line, nil)
+	emit("message", line, nil)
 	switch {
 	case strings.HasPrefix(text, "wait"):
 		for _, err := os.Stat(args["gate"]); err != nil; _, err = os.Stat(args["gate"]) {
@@ -114,7 +114,7 @@ func main() {
 	queue, err := holdfast.Connect(ctx, args["urls"], holdfast.Options{
 		Login:          args["login"],
 		CA:             args["ca"],
-		Listener:       func(event holdfast.Event) { say(event.Type, fields{}, event.Err) },
+		Listener:       func(event holdfast.Event) { emit(event.Type, fields{}, event.Err) },
 		ConnectTimeout: seconds("connect-timeout"),
 		OutageTimeout:  seconds("outage-timeout"),
 		CloseTimeout:   seconds("close-timeout"),
@@ -122,7 +122,7 @@ func main() {
 		MaxPending:     number("max-pending"),
 	})
 	if err != nil {
-		say("error", fields{}, err)
+		emit("error", fields{}, err)
 		return
 	}
 	if args["cancel"] != "" {
@@ -140,7 +140,7 @@ func main() {
 		err = queue.Consume(ctx, options, handle)
 	}
 	if err != nil {
-		say("error", fields{}, err)
+		emit("error", fields{}, err)
 	}
-	say("closed", fields{}, queue.Close())
+	emit("closed", fields{}, queue.Close())
 }

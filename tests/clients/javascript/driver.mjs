@@ -1,4 +1,4 @@
-// The driver of the JavaScript library; ../README.md has the contract.
+// The JavaScript library's driver for scenarios.json. ../README.md specifies its interface.
 import { existsSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { HoldfastError, connect, reject } from "holdfast";
@@ -6,7 +6,7 @@ import { HoldfastError, connect, reject } from "holdfast";
 const [job, ...pairs] = process.argv.slice(2);
 const args = Object.fromEntries(pairs.map((pair) => pair.split(/=(.*)/)));
 const number = (name) => args[name] && Number(args[name]);
-const say = (event, fields = {}) => process.stdout.write(JSON.stringify({ event, ...fields }) + "\n");
+const emit = (event, fields = {}) => process.stdout.write(JSON.stringify({ event, ...fields }) + "\n");
 let isStopped = false;
 
 function failure(error) {
@@ -33,11 +33,11 @@ async function publish(queue) {
       topic: args.topic,
       signal: args.timeout && AbortSignal.timeout(number("timeout") * 1000),
     });
-    say("accepted", { n });
+    emit("accepted", { n });
     results.push(
       result.then(
-        (id) => say("published", { n, id }),
-        (error) => say("failed", { n, ...failure(error) }),
+        (id) => emit("published", { n, id }),
+        (error) => emit("failed", { n, ...failure(error) }),
       ),
     );
   }
@@ -47,7 +47,7 @@ async function publish(queue) {
 /** @param {import("holdfast").Message} message */
 async function handle({ body, receivedAt, acceptedAt, ...rest }) {
   const content = typeof body === "string" ? { body } : { hex: Buffer.from(body).toString("hex") };
-  say("message", { ...rest, ...content, receivedAt: receivedAt.getTime() / 1000, acceptedAt: acceptedAt?.getTime() });
+  emit("message", { ...rest, ...content, receivedAt: receivedAt.getTime() / 1000, acceptedAt: acceptedAt?.getTime() });
   const text = content.body ?? "";
   while (text.startsWith("wait") && !existsSync(args.gate)) await sleep(20);
   if (text.startsWith("fail") && rest.deliveries < 3) throw new Error(text);
@@ -58,7 +58,7 @@ try {
   const queue = await connect(args.urls.split(","), {
     login: args.login,
     ca: args.ca,
-    listener: ({ type, error }) => say(type, { reason: error?.message }),
+    listener: ({ type, error }) => emit(type, { reason: error?.message }),
     connectTimeout: number("connect-timeout"),
     outageTimeout: number("outage-timeout"),
     closeTimeout: number("close-timeout"),
@@ -76,7 +76,7 @@ try {
         ),
   ]);
   isStopped = true;
-  say("closed", await queue.close().then(() => ({}), failure));
+  emit("closed", await queue.close().then(() => ({}), failure));
 } catch (error) {
-  say("error", failure(error));
+  emit("error", failure(error));
 }

@@ -1,4 +1,4 @@
-"""The driver of the Python library; ../README.md has the contract."""
+"""The Python library's driver for scenarios.json. ../README.md specifies its interface."""
 
 import asyncio
 import json
@@ -18,17 +18,17 @@ def numbers(*names: str) -> dict[str, Any]:
     return {name.replace("-", "_"): int(args[name]) for name in names if name in args}
 
 
-def say(event: str, **fields: object) -> None:
+def emit(event: str, **fields: object) -> None:
     print(json.dumps({"event": event, **fields}), flush=True)
 
 
 def report(n: int, result: asyncio.Future[str]) -> None:
     try:
-        say("published", n=n, id=result.result())
+        emit("published", n=n, id=result.result())
     except HoldfastError as error:
-        say("failed", n=n, code=error.code, reason=error.reason)
+        emit("failed", n=n, code=error.code, reason=error.reason)
     except asyncio.CancelledError:
-        say("failed", n=n, code=903, reason="cancelled")
+        emit("failed", n=n, code=903, reason="cancelled")
 
 
 async def publish(queue: Queue) -> None:
@@ -41,9 +41,9 @@ async def publish(queue: Queue) -> None:
         try:
             result = await queue.submit(bytes.fromhex(line) if "hex" in args else line, **options)
         except HoldfastError as error:
-            say("failed", n=n, code=error.code, reason=error.reason)
+            emit("failed", n=n, code=error.code, reason=error.reason)
             continue
-        say("accepted", n=n)
+        emit("accepted", n=n)
         result.add_done_callback(partial(report, n))
         results.append(result)
         if "timeout" in args:
@@ -54,7 +54,7 @@ async def publish(queue: Queue) -> None:
 
 async def handle(message: Message) -> None:
     text = message.body if isinstance(message.body, str) else ""
-    say(
+    emit(
         "message",
         id=message.id,
         body=text,
@@ -82,7 +82,7 @@ async def main() -> None:
         args["urls"],
         login=args["login"],
         ca=args["ca"],
-        listener=lambda event: say(event.type, reason=str(event.error or "")),
+        listener=lambda event: emit(event.type, reason=str(event.error or "")),
         **numbers("connect-timeout", "outage-timeout", "close-timeout", "dedup-window", "max-pending"),
     )
     work = asyncio.create_task(
@@ -96,12 +96,12 @@ async def main() -> None:
         work.result()
     try:
         await queue.close()
-        say("closed")
+        emit("closed")
     except HoldfastError as error:
-        say("closed", code=error.code, reason=error.reason)
+        emit("closed", code=error.code, reason=error.reason)
 
 
 try:
     asyncio.run(main())
 except HoldfastError as error:
-    say("error", code=error.code, reason=error.reason)
+    emit("error", code=error.code, reason=error.reason)

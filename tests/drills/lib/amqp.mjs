@@ -1,31 +1,32 @@
-// The drill `amqp`. Clients do what FAILOVER in holdfast-amqp(7) advises. A body names what was sent, a delivery tag what was
-// stored. One sender has no dedup ids: what it has stored twice shows that the kills hit transfers on their way.
+// The amqp drill. The clients follow the FAILOVER section of holdfast-amqp(7). A body identifies a publish, and a
+// delivery tag identifies a stored message. One sender uses no deduplication ids, so its duplicates show that the kills
+// interrupt transfers.
 import { Connection } from "../../e2e/amqp.mjs";
 import { Cluster, sleep, until } from "../../e2e/lib.mjs";
 
 const KILLS = Number(process.argv[2]);
-const AT_ONCE = 100; // transfers of a link
-const BETWEEN_KILLS = 2000; // settled messages
-const BACKLOG = 3000; // from which on senders wait
-const PATIENCE_MS = 120000;
+const AT_ONCE = 100; // Concurrent transfers per link.
+const BETWEEN_KILLS = 2000; // In settled messages.
+const BACKLOG = 3000; // Senders pause above this backlog.
+const TIMEOUT_MS = 120000;
 if (!Number.isInteger(KILLS) || KILLS < 1) {
   console.error("usage: amqp [KILLS]");
   process.exit(2);
 }
 
-const accepted = new Set(); // bodies, by the server
-const tagOfBody = new Map(); // of all that were received
+const accepted = new Set(); // The bodies that the server accepted.
+const tagOfBody = new Map(); // For every received message.
 const settled = new Map(); // by tag: { deliveryCount, number }
 const storedTwice = new Set();
 const cameBack = [];
-const surprises = [];
+const errors = [];
 let sentAgain = 0;
 let isSending = true;
 
 const cluster = await Cluster.up({ set: { "election-timeout-ms": 1000 } });
 const { nodes, queue, access_key: key } = cluster.info;
 
-/** Calls use() with a connection to one node after the other, while there is work. */
+/** Calls use() with a connection to each node in rotation while hasWork() is true. */
 async function stayConnected(first, hasWork, use) {
   for (let i = first; hasWork(); i++) {
     const node = nodes[i % nodes.length];
@@ -34,7 +35,7 @@ async function stayConnected(first, hasWork, use) {
       connection = await (i % 2 ? Connection.open(node.amqps, { key, tls: { ca: cluster.ca } }) : Connection.open(node.amqp));
       await use(connection);
     } catch (error) {
-      if (!/^(ended|amqp:connection:forced)/.test(error.message)) surprises.push(error.message);
+      if (!/^(ended|amqp:connection:forced)/.test(error.message)) errors.push(error.message);
     }
     connection?.end();
     await sleep(20);
@@ -60,7 +61,8 @@ function send(name, first) {
   });
 }
 
-/** settledBefore: how many were settled when the link began. An older link may still bring a dead leader's earlier delivery. */
+/** settledBefore is the number of settled messages when the link was attached. An older link may still receive an
+ * earlier delivery from a dead leader. */
 async function consume(receiver, message, settledBefore) {
   const { body, delivery_count: deliveryCount } = message;
   const tag = message.delivery.tag.toString("hex");
@@ -82,10 +84,10 @@ function receive(first) {
 
 function progress() {
   const goal = settled.size + BETWEEN_KILLS;
-  return until(() => settled.size >= goal, PATIENCE_MS);
+  return until(() => settled.size >= goal, TIMEOUT_MS);
 }
 
-// A leader that is simply killed has seldom anything uncommitted: it is faster than these clients. With its followers frozen it has.
+// A leader is faster than these clients, so it rarely has uncommitted entries unless its followers are paused.
 const each = (verb, ids) => Promise.all(ids.map((id) => cluster.command(verb, id)));
 const WAYS_TO_KILL = [
   (leader) => cluster.command("kill", leader),
@@ -118,19 +120,19 @@ try {
     await progress();
   }
   isSending = false;
-  await until(() => isSent && cluster.ctl(1, "queue", "show", queue).messages === 0, PATIENCE_MS, 200);
+  await until(() => isSent && cluster.ctl(1, "queue", "show", queue).messages === 0, TIMEOUT_MS, 200);
 } catch (error) {
-  surprises.push(`the drill did not come to its end: ${error.stack}`);
+  errors.push(`the drill did not finish: ${error.stack}`);
 } finally {
   cluster.down();
 }
 
 const faults = Object.entries({
   "nothing accepted is lost": [...accepted].filter((body) => !tagOfBody.has(body)),
-  "nothing is invented": [...tagOfBody.keys()].filter((body) => !accepted.has(body)),
+  "every received message was published": [...tagOfBody.keys()].filter((body) => !accepted.has(body)),
   "nothing with a dedup id is stored twice": [...storedTwice].filter((body) => !body.startsWith("bare")),
-  "nothing settled comes back": cameBack,
-  "clients see no error but the end of a connection": surprises,
+  "no settled message is redelivered": cameBack,
+  "clients see no error but the end of a connection": errors,
 });
 console.log(`${KILLS} kills; ${accepted.size} accepted, ${settled.size} settled, ${sentAgain} sent again, ${storedTwice.size} stored twice`);
 for (const [check, found] of faults) console.log(found.length > 0 ? `FAIL ${check}: ${found.length}, as ${found.slice(0, 5).join("; ")}` : `ok   ${check}`);

@@ -1,4 +1,4 @@
-// The drill `archive`.
+// The archive drill (tests/drills/archive).
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, statfsSync } from "node:fs";
@@ -39,7 +39,7 @@ for (const nodes of [[1], [1, 2, 3]]) describe(`${nodes.length} nodes`, () => {
     rmSync(cluster.dir, { recursive: true });
   });
 
-  test("P1 a power cut of all takes nothing of durability 2 out of the archive", async () => {
+  test("the archive keeps durability-2 messages when all nodes lose power", async () => {
     for (let cut = 0; cut < Number(process.env.DRILL_CUTS); cut++) {
       const confirmed = [];
       const client = await t.client("news", "publisher");
@@ -58,7 +58,7 @@ for (const nodes of [[1], [1, 2, 3]]) describe(`${nodes.length} nodes`, () => {
     }
   });
 
-  if (nodes.length > 1) test("a disk that somebody else fills costs that node its copies, until it has room again", async () => {
+  if (nodes.length > 1) test("a node drops its archive copies when its disk fills, and fetches them when space returns", async () => {
     const data = join(cluster.dir, "node2", "data");
     const { bfree, bsize } = statfsSync(data);
     await run("fallocate", ["-l", bfree * bsize - 40e6, join(data, "ballast")]);
@@ -68,9 +68,9 @@ for (const nodes of [[1], [1, 2, 3]]) describe(`${nodes.length} nodes`, () => {
     await same();
   });
 
-  test("full disks cost the oldest segments, and no publish", async () => {
+  test("full disks trim the oldest segments and reject no publish", async () => {
     await publish(120);
-    await same(nodes.filter((id) => id !== 2)); // XFS has less room than the majority
+    await same(nodes.filter((id) => id !== 2)); // Node 2 uses XFS and has less space than the others.
     const { topics: [news], nodes: reports, lost } = await t.json("archive status");
     assert.ok(news.bytes > 50e6 && news.bytes < 400e6, `${news.bytes} bytes are kept`);
     assert.ok(reports.every((r) => r.file_bytes > 0.7 * news.bytes), JSON.stringify(reports));

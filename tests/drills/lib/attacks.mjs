@@ -1,8 +1,8 @@
-// The cases of tests/drills/hostile. run(trial) attacks, and throws when a promise of its own is broken; what
-// prepare(trial) does is not counted. hostile.mjs has the trial, and the promises of all cases.
+// The SQS and SMQ cases of tests/drills/hostile. A case's run(trial) attacks, and throws if one of its own checks
+// fails. Its prepare(trial) is not measured. hostile.mjs defines Trial and the checks that apply to all cases.
 import assert from "node:assert/strict";
 import { sleep, until } from "../../e2e/lib.mjs";
-import { elements, httpRequest, outcome, smqRequest, sqsRequest } from "../../e2e/pull.mjs";
+import { elements, httpRequest, outcome, smqRequest, sqsRequest } from "../../e2e/sqs_smq.mjs";
 
 export const MIB = 1 << 20;
 export const ATTACK_MS = 4000;
@@ -12,24 +12,24 @@ export const repeated = (bytes, count) => Buffer.concat(Array(count).fill(bytes)
 const longMessage = (t, character = "x") => t.sqs("SendMessage", { MessageBody: character.repeat(MIB) });
 const peek = (t) => smqRequest(t.key, "GET", `${MESSAGES}?peekonly=true&numOfMessages=16`);
 
-/** Each connection asks again as soon as it is answered. */
+/** Repeats the request on each connection as soon as the response arrives. */
 export async function hammer(connections, request) {
   const end = Date.now() + ATTACK_MS;
   await Promise.all(connections.map(async (c) => { while (Date.now() < end && (await c.ask(request)).status !== 0); }));
 }
 
-/** Each connection sends the bytes, and reads nothing. */
+/** Sends the bytes on each connection and reads nothing. */
 export async function dump(connections, bytes, ms = ATTACK_MS) {
   for (const c of connections) c.socket.pause().write(bytes);
   await sleep(ms);
 }
 
-/** Sixteen messages of a MiB, each six times as long in XML. */
+/** Publishes 16 messages of 1 MiB, which XML escaping makes six times as long. */
 async function fillWithQuotes(t) {
   for (let i = 0; i < 16; i++) await t.expect(longMessage(t, '"'));
 }
 
-/** Nothing is committed meanwhile, as when the disks are slow. */
+/** Runs act() with the followers stopped, so that nothing commits, as with slow disks. */
 async function withoutFollowers(t, act) {
   const began = Date.now();
   for (const { pid } of t.followers) process.kill(pid, "SIGSTOP");
@@ -44,7 +44,7 @@ async function withoutFollowers(t, act) {
 export const attacks = {
   // --- Without a key ---
 
-  "slow-heads": {
+  "slow-headers": {
     async run(t) {
       const all = await t.open(2000);
       await dump(all, `POST / HTTP/1.1\r\nfiller: ${"x".repeat(7000)}`, 0);
@@ -52,14 +52,14 @@ export const attacks = {
     },
   },
 
-  "strangers-half-bodies": {
+  "unauthenticated-half-bodies": {
     async run(t) {
       await dump(await t.open(300), httpRequest("POST", "/", {}, "x".repeat(4 * MIB)).subarray(0, -1));
       await t.expect(longMessage(t));
     },
   },
 
-  "strangers-unread-errors": {
+  "unauthenticated-unread-errors": {
     run: async (t) => dump(await t.open(300), repeated(httpRequest("GET", "/"), 50000)),
   },
 
@@ -101,7 +101,7 @@ export const attacks = {
     },
   },
 
-  "sends-and-hang-ups": {
+  "sends-and-disconnects": {
     async run(t) {
       const request = t.sqs("SendMessage", { QueueUrl: "missing", MessageBody: "x".repeat(MIB) });
       await withoutFollowers(t, async () => {
@@ -112,7 +112,7 @@ export const attacks = {
     },
   },
 
-  "long-answers": {
+  "long-responses": {
     growthMiB: 64,
     prepare: fillWithQuotes,
     async run(t) {
@@ -121,8 +121,8 @@ export const attacks = {
     },
   },
 
-  "unread-answers": {
-    growthMiB: 384, // the node allows 128 for unread output, and the allocator keeps some of what was dropped
+  "unread-responses": {
+    growthMiB: 384, // The node allows 128 MiB of pending output, and the allocator retains some freed memory.
     prepare: fillWithQuotes,
     run: async (t) => dump(await t.open(400, { isKnown: true }), repeated(peek(t), 10)),
   },
@@ -140,7 +140,7 @@ export const attacks = {
     },
   },
 
-  "leases-of-no-time": {
+  "zero-length-leases": {
     prepare: (t) => t.expect(t.sqs("SendMessageBatch", { Entries: [..."0123456789"].map((Id) => ({ Id, MessageBody: Id })) })),
     run: async (t) => hammer(await t.open(200), t.sqs("ReceiveMessage", { MaxNumberOfMessages: 10, VisibilityTimeout: 0, WaitTimeSeconds: 1 })),
   },
@@ -152,7 +152,7 @@ export const attacks = {
     },
   },
 
-  // No attack, but what the defences must not hurt.
+  // Legitimate load that the defences must not reject.
   "crowd-of-long-messages": {
     async run(t) {
       const request = longMessage(t);

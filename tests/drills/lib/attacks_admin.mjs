@@ -1,9 +1,9 @@
-// The cases of tests/drills/hostile for the admin port; attacks.mjs says what a case is. Who is refused what, one request
-// at a time, is in tests/e2e/admin_port.test.mjs.
+// The admin port cases of tests/drills/hostile, in the format of attacks.mjs. tests/e2e/admin_port.test.mjs tests the
+// permissions of single requests.
 import assert from "node:assert/strict";
 import { Api } from "../../e2e/api.mjs";
 import { sleep } from "../../e2e/lib.mjs";
-import { httpRequest } from "../../e2e/pull.mjs";
+import { httpRequest } from "../../e2e/sqs_smq.mjs";
 import { ATTACK_MS, MIB, dump, hammer, repeated } from "./attacks.mjs";
 
 const CROWD = 10000;
@@ -11,7 +11,8 @@ const GUESS = { id: "local", secret: "guessed" };
 
 const request = (key, method, path, body) => httpRequest(method, `/v1/${path}`, { authorization: `Bearer ${key.id}:${key.secret}` }, body);
 
-/** The attacker has a key of its own, t.own. An operator with another one is served during the attack, and after it. */
+/** Creates a case in which the attacker has the access key t.own. An operator with another key must be served during and
+ * after the attack. */
 function attack(run, more = {}) {
   return {
     ...more,
@@ -33,7 +34,7 @@ function attack(run, more = {}) {
 export const adminAttacks = {
   // --- Without a key ---
 
-  "admin-silent-crowd": attack(async (t) => {
+  "admin-idle-connections": attack(async (t) => {
     await t.open(CROWD, { urls: [t.leader.admin.replace("https", "http")] });
     await sleep(ATTACK_MS);
   }),
@@ -44,9 +45,9 @@ export const adminAttacks = {
 
   "admin-guessed-secrets": attack(async (t) => hammer(await t.openAdmin(1000), request(GUESS, "POST", "queue/list", " ".repeat(16000)))),
 
-  // --- With one ---
+  // --- With a key ---
 
-  "admin-watching-crowd": attack(async (t) => {
+  "admin-many-watchers": attack(async (t) => {
     let watching = 0;
     for (let i = 0; i < CROWD; i += 50) {
       const responses = await Promise.all((await t.openAdmin(50)).map((c) => c.ask(request(t.own, "GET", "watch"))));
@@ -54,15 +55,15 @@ export const adminAttacks = {
       watching += responses.filter(({ status }) => status === 200).length;
     }
     assert.equal(watching, 32);
-  }, { mostMs: 600000 }),
+  }, { maxMs: 600000 }),
 
   "admin-bytes-behind-a-stream": attack(async (t) => dump(await t.openAdmin(32), Buffer.concat([request(t.own, "GET", "watch"), Buffer.alloc(64 * MIB, "x")]), 3 * ATTACK_MS), { growthMiB: 16 }),
 
-  "admin-unread-answers": attack(async (t) => dump(await t.openAdmin(500), repeated(request(t.own, "POST", "queue/list"), 20000))),
+  "admin-unread-responses": attack(async (t) => dump(await t.openAdmin(500), repeated(request(t.own, "POST", "queue/list"), 20000))),
 
   "admin-long-requests": attack(async (t) => hammer(await t.openAdmin(300), request(t.own, "POST", "queue/list", "{}".padEnd(MIB)))),
 
-  // A new login costs a tenth of a second of scrypt.
+  // Each new credential costs about 100 ms of scrypt.
   "admin-work-and-hang-up": attack(async (t) => {
     for (const end = Date.now() + ATTACK_MS; Date.now() < end;) {
       for (const c of await t.openAdmin(20)) c.socket.end(request(t.own, "POST", "queue/create", '{"name":"target"}'));

@@ -1,4 +1,4 @@
-// The cases of tests/drills/hostile at the AMQP door, in the form of attacks.mjs.
+// The AMQP cases of tests/drills/hostile, in the format of attacks.mjs.
 import assert from "node:assert/strict";
 import { sleep, until } from "../../e2e/lib.mjs";
 import { ATTACK_MS, MIB, dump, hammer } from "./attacks.mjs";
@@ -12,7 +12,7 @@ const LINKS = 4096;
 const each = (peers, act) => Promise.all(peers.map(act));
 const shown = (t) => t.cluster.ctl(t.leader.id, "queue", "show", "target");
 
-/** Open connections, each with a session. */
+/** Opens connections with one session each. */
 async function connect(t, count) {
   return each(await t.openAmqp(count), (p) => p.send([HEADER, frame("open", ["drill"]), begin()]).hear("begin"));
 }
@@ -22,7 +22,7 @@ async function producers(t, count, links = 1, queue = "target") {
   return each(await connect(t, count), (p) => p.send(attaches).hear("flow", links));
 }
 
-/** Publishes the message count times on each of the links; count is within a link's first credit. */
+/** Publishes the message count times on each link. count must not exceed a link's initial credit. */
 async function fill(t, message, count, { links = 1, queue } = {}) {
   const [p] = await producers(t, 1, links, queue);
   for (let handle = 0; handle < links; handle++) {
@@ -33,7 +33,7 @@ async function fill(t, message, count, { links = 1, queue } = {}) {
   await p.send(CLOSE).hear("close");
 }
 
-/** Each sends the bytes again and again, and reads what comes. */
+/** Sends the bytes repeatedly on each connection, and reads the responses. */
 function flood(peers, bytes, pauseMs = 0) {
   for (const p of peers) {
     const again = (error) => error || setTimeout(() => p.socket.write(bytes, again), pauseMs);
@@ -47,7 +47,7 @@ async function fillBySqs(t, count) {
   for (let i = 0; i < count; i++) await t.expect(request);
 }
 
-/** Each asks for one message, and is busy for a moment before it reads. */
+/** Opens receivers that each request one message and wait briefly before they read. */
 async function crowdReceives(t, count, options) {
   const all = await connect(t, count);
   await dump(all, join(receiver(0, options), credit(0, 1)), 1500);
@@ -55,7 +55,7 @@ async function crowdReceives(t, count, options) {
   await each(all, (p) => p.hear("message"));
 }
 
-/** One connection holds 900,000 messages. */
+/** Puts 900,000 messages in flight on one connection. */
 async function holdMany(t) {
   await fill(t, data(1), 1000, { links: 900 });
   [t.holder] = await connect(t, 1);
@@ -63,7 +63,7 @@ async function holdMany(t) {
 }
 
 export const amqpAttacks = {
-  "amqp-strangers-half-frames": {
+  "amqp-unauthenticated-half-frames": {
     async run(t) {
       const all = await t.openAmqp(2000);
       for (const p of all) p.send([HEADER, frame("open", ["x".repeat(8000)]).subarray(0, -1)]);
@@ -82,7 +82,7 @@ export const amqpAttacks = {
     },
   },
 
-  // They always have a long message under way, and never the same one for long.
+  // The senders always have a long message in progress, but abort each one quickly.
   "amqp-aborted-messages": {
     async run(t) {
       const all = await producers(t, 80);
@@ -93,16 +93,16 @@ export const amqpAttacks = {
     },
   },
 
-  // They have room for a long message, and are not read from because they do not read.
+  // The senders reserve memory for a long message. The node then stops reading from them, because they do not read.
   "amqp-stalled-messages": {
     async run(t) {
       await dump(await producers(t, 80), join(transfers(0, LONG)[0], ECHOES));
-      await Promise.race([fill(t, LONG, 1), sleep(20000).then(() => assert.fail("a long message found no room"))]);
+      await Promise.race([fill(t, LONG, 1), sleep(20000).then(() => assert.fail("a long message got no memory"))]);
     },
   },
 
   "amqp-links": {
-    growthMiB: 512, // as many as a node may have, and 128 for those that it refused
+    growthMiB: 512, // The maximum number of links, plus 128 MiB for the rejected ones.
     async run(t) {
       const attaches = times(4, (i) => join(times(LINKS, (handle) => (i ? sender(handle, { queue: `q${handle % 50}` }) : receiver(handle)))));
       const all = await connect(t, 200);
@@ -136,7 +136,7 @@ export const amqpAttacks = {
   },
 
   "amqp-unread-echoes": {
-    growthMiB: 384, // as for unread-answers
+    growthMiB: 384, // As for unread-responses.
     async run(t) {
       const [idle] = await producers(t, 1, 1000);
       await dump(await producers(t, 300), ECHOES, 2 * ATTACK_MS);
@@ -144,7 +144,7 @@ export const amqpAttacks = {
     },
   },
 
-  // Each message is accepted when its first frame has come, so the queue has room for more.
+  // Each message is accepted after its first frame, so the queue has capacity for more.
   "amqp-closed-windows": {
     growthMiB: 384,
     async run(t) {
@@ -189,10 +189,10 @@ export const amqpAttacks = {
     run: async (t) => hammer(await t.open(200, { isKnown: true }), t.sqs("ReceiveMessage", { MaxNumberOfMessages: 10, VisibilityTimeout: 0, WaitTimeSeconds: 1 })),
   },
 
-  // --- No attacks, but what the defences must not hurt ---
+  // --- Legitimate load that the defences must not reject ---
 
   "amqp-crowd": {
-    growthMiB: 1536, // 600 of messages, twice on a follower that takes a snapshot
+    growthMiB: 1536, // 600 MiB of messages, and twice that on a follower that installs a snapshot.
     async run(t) {
       const frames = join(transfers(0, LONG));
       await each(await producers(t, 300), (p) => p.send(frames, frames).hear("disposition", 2));
@@ -226,7 +226,7 @@ export const amqpAttacks = {
     },
   },
 
-  // They close their sockets without waiting for an answer.
+  // The senders close their sockets without waiting for a reply.
   "amqp-fire-and-forget": {
     async run(t) {
       const frames = join(times(4, (h) => [times(100, (id) => transfers(h, data(10), { id, isSettled: true })), detach(h)]), CLOSE);

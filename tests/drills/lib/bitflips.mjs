@@ -1,6 +1,6 @@
 #!/usr/bin/env node
-// One bit of a stopped node's data directory is flipped, the node is started, and must be whole again: its
-// data repaired from the others, or the flip was in nothing that counts. Load goes on all the time.
+// The bitflips drill. It flips one bit in a stopped node's data directory and starts the node, under continuous load.
+// The node must recover, either because the flip is harmless or by fetching its data from the others.
 import { spawnSync } from "node:child_process";
 import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, readdirSync, readSync, rmSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -17,7 +17,7 @@ const { values: arg } = parseArgs({
     count: { type: "string", default: "30" },
     seed: { type: "string", default: String(Date.now() % 1000000007) },
     "base-port": { type: "string", default: process.env.DRILL_PORT ?? "24200" },
-    "wait-ms": { type: "string", default: "60000" }, // for a node to be whole again
+    "wait-ms": { type: "string", default: "60000" }, // The time limit for a node to recover.
     keep: { type: "boolean", default: false },
   },
 });
@@ -43,10 +43,10 @@ async function until(fn, what, ms = Number(arg["wait-ms"])) {
   }
 }
 
-// ---- load: publishers with a ledger of what was confirmed, subscribers with one of what came
+// ---- Load: publishers record confirmations, and subscribers record deliveries
 const confirmed = new Map(); // key -> durability
 const received = new Set();
-let broken = 0; // bodies that came changed
+let broken = 0; // The number of corrupt bodies.
 let loading = true;
 let draining = true;
 let paused = false;
@@ -92,7 +92,7 @@ async function subscriber(i) {
         const { k, bad } = readBody(frame.body);
         if (bad) broken++;
         received.add(k);
-        // Some wait a while, so that the state is never empty.
+        // Some acks are delayed, so that the queue is never empty.
         setTimeout(() => link?.request({ id: frame.id, ack: 1 }).catch(() => {}), own.chance(0.05) ? own.int(1000, 8000) : 0);
       });
       const end = Date.now() + own.int(5000, 40000);
@@ -106,7 +106,7 @@ async function subscriber(i) {
   }
 }
 
-// ---- the nodes
+// ---- Nodes
 const data = (id) => join(dir, `node${id}`, "data");
 const nodeLog = (id) => readFileSync(join(dir, `node${id}`, "log"), "utf8");
 function ask(id, ...words) {
@@ -116,18 +116,17 @@ function ask(id, ...words) {
 }
 const status = (id) => ask(id, "cluster", "status");
 
-/**
- * Whole again: gate open, and at least where the leader was when it was first asked. Asked anew each time it would be
- * an entry ahead for ever: a follower hears of the last commit with the next entry, and asking holds up our own load.
- */
-async function untilWhole(id) {
+/** Waits until the node has left the recovering state and has reached the commit index that the leader first reported.
+ * With a fresh index on each poll, the leader would always be one entry ahead. A follower learns of a commit with the
+ * next entry, and polling blocks this process's load. */
+async function untilRecovered(id) {
   let mark = 0;
   await until(async () => {
     const leader = mark === 0 && await cluster.leader();
     if (leader) mark = status(leader)?.commit_index ?? 0;
     const mine = mark && status(id);
     return mine && mine.recovering === false && !mine.rejoining && mine.applied_index >= mark;
-  }, `node ${id} is whole again`);
+  }, `node ${id} has recovered`);
 }
 
 async function compareDigests() {
@@ -144,10 +143,10 @@ async function compareDigests() {
   }
 }
 
-// ---- a flip
-const MARK = 48; // bytes of the record behind the last one that says that all is synced
+// ---- Bit flips
+const MARK = 48; // The size of the sync marker after the last record.
 
-/** The bytes up to the last one that is not zero. */
+/** Returns the file's content without trailing zeros. */
 function used(file) {
   const bytes = readFileSync(file);
   let size = bytes.length;
@@ -155,17 +154,18 @@ function used(file) {
   return bytes.subarray(0, size);
 }
 
-/** The same, but for what every start tidies up: room behind the last record, its mark, a segment made ahead. */
+/** Returns true if the file is unchanged, except for startup cleanup of trailing space, the sync marker or a
+ * preallocated segment. */
 function isKept(file, was) {
   if (!existsSync(file)) return was.length <= 64;
   const is = used(file);
   return was.subarray(0, is.length).equals(is) && was.length - is.length <= MARK + 8;
 }
 
-const filesIn = (id, folder) => readdirSync(join(data(id), folder)).map((name) => join(folder, name));
+const filesIn = (id, subdirectory) => readdirSync(join(data(id), subdirectory)).map((name) => join(subdirectory, name));
 
-/** Mostly where something is; now and then in the room behind it. */
-function pickPlace(id) {
+/** Picks a random bit, usually in the used part of a file and sometimes in the space after it. */
+function pickBit(id) {
   const kind = rng.weighted({ log: 55, snapshots: 25, meta: 12, boot: 8 });
   let files = kind === "meta" ? ["meta-1", "meta-2"] : kind === "boot" ? ["boot"] : filesIn(id, kind);
   if (files.length === 0) files = ["meta-1"];
@@ -173,7 +173,7 @@ function pickPlace(id) {
   const bytes = readFileSync(join(data(id), file));
   let end = bytes.length;
   if (kind === "log" && rng.chance(0.85)) while (end > 64 && bytes[end - 1] === 0) end--;
-  // Many of the flips in a log are near its end: the last records are the delicate ones.
+  // Many log flips are near the end, because the last records are the hardest case.
   const from = kind === "log" && rng.chance(0.4) ? Math.max(0, end - 3000) : 0;
   return { kind, file, at: rng.int(from, end - 1), bit: rng.int(0, 7) };
 }
@@ -187,11 +187,12 @@ function flip(id, { file, at, bit }) {
   closeSync(fd);
 }
 
-/** What was set aside is all that was there. Then it goes, so that the next ones may be made. */
-function checkAside(id, name, before) {
+/** Checks that the quarantine directory contains all the old files. Then deletes it, so that the node can create
+ * another. */
+function checkQuarantine(id, name, before) {
   for (const [file, bytes] of before)
     if (!isKept(join(data(id), name, file), bytes)) fail(`node ${id}: ${name} does not have ${file} as it was`);
-  if (!existsSync(join(data(id), name, "reason"))) fail(`node ${id}: ${name} does not say why`);
+  if (!existsSync(join(data(id), name, "reason"))) fail(`node ${id}: ${name} has no reason file`);
   rmSync(join(data(id), name), { recursive: true });
 }
 
@@ -199,27 +200,27 @@ const tally = {};
 async function oneFlip(n, id) {
   const how = rng.chance(0.35) ? "kill" : "stop";
   await cluster.verb(how, id);
-  const place = pickPlace(id);
+  const place = pickBit(id);
   flip(id, place);
   const before = [...filesIn(id, "log"), ...filesIn(id, "snapshots")].map((file) => [file, used(join(data(id), file))]);
   const examined = spawnSync(ctl, ["data", "check", data(id), "--json"], { encoding: "utf8", timeout: 60000 });
   const starts = JSON.parse(examined.stdout).starts;
   const logged = nodeLog(id).length;
   await cluster.verb("start", id);
-  await untilWhole(id);
+  await untilRecovered(id);
   const said = nodeLog(id).slice(logged);
-  const asides = readdirSync(data(id)).filter((name) => name.startsWith("quarantine"));
-  const outcome = asides.length > 0 ? "set aside and repaired from the others"
-    : said.includes("event=raft.tail_truncated") ? "cut off as a torn tail"
+  const quarantines = readdirSync(data(id)).filter((name) => name.startsWith("quarantine"));
+  const outcome = quarantines.length > 0 ? "quarantined and repaired from the others"
+    : said.includes("event=raft.tail_truncated") ? "truncated as a torn tail"
     : place.kind === "meta" ? "repaired from the other copy"
     : place.kind === "boot" ? "taken as a crash"
     : "harmless";
   const where = `flip ${n}: node ${id} after ${how}, ${place.file} byte ${place.at} bit ${place.bit}`;
-  if (asides.length > 1) fail(`${where}: ${asides}`);
-  if (starts !== (asides.length === 0)) fail(`${where}: data check said ${starts ? "good" : "damaged"}, and it was ${outcome}`);
-  if ((said.match(/event=disk\.damaged/g) ?? []).length !== asides.length) fail(`${where}: not one log line for what was set aside`);
-  for (const name of asides) checkAside(id, name, before);
-  if (!asides.length) for (const [file] of before) if (file.endsWith(".snap") && !existsSync(join(data(id), file)) && filesIn(id, "snapshots").length === 0) fail(`${where}: ${file} is gone`);
+  if (quarantines.length > 1) fail(`${where}: ${quarantines}`);
+  if (starts !== (quarantines.length === 0)) fail(`${where}: data check said ${starts ? "good" : "damaged"}, and it was ${outcome}`);
+  if ((said.match(/event=disk\.damaged/g) ?? []).length !== quarantines.length) fail(`${where}: expected one log line per quarantine`);
+  for (const name of quarantines) checkQuarantine(id, name, before);
+  if (!quarantines.length) for (const [file] of before) if (file.endsWith(".snap") && !existsSync(join(data(id), file)) && filesIn(id, "snapshots").length === 0) fail(`${where}: ${file} is gone`);
   const key = `${place.kind}: ${outcome}`;
   tally[key] = (tally[key] ?? 0) + 1;
   print(`${where}: ${outcome}`);
@@ -234,7 +235,7 @@ async function drained() {
   }
 }
 
-// ---- the drill
+// ---- Main
 let done = 0;
 try {
   const text = await run(cluster.script, ["up", "--nodes", "3", "--dir", dir, "--base-port", arg["base-port"], "--set", "snapshot-min-bytes=300000", "--set", "recovery-grace-secs=300", "--json"], { timeoutMs: 180000 });
@@ -255,7 +256,7 @@ try {
   }
   loading = false;
   await Promise.all(publishers);
-  await until(() => drained().catch(() => false), "everything is taken", 120000);
+  await until(() => drained().catch(() => false), "the queue is drained", 120000);
   await compareDigests();
   draining = false;
   await Promise.all(subscribers);
@@ -265,7 +266,7 @@ try {
 loading = draining = false;
 const lost = [...confirmed.keys()].filter((key) => !received.has(key));
 for (const key of lost.slice(0, 10)) fail(`lost: ${key}, durability ${confirmed.get(key)}`);
-if (broken > 0) fail(`${broken} bodies came changed`);
+if (broken > 0) fail(`${broken} bodies are corrupt`);
 await cluster.downAll().catch((error) => fail(error.message));
 for (const id of failures.length ? [] : cluster.ids()) {
   const examined = spawnSync(ctl, ["data", "check", data(id)], { encoding: "utf8", timeout: 60000 });

@@ -1,9 +1,9 @@
 import { WebSocket } from "../../e2e/ws.mjs";
 
-// No reply came: the operation may or may not have happened.
+// Thrown if no reply arrives, so the operation may or may not have happened.
 export class Unknown extends Error {}
 
-// One connection. Replies are matched by "context".
+// A WebSocket connection that matches replies to requests by their "context".
 export class Link {
   constructor({ url, ca, servername, insecure = false, deflate = true, opTimeoutMs = 8000, onFrame = () => {}, onShut = () => {} }) {
     Object.assign(this, { url, opTimeoutMs, onFrame, onShut });
@@ -53,7 +53,7 @@ export class Link {
     }
     if (frame.body !== undefined || frame.deleted || frame.movedtodlq) this.onFrame(frame);
     else if (frame.status === "Failure." && this.pending.size === 1) {
-      // A refused login may come without the context, if the request could not be read.
+      // The reply to a rejected login has no context if the server could not parse the request.
       const [[key, waiter]] = this.pending;
       this.pending.delete(key);
       clearTimeout(waiter.timer);
@@ -92,7 +92,7 @@ export class Link {
     });
   }
 
-  // Breaks the connection without a WebSocket close, as a cable would.
+  // Breaks the connection without a WebSocket close handshake.
   drop(how = "drop") {
     if (this.shut) return;
     this.how = how;

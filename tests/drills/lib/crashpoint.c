@@ -1,25 +1,26 @@
-/* Runs a program and kills it at the n-th of its system calls that have to do with one
- * directory, counted over all of its threads.
+/* Runs a program and kills it at its n-th system call on one directory, counted over
+ * all its threads.
  *
  *   crashpoint --dir DIR --out FILE [--calls write,change,read,send] [--path TEXT]
  *              [--at N] [--half] PROGRAM [ARGUMENT...]
  *
- * write    pwrite, pwritev and the like on a file below DIR
- * change   opening, syncing, allocating, cutting, renaming, removing, locking, closing
- * read     reading
- * send     what goes into a socket, wherever it leads to
+ *   write    pwrite, pwritev and similar calls on a file below DIR
+ *   change   open, fsync, allocate, truncate, rename, unlink, lock and close
+ *   read     reads
+ *   send     writes to any socket
  *
- * Counted are write and change unless said otherwise, and of those only what has TEXT
- * in its path. Without --at nothing is killed. The call at which it is killed does not
- * happen; with --half the first half of its bytes is written, as when a process dies
- * inside of it.
+ * The default is write and change. With --path, only calls whose path contains TEXT
+ * count. Without --at, the program is not killed. The n-th call is not executed. With
+ * --half, the first half of its bytes is written, as if the process had died during the
+ * call.
  *
- * FILE gets a line "pid N", then one for each counted call: number, thread, its name,
- * call, path and, for a rename, the new path. The last line is "signal N" or "code N".
+ * FILE receives the line "pid N", and then one line per counted call with the number,
+ * thread id, thread name, call, path and, for a rename, the new path. The last line is
+ * "signal N" or "code N".
  *
- * Why not strace: it counts the calls of each thread by itself, so that whatever a
- * thread with few calls does is never reached. The kernel stops the program only at
- * the calls in the table below, so it runs at almost its own speed. */
+ * strace is unsuitable because it counts each thread separately, so it never reaches
+ * the calls of a thread that makes few. A seccomp filter stops the program only at the
+ * calls in CALLS, so the program runs at almost full speed. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -40,7 +41,7 @@
 #include <unistd.h>
 
 #define IOV_COUNT_MAX 1024
-#define NOT_POSSIBLE  77 /* tracing is not allowed here */
+#define NOT_POSSIBLE  77 /* The exit code if tracing is not permitted. */
 
 enum set {
     WRITE = 1,
@@ -49,7 +50,8 @@ enum set {
     SEND = 8,
 };
 
-/* Where its path is: a descriptor, a directory and a name, two of those, a name. */
+/* How a call specifies its path: by descriptor, by directory and name, or by name. A
+ * rename has two paths. */
 enum shape {
     BY_FD,
     AT,
@@ -61,7 +63,7 @@ enum shape {
 struct call {
     long number;
     const char *name;
-    enum set set; /* on a socket, WRITE is SEND */
+    enum set set; /* WRITE counts as SEND on a socket. */
     enum shape shape;
 };
 
@@ -83,7 +85,7 @@ static const struct call CALLS[] = {
     {__NR_mkdirat, "mkdirat", CHANGE, AT},
     {__NR_renameat, "renameat", CHANGE, AT_TWICE},
     {__NR_renameat2, "renameat2", CHANGE, AT_TWICE},
-#ifdef __NR_mkdir /* old machines have these as well */
+#ifdef __NR_mkdir /* Only older architectures have these calls. */
     {__NR_mkdir, "mkdir", CHANGE, BY_NAME},
     {__NR_unlink, "unlink", CHANGE, BY_NAME},
     {__NR_rename, "rename", CHANGE, BY_NAME_TWICE},
@@ -99,9 +101,9 @@ static const struct call CALLS[] = {
 struct run {
     const char *dir;
     const char *out;
-    const char *part; /* of a path; "" for all */
+    const char *part; /* The text that a path must contain. */
     unsigned sets;
-    uint64_t at; /* 0: never */
+    uint64_t at; /* The call at which to kill, or 0. */
     bool is_half;
     char **argv;
     int out_fd;
@@ -117,9 +119,9 @@ die(const char *what, int code)
     exit(code);
 }
 
-/* --- the traced program --- */
+/* --- The traced program --- */
 
-/* Only the calls of the table stop it. */
+/* Installs a seccomp filter that stops the program at the calls in CALLS. */
 static void
 install_filter(void)
 {
@@ -175,7 +177,7 @@ start(struct run *r)
     (void)close(go[1]);
 }
 
-/* --- one call --- */
+/* --- One system call --- */
 
 struct stop {
     pid_t thread;
@@ -185,7 +187,8 @@ struct stop {
     char to[PATH_MAX];
 };
 
-/* How many bytes of the traced program's memory could be read; they end in a zero. */
+/* Reads the traced program's memory and appends a zero byte. Returns the number of
+ * bytes read. */
 static size_t
 read_memory(pid_t thread, uint64_t at, char *out, size_t size)
 {
@@ -265,7 +268,8 @@ is_counted(const struct run *r, const struct stop *s)
     return (is_socket || is_below(r->dir, s->path)) && strstr(s->path, r->part) != NULL;
 }
 
-/* The first size bytes of what it was about to write at an offset. */
+/* Performs the first size bytes of the positioned write at which the program
+ * stopped. */
 static void
 write_beginning(const struct stop *s, const struct iovec *iov, size_t size)
 {
@@ -311,7 +315,7 @@ write_half(const struct stop *s)
 }
 
 static void
-tell(const struct run *r, const struct stop *s)
+print_call(const struct run *r, const struct stop *s)
 {
     char comm[32] = "?";
     char name[60];
@@ -345,7 +349,7 @@ at_call(struct run *r, pid_t thread)
     if (!is_counted(r, &s))
         return;
     r->count++;
-    tell(r, &s);
+    print_call(r, &s);
     if (r->at == 0 || r->count < r->at)
         return;
     if (r->is_half)
@@ -354,9 +358,9 @@ at_call(struct run *r, pid_t thread)
     (void)kill(r->pid, SIGKILL);
 }
 
-/* --- all of it --- */
+/* --- Main loop --- */
 
-/* A stop that is not the end of anything: goes on. */
+/* Resumes a stopped thread. */
 static void
 advance(pid_t thread, int status)
 {
@@ -372,7 +376,7 @@ advance(pid_t thread, int status)
 static int
 watch(struct run *r)
 {
-    for (;;) { /* until it ends */
+    for (;;) { /* Bounded by the program's exit. */
         int status;
         pid_t thread = waitpid(-1, &status, __WALL);
         if (thread < 0 && errno == EINTR)

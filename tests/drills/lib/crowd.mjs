@@ -1,19 +1,20 @@
-// The clients of the drill `stay`, and the ledger of what they saw. Each door has a queue with senders and receivers.
-// No publish has a dedup id and none is repeated: one whose connection ended without a reply may be stored or not, but not twice.
-// Clients send no pings: they would leave a frozen node by themselves.
+// The clients of the transparent-failover drill, and the record of their observations. Each protocol has a queue with
+// senders and receivers. Publishes have no deduplication ids and are never retried. A publish without a reply may or
+// may not be stored, but must not be stored twice. The clients send no pings, because they would then leave a paused
+// node on their own.
 import tls from "node:tls";
 import { smq, sqs } from "../../bench/clients.mjs";
 import { Connection } from "../../e2e/amqp.mjs";
 import { Client, sleep } from "../../e2e/lib.mjs";
-import { HttpConnection, elements, outcome } from "../../e2e/pull.mjs";
+import { HttpConnection, elements, outcome } from "../../e2e/sqs_smq.mjs";
 import { Rng } from "./rng.mjs";
 
-const REFUSED_MS = 5000; // for so long a resume that is told 109 is tried again
+const REFUSED_MS = 5000; // How long to retry a resume that fails with error 109.
 const now = () => performance.now();
 const when = (emitter, ...events) => new Promise((done) => events.forEach((event) => emitter.on(event, done)));
 
-// A kind of client is a function that connects and logs in. It gives a line: { ended, drop(), send() or receive() }.
-// What is asked over a line that ends is answered with undefined.
+// Each kind of client is a function that connects, logs in and returns { ended, drop(), send() or receive() }. A
+// pending request resolves to undefined if its connection ends.
 
 // --- WebSocket ---
 
@@ -38,7 +39,7 @@ async function openWebSocket(member, login, onMessage) {
   async function ask(fields) {
     const reply = await member.timed(request(fields));
     if (!reply?.code) return reply;
-    return member.surprise(JSON.stringify(reply));
+    return member.reportError(JSON.stringify(reply));
   }
   return { ask, reply: await request(login), ended: closed, drop: () => socket.terminate() };
 }
@@ -61,7 +62,7 @@ async function subscriber(member) {
   const { crowd } = member;
   const seen = new Set();
   async function onMessage({ body, id }, ask) {
-    if (seen.has(id)) return member.surprise(`${body} came twice on one connection`);
+    if (seen.has(id)) return member.reportError(`${body} came twice on one connection`);
     seen.add(id);
     member.hasSession = true;
     await member.received(body, id, crowd.periodMs / 2);
@@ -81,7 +82,7 @@ async function subscriber(member) {
   }
 }
 
-// --- The pull API ---
+// --- SQS and SMQ ---
 
 const PULL = {
   sqs: { protocol: sqs, id: (text) => JSON.parse(text).MessageId, bodies: (text) => JSON.parse(text).Messages?.map((m) => [m.Body, m.MessageId]) ?? [] },
@@ -90,14 +91,14 @@ const PULL = {
 
 async function openPull(member, queue) {
   const { crowd, node } = member;
-  const door = PULL[queue];
-  const requests = (body) => door.protocol({ cluster: crowd.cluster, queue, body, nextKey: () => undefined });
+  const api = PULL[queue];
+  const requests = (body) => api.protocol({ cluster: crowd.cluster, queue, body, nextKey: () => undefined });
   const connection = await HttpConnection.open(node.sqs_tls, { ...crowd.tls, host: node.host });
-  /** The text of a success. usual: the failures that are no surprise. */
+  /** Returns the body of a successful response. usual matches the failures that are expected. */
   async function ask(request, usual) {
     const response = await connection.ask(request);
     if (response.status >= 200 && response.status < 300) return response.text;
-    return response.status === 0 || usual?.test(outcome(response)) ? undefined : member.surprise(outcome(response));
+    return response.status === 0 || usual?.test(outcome(response)) ? undefined : member.reportError(outcome(response));
   }
   if ((await ask(requests().hello())) === undefined) {
     connection.drop();
@@ -106,13 +107,14 @@ async function openPull(member, queue) {
   async function send() {
     const [body] = member.bodies(1);
     const text = await member.timed(ask(requests(body).send(1)));
-    if (text) member.confirmed(body, door.id(text));
+    if (text) member.confirmed(body, api.id(text));
   }
   async function receive() {
     const text = await ask(requests().receive(1), /MessageNotExist/);
-    for (const [body, id] of text ? door.bodies(text) : []) {
+    for (const [body, id] of text ? api.bodies(text) : []) {
       await member.received(body, id, 0);
-      await member.timed(ask(requests().remove(requests().handles(text)), /MessageNotExist|ReceiptHandle/)); // its lease may be over
+      // The lease may have ended.
+      await member.timed(ask(requests().remove(requests().handles(text)), /MessageNotExist|ReceiptHandle/));
     }
   }
   return { ended: connection.closed, drop: () => connection.drop(), ...(member.isSender ? { send } : { receive }) };
@@ -125,7 +127,7 @@ async function openAmqp(member) {
   const connection = await Connection.open(node.amqps, { key: crowd.cluster.info.access_key, tls: { ...crowd.tls, host: node.host } });
   const link = await (member.isSender ? connection.sender("amqp") : connection.receiver("amqp"));
   const ended = Promise.race([when(connection.socket, "close"), when(connection.rhea, "connection_close", "session_close"), when(link.rhea, "sender_close", "receiver_close")]);
-  const ask = (promise) => member.timed(promise.then(() => true, (error) => (link.error ? undefined : member.surprise(error.message))));
+  const ask = (promise) => member.timed(promise.then(() => true, (error) => (link.error ? undefined : member.reportError(error.message))));
   async function transfer(body) {
     if (await ask(link.send({ body, durable: member.rng.chance(0.5) }))) member.confirmed(body);
   }
@@ -142,7 +144,7 @@ async function openAmqp(member) {
   return { ended, drop, ...(member.isSender && { send: () => Promise.all(member.bodies(2).map(transfer)) }) };
 }
 
-// --- All of them ---
+// --- All protocols ---
 
 const KINDS = Object.entries({
   "WebSocket sender": publisher,
@@ -155,11 +157,11 @@ const KINDS = Object.entries({
   "AMQP receiver": openAmqp,
 });
 
-/** One client. It has a home, and goes to another node when that does not let it in. */
+/** One client. It prefers its home node, and connects to another node if that fails. */
 class Member {
-  line; // while it is logged in
-  asked = new Set(); // { at } of each request without a reply
-  longestMs = 0; // that it has waited for a reply, or to be logged in again
+  line; // The connection, while the client is logged in.
+  asked = new Set(); // { at } for each pending request.
+  longestMs = 0; // The longest wait for a reply or a new login.
   wake = () => {};
   #count = 0;
   #awaySince;
@@ -175,7 +177,7 @@ class Member {
     return `${this.kind} ${this.number} at node ${this.node.id}`;
   }
 
-  /** Until it is logged in; then it works by itself. */
+  /** Resolves when the client has logged in. The client then runs in the background. */
   async connect() {
     for (let pauseMs = 10; !(this.line = await this.open(this).catch((error) => { this.failure = error.message; })); pauseMs = Math.min(2 * pauseMs, 1000)) {
       this.node = this.rng.pick(this.crowd.nodes.filter((node) => node !== this.node));
@@ -216,7 +218,7 @@ class Member {
   }
 
   #waited(since) {
-    this.longestMs = Math.max(this.longestMs, now() - Math.max(since, this.crowd.struck));
+    this.longestMs = Math.max(this.longestMs, now() - Math.max(since, this.crowd.faultAt));
   }
 
   async timed(promise) {
@@ -224,12 +226,12 @@ class Member {
     this.asked.add(request);
     const reply = await promise;
     this.#waited(request.at);
-    setImmediate(() => this.asked.delete(request)); // if its line has ended, #lost() still sees it
+    setImmediate(() => this.asked.delete(request)); // Deferred, so that #lost() still sees the request.
     return reply;
   }
 
-  surprise(text) {
-    this.crowd.surprises.push(`${this} (${this.crowd.phase}): ${text}`);
+  reportError(text) {
+    this.crowd.errors.push(`${this} (${this.crowd.phase}): ${text}`);
   }
 
   bodies(count) {
@@ -242,38 +244,38 @@ class Member {
     if (id) this.crowd.stored(body, id);
   }
 
-  /** Until it is time to acknowledge: so there are held messages at every fault. */
-  async received(body, id, mostMs) {
+  /** Records a delivery and delays its ack, so that messages are in flight at every fault. */
+  async received(body, id, maxMs) {
     this.crowd.received.add(body);
     this.crowd.stored(body, id);
     this.crowd.absent.delete(this);
     await this.crowd.rollCall;
-    if (this.crowd.isSending) await sleep(this.rng.next() * mostMs);
+    if (this.crowd.isSending) await sleep(this.rng.next() * maxMs);
   }
 }
 
 export class Crowd {
-  static QUEUES = ["sqs", "smq", "amqp"]; // beside the cluster's own
+  static QUEUES = ["sqs", "smq", "amqp"]; // In addition to the cluster's default queue.
   isSending = true;
   phase = "at the start";
-  struck = 0; // when the last fault began
-  dead; // the node that was killed
-  rollCall; // while this promise is open, receivers keep what they get, so that the next ones have their turn
-  absent = new Set(); // receivers that have got nothing since it began
+  faultAt = 0; // When the last fault began.
+  dead; // The node that was killed.
+  rollCall; // While this promise is pending, receivers do not ack, so that the others get messages.
+  absent = new Set(); // The receivers that have received nothing since the roll call began.
   sent = 0;
   sessionsLost = 0;
   confirmed = new Set(); // bodies
   received = new Set();
   storedTwice = new Set();
-  closed = []; // these three: a sentence for each case
+  closed = []; // These three arrays contain one description per failure.
   disorder = [];
-  surprises = [];
+  errors = [];
   #idOfBody = new Map();
 
-  /** rate: messages a second, of all together. A round of all senders is as many messages as there are clients. */
+  /** rate is the total in messages per second. One round of all senders publishes one message per client. */
   constructor({ cluster, count, rate, seed }) {
     Object.assign(this, { cluster, seed, nodes: cluster.info.nodes, periodMs: (1000 * count) / rate });
-    // Thousands of handshakes in one process: as cheap for it as they can be, so the certificate is not looked at.
+    // One process performs thousands of handshakes, so it skips certificate verification to save time.
     this.tls = { secureContext: tls.createSecureContext({ ca: [], ecdhCurve: "X25519" }), rejectUnauthorized: false, servername: "localhost" };
     this.members = Array.from({ length: count }, (_, number) => new Member(this, number));
   }

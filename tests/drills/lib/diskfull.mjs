@@ -1,6 +1,6 @@
 #!/usr/bin/env node
-// Full and slow disks: see the drill diskfull, which makes the file systems. What was confirmed must come,
-// once its ack was confirmed it must not come again, and each step has its own expectations.
+// The diskfull drill, whose script creates the file systems. Every confirmed message must be delivered, and none may be
+// redelivered after its ack was confirmed. Each step has additional checks.
 import { spawnSync } from "node:child_process";
 import { closeSync, existsSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -31,7 +31,7 @@ let failed = 0;
 function check(ok, text) {
   if (ok) passed++;
   else failed++;
-  print(`${ok ? "good" : "FAILED"}: ${text}`);
+  print(`${ok ? "ok" : "FAILED"}: ${text}`);
 }
 
 function enterPhase(text) {
@@ -55,18 +55,18 @@ async function until(fn, what, ms = 30000) {
   }
 }
 
-// ---- load: publishers with a ledger of what was confirmed, subscribers with one of what came and was acked
+// ---- Load: publishers record confirmations, and subscribers record deliveries and acks
 const confirmed = new Map(); // key -> durability
 const received = new Set();
 const acked = new Set();
-let broken = 0; // bodies that came changed
-let again = 0; // came after their ack was confirmed
-let refused = 0; // 502
+let broken = 0; // The number of corrupt bodies.
+let again = 0; // Deliveries after a confirmed ack.
+let refused = 0; // Publishes rejected with error 502.
 let otherCodes = 0;
-let lastConfirmed = Infinity; // the first one ends no pause
+let lastConfirmed = Infinity; // The first confirmation does not end a pause.
 let longestPause = 0;
 let pausedIn = "";
-let isRefusing = false; // no room anywhere: a pause is right
+let isRefusing = false; // All disks are full, so a pause is expected.
 let loading = true;
 let draining = true;
 let publishing = true;
@@ -145,7 +145,7 @@ async function subscriber(i) {
   }
 }
 
-// ---- nodes and disks
+// ---- Nodes and disks
 function ask(id, ...words) {
   const socket = cluster.nodes.find((n) => String(n.id) === String(id)).socket;
   const result = spawnSync(ctl, ["--json", "--timeout", "5", "--socket", socket, ...words], { encoding: "utf8", timeout: 20000 });
@@ -155,10 +155,10 @@ const status = (id) => ask(id, "cluster", "status");
 const nodeLog = (id) => readFileSync(join(dir, `node${id}`, "log"), "utf8");
 const pidOf = (id) => readFileSync(join(dir, `node${id}`, "pid"), "utf8");
 const fillerOf = (id) => join(dir, `node${id}`, "data", "filler");
-/** The leader that serves, by its own word. */
+/** Returns the node that reports itself as the serving leader, or null. */
 const serving = () => cluster.ids().find((id) => status(id)?.serving) ?? null;
 
-/** Every free block, in ever smaller pieces. */
+/** Fills every free block with writes of decreasing size. */
 function fillOnce(id) {
   const fd = openSync(fillerOf(id), "a");
   for (let size = 1 << 20; size >= 512; size >>= 1)
@@ -171,7 +171,7 @@ function fillOnce(id) {
     }
   closeSync(fd);
 }
-/** Somebody who takes all the room, also what the node gives back. */
+/** The nodes whose disks are refilled continuously, including any space that the node frees. */
 const greedy = new Set();
 setInterval(() => greedy.forEach(fillOnce), 100).unref();
 function fill(id) {
@@ -196,7 +196,7 @@ async function moreConfirmed(count, what, ms = 20000) {
   await until(() => confirmed.size >= mark + count, `${what}: ${count} more are confirmed`, ms);
 }
 
-/** Nobody leads but this one, for so long. */
+/** Checks that the node remains the leader for ms milliseconds. */
 async function staysLeader(id, ms, what) {
   let moves = 0;
   let last = id;
@@ -210,17 +210,17 @@ async function staysLeader(id, ms, what) {
   check(moves === 0, `${what}: leadership stays for ${ms / 1000} s (${moves} moves)`);
 }
 
-// ---- the steps
+// ---- Steps
 async function fullFollower() {
   const leader = await until(serving, "there is a leader");
   const id = cluster.ids().find((x) => x !== leader);
   const pid = pidOf(id);
   enterPhase(`the follower ${id} is full`);
   fill(id);
-  await until(() => status(id)?.disk_full, `node ${id} says so`);
+  await until(() => status(id)?.disk_full, `node ${id} reports a full disk`);
   await until(() => status(leader)?.peers.find((p) => String(p.id) === id)?.disk_full, "its leader knows");
-  check(status(leader).has_disk_space === true, "two of three have room");
-  // A backlog that no snapshot fits in: the reserve is used up, and it stops acknowledging.
+  check(status(leader).has_disk_space === true, "two of three have disk space");
+  // No snapshot of this backlog fits, so the follower uses up its reserve and stops acknowledging.
   subscribing = false;
   bodyBytes = 28000;
   const lag = () => status(leader)?.peers.find((p) => String(p.id) === id)?.lag ?? 0;
@@ -231,10 +231,10 @@ async function fullFollower() {
   check(refused === before, `no publisher is refused (${refused - before})`);
   check(lag() > 100, `node ${id} is still behind`);
   free(id);
-  await until(() => lag() < 50 && status(id)?.disk_full === false, `node ${id} recovers when there is room`, 60000);
+  await until(() => lag() < 50 && status(id)?.disk_full === false, `node ${id} recovers when space is freed`, 60000);
   check(pidOf(id) === pid, "without a restart");
   subscribing = true;
-  await until(async () => (await waiting()) < 200, "the backlog is taken", 60000);
+  await until(async () => (await waiting()) < 200, "the backlog is consumed", 60000);
 }
 
 async function fullLeader() {
@@ -244,12 +244,12 @@ async function fullLeader() {
   const next = await until(() => {
     const now = serving();
     return now && now !== leader && now;
-  }, "it hands over", 20000);
+  }, "it transfers the leadership", 20000);
   await moreConfirmed(100, "publishing goes on");
   await staysLeader(next, 8000, "one full of three");
-  check(/event=leader\.transfer .*reason=disk_full/.test(nodeLog(leader)), "the old leader says why");
+  check(/event=leader\.transfer .*reason=disk_full/.test(nodeLog(leader)), "the old leader logs the reason");
   free(leader);
-  await until(() => status(leader)?.disk_full === false, "it has room again");
+  await until(() => status(leader)?.disk_full === false, "it has disk space again");
   check(/event=disk\.full /.test(nodeLog(leader)) && /event=disk\.space_recovered /.test(nodeLog(leader)), "both are in its log");
 }
 
@@ -275,7 +275,7 @@ async function deleteSome() {
     const reply = await admin.request({ cmd: "delmsg", id });
     if (reply.status !== "Success.") continue;
     deleted++;
-    received.add(readBody(message.msg.body).k); // by an administrator, on purpose
+    received.add(readBody(message.msg.body).k); // The deletion is intentional, so it is not a loss.
   }
   admin.drop("bye");
   check(deleted === rows.length && deleted > 0, `${deleted} of ${rows.length} messages are deleted`);
@@ -295,7 +295,7 @@ async function fullAll() {
   await restartAll();
   const later = refused;
   await until(() => refused > later + 50, "publishers get 502 again");
-  check(confirmed.size - had < 300, `what is confirmed meanwhile has an end (${confirmed.size - had})`);
+  check(confirmed.size - had < 300, `few publishes are confirmed meanwhile (${confirmed.size - had})`);
   await deleteSome();
   subscribing = true;
   await until(async () => (await waiting()) === 0, "acks go on until nothing is left", 90000);
@@ -304,7 +304,7 @@ async function fullAll() {
   for (const id of cluster.ids()) free(id);
   await moreConfirmed(200, "publishing works again");
   isRefusing = false;
-  await until(() => cluster.ids().every((id) => status(id)?.disk_full === false), "all have room");
+  await until(() => cluster.ids().every((id) => status(id)?.disk_full === false), "all have disk space");
   check(cluster.ids().map(pidOf).join() === pids, "without a restart");
 }
 
@@ -319,7 +319,7 @@ async function slowLeader() {
   }, "leadership moves away", 15000);
   await moreConfirmed(200, "publishing goes on");
   await staysLeader(next, 15000, "one slow of three");
-  check(/event=disk\.slow /.test(nodeLog(leader)) && /event=leader\.transfer .*reason=disk_slow/.test(nodeLog(leader)), "the old leader says why");
+  check(/event=disk\.slow /.test(nodeLog(leader)) && /event=leader\.transfer .*reason=disk_slow/.test(nodeLog(leader)), "the old leader logs the reason");
   check(status(leader)?.disk_slow === true, "it is shown");
   rmSync(file);
   await staysLeader(next, 5000, "slow no more");
@@ -347,7 +347,7 @@ try {
   await slowLeader();
   loading = false;
   await Promise.all(publishers);
-  await until(async () => (await waiting()) === 0, "everything is taken", 60000);
+  await until(async () => (await waiting()) === 0, "the queue is drained", 60000);
   await compareDigests();
   draining = false;
   await Promise.all(subscribers);
@@ -358,7 +358,7 @@ loading = draining = false;
 const lost = [...confirmed.keys()].filter((key) => !received.has(key));
 for (const key of lost.slice(0, 10)) print(`lost: ${key}, durability ${confirmed.get(key)}`);
 check(lost.length === 0, `${confirmed.size} messages confirmed, ${lost.length} lost`);
-check(broken === 0, `${broken} bodies came changed`);
+check(broken === 0, `${broken} bodies are corrupt`);
 check(again === 0, `${again} came after their ack was confirmed`);
 check(otherCodes === 0, `${refused} publishes refused with 502, ${otherCodes} with another code`);
 await cluster.downAll().catch((error) => check(false, error.message));

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
-// Drives a cluster under load and faults, records what every client saw, heals,
-// drains, and checks the history. See tests/drills/README.md.
+// Runs load against a cluster while it injects faults, and records every client event. It then repairs the cluster,
+// drains the queue and checks the history. See tests/drills/README.md.
 import { createWriteStream, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { performance } from "node:perf_hooks";
 import { tmpdir } from "node:os";
@@ -19,9 +19,9 @@ const { values: arg } = parseArgs({
     publishers: { type: "string", default: "4" },
     subscribers: { type: "string", default: "5" },
     auditors: { type: "string", default: "1" },
-    durability: { type: "string", default: "1,4,3" }, // weights of 0, 1 and 2
-    rate: { type: "string", default: "40" }, // publishes a second, each publisher
-    seconds: { type: "string", default: "20" }, // at least this long; the schedule can make it longer
+    durability: { type: "string", default: "1,4,3" }, // The weights of durability 0, 1 and 2.
+    rate: { type: "string", default: "40" }, // Publishes per second for each publisher.
+    seconds: { type: "string", default: "20" }, // The minimum duration. The fault schedule can extend it.
     faults: { type: "string", default: "4" },
     kinds: { type: "string", default: "" },
     "gap-ms": { type: "string", default: "2500,6000" },
@@ -79,7 +79,7 @@ const kinds = arg.kinds ? arg.kinds.split(",") : [...Object.keys(KINDS), ...Obje
 for (const k of kinds) if (!KINDS[k] && !custom[k]) throw new Error(`no such fault: ${k}. There are ${Object.keys(KINDS).join(", ")}`);
 const schedule = makeSchedule(seed, { faults: Number(arg.faults), kinds, gapMs: pair(arg["gap-ms"]), lengthMs: pair(arg["length-ms"]), custom });
 
-// ---- the history
+// ---- History
 const zero = performance.now();
 const now = () => Math.round((performance.now() - zero) * 1000) / 1000;
 const events = [];
@@ -94,9 +94,9 @@ const replayArgs = process.argv.slice(2).filter((a, i, all) => a !== "--seed" &&
 const replay = ["node tests/drills/lib/drill.mjs", "--seed", seed, ...replayArgs.map((a) => (/^[\w./,:-]+$/.test(a) ? a : JSON.stringify(a)))].join(" ");
 log({ e: "meta", seed, options: arg, schedule });
 
-// ---- the cluster
+// ---- Cluster
 const cluster = new Cluster({ script: process.env.QX_LOCAL_CLUSTER ?? "deploy/local-cluster", dir, basePort: Number(arg["base-port"]), nodes: Number(arg.nodes) });
-// Nothing could be tried: that is a failure too.
+// Exits with a failure if the drill cannot start.
 async function giveUp(why) {
   print(why);
   if (!arg.keep) await cluster.downAll().catch(() => {});
@@ -143,7 +143,7 @@ async function enter(link, fields) {
   return reply;
 }
 
-// ---- publishers
+// ---- Publishers
 let loading = true;
 let listening = true;
 const weights = Object.fromEntries(pair(arg.durability).map((w, d) => [d, w]));
@@ -192,7 +192,7 @@ async function publisher(i) {
         }
         await sleep((1000 / Number(arg.rate)) * (0.5 + rng.next()));
       }
-      if (rng.chance(0.3)) link.drop("drop"); // with requests on the way
+      if (rng.chance(0.3)) link.drop("drop"); // Disconnects with requests pending.
       await Promise.all(going);
       if (!link.shut) link.drop("bye");
     } catch {
@@ -202,8 +202,8 @@ async function publisher(i) {
   }
 }
 
-// ---- subscribers
-const recentlyGone = []; // ids whose ack was just confirmed, for the auditor
+// ---- Subscribers
+const recentlyGone = []; // Ids with a recently confirmed ack, for the auditor.
 async function subscriber(i) {
   const c = `s${i}`;
   const rng = new Rng(seed, c);
@@ -300,7 +300,7 @@ async function subscriber(i) {
       if (end === "logout") {
         leaving = true;
         stopTimers();
-        await sleep(rng.chance(0.5) ? 150 : 0); // sometimes with acks on the way
+        await sleep(rng.chance(0.5) ? 150 : 0); // Sometimes logs out with acks pending.
         await link.request({ logout: true }).catch(() => {});
         link.drop("logout");
       } else {
@@ -317,7 +317,7 @@ async function subscriber(i) {
   }
 }
 
-// ---- the auditor: reads what it just wrote, through other connections
+// ---- The auditor, which reads its own writes through another connection
 async function auditor(i) {
   const c = `a${i}`;
   const rng = new Rng(seed, c);
@@ -366,7 +366,7 @@ async function auditor(i) {
   }
 }
 
-// ---- administration, tried again until it works
+// ---- Admin requests with retries
 async function admin(work, deadline) {
   let last;
   for (let n = 0; now() < deadline; n++) {
@@ -405,12 +405,12 @@ async function listAll(ask, cmd) {
 
 await admin((ask) => ask("setcfg", { "saved-session-timeout-secs": 10 }), now() + 60000).catch((error) => giveUp(`the cluster is not usable: ${error.message}`));
 
-// ---- the run
-const crew = [];
-for (let i = 0; i < Number(arg.publishers); i++) crew.push(publisher(i));
-for (let i = 0; i < Number(arg.auditors); i++) crew.push(auditor(i));
-const ears = [];
-for (let i = 0; i < Number(arg.subscribers); i++) ears.push(subscriber(i));
+// ---- Load and faults
+const producers = [];
+for (let i = 0; i < Number(arg.publishers); i++) producers.push(publisher(i));
+for (let i = 0; i < Number(arg.auditors); i++) producers.push(auditor(i));
+const consumers = [];
+for (let i = 0; i < Number(arg.subscribers); i++) consumers.push(subscriber(i));
 const started = now();
 let operatorError = null;
 try {
@@ -427,32 +427,32 @@ while (now() - started < Number(arg.seconds) * 1000) await sleep(200);
 if (schedule.length) await sleep(4000);
 log({ e: "load-end" });
 loading = false;
-await Promise.all(crew);
+await Promise.all(producers);
 await sleep(2000);
 listening = false;
-await Promise.all(ears);
+await Promise.all(consumers);
 
-// ---- heal, drain, read the dead letter queue
+// ---- Repair the cluster, drain the queue and read the dead letters
 let complete = false;
 let counters = { equal: false };
 try {
   await cluster.heal();
   log({ e: "heal" });
   await admin((ask) => ask("getlivestats"), now() + Number(arg["heal-ms"]));
-  await sleep(11500); // the saved sessions end
+  await sleep(11500); // Waits for the saved sessions to expire.
 
-  // Nobody is connected now but this administrator: the counters and the lists must agree.
+  // Only this administrator is connected now, so the counters must match the listings.
   await admin(async (ask) => {
     const rows = await listAll(ask, "getmsgs");
     const dead = await listAll(ask, "getdlqmsgs");
     const [messages, , , , , held, dlq, , durable] = columns((await ask("getlivestats")).csv);
     const listed = [rows.length + dead.length, 0, dead.length, [...rows, ...dead].filter((row) => row.durability > 0).length];
-    const told = [messages, held, dlq, durable];
-    counters = { listed, told, equal: listed.join() === told.join() };
-    print(`counters (messages, held, dead, durable): told ${told}, listed ${listed}`);
+    const reported = [messages, held, dlq, durable];
+    counters = { listed, reported, equal: listed.join() === reported.join() };
+    print(`counters (messages, held, dead, durable): reported ${reported}, listed ${listed}`);
   }, now() + Number(arg["drain-ms"]));
 
-  // The auditor's messages wait for an hour: count them, and delete them.
+  // The auditor's messages have a delay of one hour, so they are deleted instead of consumed.
   await admin(async (ask) => {
     for (const row of await listAll(ask, "getmsgs")) {
       if (row.delay < 3600) continue;
@@ -507,7 +507,7 @@ try {
   draining = false;
   await Promise.all(drainers);
 
-  // What is left, and the dead letter queue: read, then deleted.
+  // Records the remaining messages. Then reads and deletes the dead letters.
   await admin(async (ask) => {
     const rows = await listAll(ask, "getmsgs");
     for (const row of rows) log({ e: "left", id: row.id });

@@ -1,4 +1,4 @@
-// AMQP 1.0 frame by frame, for what no client library sends, and for more of it than one could.
+// Builds raw AMQP 1.0 frames, for traffic that a client library cannot send or cannot send fast enough.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import net from "node:net";
@@ -14,7 +14,7 @@ const u32 = (n) => Buffer.of(n >>> 24, n >>> 16, n >>> 8, n);
 const sized = (code, bytes) => join(Buffer.of(code), u32(bytes.length), bytes);
 const described = (code, bytes) => join(Buffer.of(0, 0x53, code), bytes);
 
-/** A buffer is encoded already. */
+/** Encodes a value. A Buffer is treated as already encoded. */
 function encode(value) {
   if (value === null) return Buffer.of(0x40);
   if (typeof value === "boolean") return Buffer.of(value ? 0x41 : 0x42);
@@ -42,16 +42,16 @@ export const accept = (first, last, channel) => frame("disposition", [true, firs
 export const abort = (handle) => frame("transfer", [handle, ...times(8, () => null), true]);
 export const detach = (handle) => frame("detach", [handle, true]);
 
-/** The frames of one message. */
+/** Returns the transfer frames of one message. */
 export function transfers(handle, message, { id = 0, isSettled = false } = {}) {
   const count = Math.ceil(message.length / PART_BYTES);
   return times(count, (i) => frame("transfer", [handle, id, null, 0, isSettled, i < count - 1], { payload: message.subarray(i * PART_BYTES, (i + 1) * PART_BYTES) }));
 }
 
-/** A connection that counts what comes: each performative, and whole messages. */
+/** A connection that counts the received frames of each performative, and complete messages. */
 export class Peer {
   heard = Object.fromEntries([...PERFORMATIVES, "message"].map((name) => [name, 0]));
-  error = ""; // the last condition
+  error = ""; // The last error condition.
   #rest = Buffer.alloc(0);
   #wake = () => {};
 
@@ -75,7 +75,7 @@ export class Peer {
     this.#wake();
   }
 
-  /** The server's lists have the long form, and the last field of its transfers is "more". */
+  /** Assumes that the server uses the long list encoding, and that "more" is the last field of its transfers. */
   #count(body) {
     const name = PERFORMATIVES[body[2] - FIRST_CODE];
     this.heard[name]++;
@@ -88,7 +88,7 @@ export class Peer {
     return this;
   }
 
-  /** Waits until so many have come since it was opened; throws at an error or the end. */
+  /** Waits until count frames have arrived since the connection opened. Throws on an error or a disconnect. */
   async hear(name, count = 1) {
     for (;;) {
       assert.ok(!this.error, `a client got ${this.error}`);

@@ -1,12 +1,12 @@
-// Runs the cases of attacks*.mjs, each against a cluster of its own, and judges what is promised in all of them: every
-// node lives on, none grows by more than GROWTH_MIB or fills its log, and a well-behaved client is served meanwhile.
+// Runs each case of attacks*.mjs against a new cluster. In every case, all nodes must stay up, no node may grow by more
+// than GROWTH_MIB or flood its log, and a legitimate client must be served.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { statSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import { Worker, isMainThread, parentPort, workerData } from "node:worker_threads";
 import { Cluster, sleep } from "../../e2e/lib.mjs";
-import { HttpConnection, outcome, sqsRequest } from "../../e2e/pull.mjs";
+import { HttpConnection, outcome, sqsRequest } from "../../e2e/sqs_smq.mjs";
 import { watchGrowth } from "../../e2e/usage.mjs";
 import { attacks as pullAttacks } from "./attacks.mjs";
 import { adminAttacks } from "./attacks_admin.mjs";
@@ -21,7 +21,7 @@ const WAIT_MS = 5000;
 const CASE_MS = 120000;
 const ATTACKER = "127.0.0.66";
 
-/** The well-behaved client. It has a thread of its own, so that it does not wait for the attacker's work. */
+/** The legitimate client. It runs in its own thread, so that the attacker's work does not delay it. */
 async function behave({ urls, key }) {
   const seen = { longestMs: 0, refusals: [] };
   let isOver = false;
@@ -37,10 +37,10 @@ async function behave({ urls, key }) {
   parentPort.postMessage(seen);
 }
 
-/** What an attack has to work with. Its queue is "target". */
+/** The context of one attack. The attacked queue is "target". */
 class Trial {
   connections = [];
-  stoppedMs = 0; // how long the attack itself kept the cluster from committing: no fault of the nodes
+  stoppedMs = 0; // How long the attack stopped the followers, which extends the latency limit.
 
   constructor(cluster, leader) {
     this.cluster = cluster;
@@ -55,14 +55,15 @@ class Trial {
     return sqsRequest(this.key, action, { QueueUrl: "target", ...parameters });
   }
 
-  /** A request from another address than the attacker's, which has to succeed. */
+  /** Sends a request from a different address than the attacker's, and asserts that it succeeds. */
   async expect(request) {
     const response = await HttpConnection.once(this.leader.sqs, request);
     assert.equal(outcome(response), "200", `a good request got ${outcome(response)}`);
     return response;
   }
 
-  /** Connections of the attacker, to the leader and to a follower in turn. isKnown: each has made a signed request. */
+  /** Opens attacker connections, alternating between the leader and a follower. With isKnown, each first makes a signed
+   * request. */
   async open(count, { isKnown = false, urls = this.urls } = {}) {
     const first = this.connections.length;
     for (let i = first; i < first + count; i++) this.connections.push(await HttpConnection.open(urls[i % urls.length], { localAddress: ATTACKER, secureContext: this.trust }));
@@ -71,12 +72,12 @@ class Trial {
     return opened;
   }
 
-  /** The same at the leader's admin port. */
+  /** Opens attacker connections to the leader's admin port. */
   openAdmin(count) {
     return this.open(count, { urls: [this.leader.admin] });
   }
 
-  /** The same at the AMQP door that wants no login; nothing is sent yet. */
+  /** Opens attacker connections to the anonymous AMQP listeners, and sends nothing. */
   async openAmqp(count) {
     const opened = [];
     for (let i = 0; i < count; i++) opened.push(await Peer.open((i % 2 ? this.followers[0] : this.leader).amqp, ATTACKER));
@@ -85,7 +86,7 @@ class Trial {
   }
 }
 
-async function judge(trial, attack) {
+async function runCase(trial, attack) {
   const { nodes } = trial.cluster.info;
   await trial.expect(trial.sqs("CreateQueue", { QueueName: "target" }));
   await attack.prepare?.(trial);
@@ -106,12 +107,12 @@ async function judge(trial, attack) {
 
 async function main(names) {
   let failed = 0;
-  for (const name of names) assert.ok(name in attacks, `there is no case ${name}, but ${Object.keys(attacks).join(", ")}`);
+  for (const name of names) assert.ok(name in attacks, `unknown case ${name}. The cases are ${Object.keys(attacks).join(", ")}`);
   for (const name of names) {
     const cluster = await Cluster.up();
     const trial = new Trial(cluster, await cluster.waitLeader());
     try {
-      console.log(`ok ${name}: ${await Promise.race([judge(trial, attacks[name]), sleep(attacks[name].mostMs ?? CASE_MS).then(() => assert.fail("it did not end"))])}`);
+      console.log(`ok ${name}: ${await Promise.race([runCase(trial, attacks[name]), sleep(attacks[name].maxMs ?? CASE_MS).then(() => assert.fail("it did not end"))])}`);
     } catch (error) {
       console.log(`FAIL ${name}: ${error.message}`);
       failed++;

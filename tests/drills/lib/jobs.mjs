@@ -1,5 +1,5 @@
-// tests/drills/jobs: a sender and a worker of the application at each node. A job is its number. Jobs are given out at
-// a steady rate, so that there are as many deaths of leaders on a fast machine.
+// The jobs drill. Each node has a sender and a worker of the application, and a job is identified by its number. Jobs
+// are sent at a fixed rate, so that a fast machine sees as many leader kills as a slow one.
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -9,7 +9,7 @@ const JOBS = process.env.DRILL_SHORT ? 2000 : 10000;
 const JOBS_A_SECOND = 150;
 const KILL_EVERY_MS = 10000;
 const LEASE_SECS = 15;
-const STALL_MS = 120000; // without a job that is sent or done
+const STALL_MS = 120000; // The time limit without a job being sent or done.
 
 const applications = {
   celery: [process.env.HOLDFAST_PYTHON ?? "/usr/bin/python3", join(root, "tests/e2e/jobs/celery_app.py")],
@@ -22,7 +22,7 @@ class Run {
   repeated = 0;
   kills = 0;
   progressAt = Date.now();
-  errors = ""; // the last that the programs said
+  errors = ""; // The tail of the programs' error output.
   children = [];
 
   constructor(cluster, application) {
@@ -37,7 +37,7 @@ class Run {
     const { id, secret } = this.cluster.info.access_key;
     const env = { ...process.env, AWS_ENDPOINT_URL_SQS: node.sqs, AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, no_proxy: "localhost" };
     const child = spawn(this.application[0], [this.application[1], role], { env, detached: true });
-    child.stdin.on("error", () => {}); // one that has ended is noticed by its jobs
+    child.stdin.on("error", () => {}); // The missing jobs reveal a sender that has exited.
     child.stderr.on("data", (text) => { this.errors = (this.errors + text).slice(-4000); });
     createInterface(child.stdout).on("line", (line) => this.note(...line.split(" ")));
     this.children.push(child);
@@ -70,7 +70,7 @@ class Run {
     }
   }
 
-  /** What must hold, by its name. */
+  /** Runs the application and returns the result of each check by name. */
   async work() {
     const { nodes } = this.cluster.info;
     this.cluster.ctl(1, "queue", "create", "jobs", `lease-secs=${LEASE_SECS}`);
@@ -86,7 +86,8 @@ class Run {
   }
 
   end() {
-    for (const child of this.children) if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid, "SIGKILL"); // with its pool
+    // Kills the process group, including the worker pool.
+    for (const child of this.children) if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid, "SIGKILL");
     this.cluster.down();
   }
 }

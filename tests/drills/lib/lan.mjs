@@ -1,5 +1,5 @@
-// Three nodes, each in a network namespace of its own, on a bridge in that of this program. A node's end of its cable is called
-// "cable". The namespaces have no names, so they end with their processes.
+// Creates a network namespace for each of three nodes, connected to a bridge in this program's namespace. A node's
+// interface is named "cable". The namespaces are anonymous, so they disappear with their processes.
 import { execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
@@ -13,9 +13,10 @@ const hostOf = (id) => `10.99.0.${id}`;
 const shell = (line) => execFileSync("sh", ["-ec", line], { encoding: "utf8" });
 
 export class Lan {
-  #holders = {}; // by id: the process that keeps the namespace
+  #holders = {}; // node id -> the process that keeps its namespace alive
 
-  /** This program begins again in a network of its own, and there gets the Lan. Undefined where that is not possible. */
+  /** Restarts this program in a new network namespace, where the call returns a Lan. Returns undefined if namespaces are
+   * unavailable. */
   static async enter() {
     if (process.env.DRILL_OWN_LAN) return new Lan().#lay();
     const own = process.geteuid() === 0 ? ["--net"] : ["--user", "--map-root-user", "--net"];
@@ -41,22 +42,22 @@ export class Lan {
     return `nsenter --net=/proc/${this.#holders[id]}/ns/net`;
   }
 
-  /** What a line of shell prints in the network of that node. */
+  /** Runs a shell command in the node's namespace and returns its output. */
   at(id, line) {
     return shell(`${this.#inside(id)} sh -ec '${line}'`);
   }
 
-  /** A Cluster of the programs in HOLDFAST_BIN, with the doors that have TLS. */
+  /** Starts a Cluster from the programs in HOLDFAST_BIN, with the TLS listeners. */
   async up(set) {
     const bin = mkdtempSync(join(tmpdir(), "holdfast-lan-"));
     process.on("exit", () => rmSync(bin, { recursive: true }));
     const starts = IDS.map((id) => `*/node${id}/*) exec ${this.#inside(id)} "${resolve(program("server", "holdfastd"))}" "$@" ;;`);
-    const doors = "# local-cluster looks in here for the doors: amqp-tls-listen sqs-tls-listen";
-    writeFileSync(join(bin, "holdfastd"), ["#!/bin/sh", doors, "case $2 in", ...starts, "esac\n"].join("\n"), { mode: 0o755 });
+    const listeners = "# local-cluster searches this file for the supported listeners: amqp-tls-listen sqs-tls-listen";
+    writeFileSync(join(bin, "holdfastd"), ["#!/bin/sh", listeners, "case $2 in", ...starts, "esac\n"].join("\n"), { mode: 0o755 });
     symlinkSync(resolve(program("ctl", "holdfastctl")), join(bin, "holdfastctl"));
     const ports = { "cluster-listen": 7000, "websocket-listen": 9443, "amqp-tls-listen": 5671, "sqs-tls-listen": 9444 };
     const addresses = Object.fromEntries(Object.entries(ports).map(([key, port]) => [key, `${hostOf("{id}")}:${port}`]));
-    process.env.HOLDFAST_BIN = bin; // also for a node that is started again
+    process.env.HOLDFAST_BIN = bin; // Restarted nodes need the wrapper too.
     const cluster = await Cluster.up({ set: { "initial-cluster": IDS.map((id) => `${id}=${hostOf(id)}:7000`).join(), ...addresses, ...set } });
     for (const node of cluster.info.nodes) {
       const host = hostOf(node.id);
@@ -65,7 +66,8 @@ export class Lan {
     return cluster;
   }
 
-  /** What that node and the others send each other goes to nobody, and nobody is told. Clients still reach it. Gives the cure. */
+  /** Silently drops all packets between this node and the others. Clients can still reach the node. Returns a function
+   * that ends the partition. */
   async cutOff(id) {
     const pairs = IDS.filter((other) => other !== id).flatMap((other) => [[id, other], [other, id]]);
     const neighbours = (verb, more) => pairs.map(([from, to]) => `${this.#inside(from)} ip neighbour ${verb} ${hostOf(to)} dev cable ${more}`).join("; ");

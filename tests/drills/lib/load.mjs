@@ -1,4 +1,4 @@
-// Load with a ledger: publishers note what was confirmed, subscribers what came; and how long publishing paused.
+// Generates load, and records the confirmed messages, the received messages and the longest pause in publishing.
 import { Rng } from "./rng.mjs";
 import { makeBody, readBody } from "./body.mjs";
 import { Link } from "./client.mjs";
@@ -6,18 +6,19 @@ import { Link } from "./client.mjs";
 const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 
 export class Load {
-  // nodes(): those that clients may dial now. logins: of the queue. opTimeoutMs: a request without a reply ends its connection.
+  // nodes() returns the nodes that clients may connect to. logins are the queue's credentials. A connection is closed
+  // if a request has no reply within opTimeoutMs.
   constructor({ seed, nodes, logins, ca, publishers = 3, subscribers = 2, opTimeoutMs = 8000, pauseMs = 20 }) {
     Object.assign(this, { seed, nodes, logins, ca, opTimeoutMs, pauseMs });
     this.confirmed = new Map(); // key -> durability
-    this.received = new Map(); // key -> how often
-    this.broken = 0; // bodies that came changed
+    this.received = new Map(); // key -> number of deliveries
+    this.broken = 0; // The number of corrupt bodies.
     this.refused = 0;
     this.isLoading = true;
     this.isDraining = true;
-    this.lastMs = 0; // of the last confirmation
-    this.gapMs = 0; // longest since mark()
-    this.gapEnd = null; // when it was over
+    this.lastMs = 0; // The time of the last confirmation.
+    this.gapMs = 0; // The longest pause since mark().
+    this.gapEnd = null; // When that pause ended.
     this.jobs = [...Array(publishers).keys()].map((i) => this.#publish(i));
     this.drains = [...Array(subscribers).keys()].map((i) => this.#subscribe(i));
   }
@@ -40,7 +41,7 @@ export class Load {
     this.lastMs = now;
   }
 
-  // From now on; gap() is the longest time between two confirmations since.
+  // Starts a new measurement. gap() returns the longest time between two confirmations since this call.
   mark() {
     this.gapMs = 0;
     this.lastMs = performance.now();
@@ -95,7 +96,7 @@ export class Load {
     return [...this.confirmed.keys()].filter((key) => !this.received.has(key));
   }
 
-  // Ends publishing, waits until all that was confirmed has come, ends. Returns the keys that did not come.
+  // Stops publishing, waits for all confirmed messages and stops the subscribers. Returns the keys that never arrived.
   async finish(waitMs = 60000) {
     this.isLoading = false;
     await Promise.all(this.jobs);

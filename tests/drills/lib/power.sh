@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Power of single nodes, each with its data on a file system of its own (loop mount). Needs root.
+# Simulates power failures of nodes that each have a loop-mounted file system. Needs root.
 #
-#   power.sh possible           says why not, and fails, where it cannot be done
-#   power.sh make DIR NODES     DIR/nodeN/data: an image mounted, in turn ext4 and XFS
-#   power.sh cut DIR ID...      at once: what was not synced is gone, the processes end, another boot id
-#   power.sh start DIR ID...    mounted again, started
-#   power.sh remove DIR NODES   unmounted
+#   power.sh possible           Fails with a reason if this machine lacks a prerequisite.
+#   power.sh make DIR NODES     Mounts a disk image at each DIR/nodeN/data, alternating ext4 and XFS.
+#   power.sh cut DIR ID...      Discards unsynced data, kills the nodes and changes their boot ids.
+#   power.sh start DIR ID...    Mounts the file systems again and starts the nodes.
+#   power.sh remove DIR NODES   Unmounts the file systems.
 set -euo pipefail
 cluster=${QX_LOCAL_CLUSTER:-$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)/deploy/local-cluster}
 verb=$1 dir=${2:-}
@@ -19,7 +19,7 @@ mount_node() {
     mount -o loop "$dir/disk$1.img" "$dir/node$1/data"
 }
 
-# One small file system of each kind is made, mounted and shut down.
+# Creates, mounts and shuts down one small file system of each kind.
 try_all() {
     local tool kind
     if ((EUID != 0)); then

@@ -1,25 +1,25 @@
-// The rounds of the crash points: what a victim lives through from its start to its end, and what has to be true
-// when it was killed anywhere in it and started again.
+// The rounds of the crashpoints drill. A round is the workload of the victim node from start to stop. check() verifies
+// the node after it was killed anywhere in the round and restarted.
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Over, server, sleep, tracer, until } from "./victim.mjs";
 
-// Three of these are more than a segment of 16 MiB; with two smaller ones the log is long enough for a snapshot (SNAPSHOT
-// bytes). Few and large ones make few system calls, and being removed one by one they make a small image.
+// Three LARGE bodies exceed one segment of 16 MiB, and two more MEDIUM bodies reach snapshot-min-bytes. A few large
+// messages need few system calls. Each is deleted immediately, so the snapshot is small.
 const LARGE = "x".repeat(5800000);
 const MEDIUM = "x".repeat(600000);
 export const SET = { "snapshot-min-bytes": 18300000, "max-ws-msg-len": 6 << 20, "election-timeout-ms": 400, "heartbeat-interval-ms": 50 };
 const SMALL = "s".repeat(100);
-const SEGMENTS_MOST = 7;
+const SEGMENTS_MAX = 7;
 const DAMAGE = /event=(disk\.damaged|disk\.refused|disk\.quarantine_failed|raft\.conflict|raft\.refused|node\.fatal)\b.*/g;
 
-/** What was confirmed as stored, and what as gone. What is in neither may be there or not. */
+/** Records the messages that were confirmed as stored or as deleted. Any other message may or may not exist. */
 export class Ledger {
   there = new Set();
   gone = new Set();
 
-  /** One publish through an administrator; null when nobody can say what became of it. */
+  /** Publishes through an admin connection. Returns the id, or null if the publish was not confirmed. */
   async publish(w, child, durability, body = SMALL) {
     const reply = await this.#ask(w, child, { cmd: "addmsg", body, durability });
     if (reply?.status !== "Success.") return null;
@@ -41,10 +41,10 @@ export class Ledger {
     return reply;
   }
 
-  /** A subscriber gets what is there and acknowledges two of it. */
+  /** Connects a subscriber and acknowledges two messages. */
   async acknowledge(w, child) {
     const arrived = [];
-    w.links.get("subscriber")?.drop("bye"); // of a life that ended here
+    w.links.get("subscriber")?.drop("bye"); // Left over from a run that was killed here.
     const link = await w.link("subscriber", child, { capacity: 20 }, (frame) => frame.body !== undefined && arrived.push(frame.id));
     for (let i = 0; i < 2; i++) {
       await until(() => arrived.length > 0 || link.shut, "a delivery", child);
@@ -58,7 +58,7 @@ export class Ledger {
     link.drop("bye");
   }
 
-  /** Both are as they were confirmed; then everything goes. Says what is wrong. */
+  /** Compares the queue with the ledger and then empties both. Returns a list of the differences. */
   async settle(w) {
     const wrong = [];
     const admin = await w.link("admin");
@@ -73,7 +73,7 @@ export class Ledger {
   }
 }
 
-/** More entries, so that the log behind the next snapshot does not only grow. */
+/** Appends entries, so that the next snapshot can trim the trailing log. */
 export async function fill(w, count, body = SMALL) {
   const admin = await w.link("admin");
   for (let i = 0; i < count; i += 2) {
@@ -82,7 +82,7 @@ export async function fill(w, count, body = SMALL) {
   }
 }
 
-/** A segment and more, and the snapshot that this makes due: when the log is larger than the last image. */
+/** Writes more than a segment and waits for a snapshot, which is due when the log is larger than the last snapshot. */
 async function grow(w, child, ledger) {
   const was = (await w.status())?.snapshot_index ?? 0;
   const isThere = async () => (await w.status())?.snapshot_index > was;
@@ -99,7 +99,7 @@ async function grow(w, child, ledger) {
   }
 }
 
-/** A clean end is counted, too. */
+/** Stops the victim cleanly. The system calls of the shutdown are crash points too. */
 async function end(child) {
   child.signal("SIGTERM");
   await until(() => child.isOver, "a clean stop");
@@ -111,7 +111,7 @@ async function few(w, child, ledger) {
 }
 
 async function alone(w, child, ledger) {
-  await w.whole(child);
+  await w.caughtUp(child);
   await few(w, child, ledger);
   const [first] = ledger.there;
   if (first) await ledger.remove(w, child, first);
@@ -121,40 +121,40 @@ async function alone(w, child, ledger) {
 }
 
 async function trio(w, child, ledger) {
-  await w.whole(child);
+  await w.caughtUp(child);
   await few(w, child, ledger);
   await ledger.acknowledge(w, child);
-  await w.handTo(w.victim, child);
+  await w.transferTo(w.victim, child);
   await few(w, child, ledger);
-  await w.handTo(w.others()[0], child);
+  await w.transferTo(w.others()[0], child);
   await grow(w, child, ledger);
   await ledger.publish(w, child, 2);
-  await w.whole(child);
+  await w.caughtUp(child);
   await end(child);
 }
 
-/** Until it has all that the others have. */
+/** Waits until the victim has caught up. */
 async function catchUp(w, child) {
-  await w.whole(child);
+  await w.caughtUp(child);
 }
 
-/** A state in which every snapshot lets go of something: entries, segments and an older snapshot. */
+/** Builds a state in which each new snapshot deletes entries, segments and an older snapshot. */
 export async function prepare(w, round, ledger) {
   const child = w.start();
-  await w.whole(child);
+  await w.caughtUp(child);
   for (let i = 0; i < 3; i++) {
     await grow(w, child, ledger);
     await fill(w, 260);
   }
   await grow(w, child, ledger);
-  await w.whole(child);
+  await w.caughtUp(child);
   child.signal(round.stop);
   await child.over;
   ledger.there.clear();
   ledger.gone.clear();
 }
 
-/** The others go on until the leader has no entry any more that the victim needs. */
+/** Writes to the other nodes until the leader has trimmed the entries that the victim needs. */
 async function leaveBehind(w) {
   const last = w.examine().last_index;
   await until(async () => {
@@ -163,17 +163,17 @@ async function leaveBehind(w) {
   }, "a log that was cut", null, 60000);
 }
 
-/** The victim dies in the middle of a record. */
+/** Kills the victim in the middle of writing a record. */
 async function tear(w, ledger) {
   for (let at = 3; at < 12; at++) {
     const child = w.start(["--calls", "write", "--path", ".seg", "--half", "--at", String(at)]);
     try {
-      await w.whole(child);
+      await w.caughtUp(child);
       for (let i = 0; i < 50; i++) await ledger.publish(w, child, 1 + (i % 2));
     } catch (error) {
       if (!(error instanceof Over)) throw error;
     }
-    child.signal("SIGKILL"); // it had fewer writes than that
+    child.signal("SIGKILL"); // The victim may have made fewer writes than at.
     await child.over;
     if (w.examine().torn_tail) return;
   }
@@ -187,7 +187,7 @@ async function damage(w) {
 const count = (calls, call, path, to = /^/) => calls.filter((c) => c.call === call && path.test(c.path) && to.test(c.to ?? "")).length;
 const segments = (calls) => new Set(calls.filter((c) => /^pwrite/.test(c.call) && /^log\/.*\.seg$/.test(c.path)).map((c) => c.path)).size;
 
-/** What a whole round has to have in it: name and test over its calls. */
+/** The steps that a complete round must contain. Each is a predicate over the round's system calls. */
 const PARTS = {
   "the lock": (c) => count(c, "flock", /^lock$/) > 0,
   "a new segment": (c) => count(c, "renameat", /^log\/next\.tmp$/) >= 2,
@@ -200,7 +200,7 @@ const PARTS = {
   "a snapshot installed": (c) => count(c, "renameat", /^snapshots\/incoming\.tmp$/) > 0,
   "a tail cut": (c) => count(c, "ftruncate", /^log\/.*\.seg$/) > 0,
   "a clean stop": (c) => count(c, "renameat", /^boot\.tmp$/) >= 2,
-  "a log set aside": (c) => count(c, "renameat", /^log$/, /^aside\/log$/) === 1 && count(c, "renameat", /^aside$/) === 1,
+  "a log quarantined": (c) => count(c, "renameat", /^log$/, /^quarantine\/log$/) === 1 && count(c, "renameat", /^quarantine$/) === 1,
 };
 
 const ONE = ["the lock", "a new segment", "a rotation", "a vote", "a snapshot", "a segment removed", "a snapshot removed", "a clean stop"];
@@ -210,15 +210,15 @@ export const ROUNDS = {
   trio: { nodes: 3, round: trio, parts: [...ONE, "two votes"], stop: "SIGKILL" },
   install: { nodes: 3, round: catchUp, before: leaveBehind, parts: ["a snapshot installed"], stop: "SIGKILL", fill: 0 },
   torn: { nodes: 3, round: catchUp, before: tear, parts: ["a tail cut"], stop: "SIGTERM" },
-  // It gets the whole log again in each life: what a life adds to that, adds calls to the next.
-  aside: { nodes: 3, round: catchUp, before: damage, parts: ["a log set aside", "a snapshot installed"], stop: "SIGTERM", isAside: true, fill: 2 },
+  // The victim fetches the entire log in each run, so entries added by one run add system calls to the next.
+  quarantine: { nodes: 3, round: catchUp, before: damage, parts: ["a log quarantined", "a snapshot installed"], stop: "SIGTERM", isQuarantined: true, fill: 2 },
 };
 
 export function missingParts(round, calls) {
   return round.parts.filter((name) => !PARTS[name](calls));
 }
 
-/** The data of the dead victim: whole, or torn at its end, and with all that it had acknowledged. */
+/** Checks the dead victim's data. It must be intact except for a torn tail, and contain every acknowledged entry. */
 function examine(w, acknowledged) {
   const seen = w.examine();
   if (!seen?.starts) return { wrong: [`the data is damaged: ${JSON.stringify(seen)}`], seen };
@@ -236,31 +236,32 @@ async function sameDigests(w) {
   return all.every((d) => d.digest === all[0].digest) ? [] : [`the digests at ${all[0].applied_index} differ: ${all.map((d) => d.digest)}`];
 }
 
-/** Asides: one after damage, else none. They go, so that more can be made. */
-function checkAsides(w, isExpected) {
+/** Checks that there is a quarantine directory only if one is expected. Deletes it, so that the node can create
+ * another. */
+function checkQuarantines(w, isExpected) {
   const names = w.quarantines();
-  const wrong = names.length === (isExpected ? 1 : 0) && !names.includes("quarantine") ? [] : [`aside: ${names.join(" ") || "none"}`];
+  const wrong = names.length === (isExpected ? 1 : 0) && !names.includes("quarantine") ? [] : [`quarantine directories: ${names.join(" ") || "none"}`];
   for (const name of names) rmSync(join(w.data, name), { recursive: true });
   return wrong;
 }
 
-/** The victim starts again as it is. What is wrong then, as a list; it is down at the end. */
+/** Restarts the victim with its current data, checks it and stops it. Returns a list of failures. */
 export async function check(w, round, ledger, acknowledged) {
-  const { seen, last, wrong } = round.isAside || round.nodes === 1 ? { seen: null, wrong: [] } : examine(w, acknowledged);
+  const { seen, last, wrong } = round.isQuarantined || round.nodes === 1 ? { seen: null, wrong: [] } : examine(w, acknowledged);
   const child = w.start();
   try {
-    const s = await w.whole(child);
-    const errors = [...w.logText().matchAll(DAMAGE)].map((m) => m[0]).filter((line) => !round.isAside || !line.startsWith("event=disk.damaged"));
+    const s = await w.caughtUp(child);
+    const errors = [...w.logText().matchAll(DAMAGE)].map((m) => m[0]).filter((line) => !round.isQuarantined || !line.startsWith("event=disk.damaged"));
     wrong.push(...errors);
-    if (seen?.torn_tail && !w.logText().includes("event=raft.tail_truncated")) wrong.push("the tail was cut in silence");
+    if (seen?.torn_tail && !w.logText().includes("event=raft.tail_truncated")) wrong.push("the tail was truncated without a log event");
     if (seen && s.last_index < last) wrong.push(`the log ended at ${last}, now at ${s.last_index}`);
     wrong.push(...(await ledger.settle(w)));
     await fill(w, round.fill ?? 40);
-    // Each start makes a segment; a round without a snapshot would let go of none.
-    if (w.segments() > SEGMENTS_MOST) await grow(w, null, ledger);
-    await w.whole(child);
+    // Each start creates a segment, and a round without a snapshot deletes none.
+    if (w.segments() > SEGMENTS_MAX) await grow(w, null, ledger);
+    await w.caughtUp(child);
     wrong.push(...(await sameDigests(w)));
-    wrong.push(...checkAsides(w, round.isAside));
+    wrong.push(...checkQuarantines(w, round.isQuarantined));
   } catch (error) {
     wrong.push(child.isOver ? `it does not start again: ${child.code}\n${w.logText().slice(-2000)}` : `${error.message}\n${w.logText().slice(-2000)}`);
   }
@@ -269,7 +270,7 @@ export async function check(w, round, ledger, acknowledged) {
   return wrong;
 }
 
-/** One life: what led to it, the round with its death, the check. */
+/** Performs one run: the preparation, the round with its kill, and the check. */
 export async function live(w, round, ledger, crash) {
   const words = crash ?? ["--calls", "write,change"];
   await round.before?.(w, ledger);
@@ -292,7 +293,7 @@ export async function live(w, round, ledger, crash) {
   return { survived, calls, wrong };
 }
 
-/** A data directory is made, with a death at a call; then it is made again, or is there, and is good. */
+/** Kills the creation of a data directory. A second attempt must then succeed or find a valid directory. */
 export function initOnce(w, crash) {
   const dir = mkdtempSync(join(w.dir, "init-"));
   const data = join(dir, "data");

@@ -1,6 +1,6 @@
-/* Preloaded into a node by the drill diskfull: makes fdatasync() slow. Of a file below
- * DIR/nodeN/data/ the file DIR/nodeN/sync-ms says by how many milliseconds; without it
- * there is no delay. */
+/* A preload library that slows down fdatasync() for the diskfull drill. For a file
+ * below DIR/nodeN/data/, the file DIR/nodeN/sync-ms contains the delay in milliseconds.
+ * If that file is missing, there is no delay. */
 #define _GNU_SOURCE 1
 #include <fcntl.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-// A cluster of which one node, the victim, is started and killed from here; the others run all the time.
+// A cluster in which this module starts and kills one node, the victim. The other nodes run continuously.
 import { spawn, spawnSync } from "node:child_process";
 import { closeSync, existsSync, mkdirSync, mkdtempSync, openSync, readFileSync, readdirSync, readSync, rmSync, statfsSync, writeSync } from "node:fs";
 import net from "node:net";
@@ -10,28 +10,29 @@ import { Cluster, run } from "./cluster.mjs";
 
 const root = dirname(dirname(dirname(dirname(fileURLToPath(import.meta.url)))));
 const bin = process.env.HOLDFAST_BIN ?? join(root, "build");
-const program = (folder, name) => [join(bin, name), join(bin, folder, name)].find(existsSync) ?? join(bin, folder, name);
+const program = (directory, name) => [join(bin, name), join(bin, directory, name)].find(existsSync) ?? join(bin, directory, name);
 export const server = program("src/server", "holdfastd");
 export const ctl = program("src/ctl", "holdfastctl");
 export const tracer = program("tests/drills", "crashpoint");
 export const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 
-/** The victim is over, as it was to be. */
+/** Thrown when the victim has exited, which is the expected result of a crash point. */
 export class Over extends Error {}
 
-/** What is killed keeps all that it wrote, on any file system: the fastest one with room will do. */
+/** Creates the working directory, in /dev/shm if there is space. Written data survives a process kill on any file
+ * system. */
 function workDir() {
   let base = tmpdir();
   try {
     const fs = statfsSync("/dev/shm");
     if (fs.bavail * fs.bsize > 4e9) base = "/dev/shm";
   } catch {
-    // there is none
+    // /dev/shm does not exist.
   }
   return mkdtempSync(join(base, "holdfast-crash-"));
 }
 
-/** Waits for something true; a victim that ends meanwhile throws Over. */
+/** Waits until fn() returns a truthy value. Throws Over if the victim exits first. */
 export async function until(fn, what, child = null, ms = 30000) {
   const end = Date.now() + ms;
   for (;;) {
@@ -43,7 +44,7 @@ export async function until(fn, what, child = null, ms = 30000) {
   }
 }
 
-/** One line over a control socket; null when the node does not answer. */
+/** Sends one command to a control socket. Resolves to null if the node does not reply. */
 function askSocket(path, argv) {
   return new Promise((done) => {
     const socket = net.connect(path);
@@ -92,7 +93,7 @@ export class World {
     rmSync(this.dir, { recursive: true, force: true });
   }
 
-  /** Starts the victim; crash: what the tracer is told, or null for a start without it. */
+  /** Starts the victim. crash contains the tracer's arguments, or is null to start without the tracer. */
   start(crash = null, argv = ["--config", this.config]) {
     const words = crash ? [tracer, "--dir", this.data, "--out", this.trace, ...crash, server, ...argv] : [server, ...argv];
     if (this.isDown) throw new Error("the cluster is down");
@@ -114,14 +115,15 @@ export class World {
       try {
         if (pid) globalThis.process.kill(pid, name);
       } catch {
-        // it ended just now
+        // The process has just exited.
       }
     };
     this.child = child;
     return child;
   }
 
-  /** The counted calls of the last start, { thread, call, path, to }, with paths below the data directory. */
+  /** Returns the traced calls of the last start as { thread, call, path, to }. Paths are relative to the data
+   * directory. */
   calls(data = this.data) {
     const list = [];
     for (const line of readFileSync(this.trace, "utf8").split("\n")) {
@@ -149,24 +151,24 @@ export class World {
     return this.cluster.nodes.map((n) => n.id).filter((id) => id !== this.victim);
   }
 
-  /** The status of the node that leads and serves; null. */
+  /** Returns the status of the serving leader, or null. */
   async leader() {
     const all = await Promise.all(this.cluster.nodes.map((n) => this.status(n.id)));
     return all.find((s) => s?.role === "leader" && s.serving) ?? null;
   }
 
-  /** The victim has all that was committed until now, and its gate is open. */
-  async whole(child) {
+  /** Waits until the victim has applied all entries committed so far and has left the recovering state. */
+  async caughtUp(child) {
     let mark = 0;
     return until(async () => {
       mark ||= (await this.leader())?.commit_index ?? 0;
       const s = mark && (await this.status());
       return s && s.recovering === false && !s.rejoining && s.leader && s.applied_index >= mark && s;
-    }, "the victim is whole", child);
+    }, "the victim has caught up", child);
   }
 
-  /** Leadership goes to a node. */
-  async handTo(id, child) {
+  /** Transfers the leadership to a node. */
+  async transferTo(id, child) {
     await until(async () => {
       const s = await this.leader();
       if (s?.node === id) return true;
@@ -181,7 +183,7 @@ export class World {
     }, `node ${id} leads`, child);
   }
 
-  /** A connection of a role to a node that is not killed (or to the victim, when it is alone); kept while it lasts. */
+  /** Returns a cached connection for the role. It uses the victim only in a single-node cluster. */
   async link(role, child = null, more = {}, onFrame = () => {}) {
     const old = this.links.get(role);
     if (old && !old.shut) return old;
@@ -202,7 +204,7 @@ export class World {
     }, `a login as ${role}`, child);
   }
 
-  /** holdfastctl's examination of the victim's data, without changing it. */
+  /** Runs holdfastctl data check on the victim's data, and returns the result. */
   examine(data = this.data, config = this.config) {
     const result = spawnSync(ctl, ["data", "check", data, "--json", "--config", config], { encoding: "utf8" });
     try {
@@ -220,14 +222,14 @@ export class World {
     return readdirSync(this.data).filter((name) => name.startsWith("quarantine"));
   }
 
-  /** One bit of the first record of the newest segment that has any. */
+  /** Flips one bit in the first record of the newest non-empty segment. */
   damageLog() {
-    const folder = join(this.data, "log");
-    for (const name of readdirSync(folder).filter((n) => n.endsWith(".seg")).sort().reverse()) {
-      const fd = openSync(join(folder, name), "r+");
+    const directory = join(this.data, "log");
+    for (const name of readdirSync(directory).filter((n) => n.endsWith(".seg")).sort().reverse()) {
+      const fd = openSync(join(directory, name), "r+");
       const byte = Buffer.alloc(1);
       const head = Buffer.alloc(48);
-      const at = 64 + 48 + 2; // heads of segment and record
+      const at = 64 + 48 + 2; // Skips the segment header and the record header.
       const has = readSync(fd, head, 0, 48, 64) === 48 && head.some((b) => b !== 0) && readSync(fd, byte, 0, 1, at) === 1;
       byte[0] ^= 1;
       if (has) writeSync(fd, byte, 0, 1, at);
@@ -238,7 +240,7 @@ export class World {
   }
 }
 
-/** Why crash points cannot be made here; "" when they can. */
+/** Returns the reason why this machine cannot trace processes, or "". */
 export function obstacle() {
   if (!existsSync(tracer)) throw new Error(`${tracer} was not built: deploy/build tests/drills/crashpoint`);
   const dir = mkdtempSync(join(tmpdir(), "holdfast-crash-"));

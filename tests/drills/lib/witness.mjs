@@ -1,5 +1,6 @@
-// A client in a process of its own, for the drill `stay`: its pauses are the node's, and not those of the crowd's one thread.
-// It changes its capacity again and again, which takes an entry each time. To any message it answers its longest pause since the last.
+// A latency probe for the transparent-failover drill. It runs in its own process, so it measures the node's pauses
+// without those of the drill's event loop. It repeatedly sets its capacity, which needs a log entry each time. It
+// replies to any IPC message with its longest pause since the previous one.
 import { once } from "node:events";
 import { Client, sleep } from "../../e2e/lib.mjs";
 

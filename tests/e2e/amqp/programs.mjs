@@ -1,4 +1,4 @@
-// Runs the programs that `compile` has made of the language in AMQP_LANGUAGE, at a follower.
+// Runs the programs that `compile` built for the language in AMQP_LANGUAGE. They connect to a follower.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { after, before, test } from "node:test";
@@ -64,9 +64,9 @@ test("the specification's program runs unchanged", skipWithout("amqp-queues.txt"
   assertEmpty("amqp10.examples.basic");
 });
 
-test("the example of holdfast-amqp(7)", () => {
+test("the example in holdfast-amqp(7) works", () => {
   assert.equal(run(command("example")), "one tea\n");
   assertEmpty("orders");
 });
 
-if (["go", "java"].includes(language)) test("more of what the client can do", () => run(command("features")));
+if (["go", "java"].includes(language)) test("the client library's advanced features work", () => run(command("features")));

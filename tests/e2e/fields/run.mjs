@@ -1,15 +1,15 @@
-// Runs rows against a cluster and says, for each that went otherwise, what went otherwise.
+// Runs test rows against a cluster and returns a description of each mismatch.
 import assert from "node:assert/strict";
 import { Client, sleep } from "../lib.mjs";
 import { objectText, shortName } from "./json.mjs";
 
 const WAIT_MS = 15000;
-/** Connections that are open at a time for rows that need one of their own. */
+/** The number of concurrent connections for rows that each need their own. */
 const AT_ONCE = 6;
 
 const within = (promise, what, ms = WAIT_MS) => Promise.race([promise, sleep(ms).then(() => { throw new Error(`no ${what} within ${ms} ms`); })]);
 
-/** Keeps what replies say to the letter: a number in a context comes back character for character. */
+/** Records the raw text of each frame, so that a numeric context can be compared character for character. */
 function listen(c) {
   if (c.texts !== undefined) return c;
   c.texts = [];
@@ -24,7 +24,7 @@ function send(c, row) {
   else c.socket.send(row.text ?? objectText(row.members), { binary: false });
 }
 
-/** A frame that the server answers whatever else it does: the connection is open, and all before it was read. */
+/** Returns true if the server answers a ping, which also proves that it has read all earlier frames. */
 async function isOpen(c) {
   const pong = new Promise((done) => c.socket.once("pong", () => done(true)));
   c.socket.ping();
@@ -34,10 +34,10 @@ async function isOpen(c) {
 function contextProblem(row, reply, text) {
   if (row.context === undefined) return reply.context === undefined ? "" : `a context that was not given: ${text}`;
   const isSame = row.context.startsWith('"') ? reply.context === JSON.parse(row.context) : text.includes(`"context":${row.context},`);
-  return isSame ? "" : `the context ${shortName(row.context)} came back otherwise: ${text.slice(0, 300)}`;
+  return isSame ? "" : `the context ${shortName(row.context)} was not echoed unchanged: ${text.slice(0, 300)}`;
 }
 
-/** What is wrong with a reply; empty when nothing is. */
+/** Returns a description of how the reply differs from the row, or "" if it matches. */
 function replyProblem(row, reply, text) {
   if (row.code === 0) {
     if (reply.status !== "Success.") return `refused: ${text.slice(0, 200)}`;
@@ -64,7 +64,8 @@ async function closeProblem(c, row) {
   return c.frames.length === 0 ? "" : `more frames: ${JSON.stringify(c.frames).slice(0, 200)}`;
 }
 
-/** Rows on one connection that stays open. each: looks at a success further, and says what is wrong with it. */
+/** Runs the rows on one connection, which must stay open. each(row, reply) checks a success and returns a problem or
+ * "". */
 export async function runOpen(c, rows, each = () => "") {
   const problems = [];
   listen(c);
@@ -75,7 +76,7 @@ export async function runOpen(c, rows, each = () => "") {
     if (found) problems.push(`${row.name}: ${found}`);
   }
   if (!(await isOpen(c))) problems.push("the connection closed at the end");
-  if (c.frames.length > 0) problems.push(`frames that nobody asked for: ${JSON.stringify(c.frames).slice(0, 200)}`);
+  if (c.frames.length > 0) problems.push(`unexpected frames: ${JSON.stringify(c.frames).slice(0, 200)}`);
   return problems;
 }
 
@@ -100,7 +101,7 @@ async function runOne(cluster, row, login, each) {
   }
 }
 
-/** Rows with a connection of their own, logged in first with the members login, if there are any. */
+/** Runs each row on a new connection. If `login` is given, the connection first logs in with those members. */
 export async function runFresh(cluster, rows, { login, each = () => "" } = {}) {
   const problems = [];
   const left = [...rows];
@@ -114,7 +115,7 @@ export async function runFresh(cluster, rows, { login, each = () => "" } = {}) {
   return problems;
 }
 
-/** Rows sent at once, without a wait for replies: these come in the order of the requests. */
+/** Sends all rows without waiting, and expects the replies in the same order. */
 export async function runTogether(c, rows) {
   const problems = [];
   listen(c);
@@ -126,13 +127,13 @@ export async function runTogether(c, rows) {
   return problems;
 }
 
-/** The same rows as part of another request: base, and of each row what base does not have. */
+/** Embeds the rows in another request. Members of `base` take precedence over those of a row. */
 export function carry(base, rows, more = {}) {
   const names = new Set(base.map(([name]) => name));
   return rows.map((r) => ({ ...r, ...more, members: [...base, ...r.members.filter(([name]) => !names.has(name))] }));
 }
 
-/** Everything that an administrator can see of a queue. */
+/** Returns the queue's counters, messages, dead letters and settings. */
 export async function snapshot(admin) {
   const get = async (request) => {
     const { status, ...rest } = await admin.ask(request, WAIT_MS);
@@ -145,7 +146,7 @@ export async function snapshot(admin) {
   };
 }
 
-/** Waits until the queue looks as before: connections that ended are counted a moment longer. */
+/** Waits until the queue equals `before`. Closed connections remain in the counters for a moment. */
 export async function assertUnchanged(admin, before) {
   const end = Date.now() + WAIT_MS;
   for (;;) {
@@ -156,4 +157,4 @@ export async function assertUnchanged(admin, before) {
   }
 }
 
-export const assertNone = (problems, count) => assert.deepEqual(problems, [], `${problems.length} of ${count} rows went otherwise`);
+export const assertNone = (problems, count) => assert.deepEqual(problems, [], `${problems.length} of ${count} rows failed`);

@@ -1,4 +1,4 @@
-// setcfg: each setting of the manual's two tables.
+// The test rows for setcfg, with every setting of the base protocol.
 import { HUGE_NUMBERS, NOT_NUMBER, raw } from "./json.mjs";
 import { badContexts, row, rows, several, unknownFields } from "./rows.mjs";
 
@@ -12,12 +12,13 @@ export const READ_ONLY = ["max-tasks", "max-messages", "max-messages-memory", "m
 
 const BASE = [["cmd", '"setcfg"']];
 
-/** For settings only plain integers; of the others, values that the field's range would have. */
-function badValues([least, most]) {
-  const forms = [least, most].flatMap((n) => [`${n}.0`, `${n}e0`, `${n}E0`, `${n}0e-1`, `${n}.5`, raw(String(n))]);
-  const outside = [least - 1, most + 1, -1, -least, -most, most * 1000].map(String);
+/** Returns values that a setting must reject. Only plain integers are valid, so this includes other notations of values
+ * in range. */
+function badValues([min, max]) {
+  const forms = [min, max].flatMap((n) => [`${n}.0`, `${n}e0`, `${n}E0`, `${n}0e-1`, `${n}.5`, raw(String(n))]);
+  const outside = [min - 1, max + 1, -1, -min, -max, max * 1000].map(String);
   const wrapped = [16n, 32n, 63n,
-    64n].flatMap((bits) => [BigInt(least) + 2n ** bits, BigInt(most) - 2n ** bits]).filter((n) => n < least || n > most).map(String);
+    64n].flatMap((bits) => [BigInt(min) + 2n ** bits, BigInt(max) - 2n ** bits]).filter((n) => n < min || n > max).map(String);
   return [...new Set([...NOT_NUMBER, ...HUGE_NUMBERS, ...forms, ...outside, ...wrapped, "0", "-0", "0.0"])];
 }
 
@@ -31,22 +32,22 @@ export const REFUSED = [
   several(BASE, { "no-reply-timeout-secs": "0", context: "null" }, 101),
 ];
 
-/** One that is wrong among those that are right, at each place: nothing is applied. */
-export const MIXED = Object.entries(WRITABLE).flatMap(([name, [least, most]], i, all) => {
+/** Rows with one invalid setting among valid ones, in several positions. No setting may be applied. */
+export const MIXED = Object.entries(WRITABLE).flatMap(([name, [min, max]], i, all) => {
   const others = all.filter((_, j) => j !== i).map(([other, [l]]) => [other, String(l + 1)]);
-  const at = (member, code, place) => ({ name: `${member.join(" = ")} among good ones, at ${place}`,
-    members: [...BASE, ...others.slice(0, place), member, ...others.slice(place)], code });
-  return [at([name, String(most + 1)], 414, 0), at([name, String(least - 1)], 414, others.length), at([name, "null"], 414, 3),
+  const at = (member, code, position) => ({ name: `${member.join(" = ")} among good ones, at ${position}`,
+    members: [...BASE, ...others.slice(0, position), member, ...others.slice(position)], code });
+  return [at([name, String(max + 1)], 414, 0), at([name, String(min - 1)], 414, others.length), at([name, "null"], 414, 3),
     at([READ_ONLY[i % READ_ONLY.length], "1"], 415, i)];
 });
 
-/** Each setting alone at both ends, and all of them at once. */
-export const TAKEN = [
+/** Valid rows: each setting at both ends of its range, alone and together with all others. */
+export const ACCEPTED = [
   ...Object.entries(WRITABLE).flatMap(([name,
     range]) => range.map((value) => ({ ...row(BASE, name, String(value), 0), settings: { [name]: value } }))),
   ...[0, 1].map((end) => {
     const settings = Object.fromEntries(Object.entries(WRITABLE).map(([name, range]) => [name, range[end]]));
-    return { name: `all at their ${end === 0 ? "least" : "most"}`, members: [...BASE, ...Object.entries(settings).map(([n, v]) => [n, String(v)])],
+    return { name: `all at their ${end === 0 ? "minimum" : "maximum"}`, members: [...BASE, ...Object.entries(settings).map(([n, v]) => [n, String(v)])],
       code: 0, settings };
   }),
   { ...unknownFields([...BASE, ["no-reply-timeout-secs", "21"]]), settings: { "no-reply-timeout-secs": 21 } },

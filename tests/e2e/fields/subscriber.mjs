@@ -1,18 +1,19 @@
-// What a subscriber sends: ack, logout, capacity, and their id and context. HELD, VOLATILE and the other ids are filled in by the test.
-import { ABSENT, HUGE, MALFORMED_IDS, NOT_BOOLEAN, UNKNOWN_ID, notWhole, raw } from "./json.mjs";
+// The test rows for a subscriber's requests: ack, logout and capacity.
+import { ABSENT, HUGE, MALFORMED_IDS, NOT_BOOLEAN, UNKNOWN_ID, invalidIntegers, raw } from "./json.mjs";
 import { NOT_OBJECTS, NO_CODE, badContexts, notJson, row, rows, several, tooMuch, twice, unknownFields } from "./rows.mjs";
 
-/** Refused by a subscriber that holds the message `held` and the message `nacked`, which has durability 0; the connection stays open. */
+/** Returns rows that are rejected without closing the connection. `held` and `nacked` are in flight to the subscriber,
+ * and `nacked` has durability 0. `elsewhere` lists ids that are not in flight to it. */
 export function refused({ held, nacked, elsewhere }) {
   const ack = [["id", raw(held)], ["ack", "1"]];
   return [
-    ...rows(ack, "ack", notWhole(0, 1), 302),
+    ...rows(ack, "ack", invalidIntegers(0, 1), 302),
     ...rows(ack, "id", [ABSENT, ...MALFORMED_IDS, raw(""), raw(UNKNOWN_ID), ...elsewhere.map(raw)], 301),
     ...rows([["id", raw(held)], ["ack", "0"]], "id", [ABSENT, raw(""), raw(UNKNOWN_ID), ...elsewhere.map(raw)], 301),
     row([["id", raw(nacked)]], "ack", "0", 305), row([["id", raw(nacked)]], "ack", "-0", 305), row([["id", raw(nacked)]], "ack", "0.0e3", 305),
     several(ack, { id: '"nonsense"', ack: "7" }, 301),
     several(ack, { ack: "7", context: "null" }, 101),
-    ...rows([], "capacity", notWhole(1, 1024), 300),
+    ...rows([], "capacity", invalidIntegers(1, 1024), 300),
     several([], { capacity: "0", context: "[]" }, 101),
     ...rows([], "logout", ["false", ...NOT_BOOLEAN, raw(HUGE)], 303),
     several([], { logout: "false", context: "[]" }, 101),
@@ -20,13 +21,13 @@ export function refused({ held, nacked, elsewhere }) {
     row([], "context", ABSENT, 304), row([], "Ack", "1", 304, { id: raw(held), Logout: "true", "capacity ": "5" }),
     ...badContexts(ack), ...badContexts([["logout", "true"]]), ...badContexts([["capacity", "5"]]), ...badContexts([]),
     ...NOT_OBJECTS.map((text) => ({ name: `no object: ${text.slice(0, 30)}`, text, code: 304 })),
-    // Of several requests only the first of logout, ack, capacity is looked at.
+    // If a frame has several requests, only the first of logout, ack and capacity is processed.
     { ...row(ack, "logout", "false", 303), name: "logout goes before ack" },
     { ...row([["capacity", "5"]], "ack", "1", 301), name: "ack goes before capacity" },
   ];
 }
 
-/** Closes the connection; each needs one of its own. */
+/** These rows close the connection, so each needs its own. */
 export const CLOSING = [
   ...twice([["id", raw(UNKNOWN_ID)], ["ack", "1"]], "id", "ack"), ...twice([["capacity", "1"]], "capacity"),
   ...twice([["logout", "false"]], "logout"), ...twice([["logout", "false"], ["context", "1"]], "context", "nothing"),
@@ -35,7 +36,7 @@ export const CLOSING = [
 [{ name: "a binary frame", binary: Buffer.from('{"capacity":1}'), code: 100, closes: NO_CODE },
   { name: "an empty binary frame", binary: Buffer.alloc(0), code: 100, closes: NO_CODE }]);
 
-/** A copy subscriber sends nothing: 306, but for a bad context, which is lower. */
+/** Every request of a copy subscriber fails with 306, or with the lower code 101 if its context is invalid. */
 export const REFUSED_OF_COPY = [
   row([], "id", raw(UNKNOWN_ID), 306, { ack: "1" }), row([], "logout", "true", 306), row([], "capacity", "3", 306), row([], "capacity", "null", 306),
   row([], "body", '"x"', 306), row([], "nothing", "1", 306),

@@ -1,7 +1,8 @@
-"""A Celery application for tests/drills/jobs, set up as holdfast-sqs(7) says. The environment names endpoint and key.
+"""A Celery application for the job drill, configured as in holdfast-sqs(7). The environment has the endpoint and
+key.
 
   celery_app.py work    prints "done N" for each job
-  celery_app.py send    makes a job of each number on its standard input, and prints "sent N" when it is confirmed
+  celery_app.py send    creates a job for each number on standard input, and prints "sent N" when it is confirmed
 """
 import os
 import sys
@@ -27,7 +28,7 @@ def send(number):
     while True:
         try:
             return job.delay(number)
-        except Exception as error:  # Celery has given up, with an exception of any of its libraries
+        except Exception as error:  # Celery's retries can end with an exception from any of its libraries.
             print(repr(error), file=sys.stderr)
             time.sleep(0.2)
 

@@ -1,4 +1,4 @@
-// An application with sqs-consumer for tests/drills/jobs. It is used as celery_app.py is.
+// An sqs-consumer application for the job drill. It has the same command line as celery_app.py.
 import { createInterface } from "node:readline";
 import { SQS } from "@aws-sdk/client-sqs";
 import { Consumer } from "sqs-consumer";

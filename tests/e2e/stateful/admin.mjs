@@ -189,7 +189,7 @@ export class Admin {
     let reply;
     if (transport === "control") {
       reply = await this.#sendArgv(random, toArgv(random, command, fields));
-    } else if (transport === "websocket" && ["topic", "subscription", "replay", "run", "dlq"].includes(command.noun)) {
+    } else if (transport === "websocket" && ["topic", "subscription", "replay", "task", "dlq"].includes(command.noun)) {
       const frame = await sendAdminRequest(this.fuzzer, random, random.mutate({ cmd: `${command.noun} ${command.verb}`, ...fields, text: random.chance(0.5) }));
       reply = { isOk: frame?.result !== undefined && frame.code === undefined, json: frame?.result };
     } else {

@@ -78,7 +78,7 @@ export class Pools {
     if (reply.id && reply.secret) this.credentials.keys[reply.id] = { id: reply.id, secret: reply.secret };
     if (reply.password) this.credentials.logins[`${owner} ${reply.role ?? reply.username.split("-").pop()}`] = { username: reply.username, password: reply.password };
     for (const [field, value] of Object.entries(reply)) {
-      if (field === "run" && typeof value === "string") this.add("task", value);
+      if (field === "task" && typeof value === "string") this.add("task", value);
       else if (field === "session" || field === "sessionid") this.add(`${field} ${owner}`, value);
       else if (typeof value === "string") this.collectIds(owner, value.slice(0, 2000));
       else this.collect(owner, value);

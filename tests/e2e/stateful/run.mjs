@@ -5,7 +5,7 @@ import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { root, sleep } from "../lib.mjs";
-import { get } from "../ops.mjs";
+import { get } from "../monitoring.mjs";
 import { Admin } from "./admin.mjs";
 import { amqpActions } from "./amqp.mjs";
 import { Failure, HANG_MS, Nodes } from "./nodes.mjs";

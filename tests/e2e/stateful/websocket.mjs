@@ -60,11 +60,11 @@ export function adminRequest(random, pools, queue) {
     deldlqmsg: byId,
     history: byId,
     redrive: () => (flag() ? byId() : { count: random.number(1, 10000), ...filters() }),
-    purge: () => ({ count: random.number(1, 10000), place: random.text("waiting", "all", "dlq"), ...filters() }),
+    purge: () => ({ count: random.number(1, 10000), state: random.text("waiting", "all", "dlq"), ...filters() }),
     getcfg: () => ({}),
     setcfg: () => pools.someSettings(random, 6),
     audit: events,
-    notices: events,
+    notifications: events,
   };
   const cmd = random.pick([...Object.keys(requests), "addmsg", "addmsg", "addmsg", "movetodlq", "movetodlq"]);
   return random.mutate({ cmd, ...requests[cmd]() });

@@ -1,4 +1,4 @@
-/* tests/unit/test-archive: the unit tests of src/archive. */
+/* Runs the unit tests of src/archive. */
 #include "suites.h"
 
 #include <stdlib.h>

@@ -67,7 +67,7 @@ size_of(void *ctx, struct segment_name name)
 }
 
 static struct archive_space
-room_of(void *ctx)
+disk_space(void *ctx)
 {
     const struct memfiles *m = ctx;
     uint64_t used = m->other_bytes + used_bytes(m);
@@ -98,7 +98,7 @@ write_file(void *ctx, struct segment_name name, uint32_t offset, struct slice by
     struct bytes *b = memfiles_bytes(m, name);
     if (m->fails_writes)
         return ST_IO;
-    if (m->total_bytes != 0 && offset + bytes.size > b->size + room_of(m).free_bytes)
+    if (m->total_bytes != 0 && offset + bytes.size > b->size + disk_space(m).free_bytes)
         return ST_FULL;
     grow(b, offset + bytes.size);
     memcpy(b->data + offset, bytes.data, bytes.size);
@@ -108,7 +108,7 @@ write_file(void *ctx, struct segment_name name, uint32_t offset, struct slice by
 }
 
 static enum status
-cut_file(void *ctx, struct segment_name name, uint32_t size_bytes)
+truncate_file(void *ctx, struct segment_name name, uint32_t size_bytes)
 {
     struct memfile *f = file_of(ctx, name);
     grow(&f->bytes, size_bytes);
@@ -129,7 +129,7 @@ sync_file(void *ctx, struct segment_name name)
 }
 
 static void
-take_out(struct memfile **at)
+remove_file(struct memfile **at)
 {
     struct memfile *f = *at;
     *at = f->next;
@@ -144,7 +144,7 @@ sync_names(void *ctx)
     for (struct memfile **at = &((struct memfiles *)ctx)->first; *at != NULL;) {
         (*at)->is_name_synced = true;
         if ((*at)->bytes.size == 0)
-            take_out(at);
+            remove_file(at);
         else
             at = &(*at)->next;
     }
@@ -154,33 +154,33 @@ sync_names(void *ctx)
 struct archive_files
 memfiles_table(struct memfiles *m)
 {
-    return (struct archive_files){list_files, size_of,  read_file,
-                                  write_file, cut_file, sync_file,
-                                  sync_names, room_of,  m};
+    return (struct archive_files){list_files, size_of,       read_file,
+                                  write_file, truncate_file, sync_file,
+                                  sync_names, disk_space,    m};
 }
 
 void
 memfiles_clear(struct memfiles *m)
 {
     while (m->first != NULL)
-        take_out(&m->first);
+        remove_file(&m->first);
 }
 
 void
 memfiles_power_cut(struct memfiles *m, uint64_t seed)
 {
-    enum { STAYS, AS_SYNCED, ZEROS_BEHIND, TORN, NAME_LOST, FATES };
+    enum { UNCHANGED, AS_SYNCED, ZERO_TAIL, TORN, NAME_LOST, OUTCOMES };
     for (struct memfile *f = m->first; f != NULL; f = f->next) {
         seed = seed * UINT64_C(6364136223846793005) + UINT64_C(1442695040888963407);
-        uint64_t fate = (seed >> 32) % FATES;
+        uint64_t outcome = (seed >> 32) % OUTCOMES;
         size_t size = f->bytes.size;
-        if (fate == TORN && size > f->synced.size)
+        if (outcome == TORN && size > f->synced.size)
             f->bytes.size -= (seed >> 40) % (size - f->synced.size);
-        else if (fate != STAYS)
+        else if (outcome != UNCHANGED)
             copy(&f->bytes, &f->synced);
-        if (fate == ZEROS_BEHIND)
+        if (outcome == ZERO_TAIL)
             grow(&f->bytes, size);
-        if (fate == NAME_LOST && !f->is_name_synced)
+        if (outcome == NAME_LOST && !f->is_name_synced)
             f->bytes.size = 0;
         copy(&f->synced, &f->bytes);
     }
@@ -191,17 +191,18 @@ const char *
 memfiles_difference(struct memfiles *m, const struct state *s)
 {
     struct archive_listing l;
-    const char *what = NULL;
+    const char *difference = NULL;
     (void)archive_listing_make(s, NULL, 0, &l);
-    for (size_t i = 0; i < l.segment_count && what == NULL; i++) {
+    for (size_t i = 0; i < l.segment_count && difference == NULL; i++) {
         const struct bytes *b = memfiles_bytes(m, l.segments[i].name);
         if (b->size != l.segments[i].size_bytes)
-            what = b->size == 0 ? "a file is missing" : "a file has another size";
+            difference =
+                b->size == 0 ? "a file is missing" : "a file has the wrong size";
         else if (crc32c(0, b->data, b->size) != l.segments[i].crc)
-            what = "a file has other bytes";
+            difference = "a file has the wrong checksum";
     }
-    if (what == NULL && used_bytes(m) != archive_manifest_bytes(s))
-        what = "a file is left over";
+    if (difference == NULL && used_bytes(m) != archive_manifest_bytes(s))
+        difference = "a file is left over";
     archive_listing_fini(&l);
-    return what;
+    return difference;
 }

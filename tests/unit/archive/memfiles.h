@@ -1,5 +1,6 @@
-/* Archive files in memory, for the unit tests, the fuzz target and the simulator. They
- * know what was synced, and a power cut loses any part of the rest. */
+/* In-memory archive files for the unit tests, the fuzz target and the simulator. Each
+ * file records its synced content, so a simulated power failure can lose any part of
+ * the unsynced data. */
 #ifndef HF_TESTS_ARCHIVE_MEMFILES_H
 #define HF_TESTS_ARCHIVE_MEMFILES_H
 
@@ -9,16 +10,17 @@
 struct memfile {
     struct memfile *next;
     struct segment_name name;
-    struct bytes bytes;  /* empty: it is removed */
-    struct bytes synced; /* what is certain to outlast a power cut, if its name does */
+    struct bytes bytes; /* The content. An empty file counts as deleted. */
+    /* The content that survives a power failure if the directory entry does. */
+    struct bytes synced;
     bool is_name_synced;
 };
 
-/* All zero: empty, and without limit. */
+/* A simulated disk. A zeroed struct is an empty disk of unlimited size. */
 struct memfiles {
     struct memfile *first;
-    uint64_t total_bytes; /* 0: there is always room */
-    uint64_t other_bytes; /* that something else takes of it */
+    uint64_t total_bytes; /* The disk size, or 0 for no limit. */
+    uint64_t other_bytes; /* The disk space that other data occupies. */
     bool fails_writes;
     bool fails_syncs;
     uint64_t writes;
@@ -26,12 +28,20 @@ struct memfiles {
     uint64_t read_bytes;
 };
 
+/* Returns the file operations through which an archive store uses this disk. */
 struct archive_files memfiles_table(struct memfiles *m);
+
+/* Deletes all files. */
 void memfiles_clear(struct memfiles *m);
-struct bytes *memfiles_bytes(struct memfiles *m,
-                             struct segment_name name); /* never NULL */
+
+/* Returns the content of a file, which is empty if the file does not exist. */
+struct bytes *memfiles_bytes(struct memfiles *m, struct segment_name name);
+
+/* Simulates a power failure. The seed selects which unsynced data is lost. */
 void memfiles_power_cut(struct memfiles *m, uint64_t seed);
-/* How the files differ from the state's catalogues; NULL: not at all. */
+
+/* Describes how the files differ from the state's manifests, or returns NULL if they
+ * match. */
 const char *memfiles_difference(struct memfiles *m, const struct state *s);
 
 #endif

@@ -7,9 +7,9 @@
 #include <string.h>
 
 static void
-give_cb(void *ctx, struct archive_job *job)
+job_done_cb(void *ctx, struct archive_job *job)
 {
-    struct kept *n = ctx;
+    struct store_node *n = ctx;
     if (job->kind == ARCHIVE_SEND) {
         mail_list_add(&n->all->nodes[job->peer - 1].inbox, &job->mail);
         job->peer = (uint64_t)(n - n->all->nodes) + 1;
@@ -35,7 +35,7 @@ event_cb(void *ctx, const char *event, const char *fields)
 }
 
 static void
-handle(struct kept *n, struct archive_job *job)
+handle(struct store_node *n, struct archive_job *job)
 {
     if (n->store != NULL)
         archive_store_handle(n->store, job, n->all->now_ms);
@@ -44,33 +44,33 @@ handle(struct kept *n, struct archive_job *job)
 }
 
 void
-kept_start(struct kept *n)
+store_node_start(struct store_node *n)
 {
     const struct archive_files files = memfiles_table(&n->files);
-    kept_stop(n);
+    store_node_stop(n);
     n->store = archive_store_new(
-        &files, &(struct archive_store_callbacks){give_cb, event_cb, n});
+        &files, &(struct archive_store_callbacks){job_done_cb, event_cb, n});
     n->files.writes = n->files.written_bytes = n->files.read_bytes = 0;
 }
 
 void
-kept_stop(struct kept *n)
+store_node_stop(struct store_node *n)
 {
     archive_store_free(n->store);
     n->store = NULL;
 }
 
 void
-kept_list(struct kept *n, bool is_of_start)
+store_node_list(struct store_node *n, bool is_of_start)
 {
     struct archive_job *job = archive_job_new(ARCHIVE_LIST);
     (void)archive_listing_make(n->all->state, NULL, 0, &job->listing);
-    job->listing.is_of_start = is_of_start;
+    job->listing.is_from_startup = is_of_start;
     handle(n, job);
 }
 
 void
-kept_replay(struct kept *n, size_t from)
+store_node_replay(struct store_node *n, size_t from)
 {
     struct archive_job *job = archive_job_new(ARCHIVE_WRITE);
     struct blob **log = n->all->log;
@@ -82,14 +82,14 @@ kept_replay(struct kept *n, size_t from)
 }
 
 void
-kept_sync(struct kept *n)
+store_node_sync(struct store_node *n)
 {
     n->has_synced = false;
     handle(n, archive_job_new(ARCHIVE_SYNC));
 }
 
 void
-kept_receive(struct kept *n, uint64_t peer, struct blob *frame)
+store_node_receive(struct store_node *n, uint64_t peer, struct blob *frame)
 {
     struct archive_job *job = archive_job_new(ARCHIVE_RECEIVE);
     job->peer = peer;
@@ -98,10 +98,10 @@ kept_receive(struct kept *n, uint64_t peer, struct blob *frame)
 }
 
 const struct blob *
-kept_read(struct kept *n,
-          struct listed_segment segment,
-          uint32_t offset,
-          bool is_suspect)
+store_node_read(struct store_node *n,
+                struct listed_segment segment,
+                uint32_t offset,
+                bool is_suspect)
 {
     struct archive_job *job = archive_job_new(ARCHIVE_READ);
     job->read = (struct archive_read){
@@ -112,7 +112,7 @@ kept_read(struct kept *n,
 }
 
 static void
-look(struct kept *n)
+poll_status(struct store_node *n)
 {
     struct archive_job *job = archive_job_new(ARCHIVE_STATUS);
     struct archive_view *view = &job->poll.view;
@@ -125,31 +125,31 @@ look(struct kept *n)
 }
 
 static void
-step(struct kept *n)
+step(struct store_node *n)
 {
-    for (struct mail *m = n->inbox.first; m != NULL && !n->is_deaf; m = m->next) {
+    for (struct mail *m = n->inbox.first; m != NULL && !n->drops_frames; m = m->next) {
         struct archive_job *job = CONTAINER_OF(m, struct archive_job, mail);
-        kept_receive(n, job->peer, blob_get(job->bytes));
+        store_node_receive(n, job->peer, blob_get(job->bytes));
     }
     archive_jobs_free(n->inbox.first);
     n->inbox = (struct mail_list){0};
     while (n->store != NULL &&
            archive_store_step(n->store, n->all->now_ms) <= n->all->now_ms)
-        ; /* a keeper that never rests fails the test by its timeout */
+        ; /* If the store never becomes idle, the test times out. */
 }
 
 void
 stores_run(struct stores *t, uint64_t ms)
 {
     for (size_t i = 0; i < STORES; i++) {
-        kept_list(&t->nodes[i], false);
-        look(&t->nodes[i]);
+        store_node_list(&t->nodes[i], false);
+        poll_status(&t->nodes[i]);
     }
     for (; ms > 0; ms--, t->now_ms++)
         for (size_t i = 0; i < STORES; i++)
             step(&t->nodes[i]);
     for (size_t i = 0; i < STORES; i++)
-        look(&t->nodes[i]);
+        poll_status(&t->nodes[i]);
 }
 
 void
@@ -162,7 +162,7 @@ stores_commit(struct stores *t, const struct record *record)
     state_apply(t->state, t->log_count, slice_of(entry.data, entry.size));
     bytes_fini(&entry);
     for (size_t i = 0; i < STORES; i++)
-        kept_replay(&t->nodes[i], t->log_count - 1);
+        store_node_replay(&t->nodes[i], t->log_count - 1);
 }
 
 void
@@ -180,7 +180,8 @@ stores_publish(struct stores *t, uint32_t topic, size_t body_bytes)
     p->envelope = slice_of(envelope, sizeof envelope);
     p->fields.envelope_size = sizeof envelope;
     p->fields.received_ms = t->now_ms;
-    p->fields.ttl_ms = t->log_count % 2 == 0 ? 0 : 1000000; /* a field to pass over */
+    /* An optional field for the reader to skip. */
+    p->fields.ttl_ms = t->log_count % 2 == 0 ? 0 : 1000000;
     p->location = topic_next_location(q, t->now_ms);
     stores_commit(t, &record);
     mem_free(body);
@@ -199,7 +200,7 @@ stores_init(struct stores *t, uint32_t segment_bytes)
     *t = (struct stores){.state = state_new(), .now_ms = 1000};
     for (size_t i = 0; i < STORES; i++) {
         t->nodes[i].all = t;
-        kept_start(&t->nodes[i]);
+        store_node_start(&t->nodes[i]);
     }
     for (uint32_t number = 1; number <= 2; number++) {
         struct record record = {
@@ -217,8 +218,8 @@ stores_init(struct stores *t, uint32_t segment_bytes)
 void
 stores_fini(struct stores *t)
 {
-    for (struct kept *n = t->nodes; n < t->nodes + STORES; n++) {
-        kept_stop(n);
+    for (struct store_node *n = t->nodes; n < t->nodes + STORES; n++) {
+        store_node_stop(n);
         memfiles_clear(&n->files);
         archive_jobs_free(n->inbox.first);
         blob_put(n->read);

@@ -1,5 +1,5 @@
-/* Three keepers on files in memory, and one log and state for all of them. Frames arrive
- * in the next millisecond. */
+/* A fixture of three archive stores with in-memory files, which share one log and one
+ * state. A frame arrives one millisecond after it is sent. */
 #ifndef HF_TESTS_UNIT_ARCHIVE_STORES_H
 #define HF_TESTS_UNIT_ARCHIVE_STORES_H
 
@@ -12,48 +12,69 @@
 
 struct stores;
 
-struct kept {
+struct store_node {
     struct stores *all;
     struct memfiles files;
-    struct archive_store *store; /* NULL: the node is down */
+    struct archive_store *store; /* NULL while the node is down. */
     struct mail_list inbox;
     bool is_replaying;
-    bool is_deaf;
+    bool drops_frames;
     bool has_synced;
-    struct blob *read; /* the last answer */
+    struct blob *read; /* The result of the last read. */
     struct archive_status status;
 };
 
 struct stores {
-    struct kept nodes[STORES]; /* ids from 1 */
+    struct store_node nodes[STORES]; /* Node ids start at 1. */
     struct state *state;
     struct blob *log[STORES_ENTRIES];
     size_t log_count;
     uint64_t now_ms;
 };
 
-/* With the topics 1 and 2, whose segments are cut at so many bytes. */
+/* Starts the stores and creates topics 1 and 2 with the given segment size. */
 void stores_init(struct stores *t, uint32_t segment_bytes);
+
+/* Frees the stores, their files, the log and the state. */
 void stores_fini(struct stores *t);
-/* Each is one entry, which all nodes get that are up. */
+
+/* Commits the record as one entry and passes it to every running node. */
 void stores_commit(struct stores *t, const struct record *record);
+
+/* Commits one entry that publishes a message to the topic. */
 void stores_publish(struct stores *t, uint32_t topic, size_t body_bytes);
-/* Begins with a listing, and ends with the status. */
+
+/* Sends each store the manifests, advances time by ms, and collects each store's
+ * status. */
 void stores_run(struct stores *t, uint64_t ms);
-/* By its age in the catalogue, from 0. */
+
+/* Returns segment i of the topic's manifest, where 0 is the oldest. */
 struct listed_segment
 stores_segment(const struct stores *t, uint32_t topic, uint32_t i);
 
-void kept_start(struct kept *n);
-void kept_stop(struct kept *n);
-void kept_list(struct kept *n, bool is_of_start);
-void kept_replay(struct kept *n, size_t from); /* the log from there on, as one job */
-void kept_sync(struct kept *n);
-void kept_receive(struct kept *n, uint64_t peer, struct blob *frame); /* takes it */
-/* From the offset to the segment's end. Borrowed until the next read; or NULL. */
-const struct blob *kept_read(struct kept *n,
-                             struct listed_segment segment,
-                             uint32_t offset,
-                             bool is_suspect);
+/* Starts or restarts the node's store and resets its I/O counters. */
+void store_node_start(struct store_node *n);
+
+/* Stops the node's store and leaves its files in place. */
+void store_node_stop(struct store_node *n);
+
+/* Sends the current manifests to the node's store. */
+void store_node_list(struct store_node *n, bool is_of_start);
+
+/* Passes all log entries from position from onwards to the store as one job. */
+void store_node_replay(struct store_node *n, size_t from);
+
+/* Requests a sync, whose completion sets has_synced. */
+void store_node_sync(struct store_node *n);
+
+/* Delivers a frame from a peer to the store. Takes ownership of frame. */
+void store_node_receive(struct store_node *n, uint64_t peer, struct blob *frame);
+
+/* Reads from offset to the end of the segment. Returns NULL on failure. The result is
+ * valid until the next read. */
+const struct blob *store_node_read(struct store_node *n,
+                                   struct listed_segment segment,
+                                   uint32_t offset,
+                                   bool is_suspect);
 
 #endif

@@ -1,4 +1,4 @@
-/* The real files, and the keeper's thread. */
+/* Tests the archive's file operations and worker thread in a temporary directory. */
 #include "archive/disk/dir.h"
 #include "archive/disk/thread.h"
 #include "base/log.h"
@@ -42,7 +42,7 @@ count_cb(void *ctx, struct segment_name name)
     ++*(int *)ctx;
 }
 
-START_TEST(files_of_other_names_are_not_ours)
+START_TEST(files_with_unexpected_names_are_ignored)
 {
     int count = 0;
     dir_put(dir, FIRST, "x");
@@ -54,7 +54,7 @@ START_TEST(files_of_other_names_are_not_ours)
 }
 END_TEST
 
-START_TEST(a_dir_a_pipe_or_a_link_in_the_place_of_a_file_is_an_error)
+START_TEST(a_directory_fifo_or_symlink_as_a_segment_is_an_error)
 {
     uint8_t byte;
     dir_put(dir, "archive/other", "x");
@@ -85,7 +85,7 @@ post_last_entry(const struct archive_worker *w, const struct stores *t)
     w->post(w->ctx, job);
 }
 
-START_TEST(the_thread_gives_jobs_back_and_writes_the_last_ones_before_it_ends)
+START_TEST(the_thread_returns_jobs_and_writes_pending_jobs_on_close)
 {
     struct stores t;
     struct archive_thread *thread = NULL;
@@ -115,11 +115,9 @@ archive_disk_suite(void)
     TCase *tc = tcase_create("disk");
     tcase_set_timeout(tc, 60);
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, files_of_other_names_are_not_ours);
-    tcase_add_loop_test(tc, a_dir_a_pipe_or_a_link_in_the_place_of_a_file_is_an_error,
-                        0, 3);
-    tcase_add_test(tc,
-                   the_thread_gives_jobs_back_and_writes_the_last_ones_before_it_ends);
+    tcase_add_test(tc, files_with_unexpected_names_are_ignored);
+    tcase_add_loop_test(tc, a_directory_fifo_or_symlink_as_a_segment_is_an_error, 0, 3);
+    tcase_add_test(tc, the_thread_returns_jobs_and_writes_pending_jobs_on_close);
     suite_add_tcase(suite, tc);
     return suite;
 }

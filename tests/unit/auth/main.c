@@ -1,4 +1,4 @@
-/* tests/unit/test-auth: the unit tests of src/auth. */
+/* Runs the unit tests of src/auth. */
 #include "suites.h"
 
 #include <stdlib.h>

@@ -1,5 +1,6 @@
-/* Attempts: sources take turns, calm ones do not wait for noisy ones, and a full house
- * costs the noisiest. */
+/* Tests the queue of login attempts. Source addresses are served round-robin, sources
+ * without recent failures do not wait for noisy sources, and a full queue evicts an
+ * attempt of the noisy source that has the most attempts. */
 #include "auth/attempts.h"
 
 #include "suites.h"
@@ -32,7 +33,7 @@ source(char name)
 }
 
 static const struct login_attempt_key *
-question(char from, uint64_t conn)
+attempt_key(char from, uint64_t conn)
 {
     static struct login_attempt_key out;
     memset(out.digest, from, sizeof out.digest);
@@ -44,12 +45,12 @@ static void
 put(char from, uint64_t conn, bool is_noisy)
 {
     struct verify v = {.conn = conn, .secret = &secret, .source = source(from)};
-    attempts_put(&all, attempt_new(&v, question(from, conn)), is_noisy);
+    attempts_put(&all, attempt_new(&v, attempt_key(from, conn)), is_noisy);
 }
 
-/* Takes one; its connection, or 0. */
+/* Pops an attempt and returns its connection id, or 0 if there is none. */
 static uint64_t
-take(bool is_noisy)
+pop(bool is_noisy)
 {
     struct attempt *t = attempts_pop(&all, is_noisy);
     uint64_t conn = t == NULL ? 0 : t->conns[0];
@@ -66,7 +67,7 @@ evict(void)
     return conn;
 }
 
-START_TEST(sources_take_turns)
+START_TEST(sources_are_served_round_robin)
 {
     static const uint64_t order[] = {21, 1, 11, 2, 12, 3, 4, 0};
     for (uint64_t i = 1; i <= 4; i++)
@@ -75,18 +76,18 @@ START_TEST(sources_take_turns)
     put('b', 12, false);
     put('c', 21, false);
     for (size_t i = 0; i < sizeof order / sizeof order[0]; i++)
-        ck_assert_uint_eq(take(false), order[i]);
+        ck_assert_uint_eq(pop(false), order[i]);
     ck_assert_uint_eq(all.count, 0);
 }
 END_TEST
 
-START_TEST(who_came_last_has_every_other_turn)
+START_TEST(newest_source_gets_every_second_slot)
 {
     static const uint64_t order[] = {3, 1, 11, 2, 4, 12, 0};
     for (uint64_t i = 1; i <= 3; i++)
         put((char)i, i, false);
     for (size_t i = 0; i < sizeof order / sizeof order[0]; i++) {
-        ck_assert_uint_eq(take(false), order[i]);
+        ck_assert_uint_eq(pop(false), order[i]);
         if (i == 1) {
             put(4, 4, false);
             put(1, 11, false);
@@ -96,45 +97,45 @@ START_TEST(who_came_last_has_every_other_turn)
 }
 END_TEST
 
-START_TEST(noisy_sources_wait_apart)
+START_TEST(noisy_sources_have_a_separate_queue)
 {
     put('a', 1, true);
     put('b', 11, false);
     put('a', 2, true);
-    ck_assert_uint_eq(take(false), 11);
-    ck_assert_uint_eq(take(false), 0);
-    ck_assert_uint_eq(take(true), 1);
-    ck_assert_uint_eq(take(true), 2);
-    ck_assert_uint_eq(take(true), 0);
+    ck_assert_uint_eq(pop(false), 11);
+    ck_assert_uint_eq(pop(false), 0);
+    ck_assert_uint_eq(pop(true), 1);
+    ck_assert_uint_eq(pop(true), 2);
+    ck_assert_uint_eq(pop(true), 0);
 }
 END_TEST
 
-START_TEST(a_source_that_fails_moves_with_all_that_waits)
+START_TEST(failing_source_moves_with_all_its_attempts)
 {
     put('a', 1, false);
     put('a', 2, false);
     put('b', 11, false);
-    attempts_fingerprint_noisy(&all, source('a'));
-    attempts_fingerprint_noisy(&all, source('z')); /* nobody */
-    ck_assert_uint_eq(take(false), 11);
-    ck_assert_uint_eq(take(false), 0);
-    put('a', 3, false); /* calm again */
-    ck_assert_uint_eq(take(true), 0);
+    attempts_mark_noisy(&all, source('a'));
+    attempts_mark_noisy(&all, source('z')); /* An unknown source. */
+    ck_assert_uint_eq(pop(false), 11);
+    ck_assert_uint_eq(pop(false), 0);
+    put('a', 3, false); /* The source is no longer noisy. */
+    ck_assert_uint_eq(pop(true), 0);
     for (uint64_t i = 1; i <= 3; i++)
-        ck_assert_uint_eq(take(false), i);
+        ck_assert_uint_eq(pop(false), i);
 }
 END_TEST
 
-START_TEST(equal_attempts_of_a_source_are_one)
+START_TEST(identical_attempts_of_a_source_are_merged)
 {
     put('a', 1, false);
     put('a', 2, false);
-    ck_assert_ptr_null(attempts_find(&all, source('b'), question('a', 2)));
-    struct attempt *t = attempts_find(&all, source('a'), question('a', 2));
+    ck_assert_ptr_null(attempts_find(&all, source('b'), attempt_key('a', 2)));
+    struct attempt *t = attempts_find(&all, source('a'), attempt_key('a', 2));
     ck_assert_ptr_nonnull(t);
     attempts_join(&all, t, 5);
     ck_assert_uint_eq(all.count, 3);
-    ck_assert_uint_eq(take(false), 1);
+    ck_assert_uint_eq(pop(false), 1);
     t = attempts_pop(&all, false);
     ck_assert_uint_eq(t->conn_count, 2);
     ck_assert_uint_eq(t->conns[1], 5);
@@ -143,32 +144,32 @@ START_TEST(equal_attempts_of_a_source_are_one)
 }
 END_TEST
 
-START_TEST(a_full_house_costs_the_newest_of_the_largest_noisy_source)
+START_TEST(full_queue_evicts_newest_attempt_of_largest_noisy_source)
 {
     for (uint64_t i = 1; i <= 6; i++)
-        put('a', i, false); /* the largest, but calm */
+        put('a', i, false); /* The largest source, but not noisy. */
     for (uint64_t i = 11; i <= 13; i++)
         put('b', i, true);
     put('c', 21, true);
-    ck_assert_uint_eq(evict(), 0); /* just full */
+    ck_assert_uint_eq(evict(), 0); /* The queue is exactly full. */
     put('d', 31, false);
     ck_assert_uint_eq(evict(), 13);
     ck_assert_uint_eq(evict(), 0);
     put('d', 32, false);
     ck_assert_uint_eq(evict(), 12);
-    put('d', 33, true); /* d is noisy now, and has three */
+    put('d', 33, true); /* Source d is now noisy and has three attempts. */
     ck_assert_uint_eq(evict(), 33);
 }
 END_TEST
 
-START_TEST(without_noisy_ones_it_costs_the_largest)
+START_TEST(full_queue_evicts_from_largest_source_if_none_is_noisy)
 {
     for (uint64_t i = 1; i <= MAX; i++)
         put('a', i, false);
     put('b', 11, false);
     ck_assert_uint_eq(evict(), MAX);
-    ck_assert_uint_eq(take(false), 11);
-    ck_assert_uint_eq(take(false), 1);
+    ck_assert_uint_eq(pop(false), 11);
+    ck_assert_uint_eq(pop(false), 1);
 }
 END_TEST
 
@@ -178,13 +179,13 @@ attempts_suite(void)
     Suite *s = suite_create("attempts");
     TCase *c = tcase_create("attempts");
     tcase_add_checked_fixture(c, set_up, tear_down);
-    tcase_add_test(c, sources_take_turns);
-    tcase_add_test(c, who_came_last_has_every_other_turn);
-    tcase_add_test(c, noisy_sources_wait_apart);
-    tcase_add_test(c, a_source_that_fails_moves_with_all_that_waits);
-    tcase_add_test(c, equal_attempts_of_a_source_are_one);
-    tcase_add_test(c, a_full_house_costs_the_newest_of_the_largest_noisy_source);
-    tcase_add_test(c, without_noisy_ones_it_costs_the_largest);
+    tcase_add_test(c, sources_are_served_round_robin);
+    tcase_add_test(c, newest_source_gets_every_second_slot);
+    tcase_add_test(c, noisy_sources_have_a_separate_queue);
+    tcase_add_test(c, failing_source_moves_with_all_its_attempts);
+    tcase_add_test(c, identical_attempts_of_a_source_are_merged);
+    tcase_add_test(c, full_queue_evicts_newest_attempt_of_largest_noisy_source);
+    tcase_add_test(c, full_queue_evicts_from_largest_source_if_none_is_noisy);
     suite_add_tcase(s, c);
     return s;
 }

@@ -1,5 +1,6 @@
-/* Auth: right and wrong passwords, equal attempts joined, remembered logins; and who
- * waits for whom. */
+/* Tests password verification with real worker threads and a simulated clock: correct
+ * and wrong passwords, merging of identical attempts, the cache of verified logins, and
+ * the order in which attempts are served. */
 #include "auth/auth.h"
 
 #include "auth/throttle.h"
@@ -12,17 +13,20 @@
 #include <unistd.h>
 
 #define NOW   1000000
-#define VALID 100 /* the connection whose turn is watched */
+#define VALID 100 /* The id of the connection that sends the correct password. */
 
 static struct auth *a;
-static struct login_secret s; /* of ann, "right" */
+static struct login_secret s; /* The secret of user "ann" with password "right". */
 static int wakeup = -1;
 static uint64_t now_ms;
-static uint64_t unwanted;     /* a bit a connection */
-static unsigned turns, ahead; /* given to a worker: all, and those before GOOD */
+static uint64_t unwanted; /* One bit for each closed connection. */
+
+/* The number of attempts considered for a worker, in total and before the attempt of
+ * connection VALID. */
+static unsigned dispatched, ahead;
 
 static void
-ring(void *ctx)
+wakeup_cb(void *ctx)
 {
     (void)ctx;
     ck_assert_int_eq(eventfd_write(wakeup, 1), 0);
@@ -32,13 +36,13 @@ static bool
 is_wanted(void *ctx, uint64_t conn)
 {
     (void)ctx;
-    ahead = conn == VALID ? turns : ahead;
-    turns++;
+    ahead = conn == VALID ? dispatched : ahead;
+    dispatched++;
     return conn >= 64 || (unwanted >> conn & 1) == 0;
 }
 
 static struct login_secret
-marked_secret_of(const char *name, const char *password)
+fingerprinted_secret_of(const char *name, const char *password)
 {
     struct login_secret made = {0};
     ck_assert_int_eq(
@@ -47,8 +51,9 @@ marked_secret_of(const char *name, const char *password)
     return made;
 }
 
-/* As version 1 made it, so that each guess is computed. cost: scrypt's N; 0: the real
- * one, which takes a tenth of a second. */
+/* Returns a secret without a password fingerprint, so that every guess must be hashed.
+ * cost is scrypt's N. A cost of 0 selects the production value, which takes about 100
+ * ms. */
 static struct login_secret
 secret_of(const char *name, const char *password, uint32_t cost)
 {
@@ -62,10 +67,11 @@ secret_of(const char *name, const char *password, uint32_t cost)
 static void
 set_up(void)
 {
-    const struct auth_options options = {.wakeup_cb = ring, .is_wanted_cb = is_wanted};
+    const struct auth_options options = {.wakeup_cb = wakeup_cb,
+                                         .is_wanted_cb = is_wanted};
     wakeup = eventfd(0, EFD_NONBLOCK);
     now_ms = NOW;
-    unwanted = turns = ahead = 0;
+    unwanted = dispatched = ahead = 0;
     s = secret_of("ann", "right", 16);
     ck_assert_int_eq(auth_open(&options, &a), ST_OK);
 }
@@ -77,7 +83,7 @@ tear_down(void)
     close(wakeup);
 }
 
-/* from: the last two bytes of an IPv4 address. */
+/* Checks a login from the IPv4 address whose last two bytes are in from. */
 static enum auth_outcome
 check_from(uint16_t from, uint64_t conn, const char *name, const char *password)
 {
@@ -99,7 +105,7 @@ check(uint64_t conn, const char *name, const char *password)
     return check_from(1, conn, name, password);
 }
 
-/* A password that nobody else uses. */
+/* Submits a wrong password that no other connection uses. */
 static void
 guess(uint16_t from, uint64_t conn)
 {
@@ -124,7 +130,8 @@ result(void)
     return got;
 }
 
-/* Gives how many were answered first, which is luck if both workers had work. */
+/* Logs in with the correct password and returns the number of other results that
+ * arrived first. That number depends on timing if both workers were busy. */
 static unsigned
 log_in_from(uint16_t from)
 {
@@ -143,7 +150,7 @@ expect(uint64_t conn, enum auth_outcome outcome)
     ck_assert_int_eq(got.outcome, outcome);
 }
 
-START_TEST(a_password_is_right_or_wrong)
+START_TEST(only_the_correct_password_is_accepted)
 {
     ck_assert_int_eq(check(1, "ann", "right"), AUTH_WAIT);
     expect(1, AUTH_OK);
@@ -156,19 +163,22 @@ START_TEST(a_password_is_right_or_wrong)
         expect(2 + i, AUTH_BAD);
     }
     s.salt[0] ^= 1;
-    s.n = 1u << 20; /* takes more memory than scrypt may have: neither of both */
+    /* This exceeds scrypt's memory limit, so the password is neither accepted nor
+     * rejected. */
+    s.n = 1u << 20;
     ck_assert_int_eq(check(9, "ann", "right"), AUTH_WAIT);
     expect(9, AUTH_BUSY);
 }
 END_TEST
 
-START_TEST(a_verified_login_is_remembered_until_it_changes)
+START_TEST(verified_login_is_cached_until_it_changes)
 {
     struct login_secret first = s;
     ck_assert_int_eq(check(1, "ann", "right"), AUTH_WAIT);
     expect(1, AUTH_OK);
     ck_assert_int_eq(check(2, "ann", "right"), AUTH_OK);
-    ck_assert_int_eq(check_from(9, 2, "ann", "right"), AUTH_OK); /* from anywhere */
+    /* The cache applies to any address. */
+    ck_assert_int_eq(check_from(9, 2, "ann", "right"), AUTH_OK);
     s = secret_of("ann", "other", 16);
     ck_assert_int_eq(check(3, "ann", "right"), AUTH_WAIT);
     expect(3, AUTH_BAD);
@@ -176,7 +186,8 @@ START_TEST(a_verified_login_is_remembered_until_it_changes)
     const uint8_t source[LOGIN_SOURCE_BYTES] = {4};
     struct verify v = {.conn = 4,
                        .queue = 1,
-                       .role = ROLE_ADMIN, /* not what was remembered */
+                       /* A different role than the cached login has. */
+                       .role = ROLE_ADMIN,
                        .secret = &s,
                        .source = source,
                        .username = slice_from_text("ann"),
@@ -186,11 +197,11 @@ START_TEST(a_verified_login_is_remembered_until_it_changes)
 }
 END_TEST
 
-START_TEST(equal_attempts_each_get_their_answer)
+START_TEST(identical_attempts_each_get_a_result)
 {
     uint64_t seen = 0;
     s = secret_of("ann", "right", 0);
-    for (uint64_t i = 0; i < 50; i++) /* of five addresses */
+    for (uint64_t i = 0; i < 50; i++) /* From five addresses. */
         ck_assert_int_eq(check_from((uint16_t)(i % 5), i, "ann", "right"), AUTH_WAIT);
     for (int i = 0; i < 50; i++) {
         struct auth_result got = result();
@@ -201,7 +212,7 @@ START_TEST(equal_attempts_each_get_their_answer)
 }
 END_TEST
 
-START_TEST(closing_with_attempts_on_the_way_leaks_nothing)
+START_TEST(closing_with_pending_attempts_leaks_nothing)
 {
     s = secret_of("ann", "right", 0);
     for (uint64_t i = 0; i < 50; i++)
@@ -209,7 +220,7 @@ START_TEST(closing_with_attempts_on_the_way_leaks_nothing)
 }
 END_TEST
 
-START_TEST(failures_are_answered_later_the_more_there_are_and_right_ones_at_once)
+START_TEST(repeated_failures_are_delayed_but_successes_are_not)
 {
     struct auth_result got;
     for (uint64_t i = 0; i < THROTTLE_FREE; i++) {
@@ -230,23 +241,23 @@ START_TEST(failures_are_answered_later_the_more_there_are_and_right_ones_at_once
 }
 END_TEST
 
-START_TEST(the_failures_of_a_name_count_from_everywhere)
+START_TEST(failures_of_a_username_count_across_addresses)
 {
     for (uint64_t i = 0; i < THROTTLE_FREE; i++) {
         guess((uint16_t)(i % 200), i);
         expect(i, AUTH_BAD);
     }
     struct auth_result got;
-    guess(201, 100); /* an address that never failed */
+    guess(201, 100); /* An address without earlier failures. */
     while (auth_deadline(a) == UINT64_MAX)
         ck_assert(!auth_pop_result(a, now_ms, &got));
     ck_assert_int_eq(check_from(202, 101, "ben", "wrong"),
-                     AUTH_WAIT); /* another name */
+                     AUTH_WAIT); /* A different username. */
     expect(101, AUTH_BAD);
 }
 END_TEST
 
-START_TEST(an_answer_that_took_long_is_not_kept_back_in_addition)
+START_TEST(time_spent_waiting_counts_towards_the_delay)
 {
     for (uint64_t i = 0; i < 2 * THROTTLE_FREE; i++)
         guess(1, i);
@@ -256,7 +267,7 @@ START_TEST(an_answer_that_took_long_is_not_kept_back_in_addition)
 }
 END_TEST
 
-START_TEST(a_calm_address_does_not_wait_for_one_that_guesses)
+START_TEST(quiet_address_does_not_wait_for_a_noisy_address)
 {
     s = secret_of("ann", "right", 0);
     guess(1, 0);
@@ -264,46 +275,49 @@ START_TEST(a_calm_address_does_not_wait_for_one_that_guesses)
     for (uint64_t i = 1; i <= 20; i++)
         guess(1, i);
     (void)log_in_from(2);
-    ck_assert_uint_le(ahead, 3); /* the first, and two that were being computed */
+    /* The first guess, and two guesses that the workers had already started. */
+    ck_assert_uint_le(ahead, 3);
 }
 END_TEST
 
-START_TEST(those_that_guess_are_answered_though_calm_ones_keep_coming)
+START_TEST(noisy_address_is_not_starved)
 {
-    s = secret_of("ann", "right", 0); /* so the results come one by one */
+    /* Slow hashing makes the results arrive one at a time. */
+    s = secret_of("ann", "right", 0);
     guess(1, 0);
     expect(0, AUTH_BAD);
     for (uint64_t i = 1; i <= 3; i++)
         guess(1, i);
     for (unsigned seen = 0, next = 100; seen < 3;) {
         for (int i = 0; i < 5; i++, next++)
-            guess((uint16_t)next, next); /* each from an address of its own */
-        now_ms += THROTTLE_MAX_MS;       /* nothing is kept back */
+            guess((uint16_t)next, next); /* Each guess has its own address. */
+        now_ms += THROTTLE_MAX_MS;       /* No result is delayed by the throttle. */
         seen += result().conn <= 3;
         ck_assert_uint_lt(next, 300);
     }
 }
 END_TEST
 
-/* Newcomers all, the last of them with the password. */
-START_TEST(a_good_newcomer_does_not_wait_for_all_that_came_before)
+/* Every attempt comes from a new address, and only the last has the correct
+ * password. */
+START_TEST(new_address_does_not_wait_for_all_earlier_attempts)
 {
     s = secret_of("ann", "right", 0);
     for (uint64_t i = 1; i <= 40; i++)
         guess((uint16_t)i, i);
     unsigned before = log_in_from(100);
     ck_assert_uint_le(ahead, 5);
-    for (; before < 40; before++) /* the others are wrong then, without a worker */
+    for (; before < 40; before++) /* The remaining guesses now fail without hashing. */
         ck_assert_int_eq(result().outcome, AUTH_BAD);
 }
 END_TEST
 
-/* No bell rings: no worker is asked. */
-START_TEST(a_guess_costs_no_worker)
+/* The results are available without a wakeup, because no worker is involved. */
+START_TEST(wrong_password_is_rejected_without_a_worker)
 {
     struct auth_result got;
     if (_i == 0) {
-        s = marked_secret_of("ann", "right");
+        s = fingerprinted_secret_of("ann", "right");
     } else {
         ck_assert_int_eq(check(1, "ann", "right"), AUTH_WAIT);
         expect(1, AUTH_OK);
@@ -318,7 +332,8 @@ START_TEST(a_guess_costs_no_worker)
         ck_assert_uint_eq(got.conn, i);
         ck_assert_int_eq(got.outcome, AUTH_BAD);
     }
-    enum auth_outcome outcome = check(2, "ann", "right"); /* where others guess */
+    /* From an address that has sent wrong passwords. */
+    enum auth_outcome outcome = check(2, "ann", "right");
     if (_i == 0)
         expect(2, AUTH_OK);
     else
@@ -326,17 +341,18 @@ START_TEST(a_guess_costs_no_worker)
 }
 END_TEST
 
-START_TEST(a_login_that_is_kept_is_good_beside_the_new_one)
+START_TEST(previous_password_is_valid_until_it_expires)
 {
     struct login_secret old =
-        _i == 0 ? marked_secret_of("ann", "old") : secret_of("ann", "old", 16);
-    struct login_secret new = marked_secret_of("ann", "new");
+        _i == 0 ? fingerprinted_secret_of("ann", "old") : secret_of("ann", "old", 16);
+    struct login_secret new = fingerprinted_secret_of("ann", "new");
     const uint8_t source[LOGIN_SOURCE_BYTES] = {4};
     static const char *const passwords[] = {"old", "new", "other", "old"};
     for (uint64_t i = 0; i < 4; i++) {
         struct verify v = {.conn = i,
                            .secret = &new,
-                           .previous = i < 3 ? &old : NULL, /* its time is over */
+                           /* The previous password expires before the last attempt. */
+                           .previous = i < 3 ? &old : NULL,
                            .source = source,
                            .username = slice_from_text("ann"),
                            .password = slice_from_text(passwords[i])};
@@ -346,19 +362,22 @@ START_TEST(a_login_that_is_kept_is_good_beside_the_new_one)
 }
 END_TEST
 
-START_TEST(attempts_whose_connection_is_gone_cost_nothing)
+START_TEST(attempts_of_closed_connections_are_skipped)
 {
     s = secret_of("ann", "right", 0);
     for (uint64_t i = 0; i < 20; i++)
         guess(1, i);
     unwanted = (UINT64_C(1) << 20) - 1;
-    ck_assert_uint_le(log_in_from(1), 3); /* that were handed out before they left */
+    /* Only attempts that a worker started before their connections closed come
+     * first. */
+    ck_assert_uint_le(log_in_from(1), 3);
 }
 END_TEST
 
-START_TEST(too_many_that_wait_cost_the_address_they_come_from)
+START_TEST(queue_overflow_evicts_attempts_of_noisy_addresses)
 {
-    /* Several: an attempt is compared with all of its address that wait. */
+    /* The test uses several addresses, because a new attempt is compared with every
+     * waiting attempt of its address. */
     enum { NOISY = 32 };
     struct auth_result got = {0};
     for (uint16_t i = 0; i < NOISY; i++) {
@@ -389,34 +408,38 @@ START_TEST(generated_passwords_differ_and_need_no_escapes)
 }
 END_TEST
 
-/* --- what another node has verified --- */
+/* --- Logins verified by another node --- */
 
-/* As after a change of leaders: another process, which was told. */
+/* Returns the frame in which this node shares its verified logins: only the new logins
+ * if only_updates is true, and otherwise all of them. */
 static struct bytes
-told_by_this_one(bool has_news)
+shared_logins(bool only_updates)
 {
     struct bytes body = {0};
-    if (has_news)
+    if (only_updates)
         ck_assert(auth_put_updates(a, &body));
     else
         auth_put_known(a, &body);
     return body;
 }
 
+/* Replaces the auth instance with an empty one, like a new leader in another
+ * process. */
 static void
-become_another(void)
+switch_node(void)
 {
-    const struct auth_options options = {.wakeup_cb = ring, .is_wanted_cb = is_wanted};
+    const struct auth_options options = {.wakeup_cb = wakeup_cb,
+                                         .is_wanted_cb = is_wanted};
     auth_close(a);
     ck_assert_int_eq(auth_open(&options, &a), ST_OK);
 }
 
-START_TEST(what_another_node_has_verified_costs_nothing)
+START_TEST(login_verified_by_another_node_needs_no_hashing)
 {
     ck_assert_int_eq(check(1, "ann", "right"), AUTH_WAIT);
     ck_assert_int_eq(result().outcome, AUTH_OK);
-    struct bytes body = told_by_this_one(_i == 0);
-    become_another();
+    struct bytes body = shared_logins(_i == 0);
+    switch_node();
     ck_assert_int_eq(auth_learn(a, 7, slice_of(body.data, body.size)), ST_OK);
     ck_assert_int_eq(check(2, "ann", "right"), AUTH_OK);
     ck_assert_int_eq(check(3, "ann", "wrong"), AUTH_WAIT);
@@ -425,12 +448,12 @@ START_TEST(what_another_node_has_verified_costs_nothing)
 }
 END_TEST
 
-START_TEST(a_login_that_was_changed_meanwhile_is_verified_anew)
+START_TEST(changed_credentials_are_verified_again)
 {
     ck_assert_int_eq(check(1, "ann", "right"), AUTH_WAIT);
     ck_assert_int_eq(result().outcome, AUTH_OK);
-    struct bytes body = told_by_this_one(false);
-    become_another();
+    struct bytes body = shared_logins(false);
+    switch_node();
     ck_assert_int_eq(auth_learn(a, 7, slice_of(body.data, body.size)), ST_OK);
     s = secret_of("ann", "other", 16);
     ck_assert_int_eq(check(2, "ann", "right"), AUTH_WAIT);
@@ -439,14 +462,15 @@ START_TEST(a_login_that_was_changed_meanwhile_is_verified_anew)
 }
 END_TEST
 
-/* A peer that was started anew has another key; its old ones are worth nothing. */
-START_TEST(a_new_key_of_a_node_forgets_what_it_said_before)
+/* A restarted peer has a new hash key, which invalidates the logins that it shared
+ * earlier. */
+START_TEST(new_peer_key_invalidates_its_shared_logins)
 {
     ck_assert_int_eq(check(1, "ann", "right"), AUTH_WAIT);
     ck_assert_int_eq(result().outcome, AUTH_OK);
-    struct bytes body = told_by_this_one(false);
-    become_another();
-    struct bytes empty = told_by_this_one(false);
+    struct bytes body = shared_logins(false);
+    switch_node();
+    struct bytes empty = shared_logins(false);
     ck_assert_int_eq(auth_learn(a, 7, slice_of(body.data, body.size)), ST_OK);
     ck_assert_int_eq(auth_learn(a, 7, slice_of(empty.data, empty.size)), ST_OK);
     ck_assert_int_eq(check(2, "ann", "right"), AUTH_WAIT);
@@ -475,25 +499,24 @@ auth_suite(void)
     TCase *t = tcase_create("auth");
     tcase_set_timeout(t, 60);
     tcase_add_checked_fixture(t, set_up, tear_down);
-    tcase_add_test(t, a_password_is_right_or_wrong);
-    tcase_add_test(t, a_verified_login_is_remembered_until_it_changes);
-    tcase_add_test(t, equal_attempts_each_get_their_answer);
-    tcase_add_test(t, closing_with_attempts_on_the_way_leaks_nothing);
-    tcase_add_test(
-        t, failures_are_answered_later_the_more_there_are_and_right_ones_at_once);
-    tcase_add_test(t, the_failures_of_a_name_count_from_everywhere);
-    tcase_add_test(t, an_answer_that_took_long_is_not_kept_back_in_addition);
-    tcase_add_test(t, a_calm_address_does_not_wait_for_one_that_guesses);
-    tcase_add_test(t, those_that_guess_are_answered_though_calm_ones_keep_coming);
-    tcase_add_test(t, a_good_newcomer_does_not_wait_for_all_that_came_before);
-    tcase_add_loop_test(t, a_guess_costs_no_worker, 0, 2);
-    tcase_add_loop_test(t, a_login_that_is_kept_is_good_beside_the_new_one, 0, 2);
-    tcase_add_test(t, attempts_whose_connection_is_gone_cost_nothing);
-    tcase_add_test(t, too_many_that_wait_cost_the_address_they_come_from);
+    tcase_add_test(t, only_the_correct_password_is_accepted);
+    tcase_add_test(t, verified_login_is_cached_until_it_changes);
+    tcase_add_test(t, identical_attempts_each_get_a_result);
+    tcase_add_test(t, closing_with_pending_attempts_leaks_nothing);
+    tcase_add_test(t, repeated_failures_are_delayed_but_successes_are_not);
+    tcase_add_test(t, failures_of_a_username_count_across_addresses);
+    tcase_add_test(t, time_spent_waiting_counts_towards_the_delay);
+    tcase_add_test(t, quiet_address_does_not_wait_for_a_noisy_address);
+    tcase_add_test(t, noisy_address_is_not_starved);
+    tcase_add_test(t, new_address_does_not_wait_for_all_earlier_attempts);
+    tcase_add_loop_test(t, wrong_password_is_rejected_without_a_worker, 0, 2);
+    tcase_add_loop_test(t, previous_password_is_valid_until_it_expires, 0, 2);
+    tcase_add_test(t, attempts_of_closed_connections_are_skipped);
+    tcase_add_test(t, queue_overflow_evicts_attempts_of_noisy_addresses);
     tcase_add_test(t, generated_passwords_differ_and_need_no_escapes);
-    tcase_add_loop_test(t, what_another_node_has_verified_costs_nothing, 0, 2);
-    tcase_add_test(t, a_login_that_was_changed_meanwhile_is_verified_anew);
-    tcase_add_test(t, a_new_key_of_a_node_forgets_what_it_said_before);
+    tcase_add_loop_test(t, login_verified_by_another_node_needs_no_hashing, 0, 2);
+    tcase_add_test(t, changed_credentials_are_verified_again);
+    tcase_add_test(t, new_peer_key_invalidates_its_shared_logins);
     tcase_add_test(t, a_malformed_frame_of_known_logins_is_refused);
     suite_add_tcase(suite, t);
     return suite;

@@ -1,4 +1,5 @@
-/* Throttle: some failures are free, more are answered at a pace, none is refused. */
+/* Tests the login throttle with a simulated clock. The first failures are reported
+ * immediately, later failures are delayed, and no attempt is refused. */
 #include "auth/throttle.h"
 
 #include "suites.h"
@@ -19,16 +20,17 @@ tear_down(void)
     throttle_free(t);
 }
 
-START_TEST(the_first_failures_are_answered_at_once)
+START_TEST(first_failures_are_not_delayed)
 {
     for (int i = 0; i < THROTTLE_FREE; i++)
         ck_assert_uint_eq(throttle_failed(t, 7, NOW), 0);
     ck_assert_uint_eq(throttle_failed(t, 7, NOW), THROTTLE_LEAK_MS);
-    ck_assert_uint_eq(throttle_failed(t, 8, NOW), 0); /* somebody else's */
+    /* A different key is not affected. */
+    ck_assert_uint_eq(throttle_failed(t, 8, NOW), 0);
 }
 END_TEST
 
-START_TEST(answers_are_never_later_than_the_most)
+START_TEST(delay_never_exceeds_the_maximum)
 {
     uint64_t wait = 0;
     for (int i = 0; i < 100000; i++) {
@@ -40,14 +42,14 @@ START_TEST(answers_are_never_later_than_the_most)
 }
 END_TEST
 
-START_TEST(failures_at_the_pace_of_the_leak_are_free_for_ever)
+START_TEST(failures_at_the_leak_rate_are_never_delayed)
 {
     for (uint64_t i = 0; i < 100000; i++)
         ck_assert_uint_eq(throttle_failed(t, 7, NOW + i * THROTTLE_LEAK_MS), 0);
 }
 END_TEST
 
-START_TEST(all_is_forgotten_soon)
+START_TEST(failures_expire)
 {
     for (int i = 0; i < 100000; i++)
         (void)throttle_failed(t, 7, NOW);
@@ -56,7 +58,7 @@ START_TEST(all_is_forgotten_soon)
 }
 END_TEST
 
-START_TEST(who_failed_lately_is_noisy)
+START_TEST(recent_failure_marks_a_key_as_noisy)
 {
     ck_assert(!throttle_is_noisy(t, 7, NOW));
     (void)throttle_failed(t, 7, NOW);
@@ -73,11 +75,11 @@ throttle_suite(void)
     Suite *s = suite_create("throttle");
     TCase *c = tcase_create("throttle");
     tcase_add_checked_fixture(c, set_up, tear_down);
-    tcase_add_test(c, the_first_failures_are_answered_at_once);
-    tcase_add_test(c, answers_are_never_later_than_the_most);
-    tcase_add_test(c, failures_at_the_pace_of_the_leak_are_free_for_ever);
-    tcase_add_test(c, all_is_forgotten_soon);
-    tcase_add_test(c, who_failed_lately_is_noisy);
+    tcase_add_test(c, first_failures_are_not_delayed);
+    tcase_add_test(c, delay_never_exceeds_the_maximum);
+    tcase_add_test(c, failures_at_the_leak_rate_are_never_delayed);
+    tcase_add_test(c, failures_expire);
+    tcase_add_test(c, recent_failure_marks_a_key_as_noisy);
     suite_add_tcase(s, c);
     return s;
 }

@@ -1,5 +1,5 @@
-/* Backup file: what was written comes back, and nothing that was changed, cut short or
- * made longer does. */
+/* Tests the backup file format in memory. The reader must return the written data, and
+ * must reject a file that was modified, truncated or extended. */
 #include "backup/format.h"
 
 #include "base/crc32c.h"
@@ -77,7 +77,7 @@ refuse_cb(void *ctx, struct slice chunk)
     return ST_NOMEM;
 }
 
-/* In pieces; why and counts may be NULL. */
+/* Feeds the file to a reader, chunk bytes at a time. reason and counts may be NULL. */
 static enum status
 read_all(size_t chunk, char reason[BACKUP_REASON_BYTES], struct backup_counts *counts)
 {
@@ -100,7 +100,7 @@ read_all(size_t chunk, char reason[BACKUP_REASON_BYTES], struct backup_counts *c
     return end;
 }
 
-START_TEST(what_was_written_comes_back_in_pieces_of_any_size)
+START_TEST(snapshot_round_trips_with_any_read_size)
 {
     static const size_t sizes[] = {1, 7, 512, 4096, 1000000};
     make_file(LONG_BYTES);
@@ -112,7 +112,7 @@ START_TEST(what_was_written_comes_back_in_pieces_of_any_size)
 }
 END_TEST
 
-START_TEST(the_head_comes_back)
+START_TEST(header_round_trips)
 {
     make_file(SHORT_BYTES);
     struct backup_reader *r = backup_reader_new(snapshot_cb, NULL);
@@ -133,10 +133,10 @@ START_TEST(the_head_comes_back)
 }
 END_TEST
 
-START_TEST(the_counts_are_those_at_the_end_of_the_snapshot)
+START_TEST(counts_come_from_the_end_of_the_snapshot)
 {
     struct backup_counts counts;
-    make_file(LIMIT_SNAPSHOT_CHUNK + 3); /* they cross from one piece to the next */
+    make_file(LIMIT_SNAPSHOT_CHUNK + 3); /* The counts span two chunks. */
     ck_assert_int_eq(read_all(1000, NULL, &counts), ST_OK);
     ck_assert_uint_eq(counts.queues, get_u64(snapshot.data + snapshot.size - 40));
     ck_assert_uint_eq(counts.messages, get_u64(snapshot.data + snapshot.size - 16));
@@ -157,7 +157,7 @@ START_TEST(every_flipped_bit_is_refused)
 }
 END_TEST
 
-START_TEST(every_cut_is_refused_and_says_where)
+START_TEST(every_truncation_is_reported_with_its_offset)
 {
     char reason[BACKUP_REASON_BYTES];
     char want[64];
@@ -172,21 +172,22 @@ START_TEST(every_cut_is_refused_and_says_where)
 }
 END_TEST
 
-START_TEST(damage_is_said_with_the_offset_of_its_piece)
+START_TEST(corruption_is_reported_with_the_chunk_offset)
 {
     char reason[BACKUP_REASON_BYTES];
     char want[64];
     make_file(LONG_BYTES);
-    size_t at = BACKUP_HEADER_BYTES + LIMIT_SNAPSHOT_CHUNK + 8; /* the second piece */
+    size_t at = BACKUP_HEADER_BYTES + LIMIT_SNAPSHOT_CHUNK + 8; /* The second chunk. */
     file.data[at + 5000] ^= 1;
     ck_assert_int_eq(read_all(4096, reason, NULL), ST_CORRUPT);
-    (void)snprintf(want, sizeof want, "at offset %zu: damaged", at + 8);
+    (void)snprintf(want, sizeof want, "at offset %zu: corrupt chunk", at + 8);
     ck_assert_msg(strstr(reason, want) == reason, "%s", reason);
-    ck_assert_uint_eq(got.size, LIMIT_SNAPSHOT_CHUNK); /* what was good came out */
+    /* The intact first chunk was returned. */
+    ck_assert_uint_eq(got.size, LIMIT_SNAPSHOT_CHUNK);
 }
 END_TEST
 
-START_TEST(nothing_may_follow_the_end)
+START_TEST(trailing_data_is_refused)
 {
     char reason[BACKUP_REASON_BYTES];
     make_file(SHORT_BYTES);
@@ -196,7 +197,7 @@ START_TEST(nothing_may_follow_the_end)
 }
 END_TEST
 
-START_TEST(pieces_cannot_change_places)
+START_TEST(swapped_chunks_are_refused)
 {
     make_file(LONG_BYTES);
     uint8_t *first = file.data + BACKUP_HEADER_BYTES;
@@ -211,17 +212,17 @@ START_TEST(pieces_cannot_change_places)
 }
 END_TEST
 
-START_TEST(another_file_is_no_backup)
+START_TEST(file_of_another_type_is_refused)
 {
     char reason[BACKUP_REASON_BYTES];
     make_file(SHORT_BYTES);
     memset(file.data, 'x', BACKUP_HEADER_BYTES);
     ck_assert_int_eq(read_all(file.size, reason, NULL), ST_CORRUPT);
-    ck_assert_ptr_nonnull(strstr(reason, "no backup"));
+    ck_assert_ptr_nonnull(strstr(reason, "not a Holdfast backup"));
 }
 END_TEST
 
-START_TEST(a_newer_version_is_called_that)
+START_TEST(newer_format_version_is_reported)
 {
     make_file(SHORT_BYTES);
     put_u32(file.data + 8, get_u32(file.data + 8) + 1);
@@ -231,7 +232,7 @@ START_TEST(a_newer_version_is_called_that)
 }
 END_TEST
 
-START_TEST(what_the_reader_of_the_snapshot_says_ends_it)
+START_TEST(callback_error_stops_the_reader)
 {
     make_file(SHORT_BYTES);
     struct backup_reader *r = backup_reader_new(refuse_cb, NULL);
@@ -241,7 +242,7 @@ START_TEST(what_the_reader_of_the_snapshot_says_ends_it)
 }
 END_TEST
 
-/* The example of man/holdfast-files.5; what is not here is zero. */
+/* The example in man/holdfast-files.5. Bytes that are not listed are zero. */
 #define EXAMPLE_SNAPSHOT 40
 static const struct {
     size_t at;
@@ -275,7 +276,7 @@ put_hex(uint8_t *out, const char *hex)
     }
 }
 
-START_TEST(the_example_of_the_manual_is_right)
+START_TEST(man_page_example_matches_the_writer)
 {
     uint8_t want[BACKUP_HEADER_BYTES + 8 + EXAMPLE_SNAPSHOT + BACKUP_END_BYTES] = {0};
     make_file(EXAMPLE_SNAPSHOT);
@@ -292,18 +293,18 @@ backup_file_suite(void)
     Suite *s = suite_create("backup_file");
     TCase *tc = tcase_create("backup_file");
     tcase_add_checked_fixture(tc, NULL, tear_down);
-    tcase_add_test(tc, what_was_written_comes_back_in_pieces_of_any_size);
-    tcase_add_test(tc, the_head_comes_back);
-    tcase_add_test(tc, the_counts_are_those_at_the_end_of_the_snapshot);
+    tcase_add_test(tc, snapshot_round_trips_with_any_read_size);
+    tcase_add_test(tc, header_round_trips);
+    tcase_add_test(tc, counts_come_from_the_end_of_the_snapshot);
     tcase_add_test(tc, every_flipped_bit_is_refused);
-    tcase_add_test(tc, every_cut_is_refused_and_says_where);
-    tcase_add_test(tc, damage_is_said_with_the_offset_of_its_piece);
-    tcase_add_test(tc, nothing_may_follow_the_end);
-    tcase_add_test(tc, pieces_cannot_change_places);
-    tcase_add_test(tc, another_file_is_no_backup);
-    tcase_add_test(tc, a_newer_version_is_called_that);
-    tcase_add_test(tc, what_the_reader_of_the_snapshot_says_ends_it);
-    tcase_add_test(tc, the_example_of_the_manual_is_right);
+    tcase_add_test(tc, every_truncation_is_reported_with_its_offset);
+    tcase_add_test(tc, corruption_is_reported_with_the_chunk_offset);
+    tcase_add_test(tc, trailing_data_is_refused);
+    tcase_add_test(tc, swapped_chunks_are_refused);
+    tcase_add_test(tc, file_of_another_type_is_refused);
+    tcase_add_test(tc, newer_format_version_is_reported);
+    tcase_add_test(tc, callback_error_stops_the_reader);
+    tcase_add_test(tc, man_page_example_matches_the_writer);
     suite_add_tcase(s, tc);
     return s;
 }

@@ -1,4 +1,4 @@
-/* tests/unit/test-base: the unit tests of src/base. CK_RUN_SUITE picks one suite. */
+/* Runs the unit tests of src/base. Set CK_RUN_SUITE to run a single suite. */
 #include "suites.h"
 
 #include <stdlib.h>

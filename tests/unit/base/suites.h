@@ -1,4 +1,4 @@
-/* The suites of tests/unit/test-base, one a module, and what they share. */
+/* Declares the suites of tests/unit/test-base and their shared helpers. */
 #ifndef HF_TESTS_BASE_SUITES_H
 #define HF_TESTS_BASE_SUITES_H
 
@@ -34,13 +34,13 @@ Suite *suite_text_json(void);
 Suite *suite_tree(void);
 Suite *suite_uuid(void);
 
-/* A suite of one case that holds all tests of a list. */
+/* Creates a suite with a single test case that contains the given tests. */
 static inline Suite *
 suite_of(const char *name, const TTest *const *tests, size_t count)
 {
     Suite *suite = suite_create(name);
     TCase *tcase = tcase_create(name);
-    tcase_set_timeout(tcase, 120); /* the sanitizers are slow */
+    tcase_set_timeout(tcase, 120); /* Sanitizer builds are slow. */
     for (size_t i = 0; i < count; i++)
         tcase_add_test(tcase, tests[i]);
     suite_add_tcase(suite, tcase);
@@ -49,10 +49,11 @@ suite_of(const char *name, const TTest *const *tests, size_t count)
 
 #define COUNT_OF(array) (sizeof(array) / sizeof((array)[0]))
 
-/* Text with NUL bytes inside, from a literal. */
+/* Converts a string literal, which may contain NUL bytes, to a slice. */
 #define LITERAL(text) slice_of((text), sizeof(text) - 1)
 
-/* SplitMix64: the same numbers from the same seed everywhere. */
+/* Returns the next SplitMix64 number. A seed produces the same sequence on every
+ * platform. */
 static inline uint64_t
 random_next(uint64_t *state)
 {
@@ -62,6 +63,7 @@ random_next(uint64_t *state)
     return z ^ (z >> 31);
 }
 
+/* Returns a pseudo-random number from 0 to bound - 1. */
 static inline size_t
 random_below(uint64_t *state, size_t bound)
 {
@@ -78,7 +80,7 @@ random_below(uint64_t *state, size_t bound)
                       (const char *)expected_.data);                                   \
     } while (0)
 
-/* What a buffer has so far. */
+/* Returns the current contents of a buffer. */
 static inline struct slice
 bytes_slice(const struct bytes *b)
 {

@@ -1,4 +1,4 @@
-/* Tests of base/blob. */
+/* Tests the allocation and reference counting of blobs, also across threads. */
 #include "base/blob.h"
 
 #include "base/mem.h"
@@ -6,7 +6,7 @@
 
 #include <pthread.h>
 
-START_TEST(a_copy_has_the_bytes)
+START_TEST(copy_contains_the_source_bytes)
 {
     struct blob *b = blob_copy(LITERAL("a\0b"));
     ck_assert_slice_eq(blob_slice(b), LITERAL("a\0b"));
@@ -29,7 +29,7 @@ START_TEST(a_blob_lives_until_the_last_put)
 }
 END_TEST
 
-START_TEST(no_memory_gives_no_blob)
+START_TEST(allocation_failure_returns_null)
 {
     for (uint64_t nth = 1; nth <= 2; nth++) {
         (void)mem_fail_at(nth);
@@ -41,7 +41,7 @@ START_TEST(no_memory_gives_no_blob)
 }
 END_TEST
 
-START_TEST(a_size_beyond_its_field_gives_no_blob)
+START_TEST(size_above_uint32_max_returns_null)
 {
     ck_assert_ptr_null(blob_try_new((size_t)UINT32_MAX + 1));
 }
@@ -62,7 +62,7 @@ get_and_put(void *arg)
     return NULL;
 }
 
-START_TEST(threads_share_one)
+START_TEST(threads_can_share_a_blob)
 {
     struct blob *b = blob_copy(LITERAL("x"));
     pthread_t threads[4];
@@ -80,9 +80,9 @@ Suite *
 suite_blob(void)
 {
     const TTest *const tests[] = {
-        a_copy_has_the_bytes,    a_blob_lives_until_the_last_put,
-        no_memory_gives_no_blob, a_size_beyond_its_field_gives_no_blob,
-        threads_share_one,
+        copy_contains_the_source_bytes,  a_blob_lives_until_the_last_put,
+        allocation_failure_returns_null, size_above_uint32_max_returns_null,
+        threads_can_share_a_blob,
     };
     return suite_of("blob", tests, COUNT_OF(tests));
 }

@@ -1,4 +1,4 @@
-/* Tests of base/bytes. */
+/* Tests byte buffers, slices and the bounds-checked reader. */
 #include "base/bytes.h"
 
 #include "suites.h"
@@ -23,7 +23,7 @@ START_TEST(integers_have_their_documented_bytes)
 }
 END_TEST
 
-START_TEST(what_is_written_is_read_back)
+START_TEST(written_values_round_trip)
 {
     struct bytes b = {0};
     uint64_t seed = 1;
@@ -46,7 +46,7 @@ START_TEST(what_is_written_is_read_back)
 }
 END_TEST
 
-/* One decoder's worth of everything. */
+/* Reads one value of every type. */
 static void
 read_all_kinds(struct reader *r)
 {
@@ -61,7 +61,7 @@ read_all_kinds(struct reader *r)
     read_copy(r, copy, 3);
 }
 
-START_TEST(every_text_that_is_too_short_is_bad)
+START_TEST(every_truncated_input_fails_the_reader)
 {
     struct bytes b = {0};
     bytes_put(&b, "\1\2\3\4\5\6\7\10\11\12\13\14\15\16\17", 15);
@@ -70,7 +70,8 @@ START_TEST(every_text_that_is_too_short_is_bad)
     bytes_put_block(&b, LITERAL("wxyz"));
     bytes_put_text(&b, "cde");
     for (size_t size = 0; size <= b.size; size++) {
-        uint8_t *exact = malloc(size == 0 ? 1 : size); /* for address sanitizer */
+        /* The exact size lets AddressSanitizer detect an overread. */
+        uint8_t *exact = malloc(size == 0 ? 1 : size);
         memcpy(exact, b.data, size);
         struct reader r = reader_of(slice_of(exact, size));
         read_all_kinds(&r);
@@ -98,7 +99,7 @@ START_TEST(after_a_short_read_everything_is_zero)
 }
 END_TEST
 
-START_TEST(what_is_left_over_is_not_done)
+START_TEST(reader_with_trailing_bytes_is_not_done)
 {
     struct reader r = reader_of(LITERAL("\1\2"));
     (void)read_u8(&r);
@@ -132,7 +133,7 @@ START_TEST(a_varint_has_one_encoding)
 }
 END_TEST
 
-START_TEST(a_block_above_its_limit_is_bad)
+START_TEST(oversized_block_fails_the_reader)
 {
     struct reader r = reader_of(LITERAL("\4\0\0\0wxyz\1"));
     ck_assert_uint_eq(read_block(&r, 3).size, 0);
@@ -177,7 +178,7 @@ START_TEST(decimals_are_exact)
 }
 END_TEST
 
-START_TEST(nothing_can_be_put)
+START_TEST(empty_slices_can_be_appended_and_compared)
 {
     struct bytes b = {0};
     bytes_put(&b, NULL, 0);
@@ -199,7 +200,7 @@ START_TEST(nothing_can_be_put)
 }
 END_TEST
 
-START_TEST(growing_keeps_what_is_there)
+START_TEST(growing_preserves_the_contents)
 {
     struct bytes b = {0};
     for (uint32_t i = 0; i < 100000; i++)
@@ -233,16 +234,16 @@ suite_bytes(void)
 {
     const TTest *const tests[] = {
         integers_have_their_documented_bytes,
-        what_is_written_is_read_back,
-        every_text_that_is_too_short_is_bad,
+        written_values_round_trip,
+        every_truncated_input_fails_the_reader,
         after_a_short_read_everything_is_zero,
-        what_is_left_over_is_not_done,
+        reader_with_trailing_bytes_is_not_done,
         a_varint_has_one_encoding,
-        a_block_above_its_limit_is_bad,
+        oversized_block_fails_the_reader,
         printf_grows_as_needed,
         decimals_are_exact,
-        nothing_can_be_put,
-        growing_keeps_what_is_there,
+        empty_slices_can_be_appended_and_compared,
+        growing_preserves_the_contents,
         secret_bytes_grow_and_stay_secret,
     };
     return suite_of("bytes", tests, COUNT_OF(tests));

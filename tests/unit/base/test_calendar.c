@@ -1,11 +1,11 @@
-/* Tests of base/calendar. */
+/* Tests the parsing of absolute and relative times. */
 #include "base/calendar.h"
 
 #include "suites.h"
 
 #define NOW_MS UINT64_C(1800000000000)
 
-START_TEST(times_are_read_with_their_zone_or_back_from_now)
+START_TEST(absolute_and_relative_times_are_parsed)
 {
     static const struct {
         const char *text;
@@ -28,7 +28,7 @@ START_TEST(times_are_read_with_their_zone_or_back_from_now)
 }
 END_TEST
 
-START_TEST(what_is_no_time_is_refused)
+START_TEST(invalid_times_are_refused)
 {
     static const char *const texts[] = {
         "",
@@ -64,8 +64,8 @@ Suite *
 suite_calendar(void)
 {
     const TTest *const tests[] = {
-        times_are_read_with_their_zone_or_back_from_now,
-        what_is_no_time_is_refused,
+        absolute_and_relative_times_are_parsed,
+        invalid_times_are_refused,
     };
     return suite_of("calendar", tests, COUNT_OF(tests));
 }

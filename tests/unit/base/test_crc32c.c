@@ -1,9 +1,10 @@
-/* Tests of base/crc32c. */
+/* Tests both CRC-32C implementations against published vectors and a reference
+ * implementation. */
 #include "base/crc32c.h"
 
 #include "suites.h"
 
-/* Bit by bit, from the definition. */
+/* Computes the CRC bit by bit, as the reference for the tests. */
 static uint32_t
 plain_crc32c(uint32_t crc, const uint8_t *p, size_t size)
 {
@@ -23,7 +24,7 @@ check_both(const void *data, size_t size, uint32_t expected)
     ck_assert_uint_eq(crc32c_portable(0, data, size), expected);
 }
 
-START_TEST(the_vectors_of_rfc_3720_come_out)
+START_TEST(rfc_3720_vectors_match)
 {
     uint8_t data[32];
     check_both("123456789", 9, 0xe3069283u);
@@ -41,7 +42,7 @@ START_TEST(the_vectors_of_rfc_3720_come_out)
 }
 END_TEST
 
-START_TEST(every_size_and_place_agrees_with_the_definition)
+START_TEST(every_size_and_alignment_matches_the_reference)
 {
     static uint8_t data[8000];
     uint64_t seed = 5;
@@ -58,7 +59,7 @@ START_TEST(every_size_and_place_agrees_with_the_definition)
 }
 END_TEST
 
-START_TEST(parts_extend_to_the_whole)
+START_TEST(incremental_crc_equals_single_pass_crc)
 {
     static uint8_t data[5000];
     uint64_t seed = 6;
@@ -71,7 +72,7 @@ START_TEST(parts_extend_to_the_whole)
 }
 END_TEST
 
-START_TEST(two_values_join_to_that_of_both_stretches)
+START_TEST(joined_crcs_equal_the_crc_of_the_concatenation)
 {
     static uint8_t data[5000];
     uint64_t seed = 7;
@@ -90,10 +91,10 @@ Suite *
 suite_crc32c(void)
 {
     const TTest *const tests[] = {
-        the_vectors_of_rfc_3720_come_out,
-        every_size_and_place_agrees_with_the_definition,
-        parts_extend_to_the_whole,
-        two_values_join_to_that_of_both_stretches,
+        rfc_3720_vectors_match,
+        every_size_and_alignment_matches_the_reference,
+        incremental_crc_equals_single_pass_crc,
+        joined_crcs_equal_the_crc_of_the_concatenation,
     };
     return suite_of("crc32c", tests, COUNT_OF(tests));
 }

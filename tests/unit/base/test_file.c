@@ -1,4 +1,5 @@
-/* Small files: read whole or not at all, made once. */
+/* Tests the helpers for small files. A file is read completely or not at all, and an
+ * existing file is never overwritten. */
 #include "base/file.h"
 
 #include "suites.h"
@@ -27,7 +28,7 @@ tear_down(void)
     (void)rmdir(dir);
 }
 
-START_TEST(a_file_comes_back_as_it_was_made)
+START_TEST(created_file_round_trips)
 {
     struct bytes text = {0};
     struct bytes back = {0};
@@ -38,7 +39,7 @@ START_TEST(a_file_comes_back_as_it_was_made)
     ck_assert_int_eq(file_create(path, slice_of(text.data, text.size)), ST_OK);
     ck_assert_int_eq(stat(path, &st), 0);
     ck_assert_uint_eq(st.st_mode & 0777, 0600);
-    bytes_put_u8(&back, 'x'); /* it is appended */
+    bytes_put_u8(&back, 'x'); /* file_read() must append to this byte. */
     ck_assert_int_eq(file_read(path, text.size, &back), ST_OK);
     ck_assert_uint_eq(back.size, text.size + 1);
     ck_assert_mem_eq(back.data + 1, text.data, text.size);
@@ -49,7 +50,7 @@ START_TEST(a_file_comes_back_as_it_was_made)
 }
 END_TEST
 
-START_TEST(what_is_there_stays_and_what_is_not_is_told)
+START_TEST(existing_file_is_preserved_and_missing_file_is_reported)
 {
     struct bytes back = {0};
     ck_assert_int_eq(file_read(path, 10, &back), ST_IO);
@@ -70,8 +71,8 @@ suite_file(void)
     Suite *suite = suite_create("file");
     TCase *t = tcase_create("file");
     tcase_add_checked_fixture(t, set_up, tear_down);
-    tcase_add_test(t, a_file_comes_back_as_it_was_made);
-    tcase_add_test(t, what_is_there_stays_and_what_is_not_is_told);
+    tcase_add_test(t, created_file_round_trips);
+    tcase_add_test(t, existing_file_is_preserved_and_missing_file_is_reported);
     suite_add_tcase(suite, t);
     return suite;
 }

@@ -1,4 +1,4 @@
-/* Tests of base/heap: against a plain array. */
+/* Tests the heap against a plain array as the model. */
 #include "base/heap.h"
 
 #include "suites.h"
@@ -44,7 +44,7 @@ START_TEST(random_changes_agree_with_a_model)
     for (int i = 0; i < 60000; i++) {
         size_t k = random_below(&seed, 1 + (size_t)(i / 50 * 11 % NODES));
         if (random_below(&seed, 4) == 0 && count > 0)
-            k = (size_t)(heap_first(&h) - nodes); /* a pop */
+            k = (size_t)(heap_first(&h) - nodes); /* Pop the minimum. */
         if (is_in[k])
             heap_remove(&h, &nodes[k]);
         else
@@ -80,7 +80,7 @@ START_TEST(pops_come_out_in_order)
 }
 END_TEST
 
-START_TEST(removing_what_is_in_no_heap_does_nothing)
+START_TEST(removing_an_unlinked_node_does_nothing)
 {
     struct heap h;
     struct heap_node a = {0, 0}, b = {0, 0};
@@ -94,7 +94,7 @@ START_TEST(removing_what_is_in_no_heap_does_nothing)
 }
 END_TEST
 
-START_TEST(inserting_twice_is_a_bug)
+START_TEST(inserting_twice_aborts)
 {
     quiet();
     struct heap h;
@@ -111,11 +111,11 @@ suite_heap(void)
     const TTest *const tests[] = {
         random_changes_agree_with_a_model,
         pops_come_out_in_order,
-        removing_what_is_in_no_heap_does_nothing,
+        removing_an_unlinked_node_does_nothing,
     };
     Suite *suite = suite_of("heap", tests, COUNT_OF(tests));
     TCase *bugs = tcase_create("heap bugs");
-    tcase_add_test_raise_signal(bugs, inserting_twice_is_a_bug, SIGABRT);
+    tcase_add_test_raise_signal(bugs, inserting_twice_aborts, SIGABRT);
     suite_add_tcase(suite, bugs);
     return suite;
 }

@@ -1,4 +1,4 @@
-/* Tests of base/histogram. */
+/* Tests the bucket boundaries of the latency histogram. */
 #include "base/histogram.h"
 
 #include "suites.h"
@@ -23,7 +23,7 @@ START_TEST(a_bound_belongs_to_the_bucket_below_it)
 }
 END_TEST
 
-START_TEST(what_is_above_all_is_counted_too)
+START_TEST(value_above_the_last_bound_is_counted)
 {
     struct histogram h = {.sum_us = 0};
     histogram_observe(&h, histogram_bound_us(HISTOGRAM_BOUNDS - 1));
@@ -40,7 +40,7 @@ suite_histogram(void)
     const TTest *const tests[] = {
         bounds_ascend,
         a_bound_belongs_to_the_bucket_below_it,
-        what_is_above_all_is_counted_too,
+        value_above_the_last_bound_is_counted,
     };
     return suite_of("histogram", tests, COUNT_OF(tests));
 }

@@ -1,5 +1,5 @@
-/* Tests of base/json: the table of members, keys, depth. Which texts are JSON at all is
- * in test_json_values.c and test_json_differential.c. */
+/* Tests the JSON object parser: the member table, keys and nesting depth.
+ * test_json_values.c and test_json_differential.c test the syntax. */
 #include "base/json.h"
 
 #include "base/mem.h"
@@ -39,7 +39,7 @@ check_member(const struct json_object *o,
     ck_assert_slice_eq(m->value, slice_from_text(value));
 }
 
-START_TEST(members_are_given_as_they_were_written)
+START_TEST(member_values_are_returned_verbatim)
 {
     static struct json_object o;
     json_object_init(&o);
@@ -60,7 +60,8 @@ START_TEST(members_are_given_as_they_were_written)
     check_member(&o, "", JSON_STRING, "");
     ck_assert_ptr_null(json_find(&o, "bod"));
     ck_assert_ptr_null(json_find(&o, "body "));
-    ck_assert_slice_eq(o.members[1].key, LITERAL("n")); /* in their order */
+    /* Members are in input order. */
+    ck_assert_slice_eq(o.members[1].key, LITERAL("n"));
     json_object_fini(&o);
 }
 END_TEST
@@ -69,7 +70,7 @@ START_TEST(keys_are_unescaped)
 {
     static struct json_object o;
     json_object_init(&o);
-    /* Long ones too, so that the keys' memory moves in between. */
+    /* The long keys force a reallocation of the key buffer during the parse. */
     struct bytes b = {0};
     bytes_put_text(&b, "{\"\\u0062ody\":1,\"x\":2");
     for (int i = 0; i < 40; i++)
@@ -91,7 +92,7 @@ START_TEST(keys_are_unescaped)
 }
 END_TEST
 
-START_TEST(a_key_may_stand_once)
+START_TEST(duplicate_keys_are_refused)
 {
     static const char *const twice[] = {
         "{\"a\":1,\"a\":1}",
@@ -121,7 +122,8 @@ START_TEST(a_key_may_stand_once)
 }
 END_TEST
 
-/* {"k":[[...]]} of so many levels, or only the beginning of it. */
+/* Appends {"k":[[...]]} with the given depth. If is_closed is false, the closing
+ * brackets are omitted. */
 static void
 put_nested(struct bytes *b, size_t levels, bool is_closed)
 {
@@ -156,7 +158,7 @@ START_TEST(depth_has_a_limit)
 }
 END_TEST
 
-START_TEST(depth_does_not_matter_where_there_is_no_object)
+START_TEST(depth_limit_applies_only_to_objects)
 {
     static struct json_object o;
     struct bytes b = {0};
@@ -180,11 +182,11 @@ START_TEST(members_have_a_limit)
             bytes_printf(&b, "%s\"\\u006b%d\":%d", i == 0 ? "{" : ",", i, i);
         ck_assert_int_eq(json_parse(&o, bytes_slice(&b)), JSON_NOT_JSON);
         bytes_put_text(&b, "}");
-        bool is_kept = count <= JSON_MEMBERS_MAX;
+        bool is_accepted = count <= JSON_MEMBERS_MAX;
         ck_assert_int_eq(json_parse(&o, bytes_slice(&b)),
-                         is_kept ? JSON_IS_OBJECT : JSON_TOO_DEEP);
-        ck_assert_uint_eq(o.count, is_kept ? (size_t)count : 0);
-        if (is_kept)
+                         is_accepted ? JSON_IS_OBJECT : JSON_TOO_DEEP);
+        ck_assert_uint_eq(o.count, is_accepted ? (size_t)count : 0);
+        if (is_accepted)
             check_member(&o, "k62", JSON_NUMBER, "62");
         bytes_fini(&b);
     }
@@ -192,7 +194,7 @@ START_TEST(members_have_a_limit)
 }
 END_TEST
 
-START_TEST(a_table_is_reused_and_gives_memory_back)
+START_TEST(reused_table_releases_large_buffers)
 {
     static struct json_object o;
     struct bytes b = {0};
@@ -231,13 +233,13 @@ suite_json(void)
 {
     const TTest *const tests[] = {
         texts_that_hold_no_value_are_refused,
-        members_are_given_as_they_were_written,
+        member_values_are_returned_verbatim,
         keys_are_unescaped,
-        a_key_may_stand_once,
+        duplicate_keys_are_refused,
         depth_has_a_limit,
-        depth_does_not_matter_where_there_is_no_object,
+        depth_limit_applies_only_to_objects,
         members_have_a_limit,
-        a_table_is_reused_and_gives_memory_back,
+        reused_table_releases_large_buffers,
         parsing_needs_no_allocation_that_may_fail,
     };
     return suite_of("json", tests, COUNT_OF(tests));

@@ -1,8 +1,8 @@
-/* Tests of base/json: against a second reader, on generated texts.
+/* Compares the JSON parser with a reference parser on generated texts.
  *
- * The second reader is RFC 8259 written down as plainly as can be: one byte at a time,
- * with recursion, for tests only. Texts are made from the grammar and then, most of
- * them, damaged, so that many are JSON and many are nearly JSON. */
+ * The reference parser follows RFC 8259 as simply as possible: it is recursive and
+ * reads one byte at a time. The texts are generated from the grammar, and most are then
+ * corrupted, so that many are valid and many are almost valid. */
 #include "base/json.h"
 #include "base/json_walk.h"
 #include "base/text.h"
@@ -12,13 +12,14 @@
 #define TEXTS       150000
 #define MEMBERS_MAX 100
 
-/* The second reader. */
+/* The state of the reference parser. */
 struct plain {
     const char *at;
     const char *end;
     size_t depth;
     size_t depth_max;
-    size_t members; /* of the top level, with raw extents */
+    /* The number of top-level members. keys and values hold their raw text. */
+    size_t members;
     struct slice keys[MEMBERS_MAX];
     struct slice values[MEMBERS_MAX];
 };
@@ -209,7 +210,8 @@ plain_parse(struct plain *p, struct slice text)
     return plain_has_duplicate(p) ? JSON_DUPLICATE : JSON_IS_OBJECT;
 }
 
-/* The generator: a stack of open brackets instead of recursion. */
+/* The vocabulary of the generator, which uses a stack of open brackets instead of
+ * recursion. */
 static const char *const chunks[] = {
     "null",
     "true",
@@ -336,8 +338,8 @@ check_members(const struct json_object *o, const struct plain *p)
     }
 }
 
-/* A walk that looks at everything, or skips all that is nested, ends well exactly where
- * the text is JSON that is not too deep. */
+/* Checks that a walk succeeds exactly when the text is valid JSON within the depth
+ * limit. The first pass visits every value, and the second skips nested containers. */
 static void
 check_walk(struct slice text, enum json_outcome expected, size_t depth_max)
 {
@@ -359,7 +361,7 @@ check_walk(struct slice text, enum json_outcome expected, size_t depth_max)
     }
 }
 
-START_TEST(both_readers_agree_on_generated_texts)
+START_TEST(parser_agrees_with_the_reference_on_generated_texts)
 {
     static struct json_object o;
     static struct plain p;
@@ -373,7 +375,7 @@ START_TEST(both_readers_agree_on_generated_texts)
         damage(&b, &seed);
         struct slice text = bytes_slice(&b);
         if (!utf8_is_valid(text))
-            continue; /* the caller's check */
+            continue; /* The parser requires its caller to validate UTF-8. */
         enum json_outcome expected = plain_parse(&p, text);
         enum json_outcome outcome = json_parse(&o, text);
         ck_assert_msg(outcome == expected, "text %d is %d, not %d: %.*s", i, outcome,
@@ -383,7 +385,7 @@ START_TEST(both_readers_agree_on_generated_texts)
         check_walk(text, outcome, p.depth_max);
         seen[outcome]++;
     }
-    /* The generator is worth something only when it makes enough of each. */
+    /* The generator must produce enough texts for each outcome. */
     for (size_t i = 0; i < COUNT_OF(seen); i++)
         ck_assert_msg(seen[i] > TEXTS / 1000 || i == JSON_TOO_DEEP, "%zu of %zu",
                       seen[i], i);
@@ -395,6 +397,6 @@ END_TEST
 Suite *
 suite_json_differential(void)
 {
-    const TTest *const tests[] = {both_readers_agree_on_generated_texts};
+    const TTest *const tests[] = {parser_agrees_with_the_reference_on_generated_texts};
     return suite_of("json differential", tests, COUNT_OF(tests));
 }

@@ -1,16 +1,16 @@
-/* Tests of base/json: exact whole numbers. */
+/* Tests the exact conversion of JSON numbers to integers. */
 #include "base/json.h"
 #include "base/text.h"
 
 #include "suites.h"
 
-struct complete_case {
+struct integer_case {
     const char *text;
     enum status status;
     int64_t value;
 };
 
-static const struct complete_case complete_cases[] = {
+static const struct integer_case integer_cases[] = {
     {"0", ST_OK, 0},
     {"-0", ST_OK, 0},
     {"0.0", ST_OK, 0},
@@ -74,9 +74,9 @@ static const struct complete_case complete_cases[] = {
     {"true", ST_INVALID, 0},
 };
 
-START_TEST(whole_numbers_are_exact)
+START_TEST(integers_are_converted_exactly)
 {
-    const struct complete_case *c = &complete_cases[_i];
+    const struct integer_case *c = &integer_cases[_i];
     int64_t value = 77;
     ck_assert_msg(json_integer(slice_from_text(c->text), &value) == c->status, "%s",
                   c->text);
@@ -94,7 +94,7 @@ check_ok(struct bytes *b, int64_t expected)
     bytes_clear(b);
 }
 
-START_TEST(any_way_to_write_a_number_gives_it)
+START_TEST(every_notation_yields_the_same_integer)
 {
     struct bytes b = {0};
     uint64_t seed = 11;
@@ -104,16 +104,16 @@ START_TEST(any_way_to_write_a_number_gives_it)
             value = 1;
         uint64_t size = value < 0 ? 0 - (uint64_t)value : (uint64_t)value;
         int zeros = 1 + (int)random_below(&seed, 30);
-        /* More zeros behind than the value has, taken away by the exponent. */
+        /* Append zeros, and cancel them with a negative exponent. */
         bytes_printf(&b, "%lld%0*de-%d", (long long)value, zeros, 0, zeros);
         check_ok(&b, value);
-        /* All digits behind the point, with zeros before them. */
+        /* Put all digits after the decimal point, with leading zeros. */
         char digits[24];
         int count = snprintf(digits, sizeof(digits), "%llu", (unsigned long long)size);
         bytes_printf(&b, "%s0.%0*d%sE+%d", value < 0 ? "-" : "", zeros, 0, digits,
                      zeros + count);
         check_ok(&b, value);
-        /* The point in the middle. */
+        /* Put the decimal point between the digits. */
         int cut = 1 + (int)random_below(&seed, (size_t)count);
         if (cut < count) {
             bytes_printf(&b, "%s%.*s.%se%d", value < 0 ? "-" : "", cut, digits,
@@ -125,7 +125,7 @@ START_TEST(any_way_to_write_a_number_gives_it)
 }
 END_TEST
 
-START_TEST(long_numbers_take_no_long_time)
+START_TEST(very_long_numbers_are_parsed_quickly)
 {
     struct bytes b = {0};
     int64_t value = 77;
@@ -179,7 +179,7 @@ START_TEST(plain_integers_have_digits_only)
 }
 END_TEST
 
-START_TEST(a_number_ends_where_it_cannot_go_on)
+START_TEST(number_size_stops_at_the_end_of_the_number)
 {
     ck_assert_uint_eq(json_number_size(LITERAL("12,3")), 2);
     ck_assert_uint_eq(json_number_size(LITERAL("01")), 1);
@@ -194,15 +194,15 @@ Suite *
 suite_json_number(void)
 {
     const TTest *const tests[] = {
-        any_way_to_write_a_number_gives_it,
-        long_numbers_take_no_long_time,
+        every_notation_yields_the_same_integer,
+        very_long_numbers_are_parsed_quickly,
         plain_integers_have_digits_only,
-        a_number_ends_where_it_cannot_go_on,
+        number_size_stops_at_the_end_of_the_number,
     };
     Suite *suite = suite_of("json number", tests, COUNT_OF(tests));
     TCase *table = tcase_create("json number table");
-    tcase_add_loop_test(table, whole_numbers_are_exact, 0,
-                        (int)COUNT_OF(complete_cases));
+    tcase_add_loop_test(table, integers_are_converted_exactly, 0,
+                        (int)COUNT_OF(integer_cases));
     suite_add_tcase(suite, table);
     return suite;
 }

@@ -1,5 +1,5 @@
-/* Tests of base/json: which texts are JSON, in the manner of JSONTestSuite. The values
- * stand at the top level (our scanner) and nested (yajl). */
+/* Tests JSON syntax with valid and invalid values, in the style of JSONTestSuite. Each
+ * value is parsed both at the top level (by our scanner) and nested (by yajl). */
 #include "base/json.h"
 #include "base/json_walk.h"
 
@@ -242,7 +242,8 @@ static const struct json_case bad_values[] = {
     CASE("[u0041]"),
 };
 
-/* Exactly text's bytes on the heap, so that address sanitizer sees each step beyond. */
+/* Parses a heap copy of exactly the text's size, so that AddressSanitizer detects any
+ * overread. */
 static enum json_outcome
 parse_exactly(struct json_object *o, struct slice text, uint8_t **ret_memory)
 {
@@ -252,7 +253,7 @@ parse_exactly(struct json_object *o, struct slice text, uint8_t **ret_memory)
     return json_parse(o, slice_of(memory, text.size));
 }
 
-/* Parses before, value, after, joined. */
+/* Parses the concatenation of before, the value and after. */
 static enum json_outcome
 outcome_in(const char *before, const struct json_case *c, const char *after)
 {
@@ -281,14 +282,14 @@ outcome_in(const char *before, const struct json_case *c, const char *after)
     ck_assert_msg(outcome_in(before, c, after) == (expected), "%s%.*s%s", before,      \
                   (int)(c)->size, (c)->text, after)
 
-START_TEST(good_values_are_taken_everywhere)
+START_TEST(valid_values_are_accepted_in_every_position)
 {
     const struct json_case *c = &valid_values[_i];
-    enum json_outcome complete = c->text[0] != '{' ? JSON_IS_OTHER : JSON_IS_OBJECT;
+    enum json_outcome top_level = c->text[0] != '{' ? JSON_IS_OTHER : JSON_IS_OBJECT;
     if (strcmp(c->text, "{\"a\":1,\"a\":2}") == 0)
-        complete = JSON_DUPLICATE;
-    check_outcome("", c, "", complete);
-    check_outcome(" \t\r\n", c, " \t\r\n", complete);
+        top_level = JSON_DUPLICATE;
+    check_outcome("", c, "", top_level);
+    check_outcome(" \t\r\n", c, " \t\r\n", top_level);
     check_outcome("{\"k\":", c, "}", JSON_IS_OBJECT);
     check_outcome("{ \"j\" : 1 , \"k\" : ", c, " , \"l\" : 2 } \n", JSON_IS_OBJECT);
     check_outcome("[", c, "]", JSON_IS_OTHER);
@@ -297,7 +298,7 @@ START_TEST(good_values_are_taken_everywhere)
 }
 END_TEST
 
-START_TEST(bad_values_are_refused_everywhere)
+START_TEST(invalid_values_are_refused_in_every_position)
 {
     const struct json_case *c = &bad_values[_i];
     check_outcome("", c, "", JSON_NOT_JSON);
@@ -310,7 +311,7 @@ START_TEST(bad_values_are_refused_everywhere)
 }
 END_TEST
 
-START_TEST(a_walk_gives_lists_of_objects_in_one_pass)
+START_TEST(walk_reads_arrays_of_objects_in_one_pass)
 {
     struct json_walk w;
     struct json_item item;
@@ -341,7 +342,7 @@ START_TEST(a_walk_gives_lists_of_objects_in_one_pass)
 }
 END_TEST
 
-START_TEST(a_walk_ends_where_it_is_too_deep)
+START_TEST(walk_stops_at_the_depth_limit)
 {
     struct bytes text = {0};
     struct json_walk w;
@@ -354,7 +355,7 @@ START_TEST(a_walk_ends_where_it_is_too_deep)
         levels++;
     ck_assert_int_eq(levels, JSON_DEPTH_MAX);
     ck_assert(w.is_bad && !json_walk_is_done(&w));
-    json_walk_skip(&w); /* says nothing more, and ends */
+    json_walk_skip(&w); /* Skipping after an error must terminate. */
     json_walk_begin(&w, LITERAL(""));
     ck_assert(!json_walk_next(&w, &item) && !json_walk_is_done(&w));
     bytes_fini(&text);
@@ -366,12 +367,12 @@ suite_json_values(void)
 {
     Suite *suite = suite_create("json values");
     TCase *values = tcase_create("json values");
-    tcase_add_loop_test(values, good_values_are_taken_everywhere, 0,
+    tcase_add_loop_test(values, valid_values_are_accepted_in_every_position, 0,
                         (int)COUNT_OF(valid_values));
-    tcase_add_loop_test(values, bad_values_are_refused_everywhere, 0,
+    tcase_add_loop_test(values, invalid_values_are_refused_in_every_position, 0,
                         (int)COUNT_OF(bad_values));
-    tcase_add_test(values, a_walk_gives_lists_of_objects_in_one_pass);
-    tcase_add_test(values, a_walk_ends_where_it_is_too_deep);
+    tcase_add_test(values, walk_reads_arrays_of_objects_in_one_pass);
+    tcase_add_test(values, walk_stops_at_the_depth_limit);
     suite_add_tcase(suite, values);
     return suite;
 }

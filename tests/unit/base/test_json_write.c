@@ -1,9 +1,9 @@
-/* Tests of base/json: the writer. */
+/* Tests the JSON writer by comparing its output with expected texts. */
 #include "base/json.h"
 
 #include "suites.h"
 
-START_TEST(commas_and_quotes_fall_into_place)
+START_TEST(writer_inserts_commas_and_quotes)
 {
     struct bytes b = {0};
     struct json_writer w;
@@ -71,7 +71,7 @@ Suite *
 suite_json_write(void)
 {
     const TTest *const tests[] = {
-        commas_and_quotes_fall_into_place,
+        writer_inserts_commas_and_quotes,
         keys_and_texts_are_escaped,
         writing_appends,
     };

@@ -1,4 +1,4 @@
-/* Tests of base/list. */
+/* Tests the intrusive doubly linked list. */
 #include "base/list.h"
 
 #include "suites.h"
@@ -41,7 +41,7 @@ START_TEST(items_keep_their_order)
 }
 END_TEST
 
-START_TEST(an_item_may_go_while_walking)
+START_TEST(item_can_be_removed_during_iteration)
 {
     struct list l;
     struct item items[6] = {{0, {0}}};
@@ -65,7 +65,7 @@ suite_list(void)
 {
     const TTest *const tests[] = {
         items_keep_their_order,
-        an_item_may_go_while_walking,
+        item_can_be_removed_during_iteration,
     };
     return suite_of("list", tests, COUNT_OF(tests));
 }

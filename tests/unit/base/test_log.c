@@ -1,4 +1,4 @@
-/* Tests of base/log, through a pipe. */
+/* Tests the logger by reading its output from a pipe. */
 #include "base/log.h"
 
 #include "base/log_limit.h"
@@ -28,12 +28,13 @@ tear_down(void)
     close(ends[1]);
 }
 
-/* The one line that was logged, with its newline; "" when there was none. */
+/* Returns the line that was logged, including its newline, or "" if nothing was
+ * logged. */
 static const char *
 logged(void)
 {
     static char text[8192];
-    (void)!write(ends[1], "|", 1); /* so that read() never waits */
+    (void)!write(ends[1], "|", 1); /* The marker keeps read() from blocking. */
     ssize_t size = read(ends[0], text, sizeof(text) - 1);
     ck_assert_int_ge(size, 1);
     ck_assert_int_eq(text[size - 1], '|');
@@ -46,8 +47,8 @@ check_matches(const char *text, const char *pattern)
 {
     regex_t regex;
     ck_assert_int_eq(regcomp(&regex, pattern, REG_EXTENDED | REG_NOSUB), 0);
-    ck_assert_msg(regexec(&regex, text, 0, NULL, 0) == 0, "\"%s\" is not like \"%s\"",
-                  text, pattern);
+    ck_assert_msg(regexec(&regex, text, 0, NULL, 0) == 0,
+                  "\"%s\" does not match \"%s\"", text, pattern);
     regfree(&regex);
 }
 
@@ -89,7 +90,7 @@ START_TEST(format_names_are_read_back)
 }
 END_TEST
 
-START_TEST(no_fields_and_no_node_leave_nothing_behind)
+START_TEST(empty_fields_and_node_id_are_omitted)
 {
     log_init(ends[1], 0, LOG_INFO);
     log_event(LOG_WARN, "node.started", "");
@@ -97,7 +98,7 @@ START_TEST(no_fields_and_no_node_leave_nothing_behind)
 }
 END_TEST
 
-START_TEST(a_level_silences_those_below)
+START_TEST(log_level_suppresses_less_severe_events)
 {
     log_event(LOG_DEBUG, "a.b", "x=1");
     ck_assert_str_eq(logged(), "");
@@ -135,7 +136,7 @@ START_TEST(a_newline_cannot_forge_a_line)
 }
 END_TEST
 
-START_TEST(a_line_that_is_too_long_is_cut)
+START_TEST(long_line_is_truncated)
 {
     char text[6000];
     memset(text, 'x', sizeof(text) - 1);
@@ -148,11 +149,11 @@ START_TEST(a_line_that_is_too_long_is_cut)
     log_event(LOG_INFO, "a.b", "x=%s", text);
     line = logged();
     ck_assert_uint_le(strlen(line), 4096);
-    check_matches(line, "\"x\":\"x+\\.\\.\\.\",\"cut\":\"true\"\\}\n$");
+    check_matches(line, "\"x\":\"x+\\.\\.\\.\",\"truncated\":\"true\"\\}\n$");
 }
 END_TEST
 
-START_TEST(values_are_quoted_where_they_must_be)
+START_TEST(values_are_quoted_only_if_necessary)
 {
     ck_assert_str_eq(log_quote("plain-word_1:2/3"), "plain-word_1:2/3");
     ck_assert_str_eq(log_quote(""), "\"\"");
@@ -165,7 +166,7 @@ START_TEST(values_are_quoted_where_they_must_be)
 }
 END_TEST
 
-START_TEST(a_long_value_is_cut_between_characters)
+START_TEST(long_value_is_truncated_at_a_character_boundary)
 {
     char text[2000];
     for (size_t shift = 0; shift < 4; shift++) {
@@ -180,7 +181,7 @@ START_TEST(a_long_value_is_cut_between_characters)
         ck_assert_uint_eq((size - 5 - shift) % 2, 0);
     }
     memset(text, 'x', sizeof(text));
-    text[511] = '\0'; /* the longest that stays as it is */
+    text[511] = '\0'; /* This is the longest value that is not truncated. */
     ck_assert_str_eq(log_quote(text), text);
     text[511] = 'x';
     text[512] = '\0';
@@ -188,7 +189,7 @@ START_TEST(a_long_value_is_cut_between_characters)
 }
 END_TEST
 
-START_TEST(eight_quotes_are_valid_at_once)
+START_TEST(eight_quoted_values_are_valid_simultaneously)
 {
     const char *quotes[8];
     char text[2] = "a";
@@ -229,7 +230,7 @@ START_TEST(threads_do_not_mix_lines)
 }
 END_TEST
 
-START_TEST(what_others_cause_is_logged_once_in_ten_seconds)
+START_TEST(rate_limited_event_is_logged_once_in_ten_seconds)
 {
     struct log_limit l = {0};
     uint64_t suppressed = 0;
@@ -249,11 +250,12 @@ START_TEST(what_others_cause_is_logged_once_in_ten_seconds)
         count += log_limit_allow(&l, 11001, "e", text, &suppressed);
     }
     ck_assert_uint_eq(count, LOG_LIMIT_LINES - 1);
-    ck_assert(log_limit_allow(&l, 11001, "f", "b", &suppressed)); /* not its flood */
+    /* A flood of one event does not suppress other events. */
+    ck_assert(log_limit_allow(&l, 11001, "f", "b", &suppressed));
 }
 END_TEST
 
-START_TEST(a_flood_leaves_one_line_and_its_count)
+START_TEST(flood_logs_one_line_and_a_suppressed_count)
 {
     for (int i = 0; i < 1000; i++)
         log_limited(LOG_WARN, "peer.lost", "peer=%d", 7);
@@ -274,17 +276,17 @@ suite_log(void)
         a_line_has_the_documented_fields,
         a_line_can_be_json,
         format_names_are_read_back,
-        no_fields_and_no_node_leave_nothing_behind,
-        a_level_silences_those_below,
+        empty_fields_and_node_id_are_omitted,
+        log_level_suppresses_less_severe_events,
         level_names_are_read_back,
         a_newline_cannot_forge_a_line,
-        a_line_that_is_too_long_is_cut,
-        values_are_quoted_where_they_must_be,
-        a_long_value_is_cut_between_characters,
-        eight_quotes_are_valid_at_once,
+        long_line_is_truncated,
+        values_are_quoted_only_if_necessary,
+        long_value_is_truncated_at_a_character_boundary,
+        eight_quoted_values_are_valid_simultaneously,
         threads_do_not_mix_lines,
-        what_others_cause_is_logged_once_in_ten_seconds,
-        a_flood_leaves_one_line_and_its_count,
+        rate_limited_event_is_logged_once_in_ten_seconds,
+        flood_logs_one_line_and_a_suppressed_count,
     };
     Suite *suite = suite_create("log");
     TCase *tcase = tcase_create("log");

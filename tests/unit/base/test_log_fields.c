@@ -1,4 +1,4 @@
-/* Tests of base/log_fields: whatever comes in, what goes out is well formed. */
+/* Tests that log fields are well-formed logfmt or JSON for any input. */
 #include "base/log_fields.h"
 
 #include "base/json.h"
@@ -9,10 +9,10 @@
 static char text[4096];
 
 static const char *
-put(enum log_format format, const char *raw, size_t size, bool is_cut)
+put(enum log_format format, const char *raw, size_t size, bool is_truncated)
 {
     struct log_line l = {.text = text, .capacity = sizeof(text) - 1, .format = format};
-    log_fields_put(&l, slice_of(raw, size), is_cut);
+    log_fields_put(&l, slice_of(raw, size), is_truncated);
     text[l.size] = '\0';
     return text;
 }
@@ -29,7 +29,7 @@ json(const char *raw)
     return put(LOG_JSON, raw, strlen(raw), false);
 }
 
-START_TEST(words_and_quoted_values_go_through_as_they_are)
+START_TEST(well_formed_fields_are_unchanged)
 {
     ck_assert_str_eq(logfmt("term=7 peer=\"a b\" x=-1"), " term=7 peer=\"a b\" x=-1");
     ck_assert_str_eq(logfmt("a=\"say \\\"hi\\\" \\u0001\\\\\""),
@@ -39,7 +39,7 @@ START_TEST(words_and_quoted_values_go_through_as_they_are)
 }
 END_TEST
 
-START_TEST(json_has_numbers_where_every_reader_keeps_them)
+START_TEST(json_uses_numbers_only_if_a_double_is_exact)
 {
     ck_assert_str_eq(json("term=7 x=-1 y=1.5 z=\"7\""),
                      ",\"term\":7,\"x\":-1,\"y\":1.5,\"z\":\"7\"");
@@ -53,7 +53,7 @@ START_TEST(json_has_numbers_where_every_reader_keeps_them)
 }
 END_TEST
 
-START_TEST(careless_values_are_quoted)
+START_TEST(values_with_special_characters_are_quoted)
 {
     ck_assert_str_eq(logfmt("a=b=c"), " a=\"b=c\"");
     ck_assert_str_eq(logfmt("a=say\"hi"), " a=\"say\\\"hi\"");
@@ -65,7 +65,7 @@ START_TEST(careless_values_are_quoted)
 }
 END_TEST
 
-START_TEST(the_head_of_a_line_cannot_be_forged)
+START_TEST(reserved_fields_cannot_be_forged)
 {
     ck_assert_str_eq(logfmt("x=1\nts=2 level=error node=3 event=a.b"),
                      " x=1 ts_=2 level_=error node_=3 event_=a.b");
@@ -73,7 +73,7 @@ START_TEST(the_head_of_a_line_cannot_be_forged)
 }
 END_TEST
 
-START_TEST(what_is_not_text_is_escaped)
+START_TEST(control_and_invalid_bytes_are_escaped)
 {
     ck_assert_str_eq(logfmt("a=\"\x01\x7f\xff\xc3\xa9\""),
                      " a=\"\\u0001\\u007f\\ufffd\xc3\xa9\"");
@@ -82,7 +82,7 @@ START_TEST(what_is_not_text_is_escaped)
 }
 END_TEST
 
-START_TEST(a_cut_value_is_closed_and_marked)
+START_TEST(truncated_value_is_closed_and_marked)
 {
     const char *raw = "a=1 b=\"c d";
     ck_assert_str_eq(put(LOG_LOGFMT, raw, strlen(raw), true), " a=1 b=\"c d...\"");
@@ -93,7 +93,7 @@ START_TEST(a_cut_value_is_closed_and_marked)
 }
 END_TEST
 
-START_TEST(a_field_without_room_is_left_out_whole)
+START_TEST(field_that_does_not_fit_is_omitted)
 {
     struct log_line l = {.text = text, .capacity = 10, .format = LOG_JSON};
     log_fields_put(&l, LITERAL("a=1 b=22222222222 c=3"), false);
@@ -102,7 +102,7 @@ START_TEST(a_field_without_room_is_left_out_whole)
 }
 END_TEST
 
-/* Any bytes: the line is an object, and valid UTF-8. */
+/* For random input bytes, the line must be a JSON object in valid UTF-8. */
 START_TEST(any_bytes_become_json)
 {
     uint64_t seed = 7;
@@ -134,13 +134,13 @@ Suite *
 suite_log_fields(void)
 {
     const TTest *const tests[] = {
-        words_and_quoted_values_go_through_as_they_are,
-        json_has_numbers_where_every_reader_keeps_them,
-        careless_values_are_quoted,
-        the_head_of_a_line_cannot_be_forged,
-        what_is_not_text_is_escaped,
-        a_cut_value_is_closed_and_marked,
-        a_field_without_room_is_left_out_whole,
+        well_formed_fields_are_unchanged,
+        json_uses_numbers_only_if_a_double_is_exact,
+        values_with_special_characters_are_quoted,
+        reserved_fields_cannot_be_forged,
+        control_and_invalid_bytes_are_escaped,
+        truncated_value_is_closed_and_marked,
+        field_that_does_not_fit_is_omitted,
         any_bytes_become_json,
     };
     return suite_of("log_fields", tests, COUNT_OF(tests));

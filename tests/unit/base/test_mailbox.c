@@ -1,4 +1,5 @@
-/* Tests of base/mailbox; the threads one belongs under thread sanitizer. */
+/* Tests the ordering and wakeups of mailboxes. The multithreaded test is most useful
+ * under ThreadSanitizer. */
 #include "base/mailbox.h"
 
 #include "base/list.h"
@@ -11,123 +12,125 @@
 #define MAILS   100000
 #define BURST   7
 
-struct letter {
+struct test_mail {
     struct mail mail;
     uint32_t sender;
     uint32_t number;
 };
 
 static void
-put_letters(struct mailbox *box,
-            struct letter *letters,
-            size_t count,
-            bool expect_wakeup)
+put_mails(struct mailbox *box,
+          struct test_mail *mails,
+          size_t count,
+          bool expect_wakeup)
 {
-    struct mail_list chain = {NULL, NULL};
+    struct mail_list list = {NULL, NULL};
     for (size_t i = 0; i < count; i++)
-        mail_list_add(&chain, &letters[i].mail);
-    ck_assert_int_eq(mailbox_put(box, &chain), expect_wakeup);
-    ck_assert_ptr_null(chain.first);
-    ck_assert_ptr_null(chain.last);
+        mail_list_add(&list, &mails[i].mail);
+    ck_assert_int_eq(mailbox_put(box, &list), expect_wakeup);
+    ck_assert_ptr_null(list.first);
+    ck_assert_ptr_null(list.last);
 }
 
 START_TEST(mail_comes_out_oldest_first)
 {
     struct mailbox box;
-    struct letter letters[10] = {{{NULL}, 0, 0}};
+    struct test_mail mails[10] = {{{NULL}, 0, 0}};
     mailbox_init(&box);
     for (uint32_t i = 0; i < 10; i++)
-        letters[i].number = i;
-    put_letters(&box, letters, 3, true);
-    put_letters(&box, letters + 3, 1, false);
-    put_letters(&box, letters + 4, 6, false);
+        mails[i].number = i;
+    put_mails(&box, mails, 3, true);
+    put_mails(&box, mails + 3, 1, false);
+    put_mails(&box, mails + 4, 6, false);
     uint32_t expected = 0;
     for (struct mail *m = mailbox_take(&box); m != NULL; m = m->next)
-        ck_assert_uint_eq(CONTAINER_OF(m, struct letter, mail)->number, expected++);
+        ck_assert_uint_eq(CONTAINER_OF(m, struct test_mail, mail)->number, expected++);
     ck_assert_uint_eq(expected, 10);
     ck_assert_ptr_null(mailbox_take(&box));
-    put_letters(&box, letters, 2, true); /* empty again: ring again */
+    /* The mailbox is empty again, so this put needs a wakeup. */
+    put_mails(&box, mails, 2, true);
 }
 END_TEST
 
-START_TEST(a_chain_is_walked_first_put_first)
+START_TEST(mail_list_preserves_insertion_order)
 {
-    struct mail_list chain = {NULL, NULL};
-    struct letter letters[3] = {{{NULL}, 0, 0}};
+    struct mail_list list = {NULL, NULL};
+    struct test_mail mails[3] = {{{NULL}, 0, 0}};
     for (int i = 0; i < 3; i++)
-        mail_list_add(&chain, &letters[i].mail);
-    ck_assert_ptr_eq(chain.first, &letters[0].mail);
-    ck_assert_ptr_eq(chain.first->next, &letters[1].mail);
-    ck_assert_ptr_eq(chain.last, &letters[2].mail);
-    ck_assert_ptr_null(chain.last->next);
+        mail_list_add(&list, &mails[i].mail);
+    ck_assert_ptr_eq(list.first, &mails[0].mail);
+    ck_assert_ptr_eq(list.first->next, &mails[1].mail);
+    ck_assert_ptr_eq(list.last, &mails[2].mail);
+    ck_assert_ptr_null(list.last->next);
 }
 END_TEST
 
-START_TEST(an_empty_chain_rings_no_wakeup)
+START_TEST(empty_list_needs_no_wakeup)
 {
     struct mailbox box;
-    struct mail_list chain = {NULL, NULL};
+    struct mail_list list = {NULL, NULL};
     mailbox_init(&box);
-    ck_assert(!mailbox_put(&box, &chain));
+    ck_assert(!mailbox_put(&box, &list));
     ck_assert_ptr_null(mailbox_take(&box));
 }
 END_TEST
 
-/* What the sender threads share with the taker; bells counts what put told. */
-struct office {
+/* The state that the sender threads share with the receiver. wakeups counts the calls
+ * of mailbox_put() that requested a wakeup. */
+struct shared {
     struct mailbox box;
-    _Atomic uint32_t bells;
+    _Atomic uint32_t wakeups;
     _Atomic uint32_t next_sender;
 };
 
 static void *
 send_all(void *arg)
 {
-    struct office *office = arg;
-    uint32_t sender = atomic_fetch_add(&office->next_sender, 1);
-    struct letter *letters = malloc(MAILS * sizeof(*letters));
+    struct shared *shared = arg;
+    uint32_t sender = atomic_fetch_add(&shared->next_sender, 1);
+    struct test_mail *mails = malloc(MAILS * sizeof(*mails));
     for (uint32_t sent = 0; sent < MAILS;) {
-        struct mail_list chain = {NULL, NULL};
+        struct mail_list list = {NULL, NULL};
         for (uint32_t i = 0; i < 1 + sent % BURST && sent < MAILS; i++) {
-            letters[sent] = (struct letter){{NULL}, sender, sent};
-            mail_list_add(&chain, &letters[sent].mail);
+            mails[sent] = (struct test_mail){{NULL}, sender, sent};
+            mail_list_add(&list, &mails[sent].mail);
             sent++;
         }
-        if (mailbox_put(&office->box, &chain))
-            atomic_fetch_add(&office->bells, 1);
+        if (mailbox_put(&shared->box, &list))
+            atomic_fetch_add(&shared->wakeups, 1);
     }
-    return letters;
+    return mails;
 }
 
 START_TEST(each_senders_order_is_kept_between_threads)
 {
-    struct office office = {.bells = 0, .next_sender = 0};
+    struct shared shared = {.wakeups = 0, .next_sender = 0};
     pthread_t threads[SENDERS];
     uint32_t next[SENDERS] = {0};
     uint32_t takes = 0;
-    mailbox_init(&office.box);
+    mailbox_init(&shared.box);
     for (int i = 0; i < SENDERS; i++)
-        ck_assert_int_eq(pthread_create(&threads[i], NULL, send_all, &office), 0);
+        ck_assert_int_eq(pthread_create(&threads[i], NULL, send_all, &shared), 0);
     for (uint32_t got = 0; got < SENDERS * MAILS;) {
-        struct mail *m = mailbox_take(&office.box);
+        struct mail *m = mailbox_take(&shared.box);
         if (m == NULL)
             sched_yield();
         else
             takes++;
         for (; m != NULL; m = m->next, got++) {
-            struct letter *l = CONTAINER_OF(m, struct letter, mail);
+            struct test_mail *l = CONTAINER_OF(m, struct test_mail, mail);
             ck_assert_uint_eq(l->number, next[l->sender]);
             next[l->sender]++;
         }
     }
     for (int i = 0; i < SENDERS; i++) {
-        void *letters;
-        ck_assert_int_eq(pthread_join(threads[i], &letters), 0);
-        free(letters);
+        void *mails;
+        ck_assert_int_eq(pthread_join(threads[i], &mails), 0);
+        free(mails);
         ck_assert_uint_eq(next[i], MAILS);
     }
-    /* Exactly one bell for each time that the box went from empty to full. */
-    ck_assert_uint_eq(atomic_load(&office.bells), takes);
+    /* There is exactly one wakeup for each transition from empty to non-empty. */
+    ck_assert_uint_eq(atomic_load(&shared.wakeups), takes);
 }
 END_TEST
 
@@ -136,8 +139,8 @@ suite_mailbox(void)
 {
     const TTest *const tests[] = {
         mail_comes_out_oldest_first,
-        a_chain_is_walked_first_put_first,
-        an_empty_chain_rings_no_wakeup,
+        mail_list_preserves_insertion_order,
+        empty_list_needs_no_wakeup,
         each_senders_order_is_kept_between_threads,
     };
     return suite_of("mailbox", tests, COUNT_OF(tests));

@@ -1,4 +1,5 @@
-/* Tests of base/map: the hash against a plain SipHash, the map against an array. */
+/* Tests the hash function against a reference SipHash, and the hash map against an
+ * array as the model. */
 #include "base/map.h"
 
 #include "base/list.h"
@@ -9,7 +10,7 @@
 
 #define KEYS 5000
 
-/* SipHash-c-d as the paper has it, byte by byte. */
+/* Computes SipHash-c-d byte by byte, as the SipHash paper defines it. */
 static uint64_t
 plain_siphash(int c, int d, const uint64_t key[2], const uint8_t *data, size_t size)
 {
@@ -51,7 +52,8 @@ START_TEST(the_hash_is_siphash_1_3)
     uint8_t data[64];
     for (size_t i = 0; i < sizeof(data); i++)
         data[i] = (uint8_t)i;
-    /* The paper's own vector, appendix A, shows that the plain one is right. */
+    /* The test vector in appendix A of the paper validates the reference
+     * implementation. */
     ck_assert_uint_eq(plain_siphash(2, 4, key, data, 15), 0xa129ca6149be45e5u);
     map_seed(key[0], key[1]);
     for (size_t size = 0; size <= sizeof(data); size++)
@@ -82,7 +84,8 @@ match_cb(const void *key, const struct map_node *node)
     return CONTAINER_OF(node, const struct item, node)->key == *(const uint64_t *)key;
 }
 
-/* Hashes of 12 bits collide often; others are the real ones. */
+/* Returns the key's hash. If is_poor is true, only 12 bits are used, which causes many
+ * collisions. */
 static uint64_t
 hash_of(uint64_t key, bool is_poor)
 {
@@ -97,7 +100,7 @@ change_at_random(bool is_poor, uint64_t seed)
     size_t count = 0;
     map_init(&m);
     for (int i = 0; i < 60000; i++) {
-        /* Growing first, then up and down. */
+        /* Insert every key first, then insert and remove keys at random. */
         uint64_t key = i < KEYS ? (uint64_t)i : random_below(&seed, KEYS);
         struct item *item = &items[key];
         uint64_t hash = hash_of(key, is_poor);
@@ -134,13 +137,13 @@ START_TEST(random_changes_agree_with_a_model)
 }
 END_TEST
 
-START_TEST(nodes_with_one_hash_are_told_apart)
+START_TEST(colliding_nodes_are_distinguished)
 {
     change_at_random(true, 2);
 }
 END_TEST
 
-START_TEST(all_are_found_at_every_step_of_growing)
+START_TEST(all_nodes_are_found_during_a_resize)
 {
     struct map m;
     struct item *items = calloc(KEYS, sizeof(*items));
@@ -161,8 +164,8 @@ START_TEST(all_are_found_at_every_step_of_growing)
 }
 END_TEST
 
-/* Takes apart a map that was left at every possible point of its growth. */
-START_TEST(a_half_grown_map_can_be_taken_apart)
+/* Empties a map at every possible stage of an incremental resize. */
+START_TEST(map_can_be_emptied_during_a_resize)
 {
     struct item *items = calloc(200, sizeof(*items));
     for (size_t size = 0; size < 200; size++) {
@@ -176,7 +179,7 @@ START_TEST(a_half_grown_map_can_be_taken_apart)
             ck_assert_ptr_nonnull(n);
             map_remove(&m, n);
             taken++;
-            if (taken == size / 2) { /* and one comes back in between */
+            if (taken == size / 2) { /* Reinsert one node halfway through. */
                 map_insert(&m, n, n->hash);
                 map_remove(&m, n);
             }
@@ -189,12 +192,12 @@ START_TEST(a_half_grown_map_can_be_taken_apart)
 }
 END_TEST
 
-START_TEST(any_sees_what_came_in_before_the_last_one)
+START_TEST(map_any_finds_a_node_inserted_in_an_earlier_bucket)
 {
     struct map m;
     struct item a = {0}, b = {0};
     map_init(&m);
-    map_insert(&m, &a.node, 9); /* hashes are buckets here */
+    map_insert(&m, &a.node, 9); /* These small hashes equal their bucket indexes. */
     ck_assert_ptr_eq(map_any(&m), &a.node);
     map_insert(&m, &b.node, 2);
     map_remove(&m, &a.node);
@@ -205,8 +208,9 @@ START_TEST(any_sees_what_came_in_before_the_last_one)
 }
 END_TEST
 
-/* In one go, whether it was empty, full or half grown. */
-START_TEST(a_map_with_room_reserved_has_what_it_had)
+/* map_reserve() resizes in a single step, whether the map is empty, full or being
+ * resized. */
+START_TEST(reserving_capacity_preserves_the_nodes)
 {
     for (size_t before = 0; before < 70; before++) {
         struct map m;
@@ -216,7 +220,7 @@ START_TEST(a_map_with_room_reserved_has_what_it_had)
             if (key == before) {
                 map_reserve(&m, 250);
                 ck_assert_ptr_null(m.old);
-                map_reserve(&m, 10); /* never less */
+                map_reserve(&m, 10); /* The map never shrinks. */
                 ck_assert_uint_eq(m.mask, 255);
             }
             items[key].key = key;
@@ -246,7 +250,7 @@ START_TEST(an_empty_map_has_nothing)
 }
 END_TEST
 
-START_TEST(removing_what_is_not_in_is_a_bug)
+START_TEST(removing_an_absent_node_aborts)
 {
     quiet();
     struct map m;
@@ -264,16 +268,16 @@ suite_map(void)
         the_hash_is_siphash_1_3,
         the_seed_changes_every_hash,
         random_changes_agree_with_a_model,
-        nodes_with_one_hash_are_told_apart,
-        all_are_found_at_every_step_of_growing,
-        a_half_grown_map_can_be_taken_apart,
-        any_sees_what_came_in_before_the_last_one,
-        a_map_with_room_reserved_has_what_it_had,
+        colliding_nodes_are_distinguished,
+        all_nodes_are_found_during_a_resize,
+        map_can_be_emptied_during_a_resize,
+        map_any_finds_a_node_inserted_in_an_earlier_bucket,
+        reserving_capacity_preserves_the_nodes,
         an_empty_map_has_nothing,
     };
     Suite *suite = suite_of("map", tests, COUNT_OF(tests));
     TCase *bugs = tcase_create("map bugs");
-    tcase_add_test_raise_signal(bugs, removing_what_is_not_in_is_a_bug, SIGABRT);
+    tcase_add_test_raise_signal(bugs, removing_an_absent_node_aborts, SIGABRT);
     suite_add_tcase(suite, bugs);
     return suite;
 }

@@ -1,4 +1,5 @@
-/* Tests of base/mem. */
+/* Tests the allocation wrappers, including failure injection and real out-of-memory
+ * conditions. */
 #include "base/mem.h"
 
 #include "suites.h"
@@ -17,7 +18,7 @@
 #define HAS_SANITIZER 1
 #endif
 
-START_TEST(size_zero_gives_a_pointer_of_its_own)
+START_TEST(size_zero_returns_a_unique_pointer)
 {
     void *a = mem_alloc(0);
     void *b = mem_try_alloc(0);
@@ -33,7 +34,7 @@ START_TEST(size_zero_gives_a_pointer_of_its_own)
 }
 END_TEST
 
-START_TEST(calloc_gives_zeros)
+START_TEST(calloc_zeroes_the_memory)
 {
     uint8_t *p = mem_calloc(100, 7);
     for (size_t i = 0; i < 700; i++)
@@ -66,7 +67,8 @@ START_TEST(all_try_calls_are_counted_and_can_fail)
     ck_assert_ptr_null(mem_try_calloc(1, 1));
     (void)mem_fail_at(1);
     void *p = mem_alloc(1);
-    ck_assert_ptr_null(mem_try_realloc(p, 100)); /* and p is still ours */
+    /* p remains valid after the failure. */
+    ck_assert_ptr_null(mem_try_realloc(p, 100));
     ck_assert_uint_eq(mem_fail_at(0), 1);
     p = mem_try_realloc(p, 100);
     ck_assert_ptr_nonnull(p);
@@ -86,17 +88,18 @@ START_TEST(calls_that_may_not_fail_are_not_counted)
 END_TEST
 
 #ifndef HAS_SANITIZER
-/* Sizes that no machine has; volatile, or the compiler sees through it. */
+/* A size that no machine can allocate. It is volatile so that the compiler cannot
+ * evaluate the calls. */
 static volatile size_t too_much = SIZE_MAX / 4;
 
-START_TEST(no_memory_stops_the_process)
+START_TEST(out_of_memory_aborts)
 {
     quiet();
     mem_free(mem_alloc(too_much));
 }
 END_TEST
 
-START_TEST(a_size_that_overflows_is_no_memory)
+START_TEST(overflowing_size_returns_null)
 {
     ck_assert_ptr_null(mem_try_calloc(too_much, 8));
     ck_assert_ptr_null(mem_try_alloc(too_much));
@@ -131,9 +134,10 @@ allocate(int how, size_t size)
     }
 }
 
-/* The heap's large steps do not fit, what is asked for does: from the beginning, and
- * when the first of them (256 MiB) is used up. Nothing of it is touched. */
-START_TEST(loading_does_with_less_where_there_is_a_limit)
+/* While loading, the heap grows in steps of 256 MiB. An allocation must succeed even if
+ * a full step would exceed the data limit, both for the first step and after that step
+ * is used up. The test never touches the memory. */
+START_TEST(loading_uses_smaller_heap_steps_under_a_data_limit)
 {
     limit_data(64 << 20);
     mem_load_begin();
@@ -152,16 +156,17 @@ Suite *
 suite_mem(void)
 {
     const TTest *const tests[] = {
-        size_zero_gives_a_pointer_of_its_own,    calloc_gives_zeros,
+        size_zero_returns_a_unique_pointer,      calloc_zeroes_the_memory,
         only_the_chosen_try_call_fails,          all_try_calls_are_counted_and_can_fail,
         calls_that_may_not_fail_are_not_counted,
     };
     Suite *suite = suite_of("mem", tests, COUNT_OF(tests));
 #ifndef HAS_SANITIZER
     TCase *limits = tcase_create("mem limits");
-    tcase_add_test_raise_signal(limits, no_memory_stops_the_process, SIGABRT);
-    tcase_add_test(limits, a_size_that_overflows_is_no_memory);
-    tcase_add_loop_test(limits, loading_does_with_less_where_there_is_a_limit, 0, 6);
+    tcase_add_test_raise_signal(limits, out_of_memory_aborts, SIGABRT);
+    tcase_add_test(limits, overflowing_size_returns_null);
+    tcase_add_loop_test(limits, loading_uses_smaller_heap_steps_under_a_data_limit, 0,
+                        6);
     suite_add_tcase(suite, limits);
 #endif
     return suite;

@@ -1,9 +1,9 @@
-/* Tests of base/status. */
+/* Tests the names of status codes. */
 #include "base/status.h"
 
 #include "suites.h"
 
-START_TEST(every_status_has_a_name_of_its_own)
+START_TEST(every_status_has_a_unique_name)
 {
     for (int i = ST_OK; i <= ST_IO; i++) {
         ck_assert_str_ne(status_name((enum status)i), "unknown status");
@@ -13,7 +13,7 @@ START_TEST(every_status_has_a_name_of_its_own)
 }
 END_TEST
 
-START_TEST(a_number_that_is_no_status_has_a_name_too)
+START_TEST(unknown_status_has_a_name)
 {
     ck_assert_str_eq(status_name((enum status)(ST_IO + 1)), "unknown status");
 }
@@ -23,8 +23,8 @@ Suite *
 suite_status(void)
 {
     const TTest *const tests[] = {
-        every_status_has_a_name_of_its_own,
-        a_number_that_is_no_status_has_a_name_too,
+        every_status_has_a_unique_name,
+        unknown_status_has_a_name,
     };
     return suite_of("status", tests, COUNT_OF(tests));
 }

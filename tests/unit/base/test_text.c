@@ -1,4 +1,4 @@
-/* Tests of base/text: UTF-8 and base64. JSON strings are in test_text_json.c. */
+/* Tests UTF-8 validation and base64. test_text_json.c tests JSON strings. */
 #include "base/text.h"
 
 #include "suites.h"
@@ -72,7 +72,8 @@ static const struct utf8_case utf8_cases[] = {
     BAD("\xe2\x82\xe2\x82\xac"),
 };
 
-/* Splits at every byte; says whether the streaming form calls it valid. */
+/* Returns true if the streaming validator accepts the text when it is split at offset
+ * cut. */
 static bool
 is_valid_in_two(struct slice s, size_t cut)
 {
@@ -89,10 +90,11 @@ check_utf8(struct slice s, bool is_valid)
         ck_assert_int_eq(is_valid_in_two(s, cut), is_valid);
 }
 
-START_TEST(classic_sequences_are_told_apart)
+START_TEST(well_known_utf8_sequences_are_classified)
 {
     const struct utf8_case *c = &utf8_cases[_i];
-    /* Alone, and inside ASCII of every length up to the steps of the fast path. */
+    /* Check the sequence alone, then after ASCII prefixes of every length up to the
+     * block size of the fast path. */
     check_utf8(slice_of(c->text, c->size), c->is_valid);
     for (size_t before = 0; before < 70; before++) {
         for (size_t after = 0; after < 70; after += 23) {
@@ -105,7 +107,7 @@ START_TEST(classic_sequences_are_told_apart)
 }
 END_TEST
 
-START_TEST(every_code_point_is_valid_and_nothing_shorter)
+START_TEST(code_points_are_valid_and_their_prefixes_are_not)
 {
     for (uint32_t code = 0x80; code < 0x110000; code += code < 0x3000 ? 1 : 7) {
         uint8_t b[4];
@@ -115,13 +117,13 @@ START_TEST(every_code_point_is_valid_and_nothing_shorter)
         b[0] = (uint8_t)(0xf0u << (4 - size) | code >> (6 * (size - 1)));
         bool is_surrogate = code >= 0xd800 && code < 0xe000;
         ck_assert_int_eq(utf8_is_valid(slice_of(b, size)), !is_surrogate);
-        for (size_t lq = 1; lq < size; lq++)
-            ck_assert(!utf8_is_valid(slice_of(b, lq)));
+        for (size_t prefix = 1; prefix < size; prefix++)
+            ck_assert(!utf8_is_valid(slice_of(b, prefix)));
     }
 }
 END_TEST
 
-START_TEST(random_bytes_are_judged_alike_by_both_forms)
+START_TEST(streaming_and_one_shot_validation_agree)
 {
     uint64_t seed = 8;
     for (int i = 0; i < 200000; i++) {
@@ -136,7 +138,7 @@ START_TEST(random_bytes_are_judged_alike_by_both_forms)
 }
 END_TEST
 
-START_TEST(a_bad_byte_is_told_at_once)
+START_TEST(invalid_byte_is_reported_immediately)
 {
     uint32_t state = 0;
     ck_assert(utf8_check(&state, LITERAL("ab\xe0")));
@@ -161,7 +163,7 @@ check_base64(const char *plain, const char *encoded)
     bytes_fini(&b);
 }
 
-START_TEST(the_vectors_of_rfc_4648_come_out)
+START_TEST(rfc_4648_vectors_match)
 {
     check_base64("", "");
     check_base64("f", "Zg==");
@@ -174,7 +176,7 @@ START_TEST(the_vectors_of_rfc_4648_come_out)
 }
 END_TEST
 
-START_TEST(base64_that_is_none_is_refused)
+START_TEST(invalid_base64_is_refused)
 {
     static const char *const bad[] = {
         "Z",       "Zg",       "Zg=",
@@ -234,17 +236,17 @@ Suite *
 suite_text(void)
 {
     const TTest *const tests[] = {
-        every_code_point_is_valid_and_nothing_shorter,
-        random_bytes_are_judged_alike_by_both_forms,
-        a_bad_byte_is_told_at_once,
-        the_vectors_of_rfc_4648_come_out,
-        base64_that_is_none_is_refused,
+        code_points_are_valid_and_their_prefixes_are_not,
+        streaming_and_one_shot_validation_agree,
+        invalid_byte_is_reported_immediately,
+        rfc_4648_vectors_match,
+        invalid_base64_is_refused,
         trailing_bits_need_not_be_canonical,
         random_bytes_survive_base64,
     };
     Suite *suite = suite_of("text", tests, COUNT_OF(tests));
     TCase *classic = tcase_create("text sequences");
-    tcase_add_loop_test(classic, classic_sequences_are_told_apart, 0,
+    tcase_add_loop_test(classic, well_known_utf8_sequences_are_classified, 0,
                         (int)COUNT_OF(utf8_cases));
     suite_add_tcase(suite, classic);
     return suite;

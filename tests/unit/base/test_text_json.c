@@ -1,4 +1,4 @@
-/* Tests of base/text: the insides of JSON strings. */
+/* Tests the escaping and unescaping of JSON strings. */
 #include "base/text.h"
 
 #include "suites.h"
@@ -16,7 +16,7 @@ check_escape(struct slice plain, struct slice escaped)
     bytes_fini(&b);
 }
 
-START_TEST(only_what_must_be_is_escaped)
+START_TEST(only_required_characters_are_escaped)
 {
     check_escape(LITERAL(""), LITERAL(""));
     check_escape(LITERAL("plain / \x7f \xc3\xa9"), LITERAL("plain / \x7f \xc3\xa9"));
@@ -28,7 +28,7 @@ START_TEST(only_what_must_be_is_escaped)
 }
 END_TEST
 
-START_TEST(any_bytes_come_back_from_escaping)
+START_TEST(random_bytes_round_trip_through_escaping)
 {
     uint64_t seed = 10;
     for (size_t i = 0; i < 5000; i++) {
@@ -90,6 +90,9 @@ START_TEST(every_escape_is_understood)
     check_unescape("\\ud800\\udc00\\uDBFF\\uDFFF",
                    LITERAL("\xf0\x90\x80\x80\xf4\x8f\xbf\xbf"));
     check_unescape("\\\\ud800", LITERAL("\\ud800"));
+    /* Truncated escapes can come from a forged backup file. */
+    check_unescape("a\\", LITERAL("a\\"));
+    check_unescape("a\\u00", LITERAL("a\\u00"));
 }
 END_TEST
 
@@ -123,7 +126,7 @@ START_TEST(a_lone_surrogate_is_refused)
 }
 END_TEST
 
-START_TEST(loosely_a_lone_surrogate_is_three_bytes)
+START_TEST(loose_unescape_encodes_a_lone_surrogate_in_three_bytes)
 {
     struct bytes b = {0};
     json_unescape_loosely(LITERAL("a\\ud800b"), &b);
@@ -138,9 +141,12 @@ Suite *
 suite_text_json(void)
 {
     const TTest *const tests[] = {
-        only_what_must_be_is_escaped,        any_bytes_come_back_from_escaping,
-        plain_runs_end_at_each_special_byte, every_escape_is_understood,
-        a_lone_surrogate_is_refused,         loosely_a_lone_surrogate_is_three_bytes,
+        only_required_characters_are_escaped,
+        random_bytes_round_trip_through_escaping,
+        plain_runs_end_at_each_special_byte,
+        every_escape_is_understood,
+        a_lone_surrogate_is_refused,
+        loose_unescape_encodes_a_lone_surrogate_in_three_bytes,
     };
     return suite_of("text json", tests, COUNT_OF(tests));
 }

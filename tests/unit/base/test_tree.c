@@ -1,4 +1,4 @@
-/* Tests of base/tree: against a plain array of what is in the tree. */
+/* Tests the AVL tree against a plain array as the model. */
 #include "base/tree.h"
 
 #include "base/list.h"
@@ -33,7 +33,8 @@ key_cb(const void *key, const struct tree_node *node)
     return (k > item_of(node)->key) - (k < item_of(node)->key);
 }
 
-/* The tree and its model: item i has key i, and is in when linked. */
+/* The tree and its model. Item i has key i, and is_in[i] is true if the item is in the
+ * tree. */
 struct model {
     struct tree tree;
     struct item items[KEYS];
@@ -63,7 +64,8 @@ toggle(struct model *m, size_t i)
     m->is_in[i] = !m->is_in[i];
 }
 
-/* The model's least key from i up (or its greatest from i down), or NULL. */
+/* Returns the first node in the model when searching from key i in the direction step
+ * (1 or -1), or NULL. */
 static const struct tree_node *
 model_from(const struct model *m, int i, int step)
 {
@@ -102,7 +104,7 @@ START_TEST(random_changes_agree_with_a_model)
     model_init(m);
     check_model(m);
     for (int i = 0; i < 60000; i++) {
-        /* A window of changing width, so that the tree is at times small and empty. */
+        /* Vary the key range, so that the tree is sometimes small or empty. */
         size_t width = 1 + (size_t)(i / 100 * 7 % KEYS);
         toggle(m, random_below(&seed, width));
         if (i % 10 == 0)
@@ -118,7 +120,7 @@ START_TEST(random_changes_agree_with_a_model)
 }
 END_TEST
 
-START_TEST(a_line_that_is_taken_from_the_front_stays_sound)
+START_TEST(tree_used_as_a_fifo_stays_valid)
 {
     struct model *m = malloc(sizeof(*m));
     model_init(m);
@@ -161,7 +163,7 @@ START_TEST(appending_compares_once)
 }
 END_TEST
 
-START_TEST(the_depth_is_that_of_avl)
+START_TEST(depth_is_within_the_avl_bound)
 {
     struct model *m = malloc(sizeof(*m));
     model_init(m);
@@ -171,7 +173,9 @@ START_TEST(the_depth_is_that_of_avl)
     for (uint32_t i = 1; i < KEYS - 2; i += 2) {
         compared = 0;
         toggle(m, i);
-        ck_assert_uint_le(compared, 13); /* 1.44 log2 300, and the look at the last */
+        /* The AVL height bound 1.44 * log2(300), plus one comparison with the last
+         * node. */
+        ck_assert_uint_le(compared, 13);
     }
     free(m);
 }
@@ -202,7 +206,7 @@ START_TEST(check_finds_a_wrong_balance)
     model_init(m);
     for (size_t i = 0; i < 3; i++)
         toggle(m, i);
-    /* The root leans left without a left side. */
+    /* Remove the root's left subtree without updating its balance factor. */
     struct tree_node *left = m->tree.root->left;
     m->tree.root->left = NULL;
     m->tree.first = m->tree.root;
@@ -213,7 +217,7 @@ START_TEST(check_finds_a_wrong_balance)
 }
 END_TEST
 
-START_TEST(a_key_that_is_there_is_a_bug)
+START_TEST(inserting_a_duplicate_key_aborts)
 {
     quiet();
     struct tree t;
@@ -229,16 +233,13 @@ Suite *
 suite_tree(void)
 {
     const TTest *const tests[] = {
-        random_changes_agree_with_a_model,
-        a_line_that_is_taken_from_the_front_stays_sound,
-        appending_compares_once,
-        the_depth_is_that_of_avl,
-        check_finds_a_wrong_order,
-        check_finds_a_wrong_balance,
+        random_changes_agree_with_a_model, tree_used_as_a_fifo_stays_valid,
+        appending_compares_once,           depth_is_within_the_avl_bound,
+        check_finds_a_wrong_order,         check_finds_a_wrong_balance,
     };
     Suite *suite = suite_of("tree", tests, COUNT_OF(tests));
     TCase *bugs = tcase_create("tree bugs");
-    tcase_add_test_raise_signal(bugs, a_key_that_is_there_is_a_bug, SIGABRT);
+    tcase_add_test_raise_signal(bugs, inserting_a_duplicate_key_aborts, SIGABRT);
     suite_add_tcase(suite, bugs);
     return suite;
 }

@@ -1,4 +1,4 @@
-/* Tests of base/uuid. */
+/* Tests the construction, formatting, parsing and ordering of UUIDv7 values. */
 #include "base/uuid.h"
 
 #include "suites.h"
@@ -11,7 +11,7 @@ check_format(const struct uuid *id, const char *expected)
     ck_assert_slice_eq(slice_of(text, sizeof(text)), slice_from_text(expected));
 }
 
-START_TEST(the_vector_of_rfc_9562_comes_out)
+START_TEST(rfc_9562_vector_matches)
 {
     /* Appendix A.6: 2022-02-22 19:22:22 UTC. */
     struct uuid id = uuid7_make(0x017f22e279b0, 0xcc3, 0x18c4dc0c0c07398f);
@@ -38,7 +38,7 @@ START_TEST(text_is_read_in_either_case)
 }
 END_TEST
 
-START_TEST(what_is_no_uuid_is_refused)
+START_TEST(invalid_uuids_are_refused)
 {
     const char *valid = "017f22e2-79b0-7cc3-98c4-dc0c0c07398f";
     struct uuid id = uuid7_make(1, 2, 3);
@@ -61,7 +61,8 @@ START_TEST(what_is_no_uuid_is_refused)
     ck_assert_int_eq(uuid_parse(LITERAL("{17f22e2-79b0-7cc3-98c4-dc0c0c07398}"), &id),
                      ST_INVALID);
     ck_assert_int_eq(uuid_parse(LITERAL(""), &id), ST_INVALID);
-    ck_assert_int_eq(uuid_compare(&id, &before), 0); /* untouched */
+    /* A failed parse leaves the output unchanged. */
+    ck_assert_int_eq(uuid_compare(&id, &before), 0);
 }
 END_TEST
 
@@ -98,9 +99,9 @@ Suite *
 suite_uuid(void)
 {
     const TTest *const tests[] = {
-        the_vector_of_rfc_9562_comes_out, bits_beyond_the_fields_do_not_leak,
-        text_is_read_in_either_case,      what_is_no_uuid_is_refused,
-        format_and_parse_are_inverse,     order_is_time_then_counter,
+        rfc_9562_vector_matches,      bits_beyond_the_fields_do_not_leak,
+        text_is_read_in_either_case,  invalid_uuids_are_refused,
+        format_and_parse_are_inverse, order_is_time_then_counter,
     };
     return suite_of("uuid", tests, COUNT_OF(tests));
 }

@@ -1,5 +1,5 @@
-/* tests/unit/test-broker: the unit tests of src/broker. CK_RUN_SUITE picks one suite.
- * What clients see is in tests/trace. */
+/* Runs the unit tests of src/broker. Set CK_RUN_SUITE to run one suite. The behaviour
+ * that clients observe is tested in tests/trace. */
 #include "queue/record_check.h"
 #include "tests/unit/broker/suites.h"
 
@@ -13,7 +13,7 @@ main(void)
     srunner_add_suite(runner, suite_access());
     srunner_add_suite(runner, suite_validation());
     srunner_add_suite(runner, suite_audit());
-    srunner_add_suite(runner, suite_call());
+    srunner_add_suite(runner, suite_api());
     srunner_add_suite(runner, suite_clock());
     srunner_add_suite(runner, suite_batch());
     srunner_add_suite(runner, suite_entry_size());
@@ -22,11 +22,11 @@ main(void)
     srunner_add_suite(runner, suite_bounds());
     srunner_add_suite(runner, suite_bulk());
     srunner_add_suite(runner, suite_model());
-    srunner_add_suite(runner, suite_damaged());
+    srunner_add_suite(runner, suite_corrupt());
     srunner_add_suite(runner, suite_queues());
-    srunner_add_suite(runner, suite_room());
-    srunner_add_suite(runner, suite_rows());
-    srunner_add_suite(runner, suite_runs());
+    srunner_add_suite(runner, suite_admission());
+    srunner_add_suite(runner, suite_stats());
+    srunner_add_suite(runner, suite_tasks());
     srunner_add_suite(runner, suite_keys());
     srunner_add_suite(runner, suite_link());
     srunner_add_suite(runner, suite_late_delete());

@@ -1,4 +1,5 @@
-/* Model: what the clients see and believe. */
+/* Tracks the replies and deliveries that the model's clients receive, and checks
+ * them. */
 #include "tests/unit/broker/model.h"
 
 #include "base/mem.h"
@@ -30,7 +31,8 @@ model_init(struct model *m, uint64_t seed)
     spec.settings[SETTING_MAX_TASKS] = 12;
     spec.settings[SETTING_MAX_MESSAGES] = 150;
     spec.settings[SETTING_MAX_MESSAGES_MEMORY] = 200000;
-    spec.settings[SETTING_MAX_WRITE_QUEUE_BYTES] = 1500; /* a few messages */
+    /* Enough for a few messages. */
+    spec.settings[SETTING_MAX_WRITE_QUEUE_BYTES] = 1500;
     world_create(&m->world, &spec);
 }
 
@@ -67,7 +69,7 @@ struct request *
 model_request(struct model *m, struct model_client *client, enum rpc_kind kind)
 {
     (void)m;
-    uint64_t context = client->asked++;
+    uint64_t context = client->request_count++;
     struct request *r =
         request_new(kind, client->conn, slice_of(&context, sizeof context));
     ck_assert_ptr_nonnull(r);
@@ -128,12 +130,13 @@ on_reply(struct model *m, const struct request *r)
 {
     struct model_client *client = client_of(m, r->rpc.conn);
     if (client == NULL)
-        return; /* it has gone */
+        return; /* The client has disconnected. */
     uint64_t context;
     ck_assert_uint_eq(r->context_size, sizeof context);
     memcpy(&context, r->context, sizeof context);
-    ck_assert_uint_eq(context, client->replied); /* in order, none twice, none lost */
-    client->replied++;
+    /* No reply is reordered, duplicated or lost. */
+    ck_assert_uint_eq(context, client->reply_count);
+    client->reply_count++;
     if (r->reply.code == 0)
         on_success(m, client, r);
     if (r->reply.after == AFTER_NOTHING)
@@ -143,7 +146,8 @@ on_reply(struct model *m, const struct request *r)
     memset(client, 0, sizeof *client);
 }
 
-/* A stored message is seen only when it is committed: the follower has it. */
+/* Checks that a durable message is delivered only after it has been committed, which
+ * means that the follower has it. */
 static void
 check_committed(struct model *m, const struct model_message *message)
 {
@@ -151,7 +155,8 @@ check_committed(struct model *m, const struct model_message *message)
     const struct queue *leaders = world_queue(&m->world);
     const struct queue *committed = state_queue_by_name(m->world.other, name);
     const struct message *of_leader = queue_message(leaders, &message->id);
-    if (message->is_asked || of_leader == NULL || of_leader->fields.durability == 0)
+    if (message->may_be_removed || of_leader == NULL ||
+        of_leader->fields.durability == 0)
         return;
     ck_assert_ptr_nonnull(committed);
     ck_assert_ptr_nonnull(queue_message(committed, &message->id));
@@ -168,22 +173,22 @@ on_delivery(struct model *m, const struct delivery *d)
     }
     if (client == NULL)
         return;
-    ck_assert(client->is_open); /* never before the login's reply */
+    ck_assert(client->is_open); /* No delivery precedes the login reply. */
     ck_assert_int_eq(client->role, ROLE_SUBSCRIBER);
     ck_assert_int_eq(d->has_id, client->type == QUEUE_DISTRIBUTE);
-    if (client->got_count < MODEL_GOT)
-        client->got[client->got_count++] = d->id;
+    if (client->received_count < MODEL_RECEIVED)
+        client->received[client->received_count++] = d->id;
     else
-        client->got[model_random(m, MODEL_GOT)] = d->id;
+        client->received[model_random(m, MODEL_RECEIVED)] = d->id;
 }
 
 void
 model_receive(struct model *m)
 {
-    struct mail_list chain = {NULL, NULL};
+    struct mail_list outgoing = {NULL, NULL};
     struct rpc_msg *rpc;
-    while ((rpc = world_rpc(&m->world, &chain)) != NULL) {
-        ck_assert(!m->is_held);
+    while ((rpc = world_rpc(&m->world, &outgoing)) != NULL) {
+        ck_assert(!m->is_paused);
         if (rpc->kind <= RPC_REFUSED)
             on_reply(m, (const struct request *)(const void *)rpc);
         else if (rpc->kind == RPC_DELIVERY)
@@ -203,7 +208,8 @@ model_settle(struct model *m)
     for (size_t i = 0; i < m->message_count; i++) {
         const struct model_message *message = &m->messages[i];
         bool is_there = queue_message(q, &message->id) != NULL;
-        if (message->is_confirmed && message->durability > 0 && !message->is_asked)
+        if (message->is_confirmed && message->durability > 0 &&
+            !message->may_be_removed)
             ck_assert(is_there);
         if (message->is_acked)
             ck_assert(!is_there);

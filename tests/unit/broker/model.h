@@ -1,10 +1,11 @@
-/* Model: many random clients of one broker, who believe what they are told and
- * complain.
+/* A model test in which many random clients use one broker and check its output.
  *
- * What a client may rely on: replies in the order of its requests; a confirmed message
- * of durability 1 or 2 is there until an ack, a delete or a DLQ delete was asked for
- * it; one whose ack was confirmed is gone and never comes again; a message is delivered
- * to subscribers only. All of it over changes of leader at any moment. */
+ * The following properties must hold, even if the leader changes at any moment:
+ * - Replies arrive in the order of the requests.
+ * - A confirmed message of durability 1 or 2 exists until a client requests its ack or
+ *   its deletion from the queue or the dead-letter queue.
+ * - A message whose ack was confirmed is deleted and is never delivered again.
+ * - Only consumers receive deliveries. */
 #ifndef HF_TESTS_BROKER_MODEL_H
 #define HF_TESTS_BROKER_MODEL_H
 
@@ -12,7 +13,7 @@
 #include "tests/unit/broker/world.h"
 
 #define MODEL_CLIENTS  20
-#define MODEL_GOT      16
+#define MODEL_RECEIVED 16
 #define MODEL_SESSIONS 32
 #define MODEL_MESSAGES 200000
 
@@ -20,21 +21,21 @@ struct model_message {
     struct map_node in_by_id;
     struct uuid id;
     uint8_t durability;
-    bool is_confirmed; /* its publish was */
-    bool is_asked;     /* something that takes it away was asked for */
-    bool is_acked;     /* an ack was confirmed */
+    bool is_confirmed;   /* The publish was confirmed. */
+    bool may_be_removed; /* An ack or a delete was requested. */
+    bool is_acked;       /* An ack was confirmed. */
 };
 
 struct model_client {
-    uint64_t conn; /* 0 = not connected */
+    uint64_t conn; /* 0 if not connected. */
     enum login_role role;
     enum queue_type type;
-    uint64_t asked;   /* requests sent */
-    uint64_t replied; /* replies got */
-    bool is_open;     /* its login was confirmed */
-    bool is_done;     /* it asks for nothing more */
-    struct uuid got[MODEL_GOT];
-    size_t got_count;
+    uint64_t request_count;
+    uint64_t reply_count;
+    bool is_open; /* The login was confirmed. */
+    bool is_done; /* The client sends no further requests. */
+    struct uuid received[MODEL_RECEIVED];
+    size_t received_count;
 };
 
 struct model {
@@ -51,24 +52,35 @@ struct model {
     uint64_t acked;
     uint64_t resumed;
     uint64_t terms;
-    bool is_held;
+    bool is_paused;
 };
 
+/* Starts a leader that has the queue "demo" and no clients. */
 void model_init(struct model *m, uint64_t seed);
+
+/* Frees the model. */
 void model_fini(struct model *m);
-/* A number below limit. */
+
+/* Returns a random number below limit. */
 uint64_t model_random(struct model *m, uint64_t limit);
-/* One random event (model_events.c). */
+
+/* Performs one random event. */
 void model_event(struct model *m);
-/* Takes what leaves and compares it with what the clients may expect. */
+
+/* Drains the broker's output and checks it against the clients' expectations. */
 void model_receive(struct model *m);
-/* All is committed: compares the state with what was confirmed. */
+
+/* Commits all batches and checks the state against the confirmations. */
 void model_settle(struct model *m);
-/* A request of the client, numbered in its context. */
+
+/* Allocates a request of the client, with a sequence number in its context. */
 struct request *
 model_request(struct model *m, struct model_client *client, enum rpc_kind kind);
-/* The message of this id, a new one if need be. */
+
+/* Returns the model's record of a message, and creates it if necessary. */
 struct model_message *model_message(struct model *m, const struct uuid *id);
+
+/* Marks all clients as disconnected. */
 void model_forget_clients(struct model *m);
 
 #endif

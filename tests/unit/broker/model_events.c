@@ -1,4 +1,5 @@
-/* Model, events: what the random clients, the network, the clock and the cluster do. */
+/* Generates the model's random events for the clients, the network, the clock and the
+ * cluster. */
 #include "tests/unit/broker/model.h"
 
 #include "broker/operate.h"
@@ -75,7 +76,7 @@ log_in(struct model *m)
     r->login->type = client->type;
     fill_login(m, r);
     if (model_random(m, 4) == 0)
-        world_send(&m->world, r); /* verified later, with the next one */
+        world_send(&m->world, r); /* It is verified together with the next login. */
     else
         world_log_in(&m->world, r, model_random(m, 20) != 0);
 }
@@ -97,8 +98,8 @@ static struct uuid
 pick_message(struct model *m, const struct model_client *client)
 {
     struct uuid id = {{0}};
-    if (client->got_count > 0 && model_random(m, 10) != 0)
-        return client->got[model_random(m, client->got_count)];
+    if (client->received_count > 0 && model_random(m, 10) != 0)
+        return client->received[model_random(m, client->received_count)];
     if (m->message_count > 0) {
         size_t near = m->message_count < 200 ? m->message_count : 200;
         return m->messages[m->message_count - 1 - model_random(m, near)].id;
@@ -117,7 +118,7 @@ settle(struct model *m)
     r->settle.id = pick_message(m, client);
     r->settle.outcome = model_random(m, 4) != 0 ? OUTCOME_ACK : OUTCOME_REJECT;
     if (r->settle.outcome == OUTCOME_ACK)
-        model_message(m, &r->settle.id)->is_asked = true;
+        model_message(m, &r->settle.id)->may_be_removed = true;
     world_send(&m->world, r);
 }
 
@@ -127,12 +128,12 @@ subscriber_request(struct model *m)
     struct model_client *client = pick_client(m, ROLE_SUBSCRIBER);
     if (client == NULL || client->type == QUEUE_COPY)
         return;
-    uint64_t what = model_random(m, 10);
+    uint64_t choice = model_random(m, 10);
     struct request *r;
-    if (what < 7) {
+    if (choice < 7) {
         r = model_request(m, client, RPC_CAPACITY);
         r->capacity = (uint32_t)model_random(m, 8);
-    } else if (what < 9) {
+    } else if (choice < 9) {
         r = model_request(m, client, RPC_LOGOUT);
         client->is_done = true;
     } else {
@@ -144,7 +145,8 @@ subscriber_request(struct model *m)
     world_send(&m->world, r);
 }
 
-/* By an administrator, or by the operator without a connection. */
+/* Sends an admin request from an admin client, or from the operator, which has no
+ * connection. */
 static void
 admin_request(struct model *m)
 {
@@ -172,7 +174,7 @@ admin_request(struct model *m)
     if (fields->command == ADMIN_ADDMSG)
         fill_publish(m, &fields->publish);
     if (fields->command == ADMIN_DELMSG || fields->command == ADMIN_DELDLQMSG)
-        model_message(m, &fields->id)->is_asked = true;
+        model_message(m, &fields->id)->may_be_removed = true;
     if (fields->command == ADMIN_SETCFG) {
         fields->settings.count = 1;
         fields->settings.items[0].id = SETTING_MAX_SUBSCRIBER_CAPACITY;
@@ -187,7 +189,7 @@ admin_request(struct model *m)
                          ST_OK);
 }
 
-/* A connection ends; some of its frames got to the socket. */
+/* Closes a connection after a random number of its frames reached the socket. */
 static void
 drop(struct model *m)
 {
@@ -227,7 +229,7 @@ redrive(struct model *m)
     ck_assert_int_eq(status, ST_OK);
 }
 
-/* Also below what is there. */
+/* Changes the queue's limits, possibly to less than the current usage. */
 static void
 set_limit(struct model *m)
 {
@@ -242,14 +244,14 @@ set_limit(struct model *m)
 }
 
 static void
-move_log(struct model *m)
+advance_log(struct model *m)
 {
     bool is_sync;
-    uint64_t what = model_random(m, 4);
-    if (what == 0)
+    uint64_t choice = model_random(m, 4);
+    if (choice == 0)
         world_commit(&m->world);
-    else if (what == 1 && m->world.flight_count < WORLD_IN_FLIGHT / 2)
-        world_take(&m->world, &is_sync);
+    else if (choice == 1 && m->world.flight_count < WORLD_IN_FLIGHT / 2)
+        world_submit(&m->world, &is_sync);
     else
         world_commit_one(&m->world);
 }
@@ -266,45 +268,45 @@ change_leader(struct model *m)
         world_fail_over(&m->world);
     }
     model_forget_clients(m);
-    m->is_held = false;
+    m->is_paused = false;
     m->terms++;
 }
 
 static void
-hold(struct model *m)
+toggle_pause(struct model *m)
 {
-    m->is_held = !m->is_held && model_random(m, 4) == 0;
-    broker_pause_output(m->world.b, m->is_held);
+    m->is_paused = !m->is_paused && model_random(m, 4) == 0;
+    broker_pause_output(m->world.b, m->is_paused);
 }
 
 void
 model_event(struct model *m)
 {
-    uint64_t what = model_random(m, 1000);
-    if (what < 270)
+    uint64_t choice = model_random(m, 1000);
+    if (choice < 270)
         publish(m);
-    else if (what < 570)
+    else if (choice < 570)
         settle(m);
-    else if (what < 720)
+    else if (choice < 720)
         log_in(m);
-    else if (what < 740)
+    else if (choice < 740)
         drop(m);
-    else if (what < 800)
+    else if (choice < 800)
         progress(m);
-    else if (what < 830)
+    else if (choice < 830)
         subscriber_request(m);
-    else if (what < 870)
+    else if (choice < 870)
         admin_request(m);
-    else if (what < 879)
+    else if (choice < 879)
         redrive(m);
-    else if (what < 880)
+    else if (choice < 880)
         set_limit(m);
-    else if (what < 960)
-        move_log(m);
-    else if (what < 990)
+    else if (choice < 960)
+        advance_log(m);
+    else if (choice < 990)
         world_tick(&m->world, model_random(m, 10) == 0 ? model_random(m, 6000) : 5);
-    else if (what < 998)
-        hold(m);
+    else if (choice < 998)
+        toggle_pause(m);
     else
         change_leader(m);
 }

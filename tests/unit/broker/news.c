@@ -1,4 +1,5 @@
-/* News: reads are answered from world.archive, so only with what is committed. */
+/* Implements the topic fixture. Archive reads are served from world.archive, which
+ * contains only committed messages. */
 #include "tests/unit/broker/news.h"
 
 #include "broker/archive.h"
@@ -45,7 +46,7 @@ news_begin(struct news *n)
 {
     uint64_t batch;
     memset(n, 0, sizeof *n);
-    calls_begin(&n->w);
+    fixture_begin(&n->w);
     ck_assert_int_eq(broker_delete_queue(n->w.b, slice_from_text("demo"), &batch),
                      ST_OK);
     ck_assert_uint_eq(news_create_topic(n), 0);
@@ -67,7 +68,7 @@ news_publish(struct news *n, const char *kind, const char *path, size_t body_byt
     api_request->send[0].publish.fields.type = BODY_TEXT;
     ck_assert(publish_set_parts(&api_request->send[0].publish, &parts));
     broker_handle(n->w.b, &api_request->rpc);
-    return api_request->results[0].code; /* it waits among the effects */
+    return api_request->results[0].code; /* The request is still in the outbox. */
 }
 
 void
@@ -81,7 +82,7 @@ news_publish_many(struct news *n, int count)
 }
 
 static void
-reply_reads(struct news *n)
+serve_reads(struct news *n)
 {
     struct archive_read read;
     while (broker_take_archive_read(n->w.b, &read)) {
@@ -97,13 +98,13 @@ reply_reads(struct news *n)
 }
 
 void
-news_pass(struct news *n, int turns)
+news_advance(struct news *n, int ticks)
 {
-    for (; turns > 0; turns--) {
+    for (; ticks > 0; ticks--) {
         world_tick(&n->w, 100);
-        reply_reads(n);
+        serve_reads(n);
         world_commit(&n->w);
-        reply_reads(n);
+        serve_reads(n);
     }
     world_drain(&n->w);
     ck_assert_pstr_eq(world_check(&n->w), NULL);
@@ -116,7 +117,7 @@ news_consume(struct news *n)
     size_t size = 0;
     text[1] = '\0';
     for (;;) {
-        news_pass(n, 8);
+        news_advance(n, 8);
         struct api_receipt_handle handle = receive(&n->w);
         if (handle.lease == 0)
             return text + 1;
@@ -137,7 +138,7 @@ news_start(struct news *n, struct task_spec spec)
     return code;
 }
 
-/* The follower goes on with what was loaded. */
+/* The loaded state replaces the follower's state. */
 size_t
 news_check_snapshot(struct news *n)
 {

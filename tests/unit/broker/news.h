@@ -1,40 +1,59 @@
-/* News, for tests: a world with the topic "news", its subscription "demo", and an archive. */
+/* A fixture with the topic "news", its subscription "demo" and an archive. */
 #ifndef HF_TESTS_BROKER_NEWS_H
 #define HF_TESTS_BROKER_NEWS_H
 
 #include "broker/task.h"
 #include "broker/topics.h"
-#include "tests/unit/broker/calls.h"
+#include "tests/unit/broker/api_helpers.h"
 
 #define HOUR_MS UINT64_C(3600000)
 
 struct news {
     struct world w;
-    uint64_t read_bytes; /* of the archive, so far */
-    unsigned suspects;   /* reads that said so */
-    bool is_lost;        /* reads find nothing */
+    uint64_t read_bytes; /* The bytes read from the archive so far. */
+    unsigned suspects;   /* The number of reads with is_suspect set. */
+    bool is_lost;        /* If true, all archive reads fail. */
 };
 
+/* Starts a leader that has the topic and the subscription. */
 void news_begin(struct news *n);
+
+/* Returns the leader's queue with this name, or NULL. */
 struct queue *news_queue(struct news *n, const char *name);
+
+/* Changes one setting of a queue without committing it. */
 void news_set(struct news *n, const char *name, enum setting_id id, uint64_t value);
+
+/* Creates the topic "news" and returns the result code. */
 unsigned news_create_topic(struct news *n);
+
+/* Creates a subscription of "news" and returns the result code. */
 unsigned news_subscribe(struct news *n,
                         const char *name,
                         struct filter filter,
                         uint64_t from_ms);
-/* Not committed. Gives the code. */
+
+/* Publishes one message without committing it, and returns the result code. */
 unsigned
 news_publish(struct news *n, const char *kind, const char *path, size_t body_bytes);
-/* So many of one key, committed; then a millisecond passes. */
+
+/* Publishes count messages with the same message key, advances time by 1 ms and commits
+ * them. */
 void news_publish_many(struct news *n, int count);
-/* Turns of 100 ms, each with its commits and reads. */
-void news_pass(struct news *n, int turns);
-/* Takes and deletes what comes from "demo" until nothing does: "1 2 r1", with the sequence
- * numbers, and r for replayed ones. Static. */
+
+/* Advances time in ticks of 100 ms. Each tick commits all batches and serves the
+ * archive reads. */
+void news_advance(struct news *n, int ticks);
+
+/* Receives and deletes all messages of "demo". Returns their sequence numbers in a
+ * static string such as "1 2 r1", where r marks a replayed message. */
 const char *news_consume(struct news *n);
+
+/* Starts and commits a task on "demo", and returns the result code. */
 unsigned news_start(struct news *n, struct task_spec spec);
-/* The state is the same behind an image; gives its size. */
+
+/* Checks that the state survives a snapshot round trip, and returns the snapshot's size
+ * in bytes. */
 size_t news_check_snapshot(struct news *n);
 
 #endif

@@ -1,4 +1,4 @@
-/* Tests of access keys: sets, rules and rights. */
+/* Tests access keys: lookup, rule parsing, permissions and replication. */
 #include "broker/access.h"
 
 #include "tests/unit/broker/suites.h"
@@ -14,7 +14,7 @@ name_key(struct access_key *key, const char *id)
     memcpy(key->id, id, key->id_size);
 }
 
-START_TEST(a_key_is_found_by_its_whole_id)
+START_TEST(a_key_is_found_only_by_its_exact_id)
 {
     static const char *const ids[] = {"b", "aa", "ab", "a", "B"};
     struct access_keys *set = access_keys_new(5);
@@ -50,7 +50,7 @@ permissions_on(const char *rules, const char *queue)
     return access_permissions(&key, slice_from_text(queue));
 }
 
-START_TEST(a_queue_has_the_permissions_of_all_rules_that_fit)
+START_TEST(permissions_are_the_union_of_all_matching_rules)
 {
     static const char rules[] = "orders*:publish,consume *:inspect orders:manage";
     ck_assert_uint_eq(permissions_on(rules, "orders"),
@@ -63,7 +63,7 @@ START_TEST(a_queue_has_the_permissions_of_all_rules_that_fit)
 }
 END_TEST
 
-START_TEST(rules_are_written_as_they_were_read)
+START_TEST(rules_are_formatted_in_canonical_form)
 {
     struct access_key key = {0};
     const char *error = NULL;
@@ -80,7 +80,7 @@ START_TEST(rules_are_written_as_they_were_read)
 }
 END_TEST
 
-START_TEST(a_wrong_rule_is_told_and_changes_nothing)
+START_TEST(an_invalid_rule_is_reported_and_changes_nothing)
 {
     static const char *const wrong[] = {
         "",
@@ -107,14 +107,14 @@ START_TEST(a_wrong_rule_is_told_and_changes_nothing)
         const char *error = NULL;
         ck_assert_msg(access_rules_parse(slice_from_text(wrong[i]), &key, &error) ==
                           ST_INVALID,
-                      "\"%s\" was taken", wrong[i]);
+                      "\"%s\" was accepted", wrong[i]);
         ck_assert_ptr_nonnull(error);
         ck_assert_uint_eq(key.rule_count, 7);
     }
 }
 END_TEST
 
-START_TEST(names_and_rules_have_their_limits)
+START_TEST(patterns_and_rules_have_size_limits)
 {
     char text[ACCESS_RULES_BYTES + 2];
     struct access_key key;
@@ -148,7 +148,7 @@ set_key(struct world *w, const char *id, const char *secret, const char *rules)
     return broker_set_access(w->b, &key, &batch);
 }
 
-START_TEST(a_key_is_made_changed_and_deleted_on_every_node)
+START_TEST(a_key_is_created_changed_and_deleted_on_every_node)
 {
     struct world w;
     uint64_t batch = 0;
@@ -178,7 +178,7 @@ START_TEST(a_key_is_made_changed_and_deleted_on_every_node)
 }
 END_TEST
 
-START_TEST(there_are_only_so_many_keys)
+START_TEST(the_number_of_keys_is_limited)
 {
     struct world w;
     char id[16];
@@ -199,13 +199,13 @@ suite_access(void)
 {
     Suite *suite = suite_create("access");
     TCase *tcase = tcase_create("access");
-    tcase_add_test(tcase, a_key_is_found_by_its_whole_id);
-    tcase_add_test(tcase, a_queue_has_the_permissions_of_all_rules_that_fit);
-    tcase_add_test(tcase, rules_are_written_as_they_were_read);
-    tcase_add_test(tcase, a_wrong_rule_is_told_and_changes_nothing);
-    tcase_add_test(tcase, names_and_rules_have_their_limits);
-    tcase_add_test(tcase, a_key_is_made_changed_and_deleted_on_every_node);
-    tcase_add_test(tcase, there_are_only_so_many_keys);
+    tcase_add_test(tcase, a_key_is_found_only_by_its_exact_id);
+    tcase_add_test(tcase, permissions_are_the_union_of_all_matching_rules);
+    tcase_add_test(tcase, rules_are_formatted_in_canonical_form);
+    tcase_add_test(tcase, an_invalid_rule_is_reported_and_changes_nothing);
+    tcase_add_test(tcase, patterns_and_rules_have_size_limits);
+    tcase_add_test(tcase, a_key_is_created_changed_and_deleted_on_every_node);
+    tcase_add_test(tcase, the_number_of_keys_is_limited);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -1,11 +1,11 @@
-/* Tests of calls: what a call owns goes with it. */
+/* Tests the allocation and freeing of API requests. */
 #include "rpc/api_request.h"
 
 #include "tests/unit/broker/suites.h"
 
 #include "base/mem.h"
 
-START_TEST(a_call_names_its_queue_and_who_gets_the_reply)
+START_TEST(a_request_stores_its_queue_and_connection)
 {
     struct api_request *api_request =
         api_request_new(API_RECEIVE, 42, slice_from_text("orders"), 10);
@@ -21,7 +21,7 @@ START_TEST(a_call_names_its_queue_and_who_gets_the_reply)
 }
 END_TEST
 
-START_TEST(a_call_without_memory_is_null_and_leaks_nothing)
+START_TEST(allocation_failure_returns_null_and_leaks_nothing)
 {
     for (uint64_t nth = 1; nth <= 2; nth++) {
         mem_fail_at(nth);
@@ -31,7 +31,7 @@ START_TEST(a_call_without_memory_is_null_and_leaks_nothing)
 }
 END_TEST
 
-START_TEST(a_call_gives_back_all_that_was_asked_and_answered)
+START_TEST(freeing_a_request_releases_its_inputs_and_results)
 {
     struct blob *body = blob_copy(slice_from_text("hello"));
     struct api_request *api_request = api_request_new(API_SEND, 1, slice_of("q", 1), 2);
@@ -40,7 +40,8 @@ START_TEST(a_call_gives_back_all_that_was_asked_and_answered)
     api_request->send[1].publish.body = blob_get(body);
     api_request->messages = mem_calloc(3, sizeof *api_request->messages);
     api_request->message_count = 3;
-    api_request->messages[2].body = blob_get(body); /* a door took the others */
+    /* The HTTP handler took the other bodies. */
+    api_request->messages[2].body = blob_get(body);
     api_request->info = mem_calloc(1, sizeof *api_request->info);
     api_request->tasks = mem_calloc(1, sizeof *api_request->tasks);
     bytes_put_text(&api_request->names, "\1q");
@@ -52,13 +53,13 @@ START_TEST(a_call_gives_back_all_that_was_asked_and_answered)
 END_TEST
 
 Suite *
-suite_call(void)
+suite_api(void)
 {
-    Suite *suite = suite_create("call");
-    TCase *tcase = tcase_create("call");
-    tcase_add_test(tcase, a_call_names_its_queue_and_who_gets_the_reply);
-    tcase_add_test(tcase, a_call_without_memory_is_null_and_leaks_nothing);
-    tcase_add_test(tcase, a_call_gives_back_all_that_was_asked_and_answered);
+    Suite *suite = suite_create("api");
+    TCase *tcase = tcase_create("api");
+    tcase_add_test(tcase, a_request_stores_its_queue_and_connection);
+    tcase_add_test(tcase, allocation_failure_returns_null_and_leaks_nothing);
+    tcase_add_test(tcase, freeing_a_request_releases_its_inputs_and_results);
     suite_add_tcase(suite, tcase);
     return suite;
 }

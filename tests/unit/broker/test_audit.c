@@ -1,4 +1,5 @@
-/* Tests of the audit log and of notices: queue/events.h, broker/audit.h, broker/events.h. */
+/* Tests the audit log and notifications (queue/events.h, broker/audit.h and
+ * broker/events.h) by reading them as JSON pages. */
 #include "broker/audit.h"
 
 #include "broker/access.h"
@@ -9,12 +10,12 @@
 #include "broker/topics.h"
 #include "queue/events.h"
 #include "queue/snapshot_write.h"
-#include "tests/unit/broker/calls.h"
+#include "tests/unit/broker/api_helpers.h"
 #include "tests/unit/broker/suites.h"
 
 #include <string.h>
 
-#define FLOOD (EVENTS_CAPACITY_BYTES / 200) /* more events than there is room for */
+#define FLOOD (EVENTS_CAPACITY_BYTES / 200) /* More events than the list can store. */
 
 static const struct viewer OPERATOR = {.is_operator = true};
 
@@ -25,7 +26,7 @@ named(struct world *w, const char *name)
 }
 
 static void
-pass(struct world *w, uint64_t ms)
+advance(struct world *w, uint64_t ms)
 {
     world_tick(w, ms);
     world_commit(w);
@@ -40,7 +41,8 @@ act_as(struct world *w, const char *key)
     broker_set_actor(w->b, &actor);
 }
 
-/* One page, with ' for ". Good until the next call. */
+/* Returns one page with every double quote replaced by a single quote. The text is
+ * valid until the next call. */
 static const char *
 page(struct world *w, struct event_query query, const struct viewer *viewer)
 {
@@ -65,21 +67,22 @@ audit(struct world *w, const struct viewer *viewer)
 }
 
 static const char *
-notices(struct world *w)
+notifications(struct world *w)
 {
     return page(w, (struct event_query){.list = EVENTS_NOTIFICATIONS}, &OPERATOR);
 }
 
 static void
-expect(const char *text, int times, const char *lq)
+expect(const char *text, int times, const char *fragment)
 {
     int found = 0;
-    for (const char *at = text; (at = strstr(at, lq)) != NULL; at++)
+    for (const char *at = text; (at = strstr(at, fragment)) != NULL; at++)
         found++;
-    ck_assert_msg(found == times, "%d times %s in %.1800s", found, lq, text);
+    ck_assert_msg(found == times, "found %d occurrences of %s in %.1800s", found,
+                  fragment, text);
 }
 
-/* The next leader has its state from an image. */
+/* Fails over to a leader that has loaded its state from a snapshot. */
 static void
 fail_over(struct world *w)
 {
@@ -94,7 +97,7 @@ fail_over(struct world *w)
     world_fail_over(w);
 }
 
-/* "demo" is a subscription of "news". */
+/* Starts a leader on which "demo" is a subscription of "news". */
 static void
 begin_subscription(struct world *w)
 {
@@ -105,7 +108,7 @@ begin_subscription(struct world *w)
     ck_assert_uint_eq(broker_create_topic(w->b, &spec.queue), 0);
     world_spec(&spec.queue, "demo");
     ck_assert_uint_eq(broker_create_subscription(w->b, &spec), 0);
-    pass(w, 1);
+    advance(w, 1);
 }
 
 static void
@@ -115,17 +118,17 @@ publish(struct world *w)
     struct api_request *api_request =
         api_request_new(API_SEND, 1, slice_from_text(to), 1);
     fill_send(&api_request->send[0], "a body");
-    rpc_free(&ask(w, api_request)->rpc);
+    rpc_free(&execute(w, api_request)->rpc);
 }
 
 static void
-kill_one(struct world *w)
+dead_letter_one(struct world *w)
 {
     if (world_queue(w)->settings[SETTING_MAX_DELIVERIES] != 1)
         set_setting(w, SETTING_MAX_DELIVERIES, 1);
     publish(w);
     struct api_receipt_handle handle = receive(w);
-    ck_assert_uint_eq(settle_by(w, API_EXTEND, &handle, 0, 0), 0);
+    ck_assert_uint_eq(settle_by_handle(w, API_EXTEND, &handle, 0, 0), 0);
 }
 
 static void
@@ -136,30 +139,30 @@ start(struct world *w, const char *name, enum task_kind kind)
     world_commit(w);
 }
 
-/* --- The audit log --- */
+/* --- Audit log --- */
 
-START_TEST(A1_an_event_is_committed_with_what_it_tells_of_or_not_at_all)
+START_TEST(A1_an_event_commits_atomically_with_its_action)
 {
     struct world w;
     bool is_sync;
-    calls_begin(&w);
+    fixture_begin(&w);
     for (uint64_t secs = 7; secs <= 8; secs++) {
         set_setting(&w, SETTING_LEASE_SECS, secs);
-        ck_assert(world_take(&w, &is_sync) != NULL && is_sync);
-        ck_assert_ptr_null(world_take(&w, &is_sync));
+        ck_assert(world_submit(&w, &is_sync) != NULL && is_sync);
+        ck_assert_ptr_null(world_submit(&w, &is_sync));
     }
     world_commit_one(&w);
     fail_over(&w);
     expect(audit(&w, &OPERATOR), 1, "{'lease-secs':7}}],'last':2,'more':false");
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
-START_TEST(A1_a_run_ends_in_the_name_of_who_started_or_cancelled_it)
+START_TEST(A1_a_task_end_names_the_actor_that_started_or_cancelled_it)
 {
     struct world w;
     begin_subscription(&w);
-    kill_one(&w);
+    dead_letter_one(&w);
     act_as(&w, "ann");
     start(&w, "demo", TASK_DRY_REPLAY);
     start(&w, "demo", TASK_REDRIVE);
@@ -170,7 +173,7 @@ START_TEST(A1_a_run_ends_in_the_name_of_who_started_or_cancelled_it)
     ck_assert_uint_eq(broker_cancel_task(w.b, world_queue(&w), &id), 0);
     world_commit(&w);
     fail_over(&w);
-    pass(&w, 1);
+    advance(&w, 1);
     const char *text = audit(&w, &OPERATOR);
     expect(text, 2, "task.start");
     expect(text, 1, "'task.end','name':'demo','topic':'news','by':'key','who':'ann'");
@@ -178,11 +181,11 @@ START_TEST(A1_a_run_ends_in_the_name_of_who_started_or_cancelled_it)
     expect(text, 1, "'kind':'redrive','state':'finished','moved':1");
     expect(text, 2, "'from_ms':1796083200000,'to_ms':");
     expect(text, 0, "a body");
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
-START_TEST(A1_a_run_has_an_end_also_when_its_subscription_is_deleted)
+START_TEST(A1_a_task_end_is_logged_when_its_subscription_is_deleted)
 {
     struct world w;
     uint64_t batch;
@@ -191,42 +194,42 @@ START_TEST(A1_a_run_has_an_end_also_when_its_subscription_is_deleted)
     start(&w, "demo.dlq", TASK_MOVE);
     ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("demo"), &batch), ST_OK);
     expect(audit(&w, &OPERATOR), 2, "'task.end','name':'demo'");
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
-START_TEST(A1_all_steps_of_a_purge_are_its_callers_and_expiry_is_nobodys)
+START_TEST(A1_every_purge_step_names_its_actor_and_expiry_is_not_logged)
 {
     struct world w;
-    calls_begin(&w);
+    fixture_begin(&w);
     send_many(&w, LIMIT_BULK_MESSAGES + API_ENTRIES);
-    struct api_request *api_request = call_about(API_PURGE, 1, 0);
+    struct api_request *api_request = demo_request(API_PURGE, 1, 0);
     actor_set(&api_request->actor, ACTOR_KEY, VIA_SQS, slice_from_text("a\nn"));
     broker_handle(w.b, &api_request->rpc);
-    pass(&w, 1);
+    advance(&w, 1);
     set_setting(&w, SETTING_RETENTION_SECS, 60);
     send_text(&w, "old", 0);
-    pass(&w, 100000);
+    advance(&w, 100000);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
     expect(audit(&w, &OPERATOR), 2, "msg.purge");
     expect(audit(&w, &OPERATOR), 2, "'who':'a?n'");
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
-START_TEST(A1_a_flood_pushes_out_only_its_own_events_of_that_action)
+START_TEST(A1_a_flood_evicts_only_events_of_the_same_actor_and_action)
 {
     struct world w;
-    calls_begin(&w);
+    fixture_begin(&w);
     act_as(&w, "ann");
     set_setting(&w, SETTING_LEASE_SECS, 7);
     act_as(&w, "mallory");
     create_queue(&w, "loot");
     for (unsigned i = 0; i < FLOOD; i++)
         set_setting(&w, SETTING_LEASE_SECS, 1);
-    pass(&w, 1);
+    advance(&w, 1);
     ck_assert_uint_gt(broker_event_totals(w.b)->dropped, 0);
-    act_as(&w, "bob"); /* what is taken back gives the room back */
+    act_as(&w, "bob"); /* The rollback of these events frees their space. */
     for (unsigned i = 0; i < FLOOD; i++)
         set_setting(&w, SETTING_LEASE_SECS, 2);
     fail_over(&w);
@@ -238,27 +241,27 @@ START_TEST(A1_a_flood_pushes_out_only_its_own_events_of_that_action)
     expect(text, 1, "'who':'mallory','via':'sqs','dropped_before':");
     expect(text, 1, "'more':true");
     expect(audit(&w, &(struct viewer){.queue = 99}), 1, "'more':true");
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
-START_TEST(A1_old_events_go_and_their_numbers_do_not_come_again)
+START_TEST(A1_old_events_expire_and_their_ids_are_not_reused)
 {
     struct world w;
-    calls_begin(&w);
-    pass(&w, EVENTS_KEEP_MS + 1000);
+    fixture_begin(&w);
+    advance(&w, EVENTS_KEEP_MS + 1000);
     expect(audit(&w, &OPERATOR), 1, "[],'last':1");
     set_setting(&w, SETTING_LEASE_SECS, 7);
     ck_assert_uint_eq(events_after(w.state, 0)->number, 2);
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
-START_TEST(A1_is_read_by_name_time_and_page)
+START_TEST(A1_events_are_filtered_by_name_and_time_and_paginated)
 {
     struct world w;
-    calls_begin(&w);
-    pass(&w, 1000);
+    fixture_begin(&w);
+    advance(&w, 1000);
     uint64_t then_ms = broker_cluster_time_ms(w.b);
     create_queue(&w, "other");
     const struct {
@@ -277,7 +280,7 @@ START_TEST(A1_is_read_by_name_time_and_page)
         expect(page(&w, cases[i].query, &OPERATOR), cases[i].count, "'number'");
         expect(page(&w, cases[i].query, &OPERATOR), 1, cases[i].end);
     }
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
@@ -290,7 +293,7 @@ audit_with(struct world *w, const char *rules)
     return audit(w, &(struct viewer){.key = &key});
 }
 
-START_TEST(L4_who_has_only_the_topic_sees_runs_and_not_who)
+START_TEST(L4_a_topic_manager_sees_tasks_but_not_their_actors)
 {
     struct world w;
     const struct record_access key = {.id = slice_from_text("app"),
@@ -300,10 +303,10 @@ START_TEST(L4_who_has_only_the_topic_sees_runs_and_not_who)
     begin_subscription(&w);
     ck_assert_int_eq(broker_set_access(w.b, &key, &batch), ST_OK);
     act_as(&w, "vendor");
-    kill_one(&w);
+    dead_letter_one(&w);
     act_as(&w, "vendor");
     start(&w, _i == 0 ? "demo" : "demo.dlq", _i == 0 ? TASK_REDRIVE : TASK_MOVE);
-    pass(&w, 1);
+    advance(&w, 1);
     struct viewer login = {.queue = named(&w, "news")->number};
     for (int i = 0; i < 2; i++) {
         const char *text = i == 0 ? audit_with(&w, "news:manage") : audit(&w, &login);
@@ -316,56 +319,57 @@ START_TEST(L4_who_has_only_the_topic_sees_runs_and_not_who)
     expect(audit_with(&w, "*:publish,consume"), 0, "'number'");
     expect(audit_with(&w, "*:manage d*:admin"), 0, "key.create");
     expect(audit_with(&w, "*:admin"), 1, "key.create");
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
-/* --- Notices --- */
+/* --- Notifications --- */
 
-START_TEST(N1_dead_letters_are_told_once_in_notice_secs_whoever_leads)
+START_TEST(N1_dead_letters_are_notified_once_per_interval_across_failovers)
 {
     struct world w;
-    (_i == 0 ? calls_begin : begin_subscription)(&w);
-    kill_one(&w);
-    world_tick(&w, 1); /* this notice is never committed */
+    (_i == 0 ? fixture_begin : begin_subscription)(&w);
+    dead_letter_one(&w);
+    world_tick(&w, 1); /* This notification is never committed. */
     fail_over(&w);
-    pass(&w, 1);
-    kill_one(&w);
-    kill_one(&w);
+    advance(&w, 1);
+    dead_letter_one(&w);
+    dead_letter_one(&w);
     fail_over(&w);
-    pass(&w, 290000);
-    expect(notices(&w), 1, "'dlq.grown','name':'demo'");
-    pass(&w, 10000);
-    expect(notices(&w), 1, "{'count':2,'total':3}");
+    advance(&w, 290000);
+    expect(notifications(&w), 1, "'dlq.grown','name':'demo'");
+    advance(&w, 10000);
+    expect(notifications(&w), 1, "{'count':2,'total':3}");
     fail_over(&w);
-    pass(&w, 600000);
-    expect(notices(&w), 2, "'number'");
-    calls_end(&w);
+    advance(&w, 600000);
+    expect(notifications(&w), 2, "'number'");
+    fixture_end(&w);
 }
 END_TEST
 
-START_TEST(N1_a_shed_archive_and_what_a_subscription_missed_by_it_are_told)
+START_TEST(N1_a_trimmed_archive_and_missed_messages_are_notified)
 {
     struct world w;
     begin_subscription(&w);
     ck_assert_uint_eq(broker_set_paused(w.b, world_queue(&w), true), 0);
     publish(&w);
-    pass(&w, 3600000); /* another segment */
+    advance(&w, 3600000); /* The next publish starts a new segment. */
     publish(&w);
     ck_assert_uint_gt(broker_trim_archives(w.b, UINT64_MAX), 0);
     ck_assert_uint_eq(broker_set_paused(w.b, world_queue(&w), false), 0);
-    pass(&w, 1);
-    pass(&w, 1);
-    expect(notices(&w), 1, "{'count':2,'total':2}");
+    advance(&w, 1);
+    advance(&w, 1);
+    expect(notifications(&w), 1, "{'count':2,'total':2}");
     fail_over(&w);
-    pass(&w, 600000);
-    expect(notices(&w), 1, "'archive.trimmed','name':'news'");
-    expect(notices(&w), 1, "'subscription.missed','name':'demo'");
-    calls_end(&w);
+    advance(&w, 600000);
+    expect(notifications(&w), 1, "'archive.trimmed','name':'news'");
+    expect(notifications(&w), 1, "'subscription.missed','name':'demo'");
+    fixture_end(&w);
 }
 END_TEST
 
-/* Asks for one notice after that number, and for pushes or their end. Gives the code. */
+/* Requests one notification after the given id, turns pushes on or off, and returns the
+ * result code. */
 static unsigned
 listen_after(struct world *w, uint64_t conn, uint64_t after, bool wants_pushes)
 {
@@ -382,7 +386,8 @@ listen_after(struct world *w, uint64_t conn, uint64_t after, bool wants_pushes)
     return code;
 }
 
-/* A run ends: how many are told, and none before it is committed. */
+/* Finishes a task and returns the number of pushes. Checks that none is sent before the
+ * commit. */
 static size_t
 pushes(struct world *w, const char *name)
 {
@@ -394,10 +399,10 @@ pushes(struct world *w, const char *name)
     return world_drain(w);
 }
 
-START_TEST(N1_pushes_go_to_who_has_asked_and_has_caught_up)
+START_TEST(N1_pushes_go_only_to_listeners_that_have_caught_up)
 {
     struct world w;
-    calls_begin(&w);
+    fixture_begin(&w);
     create_queue(&w, "other");
     world_log_in(&w, world_login(&w, 1, ROLE_ADMIN), true);
     ck_assert_uint_eq(pushes(&w, "demo") + pushes(&w, "demo"), 0);
@@ -414,7 +419,7 @@ START_TEST(N1_pushes_go_to_who_has_asked_and_has_caught_up)
     ck_assert_uint_eq(listen_after(&w, 1, UINT64_MAX, false), 0);
     broker_handle(w.b, &world_signal(RPC_CLOSED, 2)->rpc);
     ck_assert_uint_eq(pushes(&w, "demo"), EVENTS_QUEUE_LISTENERS - 2);
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
@@ -424,18 +429,18 @@ suite_audit(void)
     Suite *suite = suite_create("audit");
     TCase *tc = tcase_create("audit");
     tcase_set_timeout(tc, 120);
-    tcase_add_test(tc, A1_an_event_is_committed_with_what_it_tells_of_or_not_at_all);
-    tcase_add_test(tc, A1_a_run_ends_in_the_name_of_who_started_or_cancelled_it);
-    tcase_add_test(tc, A1_a_run_has_an_end_also_when_its_subscription_is_deleted);
-    tcase_add_test(tc, A1_all_steps_of_a_purge_are_its_callers_and_expiry_is_nobodys);
-    tcase_add_test(tc, A1_a_flood_pushes_out_only_its_own_events_of_that_action);
-    tcase_add_test(tc, A1_old_events_go_and_their_numbers_do_not_come_again);
-    tcase_add_test(tc, A1_is_read_by_name_time_and_page);
-    tcase_add_loop_test(tc, L4_who_has_only_the_topic_sees_runs_and_not_who, 0, 2);
-    tcase_add_loop_test(tc, N1_dead_letters_are_told_once_in_notice_secs_whoever_leads,
-                        0, 2);
-    tcase_add_test(tc, N1_a_shed_archive_and_what_a_subscription_missed_by_it_are_told);
-    tcase_add_test(tc, N1_pushes_go_to_who_has_asked_and_has_caught_up);
+    tcase_add_test(tc, A1_an_event_commits_atomically_with_its_action);
+    tcase_add_test(tc, A1_a_task_end_names_the_actor_that_started_or_cancelled_it);
+    tcase_add_test(tc, A1_a_task_end_is_logged_when_its_subscription_is_deleted);
+    tcase_add_test(tc, A1_every_purge_step_names_its_actor_and_expiry_is_not_logged);
+    tcase_add_test(tc, A1_a_flood_evicts_only_events_of_the_same_actor_and_action);
+    tcase_add_test(tc, A1_old_events_expire_and_their_ids_are_not_reused);
+    tcase_add_test(tc, A1_events_are_filtered_by_name_and_time_and_paginated);
+    tcase_add_loop_test(tc, L4_a_topic_manager_sees_tasks_but_not_their_actors, 0, 2);
+    tcase_add_loop_test(
+        tc, N1_dead_letters_are_notified_once_per_interval_across_failovers, 0, 2);
+    tcase_add_test(tc, N1_a_trimmed_archive_and_missed_messages_are_notified);
+    tcase_add_test(tc, N1_pushes_go_only_to_listeners_that_have_caught_up);
     suite_add_tcase(suite, tc);
     return suite;
 }

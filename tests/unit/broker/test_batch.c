@@ -1,4 +1,5 @@
-/* Tests of batches: sizes, numbers, indexes, and what a lost leadership leaves. */
+/* Tests batches: their sizes, ids and log indexes, and the rollback after a loss of
+ * leadership. */
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/world.h"
 
@@ -38,14 +39,14 @@ publish(size_t size, uint8_t durability)
     world_send(&w, r);
 }
 
-START_TEST(a_batch_closes_at_its_size)
+START_TEST(a_batch_closes_at_its_size_limit)
 {
     for (int i = 0; i < 40; i++)
         publish(100000, 1);
     bool is_sync;
     unsigned count = 0;
     const struct world_entry *entry;
-    for (; (entry = world_take(&w, &is_sync)) != NULL; count++)
+    for (; (entry = world_submit(&w, &is_sync)) != NULL; count++)
         ck_assert_uint_lt(entry->blob->size, LIMIT_ENTRY_CLOSE_BYTES + 200000);
     unsigned each = (LIMIT_ENTRY_CLOSE_BYTES + 99999) / 100000;
     ck_assert_uint_eq(count, (40 + each - 1) / each);
@@ -61,15 +62,15 @@ START_TEST(one_message_may_be_six_mebibytes)
     publish(6u << 20, 1);
     publish(10, 1);
     bool is_sync;
-    ck_assert_uint_gt(world_take(&w, &is_sync)->blob->size,
+    ck_assert_uint_gt(world_submit(&w, &is_sync)->blob->size,
                       (6u << 20) + LIMIT_ENTRY_CLOSE_BYTES - 1000);
-    ck_assert_uint_lt(world_take(&w, &is_sync)->blob->size, 1000);
+    ck_assert_uint_lt(world_submit(&w, &is_sync)->blob->size, 1000);
     world_commit(&w);
     ck_assert_uint_eq(world_drain(&w), 3);
 }
 END_TEST
 
-START_TEST(open_bytes_count_what_nobody_took)
+START_TEST(open_bytes_count_unsubmitted_batches)
 {
     publish(1000, 1);
     size_t open = broker_open_bytes(w.b);
@@ -77,9 +78,9 @@ START_TEST(open_bytes_count_what_nobody_took)
     publish(1000, 2);
     ck_assert_uint_gt(broker_open_bytes(w.b), open + 1000);
     bool is_sync;
-    world_take(&w, &is_sync);
+    world_submit(&w, &is_sync);
     ck_assert(!is_sync);
-    world_take(&w, &is_sync);
+    world_submit(&w, &is_sync);
     ck_assert(is_sync);
     ck_assert_uint_eq(broker_open_bytes(w.b), 0);
     world_commit(&w);
@@ -87,7 +88,7 @@ START_TEST(open_bytes_count_what_nobody_took)
 }
 END_TEST
 
-START_TEST(a_batch_that_waits_too_long_takes_no_more)
+START_TEST(an_old_batch_accepts_no_more_records)
 {
     publish(10, 1);
     world_tick(&w, 1000);
@@ -103,7 +104,7 @@ START_TEST(a_batch_that_waits_too_long_takes_no_more)
     ck_assert(broker_take_batch(w.b, UINT64_MAX, &batch));
     blob_put(batch.entry);
     ck_assert(!broker_take_batch(w.b, UINT64_MAX, &batch));
-    world_stop(&w); /* never submitted */
+    world_stop(&w); /* The batches were never submitted. */
     world_lead(&w);
 }
 END_TEST
@@ -114,11 +115,11 @@ START_TEST(indexes_may_have_gaps_and_applied_follows_them)
     publish(10, 1);
     ck_assert(!broker_is_settled(w.b));
     bool is_sync;
-    w.index += 5; /* barriers of the log */
-    world_take(&w, &is_sync);
+    w.index += 5; /* Raft barrier entries occupy these indexes. */
+    world_submit(&w, &is_sync);
     ck_assert(broker_is_settled(w.b));
     ck_assert_uint_eq(w.state->applied, w.index);
-    broker_committed(w.b, w.index - 1); /* a barrier: nothing of ours */
+    broker_committed(w.b, w.index - 1); /* This index is a barrier, not a batch. */
     ck_assert_uint_eq(world_drain(&w), 0);
     world_commit(&w);
     ck_assert_uint_eq(world_drain(&w), 1);
@@ -129,7 +130,7 @@ START_TEST(indexes_may_have_gaps_and_applied_follows_them)
 }
 END_TEST
 
-START_TEST(a_stop_goes_back_to_the_last_committed_index)
+START_TEST(losing_leadership_rolls_back_to_the_commit_index)
 {
     publish(10, 1);
     world_commit(&w);
@@ -138,11 +139,11 @@ START_TEST(a_stop_goes_back_to_the_last_committed_index)
     world_tick(&w, 50);
     publish(10, 1);
     bool is_sync;
-    world_take(&w, &is_sync);
+    world_submit(&w, &is_sync);
     world_tick(&w, 50);
     publish(10, 2);
-    world_take(&w, &is_sync);
-    publish(10, 1); /* still open */
+    world_submit(&w, &is_sync);
+    publish(10, 1); /* This batch stays open. */
     world_stop(&w);
     ck_assert_uint_eq(w.state->applied, committed);
     ck_assert_uint_eq(w.state->timestamp_ms, timestamp_ms);
@@ -156,7 +157,7 @@ START_TEST(a_stop_goes_back_to_the_last_committed_index)
 }
 END_TEST
 
-START_TEST(numbers_go_on_over_terms_and_old_ones_are_ignored)
+START_TEST(batch_ids_grow_across_terms_and_stale_ids_are_ignored)
 {
     publish(10, 1);
     struct batch old;
@@ -164,7 +165,7 @@ START_TEST(numbers_go_on_over_terms_and_old_ones_are_ignored)
     blob_put(old.entry);
     world_stop(&w);
     world_lead(&w);
-    broker_submitted(w.b, old.number, w.index + 1); /* late news */
+    broker_submitted(w.b, old.number, w.index + 1); /* A stale callback. */
     uint64_t number = broker_barrier(w.b);
     ck_assert_uint_gt(number, old.number);
     ck_assert_uint_eq(broker_barrier(w.b), number);
@@ -177,7 +178,7 @@ START_TEST(many_batches_in_flight)
     bool is_sync;
     for (int i = 0; i < 100; i++) {
         publish(10, (uint8_t)(1 + i % 2));
-        ck_assert_ptr_nonnull(world_take(&w, &is_sync));
+        ck_assert_ptr_nonnull(world_submit(&w, &is_sync));
     }
     ck_assert_uint_eq(world_drain(&w), 0);
     for (int i = 0; i < 100; i++) {
@@ -203,7 +204,7 @@ START_TEST(a_commit_may_come_before_the_submit_returns)
 }
 END_TEST
 
-START_TEST(the_configuration_version_moves_with_the_commit)
+START_TEST(the_configuration_version_changes_on_commit)
 {
     uint64_t version = broker_config_version(w.b);
     struct record_settings_set set = {.count = 1};
@@ -222,7 +223,7 @@ START_TEST(the_configuration_version_moves_with_the_commit)
 }
 END_TEST
 
-START_TEST(what_a_lost_term_left_in_the_ring_is_gone)
+START_TEST(a_new_term_does_not_inherit_stale_batch_slots)
 {
     bool is_sync = false;
     for (int i = 0; i < 40; i++) {
@@ -233,7 +234,7 @@ START_TEST(what_a_lost_term_left_in_the_ring_is_gone)
     world_lead(&w);
     world_log_in(&w, world_login(&w, 1, ROLE_PUBLISHER), true);
     publish(10, 1);
-    ck_assert_ptr_nonnull(world_take(&w, &is_sync));
+    ck_assert_ptr_nonnull(world_submit(&w, &is_sync));
     ck_assert(!is_sync);
     world_commit(&w);
     world_drain(&w);
@@ -250,18 +251,18 @@ subscribe(void)
     world_commit(&w);
 }
 
-/* The next message that is delivered, published now. */
+/* Publishes a message and returns the id of its delivery. */
 static struct uuid
 receive(uint8_t durability)
 {
-    struct mail_list chain = {0};
+    struct mail_list outgoing = {0};
     struct uuid id = {0};
     struct rpc_msg *p;
     bool is_there = false;
     publish(10, durability);
     world_commit(&w);
-    broker_take_rpcs(w.b, &chain);
-    while ((p = world_rpc(&w, &chain)) != NULL) {
+    broker_take_rpcs(w.b, &outgoing);
+    while ((p = world_rpc(&w, &outgoing)) != NULL) {
         if (p->kind == RPC_DELIVERY) {
             id = ((const struct delivery *)p)->id;
             is_there = true;
@@ -294,8 +295,8 @@ take_at(uint64_t now_ms)
     return true;
 }
 
-/* A publisher with one message in flight is about to send its next. */
-START_TEST(a_synced_ack_waits_for_a_publish_that_is_likely)
+/* A publisher with one message in flight is about to send its next message. */
+START_TEST(a_synced_ack_waits_for_a_likely_publish)
 {
     subscribe();
     ack(receive(2));
@@ -303,14 +304,14 @@ START_TEST(a_synced_ack_waits_for_a_publish_that_is_likely)
     ck_assert(!broker_is_settled(w.b));
     ck_assert_uint_eq(broker_deadline(w.b), w.now_ms + BATCH_HOLD_MS);
     publish(10, 2);
-    ck_assert(take_at(w.now_ms)); /* one entry for both */
+    ck_assert(take_at(w.now_ms)); /* One entry contains both records. */
     ck_assert(!take_at(UINT64_MAX));
     world_commit(&w);
     world_drain(&w);
 }
 END_TEST
 
-START_TEST(a_synced_ack_waits_for_a_moment_only)
+START_TEST(a_synced_ack_waits_only_briefly)
 {
     subscribe();
     ack(receive(2));
@@ -323,18 +324,18 @@ START_TEST(a_synced_ack_waits_for_a_moment_only)
 }
 END_TEST
 
-START_TEST(an_ack_that_has_no_reason_to_wait_does_not)
+START_TEST(other_acks_are_submitted_immediately)
 {
     subscribe();
-    /* Nobody has published for a while. */
+    /* No client has published recently. */
     struct uuid id = receive(2);
     world_tick(&w, BATCH_HOLD_MS + 1);
     ack(id);
     ck_assert(take_at(w.now_ms));
-    /* It need not be synced. */
+    /* The ack needs no fsync. */
     ack(receive(1));
     ck_assert(take_at(w.now_ms));
-    /* Somebody waits for what else is in the batch. */
+    /* Another request is waiting for the same batch. */
     ack(receive(2));
     ck_assert_uint_ne(broker_barrier(w.b), 0);
     ck_assert(take_at(w.now_ms));
@@ -349,20 +350,20 @@ suite_batch(void)
     Suite *suite = suite_create("batch");
     TCase *tc = tcase_create("batch");
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, a_batch_closes_at_its_size);
+    tcase_add_test(tc, a_batch_closes_at_its_size_limit);
     tcase_add_test(tc, one_message_may_be_six_mebibytes);
-    tcase_add_test(tc, open_bytes_count_what_nobody_took);
-    tcase_add_test(tc, a_batch_that_waits_too_long_takes_no_more);
+    tcase_add_test(tc, open_bytes_count_unsubmitted_batches);
+    tcase_add_test(tc, an_old_batch_accepts_no_more_records);
     tcase_add_test(tc, indexes_may_have_gaps_and_applied_follows_them);
-    tcase_add_test(tc, a_stop_goes_back_to_the_last_committed_index);
-    tcase_add_test(tc, numbers_go_on_over_terms_and_old_ones_are_ignored);
+    tcase_add_test(tc, losing_leadership_rolls_back_to_the_commit_index);
+    tcase_add_test(tc, batch_ids_grow_across_terms_and_stale_ids_are_ignored);
     tcase_add_test(tc, many_batches_in_flight);
     tcase_add_test(tc, a_commit_may_come_before_the_submit_returns);
-    tcase_add_test(tc, the_configuration_version_moves_with_the_commit);
-    tcase_add_test(tc, what_a_lost_term_left_in_the_ring_is_gone);
-    tcase_add_test(tc, a_synced_ack_waits_for_a_publish_that_is_likely);
-    tcase_add_test(tc, a_synced_ack_waits_for_a_moment_only);
-    tcase_add_test(tc, an_ack_that_has_no_reason_to_wait_does_not);
+    tcase_add_test(tc, the_configuration_version_changes_on_commit);
+    tcase_add_test(tc, a_new_term_does_not_inherit_stale_batch_slots);
+    tcase_add_test(tc, a_synced_ack_waits_for_a_likely_publish);
+    tcase_add_test(tc, a_synced_ack_waits_only_briefly);
+    tcase_add_test(tc, other_acks_are_submitted_immediately);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,4 +1,5 @@
-/* Tests of the bounds of a turn: bulk work is cut and goes on in the next one. */
+/* Tests the broker's limits. Bulk work is bounded per event loop iteration and
+ * continues in the next iteration. */
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/world.h"
 
@@ -59,19 +60,19 @@ live(unsigned column)
     return values.columns[column];
 }
 
-START_TEST(a_turn_assigns_its_share_and_the_next_goes_on)
+START_TEST(assignments_are_limited_per_tick)
 {
     publish(20000, 0);
     world_tick(&w, 1);
     for (uint64_t i = 0; i < 10; i++)
         subscribe(100 + i, 1024);
-    uint64_t held = live(5);
-    ck_assert_uint_ge(held, TICK_ASSIGNS_MAX);
-    ck_assert_uint_le(held, TICK_ASSIGNS_MAX + 20);
-    ck_assert_uint_eq(broker_deadline(w.b), w.now_ms); /* there is more to do */
+    uint64_t in_flight = live(5);
+    ck_assert_uint_ge(in_flight, TICK_ASSIGNS_MAX);
+    ck_assert_uint_le(in_flight, TICK_ASSIGNS_MAX + 20);
+    ck_assert_uint_eq(broker_deadline(w.b), w.now_ms); /* More work is pending. */
     ck_assert_ptr_null(world_check(&w));
     world_tick(&w, 1);
-    ck_assert_uint_eq(live(5), held + TICK_ASSIGNS_MAX);
+    ck_assert_uint_eq(live(5), in_flight + TICK_ASSIGNS_MAX);
     world_tick(&w, 1);
     ck_assert_uint_eq(live(5), 10240);
     ck_assert_uint_gt(broker_deadline(w.b), w.now_ms);
@@ -80,7 +81,7 @@ START_TEST(a_turn_assigns_its_share_and_the_next_goes_on)
 }
 END_TEST
 
-START_TEST(delays_that_end_together_are_counted_in_shares)
+START_TEST(simultaneous_delays_end_over_several_ticks)
 {
     publish(10000, 5);
     publish(500, 6);
@@ -89,8 +90,8 @@ START_TEST(delays_that_end_together_are_counted_in_shares)
     uint64_t delayed = live(7);
     ck_assert_uint_ge(delayed, 10500 - TICK_DUE_MAX);
     ck_assert_ptr_null(world_check(&w));
-    for (int turns = 0; live(7) > 500; turns++) {
-        ck_assert_int_lt(turns, 5);
+    for (int ticks = 0; live(7) > 500; ticks++) {
+        ck_assert_int_lt(ticks, 5);
         ck_assert_uint_le(broker_deadline(w.b), w.now_ms + 1);
         world_tick(&w, 1);
         ck_assert_ptr_null(world_check(&w));
@@ -101,7 +102,7 @@ START_TEST(delays_that_end_together_are_counted_in_shares)
 }
 END_TEST
 
-START_TEST(messages_leave_while_their_delays_are_still_counted)
+START_TEST(messages_are_delivered_while_due_delays_are_processed)
 {
     publish(10000, 5);
     subscribe(100, 1024);
@@ -109,16 +110,16 @@ START_TEST(messages_leave_while_their_delays_are_still_counted)
     world_tick(&w, 5000);
     ck_assert_uint_eq(live(5), 1024);
     ck_assert_ptr_null(world_check(&w));
-    broker_handle(w.b, &world_signal(RPC_CLOSED, 100)->rpc); /* saved */
+    broker_handle(w.b, &world_signal(RPC_CLOSED, 100)->rpc); /* The session is saved. */
     ck_assert_ptr_null(world_check(&w));
-    world_stop(&w); /* in the middle of it */
+    world_stop(&w); /* Some delays are still unprocessed. */
     world_lead(&w);
     ck_assert_ptr_null(world_check(&w));
     ck_assert_uint_eq(live(7), 0);
 }
 END_TEST
 
-START_TEST(sessions_whose_time_is_up_end_in_shares)
+START_TEST(expired_sessions_end_over_several_ticks)
 {
     publish(10240, 0);
     for (uint64_t i = 0; i < 10; i++) {
@@ -143,7 +144,7 @@ START_TEST(sessions_whose_time_is_up_end_in_shares)
 }
 END_TEST
 
-START_TEST(a_session_whose_time_is_up_cannot_be_resumed_before_it_ends)
+START_TEST(an_expired_session_cannot_be_resumed_before_cleanup)
 {
     publish(10240, 0);
     struct uuid ids[10];
@@ -161,15 +162,15 @@ START_TEST(a_session_whose_time_is_up_cannot_be_resumed_before_it_ends)
     for (uint64_t i = 0; i < 10; i++)
         broker_handle(w.b, &world_signal(RPC_CLOSED, 100 + i)->rpc);
     world_tick(&w, 10000);
-    ck_assert_uint_gt(live(3), 0); /* the last one is not ended yet */
+    ck_assert_uint_gt(live(3), 0); /* The last session has not been ended yet. */
     struct request *r = world_login(&w, 7, ROLE_SUBSCRIBER);
     r->login->has_session = r->login->has_session_id = true;
     r->login->session = ids[9];
     world_log_in(&w, r, true);
     world_commit(&w);
-    struct mail_list chain = {NULL, NULL};
+    struct mail_list outgoing = {NULL, NULL};
     struct rpc_msg *rpc;
-    while ((rpc = world_rpc(&w, &chain)) != &r->rpc)
+    while ((rpc = world_rpc(&w, &outgoing)) != &r->rpc)
         rpc_free(rpc);
     ck_assert_uint_eq(r->reply.code, FAILURE_SESSION);
     rpc_free(rpc);
@@ -177,7 +178,7 @@ START_TEST(a_session_whose_time_is_up_cannot_be_resumed_before_it_ends)
 }
 END_TEST
 
-START_TEST(a_page_is_as_long_as_it_may_be)
+START_TEST(a_page_is_limited_to_the_maximum_count)
 {
     publish(2000, 0);
     world_log_in(&w, world_login(&w, 2, ROLE_ADMIN), true);
@@ -185,17 +186,17 @@ START_TEST(a_page_is_as_long_as_it_may_be)
     struct request *r = world_request(RPC_ADMIN, 2);
     r->admin->command = ADMIN_GETMSGS;
     r->admin->is_open = true;
-    r->admin->count = UINT32_MAX; /* the parser lets 1600 through */
+    r->admin->count = UINT32_MAX; /* The parser accepts up to 1600. */
     world_send(&w, r);
     world_commit(&w);
-    struct mail_list chain = {NULL, NULL};
-    ck_assert_ptr_eq(world_rpc(&w, &chain), &r->rpc);
+    struct mail_list outgoing = {NULL, NULL};
+    ck_assert_ptr_eq(world_rpc(&w, &outgoing), &r->rpc);
     ck_assert_uint_eq(r->reply.row_count, LIMIT_LIST_COUNT);
     rpc_free(&r->rpc);
 }
 END_TEST
 
-START_TEST(start_values_beyond_the_range_break_nothing)
+START_TEST(initial_settings_out_of_range_are_harmless)
 {
     world_queue(&w)->settings[SETTING_MAX_SUBSCRIBER_CAPACITY] = 5000;
     world_queue(&w)->settings[SETTING_MAX_MESSAGES_MEMORY] = 1u << 30;
@@ -256,9 +257,9 @@ log_in_copy(uint64_t conn, enum login_role role)
     world_log_in(&w, r, true);
 }
 
-START_TEST(a_copy_subscriber_that_is_far_behind_is_closed)
+START_TEST(a_slow_copy_consumer_is_closed)
 {
-    struct mail_list chain = {NULL, NULL};
+    struct mail_list outgoing = {NULL, NULL};
     struct rpc_msg *rpc;
     unsigned deliveries[2] = {0, 0};
     unsigned closes[2] = {0, 0};
@@ -268,7 +269,7 @@ START_TEST(a_copy_subscriber_that_is_far_behind_is_closed)
     log_in_copy(10, ROLE_SUBSCRIBER);
     log_in_copy(11, ROLE_SUBSCRIBER);
     log_in_copy(12, ROLE_PUBLISHER);
-    for (unsigned i = 1; i <= 20; i++) { /* each counts as 129 bytes */
+    for (unsigned i = 1; i <= 20; i++) { /* Each delivery counts as 129 bytes. */
         struct request *r = world_request(RPC_PUBLISH, 12);
         r->publish.body = world_body("x", NULL);
         r->publish.fields = message_fields_default();
@@ -279,7 +280,7 @@ START_TEST(a_copy_subscriber_that_is_far_behind_is_closed)
         broker_handle(w.b, &progress->rpc);
     }
     world_commit(&w);
-    while ((rpc = world_rpc(&w, &chain)) != NULL) {
+    while ((rpc = world_rpc(&w, &outgoing)) != NULL) {
         if (rpc->conn == 10 || rpc->conn == 11) {
             deliveries[rpc->conn - 10] += rpc->kind == RPC_DELIVERY;
             closes[rpc->conn - 10] += rpc->kind == RPC_CLOSE;
@@ -288,7 +289,7 @@ START_TEST(a_copy_subscriber_that_is_far_behind_is_closed)
     }
     ck_assert_uint_eq(deliveries[0], 20);
     ck_assert_uint_eq(closes[0], 0);
-    ck_assert_uint_eq(deliveries[1], 13); /* more than 1600 bytes */
+    ck_assert_uint_eq(deliveries[1], 13); /* That exceeds 1600 bytes. */
     ck_assert_uint_eq(closes[1], 1);
     *max = before;
 }
@@ -301,15 +302,15 @@ suite_bounds(void)
     TCase *tc = tcase_create("bounds");
     tcase_set_timeout(tc, 60);
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, a_turn_assigns_its_share_and_the_next_goes_on);
-    tcase_add_test(tc, delays_that_end_together_are_counted_in_shares);
-    tcase_add_test(tc, messages_leave_while_their_delays_are_still_counted);
-    tcase_add_test(tc, sessions_whose_time_is_up_end_in_shares);
-    tcase_add_test(tc, a_session_whose_time_is_up_cannot_be_resumed_before_it_ends);
-    tcase_add_test(tc, a_page_is_as_long_as_it_may_be);
-    tcase_add_test(tc, start_values_beyond_the_range_break_nothing);
+    tcase_add_test(tc, assignments_are_limited_per_tick);
+    tcase_add_test(tc, simultaneous_delays_end_over_several_ticks);
+    tcase_add_test(tc, messages_are_delivered_while_due_delays_are_processed);
+    tcase_add_test(tc, expired_sessions_end_over_several_ticks);
+    tcase_add_test(tc, an_expired_session_cannot_be_resumed_before_cleanup);
+    tcase_add_test(tc, a_page_is_limited_to_the_maximum_count);
+    tcase_add_test(tc, initial_settings_out_of_range_are_harmless);
     tcase_add_test(tc, a_restored_state_with_extreme_values_is_rejected);
-    tcase_add_test(tc, a_copy_subscriber_that_is_far_behind_is_closed);
+    tcase_add_test(tc, a_slow_copy_consumer_is_closed);
     suite_add_tcase(suite, tc);
     return suite;
 }

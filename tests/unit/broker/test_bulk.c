@@ -1,5 +1,6 @@
-/* Tests of bulk redrives and purges: how much one record does, and what of it a fallen
- * leader leaves. What single messages go through is in tests/trace/bulk.txt. */
+/* Tests bulk redrives and purges: the amount of work per record, and the rollback
+ * after a loss of leadership. tests/trace/bulk.txt covers the effect on individual
+ * messages. */
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/world.h"
 
@@ -15,7 +16,7 @@
 
 static struct world w;
 
-/* Applied on both nodes, as from the log. */
+/* Applies the entry on both nodes as if it came from the log. */
 static void
 apply(struct bytes *entry)
 {
@@ -31,7 +32,7 @@ id_of(uint32_t i)
     return uuid7_make(WORLD_WALL_MS, 0, i + 1);
 }
 
-/* MESSAGES dead letters. */
+/* Creates MESSAGES dead letters. */
 static void
 fill(void)
 {
@@ -39,16 +40,16 @@ fill(void)
     for (uint32_t i = 0; i < MESSAGES; i++) {
         struct bytes entry = {0};
         struct record publish = {.type = RECORD_PUBLISH, .queue = q->number};
-        struct record bury = {.type = RECORD_MOVE_TO_DLQ, .queue = q->number};
+        struct record dead_letter = {.type = RECORD_MOVE_TO_DLQ, .queue = q->number};
         publish.publish = (struct record_publish){
             .id = id_of(i), .order = q->next_order, .fields = message_fields_default()};
         publish.publish.fields.received_ms = w.state->timestamp_ms;
         record_publish_set_body(&publish.publish, slice_of(NULL, 0),
                                 slice_from_text("x"));
-        bury.message.id = publish.publish.id;
+        dead_letter.message.id = publish.publish.id;
         entry_begin(&entry, w.state->timestamp_ms);
         entry_add(&entry, &publish);
-        entry_add(&entry, &bury);
+        entry_add(&entry, &dead_letter);
         apply(&entry);
     }
 }
@@ -93,7 +94,7 @@ advance(struct bulk *bulk, const struct bulk_result *result)
     bulk->last = result->last;
 }
 
-START_TEST(a_record_is_about_so_many_and_the_next_one_goes_on)
+START_TEST(a_record_covers_a_limited_range_and_the_next_continues)
 {
     struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD};
     struct queue *q = world_queue(&w);
@@ -105,7 +106,7 @@ START_TEST(a_record_is_about_so_many_and_the_next_one_goes_on)
         ck_assert(result.has_more == (i < 2));
         advance(&bulk, &result);
         world_commit(&w);
-        ck_assert_ptr_null(world_check(&w)); /* the follower has the same */
+        ck_assert_ptr_null(world_check(&w)); /* The follower's state matches. */
     }
     ck_assert_uint_eq(q->counts.dead, 0);
     ck_assert_uint_eq(q->totals.redriven, MESSAGES);
@@ -116,16 +117,16 @@ START_TEST(a_record_is_about_so_many_and_the_next_one_goes_on)
 }
 END_TEST
 
-START_TEST(the_record_is_small_and_whole)
+START_TEST(the_record_is_small_and_atomic)
 {
     struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD};
     bool is_sync;
     struct bulk_result result = run(&bulk, false);
     ck_assert_uint_eq(result.count, LIMIT_BULK_MESSAGES);
-    const struct world_entry *entry = world_take(&w, &is_sync);
+    const struct world_entry *entry = world_submit(&w, &is_sync);
     ck_assert_ptr_nonnull(entry);
     ck_assert_uint_lt(entry->blob->size, 200);
-    world_stop(&w); /* it never counted */
+    world_stop(&w); /* The entry was never committed. */
     ck_assert_uint_eq(world_queue(&w)->counts.dead, MESSAGES);
     ck_assert_ptr_null(world_check(&w));
     ck_assert_uint_eq(state_digest(w.state), state_digest(w.other));
@@ -133,7 +134,7 @@ START_TEST(the_record_is_small_and_whole)
 }
 END_TEST
 
-START_TEST(a_look_decides_nothing)
+START_TEST(a_dry_run_changes_nothing)
 {
     struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD, .max = 7};
     uint64_t before = state_digest(w.state);
@@ -146,7 +147,7 @@ START_TEST(a_look_decides_nothing)
 }
 END_TEST
 
-START_TEST(what_came_behind_the_end_is_left_alone)
+START_TEST(messages_after_the_range_are_untouched)
 {
     struct bulk bulk = {.states = BULK_STATE_DEAD, .max = 10};
     struct bulk_result result = run(&bulk, false);
@@ -163,7 +164,7 @@ START_TEST(what_came_behind_the_end_is_left_alone)
 }
 END_TEST
 
-START_TEST(nothing_is_redriven_without_room_and_purging_goes_on)
+START_TEST(a_full_disk_rejects_redrives_but_allows_purges)
 {
     struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD};
     struct bulk_result result;
@@ -179,23 +180,23 @@ START_TEST(nothing_is_redriven_without_room_and_purging_goes_on)
 }
 END_TEST
 
-/* A dead letter comes back and dies again. */
+/* Redrives a dead letter and dead-letters it again. */
 static void
-die_again(uint32_t i, uint64_t timestamp_ms)
+dead_letter_again(uint32_t i, uint64_t timestamp_ms)
 {
     struct queue *q = world_queue(&w);
     struct bytes entry = {0};
     struct record redrive = {.type = RECORD_REDRIVE, .queue = q->number};
-    struct record bury = {.type = RECORD_MOVE_TO_DLQ, .queue = q->number};
-    redrive.message.id = bury.message.id = id_of(i);
+    struct record dead_letter = {.type = RECORD_MOVE_TO_DLQ, .queue = q->number};
+    redrive.message.id = dead_letter.message.id = id_of(i);
     redrive.message.order = q->next_order;
     entry_begin(&entry, timestamp_ms);
     entry_add(&entry, &redrive);
-    entry_add(&entry, &bury);
+    entry_add(&entry, &dead_letter);
     apply(&entry);
 }
 
-START_TEST(dead_letters_expire_behind_many_that_died_later)
+START_TEST(dead_letters_expire_behind_many_newer_dead_letters)
 {
     const uint32_t late = LIMIT_BULK_MESSAGES + 100;
     struct record_settings_set set = {.count = 1,
@@ -206,7 +207,7 @@ START_TEST(dead_letters_expire_behind_many_that_died_later)
     uint64_t now_ms = broker_cluster_time_ms(w.b);
     world_stop(&w);
     for (uint32_t i = 0; i < late; i++)
-        die_again(i, now_ms);
+        dead_letter_again(i, now_ms);
     w.timestamp_at_ms = w.now_ms;
     world_lead(&w);
     ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch),
@@ -223,7 +224,7 @@ END_TEST
 
 START_TEST(connections_of_a_role_are_closed_and_their_sessions_saved)
 {
-    struct mail_list chain = {NULL, NULL};
+    struct mail_list outgoing = {NULL, NULL};
     struct rpc_msg *rpc;
     uint32_t closes = 0;
     struct request *login = world_login(&w, 2, ROLE_SUBSCRIBER);
@@ -241,9 +242,9 @@ START_TEST(connections_of_a_role_are_closed_and_their_sessions_saved)
                      ST_OK);
     ck_assert_uint_eq(
         broker_close_role(w.b, slice_from_text("demo"), ROLE_SUBSCRIBER, batch), 1);
-    ck_assert_ptr_null(world_rpc(&w, &chain)); /* not before it is committed */
+    ck_assert_ptr_null(world_rpc(&w, &outgoing)); /* The close waits for the commit. */
     world_commit(&w);
-    while ((rpc = world_rpc(&w, &chain)) != NULL) {
+    while ((rpc = world_rpc(&w, &outgoing)) != NULL) {
         closes += rpc->kind == RPC_CLOSE && rpc->conn == 2;
         rpc_free(rpc);
     }
@@ -255,8 +256,9 @@ START_TEST(connections_of_a_role_are_closed_and_their_sessions_saved)
 }
 END_TEST
 
-/* Two of each five get the text; once they are purged, once redriven. */
-START_TEST(a_text_chooses_the_same_dead_letters_on_a_follower)
+/* Two of every five dead letters have the reason text. They are purged if _i is 0 and
+ * redriven if _i is 1. */
+START_TEST(a_reason_filter_selects_the_same_dead_letters_on_a_follower)
 {
     const struct slice text = slice_from_text("timeout");
     struct bulk bulk = {.is_redrive = _i, .states = BULK_STATE_DEAD, .text = &text};
@@ -294,14 +296,15 @@ suite_bulk(void)
     TCase *tc = tcase_create("bulk");
     tcase_set_timeout(tc, 60);
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, a_record_is_about_so_many_and_the_next_one_goes_on);
-    tcase_add_test(tc, the_record_is_small_and_whole);
-    tcase_add_test(tc, a_look_decides_nothing);
-    tcase_add_test(tc, what_came_behind_the_end_is_left_alone);
-    tcase_add_test(tc, nothing_is_redriven_without_room_and_purging_goes_on);
-    tcase_add_test(tc, dead_letters_expire_behind_many_that_died_later);
+    tcase_add_test(tc, a_record_covers_a_limited_range_and_the_next_continues);
+    tcase_add_test(tc, the_record_is_small_and_atomic);
+    tcase_add_test(tc, a_dry_run_changes_nothing);
+    tcase_add_test(tc, messages_after_the_range_are_untouched);
+    tcase_add_test(tc, a_full_disk_rejects_redrives_but_allows_purges);
+    tcase_add_test(tc, dead_letters_expire_behind_many_newer_dead_letters);
     tcase_add_test(tc, connections_of_a_role_are_closed_and_their_sessions_saved);
-    tcase_add_loop_test(tc, a_text_chooses_the_same_dead_letters_on_a_follower, 0, 2);
+    tcase_add_loop_test(tc, a_reason_filter_selects_the_same_dead_letters_on_a_follower,
+                        0, 2);
     suite_add_tcase(suite, tc);
     return suite;
 }

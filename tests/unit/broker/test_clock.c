@@ -1,4 +1,5 @@
-/* Tests of the clock: time that only goes forward, and ids that only grow. */
+/* Tests that the broker's clock never moves backwards and that message ids always
+ * increase. */
 #include "broker/clock.h"
 
 #include "tests/unit/broker/suites.h"
@@ -22,7 +23,7 @@ START_TEST(time_never_goes_back)
     clock_tick(&c, 1250, START_MS + 250);
     ck_assert_uint_eq(c.time_ms, START_MS + 250);
     ck_assert_uint_eq(c.before_ms, START_MS);
-    clock_tick(&c, 1100, START_MS + 100); /* it never goes back */
+    clock_tick(&c, 1100, START_MS + 100);
     ck_assert_uint_eq(c.time_ms, START_MS + 250);
 }
 END_TEST
@@ -60,7 +61,7 @@ START_TEST(ids_grow_within_a_millisecond_and_past_its_counter)
         last = id;
     }
     ck_assert_uint_eq(uuid7_ms(&last), START_MS + 10000 / 4096);
-    clock_tick(&c, 1001, START_MS + 1); /* less than what the ids have reached */
+    clock_tick(&c, 1001, START_MS + 1); /* The ids are already ahead of this time. */
     struct uuid id = clock_message_id(&c);
     ck_assert_int_gt(uuid_compare(&id, &last), 0);
 }

@@ -12,7 +12,9 @@
 static struct news n;
 static uint16_t gateway;
 static uint32_t last_number;
-static struct filter longest; /* its SUBSCRIPTION_SET records have the maximum size */
+
+/* A filter whose SUBSCRIPTION_SET records have the maximum size. */
+static struct filter longest;
 
 static void
 setup(void)
@@ -28,7 +30,7 @@ setup(void)
 static void
 teardown(void)
 {
-    calls_end(&n.w);
+    fixture_end(&n.w);
 }
 
 /* Commits all batches and returns the size of the largest entry in bytes. */
@@ -38,7 +40,7 @@ commit_and_measure(void)
     const struct world_entry *entry;
     size_t max_bytes = 0;
     bool is_sync;
-    while ((entry = world_take(&n.w, &is_sync)) != NULL) {
+    while ((entry = world_submit(&n.w, &is_sync)) != NULL) {
         ck_assert_uint_le(entry->blob->size, LIMIT_ENTRY_BYTES);
         max_bytes = entry->blob->size > max_bytes ? entry->blob->size : max_bytes;
         world_commit_one(&n.w);
@@ -116,7 +118,7 @@ publish(size_t body_bytes, unsigned parser_code)
     set_message(&r->publish, body_bytes);
     r->publish.fields.durability = 2;
     r->code = (uint16_t)parser_code;
-    r->back = UINT32_MAX;
+    r->oldest_pending_delta = UINT32_MAX;
     forward(&r->rpc);
     return r->reply.code;
 }

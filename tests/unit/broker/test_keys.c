@@ -1,6 +1,6 @@
-/* Tests of keys: what key-mode makes of them when messages are given. Each body is one
- * letter, and an answer is read as the letters that it has. */
-#include "tests/unit/broker/calls.h"
+/* Tests how key-mode affects the delivery of messages with message keys. Each body is
+ * one letter, so a reply is compared as a string of letters. */
+#include "tests/unit/broker/api_helpers.h"
 #include "tests/unit/broker/suites.h"
 
 #include "broker/internal.h"
@@ -9,29 +9,29 @@
 #include <string.h>
 
 static struct world w;
-static struct api_receipt_handle handles[256]; /* the last one, by letter */
-static uint8_t priority; /* of those that are sent; 0: not given */
+static struct api_receipt_handle handles[256]; /* The latest handle of each letter. */
+static uint8_t priority; /* The priority of new messages, or 0 for the default. */
 
 static void
 setup(void)
 {
-    calls_begin(&w);
+    fixture_begin(&w);
     priority = 0;
 }
 
 static void
 teardown(void)
 {
-    calls_end(&w);
+    fixture_end(&w);
 }
 
-/* A message for each letter. */
+/* Sends one message for each letter. */
 static void
 send_letters(const char *letters, const char *key, uint32_t delay_secs)
 {
     for (; *letters != '\0'; letters++) {
         char body[2] = {*letters, '\0'};
-        struct api_request *api_request = call_about(API_SEND, 1, 1);
+        struct api_request *api_request = demo_request(API_SEND, 1, 1);
         struct api_send *send = &api_request->send[0];
         fill_send(send, "");
         blob_put(send->publish.body);
@@ -40,7 +40,7 @@ send_letters(const char *letters, const char *key, uint32_t delay_secs)
         send->publish.fields.delay_secs = delay_secs;
         send->priority = priority;
         send->has_delay = true;
-        struct api_request *reply = ask(&w, api_request);
+        struct api_request *reply = execute(&w, api_request);
         ck_assert_ptr_nonnull(reply);
         ck_assert_uint_eq(reply->code + reply->results[0].code, 0);
         rpc_free(&reply->rpc);
@@ -62,56 +62,57 @@ letters_of(struct api_request *reply)
     return letters;
 }
 
-/* What an answer with at most so many has. */
+/* Receives up to max messages and returns their letters. */
 static const char *
-take(uint8_t max)
+receive_letters(uint8_t max)
 {
-    struct api_request *api_request = call_about(API_RECEIVE, 2, max);
+    struct api_request *api_request = demo_request(API_RECEIVE, 2, max);
     api_request->has_lease = true;
     api_request->lease_secs = 10;
-    return letters_of(ask(&w, api_request));
+    return letters_of(execute(&w, api_request));
 }
 
 static void
-finish(char letter)
+delete_letter(char letter)
 {
     ck_assert_uint_eq(delete_message(&w, &handles[(uint8_t)letter]), 0);
 }
 
 static void
-give_back(char letter)
+requeue(char letter)
 {
-    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handles[(uint8_t)letter], 0, 0), 0);
+    ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handles[(uint8_t)letter], 0, 0),
+                      0);
 }
 
-START_TEST(ordered_gives_none_of_a_key_while_an_earlier_one_is_held)
+START_TEST(ordered_blocks_a_key_while_an_earlier_message_is_in_flight)
 {
     set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
     send_letters("abcd", "one", 0);
     send_letters("xy", "two", 0);
-    ck_assert_str_eq(take(3), "abc");
-    ck_assert_str_eq(take(10), "xy");
-    give_back('c');
-    ck_assert_str_eq(take(10), "");
-    give_back('a');
-    ck_assert_str_eq(take(10), "a");
-    finish('a');
-    ck_assert_str_eq(take(10), "");
-    finish('b');
-    ck_assert_str_eq(take(10), "cd");
+    ck_assert_str_eq(receive_letters(3), "abc");
+    ck_assert_str_eq(receive_letters(10), "xy");
+    requeue('c');
+    ck_assert_str_eq(receive_letters(10), "");
+    requeue('a');
+    ck_assert_str_eq(receive_letters(10), "a");
+    delete_letter('a');
+    ck_assert_str_eq(receive_letters(10), "");
+    delete_letter('b');
+    ck_assert_str_eq(receive_letters(10), "cd");
 }
 END_TEST
 
-START_TEST(ordered_keeps_the_place_of_what_comes_back)
+START_TEST(ordered_keeps_the_position_of_requeued_messages)
 {
     set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
     set_setting(&w, SETTING_RETRY_DELAY_SECS, 5);
     send_letters("abc", "one", 0);
-    ck_assert_str_eq(take(2), "ab");
-    world_tick(&w, 10000); /* both leases end */
-    ck_assert_str_eq(take(10), "");
+    ck_assert_str_eq(receive_letters(2), "ab");
+    world_tick(&w, 10000); /* Both leases expire. */
+    ck_assert_str_eq(receive_letters(10), "");
     world_tick(&w, 5000);
-    ck_assert_str_eq(take(10), "abc");
+    ck_assert_str_eq(receive_letters(10), "abc");
 }
 END_TEST
 
@@ -122,104 +123,105 @@ START_TEST(ordered_is_not_reordered_by_a_delay)
     send_letters("b", "one", 0);
     send_letters("x", "", 5);
     send_letters("yz", "", 0);
-    ck_assert_str_eq(take(10), "yz");
+    ck_assert_str_eq(receive_letters(10), "yz");
     world_tick(&w, 5000);
-    ck_assert_str_eq(take(10), "abx");
+    ck_assert_str_eq(receive_letters(10), "abx");
 }
 END_TEST
 
-START_TEST(ordered_goes_on_when_the_first_one_dies)
+START_TEST(ordered_continues_when_the_first_message_is_dead_lettered)
 {
     set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
     set_setting(&w, SETTING_MAX_DELIVERIES, 1);
     set_setting(&w, SETTING_WAIT_SECS, 20);
     send_letters("ab", "one", 0);
-    ck_assert_str_eq(take(1), "a");
-    ck_assert_ptr_null(ask(&w, call_about(API_RECEIVE, 5, 10)));
+    ck_assert_str_eq(receive_letters(1), "a");
+    ck_assert_ptr_null(execute(&w, demo_request(API_RECEIVE, 5, 10)));
     world_tick(&w, 10000);
-    ck_assert_str_eq(letters_of(replied(&w)), "b");
+    ck_assert_str_eq(letters_of(next_reply(&w)), "b");
     ck_assert_uint_eq(world_queue(&w)->counts.dead, 1);
 }
 END_TEST
 
-START_TEST(ordered_gives_a_subscriber_one_of_a_key_at_a_time)
+START_TEST(ordered_pushes_one_message_per_key_at_a_time)
 {
     set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
     subscribe(&w, 20);
     send_letters("ab", "one", 0);
     send_letters("x", "two", 0);
     ck_assert_uint_eq(world_queue(&w)->counts.in_flight, 2);
-    ck_assert_str_eq(take(10), "");
+    ck_assert_str_eq(receive_letters(10), "");
 }
 END_TEST
 
-START_TEST(limit_holds_so_many_of_a_key)
+START_TEST(limit_caps_the_in_flight_messages_of_a_key)
 {
     set_setting(&w, SETTING_KEY_MODE, KEY_MODE_LIMIT);
     set_setting(&w, SETTING_KEY_LIMIT, 2);
     send_letters("abcd", "one", 0);
     send_letters("x", "two", 0);
     send_letters("yz", "", 0);
-    ck_assert_str_eq(take(10), "abxyz");
-    finish('b');
-    ck_assert_str_eq(take(10), "c");
+    ck_assert_str_eq(receive_letters(10), "abxyz");
+    delete_letter('b');
+    ck_assert_str_eq(receive_letters(10), "c");
     set_setting(&w, SETTING_WAIT_SECS, 20);
-    ck_assert_ptr_null(ask(&w, call_about(API_RECEIVE, 5, 10)));
+    ck_assert_ptr_null(execute(&w, demo_request(API_RECEIVE, 5, 10)));
     set_setting(&w, SETTING_KEY_LIMIT, 3);
-    ck_assert_str_eq(letters_of(replied(&w)), "d");
+    ck_assert_str_eq(letters_of(next_reply(&w)), "d");
 }
 END_TEST
 
-START_TEST(limit_counts_a_lease_that_goes_on_after_its_end)
+START_TEST(limit_applies_to_extending_an_expired_lease)
 {
     set_setting(&w, SETTING_KEY_MODE, KEY_MODE_LIMIT);
     send_letters("ab", "one", 0);
-    ck_assert_str_eq(take(10), "a");
+    ck_assert_str_eq(receive_letters(10), "a");
     world_tick(&w, 9000);
     send_letters("x", "one", 0);
-    world_tick(&w, 1000); /* a waits behind b and x */
-    ck_assert_str_eq(take(10), "b");
-    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handles['a'], 20, API_ACCEPTS_OVERDUE),
-                      FAILURE_NO_LEASE);
-    finish('b');
-    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handles['a'], 20, API_ACCEPTS_OVERDUE),
-                      0);
-    ck_assert_str_eq(take(10), "");
+    world_tick(&w, 1000); /* Message a now waits behind b and x. */
+    ck_assert_str_eq(receive_letters(10), "b");
+    ck_assert_uint_eq(
+        settle_by_handle(&w, API_EXTEND, &handles['a'], 20, API_ACCEPTS_OVERDUE),
+        FAILURE_NO_LEASE);
+    delete_letter('b');
+    ck_assert_uint_eq(
+        settle_by_handle(&w, API_EXTEND, &handles['a'], 20, API_ACCEPTS_OVERDUE), 0);
+    ck_assert_str_eq(receive_letters(10), "");
 }
 END_TEST
 
-START_TEST(fair_serves_the_key_of_which_the_fewest_are_held)
+START_TEST(fair_serves_the_key_with_the_fewest_in_flight)
 {
     set_setting(&w, SETTING_KEY_MODE, KEY_MODE_FAIR);
     send_letters("abcd", "one", 0);
     send_letters("xy", "two", 0);
     send_letters("l", "late", 5);
-    ck_assert_str_eq(take(3), "axb");
-    ck_assert_str_eq(take(1), "y");
+    ck_assert_str_eq(receive_letters(3), "axb");
+    ck_assert_str_eq(receive_letters(1), "y");
     world_tick(&w, 5000);
-    ck_assert_str_eq(take(10), "lcd");
+    ck_assert_str_eq(receive_letters(10), "lcd");
 }
 END_TEST
 
-START_TEST(priorities_count_among_keys_but_never_reorder_an_ordered_one)
+START_TEST(priorities_apply_across_keys_but_not_within_an_ordered_key)
 {
     set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
     send_letters("a", "one", 0);
     priority = 1;
     send_letters("b", "one", 0);
     send_letters("x", "two", 0);
-    ck_assert_str_eq(take(10), "xab");
-    finish('x');
-    finish('a');
-    finish('b');
+    ck_assert_str_eq(receive_letters(10), "xab");
+    delete_letter('x');
+    delete_letter('a');
+    delete_letter('b');
     set_setting(&w, SETTING_KEY_MODE, KEY_MODE_LIMIT);
     send_letters("l", "one", 5);
     priority = 0;
     send_letters("ab", "one", 0);
-    ck_assert_str_eq(take(10), "a");
+    ck_assert_str_eq(receive_letters(10), "a");
     world_tick(&w, 5000);
-    finish('a');
-    ck_assert_str_eq(take(10), "l");
+    delete_letter('a');
+    ck_assert_str_eq(receive_letters(10), "l");
 }
 END_TEST
 
@@ -231,18 +233,18 @@ START_TEST(the_mode_changes_only_while_the_queue_is_empty)
     send_letters("a", "one", 0);
     ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch),
                      ST_EXISTS);
-    set.items[0].value = KEY_MODE_NONE; /* as it is */
+    set.items[0].value = KEY_MODE_NONE; /* The current value. */
     ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch),
                      ST_OK);
 }
 END_TEST
 
-START_TEST(a_peek_shows_what_a_key_holds_back)
+START_TEST(a_peek_shows_messages_that_a_key_blocks)
 {
     set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
     send_letters("abc", "one", 0);
-    ck_assert_str_eq(take(1), "a");
-    ck_assert_str_eq(letters_of(ask(&w, call_about(API_PEEK, 2, 10))), "bc");
+    ck_assert_str_eq(receive_letters(1), "a");
+    ck_assert_str_eq(letters_of(execute(&w, demo_request(API_PEEK, 2, 10))), "bc");
 }
 END_TEST
 
@@ -252,17 +254,17 @@ suite_keys(void)
     Suite *suite = suite_create("keys");
     TCase *tc = tcase_create("keys");
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, ordered_gives_none_of_a_key_while_an_earlier_one_is_held);
-    tcase_add_test(tc, ordered_keeps_the_place_of_what_comes_back);
+    tcase_add_test(tc, ordered_blocks_a_key_while_an_earlier_message_is_in_flight);
+    tcase_add_test(tc, ordered_keeps_the_position_of_requeued_messages);
     tcase_add_test(tc, ordered_is_not_reordered_by_a_delay);
-    tcase_add_test(tc, ordered_goes_on_when_the_first_one_dies);
-    tcase_add_test(tc, ordered_gives_a_subscriber_one_of_a_key_at_a_time);
-    tcase_add_test(tc, limit_holds_so_many_of_a_key);
-    tcase_add_test(tc, limit_counts_a_lease_that_goes_on_after_its_end);
-    tcase_add_test(tc, fair_serves_the_key_of_which_the_fewest_are_held);
-    tcase_add_test(tc, priorities_count_among_keys_but_never_reorder_an_ordered_one);
+    tcase_add_test(tc, ordered_continues_when_the_first_message_is_dead_lettered);
+    tcase_add_test(tc, ordered_pushes_one_message_per_key_at_a_time);
+    tcase_add_test(tc, limit_caps_the_in_flight_messages_of_a_key);
+    tcase_add_test(tc, limit_applies_to_extending_an_expired_lease);
+    tcase_add_test(tc, fair_serves_the_key_with_the_fewest_in_flight);
+    tcase_add_test(tc, priorities_apply_across_keys_but_not_within_an_ordered_key);
     tcase_add_test(tc, the_mode_changes_only_while_the_queue_is_empty);
-    tcase_add_test(tc, a_peek_shows_what_a_key_holds_back);
+    tcase_add_test(tc, a_peek_shows_messages_that_a_key_blocks);
     suite_add_tcase(suite, tc);
     return suite;
 }

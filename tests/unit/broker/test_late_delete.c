@@ -1,6 +1,6 @@
 /* Tests of deletes that arrive after the visibility timeout. Such a delete removes the
  * message or fails, and FAILURE_GONE means that the message no longer exists. */
-#include "tests/unit/broker/calls.h"
+#include "tests/unit/broker/api_helpers.h"
 #include "tests/unit/broker/suites.h"
 
 #include "broker/internal.h"
@@ -15,31 +15,31 @@ static struct world w;
 static void
 setup(void)
 {
-    calls_begin(&w);
+    fixture_begin(&w);
 }
 
 static void
 teardown(void)
 {
-    calls_end(&w);
+    fixture_end(&w);
 }
 
 /* Deletes as SQS does on a queue that is not a FIFO queue. */
 static unsigned
 delete_late(const struct api_receipt_handle *handle)
 {
-    return settle_by(&w, API_DELETE, handle, 0,
-                     API_ACCEPTS_OVERDUE | API_ACCEPTS_OLD_HANDLE);
+    return settle_by_handle(&w, API_DELETE, handle, 0,
+                            API_ACCEPTS_OVERDUE | API_ACCEPTS_OLD_HANDLE);
 }
 
 static void
 send_with_key(const char *key)
 {
-    struct api_request *api_request = call_about(API_SEND, 1, 1);
+    struct api_request *api_request = demo_request(API_SEND, 1, 1);
     api_request->send[0].publish.body = world_body("job", key);
     api_request->send[0].publish.fields.type = 1;
     api_request->send[0].publish.fields.key_size = (uint8_t)strlen(key);
-    ck_assert_ptr_eq(ask(&w, api_request), api_request);
+    ck_assert_ptr_eq(execute(&w, api_request), api_request);
     ck_assert_uint_eq(api_request->code + api_request->results[0].code, 0);
     rpc_free(&api_request->rpc);
 }
@@ -148,7 +148,7 @@ START_TEST(a_fifo_queue_rejects_an_expired_handle)
     set_setting(&w, SETTING_KEY_MODE, KEY_MODE_ORDERED);
     send_with_key("k");
     struct api_receipt_handle handle = receive_and_time_out();
-    ck_assert_uint_eq(settle_by(&w, API_DELETE, &handle, 0, API_ACCEPTS_OVERDUE),
+    ck_assert_uint_eq(settle_by_handle(&w, API_DELETE, &handle, 0, API_ACCEPTS_OVERDUE),
                       FAILURE_NO_LEASE);
 }
 END_TEST

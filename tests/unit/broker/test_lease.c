@@ -1,6 +1,6 @@
-/* Tests of leases: messages that are asked for by calls, held until a time, and what
- * becomes of those that nobody finishes. */
-#include "tests/unit/broker/calls.h"
+/* Tests leases through API requests: receiving, extending and deleting messages, long
+ * polls, and the handling of expired leases. */
+#include "tests/unit/broker/api_helpers.h"
 #include "tests/unit/broker/suites.h"
 
 #include "base/mem.h"
@@ -15,16 +15,16 @@ static struct world w;
 static void
 setup(void)
 {
-    calls_begin(&w);
+    fixture_begin(&w);
 }
 
 static void
 teardown(void)
 {
-    calls_end(&w);
+    fixture_end(&w);
 }
 
-START_TEST(a_message_is_received_by_one_and_deleted_by_its_handle)
+START_TEST(a_message_is_leased_once_and_deleted_by_its_handle)
 {
     struct uuid id = send_text(&w, "one", 0);
     struct api_receipt_handle handle = receive(&w);
@@ -36,7 +36,7 @@ START_TEST(a_message_is_received_by_one_and_deleted_by_its_handle)
 }
 END_TEST
 
-START_TEST(a_lease_ends_and_its_handle_never_acts_on_the_next_holder)
+START_TEST(an_expired_handle_does_not_affect_the_next_lease)
 {
     send_text(&w, "one", 0);
     struct api_receipt_handle first = receive(&w);
@@ -45,15 +45,15 @@ START_TEST(a_lease_ends_and_its_handle_never_acts_on_the_next_holder)
     world_tick(&w, 1);
     struct api_receipt_handle second = receive(&w);
     ck_assert_uint_eq(second.lease, first.lease + 1);
-    ck_assert_uint_eq(settle_by(&w, API_DELETE, &first, 0, API_ACCEPTS_OVERDUE),
+    ck_assert_uint_eq(settle_by_handle(&w, API_DELETE, &first, 0, API_ACCEPTS_OVERDUE),
                       FAILURE_NO_LEASE);
-    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &first, 50, API_ACCEPTS_OVERDUE),
+    ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &first, 50, API_ACCEPTS_OVERDUE),
                       FAILURE_NO_LEASE);
     ck_assert_uint_eq(delete_message(&w, &second), 0);
 }
 END_TEST
 
-/* Receives a message whose last lease number is number, on both nodes. */
+/* Sends a message, sets its last lease number on both nodes, and receives it. */
 static struct api_receipt_handle
 receive_after_lease(uint32_t number)
 {
@@ -71,51 +71,53 @@ START_TEST(lease_numbers_wrap_around_to_one)
     ck_assert_uint_eq(delete_message(&w, &handle), 0);
 
     handle = receive_after_lease(UINT32_MAX - 1);
-    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handle, 20, API_RENEWS), 0);
+    ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handle, 20, API_RENEWS), 0);
     ck_assert_uint_eq(delete_message(&w, &handle), FAILURE_NO_LEASE);
     handle.lease = 1;
     ck_assert_uint_eq(delete_message(&w, &handle), 0);
 }
 END_TEST
 
-START_TEST(a_handle_that_is_over_counts_while_nobody_else_got_the_message)
+START_TEST(an_expired_handle_works_until_the_message_is_redelivered)
 {
     send_text(&w, "one", 0);
     struct api_receipt_handle handle = receive(&w);
     world_tick(&w, 10000);
     ck_assert_uint_eq(delete_message(&w, &handle), FAILURE_NO_LEASE);
-    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handle, 20, API_ACCEPTS_OVERDUE), 0);
+    ck_assert_uint_eq(
+        settle_by_handle(&w, API_EXTEND, &handle, 20, API_ACCEPTS_OVERDUE), 0);
     ck_assert_uint_eq(receive(&w).lease, 0);
     world_tick(&w, 20000);
-    ck_assert_uint_eq(settle_by(&w, API_DELETE, &handle, 0, API_ACCEPTS_OVERDUE), 0);
+    ck_assert_uint_eq(settle_by_handle(&w, API_DELETE, &handle, 0, API_ACCEPTS_OVERDUE),
+                      0);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
 }
 END_TEST
 
-START_TEST(a_lease_is_extended_renewed_and_given_back)
+START_TEST(a_lease_can_be_extended_renewed_and_released)
 {
     send_text(&w, "one", 0);
     struct api_receipt_handle handle = receive(&w);
     struct api_receipt_handle old = handle;
-    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handle, 30, 0), 0);
+    ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handle, 30, 0), 0);
     world_tick(&w, 29999);
-    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handle, 30, API_RENEWS), 0);
+    ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handle, 30, API_RENEWS), 0);
     handle.lease++;
     ck_assert_uint_eq(delete_message(&w, &old), FAILURE_NO_LEASE);
     world_tick(&w, 29999);
     ck_assert_uint_eq(receive(&w).lease, 0);
-    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handle, 0, 0), 0);
+    ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handle, 0, 0), 0);
     ck_assert_uint_eq(receive(&w).lease, handle.lease + 1);
 }
 END_TEST
 
-/* Seconds until who waits gets a message. */
+/* Returns the number of seconds until the pending long poll receives a message. */
 static int
 await_message(void)
 {
     struct api_request *reply = NULL;
     int secs = 0;
-    for (; (reply = replied(&w)) == NULL; secs++)
+    for (; (reply = next_reply(&w)) == NULL; secs++)
         world_tick(&w, 1000);
     ck_assert_uint_eq(reply->message_count, 1);
     ck_assert_uint_eq(delete_message(&w, &reply->messages[0].handle), 0);
@@ -123,35 +125,35 @@ await_message(void)
     return secs;
 }
 
-START_TEST(who_waits_is_served_when_a_message_comes_a_delay_or_a_lease_ends)
+START_TEST(a_long_poll_completes_on_a_send_delay_end_or_lease_expiry)
 {
     set_setting(&w, SETTING_WAIT_SECS, 20);
-    ck_assert_ptr_null(ask(&w, call_about(API_RECEIVE, 5, 10)));
-    struct api_request *api_request = call_about(API_SEND, 1, 1);
+    ck_assert_ptr_null(execute(&w, demo_request(API_RECEIVE, 5, 10)));
+    struct api_request *api_request = demo_request(API_SEND, 1, 1);
     fill_send(&api_request->send[0], "one");
     broker_handle(w.b, &api_request->rpc);
-    rpc_free(&replied(&w)->rpc); /* the send's reply */
+    rpc_free(&next_reply(&w)->rpc); /* Discard the reply to the send. */
     ck_assert_int_eq(await_message(), 0);
     send_text(&w, "delayed", 5);
-    ck_assert_ptr_null(ask(&w, call_about(API_RECEIVE, 5, 10)));
+    ck_assert_ptr_null(execute(&w, demo_request(API_RECEIVE, 5, 10)));
     ck_assert_int_eq(await_message(), 5);
     send_text(&w, "leased", 0);
     ck_assert_uint_gt(receive(&w).lease, 0);
-    ck_assert_ptr_null(ask(&w, call_about(API_RECEIVE, 5, 10)));
+    ck_assert_ptr_null(execute(&w, demo_request(API_RECEIVE, 5, 10)));
     ck_assert_int_eq(await_message(), 10);
 }
 END_TEST
 
-START_TEST(who_waits_gets_nothing_when_the_time_is_up_or_the_connection_is_gone)
+START_TEST(a_long_poll_ends_empty_on_timeout_or_disconnect)
 {
     set_setting(&w, SETTING_WAIT_SECS, 7);
-    ck_assert_ptr_null(ask(&w, call_about(API_RECEIVE, 5, 1)));
-    ck_assert_ptr_null(ask(&w, call_about(API_RECEIVE, 6, 1)));
+    ck_assert_ptr_null(execute(&w, demo_request(API_RECEIVE, 5, 1)));
+    ck_assert_ptr_null(execute(&w, demo_request(API_RECEIVE, 6, 1)));
     broker_handle(w.b, &world_signal(RPC_CLOSED, 5)->rpc);
     world_tick(&w, 6999);
-    ck_assert_ptr_null(replied(&w));
+    ck_assert_ptr_null(next_reply(&w));
     world_tick(&w, 1);
-    struct api_request *reply = replied(&w);
+    struct api_request *reply = next_reply(&w);
     ck_assert_uint_eq(reply->rpc.conn, 6);
     ck_assert_uint_eq(reply->message_count, 0);
     rpc_free(&reply->rpc);
@@ -164,58 +166,59 @@ START_TEST(a_long_poll_keeps_its_real_length_while_cluster_time_is_slowed)
 {
     set_setting(&w, SETTING_WAIT_SECS, 20);
     broker_set_slowed(w.b, true);
-    ck_assert_ptr_null(ask(&w, call_about(API_RECEIVE, 5, 1)));
+    ck_assert_ptr_null(execute(&w, demo_request(API_RECEIVE, 5, 1)));
     world_tick(&w, 9999);
-    ck_assert_ptr_null(replied(&w));
+    ck_assert_ptr_null(next_reply(&w));
     world_tick(&w, 1);
-    struct api_request *reply = replied(&w);
+    struct api_request *reply = next_reply(&w);
     ck_assert_ptr_nonnull(reply);
     rpc_free(&reply->rpc);
 }
 END_TEST
 
-START_TEST(a_queue_that_goes_answers_who_waits)
+START_TEST(deleting_a_queue_fails_its_long_polls)
 {
     uint64_t batch;
     set_setting(&w, SETTING_WAIT_SECS, 7);
     create_queue(&w, "other");
-    ck_assert_ptr_null(ask(&w, call_about(API_PEEK, 5, 1)));
+    ck_assert_ptr_null(execute(&w, demo_request(API_PEEK, 5, 1)));
     ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("demo"), &batch), ST_OK);
-    struct api_request *reply = replied(&w);
+    struct api_request *reply = next_reply(&w);
     ck_assert_uint_eq(reply->code, FAILURE_NO_QUEUE);
     rpc_free(&reply->rpc);
 }
 END_TEST
 
-START_TEST(a_queue_that_goes_answers_who_purges_it)
+START_TEST(deleting_a_queue_fails_its_pending_purge)
 {
     uint64_t batch;
     send_many(&w, LIMIT_BULK_MESSAGES + API_ENTRIES);
     create_queue(&w, "other");
-    ck_assert_ptr_null(ask(&w, call_about(API_PURGE, 5, 0))); /* it goes on */
+    /* The purge needs more than one step. */
+    ck_assert_ptr_null(execute(&w, demo_request(API_PURGE, 5, 0)));
     ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("demo"), &batch), ST_OK);
-    struct api_request *reply = replied(&w);
+    struct api_request *reply = next_reply(&w);
     ck_assert_ptr_nonnull(reply);
     ck_assert_uint_eq(reply->code, FAILURE_NO_QUEUE);
     rpc_free(&reply->rpc);
 }
 END_TEST
 
-/* Its new handle would be that of whoever gets the message next. */
-START_TEST(what_is_given_back_is_not_renewed)
+/* A renewed handle would equal the handle of the message's next receiver. */
+START_TEST(a_released_lease_is_not_renewed)
 {
     send_text(&w, "one", 0);
-    struct api_request *api_request = call_about(API_EXTEND, 3, 1);
+    struct api_request *api_request = demo_request(API_EXTEND, 3, 1);
     api_request->handles[0] = receive(&w);
     api_request->flags = API_RENEWS;
-    struct api_request *reply = ask(&w, api_request);
+    struct api_request *reply = execute(&w, api_request);
     ck_assert_uint_eq(reply->results[0].code, 0);
     ck_assert_uint_lt(reply->results[0].lease, receive(&w).lease);
     rpc_free(&reply->rpc);
 }
 END_TEST
 
-START_TEST(an_answer_has_fewer_messages_when_they_are_long)
+START_TEST(a_reply_has_fewer_messages_when_they_are_large)
 {
     static char text[LIMIT_RECEIVE_BYTES / 2 + 1];
     memset(text, 'x', sizeof text - 1);
@@ -223,7 +226,7 @@ START_TEST(an_answer_has_fewer_messages_when_they_are_long)
         send_text(&w, text, 0);
     for (int i = 0; i < 3; i++) {
         struct api_request *reply =
-            ask(&w, call_about(i == 0 ? API_PEEK : API_RECEIVE, 2, 10));
+            execute(&w, demo_request(i == 0 ? API_PEEK : API_RECEIVE, 2, 10));
         ck_assert_uint_eq(reply->message_count, i < 2 ? 2 : 1);
         rpc_free(&reply->rpc);
     }
@@ -236,7 +239,7 @@ START_TEST(a_peek_changes_nothing)
     send_text(&w, "two", 0);
     send_text(&w, "later", 5);
     for (int i = 0; i < 2; i++) {
-        struct api_request *reply = ask(&w, call_about(API_PEEK, 2, 10));
+        struct api_request *reply = execute(&w, demo_request(API_PEEK, 2, 10));
         ck_assert_uint_eq(reply->message_count, 2);
         ck_assert_uint_eq(reply->messages[0].deliveries, 0);
         ck_assert_uint_eq(reply->messages[0].first_ms, 0);
@@ -245,7 +248,8 @@ START_TEST(a_peek_changes_nothing)
 }
 END_TEST
 
-/* Gives it back by the end of the lease and by hand. */
+/* Uses up a message's deliveries, alternating between lease expiry and explicit
+ * requeueing. */
 static void
 exhaust(uint64_t deliveries)
 {
@@ -255,12 +259,12 @@ exhaust(uint64_t deliveries)
         if (i % 2 == 0)
             world_tick(&w, 10000);
         else
-            ck_assert_uint_eq(settle_by(&w, API_EXTEND, &handle, 0, 0), 0);
+            ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handle, 0, 0), 0);
     }
     ck_assert_uint_eq(receive(&w).lease, 0);
 }
 
-START_TEST(a_message_is_given_so_many_times_and_dies)
+START_TEST(a_message_is_dead_lettered_or_discarded_at_max_deliveries)
 {
     const struct queue *q = world_queue(&w);
     set_setting(&w, SETTING_MAX_DELIVERIES, 3);
@@ -275,7 +279,7 @@ START_TEST(a_message_is_given_so_many_times_and_dies)
 }
 END_TEST
 
-START_TEST(dead_letters_go_to_another_queue_while_it_is_there)
+START_TEST(dead_letters_go_to_the_configured_queue_while_it_exists)
 {
     uint64_t batch;
     create_queue(&w, "dead");
@@ -287,7 +291,7 @@ START_TEST(dead_letters_go_to_another_queue_while_it_is_there)
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
     struct api_request *api_request =
         api_request_new(API_RECEIVE, 9, slice_from_text("dead"), 1);
-    struct api_request *reply = ask(&w, api_request);
+    struct api_request *reply = execute(&w, api_request);
     ck_assert_uint_eq(reply->message_count, 1);
     ck_assert_int_eq(uuid_compare(&reply->messages[0].handle.id, &id), 0);
     ck_assert_str_eq(reply->messages[0].source_queue, "demo");
@@ -300,7 +304,7 @@ START_TEST(dead_letters_go_to_another_queue_while_it_is_there)
 }
 END_TEST
 
-START_TEST(each_return_waits_twice_as_long)
+START_TEST(the_retry_delay_doubles_up_to_its_maximum)
 {
     set_setting(&w, SETTING_RETRY_DELAY_SECS, 5);
     set_setting(&w, SETTING_RETRY_DELAY_MAX_SECS, 15);
@@ -317,7 +321,7 @@ START_TEST(each_return_waits_twice_as_long)
 }
 END_TEST
 
-START_TEST(a_queue_counts_returns_to_itself_alone)
+START_TEST(the_retry_backoff_restarts_in_the_dead_letter_queue)
 {
     uint64_t batch;
     struct record_settings_set retries = {.count = 1,
@@ -332,14 +336,14 @@ START_TEST(a_queue_counts_returns_to_itself_alone)
     exhaust(3);
     struct api_request *api_request =
         api_request_new(API_RECEIVE, 9, slice_from_text("dead"), 1);
-    rpc_free(&ask(&w, api_request)->rpc);
+    rpc_free(&execute(&w, api_request)->rpc);
     world_tick(&w, 30000);
     ck_assert_uint_eq(to->waiting.count, 1);
     ck_assert_uint_eq(waiting_first(to)->ready_ms, broker_cluster_time_ms(w.b) + 5000);
 }
 END_TEST
 
-START_TEST(a_handle_is_good_at_the_next_leader)
+START_TEST(a_handle_stays_valid_after_a_failover)
 {
     send_text(&w, "one", 0);
     struct api_receipt_handle handle = receive(&w);
@@ -349,33 +353,34 @@ START_TEST(a_handle_is_good_at_the_next_leader)
 }
 END_TEST
 
-/* One is leased; the other waits again, and its old handle must stay void. */
-START_TEST(leases_of_durability_0_are_passed_on)
+/* One message is leased. The other is waiting again, and its old handle must remain
+ * invalid. */
+START_TEST(leases_of_durability_0_survive_a_leadership_transfer)
 {
     set_setting(&w, SETTING_DEFAULT_DURABILITY, 0);
     send_text(&w, "one", 0);
     struct api_receipt_handle old = receive(&w);
     send_text(&w, "two", 0);
-    struct api_receipt_handle held = receive(&w);
-    ck_assert_uint_eq(settle_by(&w, API_EXTEND, &old, 0, 0), 0);
-    world_hand_over(&w);
+    struct api_receipt_handle leased = receive(&w);
+    ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &old, 0, 0), 0);
+    world_transfer_leadership(&w);
     world_tick(&w, 1);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 2);
     ck_assert_uint_eq(receive(&w).lease, old.lease + 1);
-    ck_assert_uint_eq(settle_by(&w, API_DELETE, &old, 0, API_ACCEPTS_OVERDUE),
+    ck_assert_uint_eq(settle_by_handle(&w, API_DELETE, &old, 0, API_ACCEPTS_OVERDUE),
                       FAILURE_NO_LEASE);
-    ck_assert_uint_eq(delete_message(&w, &held), 0);
+    ck_assert_uint_eq(delete_message(&w, &leased), 0);
 }
 END_TEST
 
-START_TEST(sessions_and_polls_take_turns)
+START_TEST(sessions_and_long_polls_are_served_round_robin)
 {
     subscribe(&w, 20);
     for (uint64_t conn = 21; conn < 23; conn++) {
-        struct api_request *api_request = call_about(API_RECEIVE, conn, 1);
+        struct api_request *api_request = demo_request(API_RECEIVE, conn, 1);
         api_request->has_wait = true;
         api_request->wait_secs = 20;
-        ck_assert_ptr_null(ask(&w, api_request));
+        ck_assert_ptr_null(execute(&w, api_request));
     }
     for (int i = 0; i < 4; i++)
         send_text(&w, "one", 0);
@@ -384,15 +389,15 @@ START_TEST(sessions_and_polls_take_turns)
 }
 END_TEST
 
-START_TEST(many_leases_that_end_at_once_come_back_in_steps)
+START_TEST(simultaneous_leases_expire_over_several_ticks)
 {
     const struct queue *q = world_queue(&w);
     for (int i = 0; i < 3 * TICK_LEASES_MAX / API_ENTRIES; i++) {
-        struct api_request *api_request = call_about(API_SEND, 1, API_ENTRIES);
+        struct api_request *api_request = demo_request(API_SEND, 1, API_ENTRIES);
         for (int j = 0; j < API_ENTRIES; j++)
             fill_send(&api_request->send[j], "x");
-        rpc_free(&ask(&w, api_request)->rpc);
-        rpc_free(&ask(&w, call_about(API_RECEIVE, 2, API_ENTRIES))->rpc);
+        rpc_free(&execute(&w, api_request)->rpc);
+        rpc_free(&execute(&w, demo_request(API_RECEIVE, 2, API_ENTRIES))->rpc);
     }
     ck_assert_uint_eq(q->counts.leased, 3 * TICK_LEASES_MAX);
     for (uint64_t left = 3; left > 0; left--) {
@@ -402,7 +407,7 @@ START_TEST(many_leases_that_end_at_once_come_back_in_steps)
 }
 END_TEST
 
-START_TEST(all_queues_share_the_steps_in_which_leases_end)
+START_TEST(all_queues_share_the_lease_expiry_limit_of_a_tick)
 {
     create_queue(&w, "other");
     const struct queue *other = state_queue_by_name(w.state, slice_from_text("other"));
@@ -424,7 +429,7 @@ START_TEST(all_queues_share_the_steps_in_which_leases_end)
 }
 END_TEST
 
-START_TEST(a_purge_takes_all_but_dead_letters)
+START_TEST(a_purge_deletes_everything_except_dead_letters)
 {
     set_setting(&w, SETTING_MAX_DELIVERIES, 1);
     send_text(&w, "dead", 0);
@@ -433,27 +438,27 @@ START_TEST(a_purge_takes_all_but_dead_letters)
     ck_assert_uint_gt(receive(&w).lease, 0);
     send_text(&w, "waiting", 0);
     send_text(&w, "delayed", 50);
-    struct api_request *reply = ask(&w, call_about(API_PURGE, 2, 0));
+    struct api_request *reply = execute(&w, demo_request(API_PURGE, 2, 0));
     ck_assert_uint_eq(reply->code, 0);
     rpc_free(&reply->rpc);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 1);
-    reply = ask(&w, call_about(API_PURGE, 2, 0));
+    reply = execute(&w, demo_request(API_PURGE, 2, 0));
     ck_assert_uint_eq(reply->code, FAILURE_PURGED);
     rpc_free(&reply->rpc);
 }
 END_TEST
 
-START_TEST(a_message_that_is_too_long_is_refused_alone_or_with_all)
+START_TEST(an_oversized_message_fails_alone_or_fails_an_atomic_batch)
 {
     set_setting(&w, SETTING_MAX_MESSAGE_BYTES, 1024);
     for (uint8_t flags = 0; flags <= API_IS_ATOMIC; flags += API_IS_ATOMIC) {
-        struct api_request *api_request = call_about(API_SEND, 1, 2);
+        struct api_request *api_request = demo_request(API_SEND, 1, 2);
         api_request->flags = flags;
         for (uint32_t i = 0; i < 2; i++) {
             fill_send(&api_request->send[i], "x");
             api_request->send[i].counted_bytes = 1024 + i;
         }
-        struct api_request *reply = ask(&w, api_request);
+        struct api_request *reply = execute(&w, api_request);
         ck_assert_uint_eq(reply->code, flags == 0 ? 0 : FAILURE_BODY_SIZE);
         ck_assert_uint_eq(reply->results[1].code, FAILURE_BODY_SIZE);
         rpc_free(&reply->rpc);
@@ -462,7 +467,7 @@ START_TEST(a_message_that_is_too_long_is_refused_alone_or_with_all)
 }
 END_TEST
 
-START_TEST(a_subscriber_that_drops_uses_up_deliveries_too)
+START_TEST(a_consumer_logout_counts_towards_max_deliveries)
 {
     set_setting(&w, SETTING_MAX_DELIVERIES, 1);
     subscribe(&w, 20);
@@ -480,33 +485,31 @@ suite_lease(void)
     Suite *suite = suite_create("lease");
     TCase *tc = tcase_create("lease");
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, a_message_is_received_by_one_and_deleted_by_its_handle);
-    tcase_add_test(tc, a_lease_ends_and_its_handle_never_acts_on_the_next_holder);
+    tcase_add_test(tc, a_message_is_leased_once_and_deleted_by_its_handle);
+    tcase_add_test(tc, an_expired_handle_does_not_affect_the_next_lease);
     tcase_add_test(tc, lease_numbers_wrap_around_to_one);
-    tcase_add_test(tc, a_handle_that_is_over_counts_while_nobody_else_got_the_message);
-    tcase_add_test(tc, a_lease_is_extended_renewed_and_given_back);
-    tcase_add_test(tc,
-                   who_waits_is_served_when_a_message_comes_a_delay_or_a_lease_ends);
-    tcase_add_test(
-        tc, who_waits_gets_nothing_when_the_time_is_up_or_the_connection_is_gone);
+    tcase_add_test(tc, an_expired_handle_works_until_the_message_is_redelivered);
+    tcase_add_test(tc, a_lease_can_be_extended_renewed_and_released);
+    tcase_add_test(tc, a_long_poll_completes_on_a_send_delay_end_or_lease_expiry);
+    tcase_add_test(tc, a_long_poll_ends_empty_on_timeout_or_disconnect);
     tcase_add_test(tc, a_long_poll_keeps_its_real_length_while_cluster_time_is_slowed);
-    tcase_add_test(tc, a_queue_that_goes_answers_who_waits);
-    tcase_add_test(tc, a_queue_that_goes_answers_who_purges_it);
-    tcase_add_test(tc, what_is_given_back_is_not_renewed);
-    tcase_add_test(tc, an_answer_has_fewer_messages_when_they_are_long);
+    tcase_add_test(tc, deleting_a_queue_fails_its_long_polls);
+    tcase_add_test(tc, deleting_a_queue_fails_its_pending_purge);
+    tcase_add_test(tc, a_released_lease_is_not_renewed);
+    tcase_add_test(tc, a_reply_has_fewer_messages_when_they_are_large);
     tcase_add_test(tc, a_peek_changes_nothing);
-    tcase_add_test(tc, a_message_is_given_so_many_times_and_dies);
-    tcase_add_test(tc, dead_letters_go_to_another_queue_while_it_is_there);
-    tcase_add_test(tc, each_return_waits_twice_as_long);
-    tcase_add_test(tc, a_queue_counts_returns_to_itself_alone);
-    tcase_add_test(tc, a_handle_is_good_at_the_next_leader);
-    tcase_add_test(tc, leases_of_durability_0_are_passed_on);
-    tcase_add_test(tc, sessions_and_polls_take_turns);
-    tcase_add_test(tc, many_leases_that_end_at_once_come_back_in_steps);
-    tcase_add_test(tc, all_queues_share_the_steps_in_which_leases_end);
-    tcase_add_test(tc, a_purge_takes_all_but_dead_letters);
-    tcase_add_test(tc, a_message_that_is_too_long_is_refused_alone_or_with_all);
-    tcase_add_test(tc, a_subscriber_that_drops_uses_up_deliveries_too);
+    tcase_add_test(tc, a_message_is_dead_lettered_or_discarded_at_max_deliveries);
+    tcase_add_test(tc, dead_letters_go_to_the_configured_queue_while_it_exists);
+    tcase_add_test(tc, the_retry_delay_doubles_up_to_its_maximum);
+    tcase_add_test(tc, the_retry_backoff_restarts_in_the_dead_letter_queue);
+    tcase_add_test(tc, a_handle_stays_valid_after_a_failover);
+    tcase_add_test(tc, leases_of_durability_0_survive_a_leadership_transfer);
+    tcase_add_test(tc, sessions_and_long_polls_are_served_round_robin);
+    tcase_add_test(tc, simultaneous_leases_expire_over_several_ticks);
+    tcase_add_test(tc, all_queues_share_the_lease_expiry_limit_of_a_tick);
+    tcase_add_test(tc, a_purge_deletes_everything_except_dead_letters);
+    tcase_add_test(tc, an_oversized_message_fails_alone_or_fails_an_atomic_batch);
+    tcase_add_test(tc, a_consumer_logout_counts_towards_max_deliveries);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,4 +1,5 @@
-/* Tests of logins: what is handed out to be verified, and what becomes of it. */
+/* Tests logins: the password verifications that the broker requests, and its handling
+ * of their results. */
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/world.h"
 
@@ -49,7 +50,7 @@ START_TEST(a_password_is_verified_against_its_roles_login)
     ck_assert_uint_eq(verify.source[0], 6);
     ck_assert(!broker_take_verify(w.b, &verify));
     broker_verified(w.b, 1, true);
-    broker_verified(w.b, 1, true); /* once more: ignored */
+    broker_verified(w.b, 1, true); /* A second result is ignored. */
     ck_assert_uint_eq(world_drain(&w), 1);
 }
 END_TEST
@@ -58,8 +59,8 @@ START_TEST(a_password_is_wiped_once_it_is_verified)
 {
     struct request *r = named_login(1);
     world_log_in(&w, r, true);
-    struct mail_list chain = {NULL, NULL};
-    struct rpc_msg *rpc = world_rpc(&w, &chain);
+    struct mail_list outgoing = {NULL, NULL};
+    struct rpc_msg *rpc = world_rpc(&w, &outgoing);
     ck_assert_ptr_eq(rpc, &r->rpc);
     char zero[LIMIT_PASSWORD_BYTES] = {0};
     ck_assert_int_eq(memcmp(r->login->password, zero, sizeof zero), 0);
@@ -67,14 +68,15 @@ START_TEST(a_password_is_wiped_once_it_is_verified)
 }
 END_TEST
 
-START_TEST(verdicts_about_connections_that_are_gone_are_ignored)
+START_TEST(results_for_closed_connections_are_ignored)
 {
     world_send(&w, named_login(1));
     world_send(&w, named_login(2));
     struct verify verify;
     ck_assert(broker_take_verify(w.b, &verify));
     broker_handle(w.b, &world_signal(RPC_CLOSED, 1)->rpc);
-    broker_handle(w.b, &world_signal(RPC_CLOSED, 2)->rpc); /* not given yet */
+    /* Its verification has not started. */
+    broker_handle(w.b, &world_signal(RPC_CLOSED, 2)->rpc);
     ck_assert(!broker_take_verify(w.b, &verify));
     broker_verified(w.b, 1, true);
     broker_verified(w.b, 99, false);
@@ -84,18 +86,18 @@ START_TEST(verdicts_about_connections_that_are_gone_are_ignored)
 }
 END_TEST
 
-START_TEST(a_password_that_nobody_had_time_for_is_refused_and_may_come_again)
+START_TEST(a_login_rejected_under_overload_can_be_retried)
 {
     struct request *r = named_login(1);
     world_send(&w, r);
     ck_assert(broker_is_verifying(w.b, 1));
     ck_assert(!broker_is_verifying(w.b, 2));
-    broker_not_verified(w.b, 2); /* nobody */
+    broker_not_verified(w.b, 2); /* An unknown connection. */
     broker_not_verified(w.b, 1);
     ck_assert(!broker_is_verifying(w.b, 1));
-    broker_not_verified(w.b, 1); /* once more: ignored */
-    struct mail_list chain = {NULL, NULL};
-    struct rpc_msg *rpc = world_rpc(&w, &chain);
+    broker_not_verified(w.b, 1); /* A second result is ignored. */
+    struct mail_list outgoing = {NULL, NULL};
+    struct rpc_msg *rpc = world_rpc(&w, &outgoing);
     ck_assert_ptr_eq(rpc, &r->rpc);
     ck_assert_uint_eq(r->reply.code, FAILURE_LOGINS);
     ck_assert_int_eq(r->reply.after, AFTER_CLOSE);
@@ -119,19 +121,19 @@ START_TEST(a_request_before_the_logins_reply_does_nothing)
 }
 END_TEST
 
-START_TEST(a_second_login_closes)
+START_TEST(a_second_login_closes_the_connection)
 {
     world_log_in(&w, named_login(1), true);
     world_drain(&w);
     world_send(&w, named_login(1));
-    struct mail_list chain = {NULL, NULL};
-    struct rpc_msg *rpc = world_rpc(&w, &chain);
+    struct mail_list outgoing = {NULL, NULL};
+    struct rpc_msg *rpc = world_rpc(&w, &outgoing);
     ck_assert_int_eq(rpc->kind, RPC_CLOSE);
     rpc_free(rpc);
 }
 END_TEST
 
-START_TEST(low_codes_are_refused_without_a_look_at_the_password)
+START_TEST(a_malformed_login_is_rejected_without_verifying_the_password)
 {
     for (uint16_t code = FAILURE_JSON; code <= FAILURE_QUEUE_TYPE; code++) {
         struct request *r = named_login(code);
@@ -139,8 +141,8 @@ START_TEST(low_codes_are_refused_without_a_look_at_the_password)
         world_send(&w, r);
         struct verify verify;
         ck_assert(!broker_take_verify(w.b, &verify));
-        struct mail_list chain = {NULL, NULL};
-        struct rpc_msg *rpc = world_rpc(&w, &chain);
+        struct mail_list outgoing = {NULL, NULL};
+        struct rpc_msg *rpc = world_rpc(&w, &outgoing);
         ck_assert_ptr_eq(rpc, &r->rpc);
         ck_assert_uint_eq(r->reply.code, code);
         ck_assert_int_eq(r->reply.after, AFTER_CLOSE);
@@ -149,7 +151,7 @@ START_TEST(low_codes_are_refused_without_a_look_at_the_password)
 }
 END_TEST
 
-START_TEST(a_new_login_is_used_at_once)
+START_TEST(new_credentials_take_effect_immediately)
 {
     struct record_login_set set = {.role = ROLE_PUBLISHER};
     memcpy(set.login.username, "berta", 5);
@@ -162,7 +164,8 @@ START_TEST(a_new_login_is_used_at_once)
     ck_assert(broker_take_verify(w.b, &verify));
     ck_assert_uint_eq(verify.secret->username_size, 5);
     broker_verified(w.b, 1, false);
-    ck_assert_uint_eq(world_drain(&w), 0); /* the refusal rests on the change */
+    /* The rejection waits for the commit of the change. */
+    ck_assert_uint_eq(world_drain(&w), 0);
     world_commit(&w);
     ck_assert_uint_eq(world_drain(&w), 1);
 }
@@ -176,13 +179,12 @@ suite_login(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, a_password_is_verified_against_its_roles_login);
     tcase_add_test(tc, a_password_is_wiped_once_it_is_verified);
-    tcase_add_test(tc, verdicts_about_connections_that_are_gone_are_ignored);
-    tcase_add_test(tc,
-                   a_password_that_nobody_had_time_for_is_refused_and_may_come_again);
+    tcase_add_test(tc, results_for_closed_connections_are_ignored);
+    tcase_add_test(tc, a_login_rejected_under_overload_can_be_retried);
     tcase_add_test(tc, a_request_before_the_logins_reply_does_nothing);
-    tcase_add_test(tc, a_second_login_closes);
-    tcase_add_test(tc, low_codes_are_refused_without_a_look_at_the_password);
-    tcase_add_test(tc, a_new_login_is_used_at_once);
+    tcase_add_test(tc, a_second_login_closes_the_connection);
+    tcase_add_test(tc, a_malformed_login_is_rejected_without_verifying_the_password);
+    tcase_add_test(tc, new_credentials_take_effect_immediately);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,6 +1,6 @@
-/* Random clients against the broker, with all checks: see model.h. A failing seed is
- * put into the list of those that run each time. HF_MODEL_SEEDS runs more, from
- * HF_MODEL_FROM. */
+/* Runs random clients against the broker with all checks enabled (see model.h).
+ * HF_MODEL_SEEDS sets the number of additional seeds, which start at HF_MODEL_FROM. Add
+ * a failing seed to the seeds that always run. */
 #include "tests/unit/broker/model.h"
 #include "tests/unit/broker/suites.h"
 
@@ -11,7 +11,7 @@
 #define CHECK_EVERY 7
 
 static void
-run(uint64_t seed, bool is_loud)
+run(uint64_t seed, bool is_verbose)
 {
     static struct model m;
     model_init(&m, seed);
@@ -22,15 +22,15 @@ run(uint64_t seed, bool is_loud)
         if (fault != NULL)
             ck_abort_msg("seed %llu, event %u: %s", (unsigned long long)seed, i, fault);
         if (i % 1000 == 0) {
-            broker_pause_output(m.world.b, m.is_held = false);
+            broker_pause_output(m.world.b, m.is_paused = false);
             model_settle(&m);
             ck_assert_ptr_null(world_check(&m.world));
         }
     }
-    /* The clients did meet each other. */
+    /* Check that the run exercised deliveries and acks. */
     ck_assert_uint_gt(m.delivered, 100);
     ck_assert_uint_gt(m.acked, 5);
-    if (is_loud)
+    if (is_verbose)
         printf("seed %llu: %zu messages, %llu delivered, %llu acked, %llu resumed, "
                "%llu terms\n",
                (unsigned long long)seed, m.message_count,
@@ -39,7 +39,7 @@ run(uint64_t seed, bool is_loud)
     model_fini(&m);
 }
 
-START_TEST(random_clients_are_never_told_a_lie)
+START_TEST(random_clients_observe_all_guarantees)
 {
     run((uint64_t)_i + 1, false);
 }
@@ -62,7 +62,7 @@ suite_model(void)
     Suite *suite = suite_create("model");
     TCase *tc = tcase_create("model");
     tcase_set_timeout(tc, 120);
-    tcase_add_loop_test(tc, random_clients_are_never_told_a_lie, 0, 20);
+    tcase_add_loop_test(tc, random_clients_observe_all_guarantees, 0, 20);
     suite_add_tcase(suite, tc);
     TCase *more = tcase_create("more");
     tcase_set_timeout(more, 3600);

@@ -1,5 +1,5 @@
-/* Tests of calls about queues. */
-#include "tests/unit/broker/calls.h"
+/* Tests the API requests that create, change, describe, list and delete queues. */
+#include "tests/unit/broker/api_helpers.h"
 #include "tests/unit/broker/suites.h"
 
 #include "base/mem.h"
@@ -11,26 +11,26 @@ static struct world w;
 static void
 setup(void)
 {
-    calls_begin(&w);
+    fixture_begin(&w);
 }
 
 static void
 teardown(void)
 {
-    calls_end(&w);
+    fixture_end(&w);
 }
 
 static struct api_request *
-about(enum api_operation verb, const char *name)
+queue_request(enum api_operation operation, const char *name)
 {
     struct api_request *api_request =
-        api_request_new(verb, 9, slice_from_text(name), 0);
+        api_request_new(operation, 9, slice_from_text(name), 0);
     ck_assert_ptr_nonnull(api_request);
     return api_request;
 }
 
 static void
-name_target(struct api_request *api_request, const char *name)
+set_target(struct api_request *api_request, const char *name)
 {
     api_request->has_dead_letter_queue = true;
     api_request->target_size = (uint8_t)strlen(name);
@@ -40,7 +40,7 @@ name_target(struct api_request *api_request, const char *name)
 static unsigned
 code_of(struct api_request *api_request)
 {
-    struct api_request *reply = ask(&w, api_request);
+    struct api_request *reply = execute(&w, api_request);
     ck_assert_ptr_nonnull(reply);
     unsigned code = reply->code;
     rpc_free(&reply->rpc);
@@ -50,19 +50,20 @@ code_of(struct api_request *api_request)
 static unsigned
 create(const char *name, enum setting_id id, uint64_t value)
 {
-    struct api_request *api_request = about(API_QUEUE_CREATE, name);
+    struct api_request *api_request = queue_request(API_QUEUE_CREATE, name);
     api_request->settings[api_request->setting_count++] =
         (struct api_setting){.id = id, .value = value};
     return code_of(api_request);
 }
 
-START_TEST(a_queue_is_made_once_and_compared_with_what_is_given)
+START_TEST(creation_is_idempotent_unless_the_settings_differ)
 {
-    struct api_request *reply = ask(&w, about(API_QUEUE_CREATE, "Jobs_1.fifo"));
+    struct api_request *reply =
+        execute(&w, queue_request(API_QUEUE_CREATE, "Jobs_1.fifo"));
     ck_assert_uint_eq(reply->code, 0);
     ck_assert(reply->is_new);
     rpc_free(&reply->rpc);
-    reply = ask(&w, about(API_QUEUE_CREATE, "Jobs_1.fifo"));
+    reply = execute(&w, queue_request(API_QUEUE_CREATE, "Jobs_1.fifo"));
     ck_assert_uint_eq(reply->code, 0);
     ck_assert(!reply->is_new);
     rpc_free(&reply->rpc);
@@ -71,7 +72,7 @@ START_TEST(a_queue_is_made_once_and_compared_with_what_is_given)
                       FAILURE_QUEUE_DIFFERS);
     ck_assert_uint_eq(create("other", SETTING_WAIT_SECS, 31), FAILURE_SETTING);
     ck_assert_uint_eq(create("a/b", SETTING_WAIT_SECS, 3), FAILURE_SETTING);
-    struct api_request *api_request = about(API_QUEUE_CREATE, "Jobs_1.fifo");
+    struct api_request *api_request = queue_request(API_QUEUE_CREATE, "Jobs_1.fifo");
     api_request->settings[api_request->setting_count++] =
         (struct api_setting){.id = SETTING_LEASE_SECS, .value = 31, .is_default = true};
     ck_assert_uint_eq(code_of(api_request), 0);
@@ -81,25 +82,26 @@ END_TEST
 START_TEST(creation_is_rejected_when_the_queue_ids_are_exhausted)
 {
     w.state->next_queue = w.other->next_queue = UINT32_MAX - 1;
-    ck_assert_uint_eq(code_of(about(API_QUEUE_CREATE, "last")), 0);
-    ck_assert_uint_eq(code_of(about(API_QUEUE_CREATE, "extra")), FAILURE_QUEUES);
+    ck_assert_uint_eq(code_of(queue_request(API_QUEUE_CREATE, "last")), 0);
+    ck_assert_uint_eq(code_of(queue_request(API_QUEUE_CREATE, "extra")),
+                      FAILURE_QUEUES);
 }
 END_TEST
 
-START_TEST(what_is_set_is_shown)
+START_TEST(get_returns_the_changed_settings_and_the_counts)
 {
     ck_assert_uint_eq(create("dead", SETTING_WAIT_SECS, 3), 0);
     world_tick(&w, 5000);
-    struct api_request *api_request = about(API_QUEUE_SET, "demo");
+    struct api_request *api_request = queue_request(API_QUEUE_SET, "demo");
     api_request->settings[api_request->setting_count++] =
         (struct api_setting){.id = SETTING_MAX_DELIVERIES, .value = 3};
-    name_target(api_request, "dead");
+    set_target(api_request, "dead");
     ck_assert_uint_eq(code_of(api_request), 0);
     send_text(&w, "one", 0);
     send_text(&w, "two", 60);
     send_text(&w, "three", 0);
     (void)receive(&w);
-    struct api_request *reply = ask(&w, about(API_QUEUE_GET, "demo"));
+    struct api_request *reply = execute(&w, queue_request(API_QUEUE_GET, "demo"));
     const struct api_queue *info = reply->info;
     ck_assert_uint_eq(info->settings[SETTING_MAX_DELIVERIES], 3);
     ck_assert_str_eq(info->dead_letter_queue, "dead");
@@ -109,43 +111,46 @@ START_TEST(what_is_set_is_shown)
     ck_assert_uint_eq(info->in_flight, 1);
     ck_assert_uint_eq(info->dead, 0);
     rpc_free(&reply->rpc);
-    api_request = about(API_QUEUE_SET, "demo");
-    name_target(api_request, "");
+    api_request = queue_request(API_QUEUE_SET, "demo");
+    set_target(api_request, "");
     ck_assert_uint_eq(code_of(api_request), 0);
-    reply = ask(&w, about(API_QUEUE_GET, "demo"));
+    reply = execute(&w, queue_request(API_QUEUE_GET, "demo"));
     ck_assert_str_eq(reply->info->dead_letter_queue, "");
     rpc_free(&reply->rpc);
 }
 END_TEST
 
-START_TEST(what_is_not_there_or_does_not_fit_is_refused)
+START_TEST(unknown_queues_and_invalid_changes_are_rejected)
 {
     static const char *const targets[] = {"nowhere", "demo"};
     for (int i = 0; i < 2; i++) {
-        struct api_request *api_request = about(API_QUEUE_SET, "demo");
-        name_target(api_request, targets[i]);
+        struct api_request *api_request = queue_request(API_QUEUE_SET, "demo");
+        set_target(api_request, targets[i]);
         ck_assert_uint_eq(code_of(api_request), FAILURE_NO_TARGET);
     }
-    for (int verb = API_QUEUE_SET; verb <= API_QUEUE_SOURCES; verb++)
-        if (verb != API_QUEUE_LIST)
-            ck_assert_uint_eq(code_of(about((enum api_operation)verb, "nowhere")),
-                              FAILURE_NO_QUEUE);
+    for (int operation = API_QUEUE_SET; operation <= API_QUEUE_SOURCES; operation++)
+        if (operation != API_QUEUE_LIST)
+            ck_assert_uint_eq(
+                code_of(queue_request((enum api_operation)operation, "nowhere")),
+                FAILURE_NO_QUEUE);
     send_text(&w, "one", 0);
-    struct api_request *api_request = about(API_QUEUE_SET, "demo");
+    struct api_request *api_request = queue_request(API_QUEUE_SET, "demo");
     api_request->settings[api_request->setting_count++] =
         (struct api_setting){.id = SETTING_KEY_MODE, .value = KEY_MODE_FAIR};
-    ck_assert_uint_eq(code_of(api_request), FAILURE_SETTING); /* it is not empty */
-    ck_assert_uint_eq(code_of(about(API_QUEUE_DELETE, "demo")), 0);
-    ck_assert_uint_eq(code_of(about(API_QUEUE_GET, "demo")), FAILURE_NO_QUEUE);
+    /* The queue is not empty. */
+    ck_assert_uint_eq(code_of(api_request), FAILURE_SETTING);
+    ck_assert_uint_eq(code_of(queue_request(API_QUEUE_DELETE, "demo")), 0);
+    ck_assert_uint_eq(code_of(queue_request(API_QUEUE_GET, "demo")), FAILURE_NO_QUEUE);
 }
 END_TEST
 
-/* Names with blanks between, and a + when there are more. */
+/* Checks the listed names. Each name is followed by a space, and a final + means that
+ * there are more. */
 static void
 assert_listed(struct api_request *api_request, const char *wanted)
 {
     struct bytes out = {0};
-    struct api_request *reply = ask(&w, api_request);
+    struct api_request *reply = execute(&w, api_request);
     struct reader r = reader_of(slice_of(reply->names.data, reply->names.size));
     while (reader_left(&r) > 0) {
         uint8_t size = read_u8(&r);
@@ -162,7 +167,7 @@ assert_listed(struct api_request *api_request, const char *wanted)
 static struct api_request *
 list(const char *prefix, const char *after, uint32_t count)
 {
-    struct api_request *api_request = about(API_QUEUE_LIST, "");
+    struct api_request *api_request = queue_request(API_QUEUE_LIST, "");
     api_request->prefix_size = (uint8_t)strlen(prefix);
     memcpy(api_request->prefix, prefix, api_request->prefix_size);
     api_request->after_size = (uint8_t)strlen(after);
@@ -171,7 +176,7 @@ list(const char *prefix, const char *after, uint32_t count)
     return api_request;
 }
 
-START_TEST(queues_are_listed_by_name_in_pages_to_those_who_may_see_them)
+START_TEST(listing_is_sorted_paginated_and_filtered_by_permissions)
 {
     static const char *const names[] = {"b", "ab", "a", "abc", "B"};
     for (int i = 0; i < 5; i++)
@@ -196,16 +201,16 @@ START_TEST(queues_are_listed_by_name_in_pages_to_those_who_may_see_them)
 }
 END_TEST
 
-START_TEST(a_queue_knows_whose_dead_letters_come_to_it)
+START_TEST(a_dead_letter_queue_lists_its_source_queues)
 {
     for (int i = 0; i < 3; i++) {
         char name[] = {(char)('a' + i), 0};
-        struct api_request *api_request = about(API_QUEUE_CREATE, name);
-        name_target(api_request, i == 1 ? "" : "demo");
+        struct api_request *api_request = queue_request(API_QUEUE_CREATE, name);
+        set_target(api_request, i == 1 ? "" : "demo");
         ck_assert_uint_eq(code_of(api_request), 0);
     }
-    assert_listed(about(API_QUEUE_SOURCES, "demo"), "a c ");
-    assert_listed(about(API_QUEUE_SOURCES, "a"), "");
+    assert_listed(queue_request(API_QUEUE_SOURCES, "demo"), "a c ");
+    assert_listed(queue_request(API_QUEUE_SOURCES, "a"), "");
 }
 END_TEST
 
@@ -215,12 +220,12 @@ suite_queues(void)
     Suite *suite = suite_create("queues");
     TCase *tc = tcase_create("queues");
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, a_queue_is_made_once_and_compared_with_what_is_given);
+    tcase_add_test(tc, creation_is_idempotent_unless_the_settings_differ);
     tcase_add_test(tc, creation_is_rejected_when_the_queue_ids_are_exhausted);
-    tcase_add_test(tc, what_is_set_is_shown);
-    tcase_add_test(tc, what_is_not_there_or_does_not_fit_is_refused);
-    tcase_add_test(tc, queues_are_listed_by_name_in_pages_to_those_who_may_see_them);
-    tcase_add_test(tc, a_queue_knows_whose_dead_letters_come_to_it);
+    tcase_add_test(tc, get_returns_the_changed_settings_and_the_counts);
+    tcase_add_test(tc, unknown_queues_and_invalid_changes_are_rejected);
+    tcase_add_test(tc, listing_is_sorted_paginated_and_filtered_by_permissions);
+    tcase_add_test(tc, a_dead_letter_queue_lists_its_source_queues);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,4 +1,4 @@
-/* Tests of the replays, redrives and dead letters of subscriptions. */
+/* Tests the replays, redrives and dead letters of subscriptions. */
 #include "broker/internal.h"
 #include "tests/unit/broker/news.h"
 #include "tests/unit/broker/suites.h"
@@ -15,7 +15,7 @@ static void
 teardown(void)
 {
     news_check_snapshot(&n);
-    calls_end(&n.w);
+    fixture_end(&n.w);
 }
 
 static const struct task_spec REPLAY = {.kind = TASK_REPLAY, .from_ms = WORLD_WALL_MS};
@@ -30,7 +30,7 @@ expect(enum task_state state, uint64_t moved, unsigned failure)
     ck_assert_uint_eq(task->failure, failure);
 }
 
-/* So many are in the archive, and not in the subscription. */
+/* Publishes count messages that reach the archive but not the subscription. */
 static void
 archive(int count)
 {
@@ -44,10 +44,10 @@ archive(int count)
 static void
 fail_on(int messages)
 {
-    news_pass(&n, 8);
+    news_advance(&n, 8);
     for (int i = 0; i < 5 * messages; i++) {
         struct api_receipt_handle handle = receive(&n.w);
-        ck_assert_uint_eq(settle_by(&n.w, API_EXTEND, &handle, 0, 0), 0);
+        ck_assert_uint_eq(settle_by_handle(&n.w, API_EXTEND, &handle, 0, 0), 0);
     }
 }
 
@@ -57,7 +57,7 @@ dead_letters(void)
     return news_queue(&n, "demo.dlq")->counts.messages;
 }
 
-START_TEST(P2_a_range_has_its_beginning_and_not_its_end)
+START_TEST(P2_a_range_includes_its_start_and_excludes_its_end)
 {
     for (int i = 0; i < 5; i++)
         archive(1);
@@ -77,7 +77,7 @@ END_TEST
 START_TEST(a_replay_is_rejected_if_its_range_is_reversed_after_clamping)
 {
     archive(1);
-    n.w.wall_ms += 8 * HOUR_MS; /* cluster time has not followed yet */
+    n.w.wall_ms += 8 * HOUR_MS; /* Cluster time has not followed yet. */
     world_tick(&n.w, 1);
     uint64_t now_ms = broker_cluster_time_ms(n.w.b);
     struct task_spec spec = {.kind = TASK_REPLAY, .from_ms = now_ms + 500};
@@ -91,13 +91,13 @@ START_TEST(a_replay_is_rejected_if_its_range_is_reversed_after_clamping)
 }
 END_TEST
 
-START_TEST(P4_a_replay_waits_for_a_message_that_is_still_there)
+START_TEST(P4_a_replay_waits_for_a_message_that_is_still_queued)
 {
     archive(1);
     news_publish_many(&n, 2);
     archive(1);
     ck_assert_uint_eq(news_start(&n, REPLAY), 0);
-    news_pass(&n, 50);
+    news_advance(&n, 50);
     expect(TASK_RUNNING, 1, 0);
     ck_assert_uint_eq(n.read_bytes, n.w.archive.size);
     const struct queue *q = world_queue(&n.w);
@@ -114,35 +114,36 @@ START_TEST(an_old_handle_does_not_act_on_the_replayed_copy)
     for (int round = 0; round < 2; round++) {
         ck_assert_uint_eq(delete_message(&n.w, &old), 0);
         ck_assert_uint_eq(news_start(&n, REPLAY), 0);
-        news_pass(&n, 8);
+        news_advance(&n, 8);
         struct api_receipt_handle handle = receive(&n.w);
         ck_assert_uint_eq(delete_message(&n.w, &old), FAILURE_NO_LEASE);
-        ck_assert_uint_eq(settle_by(&n.w, API_DELETE, &old, 0, API_ACCEPTS_OLD_HANDLE),
-                          FAILURE_NO_LEASE);
+        ck_assert_uint_eq(
+            settle_by_handle(&n.w, API_DELETE, &old, 0, API_ACCEPTS_OLD_HANDLE),
+            FAILURE_NO_LEASE);
         old = handle;
     }
 }
 END_TEST
 
-START_TEST(P5_a_replay_leaves_room_for_new_messages)
+START_TEST(P5_a_replay_leaves_capacity_for_new_messages)
 {
     archive(REPLAY_WAITING_MESSAGES + 500);
     ck_assert_uint_eq(news_start(&n, REPLAY), 0);
-    news_pass(&n, 50);
+    news_advance(&n, 50);
     expect(TASK_RUNNING, REPLAY_WAITING_MESSAGES, 0);
     news_publish_many(&n, 1);
     ck_assert_uint_eq(world_queue(&n.w)->counts.messages, REPLAY_WAITING_MESSAGES + 1);
 }
 END_TEST
 
-START_TEST(P7_the_next_leader_goes_on_from_what_is_committed)
+START_TEST(P7_the_next_leader_resumes_from_the_committed_position)
 {
     struct task_spec spec = REPLAY;
     spec.rate = 10;
     archive(6);
     ck_assert_uint_eq(news_start(&n, spec), 0);
     for (uint64_t round = 1; round <= 3; round++) {
-        news_pass(&n, 3);
+        news_advance(&n, 3);
         news_check_snapshot(&n);
         world_tick(&n.w, 100);
         expect(TASK_RUNNING, round + 1, 0);
@@ -153,13 +154,14 @@ START_TEST(P7_the_next_leader_goes_on_from_what_is_committed)
 }
 END_TEST
 
-START_TEST(P8_a_time_is_found_without_reading_the_archive_through)
+START_TEST(P8_a_time_is_found_without_scanning_the_archive)
 {
     for (int hour = 0; hour < 50; hour++) {
         archive(2);
         world_tick(&n.w, HOUR_MS);
     }
-    set_setting(&n.w, SETTING_RETENTION_SECS, 60); /* counts from the replay */
+    /* Retention counts from the replay. */
+    set_setting(&n.w, SETTING_RETENTION_SECS, 60);
     struct task_spec spec = {.kind = TASK_REPLAY,
                              .from_ms = WORLD_WALL_MS + 30 * HOUR_MS,
                              .before_ms = WORLD_WALL_MS + 31 * HOUR_MS};
@@ -169,7 +171,7 @@ START_TEST(P8_a_time_is_found_without_reading_the_archive_through)
 }
 END_TEST
 
-START_TEST(P9_a_dry_replay_counts_and_gives_nothing)
+START_TEST(P9_a_dry_replay_counts_without_delivering)
 {
     struct task_spec spec = {.kind = TASK_DRY_REPLAY, .from_ms = WORLD_WALL_MS};
     archive(3000);
@@ -178,14 +180,14 @@ START_TEST(P9_a_dry_replay_counts_and_gives_nothing)
     expect(TASK_FINISHED, 3000, 0);
     spec.key = slice_from_text("another");
     ck_assert_uint_eq(news_start(&n, spec), 0);
-    news_pass(&n, 8);
+    news_advance(&n, 8);
     expect(TASK_FINISHED, 0, 0);
 }
 END_TEST
 
 static const size_t DAMAGED_AT[] = {0, 1, 3, 4, 20, 70, 150};
 
-START_TEST(damaged_bytes_are_given_to_nobody_and_the_replay_goes_on_after_their_repair)
+START_TEST(corrupt_data_is_not_delivered_and_the_replay_resumes_after_repair)
 {
     archive(3);
     size_t at = n.w.archive.size / 3 + DAMAGED_AT[_i];
@@ -203,16 +205,16 @@ START_TEST(S1_a_replay_fails_when_the_archive_cannot_be_read_or_is_dropped)
     archive(3);
     n.is_lost = true;
     ck_assert_uint_eq(news_start(&n, REPLAY), 0);
-    news_pass(&n, TASK_STALL_TIMEOUT_MS / 100 + 10);
+    news_advance(&n, TASK_STALL_TIMEOUT_MS / 100 + 10);
     expect(TASK_FAILED, 0, FAILURE_ARCHIVE_READ);
     ck_assert_uint_eq(news_start(&n, REPLAY), 0);
     ck_assert_uint_gt(broker_trim_archives(n.w.b, 1), 0);
-    news_pass(&n, 1);
+    news_advance(&n, 1);
     expect(TASK_FAILED, 0, FAILURE_ARCHIVE_GONE);
 }
 END_TEST
 
-START_TEST(L2_the_runs_of_a_day_are_counted_whoever_leads)
+START_TEST(L2_daily_task_limits_survive_a_failover)
 {
     const struct task_spec move = {.kind = TASK_MOVE};
     set_setting(&n.w, SETTING_MAX_REPLAYS_PER_DAY, 2);
@@ -221,11 +223,11 @@ START_TEST(L2_the_runs_of_a_day_are_counted_whoever_leads)
         ck_assert_uint_eq(news_start(&n, REPLAY), 0);
         ck_assert_uint_eq(news_start(&n, REPLAY), FAILURE_TASK_RUNNING);
         ck_assert_uint_eq(news_start(&n, REDRIVE), 0);
-        news_pass(&n, 1);
+        news_advance(&n, 1);
         ck_assert_uint_eq(news_start(&n, REPLAY), 0);
         news_check_snapshot(&n);
         world_fail_over(&n.w);
-        news_pass(&n, 1);
+        news_advance(&n, 1);
         ck_assert_uint_eq(news_start(&n, REPLAY), FAILURE_DAY_LIMIT);
         ck_assert_uint_eq(news_start(&n, REDRIVE), FAILURE_DAY_LIMIT);
         ck_assert_uint_eq(broker_start_task(n.w.b, news_queue(&n, "demo.dlq"), &move),
@@ -235,7 +237,7 @@ START_TEST(L2_the_runs_of_a_day_are_counted_whoever_leads)
 }
 END_TEST
 
-START_TEST(D7_a_dead_letter_is_kept_from_its_death)
+START_TEST(D7_dead_letter_retention_starts_at_dead_lettering)
 {
     set_setting(&n.w, SETTING_DLQ_RETENTION_SECS, 7200);
     news_publish_many(&n, 1);
@@ -260,7 +262,7 @@ START_TEST(a_broken_handler_does_not_fill_the_node_with_dead_letters)
 }
 END_TEST
 
-START_TEST(R3_a_redrive_of_some_happens_whole_or_not_at_all)
+START_TEST(R3_a_limited_redrive_is_atomic)
 {
     const struct task_spec some = {.kind = TASK_REDRIVE, .max = 2};
     news_publish_many(&n, 4);
@@ -275,7 +277,7 @@ START_TEST(R3_a_redrive_of_some_happens_whole_or_not_at_all)
 }
 END_TEST
 
-START_TEST(a_dead_letter_and_its_replayed_copy_become_one_where_they_meet)
+START_TEST(a_dead_letter_and_its_replayed_copy_are_merged)
 {
     news_publish_many(&n, 2);
     fail_on(2);
@@ -288,14 +290,14 @@ START_TEST(a_dead_letter_and_its_replayed_copy_become_one_where_they_meet)
 }
 END_TEST
 
-START_TEST(dead_letters_cannot_be_led_back_past_a_pause_or_a_limit)
+START_TEST(a_dlq_cannot_dead_letter_into_its_subscription)
 {
     struct api_request *api_request =
         api_request_new(API_QUEUE_SET, 1, slice_from_text("demo.dlq"), 0);
     api_request->has_dead_letter_queue = true;
     api_request->target_size = 4;
     memcpy(api_request->target, "demo", api_request->target_size);
-    ck_assert_uint_eq(ask(&n.w, api_request)->code, FAILURE_IN_USE);
+    ck_assert_uint_eq(execute(&n.w, api_request)->code, FAILURE_IN_USE);
     rpc_free(&api_request->rpc);
 }
 END_TEST
@@ -311,7 +313,7 @@ START_TEST(another_setting_leaves_the_retention_of_dead_letters_alone)
 }
 END_TEST
 
-START_TEST(a_redrive_of_some_does_not_search_all_dead_letters_at_once)
+START_TEST(a_limited_redrive_has_a_scan_limit)
 {
     const struct task_spec some = {
         .kind = TASK_REDRIVE, .max = 1, .key = slice_from_text("absent")};
@@ -330,19 +332,19 @@ START_TEST(a_redrive_of_some_does_not_search_all_dead_letters_at_once)
 }
 END_TEST
 
-START_TEST(a_replay_rests_while_the_broker_is_quiet)
+START_TEST(a_replay_pauses_while_the_broker_is_quiet)
 {
     archive(2);
     broker_set_quiet(n.w.b, true);
     ck_assert_uint_eq(news_start(&n, REPLAY), 0);
-    news_pass(&n, 50);
+    news_advance(&n, 50);
     expect(TASK_RUNNING, 0, 0);
     broker_set_quiet(n.w.b, false);
     ck_assert_str_eq(news_consume(&n), "r1 r2");
 }
 END_TEST
 
-START_TEST(a_replay_does_not_need_the_segment_behind_its_range)
+START_TEST(a_replay_does_not_need_the_segment_after_its_range)
 {
     struct task_spec spec = REPLAY;
     spec.before_ms = WORLD_WALL_MS + HOUR_MS;
@@ -357,26 +359,26 @@ START_TEST(a_replay_does_not_need_the_segment_behind_its_range)
 }
 END_TEST
 
-START_TEST(waiting_for_room_after_one_failed_read_does_not_fail_a_replay)
+START_TEST(waiting_for_capacity_after_a_failed_read_does_not_fail_a_replay)
 {
     set_setting(&n.w, SETTING_MAX_MESSAGES, 2);
     archive(1);
     n.is_lost = true;
     ck_assert_uint_eq(news_start(&n, REPLAY), 0);
-    news_pass(&n, 2);
+    news_advance(&n, 2);
     n.is_lost = false;
     if (_i == 0)
         news_publish_many(&n, 1);
     else
         broker_set_disk_space(n.w.b, false);
-    news_pass(&n, TASK_STALL_TIMEOUT_MS / 100 + 10);
+    news_advance(&n, TASK_STALL_TIMEOUT_MS / 100 + 10);
     broker_set_disk_space(n.w.b, true);
     (void)news_consume(&n);
     expect(TASK_FINISHED, 1, 0);
 }
 END_TEST
 
-START_TEST(dry_replays_leave_most_reads_to_those_who_deliver)
+START_TEST(dry_replays_do_not_starve_real_replays_of_reads)
 {
     const struct task_spec dry = {.kind = TASK_DRY_REPLAY, .from_ms = WORLD_WALL_MS};
     struct archive_read read;
@@ -388,7 +390,7 @@ START_TEST(dry_replays_leave_most_reads_to_those_who_deliver)
     world_tick(&n.w, 100);
     world_commit(&n.w);
     while (broker_take_archive_read(n.w.b, &read))
-        ; /* and they stay under way */
+        ; /* These reads remain pending. */
     ck_assert_uint_eq(news_start(&n, REPLAY), 0);
     ck_assert_str_eq(news_consume(&n), "r1");
 }
@@ -400,31 +402,31 @@ suite_replay(void)
     Suite *suite = suite_create("replay");
     TCase *tc = tcase_create("replay");
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, P2_a_range_has_its_beginning_and_not_its_end);
+    tcase_add_test(tc, P2_a_range_includes_its_start_and_excludes_its_end);
     tcase_add_test(tc, a_replay_is_rejected_if_its_range_is_reversed_after_clamping);
-    tcase_add_test(tc, P4_a_replay_waits_for_a_message_that_is_still_there);
+    tcase_add_test(tc, P4_a_replay_waits_for_a_message_that_is_still_queued);
     tcase_add_test(tc, an_old_handle_does_not_act_on_the_replayed_copy);
-    tcase_add_test(tc, P5_a_replay_leaves_room_for_new_messages);
-    tcase_add_test(tc, P7_the_next_leader_goes_on_from_what_is_committed);
-    tcase_add_test(tc, P8_a_time_is_found_without_reading_the_archive_through);
-    tcase_add_test(tc, P9_a_dry_replay_counts_and_gives_nothing);
+    tcase_add_test(tc, P5_a_replay_leaves_capacity_for_new_messages);
+    tcase_add_test(tc, P7_the_next_leader_resumes_from_the_committed_position);
+    tcase_add_test(tc, P8_a_time_is_found_without_scanning_the_archive);
+    tcase_add_test(tc, P9_a_dry_replay_counts_without_delivering);
     tcase_add_loop_test(
-        tc, damaged_bytes_are_given_to_nobody_and_the_replay_goes_on_after_their_repair,
-        0, sizeof DAMAGED_AT / sizeof DAMAGED_AT[0]);
+        tc, corrupt_data_is_not_delivered_and_the_replay_resumes_after_repair, 0,
+        sizeof DAMAGED_AT / sizeof DAMAGED_AT[0]);
     tcase_add_test(tc, S1_a_replay_fails_when_the_archive_cannot_be_read_or_is_dropped);
-    tcase_add_test(tc, L2_the_runs_of_a_day_are_counted_whoever_leads);
-    tcase_add_test(tc, D7_a_dead_letter_is_kept_from_its_death);
+    tcase_add_test(tc, L2_daily_task_limits_survive_a_failover);
+    tcase_add_test(tc, D7_dead_letter_retention_starts_at_dead_lettering);
     tcase_add_test(tc, a_broken_handler_does_not_fill_the_node_with_dead_letters);
-    tcase_add_test(tc, R3_a_redrive_of_some_happens_whole_or_not_at_all);
-    tcase_add_test(tc, a_dead_letter_and_its_replayed_copy_become_one_where_they_meet);
-    tcase_add_test(tc, dead_letters_cannot_be_led_back_past_a_pause_or_a_limit);
+    tcase_add_test(tc, R3_a_limited_redrive_is_atomic);
+    tcase_add_test(tc, a_dead_letter_and_its_replayed_copy_are_merged);
+    tcase_add_test(tc, a_dlq_cannot_dead_letter_into_its_subscription);
     tcase_add_test(tc, another_setting_leaves_the_retention_of_dead_letters_alone);
-    tcase_add_test(tc, a_redrive_of_some_does_not_search_all_dead_letters_at_once);
-    tcase_add_test(tc, a_replay_rests_while_the_broker_is_quiet);
-    tcase_add_test(tc, a_replay_does_not_need_the_segment_behind_its_range);
+    tcase_add_test(tc, a_limited_redrive_has_a_scan_limit);
+    tcase_add_test(tc, a_replay_pauses_while_the_broker_is_quiet);
+    tcase_add_test(tc, a_replay_does_not_need_the_segment_after_its_range);
     tcase_add_loop_test(
-        tc, waiting_for_room_after_one_failed_read_does_not_fail_a_replay, 0, 2);
-    tcase_add_test(tc, dry_replays_leave_most_reads_to_those_who_deliver);
+        tc, waiting_for_capacity_after_a_failed_read_does_not_fail_a_replay, 0, 2);
+    tcase_add_test(tc, dry_replays_do_not_starve_real_replays_of_reads);
     suite_add_tcase(suite, tc);
     return suite;
 }

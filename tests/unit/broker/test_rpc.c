@@ -1,4 +1,4 @@
-/* Tests of parcels: what a parcel owns goes with it. */
+/* Tests the allocation and freeing of RPC messages, and the table of failure codes. */
 #include "rpc/rpc.h"
 
 #include "tests/unit/broker/suites.h"
@@ -21,7 +21,7 @@ START_TEST(a_request_keeps_its_context_and_its_fields)
 }
 END_TEST
 
-START_TEST(a_request_without_memory_is_null_and_leaks_nothing)
+START_TEST(allocation_failure_returns_null_and_leaks_nothing)
 {
     for (uint64_t nth = 1; nth <= 2; nth++) {
         mem_fail_at(nth);
@@ -34,7 +34,7 @@ START_TEST(a_request_without_memory_is_null_and_leaks_nothing)
 }
 END_TEST
 
-START_TEST(a_rpc_gives_its_bodies_back)
+START_TEST(freeing_an_rpc_message_releases_its_bodies)
 {
     struct blob *body = blob_copy(slice_from_text("hello"));
     static const enum rpc_kind kinds[] = {RPC_LOGIN, RPC_PUBLISH, RPC_ADMIN,
@@ -65,17 +65,19 @@ START_TEST(a_rpc_gives_its_bodies_back)
 }
 END_TEST
 
-START_TEST(a_failure_has_one_number_a_kind_and_a_text)
+START_TEST(each_failure_has_a_unique_code_a_kind_and_a_text)
 {
 #define FAILURE_NUMBER(name, number, kind, text) number,
     static const unsigned numbers[] = {FAILURES(FAILURE_NUMBER)};
     unsigned before = FAILURE_FIRST - 1;
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; before = numbers[i++])
-        ck_assert_uint_lt(before, numbers[i]); /* ascending: none stands twice */
+        /* Strictly ascending codes are unique. */
+        ck_assert_uint_lt(before, numbers[i]);
     ck_assert_uint_lt(before, FAILURE_END);
     ck_assert_str_eq(failure_text(100), "Invalid json.");
     ck_assert_int_eq(failure_kind(210), FAILURE_KIND_FULL);
-    ck_assert_int_eq(failure_kind(999), FAILURE_KIND_SERVER); /* of a newer server */
+    /* A code from a newer server. */
+    ck_assert_int_eq(failure_kind(999), FAILURE_KIND_SERVER);
     ck_assert_str_eq(failure_text(999), "Unknown failure.");
 }
 END_TEST
@@ -83,12 +85,12 @@ END_TEST
 Suite *
 suite_rpc(void)
 {
-    Suite *suite = suite_create("parcel");
-    TCase *tc = tcase_create("parcel");
+    Suite *suite = suite_create("rpc");
+    TCase *tc = tcase_create("rpc");
     tcase_add_test(tc, a_request_keeps_its_context_and_its_fields);
-    tcase_add_test(tc, a_request_without_memory_is_null_and_leaks_nothing);
-    tcase_add_test(tc, a_rpc_gives_its_bodies_back);
-    tcase_add_test(tc, a_failure_has_one_number_a_kind_and_a_text);
+    tcase_add_test(tc, allocation_failure_returns_null_and_leaks_nothing);
+    tcase_add_test(tc, freeing_an_rpc_message_releases_its_bodies);
+    tcase_add_test(tc, each_failure_has_a_unique_code_a_kind_and_a_text);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,6 +1,5 @@
-/* Tests of SEND: what goes along with a message, sending one again, and how long the
- * queue keeps it. */
-#include "tests/unit/broker/calls.h"
+/* Tests API_SEND: message attributes, deduplication and retention. */
+#include "tests/unit/broker/api_helpers.h"
 #include "tests/unit/broker/suites.h"
 
 #include <stdio.h>
@@ -11,28 +10,28 @@ static struct world w;
 static void
 setup(void)
 {
-    calls_begin(&w);
+    fixture_begin(&w);
 }
 
 static void
 teardown(void)
 {
-    calls_end(&w);
+    fixture_end(&w);
 }
 
 static void
 send_with_attributes(const char *text, const char *key, const char *attributes)
 {
-    struct api_request *api_request = call_about(API_SEND, 1, 1);
+    struct api_request *api_request = demo_request(API_SEND, 1, 1);
     struct api_send *send = &api_request->send[0];
-    char behind[64];
-    (void)snprintf(behind, sizeof behind, "%s%s", key, attributes);
-    send->publish.body = world_body(text, behind);
+    char suffix[64];
+    (void)snprintf(suffix, sizeof suffix, "%s%s", key, attributes);
+    send->publish.body = world_body(text, suffix);
     send->publish.fields.type = 1;
     send->publish.fields.key_size = (uint8_t)strlen(key);
     send->attributes_size = (uint32_t)strlen(attributes);
     send->attributes_kind = ATTRIBUTES_SQS;
-    struct api_request *reply = ask(&w, api_request);
+    struct api_request *reply = execute(&w, api_request);
     ck_assert_uint_eq(reply->code + reply->results[0].code, 0);
     rpc_free(&reply->rpc);
 }
@@ -40,7 +39,7 @@ send_with_attributes(const char *text, const char *key, const char *attributes)
 static void
 check_received(const char *text, const char *key, const char *attributes)
 {
-    struct api_request *reply = ask(&w, call_about(API_RECEIVE, 2, 1));
+    struct api_request *reply = execute(&w, demo_request(API_RECEIVE, 2, 1));
     ck_assert_uint_eq(reply->message_count, 1);
     const struct api_message *m = &reply->messages[0];
     const uint8_t *at = m->body->data;
@@ -55,7 +54,7 @@ check_received(const char *text, const char *key, const char *attributes)
     rpc_free(&reply->rpc);
 }
 
-START_TEST(attributes_come_back_as_they_were_also_from_the_next_leader)
+START_TEST(attributes_survive_a_leadership_transfer)
 {
     set_setting(&w, SETTING_DEFAULT_DURABILITY, (uint64_t)_i);
     send_with_attributes("one", "key", "color=red");
@@ -63,18 +62,19 @@ START_TEST(attributes_come_back_as_they_were_also_from_the_next_leader)
     send_with_attributes("three", "key", "");
     send_with_attributes("four", "", "size=4");
     check_received("one", "key", "color=red");
-    world_hand_over(&w);
+    world_transfer_leadership(&w);
     check_received("two", "", "color=blue");
     check_received("three", "key", "");
     check_received("four", "", "size=4");
 }
 END_TEST
 
-/* Doors check these themselves: one that forgets it must not stop the leader. */
-START_TEST(fields_that_are_wrong_are_refused)
+/* The protocol handlers validate these fields. A missing check there must not crash the
+ * leader. */
+START_TEST(invalid_fields_are_rejected)
 {
     for (int i = 0; i < 5; i++) {
-        struct api_request *api_request = call_about(API_SEND, 1, 1);
+        struct api_request *api_request = demo_request(API_SEND, 1, 1);
         struct api_send *send = &api_request->send[0];
         fill_send(send, "one");
         if (i == 0)
@@ -84,11 +84,11 @@ START_TEST(fields_that_are_wrong_are_refused)
         else if (i == 2)
             send->publish.fields.key_size = 4;
         else if (i == 3)
-            send->attributes_size = 2; /* whose? */
+            send->attributes_size = 2; /* The kind of the attributes is not set. */
         else
             send->publish.fields.delay_secs = LIMIT_SCHEDULE_SECS + 1;
         send->has_delay = true;
-        struct api_request *reply = ask(&w, api_request);
+        struct api_request *reply = execute(&w, api_request);
         ck_assert_uint_eq(reply->results[0].code, FAILURE_INTERNAL);
         rpc_free(&reply->rpc);
     }
@@ -96,16 +96,17 @@ START_TEST(fields_that_are_wrong_are_refused)
 }
 END_TEST
 
-/* Gives the id that it is answered with; zero when it is refused. */
+/* Sends a message with a deduplication id. Returns the id in the reply, which is zero
+ * after a rejection. */
 static struct uuid
-send_again(const char *text, const char *dedup)
+send_with_dedup_id(const char *text, const char *dedup)
 {
-    struct api_request *api_request = call_about(API_SEND, 1, 1);
+    struct api_request *api_request = demo_request(API_SEND, 1, 1);
     struct api_send *send = &api_request->send[0];
     fill_send(send, text);
     send->dedup_size = (uint8_t)strlen(dedup);
     memcpy(send->dedup, dedup, send->dedup_size);
-    struct api_request *reply = ask(&w, api_request);
+    struct api_request *reply = execute(&w, api_request);
     ck_assert_uint_eq(reply->code, 0);
     struct uuid id = reply->results[0].id;
     ck_assert_uint_eq(reply->results[0].sequence, uuid7_sequence(&id));
@@ -115,36 +116,37 @@ send_again(const char *text, const char *dedup)
 
 #define IS_SAME(a, b) (uuid_compare(&(a), &(b)) == 0)
 
-START_TEST(a_message_that_is_sent_again_is_the_same_one)
+START_TEST(a_duplicate_send_returns_the_first_id)
 {
-    struct uuid first = send_again("one", "a");
-    struct uuid other = send_again("one", "b");
+    struct uuid first = send_with_dedup_id("one", "a");
+    struct uuid other = send_with_dedup_id("one", "b");
     ck_assert(!IS_SAME(first, other));
-    struct uuid again = send_again("other text", "a");
+    struct uuid again = send_with_dedup_id("other text", "a");
     ck_assert(IS_SAME(first, again));
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 2);
-    /* Also when it is gone, the queue is full, and another node leads. */
+    /* Deduplication still works after the message is deleted, when the queue is full,
+     * and after a failover. */
     struct api_receipt_handle handle = receive(&w);
     ck_assert_uint_eq(delete_message(&w, &handle), 0);
     set_setting(&w, SETTING_MAX_MESSAGES, 1);
-    again = send_again("one", "a");
+    again = send_with_dedup_id("one", "a");
     ck_assert(IS_SAME(first, again));
     world_fail_over(&w);
-    again = send_again("one", "a");
+    again = send_with_dedup_id("one", "a");
     ck_assert(IS_SAME(first, again));
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 1);
 }
 END_TEST
 
-START_TEST(a_dedupid_is_free_again_behind_the_window)
+START_TEST(a_dedup_id_can_be_reused_after_the_window)
 {
     set_setting(&w, SETTING_DEDUP_WINDOW_SECS, 10);
-    struct uuid first = send_again("one", "a");
+    struct uuid first = send_with_dedup_id("one", "a");
     world_tick(&w, 9999);
-    struct uuid again = send_again("one", "a");
+    struct uuid again = send_with_dedup_id("one", "a");
     ck_assert(IS_SAME(first, again));
     world_tick(&w, 1);
-    again = send_again("one", "a");
+    again = send_with_dedup_id("one", "a");
     ck_assert(!IS_SAME(first, again));
     ck_assert_uint_eq(world_queue(&w)->dedups.count, 1);
     for (int i = 0; i < 60; i++) {
@@ -155,9 +157,9 @@ START_TEST(a_dedupid_is_free_again_behind_the_window)
 }
 END_TEST
 
-START_TEST(what_was_not_committed_is_not_known_to_the_next_leader)
+START_TEST(an_uncommitted_dedup_id_is_lost_in_a_failover)
 {
-    struct api_request *api_request = call_about(API_SEND, 1, 1);
+    struct api_request *api_request = demo_request(API_SEND, 1, 1);
     fill_send(&api_request->send[0], "one");
     api_request->send[0].dedup_size = 1;
     api_request->send[0].dedup[0] = 'a';
@@ -165,49 +167,49 @@ START_TEST(what_was_not_committed_is_not_known_to_the_next_leader)
     ck_assert_uint_eq(world_queue(&w)->dedups.count, 1);
     world_fail_over(&w);
     ck_assert_uint_eq(world_queue(&w)->dedups.count, 0);
-    send_again("one", "a");
+    send_with_dedup_id("one", "a");
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 1);
 }
 END_TEST
 
-START_TEST(a_purge_forgets_dedupids)
+START_TEST(a_purge_clears_dedup_ids)
 {
-    struct uuid first = send_again("one", "a");
-    struct api_request *reply = ask(&w, call_about(API_PURGE, 1, 0));
+    struct uuid first = send_with_dedup_id("one", "a");
+    struct api_request *reply = execute(&w, demo_request(API_PURGE, 1, 0));
     ck_assert_uint_eq(reply->code, 0);
     rpc_free(&reply->rpc);
-    struct uuid again = send_again("one", "a");
+    struct uuid again = send_with_dedup_id("one", "a");
     ck_assert(!IS_SAME(first, again));
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 1);
 }
 END_TEST
 
-START_TEST(messages_of_durability_0_are_never_the_same)
+START_TEST(messages_of_durability_0_are_not_deduplicated)
 {
     set_setting(&w, SETTING_DEFAULT_DURABILITY, 0);
-    struct uuid first = send_again("one", "a");
-    struct uuid again = send_again("one", "a");
+    struct uuid first = send_with_dedup_id("one", "a");
+    struct uuid again = send_with_dedup_id("one", "a");
     ck_assert(!IS_SAME(first, again));
 }
 END_TEST
 
-START_TEST(an_id_made_of_the_body_needs_a_queue_that_takes_it)
+START_TEST(a_content_based_dedup_id_requires_content_dedup)
 {
-    for (unsigned takes = 0; takes < 2; takes++) {
-        struct api_request *api_request = call_about(API_SEND, 1, 1);
+    for (unsigned is_enabled = 0; is_enabled < 2; is_enabled++) {
+        struct api_request *api_request = demo_request(API_SEND, 1, 1);
         fill_send(&api_request->send[0], "one");
         api_request->send[0].dedup_size = 1;
         api_request->send[0].dedup[0] = 'a';
         api_request->send[0].is_body_dedup = true;
-        set_setting(&w, SETTING_CONTENT_DEDUP, takes);
-        struct api_request *reply = ask(&w, api_request);
-        ck_assert_uint_eq(reply->results[0].code, takes ? 0 : FAILURE_NO_DEDUP);
+        set_setting(&w, SETTING_CONTENT_DEDUP, is_enabled);
+        struct api_request *reply = execute(&w, api_request);
+        ck_assert_uint_eq(reply->results[0].code, is_enabled ? 0 : FAILURE_NO_DEDUP);
         rpc_free(&reply->rpc);
     }
 }
 END_TEST
 
-START_TEST(an_expired_message_is_given_to_nobody_and_goes)
+START_TEST(an_expired_message_is_not_delivered_and_is_deleted)
 {
     set_setting(&w, SETTING_DEFAULT_DURABILITY, (uint64_t)_i);
     set_setting(&w, SETTING_RETENTION_SECS, 60);
@@ -220,28 +222,29 @@ START_TEST(an_expired_message_is_given_to_nobody_and_goes)
     struct api_receipt_handle handle = receive(&w);
     ck_assert(IS_SAME(handle.id, young));
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 1);
-    /* Nobody asks. */
+    /* The last message expires without any request. */
     for (int i = 0; i < 60; i++)
         world_tick(&w, 1000);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
 }
 END_TEST
 
-START_TEST(who_waits_behind_many_expired_ones_gets_the_first_that_is_not)
+START_TEST(a_long_poll_skips_many_expired_messages)
 {
     set_setting(&w, SETTING_RETENTION_SECS, 60);
     send_many(&w, 2 * LIMIT_BULK_MESSAGES + API_ENTRIES);
     world_tick(&w, 59000);
     struct uuid young = send_text(&w, "young", 0);
-    world_tick(&w, 1100); /* ids of so many at once run ahead of the time */
-    struct api_request *api_request = call_about(API_RECEIVE, 2, 10);
+    world_tick(&w, 1100); /* The ids of a large burst run ahead of the clock. */
+    struct api_request *api_request = demo_request(API_RECEIVE, 2, 10);
     api_request->has_wait = true;
     api_request->wait_secs = 20;
-    ck_assert_ptr_null(ask(&w, api_request)); /* there are more than one sweep takes */
+    /* One bulk operation cannot remove them all. */
+    ck_assert_ptr_null(execute(&w, api_request));
     world_tick(&w, 1);
-    ck_assert_ptr_null(replied(&w));
+    ck_assert_ptr_null(next_reply(&w));
     world_tick(&w, 1);
-    struct api_request *reply = replied(&w);
+    struct api_request *reply = next_reply(&w);
     ck_assert_ptr_nonnull(reply);
     ck_assert_uint_eq(reply->message_count, 1);
     ck_assert(IS_SAME(reply->messages[0].handle.id, young));
@@ -250,13 +253,13 @@ START_TEST(who_waits_behind_many_expired_ones_gets_the_first_that_is_not)
 }
 END_TEST
 
-START_TEST(a_subscriber_is_not_given_what_is_expired)
+START_TEST(an_expired_message_is_not_pushed_to_a_consumer)
 {
     set_setting(&w, SETTING_RETENTION_SECS, 60);
     send_text(&w, "old", 0);
     world_tick(&w, 59000);
     send_text(&w, "young", 0);
-    world_tick(&w, 1001); /* no sweep is due yet */
+    world_tick(&w, 1001); /* No bulk expiry is due yet. */
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 2);
     subscribe(&w, 5);
     world_tick(&w, 1);
@@ -265,8 +268,8 @@ START_TEST(a_subscriber_is_not_given_what_is_expired)
 }
 END_TEST
 
-/* The first ids of a new leader are ahead of the time. */
-START_TEST(an_expired_message_is_gone_for_every_call_at_once)
+/* The first ids of a new leader are ahead of the clock. */
+START_TEST(an_expired_message_is_invisible_to_every_request)
 {
     set_setting(&w, SETTING_RETENTION_SECS, 60);
     world_commit(&w);
@@ -281,23 +284,23 @@ START_TEST(an_expired_message_is_gone_for_every_call_at_once)
     } else if (_i == 1) {
         ck_assert_uint_eq(delete_message(&w, &handle), FAILURE_GONE);
     } else {
-        struct api_request *reply = ask(&w, call_about(API_QUEUE_GET, 1, 0));
+        struct api_request *reply = execute(&w, demo_request(API_QUEUE_GET, 1, 0));
         ck_assert_uint_eq(reply->info->waiting + reply->info->in_flight, 0);
         rpc_free(&reply->rpc);
     }
 }
 END_TEST
 
-START_TEST(a_lease_of_no_time_is_over_for_the_next_call)
+START_TEST(a_zero_length_lease_has_expired_by_the_next_request)
 {
     set_setting(&w, SETTING_LEASE_SECS, 0);
     send_text(&w, "one", 0);
-    rpc_free(&ask(&w, call_about(API_RECEIVE, 2, 1))->rpc);
+    rpc_free(&execute(&w, demo_request(API_RECEIVE, 2, 1))->rpc);
     ck_assert_uint_eq(receive(&w).lease, 2);
 }
 END_TEST
 
-START_TEST(a_dead_letter_goes_so_long_after_its_death)
+START_TEST(a_dead_letter_expires_after_the_dlq_retention)
 {
     set_setting(&w, SETTING_MAX_DELIVERIES, 1);
     set_setting(&w, SETTING_RETENTION_SECS, 60);
@@ -305,7 +308,7 @@ START_TEST(a_dead_letter_goes_so_long_after_its_death)
     send_text(&w, "one", 0);
     world_tick(&w, 40000);
     ck_assert_uint_gt(receive(&w).lease, 0);
-    world_tick(&w, 10000); /* it dies */
+    world_tick(&w, 10000); /* The message is dead-lettered. */
     ck_assert_uint_eq(world_queue(&w)->counts.dead, 1);
     for (int i = 0; i < 99; i++)
         world_tick(&w, 1000);
@@ -322,21 +325,20 @@ suite_send(void)
     Suite *suite = suite_create("send");
     TCase *tc = tcase_create("send");
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_loop_test(tc, attributes_come_back_as_they_were_also_from_the_next_leader,
-                        0, 3);
-    tcase_add_test(tc, fields_that_are_wrong_are_refused);
-    tcase_add_test(tc, a_message_that_is_sent_again_is_the_same_one);
-    tcase_add_test(tc, a_dedupid_is_free_again_behind_the_window);
-    tcase_add_test(tc, what_was_not_committed_is_not_known_to_the_next_leader);
-    tcase_add_test(tc, a_purge_forgets_dedupids);
-    tcase_add_test(tc, messages_of_durability_0_are_never_the_same);
-    tcase_add_test(tc, an_id_made_of_the_body_needs_a_queue_that_takes_it);
-    tcase_add_loop_test(tc, an_expired_message_is_given_to_nobody_and_goes, 0, 3);
-    tcase_add_test(tc, who_waits_behind_many_expired_ones_gets_the_first_that_is_not);
-    tcase_add_test(tc, a_subscriber_is_not_given_what_is_expired);
-    tcase_add_test(tc, a_dead_letter_goes_so_long_after_its_death);
-    tcase_add_loop_test(tc, an_expired_message_is_gone_for_every_call_at_once, 0, 3);
-    tcase_add_test(tc, a_lease_of_no_time_is_over_for_the_next_call);
+    tcase_add_loop_test(tc, attributes_survive_a_leadership_transfer, 0, 3);
+    tcase_add_test(tc, invalid_fields_are_rejected);
+    tcase_add_test(tc, a_duplicate_send_returns_the_first_id);
+    tcase_add_test(tc, a_dedup_id_can_be_reused_after_the_window);
+    tcase_add_test(tc, an_uncommitted_dedup_id_is_lost_in_a_failover);
+    tcase_add_test(tc, a_purge_clears_dedup_ids);
+    tcase_add_test(tc, messages_of_durability_0_are_not_deduplicated);
+    tcase_add_test(tc, a_content_based_dedup_id_requires_content_dedup);
+    tcase_add_loop_test(tc, an_expired_message_is_not_delivered_and_is_deleted, 0, 3);
+    tcase_add_test(tc, a_long_poll_skips_many_expired_messages);
+    tcase_add_test(tc, an_expired_message_is_not_pushed_to_a_consumer);
+    tcase_add_test(tc, a_dead_letter_expires_after_the_dlq_retention);
+    tcase_add_loop_test(tc, an_expired_message_is_invisible_to_every_request, 0, 3);
+    tcase_add_test(tc, a_zero_length_lease_has_expired_by_the_next_request);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,8 +1,9 @@
-/* Tests of runs: queue/task.h, broker/task.h and the calls about moves. */
+/* Tests redrive and move tasks (queue/task.h and broker/task.h) and the API requests
+ * that manage moves. */
 #include "broker/task.h"
 
 #include "queue/snapshot_write.h"
-#include "tests/unit/broker/calls.h"
+#include "tests/unit/broker/api_helpers.h"
 #include "tests/unit/broker/suites.h"
 
 static struct queue *
@@ -18,9 +19,9 @@ newest(struct world *w, const char *name)
 }
 
 static void
-pass(struct world *w, int turns, uint64_t each_ms)
+advance(struct world *w, int ticks, uint64_t each_ms)
 {
-    for (; turns > 0; turns--) {
+    for (; ticks > 0; ticks--) {
         world_tick(w, each_ms);
         world_commit(w);
     }
@@ -28,24 +29,25 @@ pass(struct world *w, int turns, uint64_t each_ms)
 }
 
 static void
-kill_next(struct world *w)
+dead_letter_next(struct world *w)
 {
     struct api_receipt_handle handle = receive(w);
-    ck_assert_uint_eq(settle_by(w, API_EXTEND, &handle, 0, 0), 0);
+    ck_assert_uint_eq(settle_by_handle(w, API_EXTEND, &handle, 0, 0), 0);
 }
 
-/* "demo" has had so many dead letters; for a move they wait in "dlq". */
+/* Starts a leader on which "demo" has dead-lettered the given number of messages. For
+ * TASK_MOVE, they are waiting in "dlq". */
 static void
 begin(struct world *w, enum task_kind kind, int dead)
 {
-    calls_begin(w);
+    fixture_begin(w);
     create_queue(w, "dlq");
     set_setting(w, SETTING_MAX_DELIVERIES, 1);
     if (kind == TASK_MOVE)
         set_setting(w, SETTING_DEAD_LETTER_QUEUE, named(w, "dlq")->number);
     for (; dead > 0; dead--) {
         send_text(w, "poison", 0);
-        kill_next(w);
+        dead_letter_next(w);
     }
 }
 
@@ -78,67 +80,67 @@ expect(struct world *w, const char *name, enum task_state state, uint64_t moved)
     ck_assert_uint_eq(newest(w, name)->moved, moved);
 }
 
-START_TEST(a_waiting_consumer_gets_what_comes_back_with_all_its_deliveries)
+START_TEST(a_long_poll_gets_a_redriven_message_with_a_reset_delivery_count)
 {
     struct world w;
     begin(&w, (enum task_kind)_i, 0);
     struct uuid id = send_text(&w, "poison", 0);
-    kill_next(&w);
-    struct api_request *poll = call_about(API_RECEIVE, 7, 1);
+    dead_letter_next(&w);
+    struct api_request *poll = demo_request(API_RECEIVE, 7, 1);
     poll->has_wait = true;
     poll->wait_secs = 20;
-    ck_assert_ptr_null(ask(&w, poll));
+    ck_assert_ptr_null(execute(&w, poll));
     ck_assert_uint_eq(start(&w, (enum task_kind)_i, 0), 0);
-    pass(&w, 2, 1);
+    advance(&w, 2, 1);
     expect(&w, source(_i), TASK_FINISHED, 1);
-    ck_assert_ptr_eq(replied(&w), poll);
+    ck_assert_ptr_eq(next_reply(&w), poll);
     ck_assert_int_eq(uuid_compare(&poll->messages[0].handle.id, &id), 0);
     ck_assert_uint_eq(poll->messages[0].deliveries, 1);
     ck_assert_str_eq(poll->messages[0].source_queue, "");
     rpc_free(&poll->rpc);
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
-START_TEST(a_run_keeps_its_rate_and_can_be_cancelled)
+START_TEST(a_task_keeps_its_rate_and_can_be_cancelled)
 {
     struct world w;
     begin(&w, (enum task_kind)_i, 40);
     ck_assert_uint_eq(start(&w, (enum task_kind)_i, 15), 0);
     ck_assert_uint_eq(start(&w, (enum task_kind)_i, 0), FAILURE_TASK_RUNNING);
-    pass(&w, 2020, 1);
+    advance(&w, 2020, 1);
     expect(&w, source(_i), TASK_RUNNING, 30);
     ck_assert_uint_eq(newest(&w, source(_i))->total, 40);
     struct uuid id = newest(&w, source(_i))->id;
     ck_assert_uint_eq(broker_cancel_task(w.b, named(&w, source(_i)), &id), 0);
     ck_assert_uint_eq(broker_cancel_task(w.b, named(&w, source(_i)), &id),
                       FAILURE_NO_TASK);
-    pass(&w, 5, 1000);
+    advance(&w, 5, 1000);
     expect(&w, source(_i), TASK_CANCELLED, 30);
     ck_assert_uint_eq(world_queue(&w)->waiting.count, 30);
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
-START_TEST(the_next_leader_goes_on_and_leaves_what_died_meanwhile)
+START_TEST(the_next_leader_resumes_a_task_and_skips_newer_dead_letters)
 {
     struct world w;
     begin(&w, (enum task_kind)_i, 3);
     ck_assert_uint_eq(start(&w, (enum task_kind)_i, 1), 0);
-    pass(&w, 1, 1000);
-    kill_next(&w);
-    world_tick(&w, 1000); /* a step that is not committed */
+    advance(&w, 1, 1000);
+    dead_letter_next(&w);
+    world_tick(&w, 1000); /* This step is never committed. */
     expect(&w, source(_i), TASK_RUNNING, 2);
     world_fail_over(&w);
     expect(&w, source(_i), TASK_RUNNING, 1);
-    pass(&w, 5, 1000);
+    advance(&w, 5, 1000);
     expect(&w, source(_i), TASK_FINISHED, 3);
     ck_assert_uint_eq(world_queue(&w)->waiting.count, 2);
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
-START_TEST(a_step_waits_for_the_commit_of_the_one_before)
+START_TEST(a_step_waits_for_the_commit_of_the_previous_step)
 {
     struct world w;
     begin(&w, TASK_MOVE, 0);
@@ -147,13 +149,13 @@ START_TEST(a_step_waits_for_the_commit_of_the_one_before)
     for (int i = 0; i < 5; i++)
         world_tick(&w, 10);
     expect(&w, "demo", TASK_RUNNING, TASK_STEP_MESSAGES);
-    pass(&w, 3, 10);
+    advance(&w, 3, 10);
     expect(&w, "demo", TASK_FINISHED, 2400);
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
-START_TEST(what_is_held_delayed_or_only_in_memory_stays)
+START_TEST(a_move_skips_in_flight_delayed_and_durability_0_messages)
 {
     struct world w;
     begin(&w, TASK_MOVE, 0);
@@ -164,53 +166,54 @@ START_TEST(what_is_held_delayed_or_only_in_memory_stays)
     set_setting(&w, SETTING_DEFAULT_DURABILITY, 0);
     send_text(&w, "volatile", 0);
     ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
-    pass(&w, 1, 1);
+    advance(&w, 1, 1);
     expect(&w, "demo", TASK_FINISHED, 1);
     ck_assert_ptr_nonnull(queue_message(named(&w, "dlq"), &id));
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
-START_TEST(a_run_waits_for_room_and_fails_in_the_end)
+START_TEST(a_task_waits_for_capacity_and_eventually_fails)
 {
     struct world w;
     begin(&w, TASK_MOVE, 3);
     set_setting(&w, SETTING_MAX_MESSAGES, 1);
     ck_assert_uint_eq(start(&w, TASK_MOVE, 0), 0);
-    pass(&w, 5, 1000);
+    advance(&w, 5, 1000);
     expect(&w, "dlq", TASK_RUNNING, 1);
     struct api_receipt_handle handle = receive(&w);
     ck_assert_uint_eq(delete_message(&w, &handle), 0);
     broker_set_disk_space(w.b, false);
-    pass(&w, 5, 1000);
+    advance(&w, 5, 1000);
     expect(&w, "dlq", TASK_RUNNING, 1);
     broker_set_disk_space(w.b, true);
-    pass(&w, 2, TASK_STALL_TIMEOUT_MS);
+    advance(&w, 2, TASK_STALL_TIMEOUT_MS);
     expect(&w, "dlq", TASK_FAILED, 2);
     ck_assert_uint_eq(newest(&w, "dlq")->failure, FAILURE_TARGET_FULL);
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
-START_TEST(a_run_fails_when_messages_have_nowhere_to_go)
+START_TEST(a_task_fails_without_a_target_queue)
 {
     struct world w;
     uint64_t batch;
     begin(&w, TASK_MOVE, 1);
-    send_text(&w, "never died", 0);
+    send_text(&w, "never dead-lettered", 0);
     ck_assert_uint_eq(move_demo(&w, "none"), FAILURE_NO_TARGET);
     ck_assert_uint_eq(move_demo(&w, "demo"), FAILURE_NO_TARGET);
     ck_assert_uint_eq(move_demo(&w, ""), 0);
-    pass(&w, 1, 1);
+    advance(&w, 1, 1);
     ck_assert_uint_eq(newest(&w, "demo")->failure, FAILURE_NO_SOURCE_QUEUE);
     ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
-    ck_assert_uint_eq(start(&w, TASK_MOVE, 1), 0); /* goes with its queue */
+    /* This task is deleted with its queue. */
+    ck_assert_uint_eq(start(&w, TASK_MOVE, 1), 0);
     ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("dlq"), &batch), ST_OK);
-    create_queue(&w, "dlq"); /* another one */
-    pass(&w, 2, 1000);
+    create_queue(&w, "dlq"); /* A different queue with the same name. */
+    advance(&w, 2, 1000);
     expect(&w, "demo", TASK_FAILED, 0);
     ck_assert_uint_eq(newest(&w, "demo")->failure, FAILURE_NO_TARGET);
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
@@ -228,36 +231,36 @@ through_snapshot(struct state *s)
     return s;
 }
 
-START_TEST(the_last_runs_and_the_running_one_are_kept_also_in_an_snapshot)
+START_TEST(recent_and_running_tasks_survive_a_snapshot)
 {
     struct world w;
     begin(&w, TASK_REDRIVE, 2);
     ck_assert_uint_eq(start(&w, TASK_REDRIVE, 1), 0);
     for (int i = 0; i < 2 * TASKS_RETAINED; i++) {
         ck_assert_uint_eq(move_demo(&w, "dlq"), 0);
-        pass(&w, 1, 1);
+        advance(&w, 1, 1);
     }
     struct state *loaded = through_snapshot(w.other);
     state_free(w.other);
     w.other = loaded;
     world_fail_over(&w);
-    pass(&w, 3, 1000);
+    advance(&w, 3, 1000);
     ck_assert_uint_eq(task_by_age(world_queue(&w), TASKS_RETAINED - 1)->moved, 2);
     ck_assert_ptr_null(task_by_age(world_queue(&w), TASKS_RETAINED));
     ck_assert_str_eq(newest(&w, "demo")->target_name, "dlq");
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
-START_TEST(calls_start_list_and_cancel_moves_of_dead_letter_queues)
+START_TEST(api_requests_start_list_and_cancel_moves)
 {
     struct world w;
     begin(&w, TASK_MOVE, 1);
-    struct api_request *refused = ask(&w, call_about(API_MOVE_START, 1, 0));
+    struct api_request *refused = execute(&w, demo_request(API_MOVE_START, 1, 0));
     ck_assert_uint_eq(refused->code, FAILURE_NO_SOURCE);
     rpc_free(&refused->rpc);
     static const struct {
-        enum api_operation verb;
+        enum api_operation operation;
         uint32_t count;
         enum task_state state;
     } steps[] = {
@@ -269,58 +272,58 @@ START_TEST(calls_start_list_and_cancel_moves_of_dead_letter_queues)
     struct uuid id = {{0}};
     for (size_t i = 0; i < sizeof steps / sizeof steps[0]; i++) {
         struct api_request *api_request =
-            api_request_new(steps[i].verb, 1, slice_from_text("dlq"), 0);
+            api_request_new(steps[i].operation, 1, slice_from_text("dlq"), 0);
         api_request->count = API_TASKS;
         api_request->task = id;
-        ck_assert_uint_eq(ask(&w, api_request)->task_count, steps[i].count);
+        ck_assert_uint_eq(execute(&w, api_request)->task_count, steps[i].count);
         ck_assert_int_eq(api_request->tasks[0].state, steps[i].state);
         id = api_request->tasks[0].id;
         rpc_free(&api_request->rpc);
     }
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
-START_TEST(retention_begins_again_with_a_redrive)
+START_TEST(a_redrive_restarts_the_retention_period)
 {
     struct world w;
     begin(&w, (enum task_kind)_i, 2);
     set_setting(&w, SETTING_RETENTION_SECS, 100);
-    pass(&w, 1, 500000);
+    advance(&w, 1, 500000);
     send_text(&w, "has a later id and expires first", 0);
-    pass(&w, 1, 50000);
+    advance(&w, 1, 50000);
     ck_assert_uint_eq(start(&w, (enum task_kind)_i, 0), 0);
-    pass(&w, 1, 1);
+    advance(&w, 1, 1);
     state_free(through_snapshot(w.other));
     world_fail_over(&w);
-    pass(&w, 99, 1000);
+    advance(&w, 99, 1000);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 2);
     ck_assert_uint_gt(receive(&w).lease, 0);
-    pass(&w, 3, 1000);
+    advance(&w, 3, 1000);
     ck_assert_uint_eq(receive(&w).lease, 0);
-    calls_end(&w);
+    fixture_end(&w);
 }
 END_TEST
 
 Suite *
-suite_runs(void)
+suite_tasks(void)
 {
-    Suite *suite = suite_create("runs");
-    TCase *tc = tcase_create("runs");
+    Suite *suite = suite_create("tasks");
+    TCase *tc = tcase_create("tasks");
     tcase_add_loop_test(tc,
-                        a_waiting_consumer_gets_what_comes_back_with_all_its_deliveries,
+                        a_long_poll_gets_a_redriven_message_with_a_reset_delivery_count,
                         TASK_REDRIVE, TASK_MOVE + 1);
-    tcase_add_loop_test(tc, a_run_keeps_its_rate_and_can_be_cancelled, TASK_REDRIVE,
+    tcase_add_loop_test(tc, a_task_keeps_its_rate_and_can_be_cancelled, TASK_REDRIVE,
                         TASK_MOVE + 1);
-    tcase_add_loop_test(tc, the_next_leader_goes_on_and_leaves_what_died_meanwhile, 0,
-                        TASK_MOVE + 1);
-    tcase_add_test(tc, a_step_waits_for_the_commit_of_the_one_before);
-    tcase_add_test(tc, what_is_held_delayed_or_only_in_memory_stays);
-    tcase_add_test(tc, a_run_waits_for_room_and_fails_in_the_end);
-    tcase_add_test(tc, a_run_fails_when_messages_have_nowhere_to_go);
-    tcase_add_test(tc, the_last_runs_and_the_running_one_are_kept_also_in_an_snapshot);
-    tcase_add_test(tc, calls_start_list_and_cancel_moves_of_dead_letter_queues);
-    tcase_add_loop_test(tc, retention_begins_again_with_a_redrive, TASK_REDRIVE,
+    tcase_add_loop_test(tc, the_next_leader_resumes_a_task_and_skips_newer_dead_letters,
+                        0, TASK_MOVE + 1);
+    tcase_add_test(tc, a_step_waits_for_the_commit_of_the_previous_step);
+    tcase_add_test(tc, a_move_skips_in_flight_delayed_and_durability_0_messages);
+    tcase_add_test(tc, a_task_waits_for_capacity_and_eventually_fails);
+    tcase_add_test(tc, a_task_fails_without_a_target_queue);
+    tcase_add_test(tc, recent_and_running_tasks_survive_a_snapshot);
+    tcase_add_test(tc, api_requests_start_list_and_cancel_moves);
+    tcase_add_loop_test(tc, a_redrive_restarts_the_retention_period, TASK_REDRIVE,
                         TASK_MOVE + 1);
     suite_add_tcase(suite, tc);
     return suite;

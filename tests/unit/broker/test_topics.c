@@ -1,4 +1,5 @@
-/* Tests of topics and subscriptions: the fan-out, catching up, the bounds of the archive. */
+/* Tests topics and subscriptions: fan-out, catching up from the archive, and the
+ * archive's limits. */
 #include "base/crc32c.h"
 #include "broker/archive.h"
 #include "tests/unit/broker/news.h"
@@ -18,7 +19,7 @@ static void
 teardown(void)
 {
     news_check_snapshot(&n);
-    calls_end(&n.w);
+    fixture_end(&n.w);
 }
 
 static const struct filter ALL = {"", ""};
@@ -63,7 +64,7 @@ static const struct {
     {{"", "news/"}, "1 2"}, {{"article", "news/sport"}, "1"},
 };
 
-START_TEST(a_subscription_gets_what_its_filter_lets_pass)
+START_TEST(a_subscription_gets_the_messages_that_match_its_filter)
 {
     ck_assert_uint_eq(broker_set_filter(n.w.b, world_queue(&n.w), &FILTERS[_i].filter),
                       0);
@@ -102,7 +103,7 @@ START_TEST(a_hundred_subscriptions_share_one_body_in_log_memory_and_snapshot)
     }
     size_t before = news_check_snapshot(&n);
     news_publish(&n, "", "", 100000);
-    ck_assert_uint_lt(world_take(&n.w, &is_sync)->blob->size, 100200);
+    ck_assert_uint_lt(world_submit(&n.w, &is_sync)->blob->size, 100200);
     ck_assert_uint_eq(count_in("s99"), 1);
     ck_assert_uint_lt(n.w.state->shared_bytes + n.w.state->messages_bytes, 130000);
     ck_assert_uint_lt(news_check_snapshot(&n) - before, 110000);
@@ -115,7 +116,7 @@ START_TEST(a_hundred_subscriptions_share_one_body_in_log_memory_and_snapshot)
 }
 END_TEST
 
-START_TEST(a_leader_takes_back_what_it_could_not_commit)
+START_TEST(a_leader_rolls_back_uncommitted_topic_changes)
 {
     news_publish_many(&n, 2);
     news_publish(&n, "", "", 10);
@@ -135,7 +136,7 @@ START_TEST(a_leader_takes_back_what_it_could_not_commit)
 }
 END_TEST
 
-START_TEST(a_full_subscription_catches_up_in_order_and_holds_nobody_up)
+START_TEST(a_full_subscription_catches_up_in_order_and_blocks_no_other)
 {
     ck_assert_uint_eq(news_subscribe(&n, "other", ALL, 0), 0);
     set_setting(&n.w, SETTING_MAX_MESSAGES, 2);
@@ -150,22 +151,23 @@ START_TEST(a_full_subscription_catches_up_in_order_and_holds_nobody_up)
 }
 END_TEST
 
-START_TEST(a_resumed_subscription_becomes_live_though_publishing_never_rests)
+START_TEST(a_resumed_subscription_becomes_live_under_constant_publishing)
 {
     set_paused(true);
     news_publish_many(&n, 3);
     ck_assert_str_eq(news_consume(&n), "");
     set_paused(false);
     for (int i = 0; i < 4; i++) {
-        news_publish(&n, "", "", 10); /* not committed when the feeder looks */
-        news_pass(&n, 1);
+        /* This is uncommitted when the backfill checks. */
+        news_publish(&n, "", "", 10);
+        news_advance(&n, 1);
     }
     ck_assert(!demo()->is_behind);
     ck_assert_str_eq(news_consume(&n), "1 2 3 4 5 6 7");
 }
 END_TEST
 
-START_TEST(a_new_subscription_begins_at_a_time_also_with_messages_longer_than_a_read)
+START_TEST(a_new_subscription_backfills_messages_larger_than_one_read)
 {
     ck_assert_int_eq(delete_named("demo"), ST_OK);
     news_publish_many(&n, 2);
@@ -178,7 +180,7 @@ START_TEST(a_new_subscription_begins_at_a_time_also_with_messages_longer_than_a_
 }
 END_TEST
 
-START_TEST(P1_the_archive_keeps_what_nobody_wanted_for_its_days)
+START_TEST(P1_the_archive_retains_messages_without_a_subscription)
 {
     ck_assert_int_eq(delete_named("demo"), ST_OK);
     news_set(&n, "news", SETTING_DEFAULT_DURABILITY, 0);
@@ -194,7 +196,7 @@ START_TEST(P1_the_archive_keeps_what_nobody_wanted_for_its_days)
 }
 END_TEST
 
-START_TEST(the_archive_keeps_to_its_bytes_and_who_is_behind_is_told_what_it_missed)
+START_TEST(the_archive_obeys_its_size_limit_and_missed_messages_are_counted)
 {
     news_set(&n, "news", SETTING_ARCHIVE_MAX_BYTES, 600);
     set_paused(true);
@@ -224,7 +226,8 @@ END_TEST
 
 START_TEST(neither_a_topic_nor_a_subscription_is_deleted_as_unused)
 {
-    news_set(&n, "news", SETTING_DELETE_UNUSED_SECS, 60); /* as by holdfast.conf */
+    /* As if set in holdfast.conf. */
+    news_set(&n, "news", SETTING_DELETE_UNUSED_SECS, 60);
     news_set(&n, "demo", SETTING_DELETE_UNUSED_SECS, 60);
     set_paused(true);
     news_publish_many(&n, 1);
@@ -235,7 +238,7 @@ START_TEST(neither_a_topic_nor_a_subscription_is_deleted_as_unused)
 }
 END_TEST
 
-START_TEST(a_topic_knows_a_repeated_send_whatever_its_durability)
+START_TEST(a_topic_deduplicates_at_every_durability)
 {
     news_set(&n, "news", SETTING_DEFAULT_DURABILITY, 0);
     for (int i = 0; i < 2; i++) {
@@ -244,13 +247,13 @@ START_TEST(a_topic_knows_a_repeated_send_whatever_its_durability)
         fill_send(&api_request->send[0], "x");
         api_request->send[0].dedup[0] = 'd';
         api_request->send[0].dedup_size = 1;
-        rpc_free(&ask(&n.w, api_request)->rpc);
+        rpc_free(&execute(&n.w, api_request)->rpc);
     }
     ck_assert_str_eq(news_consume(&n), "1");
 }
 END_TEST
 
-START_TEST(subscriptions_have_a_limit_and_their_copies_fill_a_turn)
+START_TEST(subscriptions_are_limited_and_fan_out_counts_as_open_bytes)
 {
     char name[16];
     for (int i = 1; i <= LIMIT_SUBSCRIPTIONS; i++) {
@@ -274,25 +277,23 @@ suite_topics(void)
     Suite *suite = suite_create("topics");
     TCase *tc = tcase_create("topics");
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_loop_test(tc, a_subscription_gets_what_its_filter_lets_pass, 0,
+    tcase_add_loop_test(tc, a_subscription_gets_the_messages_that_match_its_filter, 0,
                         sizeof FILTERS / sizeof FILTERS[0]);
     tcase_add_test(tc, a_refusal_changes_nothing);
     tcase_add_test(tc,
                    a_hundred_subscriptions_share_one_body_in_log_memory_and_snapshot);
-    tcase_add_test(tc, a_leader_takes_back_what_it_could_not_commit);
-    tcase_add_test(tc, a_full_subscription_catches_up_in_order_and_holds_nobody_up);
+    tcase_add_test(tc, a_leader_rolls_back_uncommitted_topic_changes);
+    tcase_add_test(tc, a_full_subscription_catches_up_in_order_and_blocks_no_other);
+    tcase_add_test(tc, a_resumed_subscription_becomes_live_under_constant_publishing);
+    tcase_add_test(tc, a_new_subscription_backfills_messages_larger_than_one_read);
+    tcase_add_test(tc, P1_the_archive_retains_messages_without_a_subscription);
     tcase_add_test(tc,
-                   a_resumed_subscription_becomes_live_though_publishing_never_rests);
-    tcase_add_test(
-        tc, a_new_subscription_begins_at_a_time_also_with_messages_longer_than_a_read);
-    tcase_add_test(tc, P1_the_archive_keeps_what_nobody_wanted_for_its_days);
-    tcase_add_test(
-        tc, the_archive_keeps_to_its_bytes_and_who_is_behind_is_told_what_it_missed);
+                   the_archive_obeys_its_size_limit_and_missed_messages_are_counted);
     tcase_add_test(
         tc, without_an_archive_a_full_subscription_refuses_and_a_paused_one_misses);
     tcase_add_test(tc, neither_a_topic_nor_a_subscription_is_deleted_as_unused);
-    tcase_add_test(tc, a_topic_knows_a_repeated_send_whatever_its_durability);
-    tcase_add_test(tc, subscriptions_have_a_limit_and_their_copies_fill_a_turn);
+    tcase_add_test(tc, a_topic_deduplicates_at_every_durability);
+    tcase_add_test(tc, subscriptions_are_limited_and_fan_out_counts_as_open_bytes);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -22,7 +22,7 @@ setup(void)
     digest_before = state_digest(w.state);
 }
 
-/* Every test ends with the state unchanged and nothing to propose. */
+/* Checks that the test left the state unchanged and proposed nothing. */
 static void
 teardown(void)
 {

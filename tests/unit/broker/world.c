@@ -1,4 +1,4 @@
-/* World: carries the leader's batches to the follower, and its parcels to the test. */
+/* Passes the leader's batches to the follower and its RPC messages to the test. */
 #include "tests/unit/broker/world.h"
 
 #include "base/mem.h"
@@ -73,12 +73,12 @@ world_fail_over(struct world *w)
     w->state = w->other;
     w->other = old;
     broker_set_state(w->b, w->state);
-    state_inherit(w->state);
+    state_accept_transfer(w->state);
     world_lead(w);
 }
 
 void
-world_hand_over(struct world *w)
+world_transfer_leadership(struct world *w)
 {
     (void)broker_begin_transfer(w->b);
     world_commit(w);
@@ -94,7 +94,7 @@ world_tick(struct world *w, uint64_t ms)
 }
 
 const struct world_entry *
-world_take(struct world *w, bool *ret_is_sync)
+world_submit(struct world *w, bool *ret_is_sync)
 {
     struct batch batch;
     if (!broker_take_batch(w->b, UINT64_MAX, &batch))
@@ -138,7 +138,7 @@ void
 world_commit(struct world *w)
 {
     bool is_sync;
-    while (world_take(w, &is_sync) != NULL || world_commit_one(w))
+    while (world_submit(w, &is_sync) != NULL || world_commit_one(w))
         ;
 }
 
@@ -158,16 +158,16 @@ world_check(struct world *w)
 }
 
 struct rpc_msg *
-world_rpc(struct world *w, struct mail_list *chain)
+world_rpc(struct world *w, struct mail_list *outgoing)
 {
-    if (chain->first == NULL)
-        broker_take_rpcs(w->b, chain);
-    struct rpc_msg *rpc = (struct rpc_msg *)(void *)chain->first;
+    if (outgoing->first == NULL)
+        broker_take_rpcs(w->b, outgoing);
+    struct rpc_msg *rpc = (struct rpc_msg *)(void *)outgoing->first;
     if (rpc == NULL)
         return NULL;
-    chain->first = rpc->mail.next;
-    if (chain->first == NULL)
-        chain->last = NULL;
+    outgoing->first = rpc->mail.next;
+    if (outgoing->first == NULL)
+        outgoing->last = NULL;
     if (rpc->kind == RPC_DELIVERY) {
         const struct delivery *d = (const struct delivery *)(const void *)rpc;
         w->conns[rpc->conn % WORLD_CONNS].frames++;
@@ -179,10 +179,10 @@ world_rpc(struct world *w, struct mail_list *chain)
 size_t
 world_drain(struct world *w)
 {
-    struct mail_list chain = {NULL, NULL};
+    struct mail_list outgoing = {NULL, NULL};
     struct rpc_msg *rpc;
     size_t count = 0;
-    for (; (rpc = world_rpc(w, &chain)) != NULL; count++)
+    for (; (rpc = world_rpc(w, &outgoing)) != NULL; count++)
         rpc_free(rpc);
     return count;
 }

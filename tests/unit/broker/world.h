@@ -1,9 +1,9 @@
-/* World: a leader's broker and one follower's state, with a log between them, for
- * tests.
+/* A fixture that connects a leader's broker to one follower's state through a simulated
+ * log.
  *
- * The log here is a list: a batch is submitted when it is taken and committed when the
- * test says so; only then does the follower apply it. world_check() runs all checks
- * and, when nothing is uncommitted, compares the digests of the two states. */
+ * The log is a list of submitted batches. The test decides when a batch commits, and
+ * only then does the follower apply it. world_check() checks all invariants and, if
+ * every batch is committed, compares the digests of the two states. */
 #ifndef HF_TESTS_BROKER_WORLD_H
 #define HF_TESTS_BROKER_WORLD_H
 
@@ -19,66 +19,96 @@ struct world_entry {
     uint64_t number;
 };
 
-/* What the network would have sent of each connection's deliveries. */
+/* The deliveries that a network thread would have sent on one connection. */
 struct world_conn {
     uint64_t frames;
     uint64_t bytes;
 };
 
 struct world {
-    struct state *state; /* the leader's */
-    struct state *other; /* a follower's: committed entries only */
+    struct state *state; /* The leader's state. */
+    struct state *other; /* The follower's state, with committed entries only. */
     struct broker *b;
     uint64_t now_ms;
     uint64_t wall_ms;
-    uint64_t timestamp_at_ms; /* when the last committed entry was applied; 0 = none */
-    uint64_t index;           /* of the last entry of the log */
+    uint64_t timestamp_at_ms; /* The time of the last commit, or 0 if there was none. */
+    uint64_t index;           /* The index of the last log entry. */
     uint64_t seed;
     struct world_entry flights[WORLD_IN_FLIGHT];
     size_t flight_count;
-    struct bytes archive; /* of its one topic: what is committed, by position */
-    struct world_conn conns[WORLD_CONNS]; /* by id, modulo WORLD_CONNS */
-    char fault[STATE_FAULT_BYTES];        /* what world_check() found */
+    /* The committed archive of the only topic, indexed by position. */
+    struct bytes archive;
+    struct world_conn conns[WORLD_CONNS]; /* Indexed by id modulo WORLD_CONNS. */
+    char fault[STATE_FAULT_BYTES];        /* The violation that world_check() found. */
 };
 
+/* Creates two empty states and a broker that is not yet the leader. */
 void world_init(struct world *w, uint64_t seed);
+
+/* Frees the broker, the states and the log. */
 void world_fini(struct world *w);
-/* An EPOCH entry, committed at once, and the broker leads. */
+
+/* Commits an EPOCH entry and makes the broker the leader. */
 void world_lead(struct world *w);
-/* What is not committed is lost. */
+
+/* Ends the leadership and discards all uncommitted batches. */
 void world_stop(struct world *w);
-/* The other node is elected. */
+
+/* Makes the follower the leader. */
 void world_fail_over(struct world *w);
-/* The same on purpose: the leader passes on what is in its memory only. */
-void world_hand_over(struct world *w);
+
+/* Makes the follower the leader in a planned transfer, which also moves the messages of
+ * durability 0. */
+void world_transfer_leadership(struct world *w);
+
+/* Advances all clocks by ms and runs one broker tick. */
 void world_tick(struct world *w, uint64_t ms);
-/* Takes one batch and submits it; NULL when there is none. The entry stays ours. */
-const struct world_entry *world_take(struct world *w, bool *ret_is_sync);
-/* Commits the oldest submitted batch; false when there is none. */
+
+/* Submits the next batch and returns its entry, which the world owns. Returns NULL if
+ * there is no batch. */
+const struct world_entry *world_submit(struct world *w, bool *ret_is_sync);
+
+/* Commits the oldest submitted batch. Returns false if there is none. */
 bool world_commit_one(struct world *w);
-/* Takes, submits and commits all. */
+
+/* Submits and commits all batches. */
 void world_commit(struct world *w);
-/* NULL when all is as it should be. */
+
+/* Describes the first violated invariant, or returns NULL if all hold. */
 const char *world_check(struct world *w);
 
-/* The next parcel that leaves, or NULL; the caller frees it. Deliveries are noted in
- * conns as handed to TLS. */
-struct rpc_msg *world_rpc(struct world *w, struct mail_list *chain);
-/* Takes all parcels and frees them; how many there were. */
+/* Returns the broker's next outgoing RPC message, or NULL. The caller frees it. A
+ * delivery is counted as sent in conns. */
+struct rpc_msg *world_rpc(struct world *w, struct mail_list *outgoing);
+
+/* Frees all outgoing RPC messages and returns their number. */
 size_t world_drain(struct world *w);
 
-/* The queue "demo" with the standard settings, of which the caller may change some. */
+/* Initializes a queue specification with the name and the standard settings. */
 void world_spec(struct queue_spec *spec, const char *name);
+
+/* Creates and commits a queue. */
 void world_create(struct world *w, const struct queue_spec *spec);
+
+/* Returns the leader's queue "demo", or NULL. */
 struct queue *world_queue(struct world *w);
 
-/* Requests, zeroed but for what is given; NULL text or body where there is none. */
+/* Allocates a request whose other fields are zero. */
 struct request *world_request(enum rpc_kind kind, uint64_t conn);
+
+/* Allocates a login request for "demo". */
 struct request *world_login(struct world *w, uint64_t conn, enum login_role role);
+
+/* Allocates a blob that contains text followed by key, which may be NULL. */
 struct blob *world_body(const char *text, const char *key);
+
+/* Allocates a signal for the connection. */
 struct signal *world_signal(enum rpc_kind kind, uint64_t conn);
+
+/* Passes the request to the broker, which takes ownership of it. */
 void world_send(struct world *w, struct request *r);
-/* Sends a login, and answers its verification. */
+
+/* Sends a login and completes its password verification with the result is_valid. */
 void world_log_in(struct world *w, struct request *login, bool is_valid);
 
 #endif

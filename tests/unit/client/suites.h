@@ -1,10 +1,10 @@
-/* The suites of this program. */
+/* The test suites of src/client. */
 #ifndef HF_TESTS_UNIT_CLIENT_SUITES_H
 #define HF_TESTS_UNIT_CLIENT_SUITES_H
 
 #include <check.h>
 
 Suite *dial_suite(void);
-Suite *held_suite(void);
+Suite *unacked_suite(void);
 
 #endif

@@ -1,11 +1,11 @@
-/* The URLs of queues. */
+/* Tests the parsing of queue URLs and URL lists. */
 #include "client/dial.h"
 
 #include "suites.h"
 
 static const struct {
     const char *url;
-    const char *host; /* NULL: it is refused */
+    const char *host; /* NULL if the URL must be refused. */
     const char *port;
 } URLS[] = {
     {"wss://h", "h", "443"},
@@ -49,7 +49,7 @@ START_TEST(a_url_has_a_host_and_a_port_or_is_refused)
 }
 END_TEST
 
-START_TEST(urls_stand_in_a_list)
+START_TEST(url_list_is_split_at_commas_and_spaces)
 {
     const char *at = " wss://a/,wss://b/ ,, wss://c/\n";
     struct slice url;
@@ -69,7 +69,7 @@ dial_suite(void)
     TCase *c = tcase_create("dial");
     tcase_add_loop_test(c, a_url_has_a_host_and_a_port_or_is_refused, 0,
                         sizeof URLS / sizeof URLS[0]);
-    tcase_add_test(c, urls_stand_in_a_list);
+    tcase_add_test(c, url_list_is_split_at_commas_and_spaces);
     suite_add_tcase(s, c);
     return s;
 }

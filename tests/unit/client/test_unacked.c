@@ -1,4 +1,5 @@
-/* Which delivery is a repetition and which is new, in orders that a cluster seldom shows. */
+/* Tests how the client distinguishes a repeated delivery from a new delivery. The tests
+ * use event orders that are rare in a real cluster. */
 #include "client/unacked.h"
 
 #include "rpc/error.h"
@@ -32,7 +33,7 @@ deliver(const char *id, int deliveries)
 }
 
 static void
-hold(const char *id, enum unacked_state state, enum holdfast_verdict verdict)
+add_in_state(const char *id, enum unacked_state state, enum holdfast_verdict verdict)
 {
     deliver(id, 1);
     struct unacked *x = unacked_set_first(&h, UNACKED_WAITING);
@@ -40,9 +41,9 @@ hold(const char *id, enum unacked_state state, enum holdfast_verdict verdict)
     unacked_set_move(&h, x, state);
 }
 
-START_TEST(what_is_replayed_stays_as_it_is)
+START_TEST(repeated_delivery_does_not_change_the_state)
 {
-    hold("a", (enum unacked_state)_i, HOLDFAST_RETRY);
+    add_in_state("a", (enum unacked_state)_i, HOLDFAST_RETRY);
     deliver("a", 1);
     for (int state = 0; state < UNACKED_STATES; state++)
         ck_assert_uint_eq(h.count[state], state == _i);
@@ -62,19 +63,19 @@ static const struct {
     {HOLDFAST_RETRY, 2, 0, true},
 };
 
-START_TEST(the_answer_shows_whether_a_delivery_ahead_of_it_was_new)
+START_TEST(ack_reply_determines_whether_an_earlier_delivery_was_new)
 {
-    hold("a", UNACKED_SENT, OVERTAKING[_i].verdict);
+    add_in_state("a", UNACKED_SENT, OVERTAKING[_i].verdict);
     deliver("a", OVERTAKING[_i].deliveries);
-    unacked_set_take_reply(&h, OVERTAKING[_i].code);
+    unacked_set_handle_reply(&h, OVERTAKING[_i].code);
     ck_assert_uint_eq(h.count[UNACKED_WAITING], OVERTAKING[_i].is_new);
     ck_assert_uint_eq(h.count[UNACKED_SENT], 0);
 }
 END_TEST
 
-START_TEST(a_retry_that_has_counted_is_not_repeated)
+START_TEST(applied_retry_is_not_resent)
 {
-    hold("a", UNACKED_SENT, HOLDFAST_RETRY);
+    add_in_state("a", UNACKED_SENT, HOLDFAST_RETRY);
     unacked_set_requeue_sent(&h);
     deliver("a", 2);
     ck_assert_uint_eq(h.count[UNACKED_SETTLED], 0);
@@ -82,19 +83,19 @@ START_TEST(a_retry_that_has_counted_is_not_repeated)
 }
 END_TEST
 
-START_TEST(verdicts_are_repeated_ahead_of_newer_ones)
+START_TEST(unconfirmed_verdicts_are_resent_before_newer_verdicts)
 {
-    hold("a", UNACKED_SENT, HOLDFAST_ACK);
-    hold("b", UNACKED_SETTLED, HOLDFAST_ACK);
+    add_in_state("a", UNACKED_SENT, HOLDFAST_ACK);
+    add_in_state("b", UNACKED_SETTLED, HOLDFAST_ACK);
     unacked_set_requeue_sent(&h);
     ck_assert_uint_eq(h.count[UNACKED_SETTLED], 2);
     ck_assert_str_eq(unacked_set_first(&h, UNACKED_SETTLED)->id, "a");
 }
 END_TEST
 
-START_TEST(what_is_withdrawn_goes_unless_a_handler_has_it)
+START_TEST(withdrawn_message_is_removed_unless_it_is_being_handled)
 {
-    hold("a", UNACKED_HANDLING, HOLDFAST_ACK);
+    add_in_state("a", UNACKED_HANDLING, HOLDFAST_ACK);
     deliver("b", 1);
     unacked_set_withdraw(&h, "a");
     unacked_set_withdraw(&h, "b");
@@ -104,17 +105,18 @@ START_TEST(what_is_withdrawn_goes_unless_a_handler_has_it)
 END_TEST
 
 Suite *
-held_suite(void)
+unacked_suite(void)
 {
-    Suite *s = suite_create("held");
-    TCase *c = tcase_create("held");
+    Suite *s = suite_create("unacked");
+    TCase *c = tcase_create("unacked");
     tcase_add_checked_fixture(c, setup, teardown);
-    tcase_add_loop_test(c, what_is_replayed_stays_as_it_is, 0, UNACKED_STATES);
-    tcase_add_loop_test(c, the_answer_shows_whether_a_delivery_ahead_of_it_was_new, 0,
+    tcase_add_loop_test(c, repeated_delivery_does_not_change_the_state, 0,
+                        UNACKED_STATES);
+    tcase_add_loop_test(c, ack_reply_determines_whether_an_earlier_delivery_was_new, 0,
                         sizeof OVERTAKING / sizeof OVERTAKING[0]);
-    tcase_add_test(c, a_retry_that_has_counted_is_not_repeated);
-    tcase_add_test(c, verdicts_are_repeated_ahead_of_newer_ones);
-    tcase_add_test(c, what_is_withdrawn_goes_unless_a_handler_has_it);
+    tcase_add_test(c, applied_retry_is_not_resent);
+    tcase_add_test(c, unconfirmed_verdicts_are_resent_before_newer_verdicts);
+    tcase_add_test(c, withdrawn_message_is_removed_unless_it_is_being_handled);
     suite_add_tcase(s, c);
     return s;
 }

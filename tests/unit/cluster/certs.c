@@ -1,4 +1,4 @@
-/* Certificates for tests: keys, an authority, and what it signs. */
+/* Generates the keys, the certificate authority and the certificates for tests. */
 #include "certs.h"
 
 #include <openssl/ec.h>
@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 
 static void
-need(bool is_valid)
+require(bool is_valid)
 {
     if (!is_valid)
         abort();
@@ -23,19 +23,22 @@ add_extension(X509 *cert, X509 *issuer, int nid, const char *value)
     X509V3_CTX ctx;
     X509V3_set_ctx(&ctx, issuer, cert, NULL, NULL, 0);
     X509_EXTENSION *extension = X509V3_EXT_conf_nid(NULL, &ctx, nid, value);
-    need(extension != NULL);
-    need(X509_add_ext(cert, extension, -1) == 1);
+    require(extension != NULL);
+    require(X509_add_ext(cert, extension, -1) == 1);
     X509_EXTENSION_free(extension);
 }
 
-/* Everything but extensions and signature. */
+/* Creates a certificate without extensions or a signature. */
 static X509 *
-blank(EVP_PKEY *key, const char *name, X509 *issuer, const struct test_cert *options)
+unsigned_cert(EVP_PKEY *key,
+              const char *name,
+              X509 *issuer,
+              const struct test_cert *options)
 {
     static long serial = 1;
     X509 *cert = X509_new();
-    need(cert != NULL);
-    need(X509_set_version(cert, 2) == 1);
+    require(cert != NULL);
+    require(X509_set_version(cert, 2) == 1);
     ASN1_INTEGER_set(X509_get_serialNumber(cert), serial++);
     X509_gmtime_adj(X509_getm_notBefore(cert), options->from_s);
     X509_gmtime_adj(X509_getm_notAfter(cert), options->to_s);
@@ -44,7 +47,7 @@ blank(EVP_PKEY *key, const char *name, X509 *issuer, const struct test_cert *opt
                                -1, -1, 0);
     X509_set_issuer_name(cert,
                          issuer == NULL ? subject : X509_get_subject_name(issuer));
-    need(X509_set_pubkey(cert, key) == 1);
+    require(X509_set_pubkey(cert, key) == 1);
     return cert;
 }
 
@@ -53,11 +56,11 @@ test_ca_init(struct test_ca *ca, const char *name)
 {
     struct test_cert options = {.from_s = -3600, .to_s = 86400};
     ca->key = EVP_EC_gen("P-256");
-    need(ca->key != NULL);
-    ca->cert = blank(ca->key, name, NULL, &options);
+    require(ca->key != NULL);
+    ca->cert = unsigned_cert(ca->key, name, NULL, &options);
     add_extension(ca->cert, ca->cert, NID_basic_constraints, "critical,CA:TRUE");
     add_extension(ca->cert, ca->cert, NID_key_usage, "critical,keyCertSign,cRLSign");
-    need(X509_sign(ca->cert, ca->key, EVP_sha256()) > 0);
+    require(X509_sign(ca->cert, ca->key, EVP_sha256()) > 0);
 }
 
 void
@@ -71,9 +74,9 @@ static void
 write_cert(X509 *cert, const char *path)
 {
     FILE *f = fopen(path, "w");
-    need(f != NULL);
-    need(PEM_write_X509(f, cert) == 1);
-    need(fclose(f) == 0);
+    require(f != NULL);
+    require(PEM_write_X509(f, cert) == 1);
+    require(fclose(f) == 0);
 }
 
 void
@@ -89,22 +92,22 @@ test_ca_issue(const struct test_ca *ca,
               const char *key_path)
 {
     EVP_PKEY *key = EVP_EC_gen("P-256");
-    need(key != NULL);
-    /* The common name is another node's: it must not be looked at. */
-    X509 *cert = blank(key, "node-9.holdfast.internal", ca->cert, options);
+    require(key != NULL);
+    /* The common name belongs to another node, because verification must ignore it. */
+    X509 *cert = unsigned_cert(key, "node-9.holdfast.internal", ca->cert, options);
     char san[128];
     snprintf(san, sizeof san, "DNS:%s", options->name);
     add_extension(cert, ca->cert, NID_subject_alt_name, san);
     add_extension(cert, ca->cert, NID_basic_constraints, "critical,CA:FALSE");
     if (options->usage != NULL)
         add_extension(cert, ca->cert, NID_ext_key_usage, options->usage);
-    need(X509_sign(cert, ca->key, EVP_sha256()) > 0);
+    require(X509_sign(cert, ca->key, EVP_sha256()) > 0);
     write_cert(cert, cert_path);
 
     FILE *f = fopen(key_path, "w");
-    need(f != NULL);
-    need(PEM_write_PrivateKey(f, key, NULL, NULL, 0, NULL, NULL) == 1);
-    need(fclose(f) == 0);
+    require(f != NULL);
+    require(PEM_write_PrivateKey(f, key, NULL, NULL, 0, NULL, NULL) == 1);
+    require(fclose(f) == 0);
     chmod(key_path, 0600);
     X509_free(cert);
     EVP_PKEY_free(key);

@@ -1,21 +1,22 @@
-/* Raw: the handshake and the bytes of a client that is no node. */
+/* Implements the raw TLS client. */
 #include "raw.h"
 
 #include <assert.h>
 #include <string.h>
 #include <unistd.h>
 
-#define PATIENCE_NS 2000000000u
+#define TIMEOUT_NS 2000000000u
 
-/* Turns the loop until the call may be worth trying again; false: patience is over. */
+/* Runs one event loop iteration. Returns false if the TLS call failed permanently or
+ * the timeout has passed. */
 static bool
-turn(struct raw *raw, int result, uint64_t began_ns)
+should_retry(struct raw *raw, int result, uint64_t began_ns)
 {
     int error = SSL_get_error(raw->ssl, result);
     if (error != SSL_ERROR_WANT_READ && error != SSL_ERROR_WANT_WRITE)
         return false;
     uv_run(&raw->rig->loop, UV_RUN_NOWAIT);
-    return rig_now_ns() - began_ns < PATIENCE_NS;
+    return rig_now_ns() - began_ns < TIMEOUT_NS;
 }
 
 bool
@@ -38,7 +39,7 @@ raw_connect(struct raw *raw, struct rig *rig, unsigned to, unsigned as)
     uint64_t began_ns = rig_now_ns();
     int result;
     while ((result = SSL_connect(raw->ssl)) != 1) {
-        if (!turn(raw, result, began_ns))
+        if (!should_retry(raw, result, began_ns))
             return false;
     }
     return true;
@@ -60,7 +61,7 @@ raw_send(struct raw *raw, struct slice bytes)
         int count = SSL_write(raw->ssl, bytes.data, (int)bytes.size);
         if (count > 0)
             bytes = slice_of(bytes.data + count, bytes.size - (size_t)count);
-        else if (!turn(raw, count, began_ns))
+        else if (!should_retry(raw, count, began_ns))
             return;
     }
 }
@@ -73,7 +74,7 @@ read_exactly(struct raw *raw, uint8_t *out, uint32_t size)
         int count = SSL_read(raw->ssl, out + done, (int)(size - done));
         if (count > 0)
             done += (uint32_t)count;
-        else if (!turn(raw, count, began_ns))
+        else if (!should_retry(raw, count, began_ns))
             return false;
     }
     return true;
@@ -107,7 +108,7 @@ raw_is_ended(struct raw *raw)
         if (error != SSL_ERROR_WANT_READ && error != SSL_ERROR_WANT_WRITE)
             return true;
         uv_run(&raw->rig->loop, UV_RUN_NOWAIT);
-        if (rig_now_ns() - began_ns > PATIENCE_NS)
+        if (rig_now_ns() - began_ns > TIMEOUT_NS)
             return false;
     }
 }

@@ -1,5 +1,5 @@
-/* Raw: a TLS client that says what it likes to a node of a rig. Non-blocking; it turns
- * the rig's loop while it waits. */
+/* A non-blocking TLS client that sends arbitrary bytes to a node of a rig. It runs the
+ * rig's event loop while it waits. */
 #ifndef HF_TESTS_CLUSTER_RAW_H
 #define HF_TESTS_CLUSTER_RAW_H
 
@@ -16,21 +16,32 @@ struct raw {
     int fd;
 };
 
-/* Connects to node to with the certificate files of node as; 0: without any. True: the
- * handshake is done on our side (TLS 1.3: the other side may still turn us down). */
+/* Connects to node `to` with the certificate of node `as`, or without a certificate if
+ * `as` is 0. Returns true if the client's side of the handshake completed. With TLS
+ * 1.3, the server can still reject the client afterwards. */
 bool raw_connect(struct raw *raw, struct rig *rig, unsigned to, unsigned as);
+
+/* Closes the connection and frees its TLS state. */
 void raw_close(struct raw *raw);
+
+/* Sends the bytes, and stops silently on an error or a timeout. */
 void raw_send(struct raw *raw, struct slice bytes);
-/* The next frame, its body at most 4 KiB; false: the connection ended. Two seconds. */
+
+/* Reads the next frame, whose body may have up to 4 KiB. Returns false if the
+ * connection ends or two seconds pass. */
 bool
 raw_read(struct raw *raw, uint8_t *ret_kind, uint8_t body[4096], uint32_t *ret_size);
-/* True: the other side ended the connection within two seconds. */
+
+/* Returns true if the server closes the connection within two seconds. */
 bool raw_is_ended(struct raw *raw);
-/* A well formed hello of node id, as a whole frame. */
+
+/* Appends a complete, valid hello frame of node id. */
 void raw_put_hello(struct bytes *out, unsigned id);
-/* The hello of the rig's cluster, to be changed. */
+
+/* Returns a valid hello of node id, which the test may modify. */
 struct frame_hello raw_hello(unsigned id);
-/* Sends its hello and reads the answer; true: it was a hello. */
+
+/* Sends the hello of node id and returns true if the reply is a hello. */
 bool raw_greet(struct raw *raw, unsigned id);
 
 #endif

@@ -1,4 +1,4 @@
-/* Rig: starts the clusters, turns their loop, notes what they report. */
+/* Starts the nodes, runs their event loop and records their callbacks. */
 #include "rig.h"
 
 #include "base/log.h"
@@ -24,8 +24,8 @@ loopback(uint16_t port)
     return addr;
 }
 
-/* Binding to port 0 picks one that is free. The socket stays, and never listens: else the
- * kernel could give that port to the next node too, or to a connection. */
+/* Binds to port 0 to obtain a free port. The socket stays open without listening, so
+ * that the kernel does not assign the port to another node or connection. */
 static void
 reserve_port(struct rig_node *n)
 {
@@ -44,8 +44,8 @@ const char *
 rig_path(const struct rig *r, unsigned id, const char *suffix)
 {
     static char paths[8][128];
-    static unsigned turn;
-    char *path = paths[turn++ % 8];
+    static unsigned next;
+    char *path = paths[next++ % 8];
     snprintf(path, sizeof paths[0], "%s/%u%s", r->dir, id, suffix);
     return path;
 }
@@ -213,7 +213,7 @@ run_for(struct rig *r, uint64_t ms, rig_cond *cond, void *ctx)
     return cond(ctx);
 }
 
-/* The times of the tests are for a machine that does nothing else. */
+/* The tests specify timeouts for an idle machine, so this allows ten times as long. */
 bool
 rig_run(struct rig *r, uint64_t ms, rig_cond *cond, void *ctx)
 {
@@ -288,7 +288,7 @@ rig_has_logged(const struct rig *r, const char *text)
     return rig_count_logged(r, text) > 0;
 }
 
-struct sought {
+struct log_search {
     struct rig *rig;
     const char *text;
 };
@@ -296,15 +296,15 @@ struct sought {
 static bool
 is_logged(void *ctx)
 {
-    const struct sought *s = ctx;
+    const struct log_search *s = ctx;
     return rig_has_logged(s->rig, s->text);
 }
 
 bool
-rig_logs(struct rig *r, const char *text)
+rig_wait_for_log(struct rig *r, const char *text)
 {
-    struct sought sought = {r, text};
-    return rig_run(r, 1000, is_logged, &sought);
+    struct log_search log_search = {r, text};
+    return rig_run(r, 1000, is_logged, &log_search);
 }
 
 int

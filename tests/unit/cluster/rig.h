@@ -1,4 +1,5 @@
-/* Rig: up to three clusters in one process on one loop, on free ports of 127.0.0.1. */
+/* A fixture that runs up to three nodes' struct cluster on one event loop, using free
+ * ports of 127.0.0.1. */
 #ifndef HF_TESTS_CLUSTER_RIG_H
 #define HF_TESTS_CLUSTER_RIG_H
 
@@ -7,7 +8,8 @@
 
 #define RIG_NODES 3
 
-/* The address sanitizer holds freed memory back, so resident memory says nothing. */
+/* AddressSanitizer delays the reuse of freed memory, which makes the resident size
+ * meaningless. */
 #if defined(__SANITIZE_ADDRESS__)
 #define RIG_KEEPS_FREED 1
 #elif defined(__has_feature)
@@ -20,21 +22,21 @@ struct rig_node {
     struct rig *rig;
     unsigned id;
     uint16_t port;
-    int port_fd;             /* keeps it */
-    struct cluster *cluster; /* NULL: not running */
+    int port_fd;             /* The socket that reserves the port. */
+    struct cluster *cluster; /* NULL if the node is not running. */
     bool is_closing;
-    uint32_t ups[RIG_NODES + 1]; /* by peer id */
+    uint32_t ups[RIG_NODES + 1]; /* Indexed by peer id. */
     uint32_t downs[RIG_NODES + 1];
-    bool was_refused[RIG_NODES + 1]; /* of the last loss */
-    /* Frames that came, from any peer. */
+    bool was_refused[RIG_NODES + 1]; /* Describes the last link failure. */
+    /* The frames and bytes received from all peers. */
     uint64_t frames;
     uint64_t bytes;
-    enum status reply; /* of frame_cb */
+    enum status reply; /* The status that the frame callback returns. */
     void (*frame_cb)(struct rig_node *n,
                      uint64_t peer,
                      uint8_t kind,
                      struct blob *body);
-    void *ctx; /* the test's */
+    void *ctx; /* For use by the test. */
 };
 
 struct rig {
@@ -44,40 +46,68 @@ struct rig {
     char dir[64];
     int log_fd;
     struct test_ca ca;
-    struct rig_node nodes[RIG_NODES + 1]; /* 1.. */
+    struct rig_node nodes[RIG_NODES + 1]; /* Indexed by node id, from 1. */
 };
 
-/* A directory, a CA, certificates and ports for all; nothing runs yet. */
+/* Creates a directory, a CA, and a certificate and port for each node, but starts no
+ * node. */
 void rig_init(struct rig *r);
-/* Closes what runs; the loop must come to its end: nothing may be left. */
+
+/* Stops all nodes and asserts that no handle remains on the event loop. */
 void rig_fini(struct rig *r);
 
-/* Paths of node id's files: valid until the next call. */
+/* Returns the path of one of node id's files in a static buffer. */
 const char *rig_path(const struct rig *r, unsigned id, const char *suffix);
-/* The options of node id; the test may change them before rig_start_with(). */
-struct cluster_options rig_options(struct rig *r, unsigned id);
-void rig_start(struct rig *r, unsigned id);
-enum status rig_start_with(struct rig *r, const struct cluster_options *options);
-void rig_stop(struct rig *r, unsigned id); /* waits until it is closed */
 
-/* Runs the loop until cond is true; false: ms milliseconds passed before. */
+/* Returns the options of node id, which the test may change before rig_start_with(). */
+struct cluster_options rig_options(struct rig *r, unsigned id);
+
+/* Starts node id with the default options. */
+void rig_start(struct rig *r, unsigned id);
+
+/* Starts a node and returns the status of cluster_open(). */
+enum status rig_start_with(struct rig *r, const struct cluster_options *options);
+
+/* Stops node id and waits until it has closed. */
+void rig_stop(struct rig *r, unsigned id);
+
+/* A condition for rig_run(). */
 typedef bool rig_cond(void *ctx);
+
+/* Runs the event loop until cond is true. Returns false on timeout. */
 bool rig_run(struct rig *r, uint64_t ms, rig_cond *cond, void *ctx);
-/* The whole time. */
+
+/* Runs the event loop for ms milliseconds. */
 void rig_idle(struct rig *r, uint64_t ms);
-/* True when both ways between a and b are up within two seconds. */
+
+/* Waits until the links between a and b are up in both directions. Returns false on
+ * timeout. */
 bool rig_connect(struct rig *r, unsigned a, unsigned b);
+
+/* Returns true if the link from one node to the other is up. */
 bool rig_is_up(const struct rig *r, unsigned from, unsigned to);
+
+/* Returns the monotonic time. */
 uint64_t rig_now_ns(void);
-/* Whether a line of the log so far has text; to stderr instead with RIG_LOG set. */
+
+/* Returns true if the log contains text. If RIG_LOG is set, the log goes to stderr and
+ * cannot be searched. */
 bool rig_has_logged(const struct rig *r, const char *text);
+
+/* Returns the number of occurrences of text in the log. */
 unsigned rig_count_logged(const struct rig *r, const char *text);
-/* Runs until it is logged, a second at most. */
-bool rig_logs(struct rig *r, const char *text);
-/* A non-blocking socket connected to the port of node id; turns the loop meanwhile. */
+
+/* Runs the event loop until the log contains text. Returns false on timeout. */
+bool rig_wait_for_log(struct rig *r, const char *text);
+
+/* Returns a non-blocking socket that is connected to node id. Runs the event loop while
+ * connecting. */
 int rig_socket(struct rig *r, unsigned id);
-/* Resident memory of this process. */
+
+/* Returns the resident memory of this process. */
 size_t rig_resident_bytes(void);
+
+/* Counts the entries of /proc/self/fd. */
 int rig_open_fds(void);
 
 #endif

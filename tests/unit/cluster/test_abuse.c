@@ -1,5 +1,5 @@
-/* Hostile input on the cluster's port: nothing of it may cost memory, descriptors or
- * the links that are up, and nothing may reach the frame callback. */
+/* Tests hostile input on the peer port. It must not leak memory or descriptors, break
+ * established links or reach the frame callback. */
 #include "test_cluster.h"
 
 #include "base/limits.h"
@@ -27,15 +27,14 @@ setup(void)
 static void
 teardown(void)
 {
-    /* Whatever happened: the old links are the same and still work. */
+    /* The original links must still be up and must never have reconnected. */
     ck_assert(rig_is_up(&rig, 1, 2) && rig_is_up(&rig, 2, 1));
     ck_assert_uint_eq(rig.nodes[1].ups[2], 1);
     ck_assert_uint_eq(rig.nodes[2].ups[1], 1);
     rig_fini(&rig);
 }
 
-/* The other side has closed it: end of file or reset, at the latest after two seconds.
- */
+/* Returns true if the server has closed or reset the connection. */
 static bool
 is_closed(void *ctx)
 {
@@ -60,18 +59,19 @@ START_TEST(plain_http_is_closed_at_once)
 {
     static const char request[] = "GET / HTTP/1.1\r\nHost: x\r\n\r\n";
     send_plain(request, sizeof request - 1);
-    ck_assert(rig_logs(&rig, "event=cluster.refused"));
+    ck_assert(rig_wait_for_log(&rig, "event=cluster.refused"));
 }
 END_TEST
 
-/* Or fewer: the count may have caught dials to the node that is not there. */
+/* Also accepts fewer descriptors, because the initial count may include dials to the
+ * absent node. */
 static bool
-has_open(void *ctx)
+has_at_most_fds(void *ctx)
 {
     return rig_open_fds() <= *(int *)ctx;
 }
 
-START_TEST(random_bytes_are_closed_and_leave_nothing)
+START_TEST(random_bytes_close_the_connection_without_leaks)
 {
     uint8_t noise[2000];
     int before = rig_open_fds();
@@ -79,33 +79,33 @@ START_TEST(random_bytes_are_closed_and_leave_nothing)
     for (int round = 0; round < 60; round++) {
         for (size_t i = 0; i < sizeof noise; i++)
             noise[i] = (uint8_t)rand();
-        /* Every other time what looks like the head of a handshake record, so that TLS
-         * reads on. */
+        /* Every second round starts like a TLS handshake record, so that TLS keeps
+         * reading. */
         if (round % 2 == 0)
             memcpy(noise, "\x16\x03\x01\x07\x00\x01\x00\x06\xfc\x03\x03", 11);
         send_plain(noise, sizeof noise);
     }
-    ck_assert(rig_run(&rig, 10000, has_open, &before));
+    ck_assert(rig_run(&rig, 10000, has_at_most_fds, &before));
 }
 END_TEST
 
 START_TEST(half_a_handshake_times_out)
 {
-    static const uint8_t lq[] = {0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3};
+    static const uint8_t partial[] = {0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3};
     int fd = rig_socket(&rig, 1);
     int silent = rig_socket(&rig, 1);
-    ck_assert_int_eq(send(fd, lq, sizeof lq, 0), sizeof lq);
+    ck_assert_int_eq(send(fd, partial, sizeof partial, 0), sizeof partial);
     rig_idle(&rig, 1000);
     ck_assert(!is_closed(&fd) && !is_closed(&silent));
     ck_assert(rig_run(&rig, 5000, is_closed, &fd));
     ck_assert(rig_run(&rig, 1000, is_closed, &silent));
-    ck_assert(rig_logs(&rig, "handshake timed out"));
+    ck_assert(rig_wait_for_log(&rig, "handshake timed out"));
     close(fd);
     close(silent);
 }
 END_TEST
 
-START_TEST(unauthenticated_connections_are_few_and_the_oldest_goes)
+START_TEST(unauthenticated_connections_are_limited_and_evicted_oldest_first)
 {
     enum { COUNT = 80 };
     int fds[COUNT];
@@ -118,7 +118,7 @@ START_TEST(unauthenticated_connections_are_few_and_the_oldest_goes)
         open += !is_closed(&fds[i]);
     ck_assert_int_le(open, 32);
     ck_assert_int_ge(open, 30);
-    /* A member still gets in. */
+    /* A member can still connect. */
     rig_start(&rig, 3);
     ck_assert(rig_connect(&rig, 1, 3));
     for (int i = 0; i < COUNT; i++)
@@ -126,7 +126,7 @@ START_TEST(unauthenticated_connections_are_few_and_the_oldest_goes)
 }
 END_TEST
 
-START_TEST(a_flood_of_connections_is_rationed_and_leaves_nothing)
+START_TEST(a_connection_flood_is_rate_limited_and_leaks_nothing)
 {
     uint8_t noise[64] = {0x16, 3, 1, 0, 200, 1};
     size_t memory = 0;
@@ -141,24 +141,25 @@ START_TEST(a_flood_of_connections_is_rationed_and_leaves_nothing)
             uv_run(&rig.loop, UV_RUN_NOWAIT);
         if (++count == 50)
             memory = rig_resident_bytes();
-        /* A full backlog would make connect() wait: as a client, step back. */
+        /* Back off, because a full listen backlog would block connect(). */
         if (count % 40 == 0)
             rig_idle(&rig, 300);
     }
     ck_assert_uint_gt(count, 100);
-    ck_assert(rig_run(&rig, 10000, has_open, &before)); /* the backlog takes its time */
+    /* The backlog drains slowly. */
+    ck_assert(rig_run(&rig, 10000, has_at_most_fds, &before));
     if (!RIG_KEEPS_FREED)
         ck_assert_uint_lt(rig_resident_bytes(), memory + (8u << 20));
     ck_assert_uint_lt(rig_count_logged(&rig, "event=cluster.refused"), 40);
 }
 END_TEST
 
-/* --- a member that misbehaves --- */
+/* --- Misbehaving members --- */
 
-/* Greets as node 3, sends bytes; the connection must end and only frames frames may
- * have been handed on. */
+/* Connects as node 3 and sends the bytes. Checks that the connection is closed and that
+ * node 1 has received the given total number of frames. */
 static void
-expect_thrown_out(struct slice bytes, uint64_t frames)
+expect_disconnect(struct slice bytes, uint64_t frames)
 {
     struct raw raw;
     ck_assert(raw_connect(&raw, &rig, 1, 3));
@@ -176,27 +177,27 @@ START_TEST(bad_frames_of_a_member_end_its_connection)
 
     frame_put(&out, 64, slice_from_text("fine"));
     frame_put(&out, 64, slice_from_text("fine"));
-    out.data[out.size - 1] ^= 1; /* checksum */
-    expect_thrown_out(slice_of(out.data, out.size), 1);
+    out.data[out.size - 1] ^= 1; /* Break the checksum. */
+    expect_disconnect(slice_of(out.data, out.size), 1);
 
     frame_header_end(header, frame_header_begin(header, 64, LIMIT_FRAME_BYTES + 1));
-    expect_thrown_out(slice_of(header, sizeof header), 1);
+    expect_disconnect(slice_of(header, sizeof header), 1);
 
     frame_header_end(header, frame_header_begin(header, 64, 5));
     header[4] = 0;
-    expect_thrown_out(slice_of(header, sizeof header), 1);
+    expect_disconnect(slice_of(header, sizeof header), 1);
 
     static const uint8_t kinds[] = {FRAME_HELLO, FRAME_REFUSAL, 35, 63};
     for (size_t i = 0; i < sizeof kinds; i++) {
         bytes_clear(&out);
         frame_put(&out, kinds[i], slice_from_text("x"));
-        expect_thrown_out(slice_of(out.data, out.size), 1);
+        expect_disconnect(slice_of(out.data, out.size), 1);
     }
     bytes_fini(&out);
 }
 END_TEST
 
-START_TEST(no_frame_is_taken_before_the_hello)
+START_TEST(no_frame_is_accepted_before_the_hello)
 {
     static const uint8_t kinds[] = {1, 31, FRAME_KEEPALIVE, FRAME_REFUSAL, 64, 255};
     for (size_t i = 0; i < sizeof kinds; i++) {
@@ -213,7 +214,7 @@ START_TEST(no_frame_is_taken_before_the_hello)
 }
 END_TEST
 
-START_TEST(a_hello_above_one_kibibyte_is_refused_by_its_head)
+START_TEST(a_hello_above_one_kibibyte_is_rejected_by_its_header)
 {
     struct raw raw;
     uint8_t header[FRAME_HEADER_BYTES];
@@ -225,7 +226,7 @@ START_TEST(a_hello_above_one_kibibyte_is_refused_by_its_head)
 }
 END_TEST
 
-START_TEST(keepalives_are_replied)
+START_TEST(keepalives_are_answered)
 {
     struct raw raw;
     uint8_t kind;
@@ -285,9 +286,9 @@ START_TEST(without_descriptors_accepting_pauses_and_recovers)
     while (count < 60 && (fds[count] = dup(0)) >= 0)
         count++;
     close(fds[--count]);
-    client = rig_socket(&rig, 1); /* takes the last one */
+    client = rig_socket(&rig, 1); /* This uses the last descriptor. */
     rig_idle(&rig, 250);
-    ck_assert(rig_logs(&rig, "consequence=pausing"));
+    ck_assert(rig_wait_for_log(&rig, "consequence=pausing"));
     ck_assert_uint_le(rig_count_logged(&rig, "consequence=pausing"), 4);
     while (count > 0)
         close(fds[--count]);
@@ -306,14 +307,15 @@ abuse_suite(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, plain_http_is_closed_at_once);
-    tcase_add_test(tcase, random_bytes_are_closed_and_leave_nothing);
+    tcase_add_test(tcase, random_bytes_close_the_connection_without_leaks);
     tcase_add_test(tcase, half_a_handshake_times_out);
-    tcase_add_test(tcase, unauthenticated_connections_are_few_and_the_oldest_goes);
-    tcase_add_test(tcase, a_flood_of_connections_is_rationed_and_leaves_nothing);
+    tcase_add_test(tcase,
+                   unauthenticated_connections_are_limited_and_evicted_oldest_first);
+    tcase_add_test(tcase, a_connection_flood_is_rate_limited_and_leaks_nothing);
     tcase_add_test(tcase, bad_frames_of_a_member_end_its_connection);
-    tcase_add_test(tcase, no_frame_is_taken_before_the_hello);
-    tcase_add_test(tcase, a_hello_above_one_kibibyte_is_refused_by_its_head);
-    tcase_add_test(tcase, keepalives_are_replied);
+    tcase_add_test(tcase, no_frame_is_accepted_before_the_hello);
+    tcase_add_test(tcase, a_hello_above_one_kibibyte_is_rejected_by_its_header);
+    tcase_add_test(tcase, keepalives_are_answered);
     tcase_add_test(tcase, a_newer_connection_of_a_peer_replaces_the_older);
     tcase_add_test(tcase, without_descriptors_accepting_pauses_and_recovers);
     suite_add_tcase(suite, tcase);

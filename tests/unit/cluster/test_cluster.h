@@ -5,11 +5,11 @@
 #include <check.h>
 
 Suite *frame_suite(void);
-Suite *parts_suite(void);
+Suite *components_suite(void);
 Suite *links_suite(void);
 Suite *members_suite(void);
 Suite *trust_suite(void);
 Suite *abuse_suite(void);
-Suite *death_suite(void);
+Suite *crash_suite(void);
 
 #endif

@@ -1,4 +1,5 @@
-/* The codec: vectors, every truncation, every flipped bit, random pieces. */
+/* Tests the frame codec with fixed vectors, every truncation, every flipped bit and
+ * random chunking. */
 #include "test_cluster.h"
 
 #include "cluster/frame.h"
@@ -7,18 +8,18 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A keepalive; its checksum is from another implementation: the format cannot change
- * unseen. */
+/* A keepalive frame. Another implementation computed its checksum, so any format change
+ * fails the test. */
 static const uint8_t vector_keepalive[] = {0, 0, 0,    0,    32,   0,
                                            0, 0, 0x01, 0xa6, 0x0d, 0x5b};
 
-#define ADDRESS_OFFSET 50 /* in the body of a hello */
+#define ADDRESS_OFFSET 50 /* The offset in the body of a hello. */
 
 static struct frame_hello
 example(void)
 {
     struct frame_hello hello = {
-        .version = 1, .features = 5, .node = 0x0102030405060708};
+        .version = FRAME_VERSION, .features = 5, .node = 0x0102030405060708};
     for (uint8_t i = 0; i < 16; i++)
         hello.cluster_id[i] = i;
     hello.members_index = 77;
@@ -48,7 +49,7 @@ START_TEST(an_empty_frame_has_its_documented_bytes)
 }
 END_TEST
 
-START_TEST(a_head_with_reserved_bytes_or_no_kind_is_invalid)
+START_TEST(a_header_with_reserved_bytes_or_no_kind_is_invalid)
 {
     struct frame_header header;
     uint8_t in[FRAME_HEADER_BYTES];
@@ -76,7 +77,7 @@ START_TEST(a_hello_survives_the_round_trip)
     ck_assert_uint_eq(out.size, ADDRESS_OFFSET + 13);
     ck_assert_int_eq(frame_hello_read(slice_of(out.data, out.size), &back), ST_OK);
     ck_assert_mem_eq(&back, &hello, sizeof hello);
-    /* What later versions append is ignored. */
+    /* Fields that later versions append are ignored. */
     bytes_put_text(&out, "later");
     ck_assert_int_eq(frame_hello_read(slice_of(out.data, out.size), &back), ST_OK);
     ck_assert_str_eq(back.cluster_address, "10.0.0.1:9453");
@@ -91,7 +92,8 @@ START_TEST(every_truncation_of_a_hello_is_invalid)
     frame_hello_put(&out, &hello);
     for (size_t size = 0; size < out.size; size++) {
         struct frame_hello back = {0};
-        uint8_t *exact = malloc(size + 1); /* the sanitizer sees a read behind it */
+        /* The exact size lets AddressSanitizer detect an overread. */
+        uint8_t *exact = malloc(size + 1);
         memcpy(exact + 1, out.data, size);
         ck_assert_int_eq(frame_hello_read(slice_of(exact + 1, size), &back),
                          ST_INVALID);
@@ -103,7 +105,7 @@ START_TEST(every_truncation_of_a_hello_is_invalid)
 }
 END_TEST
 
-START_TEST(a_hello_with_a_bad_field_is_turned_down)
+START_TEST(a_hello_with_an_invalid_field_is_rejected)
 {
     struct frame_hello back = {0};
     struct frame_hello hello = example();
@@ -133,7 +135,7 @@ START_TEST(a_hello_with_a_bad_field_is_turned_down)
 }
 END_TEST
 
-START_TEST(a_long_address_is_cut_and_a_longer_one_refused)
+START_TEST(a_long_address_is_truncated_on_write_and_rejected_on_read)
 {
     struct bytes out = {0};
     struct frame_hello hello = example();
@@ -149,7 +151,7 @@ START_TEST(a_long_address_is_cut_and_a_longer_one_refused)
 }
 END_TEST
 
-START_TEST(refusals_keep_their_numbers)
+START_TEST(refusal_codes_are_stable)
 {
     for (uint8_t code = 0; code < 255; code++) {
         enum frame_refusal refusal = frame_refusal_read(slice_of(&code, 1));
@@ -161,19 +163,19 @@ START_TEST(refusals_keep_their_numbers)
 }
 END_TEST
 
-/* --- the intake --- */
+/* --- Frame reader --- */
 
-START_TEST(no_truncation_of_a_frame_gives_a_frame)
+START_TEST(a_truncated_frame_is_never_returned)
 {
     struct bytes complete = example_frame(9, 50);
     for (size_t size = 0; size < complete.size; size++) {
         struct frame_reader in;
-        struct slice lq = slice_of(complete.data, size);
+        struct slice chunk = slice_of(complete.data, size);
         uint8_t kind;
         struct blob *body;
         frame_reader_init(&in, 1000);
-        ck_assert_int_eq(frame_reader_feed(&in, &lq), ST_OK);
-        ck_assert_uint_eq(lq.size, 0);
+        ck_assert_int_eq(frame_reader_feed(&in, &chunk), ST_OK);
+        ck_assert_uint_eq(chunk.size, 0);
         ck_assert_int_eq(frame_reader_next(&in, &kind, &body), ST_AGAIN);
         frame_reader_fini(&in);
     }
@@ -186,16 +188,17 @@ START_TEST(every_flipped_bit_is_noticed)
     struct bytes complete = example_frame(9, 50);
     for (size_t bit = 0; bit < complete.size * 8; bit++) {
         struct frame_reader in;
-        struct slice lq = slice_of(complete.data, complete.size);
+        struct slice chunk = slice_of(complete.data, complete.size);
         uint8_t kind;
         struct blob *body;
         complete.data[bit / 8] ^= (uint8_t)(1u << (bit % 8));
         frame_reader_init(&in, 1000);
-        enum status status = frame_reader_feed(&in, &lq);
+        enum status status = frame_reader_feed(&in, &chunk);
         if (status == ST_OK)
             status = frame_reader_next(&in, &kind, &body);
         ck_assert_int_ne(status, ST_OK);
-        /* Only a greater size may ask for more instead of failing at once. */
+        /* Only a flip that increases the size may return ST_AGAIN instead of an
+         * error. */
         if (status == ST_AGAIN)
             ck_assert_uint_lt(bit, 32);
         frame_reader_fini(&in);
@@ -210,15 +213,16 @@ START_TEST(a_frame_above_the_limit_allocates_nothing)
     struct frame_reader in;
     uint8_t header[FRAME_HEADER_BYTES];
     frame_header_end(header, frame_header_begin(header, 3, 0xffffffff));
-    struct slice lq = slice_of(header, sizeof header);
+    struct slice chunk = slice_of(header, sizeof header);
     frame_reader_init(&in, 1024);
-    ck_assert_int_eq(frame_reader_feed(&in, &lq), ST_RANGE);
+    ck_assert_int_eq(frame_reader_feed(&in, &chunk), ST_RANGE);
     ck_assert_ptr_null(in.body);
     frame_reader_fini(&in);
 }
 END_TEST
 
-/* Feeds stream in random pieces, through the room when there is one; counts frames. */
+/* Feeds the stream in random chunks, sometimes directly into the reader's buffer.
+ * Returns the number of frames. */
 static unsigned
 feed_randomly(struct bytes *stream, unsigned seed)
 {
@@ -228,36 +232,36 @@ feed_randomly(struct bytes *stream, unsigned seed)
     srand(seed);
     frame_reader_init(&in, 100000);
     while (at < stream->size) {
-        size_t room;
-        uint8_t *direct = frame_reader_space(&in, &room);
+        size_t space;
+        uint8_t *direct = frame_reader_space(&in, &space);
         size_t max = stream->size - at;
         size_t count = 1 + (size_t)rand() % (rand() % 4 == 0 ? 5000 : 20);
         count = count < max ? count : max;
-        struct slice lq = slice_of(stream->data + at, count);
-        if (room > 0 && rand() % 2 == 0) {
-            count = count < room ? count : room;
+        struct slice chunk = slice_of(stream->data + at, count);
+        if (space > 0 && rand() % 2 == 0) {
+            count = count < space ? count : space;
             memcpy(direct, stream->data + at, count);
             frame_reader_fill(&in, count);
-            lq.size = 0;
+            chunk.size = 0;
         }
         at += count;
         do {
             uint8_t kind;
             struct blob *body;
-            ck_assert_int_eq(frame_reader_feed(&in, &lq), ST_OK);
+            ck_assert_int_eq(frame_reader_feed(&in, &chunk), ST_OK);
             if (frame_reader_next(&in, &kind, &body) == ST_OK) {
                 ck_assert_uint_eq(kind, 1 + frames % 31);
                 ck_assert_uint_eq(body->size, frames * frames % 3000);
                 blob_put(body);
                 frames++;
             }
-        } while (lq.size > 0);
+        } while (chunk.size > 0);
     }
     frame_reader_fini(&in);
     return frames;
 }
 
-START_TEST(frames_come_out_whatever_the_pieces)
+START_TEST(frames_are_reassembled_from_any_chunking)
 {
     struct bytes stream = {0};
     for (unsigned i = 0; i < 200; i++) {
@@ -281,11 +285,11 @@ START_TEST(random_bytes_never_become_a_frame)
         struct blob *body;
         for (size_t i = 0; i < sizeof noise; i++)
             noise[i] = (uint8_t)rand();
-        if (round % 2 == 0) /* a head that passes, but for the checksum */
+        if (round % 2 == 0) /* Write a header that is valid except for its checksum. */
             frame_header_begin(noise, 1, (uint32_t)rand() % 2000);
-        struct slice lq = slice_of(noise, sizeof noise);
+        struct slice chunk = slice_of(noise, sizeof noise);
         frame_reader_init(&in, 2000);
-        enum status status = frame_reader_feed(&in, &lq);
+        enum status status = frame_reader_feed(&in, &chunk);
         if (status == ST_OK)
             status = frame_reader_next(&in, &kind, &body);
         ck_assert_int_ne(status, ST_OK);
@@ -300,16 +304,16 @@ frame_suite(void)
     Suite *suite = suite_create("frame");
     TCase *tcase = tcase_create("frame");
     tcase_add_test(tcase, an_empty_frame_has_its_documented_bytes);
-    tcase_add_test(tcase, a_head_with_reserved_bytes_or_no_kind_is_invalid);
+    tcase_add_test(tcase, a_header_with_reserved_bytes_or_no_kind_is_invalid);
     tcase_add_test(tcase, a_hello_survives_the_round_trip);
     tcase_add_test(tcase, every_truncation_of_a_hello_is_invalid);
-    tcase_add_test(tcase, a_hello_with_a_bad_field_is_turned_down);
-    tcase_add_test(tcase, a_long_address_is_cut_and_a_longer_one_refused);
-    tcase_add_test(tcase, refusals_keep_their_numbers);
-    tcase_add_test(tcase, no_truncation_of_a_frame_gives_a_frame);
+    tcase_add_test(tcase, a_hello_with_an_invalid_field_is_rejected);
+    tcase_add_test(tcase, a_long_address_is_truncated_on_write_and_rejected_on_read);
+    tcase_add_test(tcase, refusal_codes_are_stable);
+    tcase_add_test(tcase, a_truncated_frame_is_never_returned);
     tcase_add_test(tcase, every_flipped_bit_is_noticed);
     tcase_add_test(tcase, a_frame_above_the_limit_allocates_nothing);
-    tcase_add_test(tcase, frames_come_out_whatever_the_pieces);
+    tcase_add_test(tcase, frames_are_reassembled_from_any_chunking);
     tcase_add_test(tcase, random_bytes_never_become_a_frame);
     suite_add_tcase(suite, tcase);
     return suite;

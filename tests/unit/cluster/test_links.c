@@ -1,8 +1,10 @@
-/* Three clusters in one process: links come up, carry frames, break and come back. */
+/* Tests that peer links connect, carry frames, fail and reconnect, with three nodes in
+ * one process. */
 #include "test_cluster.h"
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "cluster/frame.h"
 #include "rig.h"
 
 #include <netinet/tcp.h>
@@ -33,7 +35,7 @@ start_all(void)
     ck_assert(rig_connect(&rig, 2, 3));
 }
 
-/* --- frames with a known content --- */
+/* --- Frames with known content --- */
 
 struct stream {
     struct rig_node *to;
@@ -42,7 +44,8 @@ struct stream {
     size_t arrived;
 };
 
-/* The content of byte position of frame number: differs between frames. */
+/* Returns the expected byte at a position of a frame. The pattern differs between
+ * frames. */
 static uint8_t
 content(size_t number, size_t position)
 {
@@ -80,7 +83,8 @@ has_all(void *ctx)
     return s->arrived == s->count;
 }
 
-/* Odd frames go as head and two entries, even ones as a user's. */
+/* Sends an odd-numbered frame as a Raft header with entries, and an even-numbered frame
+ * as a user frame. */
 static void
 send_numbered(struct cluster *c, size_t number, size_t size)
 {
@@ -173,7 +177,7 @@ START_TEST(peers_learn_the_version_of_each_other)
     start_all();
     struct cluster_peer_info info;
     ck_assert_int_eq(cluster_peer(rig.nodes[1].cluster, 3, &info), ST_OK);
-    ck_assert_uint_eq(info.version, 1);
+    ck_assert_uint_eq(info.version, FRAME_VERSION);
     ck_assert_int_eq(cluster_peer(rig.nodes[1].cluster, 1, &info), ST_NOTFOUND);
     ck_assert_int_eq(cluster_peer(rig.nodes[1].cluster, 4, &info), ST_NOTFOUND);
 }
@@ -193,14 +197,14 @@ START_TEST(a_stopped_peer_is_reported_refused)
     ck_assert(rig_run(&rig, 1000, is_down_everywhere, NULL));
     ck_assert(rig.nodes[1].was_refused[3]);
     ck_assert(rig.nodes[2].was_refused[3]);
-    /* Once: later dials that are refused are no news. */
+    /* The failure is reported once, although later dials are also refused. */
     rig_idle(&rig, 300);
     ck_assert_uint_eq(rig.nodes[1].downs[3], 1);
     ck_assert(rig_is_up(&rig, 1, 2) && rig_is_up(&rig, 2, 1));
 }
 END_TEST
 
-START_TEST(a_restarted_peer_is_found_again)
+START_TEST(a_restarted_peer_is_reconnected)
 {
     start_all();
     for (int round = 1; round <= 3; round++) {
@@ -223,7 +227,7 @@ is_down_then_up(void *ctx)
     return rig.nodes[1].downs[2] >= 1 && rig_is_up(&rig, 1, 2);
 }
 
-START_TEST(a_refused_frame_closes_the_connection_and_is_not_a_dead_process)
+START_TEST(a_rejected_frame_closes_the_link_without_reporting_a_crash)
 {
     start_all();
     rig.nodes[2].reply = ST_INVALID;
@@ -235,7 +239,7 @@ START_TEST(a_refused_frame_closes_the_connection_and_is_not_a_dead_process)
 }
 END_TEST
 
-START_TEST(a_storm_of_refused_frames_is_slowed_down)
+START_TEST(reconnects_after_rejected_frames_back_off)
 {
     start_all();
     rig.nodes[2].reply = ST_INVALID;
@@ -244,13 +248,13 @@ START_TEST(a_storm_of_refused_frames_is_slowed_down)
         cluster_send_user(rig.nodes[1].cluster, 2, 64, slice_from_text("bad"));
         rig_idle(&rig, 1);
     }
-    /* Four at once, then waits of 50 ms and doubling. */
+    /* Four retries are immediate. The backoff then starts at 50 ms and doubles. */
     ck_assert_uint_lt(rig.nodes[1].ups[2], 16);
     ck_assert_uint_gt(rig.nodes[1].ups[2], 4);
 }
 END_TEST
 
-/* --- the bound of the queue --- */
+/* --- Output queue limit --- */
 
 struct tally {
     uint64_t arrived;
@@ -291,8 +295,9 @@ START_TEST(a_full_queue_drops_whole_frames_only)
     start_all();
     rig.nodes[2].frame_cb = count_frame;
     rig.nodes[2].ctx = &t;
-    /* Without the loop running nothing is read: 200 MiB do not fit. However long that
-     * takes, the kernel is not to give up the socket that does not move. */
+    /* The peer reads nothing while the event loop is stopped, so 200 MiB overflow the
+     * queue. Disable TCP_USER_TIMEOUT so that the kernel does not close the stalled
+     * socket. */
     for (int fd = 0; fd < 256; fd++)
         (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(int){0}, sizeof(int));
     uint8_t number[8];
@@ -319,13 +324,13 @@ START_TEST(a_full_queue_drops_whole_frames_only)
 }
 END_TEST
 
-START_TEST(failed_allocations_cost_a_connection_and_heal)
+START_TEST(a_link_recovers_from_allocation_failures)
 {
     rig_start(&rig, 1);
     for (uint64_t nth = 1; nth <= 12; nth++) {
         mem_fail_at(nth);
         rig_start(&rig, 2);
-        /* A retry may fail as well: twice the wait. */
+        /* The retry may also fail, so wait twice. */
         ck_assert_msg(rig_connect(&rig, 1, 2) || rig_connect(&rig, 1, 2),
                       "failure at %llu", (unsigned long long)nth);
         cluster_send_user(rig.nodes[1].cluster, 2, 64, slice_from_text("x"));
@@ -336,7 +341,7 @@ START_TEST(failed_allocations_cost_a_connection_and_heal)
 }
 END_TEST
 
-START_TEST(sending_to_nobody_does_nothing)
+START_TEST(sending_to_an_absent_peer_does_nothing)
 {
     rig_start(&rig, 1);
     cluster_send_user(rig.nodes[1].cluster, 2, 64, slice_from_text("x"));
@@ -346,7 +351,7 @@ START_TEST(sending_to_nobody_does_nothing)
 }
 END_TEST
 
-START_TEST(a_port_in_use_is_told)
+START_TEST(a_port_in_use_is_reported)
 {
     rig_start(&rig, 1);
     struct cluster_options options = rig_options(&rig, 2);
@@ -370,14 +375,13 @@ links_suite(void)
     tcase_add_test(tcase, thousands_of_small_frames_arrive_in_order);
     tcase_add_test(tcase, peers_learn_the_version_of_each_other);
     tcase_add_test(tcase, a_stopped_peer_is_reported_refused);
-    tcase_add_test(tcase, a_restarted_peer_is_found_again);
-    tcase_add_test(tcase,
-                   a_refused_frame_closes_the_connection_and_is_not_a_dead_process);
-    tcase_add_test(tcase, a_storm_of_refused_frames_is_slowed_down);
+    tcase_add_test(tcase, a_restarted_peer_is_reconnected);
+    tcase_add_test(tcase, a_rejected_frame_closes_the_link_without_reporting_a_crash);
+    tcase_add_test(tcase, reconnects_after_rejected_frames_back_off);
     tcase_add_test(tcase, a_full_queue_drops_whole_frames_only);
-    tcase_add_test(tcase, failed_allocations_cost_a_connection_and_heal);
-    tcase_add_test(tcase, sending_to_nobody_does_nothing);
-    tcase_add_test(tcase, a_port_in_use_is_told);
+    tcase_add_test(tcase, a_link_recovers_from_allocation_failures);
+    tcase_add_test(tcase, sending_to_an_absent_peer_does_nothing);
+    tcase_add_test(tcase, a_port_in_use_is_reported);
     suite_add_tcase(suite, tcase);
     return suite;
 }

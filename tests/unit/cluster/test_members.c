@@ -1,4 +1,5 @@
-/* Members come, go and move: while links are up, also inside their own callbacks. */
+/* Tests adding, removing and readdressing members while links are up, including from
+ * within a frame callback. */
 #include "test_cluster.h"
 
 #include "rig.h"
@@ -44,7 +45,7 @@ is_only_two(void *ctx)
     return !rig_is_up(&rig, 3, 1) && rig_is_up(&rig, 1, 2);
 }
 
-START_TEST(a_removed_member_is_cut_off_and_a_new_one_dialled)
+START_TEST(a_removed_member_is_disconnected_and_a_new_one_dialled)
 {
     start_all();
     struct cluster_options options = rig_options(&rig, 1);
@@ -78,7 +79,7 @@ has_frame(void *ctx)
     return rig.nodes[*(unsigned *)ctx].frames > 0;
 }
 
-START_TEST(the_sender_may_be_removed_inside_its_own_frame)
+START_TEST(the_sender_may_be_removed_in_the_frame_callback)
 {
     unsigned two = 2;
     start_all();
@@ -108,7 +109,7 @@ is_two_down(void *ctx)
     return rig.nodes[1].downs[2] > 0;
 }
 
-START_TEST(the_cluster_may_be_closed_inside_a_frame)
+START_TEST(the_cluster_may_be_closed_in_the_frame_callback)
 {
     unsigned two = 2;
     start_all();
@@ -136,13 +137,13 @@ START_TEST(a_peer_is_found_by_name_and_follows_a_change_of_address)
     cluster_set_members(rig.nodes[1].cluster, &by_name);
     ck_assert(rig_run(&rig, 3000, is_down_then_up, NULL));
     ck_assert(!rig.nodes[1].was_refused[2]);
-    /* The same again changes nothing. */
+    /* Setting the same members again changes nothing. */
     cluster_set_members(rig.nodes[1].cluster, &by_name);
     ck_assert(rig_is_up(&rig, 1, 2));
 }
 END_TEST
 
-START_TEST(a_host_name_is_listened_at)
+START_TEST(the_listen_address_may_be_a_host_name)
 {
     struct cluster_options options = rig_options(&rig, 1);
     char address[64];
@@ -165,11 +166,11 @@ members_suite(void)
     TCase *tcase = tcase_create("members");
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 60);
-    tcase_add_test(tcase, a_removed_member_is_cut_off_and_a_new_one_dialled);
-    tcase_add_test(tcase, the_sender_may_be_removed_inside_its_own_frame);
-    tcase_add_test(tcase, the_cluster_may_be_closed_inside_a_frame);
+    tcase_add_test(tcase, a_removed_member_is_disconnected_and_a_new_one_dialled);
+    tcase_add_test(tcase, the_sender_may_be_removed_in_the_frame_callback);
+    tcase_add_test(tcase, the_cluster_may_be_closed_in_the_frame_callback);
     tcase_add_test(tcase, a_peer_is_found_by_name_and_follows_a_change_of_address);
-    tcase_add_test(tcase, a_host_name_is_listened_at);
+    tcase_add_test(tcase, the_listen_address_may_be_a_host_name);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -1,4 +1,5 @@
-/* Who is let in: certificates, names, cluster ids, members; and reloading. */
+/* Tests peer authentication by certificate, node name, cluster id and membership, and
+ * the reloading of certificates. */
 #include "test_cluster.h"
 
 #include "raw.h"
@@ -20,11 +21,11 @@ teardown(void)
     rig_fini(&rig);
 }
 
-/* Runs until the log says why; then neither way between 1 and 2 may be up. */
+/* Waits until the reason is logged, then checks that nodes 1 and 2 never connected. */
 static void
 expect_refused(const char *reason)
 {
-    ck_assert_msg(rig_logs(&rig, reason), "not logged: %s", reason);
+    ck_assert_msg(rig_wait_for_log(&rig, reason), "not logged: %s", reason);
     rig_idle(&rig, 100);
     ck_assert(!rig_is_up(&rig, 1, 2));
     ck_assert(!rig_is_up(&rig, 2, 1));
@@ -68,15 +69,15 @@ START_TEST(an_imitated_ca_of_the_same_name_is_refused)
 }
 END_TEST
 
-START_TEST(the_address_of_another_node_is_noticed)
+START_TEST(a_wrong_node_at_the_dialled_address_is_refused)
 {
-    /* Node 3 answers where node 2 is expected. */
+    /* Node 3 listens at the address that node 1 has for node 2. */
     struct cluster_options options = rig_options(&rig, 1);
     memcpy(options.members.members[1].address, options.members.members[2].address, 128);
     options.members.count = 2;
     ck_assert_int_eq(rig_start_with(&rig, &options), ST_OK);
     rig_start(&rig, 3);
-    expect_refused("its certificate is not that of the node we dialled");
+    expect_refused("the peer's certificate does not name the dialled node");
 }
 END_TEST
 
@@ -96,14 +97,16 @@ START_TEST(a_node_cannot_claim_the_id_of_another)
     ck_assert_uint_eq(kind, FRAME_REFUSAL);
     ck_assert_uint_eq(body[0], FRAME_REFUSE_NAME);
     ck_assert(raw_is_ended(&raw));
-    ck_assert(rig_logs(&rig, "refused hello of node 2: certificate is of another"));
+    ck_assert(rig_wait_for_log(
+        &rig, "refused hello of node 2: the certificate belongs to another"));
     raw_close(&raw);
 }
 END_TEST
 
-/* Starts node 1 and greets it with hello, as node 3; the code of its refusal. */
+/* Starts node 1 and sends it the hello with node 3's certificate. Returns the refusal
+ * code, or 0 if the hello is accepted. */
 static int
-greet_changed(const struct frame_hello *hello)
+send_hello(const struct frame_hello *hello)
 {
     struct raw raw;
     uint8_t kind = 0;
@@ -129,44 +132,45 @@ START_TEST(a_proper_hello_is_answered)
 {
     struct frame_hello hello = raw_hello(3);
     hello.members_index = 77;
-    ck_assert_int_eq(greet_changed(&hello), 0);
+    ck_assert_int_eq(send_hello(&hello), 0);
     struct cluster_peer_info info;
     ck_assert_int_eq(cluster_peer(rig.nodes[1].cluster, 3, &info), ST_OK);
     ck_assert_uint_eq(info.members_index, 77);
 }
 END_TEST
 
-START_TEST(an_old_version_is_refused_by_name)
+START_TEST(an_old_version_is_refused_with_a_reason)
 {
     struct frame_hello hello = raw_hello(3);
     hello.version = 0;
-    ck_assert_int_eq(greet_changed(&hello), FRAME_REFUSE_VERSION);
-    ck_assert(rig_logs(&rig, "node 3: protocol version not spoken"));
+    ck_assert_int_eq(send_hello(&hello), FRAME_REFUSE_VERSION);
+    ck_assert(rig_wait_for_log(&rig, "node 3: unsupported protocol version"));
 }
 END_TEST
 
-START_TEST(a_newer_version_is_talked_to)
+START_TEST(a_newer_version_is_accepted)
 {
     struct frame_hello hello = raw_hello(3);
     hello.version = 9;
-    ck_assert_int_eq(greet_changed(&hello), 0);
+    ck_assert_int_eq(send_hello(&hello), 0);
 }
 END_TEST
 
-START_TEST(another_cluster_id_is_refused_by_name_on_both_sides)
+START_TEST(another_cluster_id_is_refused_and_logged_on_both_sides)
 {
     struct cluster_options options = rig_options(&rig, 2);
     options.cluster_id[15] ^= 1;
     rig_start(&rig, 1);
     ck_assert_int_eq(rig_start_with(&rig, &options), ST_OK);
-    expect_refused("refused hello of node 2: another cluster id");
-    ck_assert(rig_logs(&rig, "it refused us: another cluster id"));
-    /* Each distinct line once in ten seconds, however often it happens. */
+    expect_refused("refused hello of node 2: the cluster ids differ");
+    ck_assert(
+        rig_wait_for_log(&rig, "the peer refused this node: the cluster ids differ"));
+    /* Each distinct log line appears at most once in ten seconds. */
     ck_assert_uint_eq(rig_count_logged(&rig, "refused hello of node 2"), 1);
 }
 END_TEST
 
-START_TEST(a_node_that_is_no_member_is_refused_by_name)
+START_TEST(a_non_member_is_refused_with_a_reason)
 {
     struct cluster_options options = rig_options(&rig, 1);
     options.members.members[1] = options.members.members[2];
@@ -177,17 +181,17 @@ START_TEST(a_node_that_is_no_member_is_refused_by_name)
 }
 END_TEST
 
-START_TEST(a_voter_that_has_lost_its_data_is_refused_by_name)
+START_TEST(a_voter_that_has_lost_its_data_is_refused_with_a_reason)
 {
     struct cluster_options options = rig_options(&rig, 2);
     options.features = CLUSTER_FEATURE_EMPTY;
     rig_start(&rig, 1);
     ck_assert_int_eq(rig_start_with(&rig, &options), ST_OK);
-    expect_refused("refused hello of node 2: a voter without its data");
+    expect_refused("refused hello of node 2: the voter has lost its data");
 }
 END_TEST
 
-START_TEST(a_stand_by_that_has_nothing_yet_is_let_in)
+START_TEST(an_empty_standby_is_accepted)
 {
     struct cluster_options one = rig_options(&rig, 1);
     struct cluster_options two = rig_options(&rig, 2);
@@ -202,7 +206,7 @@ START_TEST(a_stand_by_that_has_nothing_yet_is_let_in)
 }
 END_TEST
 
-START_TEST(nodes_restored_from_different_backups_refuse_each_other_by_name)
+START_TEST(nodes_restored_from_different_backups_refuse_each_other)
 {
     struct cluster_options one = rig_options(&rig, 1);
     struct cluster_options two = rig_options(&rig, 2);
@@ -214,7 +218,7 @@ START_TEST(nodes_restored_from_different_backups_refuse_each_other_by_name)
 }
 END_TEST
 
-START_TEST(nodes_of_one_backup_and_one_that_joined_later_are_let_in)
+START_TEST(nodes_of_one_backup_and_a_later_joiner_are_accepted)
 {
     struct cluster_options one = rig_options(&rig, 1);
     struct cluster_options two = rig_options(&rig, 2);
@@ -227,8 +231,9 @@ START_TEST(nodes_of_one_backup_and_one_that_joined_later_are_let_in)
 }
 END_TEST
 
-/* It may be the leader that has for us the entry in which it stands. */
-START_TEST(a_node_that_knows_later_members_is_a_client_until_we_know_them_too)
+/* The unknown node may be the leader, which must connect to replicate the entry that
+ * adds it. */
+START_TEST(a_node_with_a_newer_configuration_is_a_provisional_peer)
 {
     struct cluster_options one = rig_options(&rig, 1);
     struct cluster_options two = rig_options(&rig, 2);
@@ -239,12 +244,14 @@ START_TEST(a_node_that_knows_later_members_is_a_client_until_we_know_them_too)
     ck_assert_int_eq(rig_start_with(&rig, &two), ST_OK);
     cluster_set_members_index(rig.nodes[2].cluster, 9);
     ck_assert(rig_connect(&rig, 1, 2));
-    cluster_set_members(rig.nodes[1].cluster, &one.members); /* an old entry */
+    /* An older configuration. */
+    cluster_set_members(rig.nodes[1].cluster, &one.members);
     ck_assert(rig_is_up(&rig, 1, 2));
     cluster_set_members_index(rig.nodes[1].cluster, 9);
-    cluster_set_members(rig.nodes[1].cluster, &one.members); /* it is not among them */
+    /* The current configuration lacks node 2. */
+    cluster_set_members(rig.nodes[1].cluster, &one.members);
     ck_assert(!rig_is_up(&rig, 1, 2));
-    ck_assert(rig_logs(&rig, "refused hello of node 2: not a member"));
+    ck_assert(rig_wait_for_log(&rig, "refused hello of node 2: not a member"));
 }
 END_TEST
 
@@ -273,18 +280,19 @@ START_TEST(a_provisional_peer_is_dropped_when_the_members_need_its_slot)
 }
 END_TEST
 
-START_TEST(a_twin_of_ourselves_is_refused_by_name)
+START_TEST(a_peer_with_the_same_node_id_is_refused_with_a_reason)
 {
     struct raw raw;
     rig_start(&rig, 1);
     ck_assert(raw_connect(&raw, &rig, 1, 1));
     ck_assert(!raw_greet(&raw, 1));
-    ck_assert(rig_logs(&rig, "node 1: claims the id of this very node"));
+    ck_assert(rig_wait_for_log(&rig, "node 1: both nodes have the same node id"));
     raw_close(&raw);
 }
 END_TEST
 
-/* Node 2 can only be tested from outside when its own start would refuse the files. */
+/* Connects with a raw client, because a real node would refuse to start with this
+ * certificate. */
 static void
 expect_raw_refused(const struct test_cert *cert, const char *reason)
 {
@@ -293,7 +301,7 @@ expect_raw_refused(const struct test_cert *cert, const char *reason)
     rig_start(&rig, 1);
     if (raw_connect(&raw, &rig, 1, 3))
         ck_assert(!raw_greet(&raw, 3));
-    ck_assert_msg(rig_logs(&rig, reason), "not logged: %s", reason);
+    ck_assert_msg(rig_wait_for_log(&rig, reason), "not logged: %s", reason);
     raw_close(&raw);
 }
 
@@ -303,7 +311,7 @@ START_TEST(a_client_without_a_certificate_is_refused)
     rig_start(&rig, 1);
     if (raw_connect(&raw, &rig, 1, 0))
         ck_assert(!raw_greet(&raw, 3));
-    ck_assert(rig_logs(&rig, "peer did not return a certificate"));
+    ck_assert(rig_wait_for_log(&rig, "peer did not return a certificate"));
     raw_close(&raw);
 }
 END_TEST
@@ -318,8 +326,8 @@ END_TEST
 START_TEST(a_certificate_without_usage_cannot_dial)
 {
     struct test_cert cert = {"node-3.holdfast.internal", NULL, -3600, 3600};
-    expect_raw_refused(&cert,
-                       "refused hello of node 3: certificate is of another node");
+    expect_raw_refused(
+        &cert, "refused hello of node 3: the certificate belongs to another node");
 }
 END_TEST
 
@@ -333,12 +341,12 @@ END_TEST
 START_TEST(wildcards_and_common_names_are_not_names)
 {
     struct test_cert cert = {"*.holdfast.internal", TEST_USAGE_BOTH, -3600, 3600};
-    expect_raw_refused(&cert,
-                       "refused hello of node 3: certificate is of another node");
+    expect_raw_refused(
+        &cert, "refused hello of node 3: the certificate belongs to another node");
 }
 END_TEST
 
-START_TEST(a_certificate_that_is_not_yet_valid_is_forgiven)
+START_TEST(a_certificate_that_is_not_yet_valid_is_accepted)
 {
     struct test_cert cert = {"node-2.holdfast.internal", TEST_USAGE_BOTH, 7200, 86400};
     issue(2, &cert);
@@ -348,7 +356,7 @@ START_TEST(a_certificate_that_is_not_yet_valid_is_forgiven)
 }
 END_TEST
 
-/* --- our own files --- */
+/* --- The node's own certificate files --- */
 
 static enum status
 start_and_stop(const struct cluster_options *options)
@@ -359,7 +367,7 @@ start_and_stop(const struct cluster_options *options)
     return status;
 }
 
-START_TEST(bad_files_of_our_own_are_refused_at_the_start)
+START_TEST(invalid_certificate_files_are_rejected_at_startup)
 {
     struct cluster_options valid = rig_options(&rig, 1);
     struct cluster_options bad = valid;
@@ -367,7 +375,8 @@ START_TEST(bad_files_of_our_own_are_refused_at_the_start)
     bad.cert_file = rig_path(&rig, 2, ".crt");
     ck_assert_int_eq(start_and_stop(&bad), ST_INVALID);
     bad.key_file = rig_path(&rig, 2, ".key");
-    ck_assert_int_eq(start_and_stop(&bad), ST_INVALID); /* another node's name */
+    /* The name is another node's. */
+    ck_assert_int_eq(start_and_stop(&bad), ST_INVALID);
     bad = valid;
     bad.ca_file = "/nonexistent";
     ck_assert_int_eq(start_and_stop(&bad), ST_INVALID);
@@ -383,14 +392,14 @@ START_TEST(bad_files_of_our_own_are_refused_at_the_start)
 }
 END_TEST
 
-START_TEST(reloading_takes_good_files_and_keeps_the_old_ones_otherwise)
+START_TEST(a_reload_accepts_valid_files_and_otherwise_keeps_the_old_ones)
 {
     rig_start(&rig, 1);
     rig_start(&rig, 2);
     ck_assert(rig_connect(&rig, 1, 2));
     int64_t expires_s = cluster_certificate_expires_s(rig.nodes[1].cluster);
 
-    /* A torn file: all stays as it was. */
+    /* A truncated file leaves the old certificate in use. */
     FILE *f = fopen(rig_path(&rig, 1, ".crt"), "w");
     fputs("-----BEGIN CERTIFICATE-----\nMIIB", f);
     fclose(f);
@@ -405,7 +414,8 @@ START_TEST(reloading_takes_good_files_and_keeps_the_old_ones_otherwise)
     ck_assert_int_eq(cluster_reload_certificates(rig.nodes[1].cluster), ST_OK);
     ck_assert_int_gt(cluster_certificate_expires_s(rig.nodes[1].cluster),
                      expires_s + 86400);
-    ck_assert(rig_is_up(&rig, 1, 2) && rig_is_up(&rig, 2, 1)); /* old links live on */
+    /* Existing links stay up. */
+    ck_assert(rig_is_up(&rig, 1, 2) && rig_is_up(&rig, 2, 1));
     rig_stop(&rig, 2);
     rig_start(&rig, 2);
     ck_assert(rig_connect(&rig, 1, 2));
@@ -420,7 +430,7 @@ START_TEST(a_ca_is_replaced_without_stopping)
     for (unsigned id = 1; id <= 2; id++)
         rig_start(&rig, id);
     ck_assert(rig_connect(&rig, 1, 2));
-    /* First both trust both, then one has its certificate from the new CA. */
+    /* Both nodes trust both CAs, and node 2 gets a certificate from the new CA. */
     test_ca_write(&other, rig_path(&rig, 0, ".new"));
     FILE *new = fopen(rig_path(&rig, 0, ".new"), "r");
     for (int c; (c = fgetc(new)) != EOF;)
@@ -446,30 +456,29 @@ trust_suite(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, another_ca_is_refused);
     tcase_add_test(tcase, an_imitated_ca_of_the_same_name_is_refused);
-    tcase_add_test(tcase, the_address_of_another_node_is_noticed);
+    tcase_add_test(tcase, a_wrong_node_at_the_dialled_address_is_refused);
     tcase_add_test(tcase, a_node_cannot_claim_the_id_of_another);
     tcase_add_test(tcase, a_proper_hello_is_answered);
-    tcase_add_test(tcase, an_old_version_is_refused_by_name);
-    tcase_add_test(tcase, a_newer_version_is_talked_to);
-    tcase_add_test(tcase, another_cluster_id_is_refused_by_name_on_both_sides);
-    tcase_add_test(tcase, a_node_that_is_no_member_is_refused_by_name);
-    tcase_add_test(tcase, a_voter_that_has_lost_its_data_is_refused_by_name);
-    tcase_add_test(tcase, a_stand_by_that_has_nothing_yet_is_let_in);
-    tcase_add_test(tcase,
-                   nodes_restored_from_different_backups_refuse_each_other_by_name);
-    tcase_add_test(tcase, nodes_of_one_backup_and_one_that_joined_later_are_let_in);
-    tcase_add_test(tcase,
-                   a_node_that_knows_later_members_is_a_client_until_we_know_them_too);
+    tcase_add_test(tcase, an_old_version_is_refused_with_a_reason);
+    tcase_add_test(tcase, a_newer_version_is_accepted);
+    tcase_add_test(tcase, another_cluster_id_is_refused_and_logged_on_both_sides);
+    tcase_add_test(tcase, a_non_member_is_refused_with_a_reason);
+    tcase_add_test(tcase, a_voter_that_has_lost_its_data_is_refused_with_a_reason);
+    tcase_add_test(tcase, an_empty_standby_is_accepted);
+    tcase_add_test(tcase, nodes_restored_from_different_backups_refuse_each_other);
+    tcase_add_test(tcase, nodes_of_one_backup_and_a_later_joiner_are_accepted);
+    tcase_add_test(tcase, a_node_with_a_newer_configuration_is_a_provisional_peer);
     tcase_add_test(tcase, a_provisional_peer_is_dropped_when_the_members_need_its_slot);
-    tcase_add_test(tcase, a_twin_of_ourselves_is_refused_by_name);
+    tcase_add_test(tcase, a_peer_with_the_same_node_id_is_refused_with_a_reason);
     tcase_add_test(tcase, a_client_without_a_certificate_is_refused);
     tcase_add_test(tcase, a_certificate_for_servers_only_cannot_dial);
     tcase_add_test(tcase, a_certificate_without_usage_cannot_dial);
     tcase_add_test(tcase, an_expired_certificate_cannot_dial);
     tcase_add_test(tcase, wildcards_and_common_names_are_not_names);
-    tcase_add_test(tcase, a_certificate_that_is_not_yet_valid_is_forgiven);
-    tcase_add_test(tcase, bad_files_of_our_own_are_refused_at_the_start);
-    tcase_add_test(tcase, reloading_takes_good_files_and_keeps_the_old_ones_otherwise);
+    tcase_add_test(tcase, a_certificate_that_is_not_yet_valid_is_accepted);
+    tcase_add_test(tcase, invalid_certificate_files_are_rejected_at_startup);
+    tcase_add_test(tcase,
+                   a_reload_accepts_valid_files_and_otherwise_keeps_the_old_ones);
     tcase_add_test(tcase, a_ca_is_replaced_without_stopping);
     suite_add_tcase(suite, tcase);
     return suite;

@@ -1,4 +1,5 @@
-/* Config: what is read, and that every mistake names file and line. */
+/* Tests the configuration file parser. Valid files yield the expected values, and every
+ * error names the file and the line. */
 #include "config/config.h"
 #include "offline/check_user.h"
 
@@ -43,7 +44,7 @@ read_text(const char *text, char *error, size_t size, struct config **ret)
     return read_bytes(text, strlen(text), error, size, ret);
 }
 
-START_TEST(a_good_config_is_read_with_its_defaults)
+START_TEST(valid_config_is_read_with_defaults)
 {
     char error[256] = "";
     struct config *c = NULL;
@@ -62,7 +63,7 @@ START_TEST(a_good_config_is_read_with_its_defaults)
 }
 END_TEST
 
-START_TEST(an_address_that_is_none_is_refused_by_name)
+START_TEST(invalid_address_error_names_the_key)
 {
     static const char *const lines[] = {
         "metrics-listen = 123456",           "metrics-listen = 99999",
@@ -74,7 +75,7 @@ START_TEST(an_address_that_is_none_is_refused_by_name)
         char name[32];
         struct config *c = NULL;
         snprintf(text, sizeof text, "%s%s\n", VALID, lines[i]);
-        snprintf(name, sizeof name, "%.*s: bad value", (int)strcspn(lines[i], " "),
+        snprintf(name, sizeof name, "%.*s: invalid value", (int)strcspn(lines[i], " "),
                  lines[i]);
         ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_INVALID);
         ck_assert_msg(strstr(error, name) != NULL, "%s: %s", lines[i], error);
@@ -82,7 +83,7 @@ START_TEST(an_address_that_is_none_is_refused_by_name)
 }
 END_TEST
 
-START_TEST(a_port_alone_for_http_is_one_of_loopback)
+START_TEST(metrics_port_without_a_host_binds_to_loopback)
 {
     static const char *const values[][2] = {{"9463", "127.0.0.1:9463"},
                                             {"0.0.0.0:9463", "0.0.0.0:9463"},
@@ -91,7 +92,7 @@ START_TEST(a_port_alone_for_http_is_one_of_loopback)
         char text[2048];
         char error[256] = "";
         struct config *c = NULL;
-        snprintf(text, sizeof text, "%shttp-listen = %s\nlog-format = json\n", VALID,
+        snprintf(text, sizeof text, "%smetrics-listen = %s\nlog-format = json\n", VALID,
                  values[i][0]);
         ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_OK);
         ck_assert_str_eq(c->metrics_listen, values[i][1]);
@@ -101,7 +102,7 @@ START_TEST(a_port_alone_for_http_is_one_of_loopback)
 }
 END_TEST
 
-START_TEST(blanks_around_the_items_of_a_list_do_not_count)
+START_TEST(spaces_around_list_items_are_ignored)
 {
     static const char LISTS[] = "initial-cluster = 4= d:4 ,\t5=e:5\t, 6=f:6\n"
                                 "websocket-listen = 10.0.0.1:1 , 10.0.0.2:2\t,h:3\n";
@@ -120,7 +121,7 @@ START_TEST(blanks_around_the_items_of_a_list_do_not_count)
 }
 END_TEST
 
-START_TEST(without_tls_this_machine_alone_is_served_unless_all_may_be)
+START_TEST(plaintext_listener_needs_loopback_or_allow_plaintext)
 {
     char text[2048];
     char error[256] = "";
@@ -129,13 +130,12 @@ START_TEST(without_tls_this_machine_alone_is_served_unless_all_may_be)
     ck_assert_uint_eq(c->sqs_listen.count + c->sqs_tls_listen.count, 0);
     config_free(c);
     snprintf(text, sizeof text,
-             "%spull-listen = 127.0.0.1:1,[::1]:1\npull-tls-listen = 0.0.0.0:2\n",
-             VALID);
+             "%ssqs-listen = 127.0.0.1:1,[::1]:1\nsqs-tls-listen = 0.0.0.0:2\n", VALID);
     ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_OK);
     ck_assert_uint_eq(c->sqs_listen.count, 2);
     ck_assert_str_eq(c->sqs_tls_listen.addresses[0], "0.0.0.0:2");
     config_free(c);
-    snprintf(text, sizeof text, "%spull-listen = 0.0.0.0:1\nallow-plain = yes\n",
+    snprintf(text, sizeof text, "%ssqs-listen = 0.0.0.0:1\nallow-plaintext = yes\n",
              VALID);
     ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_OK);
     ck_assert_str_eq(c->sqs_listen.addresses[0], "0.0.0.0:1");
@@ -143,7 +143,7 @@ START_TEST(without_tls_this_machine_alone_is_served_unless_all_may_be)
 }
 END_TEST
 
-START_TEST(a_setting_is_a_start_value_outside_the_range_of_setcfg_too)
+START_TEST(initial_queue_setting_may_be_outside_the_setcfg_range)
 {
     char text[2048];
     char error[256] = "";
@@ -164,39 +164,41 @@ static const struct {
     const char *what;
 } BAD[] = {
     {"max-mesages = 5", ":13: unknown key 'max-mesages'"},
-    {"node-id = 3", ":13: node-id stands twice"},
-    {"election-timeout-ms = fast", ":13: election-timeout-ms: bad value 'fast'"},
+    {"node-id = 3", ":13: node-id is set more than once"},
+    {"election-timeout-ms = fast", ":13: election-timeout-ms: invalid value 'fast'"},
     {"election-timeout-ms = 1",
-     ":13: election-timeout-ms: bad value '1': a whole number from 100 to"},
-    {"election-timeout-ms = -1", ":13: election-timeout-ms: bad value '-1'"},
+     ":13: election-timeout-ms: invalid value '1': expected an integer from 100 to"},
+    {"election-timeout-ms = -1", ":13: election-timeout-ms: invalid value '-1'"},
     {"election-timeout-ms = 99999999999999999999",
-     ":13: election-timeout-ms: bad value"},
-    {"initial-cluster = 1=d:4", ":13: initial-cluster: bad value"},
-    {"initial-cluster = x=d:4", ":13: initial-cluster: bad value"},
-    {"initial-cluster = 4=d", ":13: initial-cluster: bad value"},
-    {"websocket-listen = 443", ":13: websocket-listen: bad value"},
-    {"sqs-listen = 9503", ":13: sqs-listen: bad value"},
-    {"sqs-listen = 127.0.0.1:1,0.0.0.0:1", "sqs-listen: 0.0.0.0:1: without TLS"},
-    {"sqs-listen = [::]:1", "sqs-listen: [::]:1: without TLS"},
-    {"sqs-listen = localhost:1", "sqs-listen: localhost:1: without TLS"},
-    {"allow-plaintext = 1", ":13: allow-plaintext: bad value '1': yes or no is wanted"},
-    {"sqs-cors-origin = https://a b", "sqs-cors-origin: bad value 'https://a b'"},
-    {"default-queue = My queue", ":13: default-queue: bad value 'My queue'"},
-    {"default-queue = a.b", ":13: default-queue: bad value 'a.b'"},
-    {"log-level = loud", ":13: log-level: bad value 'loud'"},
-    {"log-format = xml", ":13: log-format: bad value 'xml'"},
-    {"max-tasks = 0", ":13: max-tasks: bad value '0'"},
+     ":13: election-timeout-ms: invalid value"},
+    {"initial-cluster = 1=d:4", ":13: initial-cluster: invalid value"},
+    {"initial-cluster = x=d:4", ":13: initial-cluster: invalid value"},
+    {"initial-cluster = 4=d", ":13: initial-cluster: invalid value"},
+    {"websocket-listen = 443", ":13: websocket-listen: invalid value"},
+    {"sqs-listen = 9503", ":13: sqs-listen: invalid value"},
+    {"sqs-listen = 127.0.0.1:1,0.0.0.0:1",
+     "sqs-listen: 0.0.0.0:1: a listener without TLS"},
+    {"sqs-listen = [::]:1", "sqs-listen: [::]:1: a listener without TLS"},
+    {"sqs-listen = localhost:1", "sqs-listen: localhost:1: a listener without TLS"},
+    {"allow-plaintext = 1",
+     ":13: allow-plaintext: invalid value '1': expected yes or no"},
+    {"sqs-cors-origin = https://a b", "sqs-cors-origin: invalid value 'https://a b'"},
+    {"default-queue = My queue", ":13: default-queue: invalid value 'My queue'"},
+    {"default-queue = a.b", ":13: default-queue: invalid value 'a.b'"},
+    {"log-level = loud", ":13: log-level: invalid value 'loud'"},
+    {"log-format = xml", ":13: log-format: invalid value 'xml'"},
+    {"max-tasks = 0", ":13: max-tasks: invalid value '0'"},
     {"stats-frequency-secs = 2305843009213693952",
-     ":13: stats-frequency-secs: bad value '2305843009213693952'"},
-    {"max-ws-msg-len = 8388609", "a whole number from 1 to 8388608 is wanted"},
-    {"[cluster]\na = b", "there are no sections"},
-    {"nonsense", ":13: 'key = value' is wanted"},
-    {"nonsense\nmax-mesages = 5", ":13: 'key = value' is wanted"},
+     ":13: stats-frequency-secs: invalid value '2305843009213693952'"},
+    {"max-ws-msg-len = 8388609", "expected an integer from 1 to 8388608"},
+    {"[cluster]\na = b", "sections are not supported"},
+    {"nonsense", ":13: expected 'key = value'"},
+    {"nonsense\nmax-mesages = 5", ":13: expected 'key = value'"},
     {"max-mesages = 5\nnonsense", ":13: unknown key 'max-mesages'"},
     {"heartbeat-interval-ms = 500", "three times heartbeat-interval-ms"},
 };
 
-START_TEST(a_mistake_names_file_and_line)
+START_TEST(error_names_the_file_and_line)
 {
     char text[2048];
     char error[256] = "";
@@ -234,7 +236,7 @@ START_TEST(two_members_with_one_address_are_refused)
 }
 END_TEST
 
-START_TEST(a_line_that_would_be_cut_is_refused)
+START_TEST(overlong_line_is_refused)
 {
     char text[4096];
     char error[256] = "";
@@ -248,7 +250,7 @@ START_TEST(a_line_that_would_be_cut_is_refused)
 }
 END_TEST
 
-/* What stands behind it would be lost in silence. */
+/* The text after a NUL byte would otherwise be ignored silently. */
 START_TEST(a_nul_byte_is_refused_with_its_line)
 {
     char text[2048];
@@ -262,7 +264,7 @@ START_TEST(a_nul_byte_is_refused_with_its_line)
 }
 END_TEST
 
-START_TEST(the_unit_says_as_whom_a_node_runs)
+START_TEST(service_user_is_read_from_the_systemd_unit)
 {
     char root[] = "/tmp/holdfast-unit-XXXXXX";
     char mine[64];
@@ -305,19 +307,19 @@ config_suite(void)
 {
     Suite *s = suite_create("config");
     TCase *t = tcase_create("config");
-    tcase_add_test(t, a_good_config_is_read_with_its_defaults);
-    tcase_add_test(t, a_port_alone_for_http_is_one_of_loopback);
-    tcase_add_test(t, an_address_that_is_none_is_refused_by_name);
-    tcase_add_test(t, without_tls_this_machine_alone_is_served_unless_all_may_be);
-    tcase_add_test(t, blanks_around_the_items_of_a_list_do_not_count);
-    tcase_add_test(t, a_setting_is_a_start_value_outside_the_range_of_setcfg_too);
-    tcase_add_loop_test(t, a_mistake_names_file_and_line, 0,
+    tcase_add_test(t, valid_config_is_read_with_defaults);
+    tcase_add_test(t, metrics_port_without_a_host_binds_to_loopback);
+    tcase_add_test(t, invalid_address_error_names_the_key);
+    tcase_add_test(t, plaintext_listener_needs_loopback_or_allow_plaintext);
+    tcase_add_test(t, spaces_around_list_items_are_ignored);
+    tcase_add_test(t, initial_queue_setting_may_be_outside_the_setcfg_range);
+    tcase_add_loop_test(t, error_names_the_file_and_line, 0,
                         (int)(sizeof BAD / sizeof BAD[0]));
     tcase_add_test(t, a_missing_key_is_named);
     tcase_add_test(t, two_members_with_one_address_are_refused);
-    tcase_add_test(t, a_line_that_would_be_cut_is_refused);
+    tcase_add_test(t, overlong_line_is_refused);
     tcase_add_test(t, a_nul_byte_is_refused_with_its_line);
-    tcase_add_test(t, the_unit_says_as_whom_a_node_runs);
+    tcase_add_test(t, service_user_is_read_from_the_systemd_unit);
     tcase_add_test(t, a_missing_file_is_named);
     suite_add_tcase(s, t);
     return s;

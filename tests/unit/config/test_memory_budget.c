@@ -1,4 +1,5 @@
-/* Tests of the memory that a node may use: where its limit is found. */
+/* Tests how a node finds its memory limit and detects memory pressure. The cgroup files
+ * are simulated in a temporary directory. */
 #include "config/memory_budget.h"
 #include "tests/unit/config/suites.h"
 #include "tests/unit/temp_dir.h"
@@ -23,7 +24,7 @@ teardown(void)
     dir_remove(root);
 }
 
-START_TEST(the_nearest_limit_of_version_2_counts)
+START_TEST(lowest_cgroup_v2_limit_applies)
 {
     dir_put(root, "cgroup", "0::/system.slice/holdfast.service\n");
     dir_put(root, "mountinfo",
@@ -37,7 +38,7 @@ START_TEST(the_nearest_limit_of_version_2_counts)
 }
 END_TEST
 
-START_TEST(so_does_one_of_version_1)
+START_TEST(lowest_cgroup_v1_limit_applies)
 {
     dir_put(root, "cgroup", "9:cpu,cpuacct:/other\n4:memory:/a/b\n0::/\n");
     dir_put(root, "mountinfo",
@@ -52,7 +53,7 @@ START_TEST(so_does_one_of_version_1)
 }
 END_TEST
 
-START_TEST(in_a_container_the_mounted_part_counts)
+START_TEST(cgroup_path_is_relative_to_the_container_mount)
 {
     dir_put(root, "cgroup", "4:memory:/docker/1234/inner\n");
     dir_put(root, "mountinfo",
@@ -60,17 +61,18 @@ START_TEST(in_a_container_the_mounted_part_counts)
     dir_put(root, "v1/memory.limit_in_bytes", "%llu\n", 600ull << 20);
     dir_put(root, "v1/inner/memory.limit_in_bytes", "%llu\n", 500ull << 20);
     ck_assert_uint_eq(memory_cgroup_limit(root), 500 * MIB);
-    /* Not below what is mounted. */
+    /* This cgroup is outside the mounted subtree, so only the limit at the mount point
+     * applies. */
     dir_put(root, "cgroup", "4:memory:/docker/12345\n");
     ck_assert_uint_eq(memory_cgroup_limit(root), 600 * MIB);
 }
 END_TEST
 
-START_TEST(without_a_group_there_is_the_machine)
+START_TEST(machine_memory_applies_without_a_cgroup)
 {
     struct memory m;
     ck_assert_uint_eq(memory_cgroup_limit(root), UINT64_MAX);
-    memory_find(root, 64, &m);
+    memory_budget_compute(root, 64, &m);
     ck_assert_uint_gt(m.limit_bytes, 0);
     ck_assert_uint_lt(m.messages_bytes + m.net.pending_output_bytes +
                           m.net.pending_request_bytes + m.net.preauth_bytes,
@@ -78,7 +80,7 @@ START_TEST(without_a_group_there_is_the_machine)
 }
 END_TEST
 
-START_TEST(memory_is_short_until_some_is_free)
+START_TEST(memory_pressure_has_hysteresis)
 {
     const struct memory m = {.limit_bytes = 800, .address_bytes = UINT64_MAX};
     ck_assert(!memory_has_pressure(&m, &(struct memory_use){700, 9999}, false));
@@ -96,11 +98,11 @@ memory_suite(void)
     Suite *s = suite_create("memory");
     TCase *t = tcase_create("memory");
     tcase_add_checked_fixture(t, setup, teardown);
-    tcase_add_test(t, the_nearest_limit_of_version_2_counts);
-    tcase_add_test(t, so_does_one_of_version_1);
-    tcase_add_test(t, in_a_container_the_mounted_part_counts);
-    tcase_add_test(t, without_a_group_there_is_the_machine);
-    tcase_add_test(t, memory_is_short_until_some_is_free);
+    tcase_add_test(t, lowest_cgroup_v2_limit_applies);
+    tcase_add_test(t, lowest_cgroup_v1_limit_applies);
+    tcase_add_test(t, cgroup_path_is_relative_to_the_container_mount);
+    tcase_add_test(t, machine_memory_applies_without_a_cgroup);
+    tcase_add_test(t, memory_pressure_has_hysteresis);
     suite_add_tcase(s, t);
     return s;
 }

@@ -1,4 +1,4 @@
-/* The suites of this program. */
+/* The test suites of src/ctl. */
 #ifndef HF_TESTS_UNIT_CTL_SUITES_H
 #define HF_TESTS_UNIT_CTL_SUITES_H
 

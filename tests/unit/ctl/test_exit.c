@@ -1,4 +1,5 @@
-/* The one rule of exit codes: the kind of a failure, not the command, says which. */
+/* Tests that the exit code depends only on the kind of failure, and not on the
+ * command. */
 #include "ctl/cli/exit.h"
 
 #include "suites.h"
@@ -32,7 +33,7 @@ static const struct {
                 {ST_CLOSED, CTL_UNREACHABLE},
                 {ST_NOMEM, CTL_UNREACHABLE}};
 
-START_TEST(the_kind_of_a_failure_says_the_exit_code)
+START_TEST(failure_kind_determines_the_exit_code)
 {
     for (size_t i = 0; i < sizeof FILES / sizeof FILES[0]; i++)
         ck_assert_int_eq(exit_of_errno(FILES[i].value), FILES[i].exit);
@@ -57,14 +58,15 @@ START_TEST(a_file_that_cannot_be_read_is_named)
 }
 END_TEST
 
-START_TEST(a_close_code_and_its_reason_are_told)
+START_TEST(close_code_and_reason_are_reported)
 {
     struct ctl_state state = {.has_document = false};
     const struct options o = {.state = &state};
     ck_assert_int_eq(ctl_fail_reply(&o, ST_CLOSED, 1009, "unsure"), CTL_REFUSED);
     ck_assert_ptr_nonnull(strstr(state.error, "1009"));
     ck_assert_ptr_nonnull(strstr(state.error, "too long"));
-    ck_assert_ptr_null(strstr(state.error, "unsure")); /* it was not done */
+    /* The request definitely had no effect. */
+    ck_assert_ptr_null(strstr(state.error, "unsure"));
     state.error[0] = '\0';
     ck_assert_int_eq(ctl_fail_reply(&o, ST_CLOSED, 1006, "unsure"), CTL_UNREACHABLE);
     ck_assert_ptr_nonnull(strstr(state.error, "unsure"));
@@ -80,9 +82,9 @@ exit_suite(void)
     Suite *s = suite_create("exit");
     TCase *c = tcase_create("exit");
     tcase_add_checked_fixture(c, quiet, NULL);
-    tcase_add_test(c, the_kind_of_a_failure_says_the_exit_code);
+    tcase_add_test(c, failure_kind_determines_the_exit_code);
     tcase_add_test(c, a_file_that_cannot_be_read_is_named);
-    tcase_add_test(c, a_close_code_and_its_reason_are_told);
+    tcase_add_test(c, close_code_and_reason_are_reported);
     suite_add_tcase(s, c);
     return s;
 }

@@ -1,4 +1,4 @@
-/* What files of logins may look like. */
+/* Tests the accepted formats of credentials files. */
 #include "ctl/transport/login_file.h"
 
 #include "suites.h"
@@ -15,7 +15,7 @@
 static const struct {
     const char *text;
     const char *role;
-    const char *username; /* NULL: there is none */
+    const char *username; /* NULL if the file has no credentials for the role. */
 } CASES[] = {
     {"{\"queue\":\"q\",\"logins\":{\"publisher\":" ONE ",\"admin\":" OTHER "}}",
      "publisher", "p"},
@@ -31,7 +31,7 @@ static const struct {
     {"", "admin", NULL},
 };
 
-START_TEST(a_login_is_found_in_what_was_printed)
+START_TEST(credentials_are_found_in_saved_command_output)
 {
     struct client_login login = {.username = ""};
     bool is_found =
@@ -57,7 +57,7 @@ merge(const char *text, struct bytes *logins)
     return code;
 }
 
-START_TEST(a_file_with_one_login_keeps_the_others)
+START_TEST(merging_one_role_preserves_the_other_roles)
 {
     static const char both[] = "{\"publisher\":" ONE ",\"admin\":" OTHER "}";
     static const char changed[] =
@@ -87,9 +87,9 @@ login_suite(void)
     Suite *s = suite_create("login");
     TCase *c = tcase_create("login");
     tcase_add_checked_fixture(c, quiet, NULL);
-    tcase_add_loop_test(c, a_login_is_found_in_what_was_printed, 0,
+    tcase_add_loop_test(c, credentials_are_found_in_saved_command_output, 0,
                         sizeof CASES / sizeof CASES[0]);
-    tcase_add_test(c, a_file_with_one_login_keeps_the_others);
+    tcase_add_test(c, merging_one_role_preserves_the_other_roles);
     suite_add_tcase(s, c);
     return s;
 }

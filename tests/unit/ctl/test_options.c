@@ -1,4 +1,4 @@
-/* The reader of a command line. */
+/* Tests the command-line parser. */
 #include "ctl/cli/options.h"
 
 #include "suites.h"
@@ -7,17 +7,17 @@
 #include <stdio.h>
 #include <string.h>
 
-#define WORDS_MAX 12
+#define ARGS_MAX 12
 
 struct line {
     struct ctl_state state;
     struct options o;
-    char *words[WORDS_MAX + 1];
+    char *args[ARGS_MAX + 1];
     int count;
     enum ctl_exit code;
 };
 
-/* Splits at blanks and reads it. */
+/* Splits text at spaces and parses it as a command line. */
 static void
 read_line(struct line *l, const char *text)
 {
@@ -25,24 +25,24 @@ read_line(struct line *l, const char *text)
     int argc = 0;
     memset(l, 0, sizeof *l);
     (void)snprintf(buffer, sizeof buffer, "holdfastctl %s", text);
-    for (char *at = buffer; at != NULL && argc < WORDS_MAX;) {
-        l->words[argc++] = at;
+    for (char *at = buffer; at != NULL && argc < ARGS_MAX;) {
+        l->args[argc++] = at;
         at = strchr(at, ' ');
         if (at != NULL)
             *at++ = '\0';
     }
-    l->code = options_parse(argc, l->words, &l->state, &l->o, &l->count);
+    l->code = options_parse(argc, l->args, &l->state, &l->o, &l->count);
 }
 
-START_TEST(options_stand_anywhere_and_words_keep_their_order)
+START_TEST(options_can_be_anywhere_and_arguments_keep_their_order)
 {
     struct line l;
     read_line(&l, "--socket /s queue --json create orders --tier dev");
     ck_assert_int_eq(l.code, CTL_DONE);
     ck_assert_int_eq(l.count, 3);
-    ck_assert_str_eq(l.words[0], "queue");
-    ck_assert_str_eq(l.words[1], "create");
-    ck_assert_str_eq(l.words[2], "orders");
+    ck_assert_str_eq(l.args[0], "queue");
+    ck_assert_str_eq(l.args[1], "create");
+    ck_assert_str_eq(l.args[2], "orders");
     ck_assert_str_eq(l.o.socket, "/s");
     ck_assert_str_eq(l.o.tier, "dev");
     ck_assert(l.o.is_json);
@@ -50,7 +50,7 @@ START_TEST(options_stand_anywhere_and_words_keep_their_order)
 }
 END_TEST
 
-START_TEST(a_value_may_stand_behind_an_equals_sign)
+START_TEST(value_can_follow_an_equals_sign)
 {
     struct line l;
     read_line(&l, "sub --count=7 --url=wss://h/?a=b");
@@ -60,30 +60,31 @@ START_TEST(a_value_may_stand_behind_an_equals_sign)
 }
 END_TEST
 
-START_TEST(a_list_goes_on_when_it_is_given_again)
+START_TEST(repeated_list_option_appends)
 {
     struct line l;
     read_line(&l,
               "sub --url wss://a/ --url=wss://b/ --count 1 --url wss://c/ --count 2");
     ck_assert_int_eq(l.code, CTL_DONE);
     ck_assert_str_eq(l.o.url, "wss://a/,wss://b/,wss://c/");
-    ck_assert_uint_eq(l.o.count, 2); /* no list: the last one counts */
+    /* --count is not a list, so the last value applies. */
+    ck_assert_uint_eq(l.o.count, 2);
 }
 END_TEST
 
-START_TEST(behind_two_dashes_nothing_is_an_option)
+START_TEST(double_dash_ends_the_options)
 {
     struct line l;
     read_line(&l, "pub -- --json -x");
     ck_assert_int_eq(l.code, CTL_DONE);
     ck_assert_int_eq(l.count, 3);
-    ck_assert_str_eq(l.words[1], "--json");
-    ck_assert_str_eq(l.words[2], "-x");
+    ck_assert_str_eq(l.args[1], "--json");
+    ck_assert_str_eq(l.args[2], "-x");
     ck_assert(!l.o.is_json);
 }
 END_TEST
 
-START_TEST(one_dash_is_a_word)
+START_TEST(single_dash_is_an_argument)
 {
     struct line l;
     read_line(&l, "pub -");
@@ -96,29 +97,28 @@ static const struct {
     const char *line;
     const char *error;
 } BAD[] = {
-    {"queue list --jsn", "there is no option --jsn (--json?): --help after a command "
-                         "lists those it takes"},
+    {"queue list --jsn", "there is no option --jsn (--json?): add --help to a command "
+                         "to list its options"},
     {"queue list -x",
-     "there is no option -x: --help after a command lists those it takes"},
+     "there is no option -x: add --help to a command to list its options"},
     {"queue list --json=yes", "--json takes no value"},
     {"queue list --timeout", "--timeout needs a value: SECS"},
     {"queue list --timeout 0",
-     "--timeout takes a whole number from 1 to 86400, in seconds"},
+     "--timeout takes an integer from 1 to 86400, in seconds"},
     {"queue list --timeout 1x",
-     "--timeout takes a whole number from 1 to 86400, in seconds"},
+     "--timeout takes an integer from 1 to 86400, in seconds"},
     {"queue list --timeout -1",
-     "--timeout takes a whole number from 1 to 86400, in seconds"},
-    {"queue list --timeout=",
-     "--timeout takes a whole number from 1 to 86400, in seconds"},
+     "--timeout takes an integer from 1 to 86400, in seconds"},
+    {"queue list --timeout=", "--timeout takes an integer from 1 to 86400, in seconds"},
     {"sub --count 99999999999999999999",
-     "--count takes a whole number from 1 to 1000000000"},
+     "--count takes an integer from 1 to 1000000000"},
     {"queue create x --tier gold", "--tier takes standard|dev"},
     {"queue create x --tier standard|dev", "--tier takes standard|dev"},
     {"queue create x --tier stand", "--tier takes standard|dev"},
     {"queue create x --tier=", "--tier takes standard|dev"},
 };
 
-START_TEST(what_is_wrong_is_named)
+START_TEST(usage_error_names_the_option)
 {
     struct line l;
     read_line(&l, BAD[_i].line);
@@ -127,7 +127,7 @@ START_TEST(what_is_wrong_is_named)
 }
 END_TEST
 
-START_TEST(json_is_known_also_when_what_is_ahead_of_it_is_wrong)
+START_TEST(json_option_is_recognized_after_an_invalid_option)
 {
     struct line l;
     read_line(&l, "--nonsense queue list --json");
@@ -152,13 +152,13 @@ options_suite(void)
     Suite *s = suite_create("options");
     TCase *c = tcase_create("options");
     tcase_add_checked_fixture(c, quiet, NULL);
-    tcase_add_test(c, options_stand_anywhere_and_words_keep_their_order);
-    tcase_add_test(c, a_value_may_stand_behind_an_equals_sign);
-    tcase_add_test(c, a_list_goes_on_when_it_is_given_again);
-    tcase_add_test(c, behind_two_dashes_nothing_is_an_option);
-    tcase_add_test(c, one_dash_is_a_word);
-    tcase_add_loop_test(c, what_is_wrong_is_named, 0, sizeof BAD / sizeof BAD[0]);
-    tcase_add_test(c, json_is_known_also_when_what_is_ahead_of_it_is_wrong);
+    tcase_add_test(c, options_can_be_anywhere_and_arguments_keep_their_order);
+    tcase_add_test(c, value_can_follow_an_equals_sign);
+    tcase_add_test(c, repeated_list_option_appends);
+    tcase_add_test(c, double_dash_ends_the_options);
+    tcase_add_test(c, single_dash_is_an_argument);
+    tcase_add_loop_test(c, usage_error_names_the_option, 0, sizeof BAD / sizeof BAD[0]);
+    tcase_add_test(c, json_option_is_recognized_after_an_invalid_option);
     tcase_add_loop_test(c, help_of_an_option_fits_a_line, 0, OPTION_IDS);
     suite_add_tcase(s, c);
     return s;

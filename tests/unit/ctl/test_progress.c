@@ -1,4 +1,4 @@
-/* The line that shows how far long work is. */
+/* Tests the progress line of long operations. */
 #include "ctl/cli/progress.h"
 
 #include "suites.h"
@@ -21,7 +21,7 @@ static const struct {
     {PROGRESS_COUNT, 0, 10, 5000, 0, "join    0%  0 of 10"},
 };
 
-START_TEST(a_line_says_how_much_and_how_long)
+START_TEST(line_shows_progress_and_remaining_time)
 {
     struct progress p = {.what = "join", .unit = CASES[_i].unit};
     struct bytes out = {0};
@@ -34,7 +34,7 @@ START_TEST(a_line_says_how_much_and_how_long)
 }
 END_TEST
 
-START_TEST(what_is_over_at_once_shows_nothing)
+START_TEST(short_operation_shows_no_progress)
 {
     struct progress p;
     ctl_progress_begin(&p, "join", PROGRESS_COUNT);
@@ -50,9 +50,9 @@ progress_suite(void)
 {
     Suite *s = suite_create("progress");
     TCase *c = tcase_create("progress");
-    tcase_add_loop_test(c, a_line_says_how_much_and_how_long, 0,
+    tcase_add_loop_test(c, line_shows_progress_and_remaining_time, 0,
                         sizeof CASES / sizeof CASES[0]);
-    tcase_add_test(c, what_is_over_at_once_shows_nothing);
+    tcase_add_test(c, short_operation_shows_no_progress);
     suite_add_tcase(s, c);
     return s;
 }

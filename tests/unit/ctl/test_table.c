@@ -1,4 +1,4 @@
-/* The table of commands: what every row must hold. */
+/* Tests the invariants that every row of the command table must satisfy. */
 #include "ctl/table.h"
 
 #include "suites.h"
@@ -6,31 +6,31 @@
 #include <ctype.h>
 #include <string.h>
 
-#define HELP_BYTES 44 /* behind 36 columns: a line of 80 */
+#define HELP_BYTES 44 /* Help starts at column 36 of an 80-column line. */
 
 #define FOR_EACH(c)                                                                    \
     for (const struct ctl_command *c = table_commands(); c->noun != NULL; c++)
 
-START_TEST(every_row_can_run_the_ways_that_it_names)
+START_TEST(every_command_has_a_handler_for_its_transports)
 {
     FOR_EACH(c)
     {
-        ck_assert_msg(c->transports != 0, "%s: no way", c->noun);
+        ck_assert_msg(c->transports != 0, "%s: no transport", c->noun);
         ck_assert_msg(((c->transports & ON_WSS) != 0) ==
                           (c->wss_cb != NULL || c->permission == PERMISSION_BY_NAME),
-                      "%s %s: wss_cb goes with ON_WSS", c->noun, c->verb);
+                      "%s %s: wss_cb does not match ON_WSS", c->noun, c->verb);
         ck_assert_msg((c->transports & ON_MACHINE) == 0 || c->run_cb != NULL,
-                      "%s %s: run_cb goes with ON_MACHINE", c->noun, c->verb);
+                      "%s %s: ON_MACHINE requires run_cb", c->noun, c->verb);
         ck_assert_msg(c->transports != ON_WSS || c->run_cb == NULL,
                       "%s %s: run_cb is never called", c->noun, c->verb);
         ck_assert(c->max_args < 0 || c->min_args <= c->max_args);
         ck_assert_msg((c->max_args == 0) == (c->arguments[0] == '\0'),
-                      "%s %s: arguments and their number", c->noun, c->verb);
+                      "%s %s: arguments does not match max_args", c->noun, c->verb);
     }
 }
 END_TEST
 
-START_TEST(a_right_fits_the_way)
+START_TEST(permission_matches_the_transport)
 {
     FOR_EACH(c)
     {
@@ -46,7 +46,7 @@ START_TEST(a_right_fits_the_way)
 }
 END_TEST
 
-START_TEST(what_asks_can_be_answered_in_advance)
+START_TEST(every_prompt_can_be_skipped_with_yes)
 {
     FOR_EACH(c)
     if (c->question != NULL) {
@@ -57,7 +57,7 @@ START_TEST(what_asks_can_be_answered_in_advance)
 }
 END_TEST
 
-START_TEST(help_is_one_line_in_one_form)
+START_TEST(help_is_one_line_in_a_uniform_style)
 {
     FOR_EACH(c)
     {
@@ -78,9 +78,9 @@ START_TEST(help_is_one_line_in_one_form)
 }
 END_TEST
 
-START_TEST(rows_of_a_noun_stand_together_and_are_found)
+START_TEST(commands_of_a_noun_are_adjacent_and_found)
 {
-    char *words[2];
+    char *args[2];
     const char *last = "";
     FOR_EACH(c)
     {
@@ -92,9 +92,9 @@ START_TEST(rows_of_a_noun_stand_together_and_are_found)
                       d->verb == NULL || strcmp(c->verb, d->verb) != 0);
         }
         last = c->noun;
-        words[0] = (char *)(uintptr_t)c->noun;
-        words[1] = (char *)(uintptr_t)(c->verb != NULL ? c->verb : "anything");
-        ck_assert_ptr_eq(table_find(2, words, &used), c);
+        args[0] = (char *)(uintptr_t)c->noun;
+        args[1] = (char *)(uintptr_t)(c->verb != NULL ? c->verb : "anything");
+        ck_assert_ptr_eq(table_find(2, args, &used), c);
         ck_assert_int_eq(used, c->verb != NULL ? 2 : 1);
     }
     for (const struct ctl_noun *n = table_nouns(); n->noun != NULL; n++) {
@@ -106,22 +106,22 @@ START_TEST(rows_of_a_noun_stand_together_and_are_found)
 }
 END_TEST
 
-START_TEST(what_is_no_command_is_not_found)
+START_TEST(unknown_command_is_not_found)
 {
-    char *words[] = {(char[]){"queue"}, (char[]){"lists"}};
+    char *args[] = {(char[]){"queue"}, (char[]){"lists"}};
     int used = 7;
-    ck_assert_ptr_null(table_find(2, words, &used));
+    ck_assert_ptr_null(table_find(2, args, &used));
     ck_assert_int_eq(used, 0);
-    ck_assert_ptr_null(table_find(1, words, &used));
-    ck_assert_ptr_null(table_find(0, words, &used));
+    ck_assert_ptr_null(table_find(1, args, &used));
+    ck_assert_ptr_null(table_find(0, args, &used));
 }
 END_TEST
 
-START_TEST(options_are_those_of_the_row_of_its_ways_and_of_all)
+START_TEST(options_combine_command_transport_and_global_options)
 {
-    char *words[] = {(char[]){"queue"}, (char[]){"create"}};
+    char *args[] = {(char[]){"queue"}, (char[]){"create"}};
     int used = 0;
-    const struct ctl_command *c = table_find(2, words, &used);
+    const struct ctl_command *c = table_find(2, args, &used);
     ck_assert_ptr_nonnull(c);
     ck_assert(table_options(c) ==
               (OPT(JSON) | OPT(HELP) | OPT(SOCKET) | OPT(TIMEOUT) | OPT(URL) | OPT(CA) |
@@ -134,13 +134,13 @@ table_suite(void)
 {
     Suite *s = suite_create("table");
     TCase *c = tcase_create("table");
-    tcase_add_test(c, every_row_can_run_the_ways_that_it_names);
-    tcase_add_test(c, a_right_fits_the_way);
-    tcase_add_test(c, what_asks_can_be_answered_in_advance);
-    tcase_add_test(c, help_is_one_line_in_one_form);
-    tcase_add_test(c, rows_of_a_noun_stand_together_and_are_found);
-    tcase_add_test(c, what_is_no_command_is_not_found);
-    tcase_add_test(c, options_are_those_of_the_row_of_its_ways_and_of_all);
+    tcase_add_test(c, every_command_has_a_handler_for_its_transports);
+    tcase_add_test(c, permission_matches_the_transport);
+    tcase_add_test(c, every_prompt_can_be_skipped_with_yes);
+    tcase_add_test(c, help_is_one_line_in_a_uniform_style);
+    tcase_add_test(c, commands_of_a_noun_are_adjacent_and_found);
+    tcase_add_test(c, unknown_command_is_not_found);
+    tcase_add_test(c, options_combine_command_transport_and_global_options);
     suite_add_tcase(s, c);
     return s;
 }

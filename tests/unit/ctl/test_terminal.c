@@ -1,4 +1,4 @@
-/* Tables of text. */
+/* Tests the formatting of tables, times and durations for the terminal. */
 #include "ctl/cli/terminal.h"
 
 #include "suites.h"
@@ -23,7 +23,7 @@ expect(size_t width, const char *wanted)
     grid_fini(&g);
 }
 
-START_TEST(numbers_stand_to_the_right_and_nothing_is_cut_without_a_terminal)
+START_TEST(numbers_are_right_aligned_and_width_zero_is_unlimited)
 {
     expect(0, "name    messages  address\n"
               "orders     12345  localhost:9443\n"
@@ -31,7 +31,7 @@ START_TEST(numbers_stand_to_the_right_and_nothing_is_cut_without_a_terminal)
 }
 END_TEST
 
-START_TEST(a_table_that_fits_is_whole)
+START_TEST(table_that_fits_is_not_truncated)
 {
     expect(32, "name    messages  address\n"
                "orders     12345  localhost:9443\n"
@@ -39,7 +39,7 @@ START_TEST(a_table_that_fits_is_whole)
 }
 END_TEST
 
-START_TEST(the_widest_text_is_cut_first)
+START_TEST(widest_text_column_is_truncated_first)
 {
     expect(28, "name    messages  address\n"
                "orders     12345  localhost\xe2\x80\xa6\n"
@@ -47,7 +47,7 @@ START_TEST(the_widest_text_is_cut_first)
 }
 END_TEST
 
-START_TEST(a_line_that_cannot_fit_is_cut_at_its_end)
+START_TEST(line_that_cannot_fit_is_truncated_at_its_end)
 {
     expect(12, "name    mes\xe2\x80\xa6\n"
                "orders     \xe2\x80\xa6\n"
@@ -55,7 +55,7 @@ START_TEST(a_line_that_cannot_fit_is_cut_at_its_end)
 }
 END_TEST
 
-START_TEST(columns_are_counted_in_letters_and_controls_are_not_shown)
+START_TEST(width_counts_characters_and_control_codes_are_replaced)
 {
     struct grid g;
     struct bytes out = {0};
@@ -75,7 +75,7 @@ START_TEST(columns_are_counted_in_letters_and_controls_are_not_shown)
 }
 END_TEST
 
-START_TEST(a_file_is_no_terminal)
+START_TEST(regular_file_has_no_terminal_width)
 {
     FILE *f = tmpfile();
     ck_assert_ptr_nonnull(f);
@@ -84,7 +84,7 @@ START_TEST(a_file_is_no_terminal)
 }
 END_TEST
 
-START_TEST(times_and_durations_are_for_people)
+START_TEST(times_and_durations_are_human_readable)
 {
     static const struct {
         uint64_t secs;
@@ -113,13 +113,13 @@ terminal_suite(void)
 {
     Suite *s = suite_create("terminal");
     TCase *c = tcase_create("terminal");
-    tcase_add_test(c, numbers_stand_to_the_right_and_nothing_is_cut_without_a_terminal);
-    tcase_add_test(c, a_table_that_fits_is_whole);
-    tcase_add_test(c, the_widest_text_is_cut_first);
-    tcase_add_test(c, a_line_that_cannot_fit_is_cut_at_its_end);
-    tcase_add_test(c, columns_are_counted_in_letters_and_controls_are_not_shown);
-    tcase_add_test(c, a_file_is_no_terminal);
-    tcase_add_test(c, times_and_durations_are_for_people);
+    tcase_add_test(c, numbers_are_right_aligned_and_width_zero_is_unlimited);
+    tcase_add_test(c, table_that_fits_is_not_truncated);
+    tcase_add_test(c, widest_text_column_is_truncated_first);
+    tcase_add_test(c, line_that_cannot_fit_is_truncated_at_its_end);
+    tcase_add_test(c, width_counts_characters_and_control_codes_are_replaced);
+    tcase_add_test(c, regular_file_has_no_terminal_width);
+    tcase_add_test(c, times_and_durations_are_human_readable);
     suite_add_tcase(s, c);
     return s;
 }

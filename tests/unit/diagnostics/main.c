@@ -1,4 +1,4 @@
-/* tests/unit/test-insight: the unit tests of src/diagnostics. CK_RUN_SUITE picks one suite. */
+/* Runs the unit tests of src/diagnostics. Set CK_RUN_SUITE to run a single suite. */
 #include "tests/unit/diagnostics/suites.h"
 
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* The suites of tests/unit/test-insight. */
+/* The test suites of src/diagnostics. */
 #ifndef HF_TESTS_UNIT_DIAGNOSTICS_SUITES_H
 #define HF_TESTS_UNIT_DIAGNOSTICS_SUITES_H
 

@@ -1,5 +1,6 @@
-/* Tests of surveys of a real broker: what takes minutes to show, and the bounds. */
-#include "tests/unit/broker/calls.h"
+/* Tests the health monitor on a real broker with a simulated clock. The tests cover
+ * problems that take minutes to appear, and the limits on reports and searches. */
+#include "tests/unit/broker/api_helpers.h"
 #include "tests/unit/diagnostics/suites.h"
 
 #include "diagnostics/browse.h"
@@ -13,7 +14,7 @@ static struct monitor monitor;
 static struct report report;
 static struct bytes out;
 
-/* A round after so much time. */
+/* Advances the clock by ms and runs one scan. */
 static void
 pass(uint64_t ms)
 {
@@ -26,7 +27,7 @@ pass(uint64_t ms)
 static void
 setup(void)
 {
-    calls_begin(&w);
+    fixture_begin(&w);
     monitor_init(&monitor);
     monitor_cluster(
         &monitor, &(struct cluster_sample){.is_serving = true, .has_disk_space = true},
@@ -39,7 +40,7 @@ teardown(void)
 {
     monitor_clear(&monitor);
     bytes_fini(&out);
-    calls_end(&w);
+    fixture_end(&w);
 }
 
 static bool
@@ -57,25 +58,25 @@ new_report(void)
                              .state = w.state,
                              .broker = w.b,
                              .now_ms = broker_cluster_time_ms(w.b),
-                             .sees_cb = always_cb,
-                             .reads_cb = always_cb};
+                             .can_see_cb = always_cb,
+                             .can_read_cb = always_cb};
     bytes_clear(&out);
     json_write_begin(&report.w, &out);
     return &report;
 }
 
-/* part has ' for ". */
+/* Asserts that the output contains fragment, in which ' stands for ". */
 static void
-expect(const char *lq)
+expect(const char *fragment)
 {
     bytes_put_u8(&out, 0);
     for (size_t i = 0; i < out.size; i++)
         out.data[i] = out.data[i] == '"' ? '\'' : out.data[i];
     const char *all = (const char *)out.data;
-    ck_assert_msg(strstr(all, lq) != NULL, "no %s in %.3000s", lq, all);
+    ck_assert_msg(strstr(all, fragment) != NULL, "no %s in %.3000s", fragment, all);
 }
 
-START_TEST(minutes_have_their_rates_and_none_before_the_first_reading)
+START_TEST(per_minute_rates_start_at_the_first_reading)
 {
     struct rates_reading reading = {WORLD_WALL_MS + 30000, {500, 500, 500}};
     struct rates t;
@@ -100,7 +101,7 @@ START_TEST(minutes_have_their_rates_and_none_before_the_first_reading)
 }
 END_TEST
 
-START_TEST(a_queue_lacks_a_consumer_then_grows_then_has_a_stuck_one)
+START_TEST(missing_consumer_growth_and_stuck_consumer_are_reported)
 {
     send_many(&w, 2 * API_ENTRIES);
     pass(MINUTE_MS / 2);
@@ -114,12 +115,12 @@ START_TEST(a_queue_lacks_a_consumer_then_grows_then_has_a_stuck_one)
     pass(MINUTE_MS);
     report_problems(new_report(), NULL, NULL);
     expect("[{'kind':'growing'");
-    expect("Its only consumer is full.");
+    expect("The only consumer is at full capacity.");
     expect("'problem_count':1");
     pass(15 * MINUTE_MS);
     report_problems(new_report(), NULL, NULL);
     expect("[{'kind':'backlog'");
-    expect("has held a message for 16 minutes.");
+    expect("has had a message in flight for 16 minutes.");
 }
 END_TEST
 
@@ -174,12 +175,12 @@ END_TEST
 Suite *
 suite_monitor(void)
 {
-    Suite *suite = suite_create("survey");
-    TCase *tc = tcase_create("survey");
+    Suite *suite = suite_create("monitor");
+    TCase *tc = tcase_create("monitor");
     tcase_set_timeout(tc, 60);
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, minutes_have_their_rates_and_none_before_the_first_reading);
-    tcase_add_test(tc, a_queue_lacks_a_consumer_then_grows_then_has_a_stuck_one);
+    tcase_add_test(tc, per_minute_rates_start_at_the_first_reading);
+    tcase_add_test(tc, missing_consumer_growth_and_stuck_consumer_are_reported);
     tcase_add_test(tc, the_worst_queues_are_listed_and_the_rest_is_summed);
     tcase_add_test(tc, a_long_queue_is_sampled_and_searched_in_steps);
     suite_add_tcase(suite, tc);

@@ -1,4 +1,4 @@
-/* Tests of the rules, on both sides of each threshold, and of their sentences. */
+/* Tests the health rules on both sides of each threshold, and the problem texts. */
 #include "tests/unit/diagnostics/suites.h"
 
 #include "diagnostics/problem_text.h"
@@ -12,7 +12,8 @@
 static const struct cluster_sample TWO_OF_THREE = {
     .node = 1, .is_serving = true, .voters = 3, .voters_connected = 2};
 
-/* expected: severity, kind and text of each problem; "": there is none. */
+/* Asserts the severity, kind and text of each problem. If expected is "", there must be
+ * no problem. */
 static void
 expect(const struct problems *p, struct problem_subject of, const char *expected)
 {
@@ -36,12 +37,12 @@ expect(const struct problems *p, struct problem_subject of, const char *expected
 }
 
 static const struct {
-    struct queue_sample facts;
+    struct queue_sample sample;
     const char *expected;
 } QUEUES[] = {
     {{.waiting = 1204, .oldest_age_ms = MINUTE_MS - 1}, ""},
     {{.waiting = 1204, .oldest_age_ms = MINUTE_MS},
-     "warn no-consumer: 1,204 messages waiting, and no consumer."},
+     "warn no-consumer: 1,204 messages waiting with no consumer."},
     {{.waiting = 1, .oldest_age_ms = MINUTE_MS, .polls = 1}, ""},
     {{.waiting = 1, .oldest_age_ms = MINUTE_MS, .delivered_ms = NOW - 1000}, ""},
     {{.waiting = 99, .oldest_age_ms = DAY, .has_foreign_dead_letter = true}, ""},
@@ -62,27 +63,27 @@ static const struct {
     {{.dead = 20, .dead_lettered_ms = NOW - HOUR_MS}, ""},
     {{.dead_lettered_ms = NOW}, ""},
     {{.dead_elsewhere = 50, .dead_lettered_ms = NOW},
-     "warn dead-letters: Messages have died within the last hour."},
+     "warn dead-letters: Messages were dead-lettered within the last hour."},
     {{.slowest_age_ms = 15 * MINUTE_MS - 1}, ""},
     {{.slowest_age_ms = 15 * MINUTE_MS, .slowest_session = 7},
-     "warn stuck-holder: Session 7 has held a message for 15 minutes."},
+     "warn stuck-consumer: Session 7 has had a message in flight for 15 minutes."},
     {{.lag = 5, .caught_up_ms = NOW - 1000}, ""},
     {{.lag = 1000000}, "warn behind: 1,000,000 messages behind its topic."},
     {{.lag = 5, .is_paused = true},
      "warn paused: Paused, 5 messages behind its topic."},
     {{.missed = 3, .missed_ms = NOW},
-     "wrong missed: Has missed 3 messages of its topic so far."},
+     "wrong missed: The subscription has missed 3 messages from its topic."},
     {{.missed = 3, .missed_ms = NOW - HOUR_MS}, ""},
     {{.task_failed_ms = NOW, .task_moved = 2, .task_failure = FAILURE_TARGET_FULL},
-     "warn task-failed: Its last run failed after 2 messages."},
+     "warn task-failed: The last task failed after moving 2 messages."},
     {{.task_failed_ms = NOW - HOUR_MS}, ""},
 };
 
-START_TEST(a_queue_is_judged_by_its_facts)
+START_TEST(queue_sample_yields_the_expected_problem)
 {
     struct problems p = {0};
-    problems_check_queue(&p, &QUEUES[_i].facts, NOW);
-    expect(&p, (struct problem_subject){.queue = &QUEUES[_i].facts},
+    problems_check_queue(&p, &QUEUES[_i].sample, NOW);
+    expect(&p, (struct problem_subject){.queue = &QUEUES[_i].sample},
            QUEUES[_i].expected);
 }
 END_TEST
@@ -93,14 +94,14 @@ END_TEST
     }
 
 static const struct {
-    struct node_sample facts;
+    struct node_sample sample;
     const char *expected;
 } NODES[] = {
     {{.is_connected = true, .lag_ms = 4999}, ""},
     {{.is_connected = true, .lag_ms = 5000},
-     "warn node-behind: At least 5 seconds behind the leader."},
+     "warn node-behind: The node is at least 5 seconds behind the leader."},
     {{.is_voter = true, .lag_ms = 5000},
-     "wrong node-down: Not reachable, which leaves 2 of 3 voting nodes."},
+     "wrong node-down: The node is unreachable, which leaves 2 of 3 voting nodes."},
     {HEALTH([HEALTH_DISK_BYTES] = 100 * GIB, [HEALTH_DISK_FREE_BYTES] = 10 * GIB), ""},
     {HEALTH([HEALTH_DISK_BYTES] = 100 * GIB, [HEALTH_DISK_FREE_BYTES] = GIB),
      "warn disk-low: Only 1,024 MiB of the disk's 100 GiB are free."},
@@ -108,7 +109,7 @@ static const struct {
      "wrong disk-full: The disk is full: 0 MiB free."},
     {HEALTH([HEALTH_DISK_FULL] = 1), "wrong disk-full: The disk is full."},
     {HEALTH([HEALTH_DISK_SLOW] = 1, [HEALTH_SYNC_US] = 310000),
-     "warn disk-slow: The disk is slow: its latest syncs took 310 ms each."},
+     "warn disk-slow: The disk is slow: recent fsyncs took 310 ms on average."},
     {HEALTH([HEALTH_CLOCK_AHEAD_MS] = 2000), ""},
     {HEALTH([HEALTH_CLOCK_AHEAD_MS] = 3000),
      "warn clock-skew: The clock is 3 seconds ahead of the rest of the cluster."},
@@ -117,7 +118,7 @@ static const struct {
     {HEALTH([HEALTH_MEMORY_PERCENT] = 80),
      "warn memory: 80% of the memory for messages is in use."},
     {HEALTH([HEALTH_MEMORY_PRESSURE] = 1, [HEALTH_MEMORY_BYTES] = 16 * GIB),
-     "wrong memory: Nearly all of its 16 GiB of memory are in use."},
+     "wrong memory: The node is using nearly all of its 16 GiB of memory."},
     {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 14 * DAY), ""},
     {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 13 * DAY),
      "warn certificate: The certificate in tls-cert expires in 13 days."},
@@ -129,24 +130,24 @@ static const struct {
     {HEALTH([HEALTH_SEGMENTS_LOST] = 1), "wrong archive: 1 archive segment lost."},
 };
 
-START_TEST(a_node_is_judged_by_its_facts)
+START_TEST(node_sample_yields_the_expected_problem)
 {
     struct problems p = {0};
-    problems_check_node(&p, &NODES[_i].facts, NOW);
-    expect(&p, (struct problem_subject){.node = &NODES[_i].facts}, NODES[_i].expected);
+    problems_check_node(&p, &NODES[_i].sample, NOW);
+    expect(&p, (struct problem_subject){.node = &NODES[_i].sample}, NODES[_i].expected);
 }
 END_TEST
 
-START_TEST(a_problem_keeps_its_beginning_until_it_ends)
+START_TEST(problem_keeps_its_start_time_until_it_ends)
 {
-    const struct cluster_sample well = {.is_serving = true, .has_disk_space = true};
+    const struct cluster_sample healthy = {.is_serving = true, .has_disk_space = true};
     struct problems p = {0};
     problems_check_cluster(&p, &TWO_OF_THREE, NOW);
     problems_check_cluster(&p, &TWO_OF_THREE, NOW + 1);
     expect(&p, (struct problem_subject){0},
-           "wrong no-room: Durable messages are refused.");
+           "wrong no-disk-space: Durable messages are being rejected.");
     ck_assert_uint_eq(p.since_ms[PROBLEM_NO_DISK_SPACE], NOW);
-    problems_check_cluster(&p, &well, NOW + 2);
+    problems_check_cluster(&p, &healthy, NOW + 2);
     ck_assert_int_eq(p.worst, SEVERITY_NONE);
     problems_check_cluster(&p, &TWO_OF_THREE, NOW + 3);
     ck_assert_uint_eq(p.since_ms[PROBLEM_NO_DISK_SPACE], NOW + 3);
@@ -159,9 +160,9 @@ suite_problems(void)
     Suite *suite = suite_create("problems");
     TCase *tc = tcase_create("problems");
     tcase_set_timeout(tc, 60);
-    tcase_add_loop_test(tc, a_queue_is_judged_by_its_facts, 0, ROWS(QUEUES));
-    tcase_add_loop_test(tc, a_node_is_judged_by_its_facts, 0, ROWS(NODES));
-    tcase_add_test(tc, a_problem_keeps_its_beginning_until_it_ends);
+    tcase_add_loop_test(tc, queue_sample_yields_the_expected_problem, 0, ROWS(QUEUES));
+    tcase_add_loop_test(tc, node_sample_yields_the_expected_problem, 0, ROWS(NODES));
+    tcase_add_test(tc, problem_keeps_its_start_time_until_it_ends);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,4 +1,4 @@
-/* tests/unit/test-gateway: the unit tests of src/gateway. */
+/* Runs the unit tests of src/gateway. */
 #include "queue/record_check.h"
 #include "suites.h"
 
@@ -8,10 +8,10 @@ int
 main(void)
 {
     record_decode_always();
-    SRunner *runner = srunner_create(up_suite());
-    srunner_add_suite(runner, down_suite());
+    SRunner *runner = srunner_create(encode_request_suite());
+    srunner_add_suite(runner, encode_response_suite());
     srunner_add_suite(runner, channel_suite());
-    srunner_add_suite(runner, stay_suite());
+    srunner_add_suite(runner, failover_suite());
     srunner_add_suite(runner, gateway_leader_suite());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);

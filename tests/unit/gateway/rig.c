@@ -1,4 +1,5 @@
-/* Rig: three.c opens the replicas; steps are made here, for there are clients and losses. */
+/* Runs the replicas that replica/three.c opens. This file has its own event loop
+ * because it also simulates clients and frame loss. */
 #include "tests/unit/gateway/rig.h"
 
 #include "base/mem.h"
@@ -32,55 +33,55 @@ rig_status(int node)
     return &status.gateway;
 }
 
-/* --- What clients are told --- */
+/* --- Output to clients --- */
 
 static void
-describe_message(char *word, size_t size, const struct blob *body, uint32_t body_size)
+describe_message(char *text, size_t size, const struct blob *body, uint32_t body_size)
 {
-    (void)snprintf(word, size, "got(%.*s)", (int)(body_size < 8 ? body_size : 8),
+    (void)snprintf(text, size, "got(%.*s)", (int)(body_size < 8 ? body_size : 8),
                    (const char *)body->data);
 }
 
 static void
-describe_call(char *word, size_t size, const struct api_request *api_request)
+describe_api_reply(char *text, size_t size, const struct api_request *api_request)
 {
     if (api_request->operation == API_SEND)
         rig.replied = api_request->results[0].id;
     if (api_request->code != 0 ||
         (api_request->results != NULL && api_request->results[0].code != 0))
-        (void)snprintf(word, size, "refused");
+        (void)snprintf(text, size, "refused");
     if (api_request->message_count == 0)
         return;
-    describe_message(word, size, api_request->messages->body,
+    describe_message(text, size, api_request->messages->body,
                      api_request->messages->fields.body_size);
     rig.delivered = api_request->messages->handle.id;
     rig.lease = api_request->messages->handle.lease;
 }
 
 static void
-note_reported(struct bytes *reported, const struct rpc_msg *rpc)
+record_output(struct bytes *reported, const struct rpc_msg *rpc)
 {
-    static const char *const words[RPC_REATTACH] = {
-        [RPC_REVOCATION] = "notice", [RPC_PUSH] = "push",   [RPC_DRAINED] = "drained",
-        [RPC_PROBE] = "probe",       [RPC_CLOSE] = "close",
+    static const char *const names[RPC_REATTACH] = {
+        [RPC_REVOCATION] = "revoked", [RPC_PUSH] = "push",   [RPC_DRAINED] = "drained",
+        [RPC_PROBE] = "probe",        [RPC_CLOSE] = "close",
     };
     const struct request *r = (const void *)rpc;
     const struct delivery *d = (const void *)rpc;
-    char word[32] = "ok", line[64];
+    char text[32] = "ok", line[64];
     if (rpc->kind == RPC_API_REQUEST) {
-        describe_call(word, sizeof word, (const void *)rpc);
+        describe_api_reply(text, sizeof text, (const void *)rpc);
     } else if (rpc->kind == RPC_DELIVERY) {
-        describe_message(word, sizeof word, d->body, d->fields.body_size);
+        describe_message(text, sizeof text, d->body, d->fields.body_size);
         rig.delivered = d->id;
     } else if (!rpc_is_request(rpc->kind)) {
-        (void)snprintf(word, sizeof word, "%s", words[rpc->kind]);
+        (void)snprintf(text, sizeof text, "%s", names[rpc->kind]);
     } else if (r->reply.code != 0) {
-        (void)snprintf(word, sizeof word, "refused");
+        (void)snprintf(text, sizeof text, "refused");
     } else if (!uuid_is_zero(&r->reply.id)) {
         rig.replied = r->reply.id;
     }
     (void)snprintf(line, sizeof line, "%s%u:%s", reported->size > 0 ? " " : "",
-                   (unsigned)rpc->conn, word);
+                   (unsigned)rpc->conn, text);
     bytes_put_text(reported, line);
 }
 
@@ -98,12 +99,12 @@ rig_reported(int node)
 /* --- Time --- */
 
 static void
-turn(struct one *n)
+run_iteration(struct three_node *n)
 {
     uint64_t now_ms = rig.three.now_ms;
     struct mail_list out = {0};
     struct verify verify;
-    replica_tick(n->replica, now_ms, one_wall(n));
+    replica_tick(n->replica, now_ms, three_node_wall(n));
     while (n->is_serving && replica_accepts_requests(n->replica) &&
            broker_take_verify(replica_broker(n->replica), &verify))
         broker_verified(replica_broker(n->replica), verify.conn, true);
@@ -111,21 +112,21 @@ turn(struct one *n)
     memdisk_deliver(&n->disk, replica_rlog(n->replica), now_ms);
     replica_take_rpcs(n->replica, now_ms, &out);
     for (const struct mail *mail = out.first; mail != NULL; mail = mail->next)
-        note_reported(&rig.reported[n->id], (const void *)mail);
+        record_output(&rig.reported[n->id], (const void *)mail);
     rpc_list_free(&out);
 }
 
 static void
 deliver(const struct sent *s)
 {
-    struct one *to = &rig.three.nodes[s->to - 1];
-    unsigned sort = s->kind == GATEWAY_FRAME ? LOSES_CHANNEL : LOSES_LOG;
-    if (to->has_failed || (rig.loses[s->from][s->to] & sort) != 0)
+    struct three_node *to = &rig.three.nodes[s->to - 1];
+    unsigned loss = s->kind == GATEWAY_FRAME ? LOSES_CHANNEL : LOSES_LOG;
+    if (to->has_failed || (rig.loses[s->from][s->to] & loss) != 0)
         return;
     rig.bytes[s->from][s->to] += s->body->size;
     if (replica_receive(to->replica, s->from, s->kind, s->body, rig.three.now_ms) !=
         ST_OK)
-        ck_abort_msg("a frame of kind %u is refused", s->kind);
+        ck_abort_msg("a frame of kind %u was rejected", s->kind);
     memdisk_deliver(&to->disk, replica_rlog(to->replica), rig.three.now_ms);
 }
 
@@ -134,9 +135,9 @@ rig_run(uint64_t ms)
 {
     struct three *t = &rig.three;
     for (uint64_t end = t->now_ms + ms; t->now_ms < end; t->now_ms++) {
-        for (struct one *n = t->nodes; n < t->nodes + NODES; n++)
+        for (struct three_node *n = t->nodes; n < t->nodes + NODES; n++)
             if (!n->has_failed)
-                turn(n);
+                run_iteration(n);
         for (const struct sent *s = t->first; s != NULL; s = s->next)
             deliver(s);
         three_drop_frames(t);
@@ -156,7 +157,7 @@ rig_kill(int node)
 static void
 elect(int node)
 {
-    rig.three.only = (uint64_t)node;
+    rig.three.only_candidate = (uint64_t)node;
     for (int ms = 0; ms < 9000 && !rig.three.nodes[node - 1].is_serving; ms++)
         rig_run(1);
     ck_assert(rig.three.nodes[node - 1].is_serving);
@@ -206,8 +207,8 @@ void
 rig_end(void)
 {
     for (int node = 1; node <= NODES; node++) {
-        struct one *n = &rig.three.nodes[node - 1];
-        ck_assert_uint_eq(n->differences, 0);
+        struct three_node *n = &rig.three.nodes[node - 1];
+        ck_assert_uint_eq(n->hash_mismatches, 0);
         if (n->is_serving)
             ck_assert_pstr_eq(broker_check(replica_broker(n->replica)), NULL);
         bytes_fini(&rig.reported[node]);
@@ -215,10 +216,10 @@ rig_end(void)
     three_end(&rig.three);
 }
 
-/* --- What clients ask --- */
+/* --- Client requests --- */
 
 void
-rig_ask(int node, void *rpc)
+rig_send(int node, void *rpc)
 {
     replica_handle(rig_replica(node), rpc);
 }
@@ -227,7 +228,7 @@ void
 rig_close(int node, uint64_t conn)
 {
     struct signal closed = {.rpc = {.conn = conn, .kind = RPC_CLOSED}};
-    rig_ask(node, mem_copy(&closed, sizeof closed));
+    rig_send(node, mem_copy(&closed, sizeof closed));
 }
 
 struct request *
@@ -305,7 +306,7 @@ rig_expect_ok(int node, struct request *r)
 {
     char ok[32];
     (void)snprintf(ok, sizeof ok, "%u:ok", (unsigned)r->rpc.conn);
-    rig_ask(node, r);
+    rig_send(node, r);
     expect_reported(node, ok);
 }
 

@@ -1,54 +1,89 @@
-/* Rig: three replicas with the queue "demo", and their clients as parcels.
- * Every password is good. One rig in a process. */
+/* A fixture of three replicas that have the queue "demo". Tests act as clients by
+ * submitting RPC messages. Every password is accepted. A process can have only one
+ * rig. */
 #ifndef HF_TESTS_UNIT_GATEWAY_RIG_H
 #define HF_TESTS_UNIT_GATEWAY_RIG_H
 
 #include "rpc/api_request.h"
 #include "tests/unit/replica/three.h"
 
-/* Nodes. The first one leads at the start; most clients are the second one's. */
+/* Node ids. OLD is the initial leader, and most clients connect to HOME. */
 enum { OLD = 1, HOME, OTHER };
 
 enum rig_frames { LOSES_NOTHING, LOSES_LOG, LOSES_CHANNEL, LOSES_ALL };
 
 struct rig {
     struct three three;
-    enum rig_frames loses[NODES + 1][NODES + 1]; /* from, to */
-    uint64_t bytes[NODES + 1][NODES + 1];        /* that have arrived */
+    enum rig_frames loses[NODES + 1][NODES + 1]; /* Indexed by sender, then receiver. */
+    uint64_t bytes[NODES + 1][NODES + 1];        /* The bytes that have arrived. */
     struct bytes reported[NODES + 1];
-    struct uuid replied;   /* the id in the last reply or result that had one */
-    struct uuid delivered; /* of the last message that was given */
-    uint32_t lease;        /* its lease, if a call has received it */
+    struct uuid replied;   /* The last id in a reply or result. */
+    struct uuid delivered; /* The id of the last delivered message. */
+    uint32_t lease;        /* Its lease number, if an API request received it. */
 };
 
+/* Starts the replicas, elects OLD and creates the queue. */
 struct rig *rig_begin(void);
+
+/* Checks the invariants and frees the rig. */
 void rig_end(void);
+
+/* Returns the node's replica. */
 struct replica *rig_replica(int node);
+
+/* Returns the queue "demo" in the node's state. */
 struct queue *rig_queue(int node);
+
+/* Returns the node's gateway status in a static buffer. */
 const struct gateway_status *rig_status(int node);
-/* Steps of a millisecond. */
+
+/* Advances time in steps of one millisecond. */
 void rig_run(uint64_t ms);
+
+/* Stops the node and reports its crash to the other nodes. */
 void rig_kill(int node);
-/* The first leader is killed; runs until that node serves, and all has come to rest. */
+
+/* Kills OLD and runs until node next is serving and the cluster is idle. */
 void rig_fail_over(int next);
-/* Has that batch of the first leader been committed, and may its caller be told? */
+
+/* Returns ST_OK if that batch of OLD is committed and its result may be reported. */
 enum status rig_batch_status(uint64_t batch);
+
+/* Creates a queue on OLD and returns the id of the batch. */
 uint64_t rig_create(const char *name);
 
-/* These hand a parcel in, and no time passes. */
-void rig_ask(int node, void *rpc);
+/* Submits an RPC message to the node without advancing time. */
+void rig_send(int node, void *rpc);
+
+/* Signals to the node that a client connection has closed. */
 void rig_close(int node, uint64_t conn);
+
+/* Allocates an empty request. */
 struct request *rig_request(enum rpc_kind kind, uint64_t conn);
+
+/* Allocates a login request for "demo". */
 struct request *rig_login(uint64_t conn, enum login_role role);
+
+/* Allocates a request that attaches a receiving AMQP link to "demo". */
 struct request *rig_link(uint64_t conn, bool is_presettled);
+
+/* Allocates a publish request. */
 struct request *rig_message(uint64_t conn, const char *body);
+
+/* Allocates a request that settles a message. */
 struct request *rig_settle(uint64_t conn, struct uuid id, enum outcome outcome);
+
+/* Allocates a request that grants link credit. */
 struct request *rig_credit(uint64_t conn, uint64_t limit, uint64_t drain);
+
+/* Allocates an admin request. */
 struct request *rig_admin(uint64_t conn, enum admin_command command);
+
+/* Allocates a long poll with a wait time and a lease of 20 seconds. */
 struct api_request *rig_receive(uint64_t conn);
 
-/* Runs for a moment. What that node's clients were told since the last time: "1:ok 2:got(a)
- * 1:203 1:close". Static. */
+/* Runs briefly and returns the node's output to its clients since the last call. The
+ * result is a static string such as "1:ok 2:got(a) 1:refused 1:close". */
 const char *rig_reported(int node);
 #define expect_reported(node, text)                                                    \
     do {                                                                               \
@@ -56,9 +91,13 @@ const char *rig_reported(int node);
         ck_assert_str_eq(reported_, text);                                             \
     } while (0)
 
-/* These wait for the success. */
+/* Submits the request and checks that it succeeds. */
 void rig_expect_ok(int node, struct request *r);
+
+/* Logs a client in and checks that the login succeeds. */
 void rig_log_in(int node, uint64_t conn, enum login_role role);
+
+/* Publishes a message and checks that it is confirmed. */
 void rig_publish(int node, uint64_t conn, const char *body);
 
 #endif

@@ -5,9 +5,9 @@
 #include <check.h>
 
 Suite *channel_suite(void);
-Suite *down_suite(void);
+Suite *encode_response_suite(void);
 Suite *gateway_leader_suite(void);
-Suite *stay_suite(void);
-Suite *up_suite(void);
+Suite *failover_suite(void);
+Suite *encode_request_suite(void);
 
 #endif

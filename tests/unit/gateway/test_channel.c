@@ -1,5 +1,5 @@
-/* A channel from a hub to a gateway, over a link that the test holds in its hands. Item n is a
- * delivery for client n. */
+/* Tests a channel from the leader to a gateway over a simulated link that can lose,
+ * duplicate and reorder frames. Message n is a delivery for client n. */
 #include "gateway/channel.h"
 
 #include "base/mem.h"
@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#define BEAT_MS        200
+#define HEARTBEAT_MS   200
 #define ON_LINK        256
 #define GATEWAY_LEADER 0
 #define GATEWAY        1
@@ -15,14 +15,14 @@
 struct end {
     struct gateway_sender sender;
     struct channel channel;
-    struct blob *sent[ON_LINK]; /* and not arrived */
+    struct blob *sent[ON_LINK]; /* Frames that are still on the link. */
     size_t sent_count;
 };
 
 static struct end ends[2];
 static struct codec reader;
-static uint64_t now_ms, spoken, random_state;
-static uint64_t put_count, got_count;
+static uint64_t now_ms, delivered_index, random_state;
+static uint64_t put_count, received_count;
 static size_t longest_bytes;
 
 static void
@@ -49,11 +49,11 @@ set_up(void)
 {
     for (struct end *e = ends; e < ends + 2; e++) {
         e->sender = (struct gateway_sender){.send_cb = send_cb, .ctx = e};
-        channel_init(&e->channel, &e->sender, 1, BEAT_MS);
+        channel_init(&e->channel, &e->sender, 1, HEARTBEAT_MS);
     }
     reader = (struct codec){.find_cb = find_none_cb};
     now_ms = 1;
-    spoken = put_count = got_count = longest_bytes = 0;
+    delivered_index = put_count = received_count = longest_bytes = 0;
 }
 
 static void
@@ -89,7 +89,8 @@ put_body(struct blob *body, uint8_t durability)
     channel_put(&ends[GATEWAY_LEADER].channel, &d->rpc);
 }
 
-/* So many with one body, which is made of the byte that they have as deliveries. */
+/* Queues count deliveries that share one body. Every body byte equals the delivery
+ * count, so the receiver can verify the body. */
 static void
 put(unsigned count, size_t size_bytes, uint8_t durability)
 {
@@ -105,11 +106,11 @@ flush(int end)
 {
     const struct gateway_header header = {
         .type = end == GATEWAY_LEADER ? GATEWAY_DOWN : GATEWAY_UP,
-        .delivered_index = end == GATEWAY_LEADER ? spoken : 0};
+        .delivered_index = end == GATEWAY_LEADER ? delivered_index : 0};
     channel_flush(&ends[end].channel, &header, now_ms);
 }
 
-/* It stays on the link. */
+/* Delivers a copy of frame i and leaves the frame on the link. */
 static void
 arrive(int from, size_t i)
 {
@@ -122,29 +123,29 @@ arrive(int from, size_t i)
 }
 
 static void
-pass(int from)
+transmit(int from)
 {
     for (flush(from); ends[from].sent_count > 0; lose(from, 0))
         arrive(from, 0);
 }
 
-/* As a node does whose state has no message. */
+/* Consumes all received messages, as a node with an empty state would. */
 static void
-take_all(void)
+consume_all(void)
 {
     struct channel *ch = &ends[GATEWAY].channel;
     const struct gateway_header *header = NULL;
-    struct encoded_msg item;
-    while (channel_peek(ch, &item, &header) == ST_OK) {
+    struct encoded_msg encoded;
+    while (channel_peek(ch, &encoded, &header) == ST_OK) {
         struct rpc_msg *rpc = NULL;
-        enum status st = decode_push(&reader, &item, &rpc);
+        enum status st = decode_push(&reader, &encoded, &rpc);
         if (st == ST_AGAIN) {
             channel_request_bodies(ch);
             return;
         }
         ck_assert_int_eq(st, ST_OK);
         const struct delivery *d = CONTAINER_OF(rpc, struct delivery, rpc);
-        ck_assert_uint_eq(rpc->conn, got_count++);
+        ck_assert_uint_eq(rpc->conn, received_count++);
         ck_assert_uint_eq(d->body->size, d->fields.body_size);
         ck_assert(d->body->data[0] == d->deliveries &&
                   d->body->data[d->body->size - 1] == d->deliveries);
@@ -154,123 +155,123 @@ take_all(void)
 }
 
 static void
-beats(unsigned count)
+run_heartbeats(unsigned count)
 {
     while (count-- > 0) {
-        now_ms += BEAT_MS;
-        pass(GATEWAY_LEADER);
-        take_all();
-        pass(GATEWAY);
+        now_ms += HEARTBEAT_MS;
+        transmit(GATEWAY_LEADER);
+        consume_all();
+        transmit(GATEWAY);
     }
 }
 
-START_TEST(a_rpc_is_kept_until_it_is_taken)
+START_TEST(a_message_is_retained_until_the_receiver_consumes_it)
 {
     put(3, 10, 0);
-    pass(GATEWAY_LEADER);
-    pass(GATEWAY);
+    transmit(GATEWAY_LEADER);
+    transmit(GATEWAY);
     ck_assert_uint_eq(ends[GATEWAY_LEADER].channel.acked, 0);
-    beats(1);
-    ck_assert(got_count == 3 && list_is_empty(&ends[GATEWAY_LEADER].channel.rpcs));
+    run_heartbeats(1);
+    ck_assert(received_count == 3 && list_is_empty(&ends[GATEWAY_LEADER].channel.rpcs));
     ck_assert_uint_eq(channel_deadline(&ends[GATEWAY_LEADER].channel),
-                      now_ms + BEAT_MS);
+                      now_ms + HEARTBEAT_MS);
 }
 END_TEST
 
-START_TEST(a_beat_shows_that_the_last_frame_was_lost)
+START_TEST(a_heartbeat_reveals_a_lost_last_frame)
 {
     put(3, 10, 0);
-    spoken = 9;
+    delivered_index = 9;
     flush(GATEWAY_LEADER);
     lose(GATEWAY_LEADER, 0);
-    beats(1);
-    ck_assert(got_count == 0 && ends[GATEWAY].channel.delivered_index == 0);
-    beats(1);
-    ck_assert(got_count == 3 && ends[GATEWAY].channel.delivered_index == 9);
+    run_heartbeats(1);
+    ck_assert(received_count == 0 && ends[GATEWAY].channel.delivered_index == 0);
+    run_heartbeats(1);
+    ck_assert(received_count == 3 && ends[GATEWAY].channel.delivered_index == 9);
 }
 END_TEST
 
-START_TEST(a_gap_is_filled_once_however_often_it_is_asked_for)
+START_TEST(duplicate_resend_requests_cause_one_retransmission)
 {
     for (int i = 0; i < 4; i++) {
         put(1, 10, 0);
         flush(GATEWAY_LEADER);
     }
     lose(GATEWAY_LEADER, 1);
-    pass(GATEWAY_LEADER);
+    transmit(GATEWAY_LEADER);
     flush(GATEWAY);
     for (int i = 0; i < 3; i++) {
         arrive(GATEWAY, 0);
         flush(GATEWAY_LEADER);
     }
     ck_assert_uint_eq(ends[GATEWAY_LEADER].sent_count, 1);
-    beats(1);
-    ck_assert_uint_eq(got_count, 4);
+    run_heartbeats(1);
+    ck_assert_uint_eq(received_count, 4);
 }
 END_TEST
 
-START_TEST(no_more_than_a_window_waits_at_the_other_end)
+START_TEST(the_receiver_buffers_at_most_one_window)
 {
     size_t size_bytes = LIMIT_CHANNEL_FRAME_BYTES / 2;
     for (int i = 0; i < 40; i++)
         put(1, size_bytes, 0);
-    spoken = 9;
-    for (int i = 0; i < 3; i++, now_ms += BEAT_MS) {
-        pass(GATEWAY_LEADER);
-        pass(GATEWAY);
+    delivered_index = 9;
+    for (int i = 0; i < 3; i++, now_ms += HEARTBEAT_MS) {
+        transmit(GATEWAY_LEADER);
+        transmit(GATEWAY);
     }
     ck_assert_uint_eq(ends[GATEWAY].channel.received, LIMIT_CHANNEL_BYTES / size_bytes);
-    take_all();
+    consume_all();
     ck_assert_uint_eq(ends[GATEWAY].channel.delivered_index, 0);
     ck_assert_uint_eq(channel_deadline(&ends[GATEWAY].channel), 0);
-    beats(3);
-    ck_assert(got_count == 40 && ends[GATEWAY].channel.delivered_index == 9);
+    run_heartbeats(3);
+    ck_assert(received_count == 40 && ends[GATEWAY].channel.delivered_index == 9);
 }
 END_TEST
 
-/* Else the gateway would keep all receipts, and the bodies of those that take a message. Here
- * item n rests on entry n + 1. */
-START_TEST(a_sender_that_never_catches_up_still_says_how_far_it_has_spoken)
+/* Otherwise the gateway would retain all logged replies and the bodies of presettled
+ * deliveries. In this test, message n waits for the commit of entry n + 1. */
+START_TEST(a_backlogged_sender_still_advances_the_delivered_index)
 {
     for (int round = 0; round < 8; round++) {
-        while (put_count < got_count + 24)
+        while (put_count < received_count + 24)
             put(1, LIMIT_CHANNEL_FRAME_BYTES / 2, 0);
-        spoken = put_count;
-        beats(1);
-        ck_assert_uint_lt(got_count, put_count);
-        ck_assert_uint_le(ends[GATEWAY].channel.delivered_index, got_count);
+        delivered_index = put_count;
+        run_heartbeats(1);
+        ck_assert_uint_lt(received_count, put_count);
+        ck_assert_uint_le(ends[GATEWAY].channel.delivered_index, received_count);
     }
-    ck_assert_uint_ge(ends[GATEWAY].channel.delivered_index, got_count / 2);
+    ck_assert_uint_ge(ends[GATEWAY].channel.delivered_index, received_count / 2);
 }
 END_TEST
 
-/* Of its three parts none is lost, or one. */
-START_TEST(a_long_item_goes_in_parts)
+/* The message has three fragments. Fragment _i is lost, or none if _i is 3. */
+START_TEST(a_large_message_is_fragmented)
 {
     put(2, 9 * LIMIT_CHANNEL_FRAME_BYTES, 0);
     flush(GATEWAY_LEADER);
     ck_assert_uint_eq(ends[GATEWAY_LEADER].sent_count, 3);
     if (_i < 3)
         lose(GATEWAY_LEADER, (size_t)_i);
-    beats(3);
-    ck_assert_uint_eq(got_count, 2);
+    run_heartbeats(3);
+    ck_assert_uint_eq(received_count, 2);
     ck_assert_uint_le(longest_bytes, 4 * LIMIT_CHANNEL_FRAME_BYTES + UINT8_MAX);
-    /* The next one may have a password. */
+    /* The buffers are marked secret because the next message may contain a password. */
     ck_assert(ends[GATEWAY_LEADER].channel.frame.is_secret &&
               ends[GATEWAY].channel.parts.is_secret);
 }
 END_TEST
 
-START_TEST(messages_come_whole_for_a_while_when_one_was_lacking)
+START_TEST(bodies_are_sent_inline_for_a_while_after_a_missing_body)
 {
     put(1, 1000, 0);
     put(2, 1001, 1);
-    beats(1);
-    ck_assert_uint_eq(got_count, 1);
+    run_heartbeats(1);
+    ck_assert_uint_eq(received_count, 1);
     put(1, 1002, 1);
-    beats(1);
-    ck_assert_uint_eq(got_count, 4);
-    beats(5);
+    run_heartbeats(1);
+    ck_assert_uint_eq(received_count, 4);
+    run_heartbeats(5);
     longest_bytes = 0;
     put(1, 1003, 1);
     flush(GATEWAY_LEADER);
@@ -286,46 +287,46 @@ below(size_t count)
 }
 
 static void
-do_anything(void)
+random_action(void)
 {
     int end = (int)below(2);
     size_t count = ends[end].sent_count;
-    size_t what = count > ON_LINK / 4 ? 9 : below(10);
+    size_t choice = count > ON_LINK / 4 ? 9 : below(10);
     size_t i = count == 0 || below(2) == 0 ? 0 : below(count);
-    now_ms += below(BEAT_MS / 2);
-    if (what == 0)
+    now_ms += below(HEARTBEAT_MS / 2);
+    if (choice == 0)
         put(1 + (unsigned)below(3), below(40) == 0 ? 5 * LIMIT_CHANNEL_FRAME_BYTES : 20,
             (uint8_t)below(2));
-    else if (what == 1)
-        take_all();
-    else if (what < 5)
+    else if (choice == 1)
+        consume_all();
+    else if (choice < 5)
         flush(end);
-    else if (count > 0 && what < 9)
+    else if (count > 0 && choice < 9)
         arrive(end, i);
-    if (what > 5 && count > 0)
+    if (choice > 5 && count > 0)
         lose(end, i);
 }
 
-START_TEST(items_come_once_and_in_order_whatever_the_link_does)
+START_TEST(messages_arrive_once_and_in_order_over_a_faulty_link)
 {
     random_state = (uint64_t)_i;
     for (int step = 0; step < 1000; step++) {
-        spoken = put_count;
-        do_anything();
-        ck_assert_uint_le(ends[GATEWAY].channel.delivered_index, got_count);
+        delivered_index = put_count;
+        random_action();
+        ck_assert_uint_le(ends[GATEWAY].channel.delivered_index, received_count);
     }
-    beats(30);
-    ck_assert_uint_eq(got_count, put_count);
+    run_heartbeats(30);
+    ck_assert_uint_eq(received_count, put_count);
     ck_assert_uint_eq(ends[GATEWAY_LEADER].channel.acked, put_count);
     ck_assert_uint_eq(ends[GATEWAY_LEADER].channel.in_flight_bytes, 0);
 }
 END_TEST
 
-START_TEST(what_no_channel_says_is_refused)
+START_TEST(invalid_frames_are_rejected)
 {
     const struct gateway_header wrong[] = {
         {.taken = 2},
-        {.again = 1, .again_from = 2},
+        {.resend_round = 1, .resend_from = 2},
         {.count = 1, .total_bytes = 4, .offset = 2, .payload = slice_of("abc", 3)},
     };
     struct gateway_header header;
@@ -349,15 +350,15 @@ channel_suite(void)
     Suite *s = suite_create("channel");
     TCase *t = tcase_create("channel");
     tcase_add_checked_fixture(t, set_up, tear_down);
-    tcase_add_test(t, a_rpc_is_kept_until_it_is_taken);
-    tcase_add_test(t, a_beat_shows_that_the_last_frame_was_lost);
-    tcase_add_test(t, a_gap_is_filled_once_however_often_it_is_asked_for);
-    tcase_add_test(t, no_more_than_a_window_waits_at_the_other_end);
-    tcase_add_test(t, a_sender_that_never_catches_up_still_says_how_far_it_has_spoken);
-    tcase_add_loop_test(t, a_long_item_goes_in_parts, 0, 4);
-    tcase_add_test(t, messages_come_whole_for_a_while_when_one_was_lacking);
-    tcase_add_loop_test(t, items_come_once_and_in_order_whatever_the_link_does, 0, 12);
-    tcase_add_test(t, what_no_channel_says_is_refused);
+    tcase_add_test(t, a_message_is_retained_until_the_receiver_consumes_it);
+    tcase_add_test(t, a_heartbeat_reveals_a_lost_last_frame);
+    tcase_add_test(t, duplicate_resend_requests_cause_one_retransmission);
+    tcase_add_test(t, the_receiver_buffers_at_most_one_window);
+    tcase_add_test(t, a_backlogged_sender_still_advances_the_delivered_index);
+    tcase_add_loop_test(t, a_large_message_is_fragmented, 0, 4);
+    tcase_add_test(t, bodies_are_sent_inline_for_a_while_after_a_missing_body);
+    tcase_add_loop_test(t, messages_arrive_once_and_in_order_over_a_faulty_link, 0, 12);
+    tcase_add_test(t, invalid_frames_are_rejected);
     suite_add_tcase(s, t);
     return s;
 }

@@ -1,4 +1,5 @@
-/* Gateways and the hub under one leader: what each waits for and how long, and loans. */
+/* Tests the gateways and the leader's side of request forwarding: timeouts,
+ * unresponsive nodes and body references. */
 #include "base/mem.h"
 #include "broker/topics.h"
 #include "gateway/internal.h"
@@ -33,41 +34,42 @@ START_TEST(clients_wait_ten_seconds_for_a_leader)
     rig_log_in(HOME, 1, ROLE_PUBLISHER);
     rig_kill(OLD);
     rig_kill(OTHER);
-    rig_ask(HOME, rig_message(1, "a"));
+    rig_send(HOME, rig_message(1, "a"));
     rig_run(LIMIT_FAILOVER_WAIT_MS - 100);
     expect_reported(HOME, "");
     ck_assert(!replica_accepts_clients(rig_replica(HOME)));
     rig_run(2500);
     expect_reported(HOME, "1:close");
-    rig_ask(HOME, rig_message(1, "b"));
-    rig_ask(HOME, rig_receive(2));
+    rig_send(HOME, rig_message(1, "b"));
+    rig_send(HOME, rig_receive(2));
     expect_reported(HOME, "2:close");
     ck_assert_uint_eq(rig_status(HOME)->clients + rig_status(HOME)->pending_requests,
                       0);
 }
 END_TEST
 
-START_TEST(the_clients_of_a_dead_node_end_at_once)
+START_TEST(the_clients_of_a_crashed_node_end_immediately)
 {
     rig_log_in(OTHER, 9, ROLE_PUBLISHER);
-    rig_ask(HOME, rig_link(1, false));
-    rig_ask(HOME, rig_credit(1, 1, 0));
+    rig_send(HOME, rig_link(1, false));
+    rig_send(HOME, rig_credit(1, 1, 0));
     rig_run(20);
     rig_publish(OTHER, 9, "a");
-    rig_ask(HOME, rig_receive(2));
+    rig_send(HOME, rig_receive(2));
     expect_reported(HOME, "1:ok 1:ok 1:got(a)");
-    rig_log_in(OTHER, 1, ROLE_SUBSCRIBER); /* the same number, and another client */
+    /* A different client with the same connection id. */
+    rig_log_in(OTHER, 1, ROLE_SUBSCRIBER);
     rig_kill(HOME);
     expect_reported(OTHER, "1:got(a)");
     ck_assert_uint_eq(live().polls, 0);
 }
 END_TEST
 
-START_TEST(a_silent_node_is_given_up_and_begins_anew)
+START_TEST(a_silent_gateway_times_out_and_restarts)
 {
     rig_log_in(HOME, 1, ROLE_PUBLISHER);
     rig->loses[HOME][OLD] = LOSES_CHANNEL;
-    rig_ask(HOME, rig_message(1, "a"));
+    rig_send(HOME, rig_message(1, "a"));
     rig_run(LIMIT_FAILOVER_WAIT_MS - 500);
     ck_assert_uint_eq(live().tasks, 1);
     rig_run(1000);
@@ -80,21 +82,21 @@ START_TEST(a_silent_node_is_given_up_and_begins_anew)
 }
 END_TEST
 
-START_TEST(a_link_that_comes_back_soon_costs_no_client)
+START_TEST(a_brief_link_failure_closes_no_client)
 {
     rig_log_in(HOME, 1, ROLE_PUBLISHER);
     rig->loses[HOME][OLD] = rig->loses[OLD][HOME] = LOSES_ALL;
     replica_peer_down(rig_replica(OLD), HOME, false, rig->three.now_ms);
     replica_peer_down(rig_replica(HOME), OLD, false, rig->three.now_ms);
-    rig_ask(HOME, rig_message(1, "a"));
+    rig_send(HOME, rig_message(1, "a"));
     rig_run(LIMIT_PROBE_MS / 2);
     memset(rig->loses, 0, sizeof rig->loses);
     replica_peer_up(rig_replica(OLD), HOME, rig->three.now_ms);
     replica_peer_up(rig_replica(HOME), OLD, rig->three.now_ms);
     expect_reported(HOME, "1:ok");
     rig_run(2 * LIMIT_PROBE_MS);
-    rig_ask(HOME, rig_message(1, "b"));
-    rig_run(100); /* an idle log may send at its next heartbeat */
+    rig_send(HOME, rig_message(1, "b"));
+    rig_run(100); /* An idle log may wait for its next heartbeat. */
     expect_reported(HOME, "1:ok");
     ck_assert_uint_eq(rig_queue(OLD)->counts.messages, 2);
 }
@@ -123,7 +125,7 @@ long_poll(int node, uint64_t conn)
     api_request->has_wait = api_request->has_lease = true;
     api_request->wait_secs = 20;
     api_request->lease_secs = 60;
-    rig_ask(node, api_request);
+    rig_send(node, api_request);
 }
 
 static uint64_t
@@ -173,8 +175,8 @@ START_TEST(requests_of_a_node_that_cannot_hear_the_leader_get_no_messages)
     struct api_request *short_poll = rig_receive(2);
     short_poll->has_wait = true;
     short_poll->wait_secs = 0;
-    rig_ask(HOME, short_poll);
-    rig_ask(HOME, rig_credit(1, 5, 1));
+    rig_send(HOME, short_poll);
+    rig_send(HOME, rig_credit(1, 5, 1));
     rig_run(100);
     ck_assert_uint_eq(count_deliveries(), 0);
     cut_home(0);
@@ -203,7 +205,7 @@ END_TEST
 static void
 publish_into_silence(void)
 {
-    rig_run(ELECTION_MS / 2); /* every earlier frame is acknowledged */
+    rig_run(ELECTION_MS / 2); /* Every earlier frame is acknowledged. */
     cut_home(CUT_BOTH);
     for (int i = 0; i < MESSAGES; i++)
         rig_publish(OLD, 9, "a");
@@ -219,7 +221,8 @@ count_got(int node)
     return count;
 }
 
-/* Index 0: the link heals. Index 1: the leader dies, and HOME reads the replies from its log. */
+/* If _i is 0, the link recovers. If _i is 1, the leader crashes and HOME reads the
+ * replies from its log. */
 START_TEST(only_replies_that_were_never_sent_are_released)
 {
     rig_log_in(OLD, 9, ROLE_PUBLISHER);
@@ -258,7 +261,7 @@ START_TEST(a_reply_whose_node_dies_before_the_commit_is_released)
     rig_log_in(OLD, 9, ROLE_PUBLISHER);
     long_poll(HOME, 1);
     rig_run(20);
-    rig_ask(OLD, rig_message(9, "a"));
+    rig_send(OLD, rig_message(9, "a"));
     ck_assert_uint_eq(rig_queue(OLD)->counts.leased, 1);
     rig_kill(HOME);
     rig_run(300);
@@ -267,7 +270,8 @@ START_TEST(a_reply_whose_node_dies_before_the_commit_is_released)
 }
 END_TEST
 
-/* A network thread sends this request when the client has gone before the reply is written. */
+/* Sends the request that a network thread sends if the client disconnects before the
+ * reply is written. */
 static void
 release_last_reply(int node, uint32_t lease)
 {
@@ -275,7 +279,7 @@ release_last_reply(int node, uint32_t lease)
         api_request_new(API_EXTEND, 1, slice_from_text("demo"), 1);
     release->flags = API_UNDELIVERED;
     release->handles[0] = (struct api_receipt_handle){rig->delivered, lease};
-    rig_ask(node, release);
+    rig_send(node, release);
     rig_run(300);
     expect_reported(node, "");
 }
@@ -292,7 +296,7 @@ START_TEST(a_released_message_keeps_its_position_and_its_count)
     ck_assert_uint_eq(count_deliveries(), 0);
     long_poll(OTHER, 1);
     expect_reported(OTHER, "1:got(a)");
-    release_last_reply(_i, lease); /* another consumer has the message now */
+    release_last_reply(_i, lease); /* Another consumer has the message now. */
     ck_assert_uint_eq(rig_queue(OTHER)->counts.leased, 1);
 }
 END_TEST
@@ -314,11 +318,11 @@ START_TEST(a_node_is_not_ready_while_its_heartbeats_are_not_echoed)
 }
 END_TEST
 
-START_TEST(nobody_hears_of_a_queue_before_all_nodes_have_it)
+START_TEST(a_new_queue_is_not_visible_until_all_nodes_have_it)
 {
     rig->loses[OLD][HOME] = LOSES_LOG;
     uint64_t batch = rig_create("first");
-    rig_ask(OTHER, api_request_new(API_QUEUE_GET, 1, slice_from_text("first"), 0));
+    rig_send(OTHER, api_request_new(API_QUEUE_GET, 1, slice_from_text("first"), 0));
     expect_reported(OTHER, "");
     ck_assert_uint_ge(broker_committed_batch(replica_broker(rig_replica(OLD))), batch);
     ck_assert_int_eq(rig_batch_status(batch), ST_AGAIN);
@@ -330,7 +334,7 @@ START_TEST(nobody_hears_of_a_queue_before_all_nodes_have_it)
 }
 END_TEST
 
-START_TEST(a_node_that_lags_is_waited_for_once_and_takes_no_new_clients)
+START_TEST(a_lagging_node_is_awaited_once_and_accepts_no_new_clients)
 {
     rig->loses[OLD][HOME] = LOSES_LOG;
     uint64_t batch = rig_create("first");
@@ -346,8 +350,9 @@ START_TEST(a_node_that_lags_is_waited_for_once_and_takes_no_new_clients)
 }
 END_TEST
 
-/* As with a full disk: it hears its leader, and a revoked key would stay good at its doors. */
-START_TEST(a_node_that_lacks_a_change_for_long_serves_nobody)
+/* This happens with a full disk. The node still reaches the leader, but it would keep
+ * accepting a revoked access key. */
+START_TEST(a_node_that_lacks_a_change_for_too_long_closes_its_clients)
 {
     struct gateway *g = rig_replica(HOME)->gateway;
     rig_log_in(HOME, 1, ROLE_PUBLISHER);
@@ -356,13 +361,13 @@ START_TEST(a_node_that_lacks_a_change_for_long_serves_nobody)
     rig_publish(HOME, 1, "a");
     rig_run(g->options.election_ms);
     expect_reported(HOME, "1:close");
-    rig_run(300); /* the next WELCOME says what is truly awaited */
+    rig_run(300); /* The next WELCOME restores the real awaited index. */
     rig_log_in(HOME, 2, ROLE_PUBLISHER);
 }
 END_TEST
 
-/* A connection between two calls is no guest, and has outlived the silence. */
-START_TEST(a_node_that_was_cut_off_serves_nobody_before_it_has_the_changes)
+/* An idle HTTP connection is not a gateway client, so it survives the partition. */
+START_TEST(a_partitioned_node_serves_no_client_until_it_has_caught_up)
 {
     rig->loses[OLD][HOME] = rig->loses[HOME][OLD] = LOSES_ALL;
     (void)rig_create("other");
@@ -370,11 +375,11 @@ START_TEST(a_node_that_was_cut_off_serves_nobody_before_it_has_the_changes)
     rig->loses[OLD][HOME] = LOSES_LOG;
     rig->loses[HOME][OLD] = LOSES_NOTHING;
     rig_run(500);
-    /* Its log hears of the leader, and is slow to store what it lacks. */
+    /* The node's log learns of the leader but is slow to store the missing entries. */
     struct gateway *g = rig_replica(HOME)->gateway;
     ck_assert(g->serial != 0 && g->state->applied < g->awaited);
     gateway_tick(g, (struct gateway_view){.leader = OLD}, rig->three.now_ms);
-    rig_ask(HOME, rig_receive(1));
+    rig_send(HOME, rig_receive(1));
     expect_reported(HOME, "1:close");
     rig->loses[OLD][HOME] = LOSES_NOTHING;
     rig_run(2000);
@@ -382,17 +387,17 @@ START_TEST(a_node_that_was_cut_off_serves_nobody_before_it_has_the_changes)
 }
 END_TEST
 
-/* An AMQP connection has gone through all numbers for links. */
-START_TEST(a_login_under_a_number_that_is_still_closing_is_not_left_waiting)
+/* This happens when an AMQP connection has used all link ids and reuses one. */
+START_TEST(a_login_that_reuses_a_closing_connection_id_is_closed)
 {
     rig_log_in(HOME, 1, ROLE_PUBLISHER);
     rig_close(HOME, 1);
-    rig_ask(HOME, rig_login(1, ROLE_PUBLISHER));
+    rig_send(HOME, rig_login(1, ROLE_PUBLISHER));
     expect_reported(HOME, "1:close");
 }
 END_TEST
 
-START_TEST(new_clients_wait_while_those_that_are_gone_have_left_much)
+START_TEST(new_clients_wait_while_orphaned_requests_are_at_their_limit)
 {
     struct blob *body = blob_new(LIMIT_ORPHANED_BYTES / 16);
     memset(body->data, 'x', body->size);
@@ -402,7 +407,7 @@ START_TEST(new_clients_wait_while_those_that_are_gone_have_left_much)
         ck_assert(replica_accepts_clients(rig_replica(HOME)));
         r->login->publish =
             (struct publish_fields){blob_get(body), .fields = message_fields_default()};
-        rig_ask(HOME, r);
+        rig_send(HOME, r);
         rig_close(HOME, conn);
         rig_run(1);
     }
@@ -425,7 +430,7 @@ START_TEST(a_delivery_takes_its_body_from_the_nodes_own_log)
 }
 END_TEST
 
-START_TEST(a_delivery_does_not_wait_long_for_a_log_that_is_late)
+START_TEST(a_delivery_does_not_wait_long_for_a_lagging_log)
 {
     rig_log_in(OLD, 9, ROLE_PUBLISHER);
     rig_log_in(HOME, 1, ROLE_SUBSCRIBER);
@@ -448,7 +453,7 @@ fill(struct publish_fields *publish, size_t body_bytes)
     ck_assert(publish_set_parts(publish, &parts));
 }
 
-START_TEST(a_body_is_not_sent_back_to_where_it_came_from)
+START_TEST(a_body_is_not_sent_back_to_its_gateway)
 {
     struct request *r = rig_request(RPC_PUBLISH, 1);
     struct api_request *api_request =
@@ -462,8 +467,8 @@ START_TEST(a_body_is_not_sent_back_to_where_it_came_from)
         api_request->send[i].attributes_kind = ATTRIBUTES_JSON;
     }
     memset(rig->bytes, 0, sizeof rig->bytes);
-    rig_ask(HOME, r);
-    rig_ask(HOME, api_request);
+    rig_send(HOME, r);
+    rig_send(HOME, api_request);
     expect_reported(HOME, "1:ok 2:ok");
     ck_assert_uint_eq(rig_queue(HOME)->counts.messages, 4);
     ck_assert_uint_eq(state_digest(replica_state(rig_replica(HOME))),
@@ -473,7 +478,7 @@ START_TEST(a_body_is_not_sent_back_to_where_it_came_from)
 }
 END_TEST
 
-START_TEST(the_body_in_a_login_and_one_for_a_topic_are_lent_too)
+START_TEST(login_and_topic_bodies_also_use_body_references)
 {
     struct queue_spec spec = {.name = slice_from_text("news")};
     struct request *r = rig_login(1, ROLE_PUBLISHER);
@@ -484,8 +489,8 @@ START_TEST(the_body_in_a_login_and_one_for_a_topic_are_lent_too)
     fill(&r->login->publish, BODY_BYTES);
     fill(&api_request->send[0].publish, BODY_BYTES);
     memset(rig->bytes, 0, sizeof rig->bytes);
-    rig_ask(HOME, api_request);
-    rig_ask(HOME, r);
+    rig_send(HOME, api_request);
+    rig_send(HOME, r);
     expect_reported(HOME, "2:ok 1:ok");
     ck_assert_uint_eq(state_digest(replica_state(rig_replica(HOME))),
                       state_digest(replica_state(rig_replica(OLD))));
@@ -494,18 +499,19 @@ START_TEST(the_body_in_a_login_and_one_for_a_topic_are_lent_too)
 }
 END_TEST
 
-/* The node is started anew while its request is on the way, and its gateway has the same id. */
-START_TEST(an_entry_whose_body_ref_cannot_be_filled_comes_again_whole)
+/* The node restarts while its request is in transit, and its gateway has the same id as
+ * before. */
+START_TEST(an_entry_with_an_unresolvable_body_reference_is_resent_inline)
 {
     struct three *t = &rig->three;
     rig_log_in(HOME, 1, ROLE_PUBLISHER);
-    rig_kill(OTHER); /* so nothing is committed without it */
-    rig_ask(HOME, rig_message(1, long_body));
+    rig_kill(OTHER); /* Nothing can now commit without HOME. */
+    rig_send(HOME, rig_message(1, long_body));
     rig_run(1);
     replica_close(rig_replica(HOME));
     memdisk_kill(&t->nodes[HOME - 1].disk);
     memdisk_open(&t->nodes[HOME - 1].disk);
-    one_open(&t->nodes[HOME - 1]);
+    three_node_open(&t->nodes[HOME - 1]);
     replica_peer_up(rig_replica(HOME), OLD, t->now_ms);
     rig_run(900);
     ck_assert(t->nodes[OLD - 1].is_serving);
@@ -514,8 +520,9 @@ START_TEST(an_entry_whose_body_ref_cannot_be_filled_comes_again_whole)
 }
 END_TEST
 
-/* The pull API takes 7 MiB of quotes in a batch, which are twice as long as JSON. */
-START_TEST(a_call_whose_messages_fit_no_entry_is_refused)
+/* An SQS or SMQ batch can contain 7 MiB of quotation marks, which double in size when
+ * escaped as JSON. */
+START_TEST(a_request_that_fits_no_entry_is_rejected)
 {
     struct api_request *api_request =
         api_request_new(API_SEND, 1, slice_from_text("demo"), 5);
@@ -527,7 +534,7 @@ START_TEST(a_call_whose_messages_fit_no_entry_is_refused)
                               .counted_bytes = body->size / 2};
     blob_put(body);
     api_request->flags = API_IS_ATOMIC;
-    rig_ask(OLD, api_request);
+    rig_send(OLD, api_request);
     expect_reported(OLD, "1:refused");
     ck_assert_uint_eq(rig_queue(OLD)->counts.messages, 0);
 }
@@ -536,13 +543,13 @@ END_TEST
 Suite *
 gateway_leader_suite(void)
 {
-    Suite *s = suite_create("hub");
-    TCase *t = tcase_create("hub");
+    Suite *s = suite_create("leader");
+    TCase *t = tcase_create("leader");
     tcase_add_checked_fixture(t, set_up, rig_end);
     tcase_add_test(t, clients_wait_ten_seconds_for_a_leader);
-    tcase_add_test(t, the_clients_of_a_dead_node_end_at_once);
-    tcase_add_test(t, a_silent_node_is_given_up_and_begins_anew);
-    tcase_add_test(t, a_link_that_comes_back_soon_costs_no_client);
+    tcase_add_test(t, the_clients_of_a_crashed_node_end_immediately);
+    tcase_add_test(t, a_silent_gateway_times_out_and_restarts);
+    tcase_add_test(t, a_brief_link_failure_closes_no_client);
     tcase_add_loop_test(t, an_unresponsive_node_gets_no_deliveries_until_it_is_back,
                         CUT_UP, CUT_BOTH + 1);
     tcase_add_test(t, requests_of_a_node_that_cannot_hear_the_leader_get_no_messages);
@@ -554,18 +561,18 @@ gateway_leader_suite(void)
                         HOME + 1);
     tcase_add_loop_test(t, a_node_is_not_ready_while_its_heartbeats_are_not_echoed,
                         CUT_UP, CUT_BOTH + 1);
-    tcase_add_test(t, nobody_hears_of_a_queue_before_all_nodes_have_it);
-    tcase_add_test(t, a_node_that_lags_is_waited_for_once_and_takes_no_new_clients);
-    tcase_add_test(t, a_node_that_lacks_a_change_for_long_serves_nobody);
-    tcase_add_test(t, a_node_that_was_cut_off_serves_nobody_before_it_has_the_changes);
-    tcase_add_test(t, a_login_under_a_number_that_is_still_closing_is_not_left_waiting);
-    tcase_add_test(t, new_clients_wait_while_those_that_are_gone_have_left_much);
+    tcase_add_test(t, a_new_queue_is_not_visible_until_all_nodes_have_it);
+    tcase_add_test(t, a_lagging_node_is_awaited_once_and_accepts_no_new_clients);
+    tcase_add_test(t, a_node_that_lacks_a_change_for_too_long_closes_its_clients);
+    tcase_add_test(t, a_partitioned_node_serves_no_client_until_it_has_caught_up);
+    tcase_add_test(t, a_login_that_reuses_a_closing_connection_id_is_closed);
+    tcase_add_test(t, new_clients_wait_while_orphaned_requests_are_at_their_limit);
     tcase_add_test(t, a_delivery_takes_its_body_from_the_nodes_own_log);
-    tcase_add_test(t, a_delivery_does_not_wait_long_for_a_log_that_is_late);
-    tcase_add_test(t, a_body_is_not_sent_back_to_where_it_came_from);
-    tcase_add_test(t, the_body_in_a_login_and_one_for_a_topic_are_lent_too);
-    tcase_add_test(t, an_entry_whose_body_ref_cannot_be_filled_comes_again_whole);
-    tcase_add_test(t, a_call_whose_messages_fit_no_entry_is_refused);
+    tcase_add_test(t, a_delivery_does_not_wait_long_for_a_lagging_log);
+    tcase_add_test(t, a_body_is_not_sent_back_to_its_gateway);
+    tcase_add_test(t, login_and_topic_bodies_also_use_body_references);
+    tcase_add_test(t, an_entry_with_an_unresolvable_body_reference_is_resent_inline);
+    tcase_add_test(t, a_request_that_fits_no_entry_is_rejected);
     suite_add_tcase(s, t);
     return s;
 }

@@ -1,4 +1,5 @@
-/* Tests of metrics/metrics: what is watched, and what is said of a snapshot. */
+/* Tests the measurement of commit latency and leader changes, and the text and JSON
+ * output of a metrics snapshot. */
 #include "metrics/metrics.h"
 #include "node/certificates.h"
 #include "suites.h"
@@ -9,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define MS 1000000u /* in ns */
+#define MS 1000000u /* One millisecond in nanoseconds. */
 
 static const struct rlog_status LEADER = {
     .role = RLOG_LEADER, .leader = 1, .term = 2, .last_index = 10, .commit_index = 10};
@@ -18,7 +19,7 @@ START_TEST(an_entry_is_timed_from_its_submit_to_its_commit)
 {
     struct commit_watch w = {.last_index = 10};
     struct rlog_status log = LEADER;
-    log.last_index = 12; /* two entries of one turn */
+    log.last_index = 12; /* Two entries submitted in one iteration. */
     commit_watch_tick(&w, &log, 100 * MS);
     log.commit_index = 11;
     commit_watch_tick(&w, &log, 103 * MS);
@@ -30,7 +31,7 @@ START_TEST(an_entry_is_timed_from_its_submit_to_its_commit)
 }
 END_TEST
 
-START_TEST(what_a_lost_leader_submitted_is_not_timed)
+START_TEST(entries_from_before_a_leadership_loss_are_not_timed)
 {
     struct commit_watch w = {.last_index = 10};
     struct rlog_status log = LEADER;
@@ -45,7 +46,7 @@ START_TEST(what_a_lost_leader_submitted_is_not_timed)
 }
 END_TEST
 
-START_TEST(more_than_can_be_watched_is_passed_over)
+START_TEST(samples_beyond_the_limit_are_skipped)
 {
     struct commit_watch w = {.last_index = 10};
     struct rlog_status log = LEADER;
@@ -66,25 +67,25 @@ START_TEST(leaders_are_counted_when_they_change)
     struct rlog_status log = {.leader = 0, .term = 1};
     commit_watch_tick(&w, &log, 0);
     log = (struct rlog_status){.leader = 2, .term = 1};
-    commit_watch_tick(&w, &log, 0); /* the first one that is known */
+    commit_watch_tick(&w, &log, 0); /* The first known leader is not a change. */
     ck_assert_uint_eq(w.leader_changes_total, 0);
     log.leader = 0;
     commit_watch_tick(&w, &log, 0);
     log = (struct rlog_status){.leader = 2, .term = 1};
-    commit_watch_tick(&w, &log, 0); /* it is back */
+    commit_watch_tick(&w, &log, 0); /* The same leader returns in the same term. */
     ck_assert_uint_eq(w.leader_changes_total, 0);
     log = (struct rlog_status){.leader = 3, .term = 2};
     commit_watch_tick(&w, &log, 0);
     log = (struct rlog_status){.leader = 3, .term = 5};
-    commit_watch_tick(&w, &log, 0); /* elected again */
+    commit_watch_tick(&w, &log, 0); /* The same leader is elected again. */
     ck_assert_uint_eq(w.leader_changes_total, 2);
 }
 END_TEST
 
-/* --- a snapshot --- */
+/* --- Metrics snapshots --- */
 
 static struct metrics *
-make(void)
+new_metrics(void)
 {
     struct metrics *m = mem_calloc(1, sizeof *m + 2 * sizeof(struct metrics_queue));
     m->node_id = 1;
@@ -107,7 +108,7 @@ make(void)
 }
 
 static bool
-says(const struct metrics *m, const char *line)
+has_line(const struct metrics *m, const char *line)
 {
     struct bytes out = {0};
     struct process_status process = {.resident_bytes = 4096, .start_ms = 1500};
@@ -120,43 +121,46 @@ says(const struct metrics *m, const char *line)
     return is_complete;
 }
 
-START_TEST(a_leader_tells_of_its_queues)
+START_TEST(leader_reports_queue_metrics)
 {
-    struct metrics *m = make();
-    ck_assert(says(m, "holdfast_queue_messages{queue=\"demo\",state=\"waiting\"} 5"));
-    ck_assert(says(m, "holdfast_queue_messages{queue=\"demo\",state=\"dead\"} 3"));
+    struct metrics *m = new_metrics();
     ck_assert(
-        says(m, "holdfast_queue_dead_letters{queue=\"demo\",reason=\"moved\"} 3"));
-    ck_assert(says(m, "holdfast_queue_acked_total{queue=\"demo\"} 9"));
-    ck_assert(says(m, "holdfast_queue_backlog_age_seconds{queue=\"demo\"} 61.500"));
-    ck_assert(says(m, "holdfast_queue_connections{queue=\"demo\",role=\"subscriber\","
-                      "type=\"copy\"} 6"));
-    ck_assert(says(m, "holdfast_queue_messages{queue=\"other\",state=\"held\"} 0"));
-    ck_assert(says(m, "holdfast_requests_refused_total{code=\"210\"} 4"));
-    ck_assert(says(m, "holdfast_raft_peer_lag_entries{peer=\"2\"} 3"));
-    ck_assert(says(m, "holdfast_raft_role{role=\"leader\"} 1"));
-    ck_assert(says(m, "process_resident_memory_bytes 4096"));
-    ck_assert(says(m, "process_start_time_seconds 1.500"));
+        has_line(m, "holdfast_queue_messages{queue=\"demo\",state=\"waiting\"} 5"));
+    ck_assert(has_line(m, "holdfast_queue_messages{queue=\"demo\",state=\"dead\"} 3"));
+    ck_assert(
+        has_line(m, "holdfast_queue_dead_letters{queue=\"demo\",reason=\"moved\"} 3"));
+    ck_assert(has_line(m, "holdfast_queue_acked_total{queue=\"demo\"} 9"));
+    ck_assert(has_line(m, "holdfast_queue_backlog_age_seconds{queue=\"demo\"} 61.500"));
+    ck_assert(has_line(m,
+                       "holdfast_queue_connections{queue=\"demo\",role=\"subscriber\","
+                       "type=\"copy\"} 6"));
+    ck_assert(has_line(m, "holdfast_queue_messages{queue=\"other\",state=\"held\"} 0"));
+    ck_assert(has_line(m, "holdfast_requests_refused_total{code=\"210\"} 4"));
+    ck_assert(has_line(m, "holdfast_raft_peer_lag_entries{peer=\"2\"} 3"));
+    ck_assert(has_line(m, "holdfast_raft_role{role=\"leader\"} 1"));
+    ck_assert(has_line(m, "process_resident_memory_bytes 4096"));
+    ck_assert(has_line(m, "process_start_time_seconds 1.500"));
     metrics_free(m);
 }
 END_TEST
 
-START_TEST(a_follower_tells_of_what_it_did_itself)
+START_TEST(follower_reports_only_local_metrics)
 {
-    struct metrics *m = make();
+    struct metrics *m = new_metrics();
     m->replica.log.role = RLOG_FOLLOWER;
-    ck_assert(!says(m, "holdfast_queue_messages{queue=\"demo\",state=\"waiting\"} 5"));
-    ck_assert(!says(m, "holdfast_raft_peer_lag_entries{peer=\"2\"} 3"));
-    ck_assert(says(m, "holdfast_raft_peer_up{peer=\"2\"} 1"));
-    ck_assert(says(m, "holdfast_queue_acked_total{queue=\"demo\"} 9"));
-    ck_assert(says(m, "holdfast_raft_role{role=\"follower\"} 1"));
+    ck_assert(
+        !has_line(m, "holdfast_queue_messages{queue=\"demo\",state=\"waiting\"} 5"));
+    ck_assert(!has_line(m, "holdfast_raft_peer_lag_entries{peer=\"2\"} 3"));
+    ck_assert(has_line(m, "holdfast_raft_peer_up{peer=\"2\"} 1"));
+    ck_assert(has_line(m, "holdfast_queue_acked_total{queue=\"demo\"} 9"));
+    ck_assert(has_line(m, "holdfast_raft_role{role=\"follower\"} 1"));
     metrics_free(m);
 }
 END_TEST
 
 START_TEST(the_status_is_one_object)
 {
-    struct metrics *m = make();
+    struct metrics *m = new_metrics();
     struct bytes out = {0};
     struct json_object object;
     json_object_init(&object);
@@ -174,12 +178,13 @@ END_TEST
 
 START_TEST(a_node_is_ready_if_it_can_serve_clients)
 {
-    struct metrics *m = make();
+    struct metrics *m = new_metrics();
     ck_assert_ptr_null(metrics_not_ready(m));
     m->replica.is_serving = false;
     ck_assert_ptr_nonnull(metrics_not_ready(m));
     m->replica.log.role = RLOG_FOLLOWER;
-    ck_assert_ptr_nonnull(metrics_not_ready(m)); /* where the leader is, is not known */
+    /* The node does not accept clients yet. */
+    ck_assert_ptr_nonnull(metrics_not_ready(m));
     m->accepts_clients = true;
     ck_assert_ptr_null(metrics_not_ready(m));
     m->replica.log.is_recovering = true;
@@ -206,7 +211,7 @@ START_TEST(days_are_rounded_down)
 }
 END_TEST
 
-START_TEST(this_process_is_seen_by_the_kernel)
+START_TEST(process_statistics_are_read)
 {
     struct process_status s;
     process_read(&s);
@@ -225,15 +230,15 @@ metrics_suite(void)
     Suite *s = suite_create("metrics");
     TCase *c = tcase_create("metrics");
     tcase_add_test(c, an_entry_is_timed_from_its_submit_to_its_commit);
-    tcase_add_test(c, what_a_lost_leader_submitted_is_not_timed);
-    tcase_add_test(c, more_than_can_be_watched_is_passed_over);
+    tcase_add_test(c, entries_from_before_a_leadership_loss_are_not_timed);
+    tcase_add_test(c, samples_beyond_the_limit_are_skipped);
     tcase_add_test(c, leaders_are_counted_when_they_change);
-    tcase_add_test(c, a_leader_tells_of_its_queues);
-    tcase_add_test(c, a_follower_tells_of_what_it_did_itself);
+    tcase_add_test(c, leader_reports_queue_metrics);
+    tcase_add_test(c, follower_reports_only_local_metrics);
     tcase_add_test(c, the_status_is_one_object);
     tcase_add_test(c, a_node_is_ready_if_it_can_serve_clients);
     tcase_add_test(c, days_are_rounded_down);
-    tcase_add_test(c, this_process_is_seen_by_the_kernel);
+    tcase_add_test(c, process_statistics_are_read);
     suite_add_tcase(s, c);
     return s;
 }

@@ -1,4 +1,4 @@
-/* Tests of metrics/prometheus: the text format 0.0.4. */
+/* Tests the writer for the Prometheus text format 0.0.4. */
 #include "metrics/prometheus.h"
 
 #include "suites.h"
@@ -27,7 +27,7 @@ START_TEST(a_family_has_help_and_type_before_its_samples)
 }
 END_TEST
 
-START_TEST(labels_stand_in_order_and_are_escaped)
+START_TEST(labels_are_ordered_and_escaped)
 {
     prom_family(&prom, "a", PROM_GAUGE, "x");
     bytes_clear(&out);
@@ -78,7 +78,7 @@ suite_prometheus(void)
 {
     const TTest *const tests[] = {
         a_family_has_help_and_type_before_its_samples,
-        labels_stand_in_order_and_are_escaped,
+        labels_are_ordered_and_escaped,
         times_are_seconds,
         a_histogram_adds_up_to_its_count,
     };

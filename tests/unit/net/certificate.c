@@ -1,4 +1,4 @@
-/* Certificate: P-256, self-signed, by the OpenSSL API. */
+/* Creates self-signed P-256 certificates with the OpenSSL API. */
 #include "certificate.h"
 
 #include <check.h>

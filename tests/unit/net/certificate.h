@@ -1,8 +1,9 @@
-/* Certificate: self-made ones for tests. */
+/* Creates self-signed certificates for tests. */
 #ifndef TEST_NET_CERTIFICATE_H
 #define TEST_NET_CERTIFICATE_H
 
-/* Writes DIR/cert.pem and DIR/key.pem, valid from days_from to days_to (from now). */
+/* Writes cert.pem and key.pem to dir, with a validity from days_from to days_to days
+ * after the current time. */
 void certificate_make(const char *dir, int days_from, int days_to);
 
 #endif

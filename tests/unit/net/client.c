@@ -1,4 +1,5 @@
-/* Client: TLS, the upgrade and frames, each a step of its own. */
+/* Implements the test client. The TLS handshake, the upgrade and the framing are
+ * separate steps, so that a test can stop or deviate at each. */
 #include "client.h"
 
 #include "rig.h"
@@ -175,7 +176,7 @@ client_send_text(struct client *c, const char *text)
 }
 
 static void
-note_end(struct client *c, int result)
+record_end(struct client *c, int result)
 {
     int error = SSL_get_error(c->ssl, result);
     c->has_end = true;
@@ -183,7 +184,7 @@ note_end(struct client *c, int result)
                    (SSL_get_shutdown(c->ssl) & SSL_RECEIVED_SHUTDOWN) != 0;
     c->was_reset = error == SSL_ERROR_SYSCALL && errno == ECONNRESET;
     ck_assert_msg(errno != EAGAIN || error == SSL_ERROR_ZERO_RETURN,
-                  "nothing came in time");
+                  "timed out waiting for data");
 }
 
 bool
@@ -201,7 +202,7 @@ client_need(struct client *c, size_t count)
         int got = SSL_read(c->ssl, at, READ_BYTES);
         c->in.size -= READ_BYTES - (got > 0 ? (size_t)got : 0);
         if (got <= 0)
-            note_end(c, got);
+            record_end(c, got);
     }
     return c->in.size >= count;
 }
@@ -228,7 +229,7 @@ client_read(struct client *c)
         return f;
     ck_assert_int_eq(c->in.data[0] & 0xb0, 0x80);
     f.opcode = c->in.data[0] & 0x0f;
-    f.is_packed = (c->in.data[0] & 0x40) != 0;
+    f.is_compressed = (c->in.data[0] & 0x40) != 0;
     f.payload = slice_of(c->in.data + header, size);
     c->in_at = header + size;
     return f;
@@ -273,9 +274,9 @@ client_expect_end(struct client *c)
     struct client_frame f = client_read(c);
     ck_assert_int_eq(f.opcode, -1);
     ck_assert_uint_eq(c->in.size - c->in_at, 0);
-    ck_assert_msg(c->was_clean, "the end was not a clean one");
+    ck_assert_msg(c->was_clean, "the stream ended without close_notify");
     char byte;
-    ck_assert_int_eq(recv(c->fd, &byte, 1, 0), 0); /* FIN, no reset */
+    ck_assert_int_eq(recv(c->fd, &byte, 1, 0), 0); /* Expect a FIN and not a reset. */
 }
 
 void
@@ -287,12 +288,13 @@ client_expect_gone(struct client *c)
 }
 
 size_t
-client_read_plain(struct client *c, char *out, size_t room)
+client_read_plain(struct client *c, char *out, size_t capacity)
 {
     size_t size = 0;
     ssize_t got;
-    while (size < room && (got = recv(c->fd, out + size, room - size, 0)) > 0)
+    while (size < capacity && (got = recv(c->fd, out + size, capacity - size, 0)) > 0)
         size += (size_t)got;
-    ck_assert_msg(got >= 0 || errno != EAGAIN, "neither more nor an end");
+    ck_assert_msg(got >= 0 || errno != EAGAIN,
+                  "timed out waiting for the end of the stream");
     return size;
 }

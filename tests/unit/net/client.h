@@ -1,4 +1,5 @@
-/* Client: a blocking WebSocket client that can misbehave at every stage. */
+/* A blocking WebSocket client for tests, which can violate the protocol at every
+ * stage. */
 #ifndef TEST_NET_CLIENT_H
 #define TEST_NET_CLIENT_H
 
@@ -10,17 +11,17 @@ struct client {
     int fd;
     SSL_CTX *context;
     SSL *ssl;
-    struct bytes in; /* read, not yet parsed */
+    struct bytes in; /* Received bytes. Parsing continues at in_at. */
     size_t in_at;
-    bool has_end;   /* the server's end of stream came */
-    bool was_clean; /* with close_notify */
+    bool has_end;   /* The server has ended the stream. */
+    bool was_clean; /* The stream ended with a TLS close_notify. */
     bool was_reset;
 };
 
 struct client_frame {
-    int opcode; /* -1: end of stream */
-    bool is_packed;
-    struct slice payload; /* until the next read */
+    int opcode; /* The opcode, or -1 at the end of the stream. */
+    bool is_compressed;
+    struct slice payload; /* Valid until the next read. */
 };
 
 #define FRAME_TEXT   0x81
@@ -29,40 +30,72 @@ struct client_frame {
 #define FRAME_PING   0x89
 #define FRAME_PONG   0x8a
 
-void client_connect(struct client *c, uint16_t port); /* TCP */
-/* As client_connect(), with a receive buffer of its own size. */
+/* Opens a TCP connection to a loopback port. */
+void client_connect(struct client *c, uint16_t port);
+
+/* Opens a TCP connection with a receive buffer of the given size. */
 void client_connect_slow(struct client *c, uint16_t port, int receive_bytes);
+
+/* Performs the TLS handshake. */
 void client_tls(struct client *c);
-/* tls and 101; extra: more header lines, or "". */
+
+/* Performs the TLS handshake and the WebSocket upgrade. extra contains additional
+ * header lines, or is "". */
 void client_upgrade(struct client *c, const char *host, const char *extra);
-/* connect, tls, upgrade and a good login, its reply awaited. */
+
+/* Connects, upgrades, logs in with a valid password and waits for the reply. */
 void client_login(struct client *c, uint16_t port, const char *role);
+
+/* Sends a login request without waiting for the reply. */
 void client_send_login(struct client *c, const char *role, const char *password);
-void client_free(struct client *c); /* closes at once */
-/* Resets (RST) rather than closes. */
+
+/* Closes the socket without a closing handshake and frees the client's resources. */
+void client_free(struct client *c);
+
+/* Aborts the connection with a TCP reset and frees the client's resources. */
 void client_reset(struct client *c);
 
-void client_send_raw(struct client *c, const void *data, size_t size); /* TCP */
-bool client_send(struct client *c, const void *data, size_t size);     /* in TLS */
-/* first: FIN, opcode. */
+/* Sends bytes directly over TCP, bypassing TLS. */
+void client_send_raw(struct client *c, const void *data, size_t size);
+
+/* Sends bytes over TLS, and returns false if the write fails. */
+bool client_send(struct client *c, const void *data, size_t size);
+
+/* Appends a masked frame to out. first is the frame's first byte, with the FIN bit and
+ * the opcode. */
 void client_put_frame(struct bytes *out, uint8_t first, const void *data, size_t size);
+
+/* Sends one frame, and returns false if the write fails. */
 bool client_send_frame(struct client *c, uint8_t first, const void *data, size_t size);
+
+/* Sends one text frame, and returns false if the write fails. */
 bool client_send_text(struct client *c, const char *text);
 
-/* Everything until count bytes are there; false: end of stream. */
+/* Reads until count bytes are buffered, and returns false if the stream ends first. */
 bool client_need(struct client *c, size_t count);
+
+/* Reads the next frame. */
 struct client_frame client_read(struct client *c);
-/* The next frame is this text. */
+
+/* Asserts that the next frame is a text frame equal to text. */
 void client_expect(struct client *c, const char *text);
-/* A text frame that begins like this. */
+
+/* Asserts that the next frame is a text frame that starts with text. */
 void client_expect_begin(struct client *c, const char *text);
+
+/* Asserts that the next frame is a close frame with this code, or with no payload if
+ * code is 1005. */
 void client_expect_close(struct client *c, unsigned code);
-/* Nothing more comes, and the end is: clean TLS and TCP; */
+
+/* Asserts that no more data arrives and that both TLS and TCP are shut down cleanly. */
 void client_expect_end(struct client *c);
-/* any end at all. */
+
+/* Discards frames until the connection ends in any way. */
 void client_expect_gone(struct client *c);
-/* Plain TCP: reads until the end; returns how much came. */
-size_t client_read_plain(struct client *c, char *out, size_t room);
+
+/* Reads plain TCP data until the stream ends or out is full, and returns the number of
+ * bytes read. */
+size_t client_read_plain(struct client *c, char *out, size_t capacity);
 
 #define LOGIN_OK "{\"status\":\"Success.\"}"
 #define PUBLISH  "{\"body\":\"hello\"}"

@@ -1,3 +1,11 @@
+/* Implements the line protocol that line.h describes. This is the smallest example of a
+ * struct protocol.
+ *
+ * parse() converts input lines to requests for the core. deliver() converts the core's
+ * replies and deliveries to output lines. tick() writes output that was deferred.
+ *
+ * This is test code: it logs in with a fixed password and does not validate the
+ * argument of END. */
 #include "line.h"
 
 #include "base/mem.h"
@@ -11,9 +19,11 @@
 struct line {
     struct login *logins[SUBSCRIBERS_MAX];
     uint32_t count;
-    unsigned long blocks; /* that are still to be written */
+    unsigned long blocks; /* The number of GET blocks that remain to be written. */
 };
 
+/* Sends a login request for a new subscriber. Each subscriber has its own client id on
+ * the connection. */
 static void
 subscribe(struct stream *s, struct slice queue)
 {
@@ -32,6 +42,7 @@ subscribe(struct stream *s, struct slice queue)
     l->logins[l->count++] = s->ops->log_in(s, r);
 }
 
+/* Executes one command. line excludes the newline and is longer than 4 bytes. */
 static void
 on_line(struct stream *s, struct slice line)
 {
@@ -52,8 +63,9 @@ on_line(struct stream *s, struct slice line)
     }
 }
 
+/* Executes the complete lines in data and returns the number of bytes consumed. */
 static size_t
-take(struct stream *s, uint8_t *data, size_t size)
+parse(struct stream *s, uint8_t *data, size_t size)
 {
     size_t at = 0;
     uint8_t *end = data;
@@ -71,8 +83,9 @@ take(struct stream *s, uint8_t *data, size_t size)
     return at;
 }
 
+/* Writes the output for a reply or delivery from the core, and frees rpc. */
 static void
-give(struct stream *s, struct rpc_msg *rpc)
+deliver(struct stream *s, struct rpc_msg *rpc)
 {
     const struct line *l = s->state;
     uint32_t client = rpc_client(rpc->conn);
@@ -87,13 +100,15 @@ give(struct stream *s, struct rpc_msg *rpc)
         s->is_authenticated = s->is_authenticated || r->reply.code == 0;
     } else if (rpc->kind == RPC_PUBLISH) {
         s->is_busy = false;
-        s->due_ms = s->tick->now_ms; /* the answer is written once a turn */
+        /* tick() writes the reply. */
+        s->due_ms = s->tick->now_ms;
     }
     rpc_free(rpc);
 }
 
+/* Writes the next GET block, or the deferred reply to PUB. */
 static void
-turn(struct stream *s)
+tick(struct stream *s)
 {
     struct line *l = s->state;
     struct bytes *out = output_begin(&s->out);
@@ -119,6 +134,7 @@ close_state(struct stream *s)
     mem_free(s->state);
 }
 
+/* Writes a last line if the connection is closed because the server is stopping. */
 static void
 end(struct stream *s, enum close_reason reason)
 {
@@ -134,9 +150,9 @@ line_protocol(void)
         .tls_header = {(const uint8_t *)LINE_TLS, sizeof(LINE_TLS) - 1},
         .open = open_state,
         .close = close_state,
-        .parse = take,
-        .deliver = give,
-        .tick = turn,
+        .parse = parse,
+        .deliver = deliver,
+        .tick = tick,
         .end = end,
     };
     return &protocol;

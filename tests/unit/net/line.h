@@ -1,13 +1,17 @@
-/* Line: a protocol of few lines, beside WebSocket, to show what one has to write, and
- * that src/net knows neither. Without TLS a person can speak it:
+/* A minimal line-based protocol. It shows the functions that a protocol must implement,
+ * and it checks that src/net does not depend on WebSocket. Without TLS, you can type
+ * the commands by hand:
  *
- *   SUB queue   one more subscriber on this connection     ok N, or no N
- *   PUB text    answered before the next line is read      ok
- *   GET N       N blocks of dots, as the socket takes them
- *   END N       subscriber N goes
- *               a message for subscriber N                 N text
+ *   Command     Effect                                   Reply
+ *   SUB queue   Adds subscriber N to this connection.    "ok N" or "no N"
+ *   PUB text    Publishes text. The next line is not     "ok"
+ *               parsed until the reply arrives.
+ *   GET N       Requests N blocks of dots.               The blocks, as fast as
+ *                                                        the socket accepts them
+ *   END N       Logs out subscriber N.                   None
  *
- * A client that begins with LINE_TLS goes on in TLS. */
+ * A message for subscriber N arrives as the line "N text". If the client's first bytes
+ * are LINE_TLS, the connection continues with TLS. */
 #ifndef TEST_NET_LINE_H
 #define TEST_NET_LINE_H
 
@@ -16,6 +20,7 @@
 #define LINE_TLS         "STARTTLS"
 #define LINE_BLOCK_BYTES 100000
 
+/* Returns the protocol's function table. */
 const struct protocol *line_protocol(void);
 
 #endif

@@ -1,6 +1,7 @@
-/* tests/unit/test-net: the unit tests of src/net. CK_RUN_SUITE picks one suite.
+/* Runs the unit tests of src/net. Set CK_RUN_SUITE to run a single suite.
  *
- * Those that sit through time-outs do so beside each other: three processes, each of which prints its own sum. */
+ * Some suites wait for real timeouts, so the suites run in three parallel processes.
+ * Each process prints its own summary. */
 #include "suites.h"
 
 #include <signal.h>
@@ -12,9 +13,9 @@ enum { PROCESSES = 3, SUITES = 8 };
 
 static Suite *(*const suites[PROCESSES][SUITES])(void) = {
     {suite_waiting, suite_flow},
-    {suite_ops, suite_limits},
-    {suite_parts, suite_line, suite_login, suite_unread, suite_hostile, suite_node,
-     suite_many},
+    {suite_metrics_listener, suite_limits},
+    {suite_admission, suite_line, suite_login, suite_memory, suite_invalid_input,
+     suite_node, suite_many},
 };
 
 static int

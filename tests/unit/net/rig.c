@@ -1,5 +1,5 @@
-/* Rig: the made-up core knows three passwords: "good" logs in, "bad" gives
- * 107, and every other one as well. */
+/* Implements the network test fixture. The fake core accepts the password "good" and
+ * rejects any other password with FAILURE_LOGIN (107). */
 #include "rig.h"
 
 #include "base/log.h"
@@ -31,14 +31,14 @@ test_nap(void)
 }
 
 static void
-ring(void *ctx)
+wake_core(void *ctx)
 {
     struct rig *r = ctx;
     uint64_t one = 1;
     ck_assert_int_eq(write(r->wakeup, &one, sizeof(one)), sizeof(one));
 }
 
-/* --- The core --- */
+/* --- The fake core --- */
 
 static void
 reply_login(struct request *q)
@@ -127,10 +127,10 @@ run(void *ctx)
     struct rig *r = ctx;
     bool is_stopping = false;
     while (!is_stopping) {
-        uint64_t rings;
+        uint64_t wakeups;
         struct pollfd wakeup = {.fd = r->wakeup, .events = POLLIN};
         ck_assert(poll(&wakeup, 1, -1) > 0 || errno == EINTR);
-        ck_assert(read(r->wakeup, &rings, sizeof(rings)) > 0 || errno == EAGAIN);
+        ck_assert(read(r->wakeup, &wakeups, sizeof(wakeups)) > 0 || errno == EAGAIN);
         pthread_mutex_lock(&r->lock);
         on_mail(r, mailbox_take(&r->core_box));
         is_stopping = r->is_stopping;
@@ -141,7 +141,7 @@ run(void *ctx)
 
 /* --- Opening and closing --- */
 
-/* What a test does not care about is as it is on a node. */
+/* Options that a test leaves at 0 get a default value. */
 #define OR_DEFAULT(value, otherwise) ((value) != 0 ? (value) : (otherwise))
 
 void
@@ -186,7 +186,7 @@ open_net(struct rig *r, const struct rig_options *options)
                    OR_DEFAULT(options->memory.pending_request_bytes, 32u << 20),
                    OR_DEFAULT(options->memory.preauth_bytes, 32u << 20)},
         .core_box = &r->core_box,
-        .wakeup_cb = ring,
+        .wakeup_cb = wake_core,
         .wakeup_ctx = r,
     };
     ck_assert_int_eq(net_open(&net, &r->net), ST_OK);
@@ -232,7 +232,7 @@ rig_close(struct rig *r)
     pthread_mutex_lock(&r->lock);
     r->is_stopping = true;
     pthread_mutex_unlock(&r->lock);
-    ring(r);
+    wake_core(r);
     pthread_join(r->thread, NULL);
     net_close(r->net);
     free_mail(mailbox_take(&r->core_box));
@@ -248,7 +248,7 @@ rig_close(struct rig *r)
     pthread_cond_destroy(&r->changed);
 }
 
-/* --- What the core decides --- */
+/* --- Actions of the core --- */
 
 void
 rig_set_serving(struct rig *r, bool is_serving)
@@ -258,7 +258,7 @@ rig_set_serving(struct rig *r, bool is_serving)
     pthread_mutex_unlock(&r->lock);
 }
 
-/* With the lock. */
+/* Replies to all held requests. The caller must hold the lock. */
 static void
 reply_held(struct rig *r)
 {
@@ -313,7 +313,7 @@ rig_body_byte(size_t i)
 {
     uint32_t x = (uint32_t)i * 2654435761u;
     x = (x ^ x >> 15) * 2246822519u;
-    return (uint8_t)('a' + (x ^ x >> 13) % 26); /* packs badly */
+    return (uint8_t)('a' + (x ^ x >> 13) % 26); /* The pattern compresses poorly. */
 }
 
 static struct blob *
@@ -377,9 +377,9 @@ rig_send_bare(struct rig *r, uint64_t conn, enum rpc_kind kind)
     pthread_mutex_unlock(&r->lock);
 }
 
-/* --- Conditions --- */
+/* --- Waiting and reading counters --- */
 
-/* Until *value >= count. */
+/* Waits until *value >= count, and fails the test after RIG_WAIT_MS. */
 static void
 await(struct rig *r, const uint64_t *value, uint64_t count, const char *what)
 {

@@ -4,16 +4,16 @@
 
 #include <check.h>
 
-Suite *suite_parts(void);
+Suite *suite_admission(void);
 Suite *suite_line(void);
 Suite *suite_login(void);
 Suite *suite_limits(void);
 Suite *suite_flow(void);
-Suite *suite_unread(void);
+Suite *suite_memory(void);
 Suite *suite_waiting(void);
-Suite *suite_hostile(void);
+Suite *suite_invalid_input(void);
 Suite *suite_node(void);
 Suite *suite_many(void);
-Suite *suite_ops(void);
+Suite *suite_metrics_listener(void);
 
 #endif

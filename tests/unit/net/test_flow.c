@@ -1,5 +1,6 @@
-/* Tests of back-pressure in both directions: nothing is lost on the way back, and who
- * reads too slowly is dropped with true numbers. */
+/* Tests backpressure in both directions over real sockets. Pausing a connection must
+ * not lose requests or replies. A slow consumer is dropped, and the core receives the
+ * exact number of deliveries that were sent to it. */
 #include "client.h"
 #include "rig.h"
 #include "suites.h"
@@ -21,7 +22,7 @@ close_all(void)
     rig_close(&rig);
 }
 
-/* BURST small publishes; number i has the context i. */
+/* Appends BURST small publish requests, where request i has the context i. */
 static void
 make_burst(struct bytes *out)
 {
@@ -82,7 +83,7 @@ START_TEST(a_burst_of_requests_is_answered_in_order)
 }
 END_TEST
 
-START_TEST(a_burst_stops_at_the_limit_and_goes_on_when_it_is_answered)
+START_TEST(burst_pauses_at_the_pending_limit_and_resumes_after_replies)
 {
     struct sender sender;
     rig_open(&rig, NULL);
@@ -90,7 +91,8 @@ START_TEST(a_burst_stops_at_the_limit_and_goes_on_when_it_is_answered)
     rig_hold(&rig);
     send_burst(&sender);
     rig_await_held(&rig, LIMIT_PENDING_REQUESTS);
-    /* All the bytes are there (the client's last write returns), and none is taken. */
+    /* The client has written all requests, but the server must not parse any more of
+     * them. */
     join_sender(&sender);
     for (int i = 0; i < 50; i++)
         test_nap();
@@ -102,7 +104,7 @@ START_TEST(a_burst_stops_at_the_limit_and_goes_on_when_it_is_answered)
 }
 END_TEST
 
-START_TEST(long_replies_to_come_hold_back_more_requests)
+START_TEST(large_expected_replies_pause_further_requests)
 {
     static const char list[] = "{\"cmd\":\"getmsgs\",\"after\":\"\",\"count\":1600}";
     static const char live[] = "{\"cmd\":\"getlivestats\"}";
@@ -119,7 +121,7 @@ START_TEST(long_replies_to_come_hold_back_more_requests)
     rig_release(&rig);
     for (int i = 0; i < 20; i++)
         client_expect(&client, LOGIN_OK);
-    /* Short ones do not. */
+    /* Requests with short replies are not limited in this way. */
     rig_hold(&rig);
     for (int i = 0; i < 100; i++)
         ck_assert(client_send_text(&client, live));
@@ -131,7 +133,7 @@ START_TEST(long_replies_to_come_hold_back_more_requests)
 }
 END_TEST
 
-START_TEST(every_stall_ends_however_often_it_comes)
+START_TEST(connection_resumes_after_every_pause)
 {
     struct sender sender;
     rig_open(&rig, NULL);
@@ -151,7 +153,7 @@ START_TEST(every_stall_ends_however_often_it_comes)
 }
 END_TEST
 
-START_TEST(large_requests_stall_by_their_bytes)
+START_TEST(large_requests_pause_at_the_byte_limit)
 {
     static char big[60000];
     memset(big, 'x', sizeof(big));
@@ -168,14 +170,15 @@ START_TEST(large_requests_stall_by_their_bytes)
         test_nap();
     ck_assert_uint_le(rig_read(&rig, &rig.held_count), max);
     rig_release(&rig);
-    join_sender(&sender); /* one thread at a time may use the client's TLS */
+    /* Only one thread at a time may use the client's TLS connection. */
+    join_sender(&sender);
     for (int i = 0; i < 200; i++)
         client_expect(&client, LOGIN_OK);
     close_all();
 }
 END_TEST
 
-START_TEST(who_does_not_read_its_replies_is_not_read_from)
+START_TEST(client_with_unread_replies_is_paused_and_not_dropped)
 {
     struct sender sender;
     struct rig_options options = {.queue = {.max_write_queue_bytes = 4096}};
@@ -186,13 +189,14 @@ START_TEST(who_does_not_read_its_replies_is_not_read_from)
     client_expect(&client, LOGIN_OK);
     send_burst(&sender);
     join_sender(&sender);
-    expect_burst(); /* reads as slowly as its buffer lets it */
+    expect_burst(); /* The small receive buffer makes the client a slow reader. */
     ck_assert_uint_eq(rig_counts(&rig).dropped_slow_total, 0);
     close_all();
 }
 END_TEST
 
-/* Reads what is left of a dropped connection; whole deliveries. */
+/* Reads a dropped connection to its end and returns the number of complete
+ * deliveries. */
 static uint64_t
 count_deliveries(void)
 {
@@ -202,7 +206,7 @@ count_deliveries(void)
     return count;
 }
 
-START_TEST(a_slow_reader_is_dropped_and_what_it_was_sent_is_told)
+START_TEST(slow_consumer_is_dropped_with_exact_sent_counts)
 {
     struct rig_options options = {.queue = {.max_write_queue_bytes = 1u << 20}};
     rig_open(&rig, &options);
@@ -220,7 +224,7 @@ START_TEST(a_slow_reader_is_dropped_and_what_it_was_sent_is_told)
     struct rig_closed closed = rig_closed_of(&rig, conn);
     ck_assert_uint_gt(closed.frames_sent, 0);
     ck_assert_uint_eq(closed.bytes_sent, closed.frames_sent * 10128);
-    /* Not a byte after the drop, and all that counts as sent comes. */
+    /* The client receives exactly the deliveries that were counted as sent. */
     ck_assert_uint_eq(count_deliveries(), closed.frames_sent);
     ck_assert_uint_gt(rig_read(&rig, &rig.reports), 0);
     ck_assert_uint_le(rig_last_report(&rig).bytes_sent, closed.bytes_sent);
@@ -228,7 +232,7 @@ START_TEST(a_slow_reader_is_dropped_and_what_it_was_sent_is_told)
 }
 END_TEST
 
-START_TEST(any_one_frame_may_wait)
+START_TEST(single_frame_may_exceed_the_write_queue_limit)
 {
     struct rig_options options = {.queue = {.max_write_queue_bytes = 65536}};
     rig_open(&rig, &options);
@@ -241,7 +245,7 @@ START_TEST(any_one_frame_may_wait)
 }
 END_TEST
 
-START_TEST(a_fast_reader_takes_more_at_once_than_the_limit)
+START_TEST(fast_consumer_is_not_dropped_during_bursts)
 {
     struct rig_options options = {.queue = {.max_write_queue_bytes = 4u << 20}};
     rig_open(&rig, &options);
@@ -255,7 +259,7 @@ START_TEST(a_fast_reader_takes_more_at_once_than_the_limit)
 }
 END_TEST
 
-START_TEST(progress_is_reported_in_eighths)
+START_TEST(progress_is_reported_per_eighth_of_the_write_queue)
 {
     struct rig_options options = {.queue = {.max_write_queue_bytes = 80000}};
     rig_open(&rig, &options);
@@ -274,7 +278,7 @@ START_TEST(progress_is_reported_in_eighths)
 }
 END_TEST
 
-START_TEST(the_message_time_stands_still_while_we_do_not_read)
+START_TEST(message_timeout_is_suspended_while_reading_is_paused)
 {
     struct rig_options options = {.queue = {.message_timeout_secs = 1}};
     rig_open(&rig, &options);
@@ -283,7 +287,7 @@ START_TEST(the_message_time_stands_still_while_we_do_not_read)
     struct bytes burst = {0};
     for (unsigned i = 0; i < LIMIT_PENDING_REQUESTS; i++)
         client_put_frame(&burst, FRAME_TEXT, "x", 1);
-    client_put_frame(&burst, 0x01, "a", 1); /* begins a message */
+    client_put_frame(&burst, 0x01, "a", 1); /* The first fragment of a message. */
     ck_assert(client_send(&client, burst.data, burst.size));
     bytes_fini(&burst);
     rig_await_held(&rig, LIMIT_PENDING_REQUESTS);
@@ -306,16 +310,16 @@ suite_flow(void)
     TCase *t = tcase_create("flow");
     tcase_set_timeout(t, 120);
     tcase_add_test(t, a_burst_of_requests_is_answered_in_order);
-    tcase_add_test(t, a_burst_stops_at_the_limit_and_goes_on_when_it_is_answered);
-    tcase_add_test(t, long_replies_to_come_hold_back_more_requests);
-    tcase_add_test(t, every_stall_ends_however_often_it_comes);
-    tcase_add_test(t, large_requests_stall_by_their_bytes);
-    tcase_add_test(t, who_does_not_read_its_replies_is_not_read_from);
-    tcase_add_test(t, a_slow_reader_is_dropped_and_what_it_was_sent_is_told);
-    tcase_add_test(t, any_one_frame_may_wait);
-    tcase_add_test(t, a_fast_reader_takes_more_at_once_than_the_limit);
-    tcase_add_test(t, progress_is_reported_in_eighths);
-    tcase_add_test(t, the_message_time_stands_still_while_we_do_not_read);
+    tcase_add_test(t, burst_pauses_at_the_pending_limit_and_resumes_after_replies);
+    tcase_add_test(t, large_expected_replies_pause_further_requests);
+    tcase_add_test(t, connection_resumes_after_every_pause);
+    tcase_add_test(t, large_requests_pause_at_the_byte_limit);
+    tcase_add_test(t, client_with_unread_replies_is_paused_and_not_dropped);
+    tcase_add_test(t, slow_consumer_is_dropped_with_exact_sent_counts);
+    tcase_add_test(t, single_frame_may_exceed_the_write_queue_limit);
+    tcase_add_test(t, fast_consumer_is_not_dropped_during_bursts);
+    tcase_add_test(t, progress_is_reported_per_eighth_of_the_write_queue);
+    tcase_add_test(t, message_timeout_is_suspended_while_reading_is_paused);
     suite_add_tcase(s, t);
     return s;
 }

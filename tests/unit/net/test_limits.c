@@ -1,4 +1,5 @@
-/* Tests of time limits and sizes: what is too late or too big, and how it ends. */
+/* Tests the timeouts and size limits of connections, and how a connection is closed if
+ * it exceeds them. */
 #include "client.h"
 #include "net/conn_steps.h"
 #include "rig.h"
@@ -25,7 +26,7 @@ close_all(void)
     rig_close(&rig);
 }
 
-/* It must end between one and three seconds after start. */
+/* Asserts that the connection ends one to three seconds after start. */
 static void
 expect_timeout(uint64_t start)
 {
@@ -38,7 +39,7 @@ expect_timeout(uint64_t start)
     ck_assert_uint_lt(took, 3000);
 }
 
-START_TEST(a_connection_that_says_nothing_is_closed_in_time)
+START_TEST(silent_connection_is_closed_at_the_login_timeout)
 {
     open_with((struct net_queue){.login_timeout_secs = 1});
     uint64_t start = test_now_ms();
@@ -60,7 +61,7 @@ START_TEST(tls_without_an_upgrade_is_closed_in_time)
 }
 END_TEST
 
-START_TEST(pings_do_not_extend_the_time_for_the_login)
+START_TEST(pings_do_not_extend_the_login_timeout)
 {
     open_with((struct net_queue){.login_timeout_secs = 1});
     uint64_t start = test_now_ms();
@@ -75,7 +76,7 @@ START_TEST(pings_do_not_extend_the_time_for_the_login)
 }
 END_TEST
 
-START_TEST(dribbled_bytes_do_not_extend_the_time_for_the_login)
+START_TEST(slow_input_does_not_extend_the_login_timeout)
 {
     open_with((struct net_queue){.login_timeout_secs = 1});
     uint64_t start = test_now_ms();
@@ -93,7 +94,7 @@ START_TEST(dribbled_bytes_do_not_extend_the_time_for_the_login)
 }
 END_TEST
 
-START_TEST(a_login_that_came_in_time_is_answered_though_late)
+START_TEST(timely_login_gets_its_reply_after_the_timeout)
 {
     open_with((struct net_queue){.login_timeout_secs = 1});
     rig_hold_logins(&rig);
@@ -110,7 +111,7 @@ START_TEST(a_login_that_came_in_time_is_answered_though_late)
 }
 END_TEST
 
-START_TEST(a_login_that_the_core_does_not_answer_is_closed_in_the_end)
+START_TEST(login_without_a_reply_from_the_core_times_out)
 {
     static struct net_shared shared;
     queue_cache_init(&shared.queue_cache);
@@ -127,7 +128,7 @@ START_TEST(a_login_that_the_core_does_not_answer_is_closed_in_the_end)
 }
 END_TEST
 
-START_TEST(what_a_protocol_keeps_for_later_counts)
+START_TEST(bytes_stored_by_a_protocol_count_as_pending_output)
 {
     struct worker worker = {.counts = {0}};
     struct conn c = {.worker = &worker};
@@ -135,15 +136,16 @@ START_TEST(what_a_protocol_keeps_for_later_counts)
     c.stream.stored_bytes = 1000;
     conn_update_output_bytes(&c);
     ck_assert_uint_eq(worker.budget.pending_output_bytes, 1000);
-    c.stream.state = NULL; /* it has ended */
+    c.stream.state = NULL; /* The connection has ended. */
     conn_update_output_bytes(&c);
     ck_assert_uint_eq(worker.budget.pending_output_bytes, 0);
 }
 END_TEST
 
-/* A reply that is written late in a turn may find that its client is gone, and then
- * look whether there is more to read from it. */
-START_TEST(a_connection_that_has_ended_gets_on_no_list)
+/* Writing a reply late in an event loop iteration can reveal that the client has
+ * disconnected. The caller may then still try to schedule the connection for
+ * reading. */
+START_TEST(closed_connection_is_not_scheduled)
 {
     struct worker worker;
     struct conn c = {.worker = &worker};
@@ -156,12 +158,12 @@ START_TEST(a_connection_that_has_ended_gets_on_no_list)
 }
 END_TEST
 
-START_TEST(before_the_queue_is_known_the_longest_time_counts)
+START_TEST(longest_login_timeout_applies_until_the_queue_is_known)
 {
     open_with((struct net_queue){.login_timeout_secs = 1});
-    struct net_queue patient = {
-        .number = 9, .name = "patient", .login_timeout_secs = 2};
-    rig_set_queue(&rig, &patient);
+    struct net_queue long_timeout = {
+        .number = 9, .name = "long_timeout", .login_timeout_secs = 2};
+    rig_set_queue(&rig, &long_timeout);
     uint64_t start = test_now_ms();
     client_connect(&client, rig.port);
     ck_assert_uint_eq(client_read_plain(&client, (char[1]){0}, 1), 0);
@@ -170,7 +172,7 @@ START_TEST(before_the_queue_is_known_the_longest_time_counts)
 }
 END_TEST
 
-START_TEST(a_shorter_time_counts_for_connections_that_are_there)
+START_TEST(shorter_login_timeout_applies_to_open_connections)
 {
     open_with((struct net_queue){.login_timeout_secs = 300});
     client_connect(&client, rig.port);
@@ -182,7 +184,7 @@ START_TEST(a_shorter_time_counts_for_connections_that_are_there)
 }
 END_TEST
 
-START_TEST(a_connection_over_the_slots_is_closed_with_no_message)
+START_TEST(connection_over_the_limit_is_closed_silently)
 {
     struct client more;
     open_with((struct net_queue){.max_connections = 1});
@@ -207,7 +209,7 @@ START_TEST(a_connection_over_the_slots_is_closed_with_no_message)
 }
 END_TEST
 
-START_TEST(a_message_in_fragments_must_come_in_time)
+START_TEST(incomplete_fragmented_message_times_out)
 {
     open_with((struct net_queue){.message_timeout_secs = 1});
     client_login(&client, rig.port, "publisher");
@@ -222,7 +224,7 @@ START_TEST(a_message_in_fragments_must_come_in_time)
 }
 END_TEST
 
-START_TEST(fragments_in_time_are_one_message)
+START_TEST(timely_fragments_form_one_message)
 {
     open_with((struct net_queue){.message_timeout_secs = 1});
     client_login(&client, rig.port, "publisher");
@@ -255,7 +257,7 @@ START_TEST(a_message_over_the_limit_closes_with_1009)
 }
 END_TEST
 
-START_TEST(a_new_limit_counts_for_open_connections_at_once)
+START_TEST(new_size_limit_applies_to_open_connections)
 {
     static char big[5000];
     memset(big, 'x', sizeof(big));
@@ -271,7 +273,7 @@ START_TEST(a_new_limit_counts_for_open_connections_at_once)
 }
 END_TEST
 
-START_TEST(the_wrong_bytes_close_with_their_code)
+START_TEST(invalid_frames_close_with_the_matching_code)
 {
     static const struct {
         uint8_t first;
@@ -298,7 +300,7 @@ START_TEST(the_wrong_bytes_close_with_their_code)
 }
 END_TEST
 
-START_TEST(packed_rubbish_closes_with_1011)
+START_TEST(invalid_compressed_data_closes_with_1011)
 {
     open_with((struct net_queue){0});
     client_connect(&client, rig.port);
@@ -317,23 +319,23 @@ suite_limits(void)
     Suite *s = suite_create("limits");
     TCase *t = tcase_create("limits");
     tcase_set_timeout(t, 60);
-    tcase_add_test(t, a_connection_that_says_nothing_is_closed_in_time);
+    tcase_add_test(t, silent_connection_is_closed_at_the_login_timeout);
     tcase_add_test(t, tls_without_an_upgrade_is_closed_in_time);
-    tcase_add_test(t, pings_do_not_extend_the_time_for_the_login);
-    tcase_add_test(t, dribbled_bytes_do_not_extend_the_time_for_the_login);
-    tcase_add_test(t, a_login_that_came_in_time_is_answered_though_late);
-    tcase_add_test(t, a_login_that_the_core_does_not_answer_is_closed_in_the_end);
-    tcase_add_test(t, what_a_protocol_keeps_for_later_counts);
-    tcase_add_test(t, a_connection_that_has_ended_gets_on_no_list);
-    tcase_add_test(t, before_the_queue_is_known_the_longest_time_counts);
-    tcase_add_test(t, a_shorter_time_counts_for_connections_that_are_there);
-    tcase_add_test(t, a_connection_over_the_slots_is_closed_with_no_message);
-    tcase_add_test(t, a_message_in_fragments_must_come_in_time);
-    tcase_add_test(t, fragments_in_time_are_one_message);
+    tcase_add_test(t, pings_do_not_extend_the_login_timeout);
+    tcase_add_test(t, slow_input_does_not_extend_the_login_timeout);
+    tcase_add_test(t, timely_login_gets_its_reply_after_the_timeout);
+    tcase_add_test(t, login_without_a_reply_from_the_core_times_out);
+    tcase_add_test(t, bytes_stored_by_a_protocol_count_as_pending_output);
+    tcase_add_test(t, closed_connection_is_not_scheduled);
+    tcase_add_test(t, longest_login_timeout_applies_until_the_queue_is_known);
+    tcase_add_test(t, shorter_login_timeout_applies_to_open_connections);
+    tcase_add_test(t, connection_over_the_limit_is_closed_silently);
+    tcase_add_test(t, incomplete_fragmented_message_times_out);
+    tcase_add_test(t, timely_fragments_form_one_message);
     tcase_add_test(t, a_message_over_the_limit_closes_with_1009);
-    tcase_add_test(t, a_new_limit_counts_for_open_connections_at_once);
-    tcase_add_test(t, the_wrong_bytes_close_with_their_code);
-    tcase_add_test(t, packed_rubbish_closes_with_1011);
+    tcase_add_test(t, new_size_limit_applies_to_open_connections);
+    tcase_add_test(t, invalid_frames_close_with_the_matching_code);
+    tcase_add_test(t, invalid_compressed_data_closes_with_1011);
     suite_add_tcase(s, t);
     return s;
 }

@@ -1,4 +1,5 @@
-/* Tests of a second protocol (line.h) on the same net: what src/net does for any. */
+/* Tests the services that src/net provides to every protocol, using the line protocol
+ * in line.h. */
 #include "client.h"
 #include "line.h"
 #include "rig.h"
@@ -28,7 +29,7 @@ tear_down(void)
 }
 
 static void
-say(const char *text)
+send_text(const char *text)
 {
     client_send_raw(&client, text, strlen(text));
 }
@@ -42,7 +43,7 @@ expect(const char *text)
     ck_assert_str_eq(got, text);
 }
 
-/* Clean or not. */
+/* Asserts that the connection ends, either cleanly or with a reset. */
 static void
 expect_end(void)
 {
@@ -50,9 +51,9 @@ expect_end(void)
     ck_assert(recv(client.fd, &more, 1, 0) <= 0 && errno != EAGAIN);
 }
 
-START_TEST(one_connection_is_several_clients)
+START_TEST(one_connection_carries_several_clients)
 {
-    say("SUB demo\nSUB demo\n");
+    send_text("SUB demo\nSUB demo\n");
     expect("ok 0\nok 1\n");
     uint64_t second = rig_last_conn(&rig);
     uint64_t first = rpc_connection(second);
@@ -61,7 +62,7 @@ START_TEST(one_connection_is_several_clients)
     rig_deliver(&rig, first, 1, 2);
     expect("1 xxx\n0 xx\n");
 
-    say("END 1\n");
+    send_text("END 1\n");
     rig_await_closed(&rig, 1);
     struct rig_closed closed = rig_closed_of(&rig, second);
     ck_assert_uint_eq(closed.frames_sent, 1);
@@ -75,24 +76,24 @@ START_TEST(one_connection_is_several_clients)
 }
 END_TEST
 
-START_TEST(what_is_not_whole_comes_again)
+START_TEST(unconsumed_input_is_passed_to_parse_again)
 {
     const char *line = "SUB demo\n";
     for (size_t i = 0; line[i] != '\0'; i++) {
         client_send_raw(&client, line + i, 1);
-        test_nap(); /* or they would come together */
+        test_nap(); /* Keep the bytes from arriving in one read. */
     }
     expect("ok 0\n");
 }
 END_TEST
 
-START_TEST(a_protocol_that_is_busy_is_given_nothing)
+START_TEST(busy_protocol_receives_no_input)
 {
     rig_hold(&rig);
-    say("SUB demo\nPUB one\nPUB two\nPUB th");
+    send_text("SUB demo\nPUB one\nPUB two\nPUB th");
     expect("ok 0\n");
     rig_await_held(&rig, 1);
-    say("ree\n");
+    send_text("ree\n");
     ck_assert_uint_eq(rig_release_and_hold(&rig), 1);
     expect("ok\n");
     rig_await_held(&rig, 1);
@@ -102,9 +103,9 @@ START_TEST(a_protocol_that_is_busy_is_given_nothing)
 }
 END_TEST
 
-START_TEST(who_is_to_go_hears_its_protocols_last_words)
+START_TEST(drained_client_receives_the_final_output)
 {
-    say("SUB demo\n");
+    send_text("SUB demo\n");
     expect("ok 0\n");
     pthread_mutex_lock(&rig.lock);
     net_drain(rig.net, 1);
@@ -114,7 +115,7 @@ START_TEST(who_is_to_go_hears_its_protocols_last_words)
 }
 END_TEST
 
-START_TEST(a_line_that_never_ends_ends_the_connection)
+START_TEST(overlong_line_ends_the_connection)
 {
     static char much[5000];
     memset(much, 'x', sizeof(much));
@@ -124,11 +125,11 @@ START_TEST(a_line_that_never_ends_ends_the_connection)
 }
 END_TEST
 
-START_TEST(a_header_asks_for_tls)
+START_TEST(tls_header_starts_tls)
 {
-    say("START");
-    test_nap(); /* or it would come whole */
-    say("TLS");
+    send_text("START");
+    test_nap(); /* Keep the header from arriving in one read. */
+    send_text("TLS");
     expect(LINE_TLS);
     client_tls(&client);
     ck_assert(client_send(&client, "SUB demo\n", 9) && client_need(&client, 5));
@@ -136,19 +137,19 @@ START_TEST(a_header_asks_for_tls)
 }
 END_TEST
 
-START_TEST(plain_text_behind_the_header_for_tls_is_never_taken)
+START_TEST(plaintext_after_the_tls_header_is_never_parsed)
 {
     char reply[64];
-    say(LINE_TLS "SUB demo\n");
+    send_text(LINE_TLS "SUB demo\n");
     (void)client_read_plain(&client, reply, sizeof(reply));
     ck_assert_uint_eq(rig_read(&rig, &rig.logins), 0);
 }
 END_TEST
 
-START_TEST(a_protocol_that_wants_room_writes_as_the_socket_takes)
+START_TEST(streamed_output_is_paced_by_the_socket)
 {
     static char block[LINE_BLOCK_BYTES];
-    say("GET 200\n");
+    send_text("GET 200\n");
     AWAIT(rig_counts(&rig).pending_output_bytes > 0);
     for (int i = 0; i < 200; i++) {
         ck_assert_uint_lt(rig_counts(&rig).pending_output_bytes, 5 * sizeof(block));
@@ -158,15 +159,17 @@ START_TEST(a_protocol_that_wants_room_writes_as_the_socket_takes)
 }
 END_TEST
 
-/* The first answer is met with a reset, and the second cannot be written. */
-START_TEST(what_a_stalled_client_sent_before_it_closed_is_taken)
+/* The client responds to the first reply with a reset, so the second reply cannot be
+ * written. */
+START_TEST(input_of_a_paused_client_is_processed_after_it_closes)
 {
-    say("SUB demo\n");
+    send_text("SUB demo\n");
     expect("ok 0\n");
     rig_hold(&rig);
     for (int i = 0; i < 20; i++)
-        say("PUB and forget\n");
-    int unsent = 0; /* the reset would throw away what the client's kernel still has */
+        send_text("PUB and forget\n");
+    /* The reset would discard data that is still in the client's send buffer. */
+    int unsent = 0;
     AWAIT(ioctl(client.fd, TIOCOUTQ, &unsent) == 0 && unsent == 0);
     client_free(&client);
     rig_release(&rig);
@@ -182,15 +185,15 @@ suite_line(void)
     TCase *t = tcase_create("line");
     tcase_add_checked_fixture(t, set_up, tear_down);
     tcase_set_timeout(t, 30);
-    tcase_add_test(t, one_connection_is_several_clients);
-    tcase_add_test(t, what_is_not_whole_comes_again);
-    tcase_add_test(t, a_protocol_that_is_busy_is_given_nothing);
-    tcase_add_test(t, who_is_to_go_hears_its_protocols_last_words);
-    tcase_add_test(t, a_line_that_never_ends_ends_the_connection);
-    tcase_add_test(t, a_header_asks_for_tls);
-    tcase_add_test(t, plain_text_behind_the_header_for_tls_is_never_taken);
-    tcase_add_test(t, a_protocol_that_wants_room_writes_as_the_socket_takes);
-    tcase_add_test(t, what_a_stalled_client_sent_before_it_closed_is_taken);
+    tcase_add_test(t, one_connection_carries_several_clients);
+    tcase_add_test(t, unconsumed_input_is_passed_to_parse_again);
+    tcase_add_test(t, busy_protocol_receives_no_input);
+    tcase_add_test(t, drained_client_receives_the_final_output);
+    tcase_add_test(t, overlong_line_ends_the_connection);
+    tcase_add_test(t, tls_header_starts_tls);
+    tcase_add_test(t, plaintext_after_the_tls_header_is_never_parsed);
+    tcase_add_test(t, streamed_output_is_paced_by_the_socket);
+    tcase_add_test(t, input_of_a_paused_client_is_processed_after_it_closes);
     suite_add_tcase(s, t);
     return s;
 }

@@ -1,5 +1,5 @@
-/* Tests of a served connection's normal life: upgrade, login, requests, and each way it
- * closes, byte for byte. */
+/* Tests the normal lifecycle of a WebSocket connection at the byte level: upgrade,
+ * login, requests, and each way of closing. */
 #include "client.h"
 #include "rig.h"
 #include "suites.h"
@@ -36,10 +36,10 @@ START_TEST(a_login_is_answered_and_a_publish_after_it)
 }
 END_TEST
 
-START_TEST(the_reply_to_a_login_has_a_record_of_its_own)
+START_TEST(login_reply_has_its_own_tls_record)
 {
-    /* A record is what a client reads at once. The deliveries are there before the
-     * reply is written, in most rounds at least. */
+    /* A client reads one TLS record at a time. In most rounds, the deliveries are
+     * queued before the login reply is written. */
     for (int round = 0; round < 20; round++) {
         char record[20000];
         rig_hold_logins(&rig);
@@ -52,7 +52,8 @@ START_TEST(the_reply_to_a_login_has_a_record_of_its_own)
         rig_deliver(&rig, conn, 3, 100);
         int size = SSL_read(client.ssl, record, sizeof record);
         ck_assert_int_gt(size, 2);
-        ck_assert_int_eq(size, 2 + (record[1] & 0x7f)); /* one short frame */
+        /* The record contains exactly one short frame. */
+        ck_assert_int_eq(size, 2 + (record[1] & 0x7f));
         for (int i = 0; i < 3; i++)
             ck_assert_int_eq(client_read(&client).opcode, 1);
         client_free(&client);
@@ -72,7 +73,7 @@ START_TEST(a_failed_login_ends_with_its_reply_and_no_close_frame)
 }
 END_TEST
 
-START_TEST(a_login_that_is_no_json_ends_with_its_reply)
+START_TEST(non_json_login_closes_after_its_reply)
 {
     client_connect(&client, rig.port);
     client_upgrade(&client, "localhost", "");
@@ -96,7 +97,7 @@ START_TEST(a_logout_is_answered_and_then_closed_with_1000)
 }
 END_TEST
 
-START_TEST(a_request_with_an_end_closes_after_its_reply)
+START_TEST(fatal_request_closes_after_its_reply)
 {
     client_login(&client, rig.port, "subscriber");
     struct bytes both = {0};
@@ -106,11 +107,12 @@ START_TEST(a_request_with_an_end_closes_after_its_reply)
     bytes_fini(&both);
     client_expect_begin(&client, "{\"status\":\"Failure.\",\"code\":100,");
     client_expect_end(&client);
-    ck_assert_uint_eq(rig_read(&rig, &rig.requests), 1); /* nothing behind it counted */
+    /* The second request was ignored. */
+    ck_assert_uint_eq(rig_read(&rig, &rig.requests), 1);
 }
 END_TEST
 
-START_TEST(data_before_the_logins_reply_ends_the_connection_without_a_word)
+START_TEST(data_before_the_login_reply_closes_silently)
 {
     rig_hold_logins(&rig);
     client_connect(&client, rig.port);
@@ -120,7 +122,7 @@ START_TEST(data_before_the_logins_reply_ends_the_connection_without_a_word)
     ck_assert(client_send_text(&client, PUBLISH));
     client_expect_end(&client);
     rig_await_closed(&rig, 1);
-    rig_release(&rig); /* the reply finds nobody */
+    rig_release(&rig); /* The reply arrives after the connection has closed. */
     ck_assert_uint_eq(rig_read(&rig, &rig.requests), 0);
 }
 END_TEST
@@ -142,13 +144,14 @@ START_TEST(data_in_the_same_read_as_the_login_ends_the_connection)
 }
 END_TEST
 
-START_TEST(a_message_that_only_begins_before_the_logins_reply_ends_the_connection)
+START_TEST(partial_message_before_the_login_reply_ends_the_connection)
 {
     static const char login[] = "{\"username\":\"u\",\"password\":\"good\","
                                 "\"role\":\"publisher\",\"queuetype\":\"distribute\"}";
     static const struct {
         uint8_t first;
-        size_t cut; /* of the second frame */
+        size_t
+            omitted; /* The number of bytes omitted from the end of the second frame. */
     } cases[] = {{0x01, 0}, {FRAME_BINARY, 20}, {FRAME_TEXT, 11}};
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         client_connect(&client, rig.port);
@@ -156,7 +159,7 @@ START_TEST(a_message_that_only_begins_before_the_logins_reply_ends_the_connectio
         struct bytes both = {0};
         client_put_frame(&both, FRAME_TEXT, login, strlen(login));
         client_put_frame(&both, cases[i].first, PUBLISH, strlen(PUBLISH));
-        ck_assert(client_send(&client, both.data, both.size - cases[i].cut));
+        ck_assert(client_send(&client, both.data, both.size - cases[i].omitted));
         bytes_fini(&both);
         client_expect_end(&client);
         rig_await_closed(&rig, i + 1);
@@ -167,7 +170,7 @@ START_TEST(a_message_that_only_begins_before_the_logins_reply_ends_the_connectio
 }
 END_TEST
 
-START_TEST(half_a_ping_before_the_logins_reply_is_no_offence)
+START_TEST(partial_ping_before_the_login_reply_is_allowed)
 {
     rig_hold_logins(&rig);
     client_connect(&client, rig.port);
@@ -186,7 +189,7 @@ START_TEST(half_a_ping_before_the_logins_reply_is_no_offence)
 }
 END_TEST
 
-START_TEST(what_came_before_the_end_of_the_stream_is_taken)
+START_TEST(requests_before_the_end_of_the_stream_are_processed)
 {
     struct bytes all = {0};
     for (int i = 0; i < 100; i++)
@@ -205,7 +208,7 @@ START_TEST(what_came_before_the_end_of_the_stream_is_taken)
 }
 END_TEST
 
-START_TEST(a_last_request_is_answered_though_the_client_has_closed_its_side)
+START_TEST(last_request_gets_its_reply_after_a_half_close)
 {
     client_login(&client, rig.port, "subscriber");
     rig_hold(&rig);
@@ -217,7 +220,8 @@ START_TEST(a_last_request_is_answered_though_the_client_has_closed_its_side)
     client_expect(&client, "{\"status\":\"Logout Success.\"}");
     client_expect_close(&client, 1000);
     client_expect_end(&client);
-    AWAIT(rig_counts(&rig).open_clients == 0); /* at once, not when lingering ends */
+    /* The connection closes without waiting for the linger timeout. */
+    AWAIT(rig_counts(&rig).open_clients == 0);
 }
 END_TEST
 
@@ -249,14 +253,14 @@ START_TEST(a_close_frame_is_answered_with_its_code)
 }
 END_TEST
 
-START_TEST(a_close_frame_is_answered_behind_the_replies_that_are_due)
+START_TEST(close_frame_is_echoed_after_the_pending_replies)
 {
     client_login(&client, rig.port, "publisher");
     rig_hold(&rig);
     for (int i = 0; i < 3; i++)
         ck_assert(client_send_text(&client, PUBLISH));
     ck_assert(client_send_frame(&client, FRAME_CLOSE, "\x0f\xa1", 2)); /* 4001 */
-    ck_assert(client_send_text(&client, PUBLISH)); /* counts for nothing */
+    ck_assert(client_send_text(&client, PUBLISH)); /* This request must be ignored. */
     rig_await_held(&rig, 3);
     ck_assert_uint_eq(rig_read(&rig, &rig.closed_count), 0);
     rig_release(&rig);
@@ -269,12 +273,12 @@ START_TEST(a_close_frame_is_answered_behind_the_replies_that_are_due)
 }
 END_TEST
 
-START_TEST(a_close_frame_right_behind_the_login_waits_for_its_reply)
+START_TEST(close_frame_after_a_login_waits_for_the_login_reply)
 {
     static const struct {
         const char *password;
         const char *reply;
-        unsigned code; /* 0: no close frame */
+        unsigned code; /* The close code, or 0 if no close frame is expected. */
     } cases[] = {{"good", LOGIN_OK, 1005}, {"bad", "{\"status\":\"Failure.\"", 0}};
     for (size_t i = 0; i < 2; i++) {
         rig_hold_logins(&rig);
@@ -304,7 +308,7 @@ START_TEST(a_close_frame_without_a_code_is_answered_without_one)
 }
 END_TEST
 
-START_TEST(an_end_of_stream_or_a_reset_is_told_to_the_core)
+START_TEST(end_of_stream_and_reset_are_reported_to_the_core)
 {
     client_login(&client, rig.port, "publisher");
     client_free(&client);
@@ -315,7 +319,7 @@ START_TEST(an_end_of_stream_or_a_reset_is_told_to_the_core)
 }
 END_TEST
 
-START_TEST(the_core_closes_without_a_word)
+START_TEST(core_can_close_a_connection_silently)
 {
     client_login(&client, rig.port, "publisher");
     rig_send_bare(&rig, rig_last_conn(&rig), RPC_CLOSE);
@@ -340,16 +344,16 @@ START_TEST(deliveries_arrive_and_are_counted)
 }
 END_TEST
 
-START_TEST(large_deliveries_are_packed_when_that_was_agreed)
+START_TEST(large_deliveries_are_compressed_if_negotiated)
 {
     client_connect(&client, rig.port);
     client_upgrade(&client, "localhost",
                    "Sec-WebSocket-Extensions: permessage-deflate\r\n");
     client_send_login(&client, "subscriber", "good");
-    ck_assert(!client_read(&client).is_packed);
+    ck_assert(!client_read(&client).is_compressed);
     rig_deliver(&rig, rig_last_conn(&rig), 1, 100000);
     struct client_frame f = client_read(&client);
-    ck_assert(f.is_packed);
+    ck_assert(f.is_compressed);
     ck_assert_uint_lt(f.payload.size, 1000);
 }
 END_TEST
@@ -362,27 +366,26 @@ suite_login(void)
     tcase_set_timeout(t, 60);
     tcase_add_checked_fixture(t, set_up, tear_down);
     tcase_add_test(t, a_login_is_answered_and_a_publish_after_it);
-    tcase_add_test(t, the_reply_to_a_login_has_a_record_of_its_own);
+    tcase_add_test(t, login_reply_has_its_own_tls_record);
     tcase_add_test(t, a_failed_login_ends_with_its_reply_and_no_close_frame);
-    tcase_add_test(t, a_login_that_is_no_json_ends_with_its_reply);
+    tcase_add_test(t, non_json_login_closes_after_its_reply);
     tcase_add_test(t, a_logout_is_answered_and_then_closed_with_1000);
-    tcase_add_test(t, a_request_with_an_end_closes_after_its_reply);
-    tcase_add_test(t, data_before_the_logins_reply_ends_the_connection_without_a_word);
+    tcase_add_test(t, fatal_request_closes_after_its_reply);
+    tcase_add_test(t, data_before_the_login_reply_closes_silently);
     tcase_add_test(t, data_in_the_same_read_as_the_login_ends_the_connection);
-    tcase_add_test(
-        t, a_message_that_only_begins_before_the_logins_reply_ends_the_connection);
-    tcase_add_test(t, half_a_ping_before_the_logins_reply_is_no_offence);
-    tcase_add_test(t, what_came_before_the_end_of_the_stream_is_taken);
-    tcase_add_test(t, a_last_request_is_answered_though_the_client_has_closed_its_side);
+    tcase_add_test(t, partial_message_before_the_login_reply_ends_the_connection);
+    tcase_add_test(t, partial_ping_before_the_login_reply_is_allowed);
+    tcase_add_test(t, requests_before_the_end_of_the_stream_are_processed);
+    tcase_add_test(t, last_request_gets_its_reply_after_a_half_close);
     tcase_add_test(t, a_ping_is_answered_at_any_time);
     tcase_add_test(t, a_close_frame_is_answered_with_its_code);
-    tcase_add_test(t, a_close_frame_is_answered_behind_the_replies_that_are_due);
-    tcase_add_test(t, a_close_frame_right_behind_the_login_waits_for_its_reply);
+    tcase_add_test(t, close_frame_is_echoed_after_the_pending_replies);
+    tcase_add_test(t, close_frame_after_a_login_waits_for_the_login_reply);
     tcase_add_test(t, a_close_frame_without_a_code_is_answered_without_one);
-    tcase_add_test(t, an_end_of_stream_or_a_reset_is_told_to_the_core);
-    tcase_add_test(t, the_core_closes_without_a_word);
+    tcase_add_test(t, end_of_stream_and_reset_are_reported_to_the_core);
+    tcase_add_test(t, core_can_close_a_connection_silently);
     tcase_add_test(t, deliveries_arrive_and_are_counted);
-    tcase_add_test(t, large_deliveries_are_packed_when_that_was_agreed);
+    tcase_add_test(t, large_deliveries_are_compressed_if_negotiated);
     suite_add_tcase(s, t);
     return s;
 }

@@ -1,5 +1,5 @@
-/* Tests with many connections at once; with TEST_MEASURE=1 they print what a connection
- * costs and how many requests a thread takes. */
+/* Tests thousands of simultaneous connections. With TEST_MEASURE=1, the suite also
+ * prints the memory per connection and the request throughput of one thread. */
 #include "client.h"
 #include "rig.h"
 #include "suites.h"
@@ -42,7 +42,7 @@ resident_kib(void)
     return (uint64_t)resident * 4;
 }
 
-START_TEST(thousands_come_and_go_and_nothing_is_left)
+START_TEST(thousands_of_connections_open_and_close_without_leaks)
 {
     struct rig_options options = {.threads = 2, .queue = {.login_timeout_secs = 600}};
     raise_limit();
@@ -69,7 +69,8 @@ START_TEST(thousands_come_and_go_and_nothing_is_left)
 }
 END_TEST
 
-/* The clients are in a child, so that only the server's side is counted here. */
+/* Logs in count clients and keeps them open. Runs in a child process, so that the
+ * parent measures only the server's memory. */
 static void
 hold_clients(uint16_t port, int count, int in, int out)
 {
@@ -82,7 +83,7 @@ hold_clients(uint16_t port, int count, int in, int out)
     _exit(0);
 }
 
-START_TEST(what_an_idle_connection_costs)
+START_TEST(measure_memory_of_an_idle_connection)
 {
     int to_child[2];
     int from_child[2];
@@ -105,13 +106,13 @@ START_TEST(what_an_idle_connection_costs)
 }
 END_TEST
 
-/* One of the children's clients: sends depth requests, and as many again whenever that
- * many were answered. Replies are counted by their bytes, so that it costs less than
- * the server. */
+/* A load-generating client in a child process. It sends depth requests, waits for all
+ * replies, and repeats. It counts reply bytes instead of parsing frames, so that it
+ * uses less CPU than the server. */
 struct load {
     struct client client;
     struct bytes requests;
-    size_t wanted; /* bytes of replies */
+    size_t wanted; /* The expected size of one round of replies, in bytes. */
 };
 
 static void
@@ -183,7 +184,7 @@ measure(int processes, int count, int depth)
     rig_close(&rig);
 }
 
-START_TEST(how_many_requests_a_thread_takes)
+START_TEST(measure_request_throughput_of_a_thread)
 {
     if (!is_measuring())
         return;
@@ -199,9 +200,9 @@ suite_many(void)
     Suite *s = suite_create("many");
     TCase *t = tcase_create("many");
     tcase_set_timeout(t, 300);
-    tcase_add_test(t, thousands_come_and_go_and_nothing_is_left);
-    tcase_add_test(t, what_an_idle_connection_costs);
-    tcase_add_test(t, how_many_requests_a_thread_takes);
+    tcase_add_test(t, thousands_of_connections_open_and_close_without_leaks);
+    tcase_add_test(t, measure_memory_of_an_idle_connection);
+    tcase_add_test(t, measure_request_throughput_of_a_thread);
     suite_add_tcase(s, t);
     return s;
 }

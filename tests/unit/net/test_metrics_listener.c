@@ -1,4 +1,5 @@
-/* Tests of metrics/http, with a core that is this thread. */
+/* Tests the metrics listener (metrics/http) over real sockets. The test's own thread
+ * acts as the core. */
 #include "metrics/http.h"
 
 #include "base/limits.h"
@@ -22,10 +23,10 @@ struct number {
     uint64_t value;
 };
 
-static struct metrics_http *ops;
+static struct metrics_http *listener;
 static _Atomic bool is_up;
-static _Atomic int asks;
-static _Atomic int live; /* snapshots */
+static _Atomic int snapshot_requests;
+static _Atomic int live; /* The number of allocated snapshots. */
 
 static int
 number_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *out)
@@ -65,10 +66,10 @@ static const struct metrics_http_page PAGES[] = {
 };
 
 static bool
-ask_cb(void *ctx)
+request_cb(void *ctx)
 {
     (void)ctx;
-    asks++;
+    snapshot_requests++;
     return is_up;
 }
 
@@ -86,17 +87,17 @@ set_up(void)
         .address = "127.0.0.1:0",
         .pages = PAGES,
         .page_count = sizeof PAGES / sizeof PAGES[0],
-        .request_cb = ask_cb,
+        .request_cb = request_cb,
         .free_cb = free_cb,
     };
     is_up = true;
-    ck_assert_int_eq(metrics_http_open(&options, &ops), ST_OK);
+    ck_assert_int_eq(metrics_http_open(&options, &listener), ST_OK);
 }
 
 static void
 tear_down(void)
 {
-    metrics_http_close(ops);
+    metrics_http_close(listener);
     ck_assert_int_eq(live, 0);
 }
 
@@ -104,7 +105,7 @@ static int
 dial(void)
 {
     struct sockaddr_in to = {.sin_family = AF_INET,
-                             .sin_port = htons(metrics_http_port(ops)),
+                             .sin_port = htons(metrics_http_port(listener)),
                              .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     ck_assert_int_eq(connect(fd, (struct sockaddr *)&to, sizeof to), 0);
@@ -127,8 +128,8 @@ begin(const char *request_line)
     return fd;
 }
 
-/* Until the other side closes; answers asks as a core would, each with another value.
- */
+/* Reads the response until the server closes the connection. If is_core_answering is
+ * true, it also supplies each requested snapshot, with a new value each time. */
 static const char *
 finish(int fd, bool is_core_answering)
 {
@@ -138,12 +139,13 @@ finish(int fd, bool is_core_answering)
     uint64_t until = test_now_ms() + RIG_WAIT_MS;
     for (;;) {
         struct pollfd p = {.fd = fd, .events = POLLIN};
-        ck_assert_msg(test_now_ms() < until, "no end");
-        if (is_core_answering && metrics_http_wants_snapshot(ops)) {
+        ck_assert_msg(test_now_ms() < until,
+                      "timed out waiting for the response to end");
+        if (is_core_answering && metrics_http_wants_snapshot(listener)) {
             struct number *n = mem_calloc(1, sizeof *n);
             n->value = ++value;
             live++;
-            metrics_http_reply(ops, &n->snapshot);
+            metrics_http_reply(listener, &n->snapshot);
         }
         if (poll(&p, 1, 1) != 1)
             continue;
@@ -179,14 +181,14 @@ START_TEST(pages_are_answered_by_path)
     ck_assert_int_eq(code_of(reply), 200);
     ck_assert_ptr_nonnull(strstr(reply, "Content-Type: text/plain\r\n"));
     ck_assert_str_eq(body_of(reply), "plain\n");
-    ck_assert_int_eq(asks, 0);
+    ck_assert_int_eq(snapshot_requests, 0);
     reply = finish(begin("GET /number?x=1"), true);
     ck_assert_int_eq(code_of(reply), 200);
     ck_assert_str_eq(body_of(reply), "1\n");
 }
 END_TEST
 
-START_TEST(head_gives_the_size_and_no_body)
+START_TEST(head_returns_the_size_and_no_body)
 {
     const char *reply = finish(begin("HEAD /plain"), true);
     ck_assert_int_eq(code_of(reply), 200);
@@ -214,21 +216,22 @@ START_TEST(other_paths_and_methods_are_refused)
 }
 END_TEST
 
-START_TEST(who_asks_together_shares_a_snapshot)
+START_TEST(concurrent_requests_share_a_snapshot)
 {
     int fds[10];
     for (int i = 0; i < 10; i++)
         fds[i] = begin("GET /number");
-    AWAIT(asks == 1);
+    AWAIT(snapshot_requests == 1);
     test_nap();
     ck_assert_int_eq(code_of(finish(fds[0], true)), 200);
     for (int i = 1; i < 10; i++)
         ck_assert_int_eq(code_of(finish(fds[i], true)), 200);
-    ck_assert_int_le(asks, 4); /* the first alone, and what came meanwhile */
+    /* Requests that arrive while a snapshot is pending share the next snapshot. */
+    ck_assert_int_le(snapshot_requests, 4);
 }
 END_TEST
 
-START_TEST(a_core_that_does_not_answer_is_told_of_in_time)
+START_TEST(unresponsive_core_yields_503_after_a_timeout)
 {
     uint64_t from = test_now_ms();
     const char *reply = finish(begin("GET /number"), false);
@@ -236,7 +239,7 @@ START_TEST(a_core_that_does_not_answer_is_told_of_in_time)
     ck_assert_str_eq(body_of(reply), "none\n");
     ck_assert_uint_lt(test_now_ms() - from, 5 * LIMIT_METRICS_CORE_MS);
     ck_assert_int_eq(code_of(finish(begin("GET /plain"), false)), 200);
-    /* And when it comes to itself, all is as before. */
+    /* The listener recovers when the core responds again. */
     ck_assert_int_eq(code_of(finish(begin("GET /number"), true)), 200);
 }
 END_TEST
@@ -252,7 +255,7 @@ START_TEST(a_core_that_is_not_up_is_not_waited_for)
 }
 END_TEST
 
-START_TEST(a_client_that_went_away_is_forgotten)
+START_TEST(disconnected_clients_are_cleaned_up)
 {
     for (int i = 0; i < 20; i++)
         (void)close(begin("GET /number"));
@@ -260,7 +263,7 @@ START_TEST(a_client_that_went_away_is_forgotten)
 }
 END_TEST
 
-START_TEST(those_who_only_hold_connections_open_make_room)
+START_TEST(idle_connections_are_evicted_at_the_limit)
 {
     int fds[3 * LIMIT_METRICS_CONNECTIONS];
     for (size_t i = 0; i < sizeof fds / sizeof fds[0]; i++) {
@@ -278,7 +281,7 @@ START_TEST(those_who_only_hold_connections_open_make_room)
 }
 END_TEST
 
-START_TEST(a_client_that_sends_slowly_is_ended)
+START_TEST(slow_sender_is_disconnected)
 {
     int fd = dial();
     uint64_t from = test_now_ms();
@@ -302,13 +305,13 @@ count_fds(void)
     return count;
 }
 
-/* Both ends are in this process. */
-START_TEST(a_client_that_does_not_read_is_ended)
+/* Both ends of the connection are in this process, so it uses two descriptors. */
+START_TEST(client_that_does_not_read_is_disconnected)
 {
     int before = count_fds();
     int fd = begin("GET /big");
     uint64_t from = test_now_ms();
-    /* More for a moment when a sanitizer looks something up. */
+    /* A sanitizer may briefly open additional descriptors. */
     AWAIT(count_fds() >= before + 2);
     while (count_fds() >= before + 2) {
         ck_assert_uint_lt(test_now_ms() - from, 3 * LIMIT_METRICS_LIFE_MS);
@@ -319,7 +322,7 @@ START_TEST(a_client_that_does_not_read_is_ended)
 }
 END_TEST
 
-START_TEST(heads_and_bodies_are_bounded)
+START_TEST(headers_and_bodies_are_bounded)
 {
     static char header[64 << 10];
     memset(header, 'y', sizeof header);
@@ -339,23 +342,25 @@ START_TEST(heads_and_bodies_are_bounded)
 }
 END_TEST
 
-START_TEST(closing_answers_those_who_wait)
+START_TEST(closing_the_listener_ends_waiting_requests)
 {
     int fd = begin("GET /number");
-    AWAIT(asks == 1);
-    metrics_http_close(ops);
-    ops = NULL;
-    (void)finish(fd, false); /* ends; what it says depends on what had left */
+    AWAIT(snapshot_requests == 1);
+    metrics_http_close(listener);
+    listener = NULL;
+    /* The connection must end. The response depends on how much had been sent. */
+    (void)finish(fd, false);
 }
 END_TEST
 
-START_TEST(a_port_in_use_and_a_bad_address_are_told)
+START_TEST(port_in_use_and_invalid_address_are_reported)
 {
     char address[32];
     struct metrics_http *other = NULL;
     struct metrics_http_options options = {
         .address = address, .pages = PAGES, .page_count = 1};
-    (void)snprintf(address, sizeof address, "127.0.0.1:%u", metrics_http_port(ops));
+    (void)snprintf(address, sizeof address, "127.0.0.1:%u",
+                   metrics_http_port(listener));
     ck_assert_int_eq(metrics_http_open(&options, &other), ST_EXISTS);
     options.address = "nonsense";
     ck_assert_int_eq(metrics_http_open(&options, &other), ST_INVALID);
@@ -364,25 +369,25 @@ START_TEST(a_port_in_use_and_a_bad_address_are_told)
 END_TEST
 
 Suite *
-suite_ops(void)
+suite_metrics_listener(void)
 {
-    Suite *s = suite_create("ops");
-    TCase *c = tcase_create("ops");
+    Suite *s = suite_create("metrics_listener");
+    TCase *c = tcase_create("metrics_listener");
     tcase_set_timeout(c, 120);
     tcase_add_checked_fixture(c, set_up, tear_down);
     tcase_add_test(c, pages_are_answered_by_path);
-    tcase_add_test(c, head_gives_the_size_and_no_body);
+    tcase_add_test(c, head_returns_the_size_and_no_body);
     tcase_add_test(c, other_paths_and_methods_are_refused);
-    tcase_add_test(c, who_asks_together_shares_a_snapshot);
-    tcase_add_test(c, a_core_that_does_not_answer_is_told_of_in_time);
+    tcase_add_test(c, concurrent_requests_share_a_snapshot);
+    tcase_add_test(c, unresponsive_core_yields_503_after_a_timeout);
     tcase_add_test(c, a_core_that_is_not_up_is_not_waited_for);
-    tcase_add_test(c, a_client_that_went_away_is_forgotten);
-    tcase_add_test(c, those_who_only_hold_connections_open_make_room);
-    tcase_add_test(c, a_client_that_sends_slowly_is_ended);
-    tcase_add_test(c, a_client_that_does_not_read_is_ended);
-    tcase_add_test(c, heads_and_bodies_are_bounded);
-    tcase_add_test(c, closing_answers_those_who_wait);
-    tcase_add_test(c, a_port_in_use_and_a_bad_address_are_told);
+    tcase_add_test(c, disconnected_clients_are_cleaned_up);
+    tcase_add_test(c, idle_connections_are_evicted_at_the_limit);
+    tcase_add_test(c, slow_sender_is_disconnected);
+    tcase_add_test(c, client_that_does_not_read_is_disconnected);
+    tcase_add_test(c, headers_and_bodies_are_bounded);
+    tcase_add_test(c, closing_the_listener_ends_waiting_requests);
+    tcase_add_test(c, port_in_use_and_invalid_address_are_reported);
     suite_add_tcase(s, c);
     return s;
 }

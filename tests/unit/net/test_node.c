@@ -1,5 +1,6 @@
-/* Tests of what the node does with its net: probes, certificates, ports, drain,
- * traffic, and having no descriptors left. */
+/* Tests the operations that a node performs on its network layer: liveness probes,
+ * certificate reloads, opening ports, draining, traffic counters, and recovery from
+ * file descriptor exhaustion. */
 #include "certificate.h"
 #include "client.h"
 #include "rig.h"
@@ -74,7 +75,7 @@ START_TEST(clients_of_all_threads_are_served)
 }
 END_TEST
 
-START_TEST(a_port_in_use_is_told)
+START_TEST(port_in_use_is_reported)
 {
     static const char *addresses[1];
     char address[64];
@@ -112,7 +113,8 @@ START_TEST(a_port_in_use_is_told)
 }
 END_TEST
 
-/* The serial of the certificate's key, to tell two apart. */
+/* Connects and returns the first bytes of the SHA-256 digest of the server's
+ * certificate. */
 static unsigned long
 fingerprint(void)
 {
@@ -129,20 +131,20 @@ fingerprint(void)
     return out;
 }
 
-START_TEST(certificates_are_swapped_whole_or_not_at_all)
+START_TEST(certificate_reload_is_atomic)
 {
     struct client before;
     client_login(&before, rig.port, "publisher");
     unsigned long first = fingerprint();
-    certificate_make(rig.dir, -10, -1); /* expired */
+    certificate_make(rig.dir, -10, -1); /* Expired. */
     ck_assert_int_eq(net_reload_certificates(rig.net), ST_INVALID);
     ck_assert_uint_eq(fingerprint(), first);
-    certificate_make(rig.dir, 1, 30); /* not yet */
+    certificate_make(rig.dir, 1, 30); /* Not yet valid. */
     ck_assert_int_eq(net_reload_certificates(rig.net), ST_INVALID);
     char path[96];
     snprintf(path, sizeof(path), "%s/key.pem", rig.dir);
     certificate_make(rig.dir, -1, 60);
-    FILE *out = fopen(path, "w"); /* no key in it */
+    FILE *out = fopen(path, "w"); /* Truncate the key file. */
     fclose(out);
     ck_assert_int_eq(net_reload_certificates(rig.net), ST_INVALID);
     ck_assert_uint_eq(fingerprint(), first);
@@ -151,7 +153,7 @@ START_TEST(certificates_are_swapped_whole_or_not_at_all)
     ck_assert_uint_ne(fingerprint(), first);
     uint64_t expires = net_certificate_expires_secs(rig.net);
     ck_assert_uint_gt(expires, (uint64_t)time(NULL) + 59 * 86400);
-    /* Who was connected goes on. */
+    /* An existing connection is not affected. */
     ck_assert(client_send_text(&before, PUBLISH));
     client_expect(&before, LOGIN_OK);
     client_free(&before);
@@ -187,7 +189,7 @@ START_TEST(tls_1_2_is_served)
     SSL_set_fd(client.ssl, client.fd);
     ck_assert_int_eq(SSL_connect(client.ssl), 1);
     ck_assert_int_ne(SSL_renegotiate(client.ssl), 0);
-    (void)SSL_do_handshake(client.ssl); /* is not answered with a new handshake */
+    (void)SSL_do_handshake(client.ssl); /* The server does not renegotiate. */
     ck_assert_int_eq(SSL_get_secure_renegotiation_support(client.ssl), 1);
 }
 END_TEST
@@ -199,7 +201,7 @@ START_TEST(a_drain_closes_all_within_its_time)
         client_login(&many[i], rig.port, "publisher");
     uint64_t start = test_now_ms();
     net_drain(rig.net, 1000);
-    rig_await_closed(&rig, 1); /* the first goes early */
+    rig_await_closed(&rig, 1); /* The first connection closes early. */
     ck_assert_uint_lt(test_now_ms() - start, 700);
     for (int i = 0; i < 20; i++) {
         client_expect_end(&many[i]);
@@ -217,7 +219,7 @@ START_TEST(traffic_of_a_queue_is_counted_with_tls)
     uint64_t received = 0;
     client_login(&client, rig.port, "publisher");
     ck_assert_int_eq(net_get_traffic(rig.net, RIG_QUEUE, &sent, &received), ST_OK);
-    ck_assert_uint_gt(sent, 500); /* the handshake too */
+    ck_assert_uint_gt(sent, 500); /* The count includes the TLS handshake. */
     ck_assert_uint_gt(received, 300);
     uint64_t before = received;
     static char body[10000];
@@ -228,22 +230,25 @@ START_TEST(traffic_of_a_queue_is_counted_with_tls)
     ck_assert_uint_ge(received - before, sizeof(body));
     ck_assert_uint_lt(received - before, sizeof(body) + 300);
     ck_assert_int_eq(net_get_traffic(rig.net, 99, &sent, &received), ST_NOTFOUND);
-    /* What the sockets of the node passed is the same: there is one client. */
+    /* With a single client, the node's total equals the queue's count. */
     AWAIT(rig_counts(&rig).received_bytes_total == received);
 }
 END_TEST
 
-START_TEST(without_descriptors_accepting_pauses_and_goes_on)
+START_TEST(accepting_resumes_after_descriptor_exhaustion)
 {
     struct rlimit old;
     ck_assert_int_eq(getrlimit(RLIMIT_NOFILE, &old), 0);
     client_login(&client, rig.port, "publisher");
-    /* Clients of this process need descriptors as well: take all but a few. */
+    /* Lower the descriptor limit. The test's clients share that limit with the
+     * server. */
     struct rlimit low = {.rlim_cur = 128, .rlim_max = old.rlim_max};
     ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &low), 0);
     struct client waiting;
-    client_connect(&waiting, rig.port);          /* accepted before the rest is taken */
-    AWAIT(rig_counts(&rig).accepted_total == 2); /* counted when that turn is over */
+    /* Connect while descriptors are still available. */
+    client_connect(&waiting, rig.port);
+    /* The counter is updated at the end of the iteration. */
+    AWAIT(rig_counts(&rig).accepted_total == 2);
     int sockets[128];
     int count = 0;
     int last = socket(AF_INET, SOCK_STREAM, 0);
@@ -253,8 +258,10 @@ START_TEST(without_descriptors_accepting_pauses_and_goes_on)
     to.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
     ck_assert_int_eq(connect(last, (struct sockaddr *)&to, sizeof(to)), 0);
     char byte;
-    ck_assert_int_le(recv(last, &byte, 1, 0), 0);  /* closed by the reserve */
-    ck_assert(client_send_text(&client, PUBLISH)); /* others are served */
+    /* The server uses its reserve descriptor to accept and close the connection. */
+    ck_assert_int_le(recv(last, &byte, 1, 0), 0);
+    /* Existing clients are still served. */
+    ck_assert(client_send_text(&client, PUBLISH));
     client_expect(&client, LOGIN_OK);
     close(last);
     for (int i = 0; i < count; i++)
@@ -267,7 +274,7 @@ START_TEST(without_descriptors_accepting_pauses_and_goes_on)
 }
 END_TEST
 
-START_TEST(a_net_can_be_closed_with_everything_open)
+START_TEST(net_can_be_closed_with_open_connections)
 {
     struct client many[10];
     for (int i = 0; i < 10; i++) {
@@ -293,14 +300,14 @@ suite_node(void)
     tcase_add_test(t, a_probe_closes_only_a_client_that_does_not_reply);
     tcase_add_test(t, a_login_carries_the_address_of_the_client);
     tcase_add_test(t, clients_of_all_threads_are_served);
-    tcase_add_test(t, a_port_in_use_is_told);
-    tcase_add_test(t, certificates_are_swapped_whole_or_not_at_all);
+    tcase_add_test(t, port_in_use_is_reported);
+    tcase_add_test(t, certificate_reload_is_atomic);
     tcase_add_test(t, old_tls_and_weak_ciphers_are_refused);
     tcase_add_test(t, tls_1_2_is_served);
     tcase_add_test(t, a_drain_closes_all_within_its_time);
     tcase_add_test(t, traffic_of_a_queue_is_counted_with_tls);
-    tcase_add_test(t, without_descriptors_accepting_pauses_and_goes_on);
-    tcase_add_test(t, a_net_can_be_closed_with_everything_open);
+    tcase_add_test(t, accepting_resumes_after_descriptor_exhaustion);
+    tcase_add_test(t, net_can_be_closed_with_open_connections);
     suite_add_tcase(s, t);
     return s;
 }

@@ -46,7 +46,7 @@ START_TEST(a_waiting_connection_is_closed_after_the_timeout)
     char byte;
     uint64_t start = test_now_ms();
     client_connect(&client, rig.port);
-    client_send_raw(&client, "\x16", 1); /* the first byte of a TLS handshake */
+    client_send_raw(&client, "\x16", 1); /* The first byte of a TLS handshake. */
     ck_assert_uint_eq(client_read_plain(&client, &byte, 1), 0);
     ck_assert_uint_ge(test_now_ms() - start, LIMIT_LEADER_WAIT_MS - 50);
 }

@@ -6,7 +6,7 @@
 int
 main(void)
 {
-    SRunner *runner = srunner_create(pages_suite());
+    SRunner *runner = srunner_create(http_endpoints_suite());
     srunner_add_suite(runner, notify_suite());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);

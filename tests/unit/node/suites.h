@@ -4,7 +4,7 @@
 
 #include <check.h>
 
-Suite *pages_suite(void);
+Suite *http_endpoints_suite(void);
 Suite *notify_suite(void);
 
 #endif

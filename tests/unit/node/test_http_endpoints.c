@@ -1,4 +1,4 @@
-/* Tests of node/http_endpoints: health while the core loads, turns, and does not. */
+/* Tests the HTTP health endpoints while the core is loading, running and stalled. */
 #include "node/http_endpoints.h"
 
 #include "base/limits.h"
@@ -23,7 +23,7 @@ wakeup_cb(uv_async_t *wakeup)
     (void)wakeup;
 }
 
-/* A port that nobody has now. */
+/* Selects a loopback port that is currently free. */
 static void
 choose_port(void)
 {
@@ -58,7 +58,7 @@ tear_down(void)
     (void)uv_loop_close(&node.loop);
 }
 
-static char said[512]; /* the body of the last answer */
+static char last_body[512]; /* The body of the latest response. */
 
 static int
 get(const char *path)
@@ -76,50 +76,51 @@ get(const char *path)
     text[size] = '\0';
     const char *body = strstr(text, "\r\n\r\n");
     ck_assert_ptr_nonnull(body);
-    (void)snprintf(said, sizeof said, "%s", body + 4);
+    (void)snprintf(last_body, sizeof last_body, "%s", body + 4);
     int code = 0;
     ck_assert_int_eq(sscanf(text, "HTTP/1.1 %d", &code), 1);
     return code;
 }
 
-START_TEST(while_it_loads_it_lives_and_has_not_started)
+START_TEST(loading_node_is_live_but_not_started)
 {
     ck_assert_int_eq(get("/livez"), 200);
     endpoints_progress(node.endpoints, "snapshot", 5, 9);
     ck_assert_int_eq(get("/startupz"), 503);
-    ck_assert_str_eq(said, "loading: snapshot, 5 of 9\n");
-    ck_assert_int_eq(get("/readyz"), 503); /* at once: nobody is asked */
-    ck_assert_str_eq(said, "loading: snapshot, 5 of 9\n");
+    ck_assert_str_eq(last_body, "loading: snapshot, 5 of 9\n");
+    /* This fails immediately, without a request to the core. */
+    ck_assert_int_eq(get("/readyz"), 503);
+    ck_assert_str_eq(last_body, "loading: snapshot, 5 of 9\n");
     ck_assert_int_eq(get("/metrics"), 503);
     ck_assert_int_eq(get("/status"), 503);
-    ck_assert_str_eq(said, "{\"ready\":false,\"not_ready\":\"loading\"}\n");
+    ck_assert_str_eq(last_body, "{\"ready\":false,\"not_ready\":\"loading\"}\n");
 }
 END_TEST
 
-START_TEST(a_core_that_turns_lives)
+START_TEST(running_core_is_live)
 {
     endpoints_started(node.endpoints);
     ck_assert_int_eq(get("/startupz"), 200);
     ck_assert_int_eq(get("/livez"), 200);
     endpoints_tick(node.endpoints, node_now_ms());
     ck_assert_int_eq(get("/livez"), 200);
-    ck_assert_str_eq(said, "ok\n");
+    ck_assert_str_eq(last_body, "ok\n");
 }
 END_TEST
 
-START_TEST(a_core_that_does_not_turn_is_told_of)
+START_TEST(stalled_core_is_reported)
 {
     endpoints_started(node.endpoints);
     endpoints_tick(node.endpoints, node_now_ms() - LIMIT_CORE_SILENT_MS - 1500);
     ck_assert_int_eq(get("/livez"), 503);
-    ck_assert_str_eq(said, "the core loop has not turned for 11 s\n");
-    ck_assert_int_eq(get("/readyz"), 503); /* it is asked, and does not answer */
-    ck_assert_str_eq(said, "the core does not answer\n");
+    ck_assert_str_eq(last_body, "the core event loop has been stalled for 11 s\n");
+    ck_assert_int_eq(get("/readyz"), 503); /* The request to the core times out. */
+    ck_assert_str_eq(last_body, "the core thread is not responding\n");
     ck_assert_int_eq(get("/startupz"), 200);
 }
 END_TEST
 
-START_TEST(without_an_address_there_is_nothing)
+START_TEST(endpoints_are_disabled_without_an_address)
 {
     struct endpoints *none = NULL;
     config.metrics_listen = NULL;
@@ -132,16 +133,16 @@ START_TEST(without_an_address_there_is_nothing)
 END_TEST
 
 Suite *
-pages_suite(void)
+http_endpoints_suite(void)
 {
-    Suite *s = suite_create("pages");
-    TCase *c = tcase_create("pages");
+    Suite *s = suite_create("http_endpoints");
+    TCase *c = tcase_create("http_endpoints");
     tcase_set_timeout(c, 60);
     tcase_add_checked_fixture(c, set_up, tear_down);
-    tcase_add_test(c, while_it_loads_it_lives_and_has_not_started);
-    tcase_add_test(c, a_core_that_turns_lives);
-    tcase_add_test(c, a_core_that_does_not_turn_is_told_of);
-    tcase_add_test(c, without_an_address_there_is_nothing);
+    tcase_add_test(c, loading_node_is_live_but_not_started);
+    tcase_add_test(c, running_core_is_live);
+    tcase_add_test(c, stalled_core_is_reported);
+    tcase_add_test(c, endpoints_are_disabled_without_an_address);
     suite_add_tcase(s, c);
     return s;
 }

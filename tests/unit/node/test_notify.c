@@ -1,4 +1,5 @@
-/* What a service manager hears, on a socket of the test's own. */
+/* Tests the notifications to the service manager (the sd_notify protocol) by receiving
+ * them on a local socket. */
 #include "node/sd_notify.h"
 
 #include "base/log.h"
@@ -18,7 +19,7 @@
 
 struct manager {
     int fd;
-    char name[64]; /* NOTIFY_SOCKET */
+    char name[64]; /* The value of NOTIFY_SOCKET. */
     char text[512];
 };
 
@@ -52,16 +53,16 @@ stop_listening(struct manager *m)
     unsetenv("NOTIFY_SOCKET");
 }
 
-/* The next message; "" when there is none. */
+/* Returns the next notification, or "" if there is none. */
 static const char *
-hear(struct manager *m)
+next_notification(struct manager *m)
 {
     ssize_t size = recv(m->fd, m->text, sizeof m->text - 1, 0);
     m->text[size > 0 ? size : 0] = '\0';
     return m->text;
 }
 
-START_TEST(each_state_is_told_with_its_words)
+START_TEST(each_state_sends_its_notification)
 {
     struct manager m;
     struct notify n;
@@ -70,26 +71,28 @@ START_TEST(each_state_is_told_with_its_words)
     listen_at(&m, _i == 1);
     notify_open(&n);
     notify_extend(&n, 30000, "Starting: log, 1 of 2");
-    ck_assert_str_eq(hear(&m),
+    ck_assert_str_eq(next_notification(&m),
                      "EXTEND_TIMEOUT_USEC=30000000\nSTATUS=Starting: log, 1 of 2\n");
     notify_ready(&n);
-    ck_assert_str_eq(hear(&m), "READY=1\nSTATUS=Running\n");
+    ck_assert_str_eq(next_notification(&m), "READY=1\nSTATUS=Running\n");
+    notify_reloading(&n);
+    ck_assert_int_eq(sscanf(next_notification(&m),
+                            "RELOADING=1\nMONOTONIC_USEC=%llu\nSTATUS=Reloading",
+                            &before),
+                     1);
     notify_reloading(&n);
     ck_assert_int_eq(
-        sscanf(hear(&m), "RELOADING=1\nMONOTONIC_USEC=%llu\nSTATUS=Reloading", &before),
-        1);
-    notify_reloading(&n);
-    ck_assert_int_eq(sscanf(hear(&m), "RELOADING=1\nMONOTONIC_USEC=%llu", &usec), 1);
+        sscanf(next_notification(&m), "RELOADING=1\nMONOTONIC_USEC=%llu", &usec), 1);
     ck_assert(usec >= before && before > 0);
     notify_stopping(&n);
-    ck_assert_str_eq(hear(&m), "STOPPING=1\nSTATUS=Stopping\n");
-    ck_assert_str_eq(hear(&m), "");
+    ck_assert_str_eq(next_notification(&m), "STOPPING=1\nSTATUS=Stopping\n");
+    ck_assert_str_eq(next_notification(&m), "");
     notify_close(&n);
     stop_listening(&m);
 }
 END_TEST
 
-START_TEST(the_watchdog_is_fed_by_turns_twice_in_its_time)
+START_TEST(watchdog_is_notified_twice_per_interval)
 {
     struct manager m;
     struct notify n;
@@ -99,7 +102,7 @@ START_TEST(the_watchdog_is_fed_by_turns_twice_in_its_time)
     int fed = 0;
     for (uint64_t ms = 1000; ms <= 10000; ms += 10) {
         notify_tick(&n, ms);
-        if (hear(&m)[0] != '\0') {
+        if (next_notification(&m)[0] != '\0') {
             ck_assert_str_eq(m.text, "WATCHDOG=1\n");
             ck_assert_uint_eq(ms, 1000 + 1500 * (uint64_t)fed);
             ck_assert_uint_eq(notify_deadline(&n), ms + 1500);
@@ -112,7 +115,7 @@ START_TEST(the_watchdog_is_fed_by_turns_twice_in_its_time)
 }
 END_TEST
 
-START_TEST(a_watchdog_of_another_process_is_not_ours)
+START_TEST(watchdog_of_another_process_is_ignored)
 {
     struct manager m;
     struct notify n;
@@ -121,7 +124,7 @@ START_TEST(a_watchdog_of_another_process_is_not_ours)
     setenv("WATCHDOG_PID", "1", 1);
     notify_open(&n);
     notify_tick(&n, 5000);
-    ck_assert_str_eq(hear(&m), "");
+    ck_assert_str_eq(next_notification(&m), "");
     ck_assert_uint_eq(notify_deadline(&n), UINT64_MAX);
     notify_close(&n);
     stop_listening(&m);
@@ -154,7 +157,7 @@ START_TEST(without_a_manager_nothing_happens)
 }
 END_TEST
 
-START_TEST(a_manager_that_does_not_read_stalls_nobody)
+START_TEST(full_notify_socket_does_not_block)
 {
     struct manager m;
     struct notify n;
@@ -162,13 +165,13 @@ START_TEST(a_manager_that_does_not_read_stalls_nobody)
     notify_open(&n);
     for (int i = 0; i < 5000; i++)
         notify_ready(&n);
-    ck_assert_str_eq(hear(&m), "READY=1\nSTATUS=Running\n");
+    ck_assert_str_eq(next_notification(&m), "READY=1\nSTATUS=Running\n");
     notify_close(&n);
     stop_listening(&m);
 }
 END_TEST
 
-START_TEST(progress_is_told_once_a_second)
+START_TEST(progress_is_reported_once_a_second)
 {
     struct manager m;
     struct notify n;
@@ -179,7 +182,7 @@ START_TEST(progress_is_told_once_a_second)
     notify_open(&n);
     for (uint64_t ms = 5000; ms <= 9500; ms += 100) {
         progress_update(&p, &n, "snapshot", ms, 20000, ms);
-        if (hear(&m)[0] == '\0')
+        if (next_notification(&m)[0] == '\0')
             continue;
         reported++;
         char wanted[96];
@@ -190,16 +193,18 @@ START_TEST(progress_is_told_once_a_second)
     }
     ck_assert_int_eq(reported, 4);
     progress_end(&p, 20000, 9600);
-    progress_update(&p, &n, "replay", 1, 2, 9700); /* a second from here */
+    /* A new phase restarts the one-second interval. */
+    progress_update(&p, &n, "replay", 1, 2, 9700);
     progress_update(&p, &n, "replay", 2, 2, 10600);
-    ck_assert_str_eq(hear(&m), "");
+    ck_assert_str_eq(next_notification(&m), "");
     notify_close(&n);
     stop_listening(&m);
 }
 END_TEST
 
-/* As with one that was removed: it applied something, and waits for the rest. */
-START_TEST(a_replay_that_waits_for_a_leader_is_silent)
+/* A removed node is in this situation: it has applied some entries and waits for a
+ * leader to commit the rest. */
+START_TEST(log_recovery_that_waits_for_a_leader_does_not_repeat_progress)
 {
     struct three t;
     struct node n = {.replica = NULL};
@@ -210,13 +215,14 @@ START_TEST(a_replay_that_waits_for_a_leader_is_silent)
     three_leader(&t);
     three_run(&t, 500);
     t.nodes[1].has_failed = t.nodes[2].has_failed = true;
-    one_reopen(&t.nodes[0]);
+    three_node_reopen(&t.nodes[0]);
     log_init(fileno(log), 1, LOG_INFO);
     notify_open(&n.notify);
     n.replica = t.nodes[0].replica;
     node_begin_replay(&n);
     ck_assert(n.startup.is_replaying);
-    n.startup.replay_from = n.startup.replay_done = 0; /* the first was applied since */
+    /* Simulate that the first entry has been applied since recovery began. */
+    n.startup.replay_from = n.startup.replay_done = 0;
     for (int s = 0; s < 10; s++) {
         three_run(&t, 1000);
         node_watch_start(&n, t.now_ms);
@@ -238,13 +244,13 @@ notify_suite(void)
 {
     Suite *s = suite_create("notify");
     TCase *t = tcase_create("notify");
-    tcase_add_loop_test(t, each_state_is_told_with_its_words, 0, 2);
-    tcase_add_test(t, the_watchdog_is_fed_by_turns_twice_in_its_time);
-    tcase_add_test(t, a_watchdog_of_another_process_is_not_ours);
+    tcase_add_loop_test(t, each_state_sends_its_notification, 0, 2);
+    tcase_add_test(t, watchdog_is_notified_twice_per_interval);
+    tcase_add_test(t, watchdog_of_another_process_is_ignored);
     tcase_add_test(t, without_a_manager_nothing_happens);
-    tcase_add_test(t, a_manager_that_does_not_read_stalls_nobody);
-    tcase_add_test(t, progress_is_told_once_a_second);
-    tcase_add_test(t, a_replay_that_waits_for_a_leader_is_silent);
+    tcase_add_test(t, full_notify_socket_does_not_block);
+    tcase_add_test(t, progress_is_reported_once_a_second);
+    tcase_add_test(t, log_recovery_that_waits_for_a_leader_does_not_repeat_progress);
     suite_add_tcase(s, t);
     return s;
 }

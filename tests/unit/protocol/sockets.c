@@ -1,3 +1,4 @@
+/* Implements the socketless connection that sockets.h describes. */
 #include "tests/unit/protocol/sockets.h"
 
 #include <string.h>
@@ -51,19 +52,19 @@ may_copy(struct stream *s)
 void
 sockets_open(struct sockets *s, const struct protocol *protocol, const void *options)
 {
-    static const struct stream_ops calls = {find_queue, log_in, log_out, peer_name,
-                                            may_copy};
+    static const struct stream_ops ops = {find_queue, log_in, log_out, peer_name,
+                                          may_copy};
     memset(s, 0, sizeof(*s));
     s->protocol = protocol;
-    s->turn.now_ms = 1000;
+    s->tick.now_ms = 1000;
     s->max_message_bytes = 65536;
     s->stream.due_ms = UINT64_MAX;
-    s->stream.ops = &calls;
-    s->stream.tick = &s->turn;
+    s->stream.ops = &ops;
+    s->stream.tick = &s->tick;
     s->stream.number = 5;
-    s->stream.active_ms = s->turn.now_ms;
-    s->stream.pending_end = PENDING_MAX;
-    s->stream.coming_end = UNSENT_MAX;
+    s->stream.active_ms = s->tick.now_ms;
+    s->stream.pending_bytes_max = PENDING_MAX;
+    s->stream.expected_bytes_max = UNSENT_MAX;
     s->stream.out.spare = &s->spare;
     if (protocol->thread_new != NULL)
         s->stream.thread_context = protocol->thread_new(options);
@@ -76,21 +77,21 @@ sockets_close(struct sockets *s)
     s->protocol->close(&s->stream);
     if (s->protocol->thread_free != NULL)
         s->protocol->thread_free(s->stream.thread_context);
-    rpc_list_free(&s->turn.to_core);
+    rpc_list_free(&s->tick.to_core);
     output_fini(&s->stream.out);
     bytes_fini(&s->rest);
     bytes_fini(&s->spare);
 }
 
 bool
-sockets_take(struct sockets *s, struct slice data)
+sockets_feed(struct sockets *s, struct slice data)
 {
     bytes_put_slice(&s->rest, data);
     size_t used = 1;
     while (used > 0 && s->rest.size > 0 && stream_may_request(&s->stream)) {
         used = s->protocol->parse(&s->stream, s->rest.data, s->rest.size);
         if (s->stream.large_request != NULL) /* The output budget is never used up. */
-            mail_list_add(&s->turn.to_core, &s->stream.large_request->mail);
+            mail_list_add(&s->tick.to_core, &s->stream.large_request->mail);
         s->stream.large_request = NULL;
         memmove(s->rest.data, s->rest.data + used, s->rest.size - used);
         s->rest.size -= used;
@@ -101,19 +102,19 @@ sockets_take(struct sockets *s, struct slice data)
 struct request *
 sockets_next(struct sockets *s)
 {
-    struct mail *mail = s->turn.to_core.first;
+    struct mail *mail = s->tick.to_core.first;
     if (mail == NULL)
         return NULL;
-    s->turn.to_core.first = mail->next;
+    s->tick.to_core.first = mail->next;
     if (mail->next == NULL)
-        s->turn.to_core.last = NULL;
+        s->tick.to_core.last = NULL;
     struct request *r = CONTAINER_OF(mail, struct request, rpc.mail);
     stream_count_reply(&s->stream, r->charged_bytes, r->expected_bytes);
     return r;
 }
 
 void
-sockets_give(struct sockets *s, struct rpc_msg *rpc)
+sockets_deliver(struct sockets *s, struct rpc_msg *rpc)
 {
     if (s->stream.ending == ENDING_NONE)
         s->protocol->deliver(&s->stream, rpc);
@@ -130,6 +131,6 @@ sockets_read(struct sockets *s, struct bytes *out)
         output_consume(&s->stream.out, record.size);
     }
     while (output_count_next(&s->stream.out) != NULL)
-        ; /* each counts in its login */
+        ; /* Each call credits one delivery to its login. */
     output_compact(&s->stream.out);
 }

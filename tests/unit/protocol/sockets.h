@@ -1,5 +1,5 @@
-/* Sockets: what src/net is for a protocol, without any socket: to test one alone. The
- * broker is whoever calls: what the protocol asks is in to_core. */
+/* A replacement for src/net that runs one protocol connection without a socket. The
+ * caller acts as the broker and finds the protocol's requests in tick.to_core. */
 #ifndef HF_TESTS_UNIT_PROTOCOL_SOCKETS_H
 #define HF_TESTS_UNIT_PROTOCOL_SOCKETS_H
 
@@ -8,27 +8,35 @@
 struct sockets {
     const struct protocol *protocol;
     struct stream stream;
-    struct stream_tick turn;
-    struct bytes rest; /* what the protocol has not taken */
+    struct stream_tick tick;
+    struct bytes rest; /* Input that the protocol has not consumed. */
     struct bytes spare;
     _Atomic uint32_t max_message_bytes;
-    struct login login; /* of all its clients */
+    struct login login; /* Shared by all clients of the connection. */
     uint32_t logins;
-    bool is_full;           /* no room for copies */
-    struct slice peer_name; /* in the client's certificate */
+    bool is_full; /* Simulates that there is no memory for copies of messages. */
+    struct slice peer_name; /* The name in the client's certificate. */
 };
 
-/* There is one queue: "demo", number 7. */
+/* Opens a connection on which the only known queue is "demo", with id 7. */
 void
 sockets_open(struct sockets *s, const struct protocol *protocol, const void *options);
+
+/* Closes the connection and frees its pending requests and buffers. */
 void sockets_close(struct sockets *s);
-/* Bytes from the client. False: it has ended. */
-bool sockets_take(struct sockets *s, struct slice data);
-/* What was asked next; owned by the caller, who fills in its reply. NULL: nothing. */
+
+/* Passes bytes from the client to the protocol, and returns false if the connection has
+ * ended. */
+bool sockets_feed(struct sockets *s, struct slice data);
+
+/* Returns the protocol's next request, or NULL if there is none. The caller owns the
+ * request and fills in its reply. */
 struct request *sockets_next(struct sockets *s);
-/* From the broker; takes it. */
-void sockets_give(struct sockets *s, struct rpc_msg *rpc);
-/* All that was said since the last call goes into out. */
+
+/* Passes an RPC message from the broker to the protocol and takes ownership of it. */
+void sockets_deliver(struct sockets *s, struct rpc_msg *rpc);
+
+/* Appends the protocol's output since the previous call to out. */
 void sockets_read(struct sockets *s, struct bytes *out);
 
 #endif

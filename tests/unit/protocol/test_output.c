@@ -1,4 +1,5 @@
-/* Tests of protocol/output: what goes out in which record, and which deliveries count. */
+/* Tests the output buffer: its division into records, and when a delivery counts as
+ * sent. */
 #include "protocol/output.h"
 
 #include "suites.h"
@@ -36,7 +37,7 @@ put_delivery(const char *text, struct login *to, uint32_t charge_bytes)
     output_end_delivery(&out, to, charge_bytes);
 }
 
-/* The next record is this text, and is taken whole. */
+/* Asserts that the next record equals text, and consumes it. */
 static void
 expect(const char *text)
 {
@@ -45,7 +46,7 @@ expect(const char *text)
     output_consume(&out, record.size);
 }
 
-START_TEST(a_delivery_counts_when_its_last_byte_is_taken)
+START_TEST(delivery_counts_when_its_last_byte_is_consumed)
 {
     put_delivery("one", &login, 10);
     put_delivery("two", &login, 20);
@@ -59,7 +60,7 @@ START_TEST(a_delivery_counts_when_its_last_byte_is_taken)
 }
 END_TEST
 
-START_TEST(who_has_left_is_charged_for_what_will_still_be_sent)
+START_TEST(closed_login_is_charged_for_its_queued_deliveries)
 {
     put_delivery("one", &login, 10);
     put_delivery("two", &other, 20);
@@ -71,7 +72,7 @@ START_TEST(who_has_left_is_charged_for_what_will_still_be_sent)
 }
 END_TEST
 
-START_TEST(a_record_ends_where_it_is_told_to)
+START_TEST(record_ends_at_an_explicit_boundary)
 {
     put("welcome");
     output_end_record(&out);
@@ -81,7 +82,7 @@ START_TEST(a_record_ends_where_it_is_told_to)
 }
 END_TEST
 
-START_TEST(a_borrowed_part_comes_before_the_tail)
+START_TEST(borrowed_bytes_are_sent_before_the_tail)
 {
     struct blob *blob = blob_copy(slice_from_text("0123456789"));
     put("head,tail");
@@ -95,7 +96,7 @@ START_TEST(a_borrowed_part_comes_before_the_tail)
 }
 END_TEST
 
-START_TEST(a_buffer_that_is_sent_goes_to_the_next_writer)
+START_TEST(empty_buffer_is_reused_by_the_next_writer)
 {
     put("x");
     expect("x");
@@ -113,11 +114,11 @@ Suite *
 suite_output(void)
 {
     const TTest *const tests[] = {
-        a_delivery_counts_when_its_last_byte_is_taken,
-        who_has_left_is_charged_for_what_will_still_be_sent,
-        a_record_ends_where_it_is_told_to,
-        a_borrowed_part_comes_before_the_tail,
-        a_buffer_that_is_sent_goes_to_the_next_writer,
+        delivery_counts_when_its_last_byte_is_consumed,
+        closed_login_is_charged_for_its_queued_deliveries,
+        record_ends_at_an_explicit_boundary,
+        borrowed_bytes_are_sent_before_the_tail,
+        empty_buffer_is_reused_by_the_next_writer,
     };
     Suite *suite = suite_create("output");
     TCase *tcase = tcase_create("output");

@@ -1,4 +1,4 @@
-/* tests/unit/test-queue: the unit tests of src/queue. CK_RUN_SUITE picks one suite. */
+/* Runs the unit tests of src/queue. Set CK_RUN_SUITE to run one suite. */
 #include "queue/record_check.h"
 #include "suites.h"
 
@@ -11,13 +11,13 @@ main(void)
     SRunner *runner = srunner_create(suite_settings());
     srunner_add_suite(runner, suite_access());
     srunner_add_suite(runner, suite_record());
-    srunner_add_suite(runner, suite_history());
+    srunner_add_suite(runner, suite_stats_history());
     srunner_add_suite(runner, suite_apply());
     srunner_add_suite(runner, suite_epoch());
     srunner_add_suite(runner, suite_model());
     srunner_add_suite(runner, suite_undo_log());
     srunner_add_suite(runner, suite_snapshot());
-    srunner_add_suite(runner, suite_snapshot_bad());
+    srunner_add_suite(runner, suite_snapshot_invalid());
     srunner_add_suite(runner, suite_salvage());
     srunner_add_suite(runner, suite_format_version());
     srunner_add_suite(runner, suite_msg_history());

@@ -1,4 +1,4 @@
-/* Rig: records made at the leader, and applied at the follower. */
+/* Creates records on the leader and applies them on the follower. */
 #include "rig.h"
 
 #include "base/crc32c.h"
@@ -47,35 +47,35 @@ rig_fini(struct rig *rig)
 void
 rig_begin(struct rig *rig)
 {
-    ck_assert(!rig->has_turn);
+    ck_assert(!rig->is_entry_open);
     rig->now_ms += rig_random(rig, 50);
     bytes_clear(&rig->entry);
     entry_begin(&rig->entry, rig->now_ms);
-    rig->has_turn = true;
+    rig->is_entry_open = true;
 }
 
 void
 rig_end(struct rig *rig)
 {
-    ck_assert(rig->has_turn && rig->in_flight_count < RIG_IN_FLIGHT_MAX);
+    ck_assert(rig->is_entry_open && rig->in_flight_count < RIG_IN_FLIGHT_MAX);
     rig->index += 1 + rig_random(rig, 2);
     undo_log_mark(rig->a, rig->index, rig->now_ms);
-    struct bytes *kept = &rig->in_flight[rig->in_flight_count].bytes;
-    bytes_clear(kept);
-    bytes_put(kept, rig->entry.data, rig->entry.size);
+    struct bytes *stored = &rig->in_flight[rig->in_flight_count].bytes;
+    bytes_clear(stored);
+    bytes_put(stored, rig->entry.data, rig->entry.size);
     rig->in_flight[rig->in_flight_count++].index = rig->index;
-    rig->has_turn = false;
+    rig->is_entry_open = false;
 }
 
 void
 rig_log(struct rig *rig, const struct record *record)
 {
-    ck_assert(rig->has_turn);
+    ck_assert(rig->is_entry_open);
     entry_add(&rig->entry, record);
 }
 
 void
-rig_do(struct rig *rig, const struct record *record)
+rig_apply(struct rig *rig, const struct record *record)
 {
     rig_log(rig, record);
     state_apply_record(rig->a, record, rig->now_ms);
@@ -108,7 +108,7 @@ rig_rollback(struct rig *rig)
     undo_log_rollback(rig->a);
     ck_assert(undo_log_is_empty(rig->undo_log));
     rig->in_flight_count = 0;
-    rig->has_turn = false;
+    rig->is_entry_open = false;
     rig->index = rig->b->applied;
     ck_assert_uint_eq(rig->a->applied, rig->b->applied);
     ck_assert_uint_eq(rig->a->timestamp_ms, rig->b->timestamp_ms);
@@ -149,7 +149,7 @@ rig_queue(struct rig *rig, const char *name, uint64_t max_tasks)
     record.create.settings[SETTING_KEY_MODE] = rig_random(rig, KEY_MODE_FAIR + 1);
     for (int i = 0; i < ROLE_COUNT; i++)
         record.create.logins[i] = sample_login("somebody");
-    rig_do(rig, &record);
+    rig_apply(rig, &record);
     return state_queue_by_name(rig->a, slice_from_text(name));
 }
 
@@ -202,7 +202,7 @@ rig_session(struct rig *rig, struct queue *q, uint32_t capacity)
 }
 
 struct requeue
-rig_returning(const struct rig *rig, const struct queue *q)
+rig_requeue(const struct rig *rig, const struct queue *q)
 {
     const struct queue *target = queue_dead_target(rig->a, q);
     return (struct requeue){
@@ -355,7 +355,7 @@ rig_sample(enum record_type type)
     } else if (type == RECORD_LINK_OPEN) {
         record.session.capacity = 10;
     } else if (type == RECORD_REASON) {
-        record.reason.text = slice_from_text("?"); /* any less is none */
+        record.reason.text = slice_from_text("?"); /* The shortest valid text. */
     } else if (type == RECORD_DEDUPS_FORGET || type == RECORD_TOPIC_TRIM) {
         record.count = 12;
     } else if (type == RECORD_SUBSCRIPTION_SET) {

@@ -1,8 +1,8 @@
-/* Rig: a pretended leader and follower around real entries.
+/* A fixture of a simulated leader and follower that exchange real log entries.
  *
- * State a decides: verbs run on it at once, with a journal, and the record of each goes
- * into the entry of the turn. State b gets the bytes of committed entries and nothing
- * else. Everything comes from a seed. */
+ * State a is the leader. Operations change it immediately, with an undo log, and each
+ * one adds its record to the open entry. State b is the follower, which receives only
+ * the bytes of committed entries. All random choices derive from a seed. */
 #ifndef HF_TESTS_QUEUE_RIG_H
 #define HF_TESTS_QUEUE_RIG_H
 
@@ -15,54 +15,80 @@ struct rig {
     struct state *a;
     struct state *b;
     struct undo_log *undo_log;
-    struct bytes entry; /* of this turn */
-    bool has_turn;
+    struct bytes entry; /* The open entry. */
+    bool is_entry_open;
     struct {
         uint64_t index;
         struct bytes bytes;
     } in_flight[RIG_IN_FLIGHT_MAX];
     uint32_t in_flight_count;
     uint64_t random;
-    uint64_t index;  /* of the last entry proposed */
-    uint64_t now_ms; /* cluster time */
+    uint64_t index;  /* The index of the last proposed entry. */
+    uint64_t now_ms; /* Cluster time. */
     uint64_t next_id;
 };
 
+/* Creates two empty states. */
 void rig_init(struct rig *rig, uint64_t seed);
+
+/* Frees the states and all uncommitted entries. */
 void rig_fini(struct rig *rig);
+
+/* Returns a random number that is less than below. */
 uint64_t rig_random(struct rig *rig, uint64_t below);
 
-/* Fails with the invariant that does not hold (state_check()). */
+/* Fails the test with a description if state_check() finds a violated invariant. */
 void rig_check(const struct state *s);
 
-/* One entry: begin, actions, end. */
+/* Opens an entry and advances time by a random amount. */
 void rig_begin(struct rig *rig);
+
+/* Closes the open entry and proposes it. */
 void rig_end(struct rig *rig);
-/* Writes the record of a verb that was called, or calls it as well. */
+
+/* Adds the record to the open entry. The caller performs the operation on the
+ * leader. */
 void rig_log(struct rig *rig, const struct record *record);
-void rig_do(struct rig *rig, const struct record *record);
-/* Commits the oldest count entries: a forgets, b applies. */
+
+/* Adds the record to the open entry and applies it on the leader. */
+void rig_apply(struct rig *rig, const struct record *record);
+
+/* Commits the oldest count entries. The leader discards their undo records, and the
+ * follower applies them. */
 void rig_commit(struct rig *rig, uint32_t count);
-/* a loses its leadership: back to what is committed. */
+
+/* Rolls the leader back to the committed state, as after a loss of leadership. */
 void rig_rollback(struct rig *rig);
 
-/* Ready-made things; ids grow. */
+/* Returns a new id. Ids increase. */
 struct uuid rig_id(struct rig *rig);
+
+/* Creates a queue with a random key mode. */
 struct queue *rig_queue(struct rig *rig, const char *name, uint64_t max_tasks);
+
+/* Publishes a message with a random delay, message key, attributes and deduplication
+ * id. */
 struct message *
 rig_publish(struct rig *rig, struct queue *q, uint8_t durability, const char *body);
+
+/* Opens a consumer session. Every fourth session is an AMQP link. */
 struct session *rig_session(struct rig *rig, struct queue *q, uint32_t capacity);
-/* How messages of q come back now, on the leader. */
-struct requeue rig_returning(const struct rig *rig, const struct queue *q);
+
+/* Returns the parameters with which the leader would now requeue messages of q. */
+struct requeue rig_requeue(const struct rig *rig, const struct queue *q);
+
+/* Assigns a waiting message to a session. */
 void rig_assign(struct rig *rig, struct message *m, struct session *x);
 
-/* One random action on a; now and then it finds nothing to do. */
+/* Performs one random action on the leader. The action does nothing if it finds no
+ * target. */
 void rig_act(struct rig *rig);
 
-/* False: a number between those of types, which no program has written. */
+/* Returns false for the unassigned numbers between record types. */
 bool rig_is_type(int type);
-/* A record of its own type with plausible fields, for encoding alone. Slices borrow
- * constant text. */
+
+/* Returns a record of this type with plausible fields, for encoding tests. Its slices
+ * point to constant text. */
 struct record rig_sample(enum record_type type);
 
 #endif

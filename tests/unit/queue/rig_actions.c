@@ -1,5 +1,5 @@
-/* Rig: random actions of a leader, in proportions that keep queues small and sessions
- * busy, so that every verb meets every place. */
+/* Generates random leader actions. Their proportions keep queues small and sessions
+ * busy, so that every operation meets every message state. */
 #include "queue/access.h"
 #include "queue/bulk.h"
 #include "queue/format_version.h"
@@ -14,7 +14,7 @@
 #define MAX_TASKS 3
 #define WALK_MAX  40
 
-/* A node some steps from one end of a tree; NULL when it is empty. */
+/* Returns a random node near the start of the tree, or NULL if the tree is empty. */
 static struct tree_node *
 pick_node(struct rig *rig, const struct tree *tree)
 {
@@ -40,7 +40,7 @@ pick_message(struct rig *rig, const struct tree *ids)
 }
 
 static struct message *
-pick_held(struct rig *rig, const struct queue *q)
+pick_unacked(struct rig *rig, const struct queue *q)
 {
     struct session *x = pick_session(rig, q);
     if (x == NULL || x->unacked_count == 0)
@@ -73,7 +73,7 @@ log_message(struct rig *rig,
     record.message.id = m->id;
     record.message.order = order;
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
-        record.message.dead_order = rig_returning(rig, m->queue).dead_order;
+        record.message.dead_order = rig_requeue(rig, m->queue).dead_order;
     if (m->fields.durability > 0)
         rig_log(rig, &record);
 }
@@ -97,9 +97,9 @@ act_assign(struct rig *rig, struct queue *q)
 }
 
 static void
-act_held(struct rig *rig, struct queue *q)
+act_settle(struct rig *rig, struct queue *q)
 {
-    struct message *m = pick_held(rig, q);
+    struct message *m = pick_unacked(rig, q);
     if (m == NULL)
         return;
     uint64_t choice = rig_random(rig, 4);
@@ -107,7 +107,7 @@ act_held(struct rig *rig, struct queue *q)
         log_message(rig, RECORD_ACK, m, 0);
         message_remove(rig->a, m);
     } else if (choice == 2 && m->fields.durability > 0) {
-        struct requeue how = rig_returning(rig, q);
+        struct requeue how = rig_requeue(rig, q);
         log_message(rig, RECORD_NACK, m, 0);
         message_dead_letter(rig->a, m, DEAD_NACK, &how);
     } else {
@@ -124,7 +124,7 @@ act_delete(struct rig *rig, struct queue *q)
     if (m == NULL)
         return;
     if (m->fields.durability > 0 && rig_random(rig, 2) == 0) {
-        struct requeue how = rig_returning(rig, q);
+        struct requeue how = rig_requeue(rig, q);
         log_message(rig, RECORD_MOVE_TO_DLQ, m, 0);
         message_dead_letter(rig->a, m, DEAD_MOVED, &how);
         return;
@@ -176,14 +176,15 @@ act_lease(struct rig *rig, struct queue *q)
         message_extend(rig->a, m, &record.lease);
 }
 
-/* A leased or held one alone, or all whose leases are over. */
+/* Requeues one leased or unacknowledged message, or all messages whose leases have
+ * expired. */
 static void
-act_return(struct rig *rig, struct queue *q)
+act_requeue(struct rig *rig, struct queue *q)
 {
-    struct requeue how = rig_returning(rig, q);
+    struct requeue how = rig_requeue(rig, q);
     struct record record = {.type = RECORD_LEASES_OVER, .queue = q->number};
     struct tree_node *node = pick_node(rig, &q->leased);
-    struct message *m = rig_random(rig, 2) == 0 ? pick_held(rig, q) : NULL;
+    struct message *m = rig_random(rig, 2) == 0 ? pick_unacked(rig, q) : NULL;
     if (m == NULL && node != NULL && rig_random(rig, 2) == 0)
         m = CONTAINER_OF(node, struct message, in_leased);
     if (m != NULL) {
@@ -203,12 +204,12 @@ act_return(struct rig *rig, struct queue *q)
     for (; m != NULL && m->until_ms <= rig->now_ms; m = leased_next(m))
         record.over.count += m->fields.durability > 0;
     if (record.over.count > 0)
-        rig_do(rig, &record);
+        rig_apply(rig, &record);
 }
 
-/* What becomes of messages that come back. */
+/* Randomizes the settings for retries, dead letters and message keys. */
 static void
-act_fate(struct rig *rig, const struct queue *q)
+act_settings(struct rig *rig, const struct queue *q)
 {
     struct record record = {.type = RECORD_SETTINGS_SET, .queue = q->number};
     static const struct {
@@ -221,7 +222,7 @@ act_fate(struct rig *rig, const struct queue *q)
                     {SETTING_DEAD_LETTER_QUEUE, 0},
                     {SETTING_KEY_LIMIT, 3},
                     {SETTING_KEY_MODE, KEY_MODE_FAIR + 1}};
-    /* The last one changes only while the queue is empty. */
+    /* The key mode can change only while the queue is empty. */
     uint32_t count = q->counts.messages == 0 ? 7 : 6;
     for (size_t i = 0; i < count; i++) {
         uint64_t below =
@@ -231,7 +232,7 @@ act_fate(struct rig *rig, const struct queue *q)
             rig_random(rig, below) + setting_info(settings[i].id)->min;
     }
     record.settings.count = count;
-    rig_do(rig, &record);
+    rig_apply(rig, &record);
 }
 
 static void
@@ -240,7 +241,7 @@ act_forget(struct rig *rig, struct queue *q)
     struct record record = {.type = RECORD_DEDUPS_FORGET, .queue = q->number};
     record.count = (uint32_t)rig_random(rig, q->dedups.count + 1);
     if (record.count > 0)
-        rig_do(rig, &record);
+        rig_apply(rig, &record);
 }
 
 static void
@@ -252,22 +253,22 @@ act_reason(struct rig *rig, struct queue *q)
         return;
     record.reason =
         (struct record_reason){m->id, slice_of("no stock", 1 + rig_random(rig, 8))};
-    rig_do(rig, &record);
+    rig_apply(rig, &record);
 }
 
 static void
-act_pull(struct rig *rig, struct queue *q)
+act_api(struct rig *rig, struct queue *q)
 {
     act_reason(rig, q);
     uint64_t choice = rig_random(rig, 40);
     if (choice == 0)
-        act_fate(rig, q);
+        act_settings(rig, q);
     else if (choice == 1)
         act_forget(rig, q);
     else if (choice < 25)
         act_lease(rig, q);
     else
-        act_return(rig, q);
+        act_requeue(rig, q);
 }
 
 static void
@@ -285,7 +286,7 @@ act_session(struct rig *rig, struct queue *q)
     if (choice == 0) {
         bool is_close = rig_random(rig, 2) == 0;
         record.type = is_close ? RECORD_SESSION_CLOSE : RECORD_SESSION_END;
-        struct requeue how = rig_returning(rig, q);
+        struct requeue how = rig_requeue(rig, q);
         record.session.order = how.order;
         record.session.dead_order = how.dead_order;
         rig_log(rig, &record);
@@ -328,7 +329,8 @@ act_admin(struct rig *rig, struct queue *q)
     if (record.type == RECORD_SETTINGS_SET)
         record.settings.items[0].value = 1024 + rig_random(rig, 1000);
     if (record.type == RECORD_STATS_ROW) {
-        record.stats.at_secs = rig->now_ms / 1000 * 50; /* many days pass */
+        /* Scale the time so that the rows span many days. */
+        record.stats.at_secs = rig->now_ms / 1000 * 50;
         record.stats.columns[0] = rig_random(rig, 1000);
     }
     if (record.type == RECORD_USAGE_ROW)
@@ -337,10 +339,10 @@ act_admin(struct rig *rig, struct queue *q)
         record.trim_usage = (uint8_t)rig_random(rig, 2);
         record.before_day = rig->now_ms / 1000 * 50 / 86400 - rig_random(rig, 3);
     }
-    rig_do(rig, &record);
+    rig_apply(rig, &record);
 }
 
-/* A key of four, which is new, gets other fields or goes. */
+/* Creates, changes or deletes one of four access keys. */
 static void
 act_access(struct rig *rig)
 {
@@ -350,10 +352,11 @@ act_access(struct rig *rig)
     if (access_find(rig->a, record.access.id) != NULL && rig_random(rig, 2) == 0)
         record.type = RECORD_ACCESS_DELETE;
     record.access.until_ms += rig_random(rig, 1000);
-    rig_do(rig, &record);
+    rig_apply(rig, &record);
 }
 
-/* Queues come and go, and leaders too. */
+/* Changes an access key, creates or deletes a queue, sets the format version, or starts
+ * a leader epoch. */
 static void
 act_rare(struct rig *rig, struct queue *q)
 {
@@ -370,17 +373,18 @@ act_rare(struct rig *rig, struct queue *q)
     } else if (choice == 1 && rig->a->queue_count > 1) {
         record.type = RECORD_QUEUE_DELETE;
         record.queue = q->number;
-        rig_do(rig, &record);
+        rig_apply(rig, &record);
     } else if (choice == 2) {
         record.type = RECORD_FORMAT_VERSION;
         record.format_version = FORMAT_VERSION_CURRENT;
-        rig_do(rig, &record);
+        rig_apply(rig, &record);
     } else {
-        rig_do(rig, &record);
+        rig_apply(rig, &record);
     }
 }
 
-/* Of the durable ones between two ids: what every node finds. */
+/* Counts the durable messages that a bulk operation selects. Every node gets the same
+ * count. */
 static uint32_t
 count_bulk(const struct queue *q, const struct record_bulk *fields)
 {
@@ -396,13 +400,13 @@ count_bulk(const struct queue *q, const struct record_bulk *fields)
 static void
 act_bulk(struct rig *rig, struct queue *q)
 {
-    static const uint8_t places[] = {BULK_STATE_DEAD, BULK_STATE_DEAD,
+    static const uint8_t states[] = {BULK_STATE_DEAD, BULK_STATE_DEAD,
                                      BULK_STATE_WAITING, BULK_STATE_IN_FLIGHT,
                                      BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT};
     struct record record;
     memset(&record, 0, sizeof record);
     struct record_bulk *fields = &record.bulk;
-    fields->states = places[rig_random(rig, 5)];
+    fields->states = states[rig_random(rig, 5)];
     fields->is_redrive = fields->states == BULK_STATE_DEAD && rig_random(rig, 2) == 0;
     record.type = fields->is_redrive ? RECORD_REDRIVE_SOME : RECORD_PURGE;
     record.queue = q->number;
@@ -423,7 +427,7 @@ act_bulk(struct rig *rig, struct queue *q)
         fields->order = q->next_order;
     fields->count = count_bulk(q, fields);
     if (fields->count > 0)
-        rig_do(rig, &record);
+        rig_apply(rig, &record);
 }
 
 void
@@ -435,7 +439,7 @@ rig_act(struct rig *rig)
         return;
     }
     if (rig_random(rig, 4) == 0) {
-        act_pull(rig, q);
+        act_api(rig, q);
         return;
     }
     uint64_t choice = rig_random(rig, 200);
@@ -444,7 +448,7 @@ rig_act(struct rig *rig)
     else if (choice < 120)
         act_assign(rig, q);
     else if (choice < 155)
-        act_held(rig, q);
+        act_settle(rig, q);
     else if (choice < 165)
         act_delete(rig, q);
     else if (choice < 172)

@@ -7,13 +7,13 @@
 Suite *suite_access(void);
 Suite *suite_settings(void);
 Suite *suite_record(void);
-Suite *suite_history(void);
+Suite *suite_stats_history(void);
 Suite *suite_apply(void);
 Suite *suite_epoch(void);
 Suite *suite_model(void);
 Suite *suite_undo_log(void);
 Suite *suite_snapshot(void);
-Suite *suite_snapshot_bad(void);
+Suite *suite_snapshot_invalid(void);
 Suite *suite_salvage(void);
 Suite *suite_format_version(void);
 Suite *suite_msg_history(void);

@@ -1,4 +1,5 @@
-/* Tests of apply() and the verbs, one behaviour each. */
+/* Tests state_apply() and the operations on the replicated state, one behaviour per
+ * test. */
 #include "queue/state.h"
 
 #include "queue/dedup.h"
@@ -23,12 +24,12 @@ setup(void)
 static void
 teardown(void)
 {
-    rig.has_turn = false;
+    rig.is_entry_open = false;
     rig_fini(&rig);
 }
 
 static void
-commit_turn(void)
+commit_entry(void)
 {
     rig_end(&rig);
     rig_commit(&rig, rig.in_flight_count);
@@ -54,7 +55,7 @@ START_TEST(a_published_message_waits_with_its_body_and_key)
     ck_assert_uint_eq(q->counts.memory_bytes, 256 + m->body->size);
     ck_assert_uint_eq(q->counts.durable, 1);
     rig_check(rig.a);
-    commit_turn();
+    commit_entry();
     const struct message *same = queue_message(state_queue(rig.b, 1), &m->id);
     ck_assert(slice_equal(message_body(same), slice_from_text("Hello")));
     ck_assert(slice_equal(message_key(same), message_key(m)));
@@ -78,7 +79,7 @@ START_TEST(an_assigned_message_counts_a_delivery_and_marks_its_session)
 }
 END_TEST
 
-START_TEST(a_dead_letter_leaves_the_messages_and_can_come_back)
+START_TEST(a_dead_letter_leaves_the_queue_and_can_be_redriven)
 {
     struct message *m = rig_publish(&rig, q, 2, "x");
     message_to_dlq(rig.a, m, DEAD_MOVED, 1234);
@@ -100,7 +101,7 @@ START_TEST(a_dead_letter_leaves_the_messages_and_can_come_back)
 }
 END_TEST
 
-START_TEST(the_end_of_a_session_gives_back_durable_ones_first)
+START_TEST(ending_a_session_requeues_durable_messages_first)
 {
     static const uint8_t durabilities[] = {0, 1, 0, 2, 1};
     struct session *x = rig_session(&rig, q, 9);
@@ -135,8 +136,8 @@ START_TEST(orders_of_a_follower_do_not_depend_on_durability_0)
     struct record record = {.type = RECORD_SESSION_END, .queue = q->number};
     record.session.session = x->number;
     record.session.order = q->next_order;
-    rig_do(&rig, &record);
-    commit_turn();
+    rig_apply(&rig, &record);
+    commit_entry();
     const struct queue *other = state_queue(rig.b, 1);
     ck_assert_uint_eq(other->counts.messages, 3);
     ck_assert_uint_le(other->next_order, q->next_order);
@@ -172,7 +173,8 @@ START_TEST(waiting_order_is_ready_time_then_order)
     struct message *m[3];
     for (int i = 0; i < 3; i++)
         m[i] = rig_publish(&rig, q, 1, "x");
-    for (int i = 0; i < 3; i++) /* all ready at one time, the last one first */
+    /* Give all messages the same ready time, in reverse order. */
+    for (int i = 0; i < 3; i++)
         message_assign(rig.a, m[i], rig_session(&rig, q, 1), 5);
     for (int i = 0; i < 3; i++)
         message_release(rig.a, m[i], 100 - (uint64_t)i, 7);
@@ -184,7 +186,7 @@ START_TEST(waiting_order_is_ready_time_then_order)
 }
 END_TEST
 
-START_TEST(dropping_durability_0_takes_it_from_everywhere)
+START_TEST(dropping_durability_0_removes_waiting_and_in_flight_messages)
 {
     struct session *x = rig_session(&rig, q, 9);
     for (int i = 0; i < 9; i++) {
@@ -284,7 +286,7 @@ START_TEST(a_timestamp_that_goes_back_stops_the_node)
 }
 END_TEST
 
-/* The example of man/holdfast-files.5 with a later field. */
+/* The example from man/holdfast-files.5 that has an optional field. */
 static const uint8_t urgent[] = {
     0x01, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x03, 0xe8, 0x70, 0x00, 0x80,
     0x00, 0x00, 0x00, 0x00, 0x00, 0x00, 0x01, 0x07, 0x00, 0x00, 0x00, 0x00, 0x00,
@@ -304,11 +306,11 @@ publish_with(uint8_t priority, uint64_t ready_in_ms)
     publish->fields.received_ms = rig.now_ms;
     publish->fields.delay_secs = (uint32_t)(ready_in_ms / 1000);
     record_publish_set_body(publish, slice_of(NULL, 0), slice_from_text("Hello"));
-    rig_do(&rig, &record);
+    rig_apply(&rig, &record);
     return queue_message(q, &publish->id);
 }
 
-START_TEST(a_later_field_stands_between_the_head_and_the_key)
+START_TEST(an_optional_field_is_encoded_between_the_header_and_the_key)
 {
     struct bytes out = {0};
     struct entry_reader reader;
@@ -331,7 +333,7 @@ START_TEST(a_later_field_stands_between_the_head_and_the_key)
 }
 END_TEST
 
-START_TEST(a_priority_goes_before_time_but_waits_for_nobody)
+START_TEST(priority_precedes_time_but_a_delayed_message_blocks_nothing)
 {
     const struct message *usual = publish_with(8, 0);
     const struct message *last = publish_with(16, 0);
@@ -352,11 +354,11 @@ START_TEST(a_priority_goes_before_time_but_waits_for_nobody)
 }
 END_TEST
 
-/* On a follower: there is no journal that keeps what goes. */
-START_TEST(a_queue_that_knows_too_many_dedupids_forgets_the_oldest)
+/* This runs on the follower, where no undo log retains the removed ids. */
+START_TEST(the_oldest_dedup_id_is_evicted_at_the_limit)
 {
     struct record_publish publish = {.fields = message_fields_default()};
-    commit_turn();
+    commit_entry();
     struct queue *to = state_queue(rig.b, q->number);
     for (uint32_t i = 0; i <= DEDUPS_MAX; i++) {
         publish.id = uuid7_make(1, 0, i);
@@ -371,7 +373,7 @@ START_TEST(a_queue_that_knows_too_many_dedupids_forgets_the_oldest)
 }
 END_TEST
 
-START_TEST(a_broken_invariant_is_told_in_words_and_numbers)
+START_TEST(a_violated_invariant_is_described_with_its_values)
 {
     char fault[STATE_FAULT_BYTES];
     const struct message *m = rig_publish(&rig, q, 1, "x");
@@ -379,11 +381,13 @@ START_TEST(a_broken_invariant_is_told_in_words_and_numbers)
     ck_assert_str_eq(fault, "");
     q->counts.in_flight = 7;
     ck_assert(!state_check(rig.a, fault));
-    ck_assert_ptr_nonnull(strstr(fault, "held messages: the count is 7, there are 0"));
+    ck_assert_ptr_nonnull(strstr(
+        fault, "in-flight messages: the counter is 7, but the actual count is 0"));
     q->counts.in_flight = 0;
     q->next_order = m->order;
     ck_assert(!state_check(rig.a, fault));
-    ck_assert_ptr_nonnull(strstr(fault, "an order that the queue has not given yet"));
+    ck_assert_ptr_nonnull(
+        strstr(fault, "an order that the queue has not yet assigned"));
     q->next_order = m->order + 1;
 }
 END_TEST
@@ -396,15 +400,15 @@ suite_apply(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, a_published_message_waits_with_its_body_and_key);
     tcase_add_test(tc, an_assigned_message_counts_a_delivery_and_marks_its_session);
-    tcase_add_test(tc, a_dead_letter_leaves_the_messages_and_can_come_back);
-    tcase_add_test(tc, the_end_of_a_session_gives_back_durable_ones_first);
-    tcase_add_test(tc, a_later_field_stands_between_the_head_and_the_key);
-    tcase_add_test(tc, a_priority_goes_before_time_but_waits_for_nobody);
-    tcase_add_test(tc, a_broken_invariant_is_told_in_words_and_numbers);
+    tcase_add_test(tc, a_dead_letter_leaves_the_queue_and_can_be_redriven);
+    tcase_add_test(tc, ending_a_session_requeues_durable_messages_first);
+    tcase_add_test(tc, an_optional_field_is_encoded_between_the_header_and_the_key);
+    tcase_add_test(tc, priority_precedes_time_but_a_delayed_message_blocks_nothing);
+    tcase_add_test(tc, a_violated_invariant_is_described_with_its_values);
     tcase_add_test(tc, orders_of_a_follower_do_not_depend_on_durability_0);
     tcase_add_test(tc, a_session_is_found_by_both_its_ids_until_one_is_forgotten);
     tcase_add_test(tc, waiting_order_is_ready_time_then_order);
-    tcase_add_test(tc, dropping_durability_0_takes_it_from_everywhere);
+    tcase_add_test(tc, dropping_durability_0_removes_waiting_and_in_flight_messages);
     tcase_add_test(tc, the_digest_sees_every_replicated_change);
     tcase_add_test_raise_signal(tc, an_ack_of_an_unknown_message_stops_the_node,
                                 SIGABRT);
@@ -419,7 +423,7 @@ suite_apply(void)
     tc = tcase_create("limits");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_set_timeout(tc, 60);
-    tcase_add_test(tc, a_queue_that_knows_too_many_dedupids_forgets_the_oldest);
+    tcase_add_test(tc, the_oldest_dedup_id_is_evicted_at_the_limit);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,4 +1,5 @@
-/* Tests of queue/bulk.h: one record about many messages. */
+/* Tests bulk operations (queue/bulk.h), in which one record purges or redrives many
+ * messages. */
 #include "queue/bulk.h"
 
 #include "rig.h"
@@ -32,9 +33,10 @@ teardown(void)
     rig_fini(&rig);
 }
 
-/* All but the one of durability 0; the nacked ones have even numbers. On a alone. */
+/* Dead-letters all durable messages on the leader only. The even-numbered messages are
+ * nacked. */
 static void
-bury_all(void)
+dead_letter_all(void)
 {
     for (int i = 0; i < MESSAGES; i++) {
         if (i == 4)
@@ -47,13 +49,13 @@ bury_all(void)
 }
 
 static struct record
-bulk_of(enum record_type type, uint8_t places)
+bulk_of(enum record_type type, uint8_t states)
 {
     struct record record;
     memset(&record, 0, sizeof record);
     record.type = type;
     record.queue = q->number;
-    record.bulk.states = places;
+    record.bulk.states = states;
     record.bulk.is_redrive = type == RECORD_REDRIVE_SOME;
     record.bulk.order = q->next_order;
     memset(&record.bulk.last, 0xff, sizeof record.bulk.last);
@@ -61,7 +63,7 @@ bulk_of(enum record_type type, uint8_t places)
 }
 
 static uint32_t
-found(const struct record_bulk *fields)
+count_matches(const struct record_bulk *fields)
 {
     struct bulk_iterator bulk;
     uint32_t count = 0;
@@ -71,9 +73,9 @@ found(const struct record_bulk *fields)
     return count;
 }
 
-START_TEST(a_redrive_puts_them_behind_the_others_in_the_order_of_their_ids)
+START_TEST(a_redrive_appends_messages_in_id_order)
 {
-    bury_all();
+    dead_letter_all();
     struct record record = bulk_of(RECORD_REDRIVE_SOME, BULK_STATE_DEAD);
     record.bulk.count = 9;
     uint64_t first = q->next_order;
@@ -91,46 +93,47 @@ START_TEST(a_redrive_puts_them_behind_the_others_in_the_order_of_their_ids)
 }
 END_TEST
 
-START_TEST(reason_time_key_and_ids_choose)
+START_TEST(filters_select_by_reason_time_key_and_id_range)
 {
-    bury_all();
+    dead_letter_all();
     struct record record = bulk_of(RECORD_REDRIVE_SOME, BULK_STATE_DEAD);
     record.bulk.reasons = 1u << DEAD_NACK;
-    ck_assert_uint_eq(found(&record.bulk), 4);
+    ck_assert_uint_eq(count_matches(&record.bulk), 4);
     record.bulk.before_ms = 10006;
-    ck_assert_uint_eq(found(&record.bulk), 2);
+    ck_assert_uint_eq(count_matches(&record.bulk), 2);
     record.bulk.reasons = 0;
-    ck_assert_uint_eq(found(&record.bulk), 5);
+    ck_assert_uint_eq(count_matches(&record.bulk), 5);
     record.bulk.first = m[1]->id;
-    ck_assert_uint_eq(found(&record.bulk), 4);
+    ck_assert_uint_eq(count_matches(&record.bulk), 4);
     record.bulk.last = m[3]->id;
-    ck_assert_uint_eq(found(&record.bulk), 3);
+    ck_assert_uint_eq(count_matches(&record.bulk), 3);
     record.bulk.key = slice_from_text("other");
-    ck_assert_uint_eq(found(&record.bulk), 0);
+    ck_assert_uint_eq(count_matches(&record.bulk), 0);
 }
 END_TEST
 
-START_TEST(a_damaged_one_is_not_redriven)
+START_TEST(a_corrupt_message_is_not_redriven)
 {
-    bury_all();
+    dead_letter_all();
     m[2]->is_damaged = true;
     struct record record = bulk_of(RECORD_REDRIVE_SOME, BULK_STATE_DEAD);
-    ck_assert_uint_eq(found(&record.bulk), 8);
+    ck_assert_uint_eq(count_matches(&record.bulk), 8);
     record = bulk_of(RECORD_PURGE, BULK_STATE_DEAD);
-    ck_assert_uint_eq(found(&record.bulk), 9);
+    ck_assert_uint_eq(count_matches(&record.bulk), 9);
     m[2]->is_damaged = false;
 }
 END_TEST
 
-START_TEST(a_purge_takes_the_places_it_names_and_followers_agree)
+START_TEST(a_purge_removes_the_selected_states_on_every_node)
 {
     struct session *x = rig_session(&rig, q, 5);
     rig_assign(&rig, m[0], x);
     rig_assign(&rig, m[1], x);
     struct record record = bulk_of(RECORD_PURGE, BULK_STATE_WAITING);
-    record.bulk.count = 7; /* durable ones */
-    rig_do(&rig, &record);
-    ck_assert_uint_eq(q->counts.messages, 3); /* held, and the one of durability 0 */
+    record.bulk.count = 7; /* Only durable messages count. */
+    rig_apply(&rig, &record);
+    /* Two are in flight, and one has durability 0. */
+    ck_assert_uint_eq(q->counts.messages, 3);
     rig_end(&rig);
     rig_commit(&rig, 1);
     ck_assert_uint_eq(state_digest(rig.a), state_digest(rig.b));
@@ -138,7 +141,7 @@ START_TEST(a_purge_takes_the_places_it_names_and_followers_agree)
     uint64_t before = state_digest(rig.a);
     record = bulk_of(RECORD_PURGE, BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT);
     record.bulk.count = 2;
-    rig_do(&rig, &record);
+    rig_apply(&rig, &record);
     ck_assert_uint_eq(x->unacked_count, 0);
     rig_rollback(&rig);
     ck_assert_uint_eq(state_digest(rig.a), before);
@@ -147,17 +150,17 @@ START_TEST(a_purge_takes_the_places_it_names_and_followers_agree)
 }
 END_TEST
 
-START_TEST(a_node_that_finds_others_stops)
+START_TEST(a_count_mismatch_stops_the_node)
 {
     quiet();
-    bury_all();
+    dead_letter_all();
     struct record record = bulk_of(RECORD_REDRIVE_SOME, BULK_STATE_DEAD);
     record.bulk.count = 8;
     state_apply_record(rig.a, &record, 20000);
 }
 END_TEST
 
-/* A sweep with one byte of its fields changed. */
+/* Decodes a bulk record in which one byte of the fields is replaced. */
 static enum status
 read_bulk_with(enum record_type type, size_t offset, uint8_t value)
 {
@@ -173,7 +176,7 @@ read_bulk_with(enum record_type type, size_t offset, uint8_t value)
     return status;
 }
 
-START_TEST(a_bulk_that_no_leader_writes_is_refused)
+START_TEST(an_invalid_bulk_record_is_rejected)
 {
     ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 40, BULK_STATE_DEAD), ST_OK);
     ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 40, 0), ST_CORRUPT);
@@ -195,15 +198,15 @@ END_TEST
 Suite *
 suite_bulk(void)
 {
-    Suite *suite = suite_create("sweep");
-    TCase *tc = tcase_create("sweep");
+    Suite *suite = suite_create("bulk");
+    TCase *tc = tcase_create("bulk");
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, a_redrive_puts_them_behind_the_others_in_the_order_of_their_ids);
-    tcase_add_test(tc, reason_time_key_and_ids_choose);
-    tcase_add_test(tc, a_damaged_one_is_not_redriven);
-    tcase_add_test(tc, a_purge_takes_the_places_it_names_and_followers_agree);
-    tcase_add_test_raise_signal(tc, a_node_that_finds_others_stops, 6);
-    tcase_add_test(tc, a_bulk_that_no_leader_writes_is_refused);
+    tcase_add_test(tc, a_redrive_appends_messages_in_id_order);
+    tcase_add_test(tc, filters_select_by_reason_time_key_and_id_range);
+    tcase_add_test(tc, a_corrupt_message_is_not_redriven);
+    tcase_add_test(tc, a_purge_removes_the_selected_states_on_every_node);
+    tcase_add_test_raise_signal(tc, a_count_mismatch_stops_the_node, 6);
+    tcase_add_test(tc, an_invalid_bulk_record_is_rejected);
     suite_add_tcase(suite, tc);
     return suite;
 }

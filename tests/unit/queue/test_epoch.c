@@ -1,4 +1,5 @@
-/* Tests of the EPOCH record: what a new leader does with sessions. */
+/* Tests the effect of the EPOCH record on consumer sessions and on messages of
+ * durability 0. */
 #include "queue/state.h"
 
 #include "base/crc32c.h"
@@ -13,17 +14,17 @@ setup(void)
 {
     rig_init(&rig, 11);
     rig_begin(&rig);
-    q = rig_queue(&rig, "q", 2); /* max-tasks 2 */
+    q = rig_queue(&rig, "q", 2); /* max-tasks is 2. */
 }
 
 static void
 teardown(void)
 {
-    rig.has_turn = false;
+    rig.is_entry_open = false;
     rig_fini(&rig);
 }
 
-/* What was done so far becomes one entry, the epoch the next one. */
+/* Closes the open entry, adds an entry with an EPOCH record, and commits both. */
 static void
 epoch(uint64_t leader)
 {
@@ -31,7 +32,7 @@ epoch(uint64_t leader)
     rig.now_ms += 1000;
     rig_begin(&rig);
     struct record record = {.type = RECORD_EPOCH, .leader = leader};
-    rig_do(&rig, &record);
+    rig_apply(&rig, &record);
     rig_end(&rig);
     rig_commit(&rig, rig.in_flight_count);
     rig_begin(&rig);
@@ -53,7 +54,7 @@ session_that_received(void)
     struct session *x = rig_session(&rig, q, 5);
     struct record record = {.type = RECORD_SESSION_RECEIVED, .queue = q->number};
     record.session.session = x->number;
-    rig_do(&rig, &record);
+    rig_apply(&rig, &record);
     return x;
 }
 
@@ -68,7 +69,7 @@ START_TEST(the_leader_and_the_last_timestamp_before_it_are_kept)
 }
 END_TEST
 
-START_TEST(a_session_that_holds_a_message_is_saved_even_over_max_tasks)
+START_TEST(a_session_with_a_message_in_flight_is_saved_even_over_max_tasks)
 {
     for (int i = 0; i < 4; i++)
         session_with(1);
@@ -82,7 +83,7 @@ START_TEST(a_session_that_holds_a_message_is_saved_even_over_max_tasks)
 }
 END_TEST
 
-START_TEST(a_session_that_holds_nothing_is_saved_too)
+START_TEST(an_idle_session_is_saved_too)
 {
     struct session *received = session_that_received();
     struct session *idle = rig_session(&rig, q, 5);
@@ -109,7 +110,7 @@ START_TEST(the_timeout_of_a_saved_session_restarts)
     struct session *x = session_that_received();
     struct record record = {.type = RECORD_SESSION_SAVE, .queue = q->number};
     record.session.session = x->number;
-    rig_do(&rig, &record);
+    rig_apply(&rig, &record);
     uint64_t saved_ms = x->saved_ms;
     session_that_received();
     session_that_received();
@@ -129,11 +130,11 @@ START_TEST(a_forgotten_id_is_accepted_again)
     struct uuid first = x->id;
     struct record record = {.type = RECORD_SESSION_SAVE, .queue = q->number};
     record.session.session = x->number;
-    rig_do(&rig, &record);
+    rig_apply(&rig, &record);
     record.type = RECORD_SESSION_RESUME;
     record.session.id = rig_id(&rig);
     record.session.capacity = 5;
-    rig_do(&rig, &record);
+    rig_apply(&rig, &record);
     session_forget_prev(x);
     ck_assert_ptr_null(queue_session(q, &first));
     epoch(1);
@@ -141,9 +142,10 @@ START_TEST(a_forgotten_id_is_accepted_again)
 }
 END_TEST
 
-/* A leader's last words: two messages of durability 0, one of them held. */
+/* Commits the entry of a leadership transfer, with two messages of durability 0, one of
+ * which is in flight. */
 static void
-pass_on(struct session *x)
+transfer_volatile(struct session *x)
 {
     for (int i = 0; i < 2; i++) {
         struct record record = {.type = RECORD_PUBLISH, .queue = q->number};
@@ -167,28 +169,28 @@ pass_on(struct session *x)
     rig_begin(&rig);
 }
 
-START_TEST(what_was_passed_on_stays_for_the_next_epoch_when_it_is_ones_own)
+START_TEST(transferred_messages_survive_the_epoch_only_on_the_new_leader)
 {
-    static const bool is_heir[] = {true, false};
-    pass_on(session_with(1));
+    static const bool is_new_leader[] = {true, false};
+    transfer_volatile(session_with(1));
     const struct queue *other = state_queue(rig.b, q->number);
     ck_assert_uint_eq(other->counts.messages, 3);
     ck_assert_uint_eq(other->counts.in_flight, 2);
     ck_assert_uint_eq(state_digest(rig.a), state_digest(rig.b));
-    if (is_heir[_i])
-        state_inherit(rig.b);
+    if (is_new_leader[_i])
+        state_accept_transfer(rig.b);
     epoch(2);
-    ck_assert_uint_eq(other->counts.messages, is_heir[_i] ? 3 : 1);
-    ck_assert_uint_eq(other->counts.in_flight, is_heir[_i] ? 2 : 1);
-    epoch(3); /* only a leader may have them now, and that is not this one */
+    ck_assert_uint_eq(other->counts.messages, is_new_leader[_i] ? 3 : 1);
+    ck_assert_uint_eq(other->counts.in_flight, is_new_leader[_i] ? 2 : 1);
+    epoch(3); /* Only the leader may keep the messages now. */
     state_drop_volatile(rig.b);
 }
 END_TEST
 
-START_TEST(what_was_passed_on_goes_with_any_other_record)
+START_TEST(any_other_record_drops_transferred_messages)
 {
     struct session *x = session_with(1);
-    pass_on(x);
+    transfer_volatile(x);
     const struct queue *other = state_queue(rig.b, q->number);
     ck_assert_uint_eq(other->counts.messages, 3);
     struct record record = {.type = RECORD_NOOP};
@@ -197,13 +199,13 @@ START_TEST(what_was_passed_on_goes_with_any_other_record)
     rig_commit(&rig, rig.in_flight_count);
     rig_begin(&rig);
     ck_assert_uint_eq(other->counts.messages, 1);
-    state_inherit(rig.b);
+    state_accept_transfer(rig.b);
     epoch(2);
     ck_assert_uint_eq(other->counts.messages, 1);
 }
 END_TEST
 
-START_TEST(an_epoch_is_taken_back)
+START_TEST(an_epoch_can_be_rolled_back)
 {
     session_with(1);
     rig_session(&rig, q, 5);
@@ -211,7 +213,7 @@ START_TEST(an_epoch_is_taken_back)
     rig_commit(&rig, 1);
     rig_begin(&rig);
     struct record record = {.type = RECORD_EPOCH, .leader = 9};
-    rig_do(&rig, &record);
+    rig_apply(&rig, &record);
     ck_assert_uint_eq(q->counts.saved_sessions, 2);
     rig_rollback(&rig);
     ck_assert_uint_eq(q->counts.saved_sessions, 0);
@@ -228,15 +230,15 @@ suite_epoch(void)
     TCase *tc = tcase_create("epoch");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, the_leader_and_the_last_timestamp_before_it_are_kept);
-    tcase_add_test(tc, a_session_that_holds_a_message_is_saved_even_over_max_tasks);
-    tcase_add_test(tc, a_session_that_holds_nothing_is_saved_too);
+    tcase_add_test(tc, a_session_with_a_message_in_flight_is_saved_even_over_max_tasks);
+    tcase_add_test(tc, an_idle_session_is_saved_too);
     tcase_add_test(tc, the_leaders_messages_of_durability_0_stay_in_flight);
     tcase_add_test(tc, the_timeout_of_a_saved_session_restarts);
     tcase_add_test(tc, a_forgotten_id_is_accepted_again);
     tcase_add_loop_test(
-        tc, what_was_passed_on_stays_for_the_next_epoch_when_it_is_ones_own, 0, 2);
-    tcase_add_test(tc, what_was_passed_on_goes_with_any_other_record);
-    tcase_add_test(tc, an_epoch_is_taken_back);
+        tc, transferred_messages_survive_the_epoch_only_on_the_new_leader, 0, 2);
+    tcase_add_test(tc, any_other_record_drops_transferred_messages);
+    tcase_add_test(tc, an_epoch_can_be_rolled_back);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -11,7 +11,7 @@ raise_version(struct rig *rig, uint32_t version)
 {
     struct record record = {.type = RECORD_FORMAT_VERSION, .format_version = version};
     rig_begin(rig);
-    rig_do(rig, &record);
+    rig_apply(rig, &record);
     rig_end(rig);
 }
 
@@ -34,7 +34,8 @@ load(const struct bytes *snapshot, struct state **ret_state)
     struct snapshot_loader *l = snapshot_loader_new();
     enum status st = snapshot_loader_feed(l, slice_of(snapshot->data, snapshot->size));
     if (st == ST_VERSION)
-        ck_assert_ptr_nonnull(strstr(snapshot_loader_needs(l), "newer version"));
+        ck_assert_ptr_nonnull(
+            strstr(snapshot_loader_version_error(l), "newer version"));
     return snapshot_loader_finish(l, ret_state);
 }
 
@@ -80,7 +81,8 @@ START_TEST(a_snapshot_is_loaded_only_if_its_version_is_supported)
     put_u16(version, 0);
     ck_assert_int_eq(load(&snapshot, &loaded), ST_CORRUPT);
     put_u16(version, 1);
-    memcpy(snapshot.data, "HFIMAGE1", SNAPSHOT_MAGIC_BYTES); /* the pre-release magic */
+    /* The pre-release magic. */
+    memcpy(snapshot.data, "HFIMAGE1", SNAPSHOT_MAGIC_BYTES);
     ck_assert_int_eq(load(&snapshot, &loaded), ST_CORRUPT);
     bytes_fini(&snapshot);
     rig_fini(&rig);

@@ -1,4 +1,5 @@
-/* Tests of queue/message_history.h: what is noted about a message, and what it costs. */
+/* Tests which events a message's history records (queue/message_history.h) and how much
+ * memory it uses. */
 #include "queue/message_history.h"
 
 #include "base/mem.h"
@@ -7,7 +8,7 @@
 
 static struct rig rig;
 static struct queue *q;
-static uint64_t step_ms; /* a message is held so long */
+static uint64_t step_ms; /* The time for which a message stays in flight. */
 
 static void
 setup(void)
@@ -27,9 +28,9 @@ teardown(void)
     rig_fini(&rig);
 }
 
-/* Given to a session that ends. */
+/* Delivers the message to a session and then ends the session. */
 static void
-give_and_return(struct message *m)
+deliver_and_requeue(struct message *m)
 {
     struct session *x = rig_session(&rig, q, 5);
     rig_assign(&rig, m, x);
@@ -37,10 +38,10 @@ give_and_return(struct message *m)
     struct record record = {.type = RECORD_SESSION_END, .queue = q->number};
     record.session.session = x->number;
     record.session.order = q->next_order;
-    rig_do(&rig, &record);
+    rig_apply(&rig, &record);
 }
 
-START_TEST(what_is_published_delivered_and_acknowledged_has_none)
+START_TEST(a_first_delivery_allocates_no_history)
 {
     struct session *x = rig_session(&rig, q, 5);
     struct message *m = rig_publish(&rig, q, 2, "x");
@@ -49,12 +50,12 @@ START_TEST(what_is_published_delivered_and_acknowledged_has_none)
 }
 END_TEST
 
-START_TEST(events_are_noted_from_the_first_return_on)
+START_TEST(events_are_recorded_from_the_first_requeue)
 {
     struct message *m = rig_publish(&rig, q, 2, "x");
     uint64_t begin_ms = rig.now_ms;
-    give_and_return(m);
-    give_and_return(m);
+    deliver_and_requeue(m);
+    deliver_and_requeue(m);
     message_to_dlq(rig.a, m, DEAD_MOVED, begin_ms + 3000);
     message_release(rig.a, m, q->next_order, begin_ms + 4000);
     static const uint8_t kinds[] = {MSG_HISTORY_ENDED, MSG_HISTORY_DELIVERED,
@@ -76,7 +77,7 @@ START_TEST(events_are_noted_from_the_first_return_on)
 }
 END_TEST
 
-START_TEST(why_a_session_ended_is_told_apart)
+START_TEST(the_reasons_for_ending_a_delivery_are_distinguished)
 {
     struct message *m = rig_publish(&rig, q, 1, "x");
     struct session *x = rig_session(&rig, q, 5);
@@ -98,12 +99,12 @@ START_TEST(why_a_session_ended_is_told_apart)
 }
 END_TEST
 
-START_TEST(the_first_and_the_last_events_stay)
+START_TEST(the_first_and_the_last_events_are_retained)
 {
     struct message *m = rig_publish(&rig, q, 1, "x");
     uint64_t begin_ms = rig.now_ms;
     for (int i = 0; i < 20; i++)
-        give_and_return(m); /* 39 events */
+        deliver_and_requeue(m); /* 39 events */
     ck_assert_uint_eq(m->history->count, MSG_HISTORY_MAX);
     ck_assert_uint_eq(m->history->dropped, 39 - MSG_HISTORY_MAX);
     ck_assert_uint_eq(m->history->events[0].at_ms, begin_ms + 1000);
@@ -114,19 +115,19 @@ START_TEST(the_first_and_the_last_events_stay)
 }
 END_TEST
 
-START_TEST(a_rollback_takes_events_back_one_by_one)
+START_TEST(a_rollback_removes_uncommitted_events)
 {
-    step_ms = 0; /* an entry has one stamp */
+    step_ms = 0; /* An entry has only one timestamp. */
     struct message *m = rig_publish(&rig, q, 1, "x");
     for (int i = 0; i < _i; i++)
-        give_and_return(m);
+        deliver_and_requeue(m);
     rig_end(&rig);
     rig_commit(&rig, 1);
     uint64_t before = state_digest(rig.a);
     ck_assert_uint_eq(before, state_digest(rig.b));
     rig_begin(&rig);
     for (int i = 0; i < 12; i++)
-        give_and_return(m);
+        deliver_and_requeue(m);
     ck_assert_uint_ne(state_digest(rig.a), before);
     rig_rollback(&rig);
     ck_assert_uint_eq(state_digest(rig.a), before);
@@ -145,7 +146,7 @@ START_TEST(a_message_of_durability_0_has_no_history)
 }
 END_TEST
 
-START_TEST(a_restored_msg_history_takes_the_room_of_its_events)
+START_TEST(a_decoded_history_has_the_original_capacity)
 {
     struct bytes out = {0};
     struct message *m = rig_publish(&rig, q, 1, "x");
@@ -166,16 +167,16 @@ END_TEST
 Suite *
 suite_msg_history(void)
 {
-    Suite *suite = suite_create("trail");
-    TCase *tc = tcase_create("trail");
+    Suite *suite = suite_create("message_history");
+    TCase *tc = tcase_create("message_history");
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, what_is_published_delivered_and_acknowledged_has_none);
-    tcase_add_test(tc, events_are_noted_from_the_first_return_on);
-    tcase_add_test(tc, why_a_session_ended_is_told_apart);
-    tcase_add_test(tc, the_first_and_the_last_events_stay);
-    tcase_add_loop_test(tc, a_rollback_takes_events_back_one_by_one, 0, 20);
+    tcase_add_test(tc, a_first_delivery_allocates_no_history);
+    tcase_add_test(tc, events_are_recorded_from_the_first_requeue);
+    tcase_add_test(tc, the_reasons_for_ending_a_delivery_are_distinguished);
+    tcase_add_test(tc, the_first_and_the_last_events_are_retained);
+    tcase_add_loop_test(tc, a_rollback_removes_uncommitted_events, 0, 20);
     tcase_add_test(tc, a_message_of_durability_0_has_no_history);
-    tcase_add_test(tc, a_restored_msg_history_takes_the_room_of_its_events);
+    tcase_add_test(tc, a_decoded_history_has_the_original_capacity);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,5 +1,6 @@
-/* The state against a naive model: arrays, walked. The model knows the rules of the
- * manual; the state must agree on who has what, and in which order. */
+/* Compares the state with a naive model that scans arrays. The model follows the rules
+ * of the base protocol. Both must agree on the consumer of each message and on the
+ * order of the messages. */
 #include "queue/state.h"
 
 #include "rig.h"
@@ -13,11 +14,11 @@
 
 struct model_message {
     struct uuid id;
-    enum message_state place;
+    enum message_state state;
     uint64_t ready_ms;
     uint64_t order;
     uint64_t consumer;
-    uint64_t held_at; /* when it was given, in steps */
+    uint64_t assigned_at; /* The step in which the message was assigned. */
     uint32_t deliveries;
     size_t size_bytes;
 };
@@ -41,23 +42,23 @@ by_waiting(const void *a, const void *b)
 }
 
 static int
-by_held(const void *a, const void *b)
+by_assignment(const void *a, const void *b)
 {
     const struct model_message *x = a;
     const struct model_message *y = b;
-    return (x->held_at > y->held_at) - (x->held_at < y->held_at);
+    return (x->assigned_at > y->assigned_at) - (x->assigned_at < y->assigned_at);
 }
 
 static size_t
 select_messages(const struct model *model,
-                enum message_state place,
+                enum message_state state,
                 uint64_t consumer,
                 struct model_message *out)
 {
     size_t count = 0;
     for (size_t i = 0; i < model->message_count; i++) {
         const struct model_message *m = &model->messages[i];
-        if (m->place == place && m->consumer == consumer)
+        if (m->state == state && m->consumer == consumer)
             out[count++] = *m;
     }
     return count;
@@ -70,7 +71,7 @@ compare_session(const struct model *model, const struct queue *q, uint64_t numbe
     const struct session *x = queue_session_by_number(q, number);
     ck_assert_ptr_nonnull(x);
     size_t count = select_messages(model, MESSAGE_UNACKED, number, expected);
-    qsort(expected, count, sizeof expected[0], by_held);
+    qsort(expected, count, sizeof expected[0], by_assignment);
     ck_assert_uint_eq(x->unacked_count, count);
     size_t i = 0;
     LIST_FOREACH (node, &x->unacked) {
@@ -102,20 +103,20 @@ compare(const struct model *model, const struct state *s, const struct queue *q)
                       select_messages(model, MESSAGE_DEAD, 0, expected));
     uint64_t memory_bytes = 0;
     for (i = 0; i < model->message_count; i++)
-        if (model->messages[i].place != MESSAGE_NONE)
+        if (model->messages[i].state != MESSAGE_NONE)
             memory_bytes += model->messages[i].size_bytes + 256;
     ck_assert_uint_eq(q->counts.memory_bytes, memory_bytes);
     rig_check(s);
 }
 
-/* Any message in a place; NULL when the few tries find none. */
+/* Returns a random message in the given state, or NULL if a few attempts find none. */
 static struct model_message *
-pick(struct rig *rig, struct model *model, enum message_state place)
+pick(struct rig *rig, struct model *model, enum message_state state)
 {
     for (int tries = 0; tries < 20 && model->message_count > 0; tries++) {
         struct model_message *m =
             &model->messages[rig_random(rig, model->message_count)];
-        if (m->place == place)
+        if (m->state == state)
             return m;
     }
     return NULL;
@@ -130,7 +131,7 @@ step_publish(struct rig *rig, struct model *model, struct queue *q)
     const struct message *m = rig_publish(rig, q, durability, "some body");
     model->messages[model->message_count++] = (struct model_message){
         .id = m->id,
-        .place = MESSAGE_WAITING,
+        .state = MESSAGE_WAITING,
         .ready_ms = rig->now_ms + 1000ull * m->fields.delay_secs,
         .order = m->order,
         .size_bytes = 9u + m->fields.key_size + m->fields.attributes_size,
@@ -145,9 +146,9 @@ step_assign(struct rig *rig, struct model *model, struct queue *q)
         return;
     uint64_t number = model->sessions[rig_random(rig, model->session_count)];
     rig_assign(rig, queue_message(q, &m->id), queue_session_by_number(q, number));
-    m->place = MESSAGE_UNACKED;
+    m->state = MESSAGE_UNACKED;
     m->consumer = number;
-    m->held_at = model->step;
+    m->assigned_at = model->step;
     m->deliveries++;
 }
 
@@ -160,42 +161,42 @@ step_leave(struct rig *rig, struct model *model, struct queue *q)
         return;
     struct message *real = queue_message(q, &m->id);
     uint64_t choice = rig_random(rig, 3);
-    if (choice == 0 && m->place != MESSAGE_DEAD && real->fields.durability > 0) {
+    if (choice == 0 && m->state != MESSAGE_DEAD && real->fields.durability > 0) {
         message_to_dlq(rig->a, real, DEAD_NACK, rig->now_ms);
-        m->place = MESSAGE_DEAD;
-    } else if (choice == 1 && m->place != MESSAGE_WAITING) {
-        if (m->place == MESSAGE_DEAD)
+        m->state = MESSAGE_DEAD;
+    } else if (choice == 1 && m->state != MESSAGE_WAITING) {
+        if (m->state == MESSAGE_DEAD)
             m->deliveries = 0;
         m->order = q->next_order;
         m->ready_ms = rig->now_ms;
         message_release(rig->a, real, m->order, rig->now_ms);
-        m->place = MESSAGE_WAITING;
+        m->state = MESSAGE_WAITING;
     } else {
         message_remove(rig->a, real);
-        m->place = MESSAGE_NONE;
+        m->state = MESSAGE_NONE;
     }
     m->consumer = 0;
 }
 
-/* The end of a session: durable ones first, as on every node. */
+/* Ends a session. Durable messages are requeued first, as on every node. */
 static void
 step_end(struct rig *rig, struct model *model, struct queue *q)
 {
-    static struct model_message held[MESSAGES_MAX];
+    static struct model_message unacked[MESSAGES_MAX];
     size_t at = rig_random(rig, model->session_count);
     uint64_t number = model->sessions[at];
     uint64_t order = q->next_order;
-    size_t count = select_messages(model, MESSAGE_UNACKED, number, held);
-    qsort(held, count, sizeof held[0], by_held);
+    size_t count = select_messages(model, MESSAGE_UNACKED, number, unacked);
+    qsort(unacked, count, sizeof unacked[0], by_assignment);
     for (int round = 0; round < 2; round++)
         for (size_t i = 0; i < count; i++) {
-            bool is_durable = queue_message(q, &held[i].id)->fields.durability > 0;
+            bool is_durable = queue_message(q, &unacked[i].id)->fields.durability > 0;
             for (size_t j = 0; is_durable == (round == 0) && j < model->message_count;
                  j++)
-                if (uuid_compare(&model->messages[j].id, &held[i].id) == 0) {
+                if (uuid_compare(&model->messages[j].id, &unacked[i].id) == 0) {
                     model->messages[j].order = order++;
                     model->messages[j].ready_ms = rig->now_ms;
-                    model->messages[j].place = MESSAGE_WAITING;
+                    model->messages[j].state = MESSAGE_WAITING;
                     model->messages[j].consumer = 0;
                 }
         }
@@ -210,7 +211,7 @@ START_TEST(the_state_agrees_with_a_naive_model)
     struct rig rig;
     memset(&model, 0, sizeof model);
     rig_init(&rig, (uint64_t)_i + 500);
-    rig.a->undo_log = NULL; /* as on a follower: gone is freed */
+    rig.a->undo_log = NULL; /* Free removed objects immediately, as a follower does. */
     rig_begin(&rig);
     struct queue *q = rig_queue(&rig, "q", 10);
     /* The rig picks a random key mode, but the model has the order of a plain queue. */
@@ -218,7 +219,7 @@ START_TEST(the_state_agrees_with_a_naive_model)
     plain.settings.count = 1;
     plain.settings.items[0].id = SETTING_KEY_MODE;
     plain.settings.items[0].value = KEY_MODE_NONE;
-    rig_do(&rig, &plain);
+    rig_apply(&rig, &plain);
     for (model.step = 0; model.step < 1500; model.step++) {
         uint64_t choice = rig_random(&rig, 100);
         rig.now_ms += rig_random(&rig, 2);
@@ -235,7 +236,7 @@ START_TEST(the_state_agrees_with_a_naive_model)
         if (model.step % 10 == 0)
             compare(&model, rig.a, q);
     }
-    rig.has_turn = false;
+    rig.is_entry_open = false;
     rig_fini(&rig);
 }
 END_TEST

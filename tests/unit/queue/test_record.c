@@ -1,4 +1,5 @@
-/* Tests of queue/record.h: what is written is read, and nothing else is. */
+/* Tests that every record (queue/record.h) survives encoding and decoding, and that
+ * invalid input is rejected. */
 #include "queue/record.h"
 
 #include "base/crc32c.h"
@@ -14,7 +15,7 @@
 /* The example of man/holdfast-files.5: an entry with one publish, to be synced. */
 static const char example[] = "01010000"         /* sync, version, zero */
                               "01000000"         /* records */
-                              "7b28f129a2010000" /* stamp */
+                              "7b28f129a2010000" /* timestamp */
                               "07"               /* publish */
                               "40000000"         /* size */
                               "09000000"         /* queue */
@@ -28,7 +29,7 @@ static const char example[] = "01010000"         /* sync, version, zero */
                               "00"                               /* zero */
                               "05000000"                         /* body size */
                               "1b0ed981"                         /* body CRC */
-                              "62387276"                         /* head CRC */
+                              "62387276"                         /* header CRC */
                               "6b2d31"                           /* key */
                               "48656c6c6f";                      /* body */
 
@@ -47,7 +48,7 @@ slice_of_bytes(const struct bytes *b)
     return slice_of(b->data, b->size);
 }
 
-/* Reads the whole entry; the status that ended it. */
+/* Decodes all records of the entry and returns the final status. */
 static enum status
 read_all(struct slice entry, uint32_t *ret_count)
 {
@@ -62,7 +63,7 @@ read_all(struct slice entry, uint32_t *ret_count)
     return status;
 }
 
-START_TEST(every_type_comes_back_as_it_was)
+START_TEST(every_record_type_round_trips)
 {
     if (!rig_is_type(_i))
         return;
@@ -91,7 +92,7 @@ START_TEST(every_type_comes_back_as_it_was)
 }
 END_TEST
 
-START_TEST(the_fields_of_a_publish_come_back)
+START_TEST(the_fields_of_a_publish_round_trip)
 {
     struct bytes out = {0};
     struct entry_reader reader;
@@ -114,7 +115,7 @@ START_TEST(the_fields_of_a_publish_come_back)
 }
 END_TEST
 
-START_TEST(the_example_of_the_man_page_is_what_is_written)
+START_TEST(the_encoding_matches_the_man_page_example)
 {
     char hex[sizeof example];
     struct bytes out = {0};
@@ -137,7 +138,7 @@ START_TEST(every_truncation_is_refused)
     encode_sample(&out, (enum record_type)_i);
     ck_assert_int_eq(read_all(slice_of_bytes(&out), &count), ST_NOTFOUND);
     for (size_t size = 0; size < out.size; size++) {
-        uint8_t *copy = malloc(size + 1); /* exact, for the address sanitizer */
+        uint8_t *copy = malloc(size + 1); /* A tight allocation for AddressSanitizer. */
         memcpy(copy, out.data, size);
         ck_assert_int_eq(read_all(slice_of(copy, size), &count), ST_CORRUPT);
         ck_assert_uint_eq(count, 0);
@@ -168,7 +169,7 @@ START_TEST(flipped_bits_never_crash)
 }
 END_TEST
 
-START_TEST(a_flip_in_the_head_of_a_publish_is_found_and_one_in_its_body_named)
+START_TEST(a_publish_distinguishes_header_and_body_corruption)
 {
     struct bytes out = {0};
     encode_sample(&out, RECORD_PUBLISH);
@@ -203,7 +204,7 @@ START_TEST(the_reserved_bytes_of_an_entry_must_be_zero)
 }
 END_TEST
 
-START_TEST(unknown_versions_and_types_are_refused_as_such)
+START_TEST(unknown_versions_and_types_are_version_errors)
 {
     struct bytes out = {0};
     uint32_t count;
@@ -220,7 +221,8 @@ START_TEST(unknown_versions_and_types_are_refused_as_such)
 }
 END_TEST
 
-/* A publish whose head is whole but which says what no leader says. */
+/* Decodes a publish in which one byte is replaced and the header checksum is
+ * corrected. */
 static enum status
 read_publish_with(size_t offset, uint8_t value)
 {
@@ -235,9 +237,9 @@ read_publish_with(size_t offset, uint8_t value)
     return status;
 }
 
-/* A field of a later program, once as a number and once as a block of three bytes: the
- * key is taken for it. */
-START_TEST(a_field_of_a_newer_program_is_refused_as_such)
+/* The test writes an unknown optional field in place of the message key, once as a
+ * number and once as a block of three bytes. */
+START_TEST(an_unknown_optional_field_is_a_version_error)
 {
     static const char *const fields[] = {"\x7f\x05", "\xff\x03"
                                                      "abc"};
@@ -251,8 +253,8 @@ START_TEST(a_field_of_a_newer_program_is_refused_as_such)
         entry_begin(&out, 5);
         entry_add(&out, &record);
         uint8_t *header = out.data + ENTRY_HEADER_BYTES + 5;
-        header[42] = 0; /* size of the key */
-        header[43] = 1; /* later fields */
+        header[42] = 0; /* key size */
+        header[43] = 1; /* optional fields */
         ck_assert_int_eq(read_all(slice_of_bytes(&out), &count), ST_CORRUPT);
         put_u32(header + 52, crc32c(crc32c(0, header, 52), header + 56, sizes[i]));
         ck_assert_int_eq(read_all(slice_of_bytes(&out), &count), ST_VERSION);
@@ -263,10 +265,10 @@ END_TEST
 
 START_TEST(values_out_of_range_are_refused)
 {
-    ck_assert_int_eq(read_publish_with(40, 2), ST_NOTFOUND); /* type binary: fine */
+    ck_assert_int_eq(read_publish_with(40, 2), ST_NOTFOUND); /* binary type: valid */
     ck_assert_int_eq(read_publish_with(40, 0), ST_CORRUPT);  /* type */
     ck_assert_int_eq(read_publish_with(40, 4), ST_CORRUPT);
-    ck_assert_int_eq(read_publish_with(41, 0), ST_NOTFOUND);  /* passed on: fine */
+    ck_assert_int_eq(read_publish_with(41, 0), ST_NOTFOUND);  /* durability 0: valid */
     ck_assert_int_eq(read_publish_with(41, 3), ST_CORRUPT);   /* durability */
     ck_assert_int_eq(read_publish_with(39, 255), ST_CORRUPT); /* delay over a century */
     ck_assert_int_eq(read_publish_with(27, 0x40), ST_CORRUPT); /* order over 2^62 */
@@ -276,8 +278,8 @@ START_TEST(values_out_of_range_are_refused)
 }
 END_TEST
 
-/* The state keeps the number after it. */
-START_TEST(the_highest_queue_number_is_refused_for_a_new_queue)
+/* The state stores the next queue id, which would overflow. */
+START_TEST(the_highest_queue_id_is_rejected_for_a_new_queue)
 {
     for (uint32_t number = UINT32_MAX - 1; number != 0; number++) {
         struct record record = rig_sample(RECORD_QUEUE_CREATE);
@@ -357,20 +359,19 @@ suite_record(void)
 {
     Suite *suite = suite_create("record");
     TCase *tc = tcase_create("record");
-    tcase_add_loop_test(tc, every_type_comes_back_as_it_was, RECORD_NOOP,
+    tcase_add_loop_test(tc, every_record_type_round_trips, RECORD_NOOP,
                         RECORD_TYPE_COUNT);
-    tcase_add_test(tc, the_fields_of_a_publish_come_back);
-    tcase_add_test(tc, the_example_of_the_man_page_is_what_is_written);
+    tcase_add_test(tc, the_fields_of_a_publish_round_trip);
+    tcase_add_test(tc, the_encoding_matches_the_man_page_example);
     tcase_add_loop_test(tc, every_truncation_is_refused, RECORD_NOOP,
                         RECORD_TYPE_COUNT);
     tcase_add_loop_test(tc, flipped_bits_never_crash, RECORD_NOOP, RECORD_TYPE_COUNT);
-    tcase_add_test(tc,
-                   a_flip_in_the_head_of_a_publish_is_found_and_one_in_its_body_named);
-    tcase_add_test(tc, unknown_versions_and_types_are_refused_as_such);
+    tcase_add_test(tc, a_publish_distinguishes_header_and_body_corruption);
+    tcase_add_test(tc, unknown_versions_and_types_are_version_errors);
     tcase_add_test(tc, the_reserved_bytes_of_an_entry_must_be_zero);
-    tcase_add_test(tc, a_field_of_a_newer_program_is_refused_as_such);
+    tcase_add_test(tc, an_unknown_optional_field_is_a_version_error);
     tcase_add_test(tc, values_out_of_range_are_refused);
-    tcase_add_test(tc, the_highest_queue_number_is_refused_for_a_new_queue);
+    tcase_add_test(tc, the_highest_queue_id_is_rejected_for_a_new_queue);
     tcase_add_test(tc, several_records_come_in_order_and_sync_is_kept);
     tcase_add_test_raise_signal(
         tc, the_encoder_refuses_a_record_that_the_decoder_would_reject, SIGABRT);

@@ -1,4 +1,5 @@
-/* Tests of queue/salvage.h, and of what becomes of messages with damaged bodies. */
+/* Tests the detection of entries in which only message bodies are corrupt
+ * (queue/salvage.h), and the handling of those messages. */
 #include "queue/salvage.h"
 
 #include "base/crc32c.h"
@@ -51,7 +52,8 @@ put_publish(struct bytes *out, int i, const char *body)
     entry_add(out, &r);
 }
 
-/* A state with a queue; an entry with two messages and other records around them. */
+/* Creates a state with one queue, and an entry with two messages between other
+ * records. */
 static void
 setup(void)
 {
@@ -96,7 +98,8 @@ find(const char *text)
     return (size_t)(at - entry.data);
 }
 
-/* 0, or the number of the body that the byte is of. */
+/* Returns the number (1 or 2) of the body that contains the byte, or 0 if no body
+ * does. */
 static int
 body_of(size_t at)
 {
@@ -115,7 +118,7 @@ START_TEST(one_flipped_bit_is_salvaged_exactly_when_it_is_in_a_body)
     int salvaged = 0;
     struct bytes complete = {0};
     bytes_put(&complete, entry.data, entry.size);
-    ck_assert(!is_salvaged()); /* nothing is damaged */
+    ck_assert(!is_salvaged()); /* Nothing is corrupt yet. */
     for (size_t at = 0; at < entry.size; at++)
         for (int bit = 0; bit < 8; bit++) {
             bool is_body = body_of(at) != 0;
@@ -129,7 +132,7 @@ START_TEST(one_flipped_bit_is_salvaged_exactly_when_it_is_in_a_body)
 }
 END_TEST
 
-START_TEST(bodies_may_be_damaged_in_any_way_but_with_anything_else_it_is_refused)
+START_TEST(any_body_corruption_is_salvaged_but_other_corruption_is_not)
 {
     memset(entry.data + find("the first"), 0, 14);
     memset(entry.data + find("another"), 0xee, 43);
@@ -146,9 +149,10 @@ START_TEST(bodies_may_be_damaged_in_any_way_but_with_anything_else_it_is_refused
 }
 END_TEST
 
-/* The first of the two messages is damaged. */
+/* Corrupts the first of the two messages, applies the entry and returns that
+ * message. */
 static struct message *
-damaged(void)
+apply_corrupt(void)
 {
     entry.data[find("the first")] ^= 0x20;
     ck_assert(is_salvaged());
@@ -159,9 +163,9 @@ damaged(void)
     return m;
 }
 
-START_TEST(a_damaged_message_goes_on_as_the_log_says)
+START_TEST(later_records_apply_to_a_corrupt_message)
 {
-    struct message *m = damaged();
+    struct message *m = apply_corrupt();
     uint64_t session = rig_sample(RECORD_SESSION_OPEN).session.session;
     ck_assert_int_eq(m->state, MESSAGE_WAITING);
     apply_one((struct record){.type = RECORD_ASSIGN,
@@ -173,9 +177,9 @@ START_TEST(a_damaged_message_goes_on_as_the_log_says)
 }
 END_TEST
 
-START_TEST(however_it_dies_it_is_dead_as_damaged_with_its_bytes)
+START_TEST(a_corrupt_message_is_dead_lettered_as_damaged_with_its_body)
 {
-    struct message *m = damaged();
+    struct message *m = apply_corrupt();
     apply_one((struct record){.type = RECORD_MOVE_TO_DLQ, .message = {.id = ids[0]}});
     ck_assert_int_eq(m->state, MESSAGE_DEAD);
     ck_assert_int_eq(m->dead_reason, DEAD_DAMAGED);
@@ -185,7 +189,7 @@ START_TEST(however_it_dies_it_is_dead_as_damaged_with_its_bytes)
 END_TEST
 
 static struct state *
-through_an_snapshot(void)
+snapshot_round_trip(void)
 {
     struct snapshot *snapshot = snapshot_begin(state);
     struct snapshot_loader *l = snapshot_loader_new();
@@ -201,11 +205,11 @@ through_an_snapshot(void)
     return loaded;
 }
 
-START_TEST(an_snapshot_has_damaged_messages_dead_and_alive)
+START_TEST(a_snapshot_preserves_corrupt_messages_and_dead_letters)
 {
     for (int round = 0; round < 2; round++) {
-        struct message *m = round == 0 ? damaged() : queue_message(q, &ids[0]);
-        struct state *loaded = through_an_snapshot();
+        struct message *m = round == 0 ? apply_corrupt() : queue_message(q, &ids[0]);
+        struct state *loaded = snapshot_round_trip();
         struct queue *copy = state_queue(loaded, q->number);
         struct message *other = queue_message(copy, &ids[0]);
         ck_assert_uint_eq(state_digest(loaded), state_digest(state));
@@ -230,11 +234,10 @@ suite_salvage(void)
     TCase *t = tcase_create("entry");
     tcase_add_checked_fixture(t, setup, teardown);
     tcase_add_test(t, one_flipped_bit_is_salvaged_exactly_when_it_is_in_a_body);
-    tcase_add_test(
-        t, bodies_may_be_damaged_in_any_way_but_with_anything_else_it_is_refused);
-    tcase_add_test(t, a_damaged_message_goes_on_as_the_log_says);
-    tcase_add_test(t, however_it_dies_it_is_dead_as_damaged_with_its_bytes);
-    tcase_add_test(t, an_snapshot_has_damaged_messages_dead_and_alive);
+    tcase_add_test(t, any_body_corruption_is_salvaged_but_other_corruption_is_not);
+    tcase_add_test(t, later_records_apply_to_a_corrupt_message);
+    tcase_add_test(t, a_corrupt_message_is_dead_lettered_as_damaged_with_its_body);
+    tcase_add_test(t, a_snapshot_preserves_corrupt_messages_and_dead_letters);
     suite_add_tcase(s, t);
     return s;
 }

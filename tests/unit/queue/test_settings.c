@@ -1,4 +1,5 @@
-/* Tests of queue/settings.h. */
+/* Tests the names, defaults, ranges, parsing and decoding of queue settings
+ * (queue/settings.h). */
 #include "queue/settings.h"
 
 #include "suites.h"
@@ -19,7 +20,7 @@ START_TEST(every_setting_is_found_by_its_name_and_has_a_range)
 }
 END_TEST
 
-START_TEST(defaults_are_those_of_the_manual)
+START_TEST(defaults_match_the_base_protocol)
 {
     uint64_t v[SETTING_COUNT];
     settings_defaults(TIER_STANDARD, (uint64_t)1 << 30, v);
@@ -40,7 +41,7 @@ START_TEST(defaults_are_those_of_the_manual)
 }
 END_TEST
 
-START_TEST(memory_sets_bounds_and_they_are_clamped)
+START_TEST(default_limits_scale_with_memory_and_are_clamped)
 {
     uint64_t v[SETTING_COUNT];
     settings_defaults(TIER_STANDARD, 0, v);
@@ -57,7 +58,7 @@ START_TEST(memory_sets_bounds_and_they_are_clamped)
 }
 END_TEST
 
-/* Reads what is all of the settings of a queue. */
+/* Decodes the settings of a queue and checks that no bytes remain. */
 static enum status
 read_settings(struct slice bytes, uint64_t *ret_values)
 {
@@ -69,8 +70,8 @@ read_settings(struct slice bytes, uint64_t *ret_values)
 
 #define READ(bytes) read_settings(slice_of(bytes, sizeof(bytes) - 1), values)
 
-/* As they would stand in what a program without the other settings wrote. */
-START_TEST(a_setting_that_is_not_named_has_its_default)
+/* The input resembles the output of an older program that lacks the other settings. */
+START_TEST(an_omitted_setting_has_its_default)
 {
     uint64_t values[SETTING_COUNT];
     uint64_t wanted[SETTING_COUNT];
@@ -82,10 +83,10 @@ START_TEST(a_setting_that_is_not_named_has_its_default)
 }
 END_TEST
 
-START_TEST(pairs_that_no_program_of_ours_writes_are_refused)
+START_TEST(invalid_encodings_are_rejected)
 {
     uint64_t values[SETTING_COUNT];
-    ck_assert_int_eq(READ("\x01\x3f\x05"), ST_VERSION); /* an unknown id */
+    ck_assert_int_eq(READ("\x01\x3f\x05"), ST_VERSION); /* An unknown id. */
     ck_assert_int_eq(READ("\x02\x03\x05\x03\x05"), ST_CORRUPT);
     ck_assert_int_eq(READ("\x02\x03\x05\x01\x05"), ST_CORRUPT);
     ck_assert_int_eq(READ("\x02\x03\x05"), ST_CORRUPT);
@@ -93,7 +94,7 @@ START_TEST(pairs_that_no_program_of_ours_writes_are_refused)
 }
 END_TEST
 
-START_TEST(a_value_is_a_word_or_a_number_in_its_range)
+START_TEST(a_value_is_a_name_or_a_number_in_its_range)
 {
     static const struct {
         enum setting_id id;
@@ -119,27 +120,28 @@ START_TEST(a_value_is_a_word_or_a_number_in_its_range)
         ck_assert_int_eq(setting_parse(cases[i].id, text, &value), cases[i].status);
         ck_assert_uint_eq(value, cases[i].value);
     }
-    for (int id = 0; id < SETTING_COUNT; id++) { /* each word means its value */
+    /* Each value name parses to its value. */
+    for (int id = 0; id < SETTING_COUNT; id++) {
         const struct setting_info *info = setting_info((enum setting_id)id);
         for (uint64_t i = info->min; i <= info->max && i < 9; i++) {
             uint64_t value = 99;
-            struct slice word = setting_value_name((enum setting_id)id, i);
-            if (word.size > 0)
-                ck_assert_int_eq(setting_parse((enum setting_id)id, word, &value),
+            struct slice name = setting_value_name((enum setting_id)id, i);
+            if (name.size > 0)
+                ck_assert_int_eq(setting_parse((enum setting_id)id, name, &value),
                                  ST_OK);
-            ck_assert_uint_eq(value, word.size > 0 ? i : 99);
+            ck_assert_uint_eq(value, name.size > 0 ? i : 99);
         }
     }
 }
 END_TEST
 
-START_TEST(what_a_value_must_be_is_told)
+START_TEST(the_allowed_values_are_described)
 {
     char text[SETTING_RANGE_BYTES];
     setting_describe(SETTING_KEY_MODE, text);
-    ck_assert_str_eq(text, "none of none, ordered, limit and fair");
+    ck_assert_str_eq(text, "not one of none, ordered, limit and fair");
     setting_describe(SETTING_KEY_LIMIT, text);
-    ck_assert_str_eq(text, "no whole number from 1 to 1000000");
+    ck_assert_str_eq(text, "not an integer from 1 to 1000000");
 }
 END_TEST
 
@@ -149,12 +151,12 @@ suite_settings(void)
     Suite *suite = suite_create("settings");
     TCase *tc = tcase_create("settings");
     tcase_add_test(tc, every_setting_is_found_by_its_name_and_has_a_range);
-    tcase_add_test(tc, defaults_are_those_of_the_manual);
-    tcase_add_test(tc, memory_sets_bounds_and_they_are_clamped);
-    tcase_add_test(tc, a_setting_that_is_not_named_has_its_default);
-    tcase_add_test(tc, pairs_that_no_program_of_ours_writes_are_refused);
-    tcase_add_test(tc, a_value_is_a_word_or_a_number_in_its_range);
-    tcase_add_test(tc, what_a_value_must_be_is_told);
+    tcase_add_test(tc, defaults_match_the_base_protocol);
+    tcase_add_test(tc, default_limits_scale_with_memory_and_are_clamped);
+    tcase_add_test(tc, an_omitted_setting_has_its_default);
+    tcase_add_test(tc, invalid_encodings_are_rejected);
+    tcase_add_test(tc, a_value_is_a_name_or_a_number_in_its_range);
+    tcase_add_test(tc, the_allowed_values_are_described);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,4 +1,5 @@
-/* Tests of queue/snapshot_write.h: an image taken while the state goes on changing. */
+/* Tests snapshots (queue/snapshot_write.h) that are taken while the state keeps
+ * changing. */
 #include "queue/snapshot_write.h"
 
 #include "base/limits.h"
@@ -8,17 +9,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Feeds bytes in pieces of a size. */
+/* Loads a snapshot in chunks of chunk_size bytes. */
 static enum status
 load(struct slice bytes, size_t chunk_size, struct state **ret_state)
 {
     struct snapshot_loader *l = snapshot_loader_new();
     snapshot_loader_expect(l, bytes.size);
     while (bytes.size > 0) {
-        size_t lq = bytes.size < chunk_size ? bytes.size : chunk_size;
-        if (snapshot_loader_feed(l, slice_of(bytes.data, lq)) != ST_OK)
+        size_t count = bytes.size < chunk_size ? bytes.size : chunk_size;
+        if (snapshot_loader_feed(l, slice_of(bytes.data, count)) != ST_OK)
             break;
-        bytes = slice_of(bytes.data + lq, bytes.size - lq);
+        bytes = slice_of(bytes.data + count, bytes.size - count);
     }
     return snapshot_loader_finish(l, ret_state);
 }
@@ -34,7 +35,7 @@ drain(struct snapshot *snapshot, struct bytes *out)
 }
 
 static void
-turn(struct rig *rig)
+commit_random_entry(struct rig *rig)
 {
     rig_begin(rig);
     for (uint64_t left = rig_random(rig, 20); left > 0; left--)
@@ -43,9 +44,9 @@ turn(struct rig *rig)
     rig_commit(rig, rig->in_flight_count);
 }
 
-/* A turn that may be committed late, or never. */
+/* Builds a random entry that is committed later or rolled back. */
 static void
-loose_turn(struct rig *rig)
+propose_random_entry(struct rig *rig)
 {
     if (rig->in_flight_count == RIG_IN_FLIGHT_MAX)
         rig_commit(rig, rig->in_flight_count);
@@ -58,14 +59,14 @@ loose_turn(struct rig *rig)
         rig_end(rig);
 }
 
-START_TEST(an_snapshot_is_the_state_at_its_beginning)
+START_TEST(a_snapshot_contains_the_state_at_its_start)
 {
     struct rig rig;
     struct bytes out = {0};
     struct state *loaded = NULL;
     rig_init(&rig, (uint64_t)_i + 1000);
     for (int i = 0; i < 150; i++)
-        turn(&rig);
+        commit_random_entry(&rig);
     for (int round = 0; round < 5; round++) {
         bytes_clear(&out);
         uint64_t digest = state_digest(rig.a);
@@ -73,7 +74,7 @@ START_TEST(an_snapshot_is_the_state_at_its_beginning)
         struct snapshot *snapshot = snapshot_begin(rig.a);
         ck_assert_uint_eq(snapshot_index(snapshot), applied);
         while (!snapshot_is_done(snapshot)) {
-            loose_turn(&rig);
+            propose_random_entry(&rig);
             snapshot_step(snapshot, (uint32_t)rig_random(&rig, 20));
             drain(snapshot, &out);
         }
@@ -93,14 +94,14 @@ START_TEST(an_snapshot_is_the_state_at_its_beginning)
 }
 END_TEST
 
-START_TEST(a_follower_goes_on_from_an_snapshot)
+START_TEST(a_follower_continues_from_a_snapshot)
 {
     struct rig rig;
     struct bytes out = {0};
     rig_init(&rig, (uint64_t)_i + 2000);
     for (int round = 0; round < 6; round++) {
         for (int i = 0; i < 60; i++)
-            turn(&rig);
+            commit_random_entry(&rig);
         struct snapshot *snapshot = snapshot_begin(rig.a);
         snapshot_step(snapshot, UINT32_MAX);
         bytes_clear(&out);
@@ -113,23 +114,23 @@ START_TEST(a_follower_goes_on_from_an_snapshot)
         ck_assert_uint_eq(rig.b->next_queue, rig.a->next_queue);
     }
     for (int i = 0; i < 60; i++)
-        turn(&rig);
+        commit_random_entry(&rig);
     ck_assert_uint_eq(state_digest(rig.a), state_digest(rig.b));
     bytes_fini(&out);
     rig_fini(&rig);
 }
 END_TEST
 
-START_TEST(an_snapshot_can_be_ended_at_any_time)
+START_TEST(a_snapshot_can_be_aborted_at_any_time)
 {
     struct rig rig;
     rig_init(&rig, 5);
     for (int i = 0; i < 50; i++)
-        turn(&rig);
+        commit_random_entry(&rig);
     for (uint32_t steps = 0; steps < 30; steps++) {
         struct snapshot *snapshot = snapshot_begin(rig.a);
         snapshot_step(snapshot, steps);
-        turn(&rig);
+        commit_random_entry(&rig);
         snapshot_end(snapshot);
         ck_assert_ptr_null(rig.a->snapshot);
     }
@@ -138,7 +139,7 @@ START_TEST(an_snapshot_can_be_ended_at_any_time)
 }
 END_TEST
 
-START_TEST(a_queue_deleted_under_an_snapshot_is_in_it)
+START_TEST(a_queue_deleted_during_a_snapshot_is_included)
 {
     struct rig rig;
     struct bytes out = {0};
@@ -155,7 +156,7 @@ START_TEST(a_queue_deleted_under_an_snapshot_is_in_it)
     snapshot_step(snapshot, 3);
     rig_begin(&rig);
     struct record record = {.type = RECORD_QUEUE_DELETE, .queue = q->number};
-    rig_do(&rig, &record);
+    rig_apply(&rig, &record);
     rig_end(&rig);
     rig_commit(&rig, 1);
     snapshot_step(snapshot, UINT32_MAX);
@@ -170,7 +171,7 @@ START_TEST(a_queue_deleted_under_an_snapshot_is_in_it)
 }
 END_TEST
 
-START_TEST(a_queue_that_a_rollback_brings_back_is_not_in_a_later_snapshot)
+START_TEST(a_queue_restored_by_a_rollback_is_not_added_to_a_running_snapshot)
 {
     struct rig rig;
     struct bytes out = {0};
@@ -183,12 +184,12 @@ START_TEST(a_queue_that_a_rollback_brings_back_is_not_in_a_later_snapshot)
     rig_commit(&rig, 1);
     rig_begin(&rig);
     struct record record = {.type = RECORD_QUEUE_DELETE, .queue = q->number};
-    rig_do(&rig, &record);
+    rig_apply(&rig, &record);
     rig_end(&rig);
     uint64_t digest = state_digest(rig.a);
     struct snapshot *snapshot = snapshot_begin(rig.a);
     rig_rollback(&rig);
-    message_remove(rig.a, m); /* must not come into the image */
+    message_remove(rig.a, m); /* This must not appear in the snapshot. */
     snapshot_step(snapshot, 10);
     drain(snapshot, &out);
     snapshot_end(snapshot);
@@ -201,7 +202,7 @@ START_TEST(a_queue_that_a_rollback_brings_back_is_not_in_a_later_snapshot)
 }
 END_TEST
 
-START_TEST(large_bodies_cross_pieces)
+START_TEST(large_bodies_span_chunks)
 {
     struct rig rig;
     struct bytes out = {0};
@@ -223,7 +224,7 @@ START_TEST(large_bodies_cross_pieces)
     ck_assert_uint_eq(chunk->size, LIMIT_SNAPSHOT_CHUNK);
     bytes_put_slice(&out, blob_slice(chunk));
     blob_put(chunk);
-    /* A step of few objects takes one such body, and not a hundred. */
+    /* A step with a budget of 100 objects writes only one large body. */
     snapshot_step(snapshot, 100);
     ck_assert(!snapshot_is_done(snapshot));
     for (int i = 0; i < 4 && !snapshot_is_done(snapshot); i++) {
@@ -241,7 +242,7 @@ START_TEST(large_bodies_cross_pieces)
 }
 END_TEST
 
-START_TEST(an_empty_state_has_an_snapshot)
+START_TEST(an_empty_state_has_a_snapshot)
 {
     struct state *s = state_new();
     struct state *loaded = NULL;
@@ -260,8 +261,8 @@ START_TEST(an_empty_state_has_an_snapshot)
 }
 END_TEST
 
-/* The hint of the size may be right, wrong or missing. */
-START_TEST(thousands_of_messages_are_loaded_and_taken_apart_in_steps)
+/* The size hint may be correct, wrong or absent. */
+START_TEST(thousands_of_messages_are_loaded_and_freed_in_steps)
 {
     struct rig rig;
     struct bytes out = {0};
@@ -305,17 +306,18 @@ END_TEST
 Suite *
 suite_snapshot(void)
 {
-    Suite *suite = suite_create("image");
-    TCase *tc = tcase_create("image");
+    Suite *suite = suite_create("snapshot");
+    TCase *tc = tcase_create("snapshot");
     tcase_set_timeout(tc, 120);
-    tcase_add_loop_test(tc, an_snapshot_is_the_state_at_its_beginning, 0, 20);
-    tcase_add_loop_test(tc, a_follower_goes_on_from_an_snapshot, 0, 10);
-    tcase_add_test(tc, an_snapshot_can_be_ended_at_any_time);
-    tcase_add_test(tc, a_queue_deleted_under_an_snapshot_is_in_it);
-    tcase_add_test(tc, a_queue_that_a_rollback_brings_back_is_not_in_a_later_snapshot);
-    tcase_add_test(tc, large_bodies_cross_pieces);
-    tcase_add_test(tc, thousands_of_messages_are_loaded_and_taken_apart_in_steps);
-    tcase_add_test(tc, an_empty_state_has_an_snapshot);
+    tcase_add_loop_test(tc, a_snapshot_contains_the_state_at_its_start, 0, 20);
+    tcase_add_loop_test(tc, a_follower_continues_from_a_snapshot, 0, 10);
+    tcase_add_test(tc, a_snapshot_can_be_aborted_at_any_time);
+    tcase_add_test(tc, a_queue_deleted_during_a_snapshot_is_included);
+    tcase_add_test(tc,
+                   a_queue_restored_by_a_rollback_is_not_added_to_a_running_snapshot);
+    tcase_add_test(tc, large_bodies_span_chunks);
+    tcase_add_test(tc, thousands_of_messages_are_loaded_and_freed_in_steps);
+    tcase_add_test(tc, an_empty_state_has_a_snapshot);
     suite_add_tcase(suite, tc);
     return suite;
 }

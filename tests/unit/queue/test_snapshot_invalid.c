@@ -1,4 +1,4 @@
-/* Tests of the image loader on what is no image: it refuses, and never crashes. */
+/* Tests that the snapshot loader rejects invalid input and never crashes. */
 #include "queue/snapshot_write.h"
 
 #include "base/mem.h"
@@ -11,7 +11,7 @@
 
 static struct bytes snapshot_bytes;
 
-/* A small image with something of every kind. */
+/* Builds a small snapshot that contains every kind of object. */
 static void
 setup(void)
 {
@@ -28,7 +28,7 @@ setup(void)
     struct queue *q = CONTAINER_OF(list_first(&rig.a->queues), struct queue, in_state);
     struct session *x = rig_session(&rig, q, 5);
     for (int i = 0; i < 3; i++)
-        rig_assign(&rig, rig_publish(&rig, q, 1, "held"), x);
+        rig_assign(&rig, rig_publish(&rig, q, 1, "busy"), x);
     message_to_dlq(rig.a, rig_publish(&rig, q, 1, "dead"), DEAD_MOVED, rig.now_ms);
     struct snapshot *snapshot = snapshot_begin(rig.a);
     struct blob *chunk;
@@ -64,7 +64,7 @@ load(struct slice bytes)
     return status;
 }
 
-START_TEST(the_whole_snapshot_is_fine)
+START_TEST(the_intact_snapshot_loads)
 {
     ck_assert_int_eq(load(slice_of(snapshot_bytes.data, snapshot_bytes.size)), ST_OK);
 }
@@ -82,7 +82,7 @@ START_TEST(every_truncation_is_corrupt)
 }
 END_TEST
 
-START_TEST(bytes_behind_the_trailer_are_corrupt)
+START_TEST(bytes_after_the_trailer_are_corrupt)
 {
     bytes_put_u8(&snapshot_bytes, 0);
     ck_assert_int_eq(load(slice_of(snapshot_bytes.data, snapshot_bytes.size)),
@@ -90,12 +90,14 @@ START_TEST(bytes_behind_the_trailer_are_corrupt)
 }
 END_TEST
 
-/* Fields that the digest leaves out: applied (header), next_order (queues). A flip
- * there may load; the snapshot store's checksum finds it. */
+/* Returns true if the digest does not cover this byte, as for applied in the header and
+ * next_order in a queue. The loader may accept a flip there, but the snapshot file's
+ * checksum detects it. */
 static bool
 may_load(size_t at)
 {
-    if ((at >= 16 && at < 24) || at == 10 || at == 11) /* applied, behind */
+    /* The header fields applied and behind. */
+    if ((at >= 16 && at < 24) || at == 10 || at == 11)
         return true;
     size_t frame = SNAPSHOT_HEADER_BYTES;
     while (frame + SNAPSHOT_FRAME_HEADER_BYTES <= snapshot_bytes.size) {
@@ -106,7 +108,7 @@ may_load(size_t at)
             return true;
         if (snapshot_bytes.data[frame] == SNAPSHOT_SESSION && at >= fields + 49 &&
             at < fields + 57)
-            return true; /* saved_ms of one that is not saved */
+            return true; /* saved_ms of a session that is not saved. */
         frame = fields + get_u32(snapshot_bytes.data + frame + 1);
     }
     return false;
@@ -126,7 +128,7 @@ START_TEST(every_flipped_bit_is_refused)
 }
 END_TEST
 
-START_TEST(an_unknown_version_is_refused_as_such)
+START_TEST(an_unknown_version_is_a_version_error)
 {
     snapshot_bytes.data[SNAPSHOT_MAGIC_BYTES] = FORMAT_VERSION_CURRENT + 1;
     ck_assert_int_eq(load(slice_of(snapshot_bytes.data, snapshot_bytes.size)),
@@ -134,7 +136,7 @@ START_TEST(an_unknown_version_is_refused_as_such)
 }
 END_TEST
 
-START_TEST(a_frame_that_comes_twice_is_refused)
+START_TEST(a_duplicate_frame_is_rejected)
 {
     size_t frame = SNAPSHOT_HEADER_BYTES;
     while (frame < snapshot_bytes.size) {
@@ -150,7 +152,7 @@ START_TEST(a_frame_that_comes_twice_is_refused)
 }
 END_TEST
 
-START_TEST(rubbish_never_crashes)
+START_TEST(random_corruption_never_crashes)
 {
     struct rig rig;
     rig_init(&rig, (uint64_t)_i);
@@ -190,19 +192,19 @@ START_TEST(a_failed_allocation_is_reported)
 END_TEST
 
 Suite *
-suite_snapshot_bad(void)
+suite_snapshot_invalid(void)
 {
-    Suite *suite = suite_create("image_bad");
-    TCase *tc = tcase_create("image_bad");
+    Suite *suite = suite_create("snapshot_invalid");
+    TCase *tc = tcase_create("snapshot_invalid");
     tcase_set_timeout(tc, 240);
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, the_whole_snapshot_is_fine);
+    tcase_add_test(tc, the_intact_snapshot_loads);
     tcase_add_test(tc, every_truncation_is_corrupt);
-    tcase_add_test(tc, bytes_behind_the_trailer_are_corrupt);
+    tcase_add_test(tc, bytes_after_the_trailer_are_corrupt);
     tcase_add_test(tc, every_flipped_bit_is_refused);
-    tcase_add_test(tc, an_unknown_version_is_refused_as_such);
-    tcase_add_test(tc, a_frame_that_comes_twice_is_refused);
-    tcase_add_loop_test(tc, rubbish_never_crashes, 0, 3);
+    tcase_add_test(tc, an_unknown_version_is_a_version_error);
+    tcase_add_test(tc, a_duplicate_frame_is_rejected);
+    tcase_add_loop_test(tc, random_corruption_never_crashes, 0, 3);
     tcase_add_test(tc, a_failed_allocation_is_reported);
     suite_add_tcase(suite, tc);
     return suite;

@@ -1,4 +1,5 @@
-/* Tests of queue/stats_history.h. */
+/* Tests the storage, lookup, trimming and encoding of statistics rows
+ * (queue/stats_history.h). */
 #include "queue/stats_history.h"
 
 #include "suites.h"
@@ -15,7 +16,7 @@ struct seen {
 };
 
 static void
-see(void *ctx, const struct stats_history_row *row)
+visit_row(void *ctx, const struct stats_history_row *row)
 {
     struct seen *seen = ctx;
     if (seen->count++ == 0)
@@ -50,21 +51,21 @@ START_TEST(ten_years_are_small_and_a_day_is_found)
     ck_assert_uint_eq(stats_history_row_count(h), rows);
     ck_assert_uint_lt(stats_history_size_bytes(h), rows * 16);
     struct seen seen = {0};
-    stats_history_day(h, FIRST_DAY + 2000, see, &seen);
+    stats_history_day(h, FIRST_DAY + 2000, visit_row, &seen);
     ck_assert_uint_eq(seen.count, 288);
     struct stats_history_row first = row_at((FIRST_DAY + 2000ull) * DAY_SECS);
     struct stats_history_row last = row_at((FIRST_DAY + 2001ull) * DAY_SECS - 300);
     ck_assert_mem_eq(&seen.first, &first, sizeof first);
     ck_assert_mem_eq(&seen.last, &last, sizeof last);
     memset(&seen, 0, sizeof seen);
-    stats_history_day(h, FIRST_DAY - 1, see, &seen);
-    stats_history_day(h, FIRST_DAY + 3652, see, &seen);
+    stats_history_day(h, FIRST_DAY - 1, visit_row, &seen);
+    stats_history_day(h, FIRST_DAY + 3652, visit_row, &seen);
     ck_assert_uint_eq(seen.count, 0);
     stats_history_free(h);
 }
 END_TEST
 
-START_TEST(extreme_values_come_back)
+START_TEST(extreme_values_round_trip)
 {
     struct stats_history *h = stats_history_new(2);
     struct stats_history_row rows[4] = {{5, {0, UINT64_MAX}},
@@ -74,19 +75,19 @@ START_TEST(extreme_values_come_back)
     struct seen seen = {0};
     for (int i = 0; i < 4; i++)
         stats_history_add(h, &rows[i]);
-    stats_history_day(h, 0, see, &seen);
+    stats_history_day(h, 0, visit_row, &seen);
     ck_assert_uint_eq(seen.count, 3);
     ck_assert_mem_eq(&seen.first, &rows[0], sizeof rows[0]);
     ck_assert_mem_eq(&seen.last, &rows[2], sizeof rows[2]);
     memset(&seen, 0, sizeof seen);
-    stats_history_day(h, 1, see, &seen);
+    stats_history_day(h, 1, visit_row, &seen);
     ck_assert_uint_eq(seen.count, 1);
     ck_assert_mem_eq(&seen.last, &rows[3], sizeof rows[3]);
     stats_history_free(h);
 }
 END_TEST
 
-START_TEST(removing_the_last_row_leaves_what_was_before)
+START_TEST(removing_the_last_row_restores_the_previous_state)
 {
     struct stats_history *h = stats_history_new(3);
     uint32_t crcs[600];
@@ -111,7 +112,7 @@ START_TEST(removing_the_last_row_leaves_what_was_before)
 }
 END_TEST
 
-START_TEST(cut_days_can_be_put_back)
+START_TEST(trimmed_days_can_be_restored)
 {
     struct stats_history *h = stats_history_new(3);
     fill(h, 10ull * 288, 300);
@@ -144,7 +145,7 @@ START_TEST(a_day_may_take_several_blocks)
     fill(h, 20000, 1);
     ck_assert_uint_gt(stats_history_block_count(h), 1);
     struct seen seen = {0};
-    stats_history_day(h, FIRST_DAY, see, &seen);
+    stats_history_day(h, FIRST_DAY, visit_row, &seen);
     ck_assert_uint_eq(seen.count, 20000);
     struct stats_history_row last = row_at((uint64_t)FIRST_DAY * DAY_SECS + 19999);
     ck_assert_mem_eq(&seen.last, &last, sizeof last);
@@ -152,8 +153,8 @@ START_TEST(a_day_may_take_several_blocks)
 }
 END_TEST
 
-/* Two blocks of one day: the second must begin where the first ends, not only end
- * behind it. */
+/* The two blocks belong to one day and overlap. The second ends after the first, but it
+ * must also start after it. */
 START_TEST(a_block_that_begins_before_the_last_row_is_refused)
 {
     struct bytes out = {0};
@@ -176,7 +177,7 @@ START_TEST(a_block_that_begins_before_the_last_row_is_refused)
 }
 END_TEST
 
-START_TEST(encoding_comes_back_and_damage_never_crashes)
+START_TEST(the_encoding_round_trips_and_corruption_never_crashes)
 {
     struct stats_history *h = stats_history_new(3);
     struct stats_history *again = NULL;
@@ -209,18 +210,18 @@ START_TEST(encoding_comes_back_and_damage_never_crashes)
 END_TEST
 
 Suite *
-suite_history(void)
+suite_stats_history(void)
 {
-    Suite *suite = suite_create("history");
-    TCase *tc = tcase_create("history");
+    Suite *suite = suite_create("stats_history");
+    TCase *tc = tcase_create("stats_history");
     tcase_set_timeout(tc, 60);
     tcase_add_test(tc, ten_years_are_small_and_a_day_is_found);
-    tcase_add_test(tc, extreme_values_come_back);
-    tcase_add_test(tc, removing_the_last_row_leaves_what_was_before);
-    tcase_add_test(tc, cut_days_can_be_put_back);
+    tcase_add_test(tc, extreme_values_round_trip);
+    tcase_add_test(tc, removing_the_last_row_restores_the_previous_state);
+    tcase_add_test(tc, trimmed_days_can_be_restored);
     tcase_add_test(tc, a_day_may_take_several_blocks);
     tcase_add_test(tc, a_block_that_begins_before_the_last_row_is_refused);
-    tcase_add_test(tc, encoding_comes_back_and_damage_never_crashes);
+    tcase_add_test(tc, the_encoding_round_trips_and_corruption_never_crashes);
     suite_add_tcase(suite, tc);
     return suite;
 }

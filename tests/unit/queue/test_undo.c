@@ -1,4 +1,5 @@
-/* Tests of queue/undo.h: what a leader takes back, it takes back whole. */
+/* Tests that the undo log (queue/undo.h) rolls back a leader's uncommitted changes
+ * completely. */
 #include "queue/undo.h"
 
 #include "rig.h"
@@ -12,9 +13,9 @@ assert_same(const struct rig *rig)
     ck_assert_uint_eq(state_digest(rig->a), state_digest(rig->b));
 }
 
-/* One turn: some actions, sometimes a commit, now and then a rollback. */
+/* Builds one entry of random actions, with occasional commits and rollbacks. */
 static void
-turn(struct rig *rig)
+random_entry(struct rig *rig)
 {
     if (rig->in_flight_count == RIG_IN_FLIGHT_MAX || rig_random(rig, 3) == 0)
         rig_commit(rig, (uint32_t)rig_random(rig, rig->in_flight_count + 1));
@@ -23,7 +24,7 @@ turn(struct rig *rig)
     rig_begin(rig);
     for (uint64_t left = rig_random(rig, 20); left > 0; left--)
         rig_act(rig);
-    if (rig_random(rig, 12) == 0) { /* in the middle of an entry, too */
+    if (rig_random(rig, 12) == 0) { /* Roll back in the middle of an entry. */
         rig_rollback(rig);
         assert_same(rig);
         return;
@@ -41,16 +42,16 @@ START_TEST(leader_and_follower_agree_after_every_commit_and_rollback)
     struct rig rig;
     rig_init(&rig, (uint64_t)_i);
     for (int i = 0; i < 600; i++)
-        turn(&rig);
+        random_entry(&rig);
     rig_rollback(&rig);
     assert_same(&rig);
     rig_fini(&rig);
 }
 END_TEST
 
-/* Four messages at one session, in the order held. */
+/* Assigns four messages to one session in array order. */
 static struct session *
-hold_four(struct rig *rig, struct message **m)
+assign_four(struct rig *rig, struct message **m)
 {
     struct queue *q = rig_queue(rig, "q", 10);
     struct session *x = rig_session(rig, q, 10);
@@ -61,20 +62,20 @@ hold_four(struct rig *rig, struct message **m)
     return x;
 }
 
-START_TEST(an_ack_that_is_taken_back_is_held_where_it_was)
+START_TEST(a_rolled_back_ack_restores_the_messages_position)
 {
     struct rig rig;
     struct message *m[4];
     rig_init(&rig, 1);
     rig_begin(&rig);
-    struct session *x = hold_four(&rig, m);
+    struct session *x = assign_four(&rig, m);
     rig_end(&rig);
     rig_commit(&rig, 1);
     rig_begin(&rig);
-    for (int i = 0; i < 2; i++) { /* the second one, then the first */
+    for (int i = 0; i < 2; i++) { /* Acknowledge the second message, then the first. */
         struct record record = {.type = RECORD_ACK, .queue = x->queue->number};
         record.message.id = m[1 - i]->id;
-        rig_do(&rig, &record);
+        rig_apply(&rig, &record);
     }
     ck_assert_uint_eq(x->unacked_count, 2);
     rig_rollback(&rig);
@@ -88,19 +89,19 @@ START_TEST(an_ack_that_is_taken_back_is_held_where_it_was)
 }
 END_TEST
 
-START_TEST(a_deleted_queue_comes_back_whole_but_for_durability_0)
+START_TEST(a_rolled_back_queue_deletion_restores_all_durable_messages)
 {
     struct rig rig;
     struct message *m[4];
     rig_init(&rig, 2);
     rig_begin(&rig);
-    struct queue *q = hold_four(&rig, m)->queue;
+    struct queue *q = assign_four(&rig, m)->queue;
     rig_end(&rig);
     rig_commit(&rig, 1);
     uint64_t version = rig.a->queue_cache_version;
     rig_begin(&rig);
     struct record record = {.type = RECORD_QUEUE_DELETE, .queue = q->number};
-    rig_do(&rig, &record);
+    rig_apply(&rig, &record);
     ck_assert_ptr_null(state_queue(rig.a, 1));
     rig_rollback(&rig);
     ck_assert_ptr_eq(state_queue(rig.a, 1), q);
@@ -134,7 +135,7 @@ START_TEST(a_commit_stops_at_its_mark)
 }
 END_TEST
 
-START_TEST(marking_twice_and_skipping_under_a_undo_log_are_taken_back)
+START_TEST(repeated_marks_and_skipped_indexes_are_rolled_back)
 {
     struct state *s = state_new();
     struct undo_log *j = undo_log_new();
@@ -142,7 +143,7 @@ START_TEST(marking_twice_and_skipping_under_a_undo_log_are_taken_back)
     s->undo_log = j;
     undo_log_mark(s, 5, 100);
     undo_log_mark(s, 5, 100);
-    state_skip(s, 3); /* passed already */
+    state_skip(s, 3); /* This index has already been applied. */
     ck_assert_uint_eq(s->applied, 5);
     state_skip(s, 7);
     ck_assert_uint_eq(s->applied, 7);
@@ -161,26 +162,26 @@ START_TEST(a_state_can_be_freed_with_a_full_undo_log)
     struct message *m[4];
     rig_init(&rig, 4);
     rig_begin(&rig);
-    struct session *x = hold_four(&rig, m);
+    struct session *x = assign_four(&rig, m);
     message_remove(rig.a, m[0]);
     message_remove(rig.a, m[3]);
     session_end(rig.a, x, &(struct requeue){.now_ms = rig.now_ms, .order = 100});
-    rig_fini(&rig); /* the leak sanitizer looks on */
+    rig_fini(&rig); /* LeakSanitizer reports any leak. */
 }
 END_TEST
 
 Suite *
 suite_undo_log(void)
 {
-    Suite *suite = suite_create("journal");
-    TCase *tc = tcase_create("journal");
+    Suite *suite = suite_create("undo_log");
+    TCase *tc = tcase_create("undo_log");
     tcase_set_timeout(tc, 120);
     tcase_add_loop_test(tc, leader_and_follower_agree_after_every_commit_and_rollback,
                         0, 40);
-    tcase_add_test(tc, an_ack_that_is_taken_back_is_held_where_it_was);
-    tcase_add_test(tc, a_deleted_queue_comes_back_whole_but_for_durability_0);
+    tcase_add_test(tc, a_rolled_back_ack_restores_the_messages_position);
+    tcase_add_test(tc, a_rolled_back_queue_deletion_restores_all_durable_messages);
     tcase_add_test(tc, a_commit_stops_at_its_mark);
-    tcase_add_test(tc, marking_twice_and_skipping_under_a_undo_log_are_taken_back);
+    tcase_add_test(tc, repeated_marks_and_skipped_indexes_are_rolled_back);
     tcase_add_test(tc, a_state_can_be_freed_with_a_full_undo_log);
     suite_add_tcase(suite, tc);
     return suite;

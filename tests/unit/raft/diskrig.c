@@ -173,11 +173,11 @@ restore_cb(void *ctx, uint64_t index, uint64_t term)
 }
 
 static void
-fatal_cb(void *ctx, enum status reason, const char *what)
+fatal_cb(void *ctx, enum status reason, const char *text)
 {
     struct diskrig *g = ctx;
     g->fatal = reason;
-    snprintf(g->fatal_text, sizeof g->fatal_text, "%s", what);
+    snprintf(g->fatal_text, sizeof g->fatal_text, "%s", text);
 }
 
 enum status
@@ -259,7 +259,7 @@ diskrig_settle(struct diskrig *g)
     for (int quiet = 0, polls = 0; quiet < 5 && g->fatal == ST_OK; polls++) {
         struct rlog_status s;
         if (polls == 60000)
-            ck_abort_msg("the disk does not settle");
+            ck_abort_msg("the disk did not become idle");
         diskrig_poll(g, 2);
         rlog_get_status(g->r, &s);
         struct disk_status ds;

@@ -1,3 +1,4 @@
+/* Runs the unit tests of raft/. Set TEST_LOG to enable debug logging. */
 #include "tests/unit/raft/suites.h"
 
 #include "base/log.h"
@@ -15,20 +16,20 @@ main(void)
     srunner_add_suite(runner, suite_format());
     srunner_add_suite(runner, suite_guards());
     srunner_add_suite(runner, suite_rules());
-    srunner_add_suite(runner, suite_gate());
+    srunner_add_suite(runner, suite_recovery());
     srunner_add_suite(runner, suite_rejoin());
     srunner_add_suite(runner, suite_conflict());
-    srunner_add_suite(runner, suite_heard());
-    srunner_add_suite(runner, suite_room());
+    srunner_add_suite(runner, suite_learn_commit());
+    srunner_add_suite(runner, suite_disk_health());
     srunner_add_suite(runner, suite_snapshots());
     srunner_add_suite(runner, suite_disk());
     srunner_add_suite(runner, suite_disk_quarantine());
     srunner_add_suite(runner, suite_disk_check());
-    srunner_add_suite(runner, suite_disk_damage());
+    srunner_add_suite(runner, suite_disk_corruption());
     srunner_add_suite(runner, suite_disk_failures());
     srunner_add_suite(runner, suite_disk_full());
     srunner_add_suite(runner, suite_disk_install());
-    srunner_add_suite(runner, suite_disk_seed());
+    srunner_add_suite(runner, suite_disk_restore());
     srunner_run_all(runner, CK_ENV);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);

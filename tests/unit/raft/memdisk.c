@@ -44,7 +44,7 @@ static void
 op_sync(void *ctx)
 {
     struct memdisk *d = ctx;
-    d->sync_asked = d->base + d->count;
+    d->sync_requested = d->base + d->count;
     d->syncs++;
 }
 
@@ -83,19 +83,19 @@ static void
 op_snapshot_begin(void *ctx, const struct rlog_snapshot_meta *meta)
 {
     struct memdisk *d = ctx;
-    assert(!d->is_presettled);
-    d->is_presettled = true;
-    d->is_take_finished = false;
-    snapshot_clear(&d->presettled);
-    d->presettled.meta = *meta;
+    assert(!d->is_creating);
+    d->is_creating = true;
+    d->is_create_finished = false;
+    snapshot_clear(&d->creating);
+    d->creating.meta = *meta;
 }
 
 static void
 op_snapshot_write(void *ctx, struct blob *chunk)
 {
     struct memdisk *d = ctx;
-    assert(d->is_presettled);
-    bytes_put(&d->presettled.data, chunk->data, chunk->size);
+    assert(d->is_creating);
+    bytes_put(&d->creating.data, chunk->data, chunk->size);
     blob_put(chunk);
 }
 
@@ -103,15 +103,15 @@ static void
 op_snapshot_finish(void *ctx)
 {
     struct memdisk *d = ctx;
-    d->is_take_finished = true;
+    d->is_create_finished = true;
 }
 
 static void
 op_snapshot_cancel(void *ctx)
 {
     struct memdisk *d = ctx;
-    d->is_presettled = d->is_take_finished = false;
-    snapshot_clear(&d->presettled);
+    d->is_creating = d->is_create_finished = false;
+    snapshot_clear(&d->creating);
 }
 
 static uint64_t
@@ -160,7 +160,7 @@ static void
 op_incoming_install(void *ctx)
 {
     struct memdisk *d = ctx;
-    assert(d->is_receiving && !d->is_presettled);
+    assert(d->is_receiving && !d->is_creating);
     d->is_installing = true;
 }
 
@@ -229,10 +229,10 @@ op_found_done(void *ctx)
 }
 
 static void
-op_gate_opened(void *ctx)
+op_recovery_done(void *ctx)
 {
     struct memdisk *d = ctx;
-    d->gates_opened++;
+    d->recoveries_done++;
 }
 
 static const struct rlog_disk_ops mem_ops = {
@@ -255,7 +255,7 @@ static const struct rlog_disk_ops mem_ops = {
     .snapshot_hold = op_snapshot_hold,
     .snapshot_release = op_snapshot_release,
     .found_done = op_found_done,
-    .recovery_done = op_gate_opened,
+    .recovery_done = op_recovery_done,
     .health = op_health,
 };
 
@@ -298,7 +298,7 @@ memdisk_fini(struct memdisk *d)
     mem_free(d->disk.found.entries);
     for (int i = 0; i < MEM_SNAPSHOTS; i++)
         snapshot_clear(&d->snapshots[i]);
-    snapshot_clear(&d->presettled);
+    snapshot_clear(&d->creating);
     snapshot_clear(&d->receiving);
 }
 
@@ -325,7 +325,7 @@ memdisk_open(struct memdisk *d)
                                                            .type = (uint8_t)e->type,
                                                            .is_sync = e->is_sync};
     }
-    /* R9 */
+    /* R9: discard a log that does not connect to the snapshot. */
     if (m != NULL) {
         uint64_t s = m->meta.index;
         bool has = s >= f->first_index && s < f->first_index + f->count &&
@@ -340,9 +340,10 @@ memdisk_open(struct memdisk *d)
         d->snapshots[i].holds = 0;
     reap(d);
     d->base = 0;
-    d->base -= d->count; /* positions of what was found are <= 0, as wrapped numbers */
-    d->written = d->synced = d->sync_asked = 0;
-    d->is_presettled = d->is_receiving = d->is_installing = false;
+    /* Existing records get positions of 0 or less, as wrapped unsigned numbers. */
+    d->base -= d->count;
+    d->written = d->synced = d->sync_requested = 0;
+    d->is_creating = d->is_receiving = d->is_installing = false;
 }
 
 void
@@ -384,16 +385,16 @@ memdisk_write(struct memdisk *d, struct rlog *r, uint64_t now_ms)
 void
 memdisk_sync(struct memdisk *d, struct rlog *r, uint64_t now_ms)
 {
-    if (d->sync_asked <= d->synced)
+    if (d->sync_requested <= d->synced)
         return;
-    if (d->written < d->sync_asked)
-        d->written = d->sync_asked;
-    d->synced = d->sync_asked;
+    if (d->written < d->sync_requested)
+        d->written = d->sync_requested;
+    d->synced = d->sync_requested;
     rlog_on_synced(r, d->synced, now_ms);
 }
 
 static struct mem_snapshot *
-put_in_force(struct memdisk *d, struct mem_snapshot *from)
+activate(struct memdisk *d, struct mem_snapshot *from)
 {
     struct mem_snapshot *m = snapshot_at(d, 0);
     assert(m != NULL);
@@ -434,10 +435,10 @@ deliver_incoming(struct memdisk *d, struct rlog *r, uint64_t now_ms)
     if (d->is_installing) {
         d->is_installing = d->is_receiving = false;
         d->installs++;
-        struct mem_snapshot *m = put_in_force(d, &d->receiving);
+        struct mem_snapshot *m = activate(d, &d->receiving);
         uint64_t end = d->base + d->count;
         drop_from(d, 0);
-        d->base = d->written = d->synced = d->sync_asked = end;
+        d->base = d->written = d->synced = d->sync_requested = end;
         d->keep_first = m->meta.index + 1;
         rlog_on_snapshot(r, RLOG_SNAPSHOT_INSTALLED, &m->meta, 0, now_ms);
         reap(d);
@@ -447,10 +448,10 @@ deliver_incoming(struct memdisk *d, struct rlog *r, uint64_t now_ms)
 void
 memdisk_snapshots(struct memdisk *d, struct rlog *r, uint64_t now_ms)
 {
-    if (d->is_presettled && d->is_take_finished) {
-        d->is_presettled = d->is_take_finished = false;
-        seal(&d->presettled);
-        struct mem_snapshot *m = put_in_force(d, &d->presettled);
+    if (d->is_creating && d->is_create_finished) {
+        d->is_creating = d->is_create_finished = false;
+        seal(&d->creating);
+        struct mem_snapshot *m = activate(d, &d->creating);
         rlog_on_snapshot(r, RLOG_SNAPSHOT_STORED, &m->meta, 0, now_ms);
         reap(d);
     }

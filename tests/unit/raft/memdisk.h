@@ -1,5 +1,5 @@
-/* A disk in memory for the unit tests of the replicated log: struct rlog_disk whose
- * completions come when the test says so, and that can lose its unsynced tail. */
+/* An in-memory struct rlog_disk for unit tests. The test controls when completions are
+ * delivered, and a simulated crash loses the unsynced tail. */
 #ifndef HF_TESTS_MEMDISK_H
 #define HF_TESTS_MEMDISK_H
 
@@ -22,20 +22,22 @@ struct memdisk {
     uint64_t term;
     uint64_t vote;
     unsigned term_writes;
-    struct mem_record *records; /* the stream since open or install */
+    /* The record stream since the last open or snapshot install. */
+    struct mem_record *records;
     size_t count;
     size_t capacity;
-    uint64_t base; /* position of records[0] - 1 */
+    uint64_t base; /* The position before records[0]. */
     uint64_t keep_first;
     uint64_t written;
     uint64_t synced;
-    uint64_t sync_asked;
+    uint64_t sync_requested;
     unsigned syncs;
-    struct mem_snapshot snapshots[MEM_SNAPSHOTS]; /* index 0 = free */
+    /* A slot is free if its meta.index is 0. */
+    struct mem_snapshot snapshots[MEM_SNAPSHOTS];
     uint64_t newest;
-    bool is_presettled;
-    bool is_take_finished;
-    struct mem_snapshot presettled;
+    bool is_creating;
+    bool is_create_finished;
+    struct mem_snapshot creating;
     bool is_receiving;
     bool is_receive_finished;
     bool is_installing;
@@ -45,25 +47,40 @@ struct memdisk {
     unsigned reads;
     unsigned trims;
     unsigned installs;
-    unsigned gates_opened;
+    unsigned recoveries_done;
     struct rlog_disk_health health;
 };
 
-/* An empty disk with the bootstrap entry. */
+/* Initializes a disk that contains only the bootstrap entry. */
 void memdisk_init(struct memdisk *d, const struct rlog_members *members);
+
+/* Frees all records and snapshots. */
 void memdisk_fini(struct memdisk *d);
-/* Fills disk.found from what is there; everything found is synced. */
+
+/* Fills disk.found from the current content, which then counts as synced. */
 void memdisk_open(struct memdisk *d);
-/* Ends a life: a killed process keeps what was appended up to keep records of the
- * stream's end (all when keep is large), a crashed machine what was synced. */
+
+/* Simulates a killed process. All appended records survive, and unfinished snapshots
+ * are lost. */
 void memdisk_kill(struct memdisk *d);
+
+/* Simulates a machine crash, which only synced records survive. */
 void memdisk_crash(struct memdisk *d);
-/* Log and snapshots are set aside; term and vote stay. Between two lives. */
+
+/* Discards the log and the snapshots, as a quarantine does, but keeps the term and the
+ * vote. The node must be stopped. */
 void memdisk_wipe(struct memdisk *d);
 
+/* Completes all pending writes. */
 void memdisk_write(struct memdisk *d, struct rlog *r, uint64_t now_ms);
-void memdisk_sync(struct memdisk *d, struct rlog *r, uint64_t now_ms); /* if asked */
+
+/* Completes the pending sync, if there is one. */
+void memdisk_sync(struct memdisk *d, struct rlog *r, uint64_t now_ms);
+
+/* Completes all pending snapshot operations. */
 void memdisk_snapshots(struct memdisk *d, struct rlog *r, uint64_t now_ms);
-void memdisk_deliver(struct memdisk *d, struct rlog *r, uint64_t now_ms); /* all */
+
+/* Completes all pending writes, syncs and snapshot operations. */
+void memdisk_deliver(struct memdisk *d, struct rlog *r, uint64_t now_ms);
 
 #endif

@@ -106,7 +106,7 @@ apply_cb(void *ctx, const struct rlog_entry *e)
     struct rig_node *n = ctx;
     struct slice p = rlog_payload(e);
     struct rlog_status s = rig_status(n);
-    ck_assert(n->role == s.role && n->term == s.term); /* told before */
+    ck_assert(n->role == s.role && n->term == s.term); /* role_cb has already run. */
     ck_assert_uint_eq(e->index, n->applied + 1);
     ck_assert_uint_eq(crc32c(0, p.data, p.size), e->crc);
     n->applied = e->index;
@@ -157,11 +157,11 @@ restore_cb(void *ctx, uint64_t index, uint64_t term)
 }
 
 static void
-fatal_cb(void *ctx, enum status reason, const char *what)
+fatal_cb(void *ctx, enum status reason, const char *text)
 {
     struct rig_node *n = ctx;
     n->fatal = reason;
-    snprintf(n->fatal_text, sizeof n->fatal_text, "%s", what);
+    snprintf(n->fatal_text, sizeof n->fatal_text, "%s", text);
 }
 
 static void
@@ -266,7 +266,7 @@ rig_run(struct rig *rig, uint64_t ms)
                 memdisk_deliver(&n->disk, n->r, rig->now_ms);
             if (rlog_deadline(n->r) <= rig->now_ms)
                 rlog_tick(n->r, rig->now_ms);
-            /* G8: never two ticks due in one millisecond without progress */
+            /* G8: two ticks are never due in one millisecond without progress. */
         }
         deliver(rig);
     }
@@ -323,7 +323,7 @@ rig_converge(struct rig *rig, uint64_t index, uint64_t limit_ms)
         if (rig->nodes[i].r != NULL) {
             struct rlog_status s = rig_status(&rig->nodes[i]);
             printf("node %u role %d term %llu log %llu..%llu stored %llu commit %llu "
-                   "applied %llu snapshot %llu gated %d fatal %d %s\n",
+                   "applied %llu snapshot %llu recovering %d fatal %d %s\n",
                    i, (int)s.role, (unsigned long long)s.term,
                    (unsigned long long)s.first_index, (unsigned long long)s.last_index,
                    (unsigned long long)s.stored_index,

@@ -1,5 +1,5 @@
-/* A few nodes of the replicated log in one process, without clock or network: frames
- * wait in a queue, time moves when the test says so. */
+/* A fixture that runs several nodes of the Raft log in one process, without a real
+ * clock or network. Frames wait in a queue, and the test advances time. */
 #ifndef HF_TESTS_RIG_H
 #define HF_TESTS_RIG_H
 
@@ -16,21 +16,21 @@ struct rig_node {
     struct rig *rig;
     uint64_t id;
     struct memdisk disk;
-    struct rlog *r;   /* NULL = down */
-    uint64_t applied; /* of its state machine */
-    uint64_t state;   /* digest of what was applied */
+    struct rlog *r;   /* NULL while the node is down. */
+    uint64_t applied; /* The last index that its state machine applied. */
+    uint64_t state;   /* A digest of the applied entries. */
     uint64_t restores;
     enum rlog_role role;
     uint64_t term;
     uint64_t leader;
-    unsigned elections; /* times it became leader */
+    unsigned elections; /* The number of times it became the leader. */
     enum status fatal;
     char fatal_text[128];
-    bool is_disk_stopped;   /* completions do not come */
-    bool is_rejoining;      /* at its next start */
-    bool is_slow_restore;   /* restoring goes on until rlog_restored() */
-    size_t snapshot_bytes;  /* padding of its snapshots */
-    unsigned apply_submits; /* submits from apply_cb that are left */
+    bool is_disk_stopped;   /* The disk delivers no completions. */
+    bool is_rejoining;      /* Applies at the next start. */
+    bool is_slow_restore;   /* A restore lasts until rlog_restored(). */
+    size_t snapshot_bytes;  /* The padding in its snapshots. */
+    unsigned apply_submits; /* The number of entries that apply_cb will still submit. */
     uint64_t applied_terms[RIG_APPLIED];
 };
 
@@ -46,40 +46,65 @@ struct rig_frame {
 struct rig {
     unsigned count;
     uint64_t now_ms;
-    struct rig_node nodes[RIG_NODES + 1]; /* by id */
+    struct rig_node nodes[RIG_NODES + 1]; /* Indexed by node id. */
     struct rig_frame *first;
     struct rig_frame **last;
-    bool cut[RIG_NODES + 1][RIG_NODES + 1]; /* from, to: frames vanish */
+    /* If cut[from][to] is true, those frames are dropped. */
+    bool cut[RIG_NODES + 1][RIG_NODES + 1];
     uint64_t delay_ms;
     uint64_t grace_ms;
     uint64_t frames_sent[32];
     uint64_t bytes_sent;
-    /* Sees each frame when it is sent; false drops it. */
+    /* Called for each frame that is sent. Returning false drops the frame. */
     bool (*watch)(struct rig *rig, struct rig_frame *frame);
     void *watch_ctx;
 };
 
+/* Creates a cluster of count voters, none of which is running. */
 struct rig *rig_new(unsigned count);
+
+/* Closes all nodes and frees the rig. */
 void rig_free(struct rig *rig);
+
+/* Builds a configuration of the voters 1 to count. */
 void rig_members(unsigned count, struct rlog_members *ret_members);
-/* Starts a node on what its disk has; links to the others come up. */
+
+/* Starts a node from its disk and brings up its links to the running nodes. */
 enum status rig_start(struct rig *rig, uint64_t id, bool is_crashed);
-/* Its process dies: what was appended stays (or, crashed: what was synced). The others
- * see a reset when is_seen. */
+
+/* Kills a node. Its disk keeps all appended entries, or only the synced entries if
+ * is_crashed is true. If is_seen is true, the other nodes see a refused connection. */
 void rig_stop(struct rig *rig, uint64_t id, bool is_crashed, bool is_seen);
+
+/* Advances time in steps of 1 ms, delivering frames and disk completions. */
 void rig_run(struct rig *rig, uint64_t ms);
-/* Runs until there is one leader that all that are up follow; fails the test after
- * limit_ms. */
+
+/* Runs until all reachable nodes follow one leader, and returns that leader. Fails the
+ * test after limit_ms. */
 struct rig_node *rig_leader(struct rig *rig, uint64_t limit_ms);
-/* Runs until all that are up applied the same, and at least index. */
+
+/* Runs until all running nodes have applied the same entries, up to at least index.
+ * Fails the test after limit_ms. */
 void rig_converge(struct rig *rig, uint64_t index, uint64_t limit_ms);
+
+/* Submits an entry of size bytes. ret_index may be NULL. */
 enum status
 rig_submit(struct rig_node *n, size_t size, bool is_sync, uint64_t *ret_index);
+
+/* Writes a snapshot of the node's state, which completes with the next disk
+ * completions. */
 void rig_snapshot(struct rig *rig, struct rig_node *n);
+
+/* Isolates the node from all others, or reconnects it. */
 void rig_cut(struct rig *rig, uint64_t id, bool is_cut);
+
+/* Returns the node's Raft status. */
 struct rlog_status rig_status(struct rig_node *n);
+
+/* Drops all queued frames. */
 void rig_drop_frames(struct rig *rig);
-/* Hands a frame made by hand to a node, at once. */
+
+/* Delivers a handcrafted frame to a node immediately. */
 enum status rig_inject(struct rig_node *n,
                        uint64_t from,
                        enum rlog_frame_kind kind,

@@ -34,11 +34,12 @@ void
 scenario_check(scenario_cb *scenario, enum broken rule)
 {
     ck_assert(scenario());
-    ck_assert_msg(fails_without(scenario, rule), "it does not show without the rule");
+    ck_assert_msg(fails_without(scenario, rule),
+                  "the scenario passes with the rule disabled");
 }
 
 static bool
-keep(struct rig *rig, struct rig_frame *f)
+record_frame(struct rig *rig, struct rig_frame *f)
 {
     struct lone *l = rig->watch_ctx;
     if (f->kind == RLOG_FRAME_APPEND && f->to != 2) {
@@ -57,7 +58,7 @@ lone_start(struct lone *l)
     memset(l, 0, sizeof *l);
     l->entry_bytes = 8;
     l->rig = rig_new(3);
-    l->rig->watch = keep;
+    l->rig->watch = record_frame;
     l->rig->watch_ctx = l;
     l->n = &l->rig->nodes[1];
     ck_assert_int_eq(rig_start(l->rig, 1, false), ST_OK);

@@ -1,5 +1,6 @@
-/* Scenarios for the rules: each says whether the rule was kept. The test runs it with
- * the rule, and once more without it in a child, where it must show. */
+/* Helpers for scenarios that test one Raft rule each. A scenario returns true if the
+ * rule's guarantee held. It runs once normally, and once in a child process with the
+ * rule disabled, where it must fail. */
 #ifndef HF_TESTS_RAFT_SCENARIO_H
 #define HF_TESTS_RAFT_SCENARIO_H
 
@@ -7,23 +8,32 @@
 
 typedef bool scenario_cb(void);
 
-/* True with the rule; false, or the end of the process, without it. */
+/* Checks that the scenario passes with the rule, and fails or crashes without it. */
 void scenario_check(scenario_cb *scenario, enum broken rule);
 
-/* One node of three; the others are made of hand-made frames. What it sends is kept. */
+/* One real node of a three-node cluster. The test plays the other nodes with
+ * handcrafted frames and records the frames that the node sends. */
 struct lone {
     struct rig *rig;
     struct rig_node *n;
-    struct blob *sent[32]; /* newest of each kind (entries: to node 2) */
+    /* The latest frame of each kind. For AppendEntries, the latest to node 2. */
+    struct blob *sent[32];
     unsigned sent_count[32];
-    uint32_t entry_bytes; /* of the commands in lone_append() */
+    uint32_t entry_bytes; /* The size of each command in lone_append(). */
 };
 
+/* Starts node 1 with its disk completions stopped. */
 void lone_start(struct lone *l);
+
+/* Frees the node and the recorded frames. */
 void lone_end(struct lone *l);
-/* A follower of node 2 in term, with entries up to last (all of term, written). */
+
+/* Makes the node a follower of node 2 in term, with written entries of that term up to
+ * index last. */
 void lone_follow(struct lone *l, uint64_t term, uint64_t last);
-/* AppendEntries from peer: count commands (or, at change_at, a change) after prev. */
+
+/* Injects an AppendEntries from peer with count entries after index prev. The entry at
+ * index change_at is a membership change. */
 void lone_append(struct lone *l,
                  uint64_t peer,
                  uint64_t term,
@@ -32,9 +42,12 @@ void lone_append(struct lone *l,
                  uint32_t count,
                  uint64_t commit,
                  uint64_t change_at);
+
+/* Injects an AppendEntries result from peer. */
 void lone_result(
     struct lone *l, uint64_t peer, uint64_t term, uint64_t rejected, uint64_t last);
-/* Makes it leader with the votes of node 2; its term. */
+
+/* Elects the node with the votes of node 2 and returns its term. */
 uint64_t lone_lead(struct lone *l);
 
 #endif

@@ -11,19 +11,19 @@ Suite *suite_wire(void);
 Suite *suite_format(void);
 Suite *suite_guards(void);
 Suite *suite_rules(void);
-Suite *suite_gate(void);
+Suite *suite_recovery(void);
 Suite *suite_rejoin(void);
 Suite *suite_conflict(void);
-Suite *suite_heard(void);
-Suite *suite_room(void);
+Suite *suite_learn_commit(void);
+Suite *suite_disk_health(void);
 Suite *suite_snapshots(void);
 Suite *suite_disk(void);
 Suite *suite_disk_quarantine(void);
 Suite *suite_disk_check(void);
-Suite *suite_disk_damage(void);
+Suite *suite_disk_corruption(void);
 Suite *suite_disk_failures(void);
 Suite *suite_disk_full(void);
 Suite *suite_disk_install(void);
-Suite *suite_disk_seed(void);
+Suite *suite_disk_restore(void);
 
 #endif

@@ -1,4 +1,4 @@
-/* The steps of a change of members, and the directory of a node that is to join. */
+/* Tests the steps of a membership change, and the data directory of a joining node. */
 #include "tests/unit/raft/diskrig.h"
 #include "tests/unit/raft/suites.h"
 
@@ -17,7 +17,8 @@ static struct rlog_members now;
 static struct rlog_members next;
 static struct rlog_status leader;
 
-/* Node 1 leads, 2 and 3 vote; all are up and have everything. */
+/* Node 1 is the leader, and nodes 2 and 3 are voters. All are connected and up to
+ * date. */
 static void
 setup(void)
 {
@@ -40,9 +41,10 @@ step(enum rlog_target_role target, uint64_t id, const char *address)
     return rlog_change_next(&leader, &now, NOW_INDEX, &change, &next);
 }
 
-/* As if next had been committed, and the node were up with so many entries. */
+/* Commits the configuration next and adds the node as a connected peer with the given
+ * match index. */
 static void
-take(uint64_t id, uint64_t match_index)
+commit_next(uint64_t id, uint64_t match_index)
 {
     bool is_known = false;
     now = next;
@@ -53,7 +55,7 @@ take(uint64_t id, uint64_t match_index)
             .id = id, .is_connected = true, .match_index = match_index};
 }
 
-START_TEST(a_node_comes_in_without_a_vote_and_gets_it_when_it_has_everything)
+START_TEST(a_node_joins_as_a_standby_and_is_promoted_once_caught_up)
 {
     ck_assert_int_eq(step(RLOG_TARGET_VOTER, 4, "four:1"), RLOG_CHANGE_STEP);
     ck_assert_uint_eq(next.count, 4);
@@ -61,7 +63,7 @@ START_TEST(a_node_comes_in_without_a_vote_and_gets_it_when_it_has_everything)
     ck_assert_str_eq(rlog_members_find(&next, 4)->address, "four:1");
     now = next;
     ck_assert_int_eq(step(RLOG_TARGET_VOTER, 4, "four:1"), RLOG_CHANGE_DISCONNECTED);
-    take(4, 10);
+    commit_next(4, 10);
     leader.peers[2].is_connected = false;
     ck_assert_int_eq(step(RLOG_TARGET_VOTER, 4, "four:1"), RLOG_CHANGE_DISCONNECTED);
     leader.peers[2].is_connected = true;
@@ -77,15 +79,15 @@ START_TEST(a_node_comes_in_without_a_vote_and_gets_it_when_it_has_everything)
 }
 END_TEST
 
-START_TEST(a_stand_by_stays_one_when_that_is_wished)
+START_TEST(a_node_with_the_target_role_standby_is_not_promoted)
 {
     ck_assert_int_eq(step(RLOG_TARGET_STANDBY, 4, "four:1"), RLOG_CHANGE_STEP);
-    take(4, 1000);
+    commit_next(4, 1000);
     ck_assert_int_eq(step(RLOG_TARGET_STANDBY, 4, "four:1"), RLOG_CHANGE_DONE);
 }
 END_TEST
 
-START_TEST(a_node_that_is_up_loses_its_vote_before_it_goes)
+START_TEST(a_connected_node_is_demoted_before_it_is_removed)
 {
     ck_assert_int_eq(step(RLOG_TARGET_REMOVED, 3, NULL), RLOG_CHANGE_STEP);
     ck_assert_uint_eq(next.count, 3);
@@ -99,7 +101,7 @@ START_TEST(a_node_that_is_up_loses_its_vote_before_it_goes)
 }
 END_TEST
 
-START_TEST(a_dead_node_goes_at_once)
+START_TEST(a_disconnected_node_is_removed_in_one_step)
 {
     leader.peers[1].is_connected = false;
     leader.peers[1].match_index = 50;
@@ -108,21 +110,21 @@ START_TEST(a_dead_node_goes_at_once)
 }
 END_TEST
 
-/* With 3 dead, two voters are left: both must be up. */
-START_TEST(nothing_is_done_that_would_leave_no_majority)
+/* While node 3 is down, both remaining voters are needed for a quorum. */
+START_TEST(a_step_that_would_lose_the_quorum_is_rejected)
 {
     leader.peers[1].is_connected = false;
     ck_assert_int_eq(step(RLOG_TARGET_REMOVED, 2, NULL), RLOG_CHANGE_TOO_FEW);
     ck_assert_int_eq(step(RLOG_TARGET_VOTER, 4, "four:1"), RLOG_CHANGE_STEP);
-    take(4, 1000);
+    commit_next(4, 1000);
     leader.peers[0].is_connected = false;
     ck_assert_int_eq(step(RLOG_TARGET_VOTER, 4, NULL), RLOG_CHANGE_TOO_FEW);
-    leader.peers[0].is_connected = true; /* three of four are up */
+    leader.peers[0].is_connected = true; /* Three of four voters are up. */
     ck_assert_int_eq(step(RLOG_TARGET_VOTER, 4, NULL), RLOG_CHANGE_STEP);
 }
 END_TEST
 
-START_TEST(no_step_is_taken_before_the_last_one_is_with_all)
+START_TEST(a_step_waits_until_the_previous_step_is_replicated)
 {
     leader.peers[1].match_index = NOW_INDEX - 1;
     ck_assert_int_eq(step(RLOG_TARGET_VOTER, 4, "four:1"), RLOG_CHANGE_BUSY);
@@ -133,7 +135,7 @@ START_TEST(no_step_is_taken_before_the_last_one_is_with_all)
 }
 END_TEST
 
-START_TEST(who_leads_hands_over_first_and_the_last_voter_stays)
+START_TEST(the_leader_and_the_last_voter_cannot_be_removed)
 {
     ck_assert_int_eq(step(RLOG_TARGET_REMOVED, 1, NULL), RLOG_CHANGE_LEADS);
     rig_members(1, &now);
@@ -182,16 +184,16 @@ START_TEST(the_only_voter_can_change_its_address)
 }
 END_TEST
 
-START_TEST(there_are_so_many_places_and_no_more)
+START_TEST(the_number_of_members_is_limited)
 {
     rig_members(RLOG_MEMBERS_MAX, &now);
     ck_assert_int_eq(step(RLOG_TARGET_VOTER, 10, "ten:1"), RLOG_CHANGE_IMPOSSIBLE);
 }
 END_TEST
 
-/* --- the directory --- */
+/* --- Data directory --- */
 
-START_TEST(a_directory_to_join_with_is_empty_and_made_once)
+START_TEST(a_join_directory_is_empty_and_created_once)
 {
     static const uint8_t cluster_id[] = "0123456789abcdef";
     struct diskrig g;
@@ -212,8 +214,9 @@ START_TEST(a_directory_to_join_with_is_empty_and_made_once)
 }
 END_TEST
 
-/* Node 2 has only what data init made; the others have more. */
-START_TEST(a_new_node_among_others_that_have_more_is_recovering_until_it_has_it_too)
+/* The node has only the data that `data init` created, while the other nodes have
+ * more. */
+START_TEST(a_new_node_in_an_existing_cluster_is_marked_as_rejoining)
 {
     struct diskrig g;
     struct rlog_status s;
@@ -227,7 +230,8 @@ START_TEST(a_new_node_among_others_that_have_more_is_recovering_until_it_has_it_
     diskrig_close(&g, false);
     diskrig_fini(&g);
     diskrig_init(&g);
-    ck_assert_int_eq(diskrig_open(&g), ST_OK); /* alone: it leads, and is not new */
+    /* A single node elects itself and is not new. */
+    ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert(!rlog_is_new(g.r));
     ck_assert(!rlog_mark_empty(g.r));
     rlog_get_status(g.r, &s);
@@ -243,23 +247,20 @@ suite_change(void)
     TCase *steps = tcase_create("steps");
     TCase *directory = tcase_create("directory");
     tcase_add_checked_fixture(steps, setup, NULL);
-    tcase_add_test(steps,
-                   a_node_comes_in_without_a_vote_and_gets_it_when_it_has_everything);
-    tcase_add_test(steps, a_stand_by_stays_one_when_that_is_wished);
-    tcase_add_test(steps, a_node_that_is_up_loses_its_vote_before_it_goes);
-    tcase_add_test(steps, a_dead_node_goes_at_once);
-    tcase_add_test(steps, nothing_is_done_that_would_leave_no_majority);
-    tcase_add_test(steps, no_step_is_taken_before_the_last_one_is_with_all);
-    tcase_add_test(steps, who_leads_hands_over_first_and_the_last_voter_stays);
+    tcase_add_test(steps, a_node_joins_as_a_standby_and_is_promoted_once_caught_up);
+    tcase_add_test(steps, a_node_with_the_target_role_standby_is_not_promoted);
+    tcase_add_test(steps, a_connected_node_is_demoted_before_it_is_removed);
+    tcase_add_test(steps, a_disconnected_node_is_removed_in_one_step);
+    tcase_add_test(steps, a_step_that_would_lose_the_quorum_is_rejected);
+    tcase_add_test(steps, a_step_waits_until_the_previous_step_is_replicated);
+    tcase_add_test(steps, the_leader_and_the_last_voter_cannot_be_removed);
     tcase_add_test(steps, a_node_that_is_needed_stays_while_it_is_up);
     tcase_add_test(steps, addresses_are_checked_and_can_be_changed);
     tcase_add_test(steps, an_address_changes_only_if_the_other_voters_are_a_quorum);
     tcase_add_test(steps, the_only_voter_can_change_its_address);
-    tcase_add_test(steps, there_are_so_many_places_and_no_more);
-    tcase_add_test(directory, a_directory_to_join_with_is_empty_and_made_once);
-    tcase_add_test(
-        directory,
-        a_new_node_among_others_that_have_more_is_recovering_until_it_has_it_too);
+    tcase_add_test(steps, the_number_of_members_is_limited);
+    tcase_add_test(directory, a_join_directory_is_empty_and_created_once);
+    tcase_add_test(directory, a_new_node_in_an_existing_cluster_is_marked_as_rejoining);
     suite_add_tcase(suite, steps);
     suite_add_tcase(suite, directory);
     return suite;

@@ -1,4 +1,5 @@
-/* Logs that contradict each other, as after a crash of several machines at once. */
+/* Tests the detection of conflicting logs, which can arise when several machines crash
+ * at once. */
 #include "tests/unit/raft/scenario.h"
 #include "tests/unit/raft/suites.h"
 
@@ -6,7 +7,8 @@
 
 #include <check.h>
 
-/* A snapshot up to 8 of term 2, with nothing below it in the log. */
+/* Starts a node that has a snapshot at index 8 and term 2, and no earlier log
+ * entries. */
 static void
 with_snapshot(struct lone *l)
 {
@@ -27,7 +29,8 @@ ahead_of_leader(void)
 {
     struct lone l;
     with_snapshot(&l);
-    lone_append(&l, 3, 4, 4, 2, 2, 0, 0); /* of term 4, where ours end in term 2 */
+    /* The entries have term 4, but the snapshot has term 2. */
+    lone_append(&l, 3, 4, 4, 2, 2, 0, 0);
     bool ok = l.n->fatal == ST_CONFLICT && rig_status(l.n).role == RLOG_STOPPED;
     lone_end(&l);
     return ok;
@@ -39,13 +42,13 @@ START_TEST(a_snapshot_ahead_of_a_leader_with_another_log_is_a_conflict)
 }
 END_TEST
 
-START_TEST(a_leader_that_has_our_snapshots_entries_is_none)
+START_TEST(a_leader_that_has_the_snapshots_entries_is_no_conflict)
 {
     struct lone l;
     with_snapshot(&l);
     lone_append(&l, 3, 4, 4, 2, 0, 0, 0);
     lone_append(&l, 3, 4, 8, 2, 0, 0, 0);
-    lone_append(&l, 3, 3, 7, 1, 1, 0, 0); /* an older term's: not heard */
+    lone_append(&l, 3, 3, 7, 1, 1, 0, 0); /* A message from an older term is ignored. */
     lone_append(&l, 3, 4, 8, 2, 3, 0, 0);
     ck_assert_int_eq(l.n->fatal, ST_OK);
     ck_assert_uint_eq(rig_status(l.n).last_index, 11);
@@ -53,7 +56,7 @@ START_TEST(a_leader_that_has_our_snapshots_entries_is_none)
 }
 END_TEST
 
-START_TEST(an_entry_at_the_end_of_our_snapshot_with_another_term_is_a_conflict)
+START_TEST(a_different_term_at_the_snapshot_index_is_a_conflict)
 {
     struct lone l;
     with_snapshot(&l);
@@ -63,7 +66,7 @@ START_TEST(an_entry_at_the_end_of_our_snapshot_with_another_term_is_a_conflict)
 }
 END_TEST
 
-START_TEST(what_the_library_refuses_is_a_conflict)
+START_TEST(a_mismatch_below_the_commit_index_is_a_conflict)
 {
     struct lone l;
     lone_start(&l);
@@ -75,31 +78,31 @@ START_TEST(what_the_library_refuses_is_a_conflict)
 }
 END_TEST
 
-/* Node 3 is elected with a log that ends at last. Its probe shows no entry of its own
- * term, and is refused. What becomes of the node with the snapshot when it hears what
- * the leader says then? */
+/* Elects node 3 with a log that ends at index last. Its probe contains no entry of its
+ * own term and is rejected. Returns the fatal status of the node with the snapshot
+ * after it receives the leader's position. */
 static enum status
 after_a_refused_probe(uint64_t last)
 {
     struct lone l;
-    struct bytes said = {0};
+    struct bytes position = {0};
     lone_start(&l);
     lone_follow(&l, 2, last);
     uint64_t term = lone_lead(&l);
     lone_result(&l, 2, term, 4, 3);
-    bytes_put_slice(&said, blob_slice(l.sent[RLOG_FRAME_POSITION]));
+    bytes_put_slice(&position, blob_slice(l.sent[RLOG_FRAME_POSITION]));
     lone_end(&l);
 
     with_snapshot(&l);
     lone_append(&l, 3, term, 4, 2, 0, 0, 0);
-    ck_assert_int_eq(rig_inject(l.n, 3, RLOG_FRAME_POSITION, &said), ST_OK);
+    ck_assert_int_eq(rig_inject(l.n, 3, RLOG_FRAME_POSITION, &position), ST_OK);
     enum status fatal = l.n->fatal;
-    bytes_fini(&said);
+    bytes_fini(&position);
     lone_end(&l);
     return fatal;
 }
 
-START_TEST(a_leader_that_only_probes_below_our_snapshot_is_found_out)
+START_TEST(a_conflict_is_detected_from_a_probing_leaders_position)
 {
     ck_assert_int_eq(after_a_refused_probe(4), ST_CONFLICT);
     ck_assert_int_eq(after_a_refused_probe(7), ST_CONFLICT);
@@ -113,11 +116,10 @@ suite_conflict(void)
     Suite *s = suite_create("conflict");
     TCase *t = tcase_create("conflict");
     tcase_add_test(t, a_snapshot_ahead_of_a_leader_with_another_log_is_a_conflict);
-    tcase_add_test(t, a_leader_that_has_our_snapshots_entries_is_none);
-    tcase_add_test(t,
-                   an_entry_at_the_end_of_our_snapshot_with_another_term_is_a_conflict);
-    tcase_add_test(t, what_the_library_refuses_is_a_conflict);
-    tcase_add_test(t, a_leader_that_only_probes_below_our_snapshot_is_found_out);
+    tcase_add_test(t, a_leader_that_has_the_snapshots_entries_is_no_conflict);
+    tcase_add_test(t, a_different_term_at_the_snapshot_index_is_a_conflict);
+    tcase_add_test(t, a_mismatch_below_the_commit_index_is_a_conflict);
+    tcase_add_test(t, a_conflict_is_detected_from_a_probing_leaders_position);
     suite_add_tcase(s, t);
     return s;
 }

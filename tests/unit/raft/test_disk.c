@@ -1,4 +1,4 @@
-/* The real disk. Opening, restarts, snapshots, a new directory. */
+/* Tests a real data directory: initialization, opening, restarts and snapshots. */
 #include "tests/unit/raft/diskrig.h"
 #include "tests/unit/raft/suites.h"
 
@@ -28,7 +28,7 @@ teardown(void)
     diskrig_fini(&g);
 }
 
-START_TEST(everything_is_there_after_a_kill)
+START_TEST(all_entries_survive_a_kill)
 {
     uint64_t last = 0;
     for (int i = 0; i < 500; i++)
@@ -39,15 +39,15 @@ START_TEST(everything_is_there_after_a_kill)
     diskrig_close(&g, false);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert(!disk_is_crashed(g.disk));
-    ck_assert_uint_eq(g.applied, last + 1); /* and a new term's barrier */
+    ck_assert_uint_eq(g.applied, last + 1); /* The new term adds a barrier. */
     diskrig_close(&g, false);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert_uint_ne(state, 0);
-    ck_assert_uint_gt(diskrig_count(&g, "log"), 5); /* it rotated */
+    ck_assert_uint_gt(diskrig_count(&g, "log"), 5); /* The log has rotated. */
 }
 END_TEST
 
-START_TEST(a_record_larger_than_a_segment_has_its_own)
+START_TEST(a_record_larger_than_a_segment_gets_its_own_segment)
 {
     uint64_t last = diskrig_submit(&g, 300000, false);
     last = diskrig_submit(&g, 10, false);
@@ -60,7 +60,7 @@ START_TEST(a_record_larger_than_a_segment_has_its_own)
 }
 END_TEST
 
-START_TEST(two_processes_cannot_have_it_open)
+START_TEST(two_processes_cannot_open_one_directory)
 {
     struct diskrig other = g;
     ck_assert_int_eq(diskrig_open_disk(&other), ST_EXISTS);
@@ -68,7 +68,7 @@ START_TEST(two_processes_cannot_have_it_open)
 }
 END_TEST
 
-START_TEST(init_refuses_what_is_not_empty_and_open_what_is_not_ours)
+START_TEST(init_rejects_a_used_directory_and_open_rejects_a_foreign_one)
 {
     uint8_t id[16] = "0123456789abcdef";
     struct rlog_members members = {.count = 1};
@@ -97,7 +97,7 @@ START_TEST(init_refuses_what_is_not_empty_and_open_what_is_not_ours)
 }
 END_TEST
 
-START_TEST(a_broken_init_can_be_repeated_and_is_not_opened)
+START_TEST(an_interrupted_init_cannot_be_opened_but_can_be_repeated)
 {
     diskrig_close(&g, true);
     diskrig_write(&g, "initialising", "", 0);
@@ -144,29 +144,30 @@ START_TEST(the_bootstrap_entry_is_the_same_on_every_node)
 }
 END_TEST
 
-START_TEST(a_crash_of_the_machine_is_known_until_the_gate_has_opened)
+START_TEST(a_machine_crash_is_remembered_until_recovery_ends)
 {
     diskrig_close(&g, false);
     snprintf(g.boot_id, sizeof g.boot_id, "boot-2");
     ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
     ck_assert(disk_is_crashed(g.disk));
-    diskrig_close(&g, false); /* killed before the gate opened */
+    diskrig_close(&g, false); /* Killed before recovery finished. */
     ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
     ck_assert(disk_is_crashed(g.disk));
-    diskrig_close(&g, true); /* also a clean stop does not change it */
+    diskrig_close(&g, true); /* A clean stop does not clear the flag either. */
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
-    ck_assert(!disk_is_crashed(g.disk)); /* alone: its own commit opened it */
+    ck_assert(!disk_is_crashed(g.disk)); /* The node's own commit ended recovery. */
     diskrig_close(&g, false);
     ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
     ck_assert(!disk_is_crashed(g.disk));
     diskrig_close(&g, true);
     snprintf(g.boot_id, sizeof g.boot_id, "boot-3");
     ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
-    ck_assert(!disk_is_crashed(g.disk)); /* a reboot after a clean stop */
+    /* A reboot after a clean stop is not a crash. */
+    ck_assert(!disk_is_crashed(g.disk));
 }
 END_TEST
 
-START_TEST(a_snapshot_is_stored_trims_and_comes_back)
+START_TEST(a_snapshot_trims_the_log_and_is_restored)
 {
     for (int i = 0; i < 3000; i++) {
         diskrig_submit(&g, 1000, false);
@@ -182,7 +183,8 @@ START_TEST(a_snapshot_is_stored_trims_and_comes_back)
     diskrig_settle(&g);
     diskrig_snapshot(&g, 100);
     diskrig_settle(&g);
-    diskrig_await(&g, diskrig_count(&g, "snapshots") == 1); /* the older one is gone */
+    /* The older snapshot is deleted. */
+    diskrig_await(&g, diskrig_count(&g, "snapshots") == 1);
     ck_assert_uint_gt(before, 30);
     struct rlog_status s;
     rlog_get_status(g.r, &s);
@@ -207,14 +209,14 @@ suite_disk(void)
     TCase *t = tcase_create("directory");
     tcase_set_timeout(t, 300);
     tcase_add_checked_fixture(t, setup, teardown);
-    tcase_add_test(t, everything_is_there_after_a_kill);
-    tcase_add_test(t, a_record_larger_than_a_segment_has_its_own);
-    tcase_add_test(t, two_processes_cannot_have_it_open);
-    tcase_add_test(t, init_refuses_what_is_not_empty_and_open_what_is_not_ours);
-    tcase_add_test(t, a_broken_init_can_be_repeated_and_is_not_opened);
+    tcase_add_test(t, all_entries_survive_a_kill);
+    tcase_add_test(t, a_record_larger_than_a_segment_gets_its_own_segment);
+    tcase_add_test(t, two_processes_cannot_open_one_directory);
+    tcase_add_test(t, init_rejects_a_used_directory_and_open_rejects_a_foreign_one);
+    tcase_add_test(t, an_interrupted_init_cannot_be_opened_but_can_be_repeated);
     tcase_add_test(t, the_bootstrap_entry_is_the_same_on_every_node);
-    tcase_add_test(t, a_crash_of_the_machine_is_known_until_the_gate_has_opened);
-    tcase_add_test(t, a_snapshot_is_stored_trims_and_comes_back);
+    tcase_add_test(t, a_machine_crash_is_remembered_until_recovery_ends);
+    tcase_add_test(t, a_snapshot_trims_the_log_and_is_restored);
     suite_add_tcase(s, t);
     return s;
 }

@@ -1,4 +1,5 @@
-/* The real disk. A directory examined, and that of a lone node mended. */
+/* Tests the offline check of a real data directory, and the repair of a single-node
+ * cluster's directory. */
 #include "tests/unit/raft/diskrig.h"
 #include "tests/unit/raft/suites.h"
 
@@ -24,7 +25,7 @@ static uint64_t damaged_at;
 
 static const uint8_t cluster_id[] = "0123456789abcdef";
 
-/* Bytes 16 to 19 of a payload of 40 are "a body". */
+/* Treats bytes 16 to 19 of a 40-byte payload as a message body. */
 static bool
 salvage(struct slice payload, uint32_t crc)
 {
@@ -32,7 +33,8 @@ salvage(struct slice payload, uint32_t crc)
     if (payload.size != sizeof bytes)
         return false;
     for (size_t i = 0; i < sizeof bytes; i++)
-        bytes[i] = (uint8_t)(i * 7 + sizeof bytes); /* as diskrig_submit() makes it */
+        /* The pattern of diskrig_submit(). */
+        bytes[i] = (uint8_t)(i * 7 + sizeof bytes);
     for (size_t i = 0; i < 16; i++)
         bytes[i] = payload.data[i];
     memcpy(bytes + 20, payload.data + 20, 20);
@@ -108,7 +110,7 @@ repair(struct diskrig *rig, const struct disk_repair *m)
     struct disk_options o = options_of(rig);
     ck_assert_int_eq(disk_repair_apply(&o, m, name, &rig->error), ST_OK);
     ck_assert_int_eq(strncmp(name, "quarantine-2", 12), 0);
-    for (int i = 0; i < 2; i++) /* all that was there, byte for byte */
+    for (int i = 0; i < 2; i++) /* The quarantine has an exact copy of every file. */
         for (unsigned n = 0; diskrig_name(&g, i == 0 ? "log" : "snapshots", n, file);
              n++) {
             size_t size;
@@ -134,7 +136,8 @@ flip(struct diskrig *rig, const char *file, size_t at)
     mem_free(data);
 }
 
-/* Several segments, 40 entries of 3000 bytes, and a few of 40; a clean stop. */
+/* Writes 40 entries of 3000 bytes and five of 40 bytes across several segments, then
+ * stops cleanly. */
 static void
 fill(void)
 {
@@ -148,7 +151,7 @@ fill(void)
     ck_assert_uint_ge(g.applied, 47);
 }
 
-/* The file and the place of an entry. */
+/* Finds the file and the offset of an entry. */
 static void
 locate(uint64_t index, char file[64], size_t *ret_offset)
 {
@@ -173,7 +176,7 @@ locate(uint64_t index, char file[64], size_t *ret_offset)
     ck_abort_msg("entry %llu is not there", (unsigned long long)index);
 }
 
-START_TEST(a_good_directory_is_good_and_is_not_changed)
+START_TEST(a_valid_directory_passes_and_is_not_changed)
 {
     fill();
     ck_assert_int_eq(check(&g), ST_OK);
@@ -186,13 +189,13 @@ START_TEST(a_good_directory_is_good_and_is_not_changed)
     ck_assert_uint_eq(verdict.last_index, 47);
     ck_assert(!verdict.is_torn && !verdict.is_crashed && !verdict.is_rejoining);
     struct disk_repair m = plan(&g);
-    ck_assert(m.is_possible && m.cut_segment == 0 && !m.is_meta && !m.is_boot);
+    ck_assert(m.is_possible && m.truncate_segment == 0 && !m.is_meta && !m.is_boot);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert_uint_eq(diskrig_last(&g), 48);
 }
 END_TEST
 
-START_TEST(a_directory_in_use_or_without_data_is_not_examined)
+START_TEST(a_directory_in_use_or_without_data_is_not_checked)
 {
     ck_assert_int_eq(check(&g), ST_EXISTS);
     diskrig_close(&g, true);
@@ -202,7 +205,7 @@ START_TEST(a_directory_in_use_or_without_data_is_not_examined)
 }
 END_TEST
 
-START_TEST(every_flipped_bit_is_named_with_file_and_offset)
+START_TEST(a_flipped_bit_is_reported_with_its_file_and_offset)
 {
     char file[64];
     size_t at;
@@ -234,7 +237,7 @@ START_TEST(every_flipped_bit_is_named_with_file_and_offset)
 }
 END_TEST
 
-START_TEST(a_torn_tail_is_said_and_is_no_damage)
+START_TEST(a_torn_tail_is_reported_but_is_not_corruption)
 {
     char file[64];
     size_t at;
@@ -257,7 +260,7 @@ START_TEST(a_torn_tail_is_said_and_is_no_damage)
 }
 END_TEST
 
-START_TEST(a_damaged_body_counts_and_there_is_nothing_to_repair)
+START_TEST(a_corrupt_body_is_counted_and_needs_no_repair)
 {
     char file[64];
     size_t at;
@@ -271,11 +274,11 @@ START_TEST(a_damaged_body_counts_and_there_is_nothing_to_repair)
     ck_assert_uint_eq(damaged, 1);
     ck_assert_uint_eq(damaged_at, at);
     struct disk_repair m = plan(&copy);
-    ck_assert(m.is_possible && m.cut_segment == 0);
+    ck_assert(m.is_possible && m.truncate_segment == 0);
     copy.salvage_cb = salvage;
     ck_assert_int_eq(diskrig_open(&copy), ST_OK);
     ck_assert_uint_eq(copy.applied, 48);
-    /* With anything else damaged in it, it does not. */
+    /* Corruption outside the body cannot be salvaged. */
     diskrig_close(&copy, true);
     flip(&copy, file, at + DISK_RECORD_HEADER_BYTES + 30);
     ck_assert_int_eq(diskrig_open(&copy), ST_CORRUPT);
@@ -283,7 +286,7 @@ START_TEST(a_damaged_body_counts_and_there_is_nothing_to_repair)
 }
 END_TEST
 
-START_TEST(a_damaged_log_is_cut_and_what_is_lost_is_said)
+START_TEST(a_repair_truncates_a_corrupt_log_and_reports_the_lost_range)
 {
     char file[64];
     size_t at;
@@ -294,13 +297,14 @@ START_TEST(a_damaged_log_is_cut_and_what_is_lost_is_said)
         flip(&copy, file, at + (index % 2 == 0 ? 20 : DISK_RECORD_HEADER_BYTES + 5));
         ck_assert_int_eq(diskrig_open(&copy), ST_CORRUPT);
         struct disk_repair m = plan(&copy);
-        ck_assert(m.is_possible && !m.by_others && m.cut_segment != 0);
+        ck_assert(m.is_possible && !m.by_others && m.truncate_segment != 0);
         ck_assert_uint_eq(m.lost_first, index);
         ck_assert_uint_eq(m.lost_last, 47);
-        ck_assert_uint_eq(m.cut_offset, at);
+        ck_assert_uint_eq(m.truncate_offset, at);
         ck_assert_ptr_nonnull(strstr(m.reason, "damaged record"));
         size_t size;
-        uint8_t *bad = diskrig_read(&copy, file, &size); /* before it is mended */
+        /* Save the corrupt file before the repair. */
+        uint8_t *bad = diskrig_read(&copy, file, &size);
         diskrig_write(&g, file, bad, size);
         repair(&copy, &m);
         flip(&g, file, at + (index % 2 == 0 ? 20 : DISK_RECORD_HEADER_BYTES + 5));
@@ -310,13 +314,13 @@ START_TEST(a_damaged_log_is_cut_and_what_is_lost_is_said)
         ck_assert(verdict.is_crashed);
         ck_assert_uint_eq(verdict.last_index, index - 1);
         ck_assert_int_eq(diskrig_open(&copy), ST_OK);
-        ck_assert_uint_eq(copy.applied, index); /* and a new leader's barrier */
+        ck_assert_uint_eq(copy.applied, index); /* The new leader adds a barrier. */
         diskrig_fini(&copy);
     }
 }
 END_TEST
 
-START_TEST(damage_below_the_snapshot_costs_nothing)
+START_TEST(corruption_below_the_snapshot_loses_no_data)
 {
     char file[64];
     size_t at;
@@ -335,7 +339,7 @@ START_TEST(damage_below_the_snapshot_costs_nothing)
     flip(&g, file, at + 20);
     ck_assert_int_eq(diskrig_open(&copy), ST_CORRUPT);
     struct disk_repair m = plan(&copy);
-    ck_assert(m.is_possible && m.drop_below != 0 && m.cut_segment == 0);
+    ck_assert(m.is_possible && m.drop_below != 0 && m.truncate_segment == 0);
     ck_assert_uint_eq(m.lost_first, 0);
     repair(&copy, &m);
     ck_assert_int_eq(diskrig_open(&copy), ST_OK);
@@ -344,7 +348,7 @@ START_TEST(damage_below_the_snapshot_costs_nothing)
 }
 END_TEST
 
-START_TEST(a_damaged_snapshot_is_given_up_when_the_log_has_all_of_it)
+START_TEST(a_corrupt_snapshot_is_dropped_if_the_log_covers_it)
 {
     char file[64];
     for (int i = 0; i < 20; i++)
@@ -361,7 +365,7 @@ START_TEST(a_damaged_snapshot_is_given_up_when_the_log_has_all_of_it)
     ck_assert_ptr_nonnull(strstr(copy.error.text, "damaged chunk"));
     ck_assert_str_eq(copy.error.file, file);
     diskrig_fini(&copy);
-    copy_begin(); /* that start had cut off the room that was not used */
+    copy_begin(); /* The failed start truncated the unused space. */
     struct disk_repair m = plan(&copy);
     ck_assert(m.is_possible && m.drops_snapshots && m.keep_snapshot == 0);
     ck_assert_uint_eq(m.lost_first, 0);
@@ -374,7 +378,7 @@ START_TEST(a_damaged_snapshot_is_given_up_when_the_log_has_all_of_it)
 }
 END_TEST
 
-START_TEST(a_lone_node_without_meta_gets_a_term_above_all_it_has)
+START_TEST(a_single_node_without_meta_gets_a_higher_term)
 {
     fill();
     flip(&g, "meta-1", 20);
@@ -390,7 +394,7 @@ START_TEST(a_lone_node_without_meta_gets_a_term_above_all_it_has)
     ck_assert_uint_eq(m.term, 3);
     ck_assert_uint_eq(m.lost_first, 0);
     struct disk_options o = options_of(&copy);
-    o.node_id = 0; /* no configuration was named */
+    o.node_id = 0; /* No configuration was specified. */
     ck_assert_int_eq(disk_repair_plan(&o, &m, &g.error), ST_OK);
     ck_assert(!m.is_possible);
     m = plan(&copy);
@@ -401,7 +405,7 @@ START_TEST(a_lone_node_without_meta_gets_a_term_above_all_it_has)
 }
 END_TEST
 
-START_TEST(what_others_have_is_not_mended_here)
+START_TEST(a_member_of_a_larger_cluster_is_not_repaired_locally)
 {
     struct rlog_members members = {.count = 3};
     char file[64];
@@ -419,7 +423,7 @@ START_TEST(what_others_have_is_not_mended_here)
     locate(1, file, &at);
     flip(&g, file, at + DISK_RECORD_HEADER_BYTES + 20);
     struct disk_repair m = plan(&g);
-    ck_assert(!m.is_possible); /* nothing says who the members are */
+    ck_assert(!m.is_possible); /* No intact record lists the members. */
     flip(&g, file, at + DISK_RECORD_HEADER_BYTES + 20);
     diskrig_write(&g, "boot", "x", 1);
     flip(&g, "meta-1", 3);
@@ -437,16 +441,16 @@ suite_disk_check(void)
     TCase *t = tcase_create("check");
     tcase_set_timeout(t, 300);
     tcase_add_checked_fixture(t, setup, teardown);
-    tcase_add_test(t, a_good_directory_is_good_and_is_not_changed);
-    tcase_add_test(t, a_directory_in_use_or_without_data_is_not_examined);
-    tcase_add_test(t, every_flipped_bit_is_named_with_file_and_offset);
-    tcase_add_test(t, a_torn_tail_is_said_and_is_no_damage);
-    tcase_add_test(t, a_damaged_body_counts_and_there_is_nothing_to_repair);
-    tcase_add_test(t, a_damaged_log_is_cut_and_what_is_lost_is_said);
-    tcase_add_test(t, damage_below_the_snapshot_costs_nothing);
-    tcase_add_test(t, a_damaged_snapshot_is_given_up_when_the_log_has_all_of_it);
-    tcase_add_test(t, a_lone_node_without_meta_gets_a_term_above_all_it_has);
-    tcase_add_test(t, what_others_have_is_not_mended_here);
+    tcase_add_test(t, a_valid_directory_passes_and_is_not_changed);
+    tcase_add_test(t, a_directory_in_use_or_without_data_is_not_checked);
+    tcase_add_test(t, a_flipped_bit_is_reported_with_its_file_and_offset);
+    tcase_add_test(t, a_torn_tail_is_reported_but_is_not_corruption);
+    tcase_add_test(t, a_corrupt_body_is_counted_and_needs_no_repair);
+    tcase_add_test(t, a_repair_truncates_a_corrupt_log_and_reports_the_lost_range);
+    tcase_add_test(t, corruption_below_the_snapshot_loses_no_data);
+    tcase_add_test(t, a_corrupt_snapshot_is_dropped_if_the_log_covers_it);
+    tcase_add_test(t, a_single_node_without_meta_gets_a_higher_term);
+    tcase_add_test(t, a_member_of_a_larger_cluster_is_not_repaired_locally);
     suite_add_tcase(s, t);
     return s;
 }

@@ -1,4 +1,5 @@
-/* The real disk. Writes and syncs that fail. */
+/* Tests a real data directory with injected write and fsync failures, and which thread
+ * performs each fsync. */
 #include "tests/unit/raft/diskrig.h"
 #include "tests/unit/raft/suites.h"
 
@@ -31,22 +32,23 @@ static _Atomic int fail_writes_after;
 static _Atomic int fail_syncs_after;
 static _Atomic int fail_errno;
 static _Atomic int writes_after_failure;
-/* Of the newest write and sync of the log. */
+/* The threads that performed the latest write and the latest sync of the log. */
 static _Atomic pid_t writer;
 static _Atomic pid_t syncer;
 static _Atomic unsigned sync_sleep_us;
 static _Atomic bool are_snapshots_full;
 
 static bool
-path_has(int fd, const char *lq)
+path_has(int fd, const char *fragment)
 {
     char link[64];
     char path[1024] = "";
     (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-    return readlink(link, path, sizeof path - 1) > 0 && strstr(path, lq) != NULL;
+    return readlink(link, path, sizeof path - 1) > 0 && strstr(path, fragment) != NULL;
 }
 
-/* Not the next segment, log/next.tmp, which a third thread makes whenever it gets to it. */
+/* Returns true for a log segment. This excludes log/next.tmp, which a third thread
+ * prepares at unpredictable times. */
 static bool
 is_log(int fd)
 {
@@ -85,7 +87,7 @@ failing_fdatasync(int fd)
         writes_after_failure++;
         return -1;
     }
-    return 0; /* a real one takes as long as the machine likes */
+    return 0; /* A real sync would take an unpredictable time. */
 }
 
 static int
@@ -115,7 +117,7 @@ open_failing(void)
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
 }
 
-START_TEST(a_failed_write_is_the_end_and_is_not_tried_again)
+START_TEST(a_failed_write_is_fatal_and_is_not_retried)
 {
     open_failing();
     uint64_t applied = g.applied;
@@ -140,8 +142,9 @@ one_synced_entry(void)
     diskrig_settle(&g);
 }
 
-/* By the writer, and (the one before took long) by the syncer. */
-START_TEST(a_failed_sync_is_the_end_and_is_not_tried_again)
+/* If _i is 0, the writer thread syncs. If _i is 1, the previous sync was slow, so the
+ * syncer thread syncs. */
+START_TEST(a_failed_sync_is_fatal_and_is_not_retried)
 {
     open_failing();
     if (_i == 1) {
@@ -159,15 +162,15 @@ START_TEST(a_failed_sync_is_the_end_and_is_not_tried_again)
     ck_assert_uint_eq(g.applied, applied);
     rlog_close(g.r);
     g.r = NULL;
-    ck_assert_int_eq(disk_close(g.disk, true), ST_IO); /* no clean mark */
+    ck_assert_int_eq(disk_close(g.disk, true), ST_IO); /* No clean stop is recorded. */
     g.disk = NULL;
     g.sys = NULL;
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
 }
 END_TEST
 
-/* A thread may be stopped for a while, and then a sync has taken long: so one of a few.
- */
+/* A descheduled thread makes a sync appear slow, so the test requires only one of 50
+ * syncs to be performed by the writer. */
 START_TEST(lone_synced_entries_are_synced_by_the_writer)
 {
     int own = 0;
@@ -181,7 +184,7 @@ START_TEST(lone_synced_entries_are_synced_by_the_writer)
 }
 END_TEST
 
-START_TEST(after_a_slow_sync_the_writer_stays_free)
+START_TEST(after_a_slow_sync_the_syncer_thread_takes_over)
 {
     open_failing();
     sync_sleep_us = 3000;
@@ -193,22 +196,22 @@ START_TEST(after_a_slow_sync_the_writer_stays_free)
 }
 END_TEST
 
-START_TEST(who_need_only_be_written_does_not_wait_for_a_sync_of_the_writer)
+START_TEST(unsynced_entries_do_not_wait_for_a_sync_on_the_writer_thread)
 {
     int others = 0;
     open_failing();
     for (int i = 0; i < 50; i++) {
         diskrig_submit(&g, 100, false);
         diskrig_settle(&g);
-        one_synced_entry(); /* with the one before it */
-        one_synced_entry(); /* alone, but so soon */
+        one_synced_entry(); /* This sync also covers the previous entry. */
+        one_synced_entry(); /* This entry is alone, but soon after an unsynced one. */
         others += syncer != writer;
     }
     ck_assert_int_gt(others, 25);
 }
 END_TEST
 
-START_TEST(no_room_for_a_snapshot_is_not_the_end)
+START_TEST(no_space_for_a_snapshot_is_not_fatal)
 {
     open_failing();
     diskrig_submit(&g, 10, false);
@@ -217,7 +220,8 @@ START_TEST(no_room_for_a_snapshot_is_not_the_end)
     for (int i = 0; i < 60; i++)
         diskrig_poll(&g, 1);
     diskrig_settle(&g);
-    are_snapshots_full = true; /* not the log, which may still be writing */
+    /* Only snapshots fail, because the log may still be writing. */
+    are_snapshots_full = true;
     diskrig_snapshot(&g, 600000);
     are_snapshots_full = false;
     ck_assert_int_eq(g.fatal, ST_OK);
@@ -238,12 +242,12 @@ suite_disk_failures(void)
     TCase *t = tcase_create("directory");
     tcase_set_timeout(t, 300);
     tcase_add_checked_fixture(t, setup, teardown);
-    tcase_add_test(t, a_failed_write_is_the_end_and_is_not_tried_again);
-    tcase_add_loop_test(t, a_failed_sync_is_the_end_and_is_not_tried_again, 0, 2);
+    tcase_add_test(t, a_failed_write_is_fatal_and_is_not_retried);
+    tcase_add_loop_test(t, a_failed_sync_is_fatal_and_is_not_retried, 0, 2);
     tcase_add_test(t, lone_synced_entries_are_synced_by_the_writer);
-    tcase_add_test(t, after_a_slow_sync_the_writer_stays_free);
-    tcase_add_test(t, who_need_only_be_written_does_not_wait_for_a_sync_of_the_writer);
-    tcase_add_test(t, no_room_for_a_snapshot_is_not_the_end);
+    tcase_add_test(t, after_a_slow_sync_the_syncer_thread_takes_over);
+    tcase_add_test(t, unsynced_entries_do_not_wait_for_a_sync_on_the_writer_thread);
+    tcase_add_test(t, no_space_for_a_snapshot_is_not_fatal);
     suite_add_tcase(s, t);
     return s;
 }

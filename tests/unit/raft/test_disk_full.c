@@ -1,5 +1,6 @@
-/* The real disk without room: the reserve, what waits, what starts, what heals. The
- * room is the test's: fallocate() and writes to the files that it names say ENOSPC. */
+/* Tests a real data directory on a full disk: the use of the reserve, blocked writes,
+ * startup and recovery. The test simulates the full disk by making fallocate() and
+ * writes to selected files fail with ENOSPC. */
 #include "tests/unit/raft/diskrig.h"
 #include "tests/unit/raft/suites.h"
 
@@ -20,14 +21,18 @@
 
 static struct diskrig g;
 static _Atomic bool is_full;
-static _Atomic bool is_segment_full;  /* also what has been allocated */
-static _Atomic bool is_last_refusal;  /* of that: then there is room */
-static _Atomic bool is_snapshot_full; /* but for what the reserve gives */
-static _Atomic bool are_marks_full;
-static _Atomic int marks_refused;
+static _Atomic bool is_segment_full; /* Writes fail even in allocated segment space. */
+
+/* Space returns after the next failed segment write. */
+static _Atomic bool is_last_refusal;
+
+/* Snapshot writes fail until reserve files are released. */
+static _Atomic bool is_snapshot_full;
+static _Atomic bool are_markers_full;
+static _Atomic int markers_refused;
 static _Atomic int reserve_files_kept;
-static _Atomic bool is_sync_held; /* of the log */
-static _Atomic int syncs_held;
+static _Atomic bool is_sync_blocked; /* Syncs of the log block. */
+static _Atomic int syncs_blocked;
 
 static bool
 is_named(int fd, const char *end)
@@ -71,15 +76,15 @@ has_capacity_for(int fd)
 static ssize_t
 my_pwritev(int fd, const struct iovec *iov, int count, off_t offset)
 {
-    bool is_refused_mark = are_marks_full && count == 1 &&
-                           iov->iov_len == DISK_RECORD_HEADER_BYTES &&
-                           is_named(fd, ".seg");
-    marks_refused += is_refused_mark;
-    if (is_refused_mark || !has_capacity_for(fd)) {
+    bool is_refused_marker = are_markers_full && count == 1 &&
+                             iov->iov_len == DISK_RECORD_HEADER_BYTES &&
+                             is_named(fd, ".seg");
+    markers_refused += is_refused_marker;
+    if (is_refused_marker || !has_capacity_for(fd)) {
         errno = ENOSPC;
         return -1;
     }
-    /* Half of a write at a time, so that a write can end in its middle. */
+    /* Write only half of the buffers, so that a write can stop partway. */
     return pwritev(fd, iov, count > 2 ? count / 2 : count, offset);
 }
 
@@ -96,8 +101,8 @@ my_fallocate(int fd, int mode, off_t offset, off_t size)
 static int
 my_fdatasync(int fd)
 {
-    if (is_sync_held && is_named(fd, ".seg"))
-        for (syncs_held++; is_sync_held;)
+    if (is_sync_blocked && is_named(fd, ".seg"))
+        for (syncs_blocked++; is_sync_blocked;)
             usleep(1000);
     return fdatasync(fd);
 }
@@ -145,10 +150,10 @@ wait_for_reserve(void)
 static void
 setup(void)
 {
-    is_full = is_segment_full = is_snapshot_full = are_marks_full = is_sync_held =
+    is_full = is_segment_full = is_snapshot_full = are_markers_full = is_sync_blocked =
         false;
     is_last_refusal = false;
-    syncs_held = marks_refused = 0;
+    syncs_blocked = markers_refused = 0;
     reserve_files_kept = 0;
     diskrig_init(&g);
     g.sys = &sys;
@@ -162,9 +167,10 @@ teardown(void)
     diskrig_fini(&g);
 }
 
-/* Submits until something waits; gives the last that is applied. */
+/* Submits entries until the reserve is exhausted and writes block. Returns the last
+ * applied index. */
 static uint64_t
-use_up(void)
+exhaust_reserve(void)
 {
     is_full = true;
     wait_until(true);
@@ -182,14 +188,14 @@ use_up(void)
     return g.applied;
 }
 
-START_TEST(a_full_disk_goes_on_from_the_reserve)
+START_TEST(a_full_disk_continues_with_the_reserve)
 {
     ck_assert(!status().is_full);
     is_full = true;
-    wait_until(true); /* also when somebody else took the room */
+    wait_until(true); /* This is detected even if another process used the space. */
     uint64_t last = 0;
     for (int i = 0; i < 100; i++)
-        last = diskrig_submit(&g, 2000, i % 10 == 0); /* three segments */
+        last = diskrig_submit(&g, 2000, i % 10 == 0); /* Three segments in total. */
     diskrig_settle(&g);
     ck_assert_uint_eq(g.applied, last);
     ck_assert_uint_lt(reserve_files(), RESERVE_FILES);
@@ -200,9 +206,9 @@ START_TEST(a_full_disk_goes_on_from_the_reserve)
 }
 END_TEST
 
-START_TEST(what_has_no_room_waits_and_heals_by_itself)
+START_TEST(blocked_writes_resume_when_space_returns)
 {
-    use_up();
+    exhaust_reserve();
     uint64_t last = diskrig_last(&g);
     is_full = false;
     diskrig_settle(&g);
@@ -217,11 +223,11 @@ START_TEST(what_has_no_room_waits_and_heals_by_itself)
 }
 END_TEST
 
-/* A restart cuts the last segment after what is there, which gives room back; here it
- * is taken at once by somebody else. */
-START_TEST(a_start_without_any_room_keeps_all_and_waits)
+/* A restart truncates the last segment to its content, which frees space. In this test,
+ * another process uses that space immediately. */
+START_TEST(a_start_without_any_space_keeps_all_entries_and_waits)
 {
-    uint64_t applied = use_up();
+    uint64_t applied = exhaust_reserve();
     unsigned segments = diskrig_count(&g, "log");
     diskrig_close(&g, false);
     ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
@@ -237,10 +243,9 @@ START_TEST(a_start_without_any_room_keeps_all_and_waits)
 }
 END_TEST
 
-/* Term and vote need no room; entries do. */
-START_TEST(term_and_vote_need_no_room)
+START_TEST(term_and_vote_need_no_new_space)
 {
-    uint64_t applied = use_up();
+    uint64_t applied = exhaust_reserve();
     diskrig_close(&g, false);
     ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
     struct rlog_disk *disk = disk_rlog(g.disk);
@@ -257,7 +262,7 @@ START_TEST(term_and_vote_need_no_room)
 }
 END_TEST
 
-START_TEST(a_start_on_a_full_disk_takes_the_reserve)
+START_TEST(a_start_on_a_full_disk_uses_the_reserve)
 {
     uint64_t last = diskrig_submit(&g, 100, true);
     diskrig_settle(&g);
@@ -270,8 +275,9 @@ START_TEST(a_start_on_a_full_disk_takes_the_reserve)
 }
 END_TEST
 
-/* A record larger than its segment, or a file system that cannot allocate. */
-START_TEST(a_write_that_stands_in_its_middle_goes_on)
+/* This can happen if a record is larger than its segment, or if the file system cannot
+ * preallocate. */
+START_TEST(a_partial_write_resumes_when_space_returns)
 {
     diskrig_submit(&g, 100, false);
     diskrig_settle(&g);
@@ -297,7 +303,7 @@ START_TEST(a_write_that_stands_in_its_middle_goes_on)
 }
 END_TEST
 
-START_TEST(a_clean_stop_in_the_middle_of_a_write_ends)
+START_TEST(a_clean_stop_during_a_blocked_write_returns_an_error)
 {
     is_segment_full = true;
     diskrig_submit(&g, 3000, false);
@@ -310,7 +316,7 @@ START_TEST(a_clean_stop_in_the_middle_of_a_write_ends)
 }
 END_TEST
 
-START_TEST(a_snapshot_takes_room_from_the_reserve)
+START_TEST(a_snapshot_uses_the_reserve)
 {
     diskrig_submit(&g, 10, true);
     diskrig_settle(&g);
@@ -326,7 +332,7 @@ START_TEST(a_snapshot_takes_room_from_the_reserve)
 }
 END_TEST
 
-START_TEST(a_snapshot_without_room_is_given_up_and_the_old_one_stays)
+START_TEST(a_snapshot_without_space_is_aborted_and_the_old_one_stays)
 {
     diskrig_submit(&g, 10, true);
     diskrig_settle(&g);
@@ -343,21 +349,21 @@ START_TEST(a_snapshot_without_room_is_given_up_and_the_old_one_stays)
     ck_assert_uint_eq(s.snapshot_index, first);
     ck_assert_uint_eq(diskrig_count(&g, "snapshots"), 1);
     is_snapshot_full = false;
-    wait_for_reserve(); /* it is made whole again */
+    wait_for_reserve(); /* The reserve is refilled. */
     diskrig_snapshot(&g, 600000);
     rlog_get_status(g.r, &s);
     ck_assert_uint_eq(s.snapshot_index, last);
 }
 END_TEST
 
-START_TEST(boot_is_written_over_when_there_is_no_room_beside_it)
+START_TEST(the_boot_file_is_overwritten_in_place_on_a_full_disk)
 {
     is_full = true;
     diskrig_close(&g, true);
     ck_assert(!diskrig_exists(&g, "boot.tmp"));
     snprintf(g.boot_id, sizeof g.boot_id, "boot-2");
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
-    ck_assert(!disk_is_crashed(g.disk)); /* the stop was clean, and that was written */
+    ck_assert(!disk_is_crashed(g.disk)); /* The clean stop was recorded. */
     diskrig_close(&g, false);
     snprintf(g.boot_id, sizeof g.boot_id, "boot-3");
     ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
@@ -367,47 +373,51 @@ START_TEST(boot_is_written_over_when_there_is_no_room_beside_it)
 }
 END_TEST
 
-START_TEST(what_is_written_is_synced_while_the_next_segment_has_no_room)
+START_TEST(written_entries_are_synced_while_the_next_segment_has_no_space)
 {
-    (void)use_up();
+    (void)exhaust_reserve();
     diskrig_await(&g, g.r->synced == g.r->stored);
 }
 END_TEST
 
-START_TEST(what_waits_goes_on_when_room_comes_just_after_a_refusal)
+START_TEST(blocked_writes_resume_if_space_returns_just_after_a_failure)
 {
     for (int i = 0; i < 200;
-         i++) /* a sync or a mark that is due would wake the writer */
+         /* Let pending syncs and sync markers finish, because they would wake the
+          * writer. */
+         i++)
         diskrig_poll(&g, 1);
     is_segment_full = true;
     diskrig_submit(&g, 100, false);
     diskrig_await(&g, g.disk->is_starved);
     uint64_t last = diskrig_submit(&g, 100, true);
-    for (int i = 0; i < 200; i++) /* and so would these jobs, if they came late */
+    /* Let these jobs arrive, because they would also wake the writer. */
+    for (int i = 0; i < 200; i++)
         diskrig_poll(&g, 1);
     is_last_refusal = true;
     diskrig_await(&g, g.applied == last);
 }
 END_TEST
 
-/* Where each write needs new room, as on btrfs and ZFS. */
-START_TEST(no_room_for_the_mark_of_a_sync_is_not_the_end)
+/* On btrfs and ZFS, every write needs new space. */
+START_TEST(no_space_for_a_sync_marker_is_not_fatal)
 {
-    are_marks_full = true;
+    are_markers_full = true;
     diskrig_submit(&g, 100, true);
-    diskrig_await(&g, marks_refused > 0);
+    diskrig_await(&g, markers_refused > 0);
     uint64_t last = diskrig_submit(&g, 100, true);
     diskrig_settle(&g);
     ck_assert_int_eq(g.fatal, ST_OK);
     ck_assert_uint_eq(g.applied, last);
     diskrig_close(&g, true);
-    are_marks_full = false; /* an empty record looks like one */
+    are_markers_full = false; /* An empty record has the size of a sync marker. */
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert_uint_eq(g.applied, last + 1);
 }
 END_TEST
 
-/* The longest since the last look; diskrig_poll() looks too. */
+/* Returns the duration of the longest disk operation since the last query.
+ * diskrig_poll() also queries it. */
 static uint64_t
 busy_ms(void)
 {
@@ -417,15 +427,15 @@ busy_ms(void)
     return health.busy_ms;
 }
 
-START_TEST(a_sync_of_over_a_second_is_seen_while_it_runs_and_after)
+START_TEST(a_slow_sync_is_reported_during_and_after_the_sync)
 {
     diskrig_await(&g, busy_ms() < 1000);
-    is_sync_held = true;
+    is_sync_blocked = true;
     diskrig_submit(&g, 10, true);
-    diskrig_await(&g, syncs_held > 0);
+    diskrig_await(&g, syncs_blocked > 0);
     sleep(1);
     ck_assert_uint_ge(busy_ms(), 1000);
-    is_sync_held = false;
+    is_sync_blocked = false;
     while (g.disk->busy_since_us[DISK_BUSY_WRITER] != 0 ||
            g.disk->busy_since_us[DISK_BUSY_SYNCER] != 0)
         usleep(1000);
@@ -434,7 +444,7 @@ START_TEST(a_sync_of_over_a_second_is_seen_while_it_runs_and_after)
 }
 END_TEST
 
-START_TEST(a_reserve_of_another_size_is_made_anew)
+START_TEST(a_reserve_file_of_the_wrong_size_is_recreated)
 {
     diskrig_close(&g, true);
     diskrig_write(&g, "reserve-2", "short", 5);
@@ -454,21 +464,21 @@ suite_disk_full(void)
     TCase *t = tcase_create("directory");
     tcase_set_timeout(t, 300);
     tcase_add_checked_fixture(t, setup, teardown);
-    tcase_add_test(t, a_full_disk_goes_on_from_the_reserve);
-    tcase_add_test(t, what_has_no_room_waits_and_heals_by_itself);
-    tcase_add_test(t, a_start_without_any_room_keeps_all_and_waits);
-    tcase_add_test(t, term_and_vote_need_no_room);
-    tcase_add_test(t, a_start_on_a_full_disk_takes_the_reserve);
-    tcase_add_test(t, a_write_that_stands_in_its_middle_goes_on);
-    tcase_add_test(t, a_clean_stop_in_the_middle_of_a_write_ends);
-    tcase_add_test(t, a_snapshot_takes_room_from_the_reserve);
-    tcase_add_test(t, a_snapshot_without_room_is_given_up_and_the_old_one_stays);
-    tcase_add_test(t, boot_is_written_over_when_there_is_no_room_beside_it);
-    tcase_add_test(t, what_is_written_is_synced_while_the_next_segment_has_no_room);
-    tcase_add_test(t, what_waits_goes_on_when_room_comes_just_after_a_refusal);
-    tcase_add_test(t, no_room_for_the_mark_of_a_sync_is_not_the_end);
-    tcase_add_test(t, a_sync_of_over_a_second_is_seen_while_it_runs_and_after);
-    tcase_add_test(t, a_reserve_of_another_size_is_made_anew);
+    tcase_add_test(t, a_full_disk_continues_with_the_reserve);
+    tcase_add_test(t, blocked_writes_resume_when_space_returns);
+    tcase_add_test(t, a_start_without_any_space_keeps_all_entries_and_waits);
+    tcase_add_test(t, term_and_vote_need_no_new_space);
+    tcase_add_test(t, a_start_on_a_full_disk_uses_the_reserve);
+    tcase_add_test(t, a_partial_write_resumes_when_space_returns);
+    tcase_add_test(t, a_clean_stop_during_a_blocked_write_returns_an_error);
+    tcase_add_test(t, a_snapshot_uses_the_reserve);
+    tcase_add_test(t, a_snapshot_without_space_is_aborted_and_the_old_one_stays);
+    tcase_add_test(t, the_boot_file_is_overwritten_in_place_on_a_full_disk);
+    tcase_add_test(t, written_entries_are_synced_while_the_next_segment_has_no_space);
+    tcase_add_test(t, blocked_writes_resume_if_space_returns_just_after_a_failure);
+    tcase_add_test(t, no_space_for_a_sync_marker_is_not_fatal);
+    tcase_add_test(t, a_slow_sync_is_reported_during_and_after_the_sync);
+    tcase_add_test(t, a_reserve_file_of_the_wrong_size_is_recreated);
     suite_add_tcase(s, t);
     return s;
 }

@@ -1,4 +1,5 @@
-/* Who has room, and who would lead better, by what the followers say. */
+/* Tests how the leader uses the nodes' disk health reports to decide whether the
+ * cluster has disk space and whether another node would be a better leader. */
 #include "tests/unit/raft/rig.h"
 #include "tests/unit/raft/suites.h"
 
@@ -33,10 +34,10 @@ static void
 fill(struct rig_node *n, bool is_full)
 {
     n->disk.health.is_full = is_full;
-    rig_run(rig, 500); /* heartbeats, and their answers */
+    rig_run(rig, 500); /* Wait for heartbeats and their replies. */
 }
 
-START_TEST(there_is_room_while_a_majority_has_some)
+START_TEST(the_cluster_has_space_while_a_quorum_has_space)
 {
     ck_assert(rlog_has_capacity(leader->r));
     for (int i = 0; i < 2; i++) {
@@ -58,12 +59,12 @@ START_TEST(there_is_room_while_a_majority_has_some)
 }
 END_TEST
 
-/* What only the other would store comes out of the reserve of the full one. */
-START_TEST(a_member_that_is_away_has_no_room_when_another_is_full)
+/* Without the absent node, every commit would use the reserve of the full node. */
+START_TEST(an_absent_member_counts_as_full_if_another_is_full)
 {
     rig_stop(rig, others[0]->id, false, true);
     rig_run(rig, 300);
-    ck_assert(rlog_has_capacity(leader->r)); /* nobody is full */
+    ck_assert(rlog_has_capacity(leader->r)); /* No disk is full. */
     fill(others[1], true);
     ck_assert(!rlog_has_capacity(leader->r));
     fill(others[1], false);
@@ -71,7 +72,7 @@ START_TEST(a_member_that_is_away_has_no_room_when_another_is_full)
 }
 END_TEST
 
-START_TEST(a_full_leader_knows_a_better_one)
+START_TEST(a_full_leader_finds_a_better_leader)
 {
     ck_assert_uint_eq(rlog_better_leader(leader->r), 0);
     fill(others[0], true);
@@ -80,14 +81,15 @@ START_TEST(a_full_leader_knows_a_better_one)
     ck_assert_uint_eq(rlog_better_leader(leader->r), others[1]->id);
     ck_assert_uint_eq(rlog_better_leader(others[1]->r), 0);
     fill(others[1], true);
-    ck_assert_uint_eq(rlog_better_leader(leader->r), 0); /* equals stay */
+    /* An equally full node is not better. */
+    ck_assert_uint_eq(rlog_better_leader(leader->r), 0);
     ck_assert(rig_status(leader).peers[0].is_full && rig_status(leader).is_full);
     fill(others[0], false);
     ck_assert_uint_eq(rlog_better_leader(leader->r), others[0]->id);
 }
 END_TEST
 
-START_TEST(one_that_is_behind_is_not_better)
+START_TEST(a_lagging_follower_is_not_a_better_leader)
 {
     uint64_t index;
     fill(leader, true);
@@ -101,7 +103,7 @@ START_TEST(one_that_is_behind_is_not_better)
 }
 END_TEST
 
-START_TEST(a_slow_disk_is_slow_for_a_while)
+START_TEST(a_slow_disk_is_avoided_for_a_while)
 {
     leader->disk.health.busy_ms = 999;
     rig_run(rig, 200);
@@ -118,11 +120,12 @@ START_TEST(a_slow_disk_is_slow_for_a_while)
     leader = rig_leader(rig, 2000);
     ck_assert_uint_eq(leader->id, target);
     rig_run(rig, 300);
-    leader->disk.health.is_full = true; /* another reason to move: not back */
+    /* A new reason to transfer, but not to the slow node. */
+    leader->disk.health.is_full = true;
     rig_run(rig, 10000);
     target = rlog_better_leader(leader->r);
     ck_assert(target != 0 && target != slow->id);
-    /* Whoever hands over without a wish does not choose it either. */
+    /* A transfer without a target also avoids the slow node. */
     ck_assert_int_eq(rlog_transfer(leader->r, 0, rig->now_ms), ST_OK);
     rig_run(rig, 1500);
     ck_assert_uint_eq(rig_leader(rig, 2000)->id, target);
@@ -131,8 +134,8 @@ START_TEST(a_slow_disk_is_slow_for_a_while)
 }
 END_TEST
 
-/* A disk that hangs: the others are a majority. */
-START_TEST(a_leader_whose_disk_hangs_commits_with_the_others_and_hands_over)
+/* The two followers form a quorum. */
+START_TEST(a_leader_whose_disk_hangs_still_commits_and_transfers_leadership)
 {
     uint64_t index;
     leader->is_disk_stopped = true;
@@ -148,7 +151,7 @@ START_TEST(a_leader_whose_disk_hangs_commits_with_the_others_and_hands_over)
 }
 END_TEST
 
-START_TEST(one_node_alone_has_room_or_not)
+START_TEST(a_single_node_depends_only_on_its_own_space)
 {
     struct rig *one = rig_new(1);
     ck_assert_int_eq(rig_start(one, 1, false), ST_OK);
@@ -163,19 +166,19 @@ START_TEST(one_node_alone_has_room_or_not)
 END_TEST
 
 Suite *
-suite_room(void)
+suite_disk_health(void)
 {
-    Suite *s = suite_create("room");
-    TCase *t = tcase_create("room");
+    Suite *s = suite_create("disk_health");
+    TCase *t = tcase_create("disk_health");
     tcase_set_timeout(t, 60);
     tcase_add_checked_fixture(t, setup, teardown);
-    tcase_add_test(t, there_is_room_while_a_majority_has_some);
-    tcase_add_test(t, a_member_that_is_away_has_no_room_when_another_is_full);
-    tcase_add_test(t, a_full_leader_knows_a_better_one);
-    tcase_add_test(t, one_that_is_behind_is_not_better);
-    tcase_add_test(t, a_slow_disk_is_slow_for_a_while);
-    tcase_add_test(t, a_leader_whose_disk_hangs_commits_with_the_others_and_hands_over);
-    tcase_add_test(t, one_node_alone_has_room_or_not);
+    tcase_add_test(t, the_cluster_has_space_while_a_quorum_has_space);
+    tcase_add_test(t, an_absent_member_counts_as_full_if_another_is_full);
+    tcase_add_test(t, a_full_leader_finds_a_better_leader);
+    tcase_add_test(t, a_lagging_follower_is_not_a_better_leader);
+    tcase_add_test(t, a_slow_disk_is_avoided_for_a_while);
+    tcase_add_test(t, a_leader_whose_disk_hangs_still_commits_and_transfers_leadership);
+    tcase_add_test(t, a_single_node_depends_only_on_its_own_space);
     suite_add_tcase(s, t);
     return s;
 }

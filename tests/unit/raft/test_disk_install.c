@@ -1,4 +1,5 @@
-/* The real disk: a snapshot from a leader, and a node that dies at any point of it. */
+/* Tests installing a leader's snapshot in a real data directory, including a kill at
+ * any point. */
 #include "tests/unit/raft/diskrig.h"
 #include "tests/unit/raft/suites.h"
 
@@ -79,7 +80,7 @@ static void
 offer_at(uint64_t index)
 {
     struct bytes body = {0};
-    put_u64(snapshot, index); /* what the test's state machine has applied */
+    put_u64(snapshot, index); /* The applied index of the test's state machine. */
     struct rlog_snapshot_meta m = {.index = index,
                                    .term = 3,
                                    .applied_hash = 99,
@@ -146,7 +147,7 @@ static _Atomic bool is_small;
 static int
 my_fallocate(int fd, int mode, off_t offset, off_t size)
 {
-    /* As large as six segments, with the reserve. */
+    /* The disk has space for six segments, including the reserve. */
     unsigned files = diskrig_count(&g, "log");
     for (int i = 1; i <= 4; i++) {
         char name[16];
@@ -161,9 +162,9 @@ my_fallocate(int fd, int mode, off_t offset, off_t size)
 
 static const struct disk_sys no_segments = {.fallocate = my_fallocate};
 
-/* A follower without room is so far behind that it is sent a snapshot: what waits for
- * room to be written is in it, and the install makes the room. */
-START_TEST(an_install_goes_past_what_waits_for_room)
+/* A follower with a full disk lags so far that it receives a snapshot. The snapshot
+ * covers the blocked entries, and installing it frees their space. */
+START_TEST(an_install_supersedes_entries_that_wait_for_space)
 {
     diskrig_close(&g, true);
     is_small = true;
@@ -171,7 +172,7 @@ START_TEST(an_install_goes_past_what_waits_for_room)
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     uint64_t last = 1;
     for (int i = 0; i < 300;
-         i++, last += 64) { /* more than reserve and segments take */
+         i++, last += 64) { /* This exceeds the segments and the reserve. */
         append(3, last, last == 1 ? 1 : 3, 64, 1);
         diskrig_poll(&g, 1);
     }
@@ -193,7 +194,7 @@ START_TEST(an_install_goes_past_what_waits_for_room)
 }
 END_TEST
 
-START_TEST(an_installed_snapshot_replaces_the_log_and_the_log_goes_on)
+START_TEST(an_installed_snapshot_replaces_the_log_and_appends_continue)
 {
     append(3, 1, 1, 50, 40);
     diskrig_poll(&g, 5);
@@ -220,7 +221,7 @@ START_TEST(an_installed_snapshot_replaces_the_log_and_the_log_goes_on)
 }
 END_TEST
 
-START_TEST(a_node_that_dies_during_a_transfer_keeps_its_old_state)
+START_TEST(a_node_killed_during_a_transfer_keeps_its_old_state)
 {
     append(3, 1, 1, 50, 40);
     diskrig_poll(&g, 5);
@@ -242,7 +243,7 @@ START_TEST(a_node_that_dies_during_a_transfer_keeps_its_old_state)
 }
 END_TEST
 
-START_TEST(a_node_that_dies_anywhere_in_the_install_has_the_one_or_the_other)
+START_TEST(a_node_killed_during_an_install_has_the_old_or_the_new_state)
 {
     unsigned old = 0;
     unsigned new = 0;
@@ -254,7 +255,7 @@ START_TEST(a_node_that_dies_anywhere_in_the_install_has_the_one_or_the_other)
             chunk(n);
         for (int i = 0; i < polls && status().snapshot_index == 0; i++)
             diskrig_poll(&g, i % 3);
-        if (polls == 39) /* however slow the disk is */
+        if (polls == 39) /* The last round completes even on a slow disk. */
             wait_for_install();
         restart();
         if (status().snapshot_index == 1000) {
@@ -278,7 +279,8 @@ END_TEST
 START_TEST(a_transfer_with_the_wrong_bytes_is_refused_and_can_be_repeated)
 {
     offer();
-    snapshot[SNAPSHOT_BYTES / 2] ^= 1; /* each chunk is right, the whole is not */
+    /* Each chunk checksum matches, but the total does not. */
+    snapshot[SNAPSHOT_BYTES / 2] ^= 1;
     for (unsigned n = 0; n < CHUNKS; n++)
         chunk(n);
     diskrig_await(&g, !g.r->incoming.is_active);
@@ -299,11 +301,10 @@ suite_disk_install(void)
     TCase *t = tcase_create("install");
     tcase_set_timeout(t, 120);
     tcase_add_checked_fixture(t, setup, teardown);
-    tcase_add_test(t, an_install_goes_past_what_waits_for_room);
-    tcase_add_test(t, an_installed_snapshot_replaces_the_log_and_the_log_goes_on);
-    tcase_add_test(t, a_node_that_dies_during_a_transfer_keeps_its_old_state);
-    tcase_add_test(t,
-                   a_node_that_dies_anywhere_in_the_install_has_the_one_or_the_other);
+    tcase_add_test(t, an_install_supersedes_entries_that_wait_for_space);
+    tcase_add_test(t, an_installed_snapshot_replaces_the_log_and_appends_continue);
+    tcase_add_test(t, a_node_killed_during_a_transfer_keeps_its_old_state);
+    tcase_add_test(t, a_node_killed_during_an_install_has_the_old_or_the_new_state);
     tcase_add_test(t, a_transfer_with_the_wrong_bytes_is_refused_and_can_be_repeated);
     suite_add_tcase(s, t);
     return s;

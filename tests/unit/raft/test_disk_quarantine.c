@@ -1,5 +1,5 @@
-/* The real disk. A log set aside: whole, and when the process ends at any step of it.
- */
+/* Tests quarantining the log of a real data directory, including a process exit at
+ * every step. */
 #include "tests/unit/raft/diskrig.h"
 #include "tests/unit/raft/suites.h"
 
@@ -24,7 +24,7 @@ static struct diskrig copy;
 
 static const uint8_t cluster_id[] = "0123456789abcdef";
 
-/* Node 1 of 3, with a few entries of term 2 from node 2 and a snapshot. */
+/* Opens node 1 of a three-node cluster. */
 static void
 setup(void)
 {
@@ -107,7 +107,7 @@ fill(void)
     diskrig_close(&g, true);
 }
 
-/* What it takes to be a log set aside: all files of the old one, byte for byte. */
+/* Checks that the quarantine contains exact copies of the old files, and the reason. */
 static void
 check_quarantine(struct diskrig *rig, struct diskrig *old, const char *name)
 {
@@ -142,11 +142,11 @@ find_quarantine(struct diskrig *rig, char out[64])
     for (unsigned n = 0; diskrig_name(rig, ".", n, out); n++)
         if (strncmp(out, "./quarantine-", 13) == 0)
             return;
-    ck_abort_msg("nothing was set aside");
+    ck_abort_msg("no quarantine directory exists");
 }
 
 static void
-check_blank(struct diskrig *rig)
+check_empty(struct diskrig *rig)
 {
     ck_assert_int_eq(diskrig_open_disk(rig), ST_OK);
     const struct rlog_found *f = &disk_rlog(rig->disk)->found;
@@ -166,7 +166,7 @@ copy_begin(void)
     diskrig_copy(&copy, &g);
 }
 
-START_TEST(a_log_quarantine_is_whole_and_the_node_is_blank_with_its_term)
+START_TEST(a_quarantine_is_complete_and_leaves_an_empty_node_with_its_term)
 {
     char name[DISK_QUARANTINE_NAME_BYTES];
     fill();
@@ -174,7 +174,7 @@ START_TEST(a_log_quarantine_is_whole_and_the_node_is_blank_with_its_term)
     ck_assert_int_eq(quarantine(&g, name), ST_OK);
     ck_assert_int_eq(strncmp(name, "quarantine-2", 12), 0);
     check_quarantine(&g, &copy, name);
-    check_blank(&g);
+    check_empty(&g);
     diskrig_fini(&copy);
 }
 END_TEST
@@ -191,7 +191,7 @@ leader_ends_at(uint64_t index, uint64_t term)
     bytes_fini(&body);
 }
 
-START_TEST(it_stays_so_until_the_gate_opens_and_no_longer)
+START_TEST(the_node_is_rejoining_until_recovery_ends)
 {
     char name[DISK_QUARANTINE_NAME_BYTES];
     fill();
@@ -202,13 +202,14 @@ START_TEST(it_stays_so_until_the_gate_opens_and_no_longer)
     append(3, 0, 0, 4, 0);
     diskrig_settle(&g);
     ck_assert_uint_eq(status().stored_index, 4);
-    diskrig_close(&g, false); /* killed in the middle of it */
+    diskrig_close(&g, false); /* Killed while rejoining. */
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert(status().is_rejoining);
     leader_ends_at(8, 3);
     append(3, 4, 3, 4, 8);
     diskrig_settle(&g);
-    diskrig_await(&g, !status().is_recovering); /* it opens with their sync */
+    /* Recovery ends when the entries are synced. */
+    diskrig_await(&g, !status().is_recovering);
     diskrig_close(&g, false);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert(!disk_is_rejoining(g.disk) && !disk_is_crashed(g.disk));
@@ -216,7 +217,7 @@ START_TEST(it_stays_so_until_the_gate_opens_and_no_longer)
 }
 END_TEST
 
-START_TEST(it_is_remembered_when_a_copy_of_meta_or_the_boot_file_is_damaged)
+START_TEST(rejoining_survives_a_corrupt_meta_copy_or_boot_file)
 {
     static const char *const files[] = {"meta-1", "meta-2", "boot"};
     char name[DISK_QUARANTINE_NAME_BYTES];
@@ -225,16 +226,16 @@ START_TEST(it_is_remembered_when_a_copy_of_meta_or_the_boot_file_is_damaged)
     for (int i = 0; i < 3; i++) {
         copy_begin();
         diskrig_write(&copy, files[i], "x", 1);
-        check_blank(&copy);
+        check_empty(&copy);
         diskrig_fini(&copy);
     }
 }
 END_TEST
 
-/* ---- the end of the process at any step ---- */
+/* --- Process exit at any step --- */
 
 static int calls_left;
-static bool is_after; /* the call that ends it is done, or not */
+static bool is_after; /* Exit after the system call instead of before it. */
 
 static void
 count_call(bool is_done)
@@ -244,7 +245,7 @@ count_call(bool is_done)
 }
 
 static int
-ending_fsync(int fd)
+exiting_fsync(int fd)
 {
     count_call(false);
     int rv = fsync(fd);
@@ -253,7 +254,7 @@ ending_fsync(int fd)
 }
 
 static int
-ending_fdatasync(int fd)
+exiting_fdatasync(int fd)
 {
     count_call(false);
     int rv = fdatasync(fd);
@@ -262,7 +263,7 @@ ending_fdatasync(int fd)
 }
 
 static int
-ending_mkdirat(int fd, const char *name, mode_t mode)
+exiting_mkdirat(int fd, const char *name, mode_t mode)
 {
     count_call(false);
     int rv = mkdirat(fd, name, mode);
@@ -273,7 +274,7 @@ ending_mkdirat(int fd, const char *name, mode_t mode)
 }
 
 static int
-ending_renameat(int from_fd, const char *from, int to_fd, const char *to)
+exiting_renameat(int from_fd, const char *from, int to_fd, const char *to)
 {
     count_call(false);
     int rv = renameat(from_fd, from, to_fd, to);
@@ -284,7 +285,7 @@ ending_renameat(int from_fd, const char *from, int to_fd, const char *to)
 }
 
 static ssize_t
-ending_pwritev(int fd, const struct iovec *iov, int count, off_t offset)
+exiting_pwritev(int fd, const struct iovec *iov, int count, off_t offset)
 {
     count_call(false);
     ssize_t n = pwritev(fd, iov, count, offset);
@@ -292,15 +293,16 @@ ending_pwritev(int fd, const struct iovec *iov, int count, off_t offset)
     return n;
 }
 
-static const struct disk_sys ending = {.pwritev = ending_pwritev,
-                                       .fdatasync = ending_fdatasync,
-                                       .fsync = ending_fsync,
-                                       .mkdirat = ending_mkdirat,
-                                       .renameat = ending_renameat};
+static const struct disk_sys exiting = {.pwritev = exiting_pwritev,
+                                        .fdatasync = exiting_fdatasync,
+                                        .fsync = exiting_fsync,
+                                        .mkdirat = exiting_mkdirat,
+                                        .renameat = exiting_renameat};
 
-/* False: it came to its end. */
+/* Runs a quarantine or an open in a child process that exits at the given system call.
+ * Returns false if the operation finished first. */
 static bool
-ends_at(int api_request, bool after, bool is_open)
+exits_at(int syscall_index, bool after, bool is_open)
 {
     int state;
     fflush(stdout);
@@ -308,9 +310,9 @@ ends_at(int api_request, bool after, bool is_open)
     ck_assert_int_ge(pid, 0);
     if (pid == 0) {
         char name[DISK_QUARANTINE_NAME_BYTES];
-        calls_left = api_request;
+        calls_left = syscall_index;
         is_after = after;
-        copy.sys = &ending;
+        copy.sys = &exiting;
         if (is_open)
             _exit(diskrig_open_disk(&copy) == ST_OK ? 0 : 1);
         _exit(quarantine(&copy, name) == ST_OK ? 0 : 1);
@@ -321,38 +323,41 @@ ends_at(int api_request, bool after, bool is_open)
     return WEXITSTATUS(state) == 7;
 }
 
-/* Ended at the call, then (second >= 0) once more in the start that finishes it. */
+/* Interrupts a quarantine at the given system call and checks the next start. If second
+ * is not negative, the start that resumes the quarantine is also interrupted, at that
+ * call. */
 static bool
-survives(int api_request, bool after, int second)
+survives(int syscall_index, bool after, int second)
 {
     char name[64];
     copy_begin();
-    bool has_ended = ends_at(api_request, after, false);
+    bool has_exited = exits_at(syscall_index, after, false);
     if (second >= 0)
-        ends_at(second, after, true);
+        exits_at(second, after, true);
     copy.sys = NULL;
     enum status st = diskrig_open_disk(&copy);
     ck_assert_int_eq(st, ST_OK);
     bool is_begun = disk_is_rejoining(copy.disk);
     if (!is_begun) {
-        /* Not begun: nothing has changed, and it can be begun again. */
-        ck_assert(has_ended);
+        /* The quarantine had not started, so nothing has changed and it can be
+         * repeated. */
+        ck_assert(has_exited);
         ck_assert_uint_eq(disk_rlog(copy.disk)->found.snapshot.index, 21);
         diskrig_close(&copy, false);
         ck_assert_int_eq(quarantine(&copy, name), ST_OK);
     } else {
         diskrig_close(&copy, false);
     }
-    check_blank(&copy);
+    check_empty(&copy);
     find_quarantine(&copy, name);
-    if (is_begun) /* else the start has tidied up the segments */
+    if (is_begun) /* Otherwise the start has already modified the segments. */
         check_quarantine(&copy, &g, name);
     ck_assert(!diskrig_exists(&copy, "quarantine"));
     diskrig_fini(&copy);
-    return has_ended;
+    return has_exited;
 }
 
-START_TEST(the_end_of_the_process_at_any_call_is_made_good_by_the_next_start)
+START_TEST(the_next_start_completes_an_interrupted_quarantine)
 {
     int calls = 0;
     fill();
@@ -362,7 +367,7 @@ START_TEST(the_end_of_the_process_at_any_call_is_made_good_by_the_next_start)
 }
 END_TEST
 
-START_TEST(and_so_is_another_one_in_that_start)
+START_TEST(a_quarantine_survives_a_second_interruption)
 {
     int calls = 0;
     fill();
@@ -371,7 +376,7 @@ START_TEST(and_so_is_another_one_in_that_start)
 }
 END_TEST
 
-/* ---- bounds ---- */
+/* --- Limits --- */
 
 static void
 make_quarantines(struct diskrig *rig, int count, const char *format)
@@ -387,7 +392,7 @@ make_quarantines(struct diskrig *rig, int count, const char *format)
     }
 }
 
-START_TEST(as_many_as_may_be_kept_are_named_and_no_more_is_made)
+START_TEST(at_the_limit_a_quarantine_fails_and_lists_the_existing_ones)
 {
     char name[DISK_QUARANTINE_NAME_BYTES];
     fill();
@@ -401,14 +406,14 @@ START_TEST(as_many_as_may_be_kept_are_named_and_no_more_is_made)
 }
 END_TEST
 
-START_TEST(within_an_hour_only_so_many_are_made)
+START_TEST(quarantines_are_limited_per_hour)
 {
     char name[DISK_QUARANTINE_NAME_BYTES];
     fill();
     make_quarantines(&g, 4, "quarantine-2001010%dT000000Z");
     for (int i = 0; i < DISK_QUARANTINES_PER_HOUR; i++) {
         ck_assert_int_eq(quarantine(&g, name), ST_OK);
-        check_blank(&g);
+        check_empty(&g);
         diskrig_close(&g, false);
     }
     ck_assert_int_eq(quarantine(&g, name), ST_AGAIN);
@@ -436,18 +441,17 @@ END_TEST
 Suite *
 suite_disk_quarantine(void)
 {
-    Suite *s = suite_create("disk_aside");
+    Suite *s = suite_create("disk_quarantine");
     TCase *t = tcase_create("quarantine");
     tcase_set_timeout(t, 300);
     tcase_add_checked_fixture(t, setup, teardown);
-    tcase_add_test(t, a_log_quarantine_is_whole_and_the_node_is_blank_with_its_term);
-    tcase_add_test(t, it_stays_so_until_the_gate_opens_and_no_longer);
-    tcase_add_test(t, it_is_remembered_when_a_copy_of_meta_or_the_boot_file_is_damaged);
-    tcase_add_loop_test(
-        t, the_end_of_the_process_at_any_call_is_made_good_by_the_next_start, 0, 2);
-    tcase_add_test(t, and_so_is_another_one_in_that_start);
-    tcase_add_test(t, as_many_as_may_be_kept_are_named_and_no_more_is_made);
-    tcase_add_test(t, within_an_hour_only_so_many_are_made);
+    tcase_add_test(t, a_quarantine_is_complete_and_leaves_an_empty_node_with_its_term);
+    tcase_add_test(t, the_node_is_rejoining_until_recovery_ends);
+    tcase_add_test(t, rejoining_survives_a_corrupt_meta_copy_or_boot_file);
+    tcase_add_loop_test(t, the_next_start_completes_an_interrupted_quarantine, 0, 2);
+    tcase_add_test(t, a_quarantine_survives_a_second_interruption);
+    tcase_add_test(t, at_the_limit_a_quarantine_fails_and_lists_the_existing_ones);
+    tcase_add_test(t, quarantines_are_limited_per_hour);
     tcase_add_test(t, a_directory_in_use_or_of_another_node_is_not_touched);
     suite_add_tcase(s, t);
     return s;

@@ -1,5 +1,5 @@
-/* Seed: a data directory that begins with a snapshot, and a snapshot that is read while
- * its node goes on. */
+/* Tests restoring a data directory from a snapshot, and reading a snapshot while its
+ * node keeps running. */
 #include "raft/offline/restore.h"
 
 #include "tests/unit/raft/diskrig.h"
@@ -21,7 +21,7 @@
 
 static struct diskrig g;
 static uint8_t snapshot[SNAPSHOT_BYTES];
-static const uint8_t ORIGIN[DISK_BACKUP_ID_BYTES] = "made of this one";
+static const uint8_t BACKUP_ID[DISK_BACKUP_ID_BYTES] = "made of this one";
 
 static void
 setup(void)
@@ -53,7 +53,7 @@ options(uint64_t index)
     return o;
 }
 
-/* As far as its last piece. */
+/* Starts a restore and writes all chunks, but does not finish it. */
 static struct disk_restore *
 begin(uint64_t index)
 {
@@ -70,15 +70,15 @@ begin(uint64_t index)
 }
 
 static void
-plant(uint64_t index)
+restore(uint64_t index)
 {
-    ck_assert_int_eq(disk_restore_finish(begin(index), ORIGIN, &g.error), ST_OK);
+    ck_assert_int_eq(disk_restore_finish(begin(index), BACKUP_ID, &g.error), ST_OK);
 }
 
-START_TEST(a_node_starts_with_it_and_goes_on_behind_it)
+START_TEST(a_node_starts_from_the_restored_snapshot)
 {
     struct rlog_status status;
-    plant(INDEX);
+    restore(INDEX);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert_uint_eq(g.restored, INDEX);
     rlog_get_status(g.r, &status);
@@ -93,34 +93,35 @@ START_TEST(a_node_starts_with_it_and_goes_on_behind_it)
 }
 END_TEST
 
-START_TEST(only_an_empty_directory_is_taken)
+START_TEST(a_restore_requires_an_empty_directory)
 {
     struct disk_restore_options o = options(INDEX);
     struct disk_restore *s = NULL;
     ck_assert_int_eq(disk_check_unused(g.dir, &g.error), ST_OK);
     disk_restore_abandon(begin(INDEX));
     ck_assert_int_eq(disk_check_unused(g.dir, &g.error), ST_OK);
-    plant(INDEX);
+    restore(INDEX);
     ck_assert_int_eq(disk_restore_begin(&o, &s, &g.error), ST_EXISTS);
     ck_assert_ptr_null(s);
     ck_assert_ptr_nonnull(strstr(g.error.text, "not empty"));
-    ck_assert_ptr_nonnull(strstr(g.error.text, "a node's data are there already"));
+    ck_assert_ptr_nonnull(strstr(g.error.text, "it already contains a node's data"));
     ck_assert_int_eq(disk_check_unused(g.dir, &g.error), ST_EXISTS);
 }
 END_TEST
 
-START_TEST(what_cannot_be_written_is_named)
+START_TEST(a_write_error_names_the_file)
 {
     struct disk_restore *s = begin(INDEX);
     char path[256];
-    (void)snprintf(path, sizeof path, "%s/origin", g.dir); /* a folder in its place */
+    /* A directory blocks this file. */
+    (void)snprintf(path, sizeof path, "%s/origin", g.dir);
     ck_assert_int_eq(mkdir(path, 0700), 0);
-    ck_assert_int_ne(disk_restore_finish(s, ORIGIN, &g.error), ST_OK);
+    ck_assert_int_ne(disk_restore_finish(s, BACKUP_ID, &g.error), ST_OK);
     ck_assert_ptr_nonnull(strstr(g.error.text, "/origin: "));
 }
 END_TEST
 
-START_TEST(a_node_that_is_no_member_is_refused)
+START_TEST(a_non_member_is_rejected)
 {
     struct disk_restore_options o = options(INDEX);
     struct disk_restore *s = NULL;
@@ -130,24 +131,25 @@ START_TEST(a_node_that_is_no_member_is_refused)
 }
 END_TEST
 
-START_TEST(what_ended_half_way_counts_as_none_and_is_repeated)
+START_TEST(an_interrupted_restore_cannot_be_opened_but_can_be_repeated)
 {
     disk_restore_abandon(begin(INDEX + 500));
     ck_assert_int_eq(diskrig_open_disk(&g), ST_NOTFOUND);
-    plant(INDEX);
+    restore(INDEX);
     ck_assert_uint_eq(diskrig_count(&g, "snapshots"), 1);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert_uint_eq(g.restored, INDEX);
 }
 END_TEST
 
-START_TEST(nothing_of_it_is_left_when_the_directory_is_made_anew)
+START_TEST(init_removes_the_remains_of_an_interrupted_restore)
 {
     struct disk_restore_options o = options(INDEX);
     char name[64];
-    plant(INDEX + 500);
+    restore(INDEX + 500);
     ck_assert(diskrig_name(&g, "snapshots", 0, name));
-    diskrig_write(&g, "initialising", "", 0); /* as if it had died at the very end */
+    /* As if the process had exited at the last step. */
+    diskrig_write(&g, "initialising", "", 0);
     ck_assert_int_eq(disk_init(g.dir, 1, o.cluster_id, &o.members, &g.error), ST_OK);
     ck_assert_uint_eq(diskrig_count(&g, "snapshots"), 0);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
@@ -155,18 +157,18 @@ START_TEST(nothing_of_it_is_left_when_the_directory_is_made_anew)
 }
 END_TEST
 
-START_TEST(the_origin_comes_back_and_damage_of_it_is_seen)
+START_TEST(the_backup_id_is_stored_with_a_checksum)
 {
-    uint8_t origin[DISK_BACKUP_ID_BYTES];
+    uint8_t backup_id[DISK_BACKUP_ID_BYTES];
     size_t size = 0;
-    ck_assert_int_eq(disk_read_backup_id(g.dir, origin), ST_NOTFOUND);
-    plant(INDEX);
-    ck_assert_int_eq(disk_read_backup_id(g.dir, origin), ST_OK);
-    ck_assert_mem_eq(origin, ORIGIN, sizeof origin);
+    ck_assert_int_eq(disk_read_backup_id(g.dir, backup_id), ST_NOTFOUND);
+    restore(INDEX);
+    ck_assert_int_eq(disk_read_backup_id(g.dir, backup_id), ST_OK);
+    ck_assert_mem_eq(backup_id, BACKUP_ID, sizeof backup_id);
     uint8_t *bytes = diskrig_read(&g, "origin", &size);
     bytes[20] ^= 1;
     diskrig_write(&g, "origin", bytes, size);
-    ck_assert_int_eq(disk_read_backup_id(g.dir, origin), ST_CORRUPT);
+    ck_assert_int_eq(disk_read_backup_id(g.dir, backup_id), ST_CORRUPT);
     free(bytes);
 }
 END_TEST
@@ -186,11 +188,11 @@ read_snapshot_reader(struct disk_snapshot_reader *p, size_t *ret_size)
     }
 }
 
-START_TEST(a_snapshot_is_read_whole_also_when_it_was_removed_meanwhile)
+START_TEST(an_open_snapshot_stays_readable_after_its_deletion)
 {
     struct disk_snapshot_reader *p = NULL;
     size_t size = 0;
-    plant(INDEX);
+    restore(INDEX);
     ck_assert_int_eq(disk_snapshot_reader_open(g.dir, INDEX + 1, &p), ST_NOTFOUND);
     ck_assert_int_eq(disk_snapshot_reader_open(g.dir, INDEX, &p), ST_OK);
     ck_assert_uint_eq(disk_snapshot_reader_meta(p)->term, TERM);
@@ -202,16 +204,17 @@ START_TEST(a_snapshot_is_read_whole_also_when_it_was_removed_meanwhile)
 }
 END_TEST
 
-START_TEST(a_damaged_snapshot_is_not_given_out)
+START_TEST(the_reader_rejects_a_corrupt_chunk)
 {
     struct disk_snapshot_reader *p = NULL;
     char name[64];
     size_t file_size = 0;
     size_t size = 0;
-    plant(INDEX);
+    restore(INDEX);
     ck_assert(diskrig_name(&g, "snapshots", 0, name));
     uint8_t *bytes = diskrig_read(&g, name, &file_size);
-    bytes[4096 + LIMIT_SNAPSHOT_CHUNK + 100] ^= 1; /* in the second piece */
+    /* The flip is in the second chunk. */
+    bytes[4096 + LIMIT_SNAPSHOT_CHUNK + 100] ^= 1;
     diskrig_write(&g, name, bytes, file_size);
     ck_assert_int_eq(disk_snapshot_reader_open(g.dir, INDEX, &p), ST_OK);
     ck_assert_int_eq(read_snapshot_reader(p, &size), ST_CORRUPT);
@@ -222,20 +225,20 @@ START_TEST(a_damaged_snapshot_is_not_given_out)
 END_TEST
 
 Suite *
-suite_disk_seed(void)
+suite_disk_restore(void)
 {
-    Suite *s = suite_create("disk_seed");
-    TCase *tc = tcase_create("disk_seed");
+    Suite *s = suite_create("disk_restore");
+    TCase *tc = tcase_create("disk_restore");
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, a_node_starts_with_it_and_goes_on_behind_it);
-    tcase_add_test(tc, only_an_empty_directory_is_taken);
-    tcase_add_test(tc, what_cannot_be_written_is_named);
-    tcase_add_test(tc, a_node_that_is_no_member_is_refused);
-    tcase_add_test(tc, what_ended_half_way_counts_as_none_and_is_repeated);
-    tcase_add_test(tc, nothing_of_it_is_left_when_the_directory_is_made_anew);
-    tcase_add_test(tc, the_origin_comes_back_and_damage_of_it_is_seen);
-    tcase_add_test(tc, a_snapshot_is_read_whole_also_when_it_was_removed_meanwhile);
-    tcase_add_test(tc, a_damaged_snapshot_is_not_given_out);
+    tcase_add_test(tc, a_node_starts_from_the_restored_snapshot);
+    tcase_add_test(tc, a_restore_requires_an_empty_directory);
+    tcase_add_test(tc, a_write_error_names_the_file);
+    tcase_add_test(tc, a_non_member_is_rejected);
+    tcase_add_test(tc, an_interrupted_restore_cannot_be_opened_but_can_be_repeated);
+    tcase_add_test(tc, init_removes_the_remains_of_an_interrupted_restore);
+    tcase_add_test(tc, the_backup_id_is_stored_with_a_checksum);
+    tcase_add_test(tc, an_open_snapshot_stays_readable_after_its_deletion);
+    tcase_add_test(tc, the_reader_rejects_a_corrupt_chunk);
     suite_add_tcase(s, tc);
     return s;
 }

@@ -1,11 +1,12 @@
-/* Who leads when: a leader that died, fell silent, or only seems to. */
+/* Tests elections after a leader crashes, becomes silent, or only appears to have
+ * failed. */
 #include "tests/unit/raft/rig.h"
 #include "tests/unit/raft/suites.h"
 
 #include <check.h>
 
 static struct rig *
-started(unsigned count)
+start_cluster(unsigned count)
 {
     struct rig *rig = rig_new(count);
     for (unsigned i = 1; i <= count; i++)
@@ -17,7 +18,7 @@ START_TEST(a_killed_leader_is_replaced_fast_when_its_links_are_reset)
 {
     uint64_t worst = 0;
     for (int round = 0; round < 30; round++) {
-        struct rig *rig = started(3);
+        struct rig *rig = start_cluster(3);
         rig->now_ms += (uint64_t)round * 7;
         struct rig_node *leader = rig_leader(rig, 5000);
         uint64_t index;
@@ -36,10 +37,10 @@ START_TEST(a_killed_leader_is_replaced_fast_when_its_links_are_reset)
 }
 END_TEST
 
-/* All at once, after all were stopped: nobody waits for a leader that is not there. */
-START_TEST(a_cluster_that_starts_whole_has_a_leader_at_once)
+/* After a full restart, no node waits for an election timeout. */
+START_TEST(a_fully_restarted_cluster_elects_a_leader_immediately)
 {
-    struct rig *rig = started(3);
+    struct rig *rig = start_cluster(3);
     for (int round = 0; round < 30; round++) {
         struct rig_node *leader = rig_leader(rig, round == 0 ? 5000 : 100);
         uint64_t index;
@@ -60,7 +61,7 @@ END_TEST
 START_TEST(a_silent_leader_is_replaced_within_three_seconds)
 {
     for (int round = 0; round < 30; round++) {
-        struct rig *rig = started(3);
+        struct rig *rig = start_cluster(3);
         rig->now_ms += (uint64_t)round * 13;
         struct rig_node *leader = rig_leader(rig, 5000);
         rig_run(rig, 100 + (uint64_t)round * 3);
@@ -73,17 +74,18 @@ START_TEST(a_silent_leader_is_replaced_within_three_seconds)
 }
 END_TEST
 
-/* Stopped processes or virtual machines: nobody was silent, time was. */
-START_TEST(when_all_stood_still_the_leader_stays)
+/* The processes or virtual machines were all paused, so the gap is not a leader
+ * failure. */
+START_TEST(the_leader_stays_after_a_pause_of_all_nodes)
 {
     for (uint64_t round = 0; round < 40; round++) {
-        struct rig *rig = started(3);
+        struct rig *rig = start_cluster(3);
         struct rig_node *leader = rig_leader(rig, 5000);
         uint64_t term = leader->term;
         rig_run(rig, 1000 + round * 7);
         rig->delay_ms = round % 3;
         rig->now_ms += 600 + round * 100;
-        rig_cut(rig, leader->id, true); /* it wakes last */
+        rig_cut(rig, leader->id, true); /* The leader resumes last. */
         rig_run(rig, round * 10);
         rig_cut(rig, leader->id, false);
         rig_run(rig, 3000);
@@ -94,10 +96,11 @@ START_TEST(when_all_stood_still_the_leader_stays)
 }
 END_TEST
 
-/* Machines that get no time for most of each second: silence counts all the same. */
-START_TEST(a_dead_leader_is_replaced_by_nodes_that_keep_standing_still)
+/* The machines are descheduled for most of each second, but the election timer must
+ * still expire. */
+START_TEST(frequently_paused_nodes_still_replace_a_dead_leader)
 {
-    struct rig *rig = started(3);
+    struct rig *rig = start_cluster(3);
     uint64_t dead = rig_leader(rig, 5000)->id;
     const struct rig_node *one = &rig->nodes[dead % 3 + 1];
     const struct rig_node *other = &rig->nodes[(dead + 1) % 3 + 1];
@@ -112,10 +115,11 @@ START_TEST(a_dead_leader_is_replaced_by_nodes_that_keep_standing_still)
 }
 END_TEST
 
-/* In the old one it would send anew, with other contents, what it had not written. */
+/* In the old term, the node could send different entries for the indexes that it had
+ * sent but not written. */
 START_TEST(a_lone_voter_leads_in_a_new_term_after_each_start)
 {
-    struct rig *rig = started(1);
+    struct rig *rig = start_cluster(1);
     uint64_t term = rig_leader(rig, 5000)->term;
     rig_stop(rig, 1, false, true);
     ck_assert_int_eq(rig_start(rig, 1, false), ST_OK);
@@ -126,7 +130,7 @@ END_TEST
 
 START_TEST(a_node_that_only_lost_its_link_does_not_disturb_the_leader)
 {
-    struct rig *rig = started(3);
+    struct rig *rig = start_cluster(3);
     struct rig_node *leader = rig_leader(rig, 5000);
     uint64_t term = leader->term;
     struct rig_node *follower = &rig->nodes[leader->id % 3 + 1];
@@ -147,10 +151,10 @@ suite_elect(void)
     TCase *t = tcase_create("elections");
     tcase_set_timeout(t, 60);
     tcase_add_test(t, a_killed_leader_is_replaced_fast_when_its_links_are_reset);
-    tcase_add_test(t, a_cluster_that_starts_whole_has_a_leader_at_once);
+    tcase_add_test(t, a_fully_restarted_cluster_elects_a_leader_immediately);
     tcase_add_test(t, a_silent_leader_is_replaced_within_three_seconds);
-    tcase_add_test(t, when_all_stood_still_the_leader_stays);
-    tcase_add_test(t, a_dead_leader_is_replaced_by_nodes_that_keep_standing_still);
+    tcase_add_test(t, the_leader_stays_after_a_pause_of_all_nodes);
+    tcase_add_test(t, frequently_paused_nodes_still_replace_a_dead_leader);
     tcase_add_test(t, a_lone_voter_leads_in_a_new_term_after_each_start);
     tcase_add_test(t, a_node_that_only_lost_its_link_does_not_disturb_the_leader);
     suite_add_tcase(s, t);

@@ -1,5 +1,5 @@
-/* The bytes of the files and frames: the examples of man/holdfast-files.5, and that a
- * changed byte is noticed. */
+/* Tests the byte layout of files and frames against the examples in
+ * man/holdfast-files.5, and the detection of a changed byte. */
 #include "tests/unit/raft/suites.h"
 
 #include "base/crc32c.h"
@@ -30,7 +30,7 @@ check_hex(const void *data, size_t size, const char *hex)
     ck_assert_uint_eq(at, size);
 }
 
-START_TEST(a_segment_begins_as_in_the_manual)
+START_TEST(a_segment_header_matches_the_man_page)
 {
     uint8_t out[SEGMENT_HEADER_BYTES];
     struct segment_header h = {.number = 7,
@@ -54,7 +54,7 @@ START_TEST(a_segment_begins_as_in_the_manual)
 }
 END_TEST
 
-START_TEST(a_record_is_as_in_the_manual)
+START_TEST(a_record_matches_the_man_page)
 {
     uint8_t out[DISK_RECORD_HEADER_BYTES];
     struct record_header h = {.size = 5,
@@ -75,8 +75,8 @@ START_TEST(a_record_is_as_in_the_manual)
     ck_assert(back.size == 5 && back.number == 12 && back.index == 10 &&
               back.term == 3 && back.synced == 11 && back.is_sync &&
               back.type == RLOG_COMMAND);
-    ck_assert(
-        !record_header_get(out, 0x1122334455667789, &back)); /* another segment's */
+    /* The salt of another segment. */
+    ck_assert(!record_header_get(out, 0x1122334455667789, &back));
     for (size_t i = 0; i < sizeof out; i++) {
         out[i] ^= 1;
         ck_assert(!record_header_get(out, 0x1122334455667788, &back));
@@ -85,7 +85,7 @@ START_TEST(a_record_is_as_in_the_manual)
 }
 END_TEST
 
-START_TEST(append_entries_are_as_in_the_manual)
+START_TEST(append_entries_match_the_man_page)
 {
     struct bytes b = {0};
     struct raft_append_entries m = {
@@ -107,7 +107,7 @@ START_TEST(append_entries_are_as_in_the_manual)
 }
 END_TEST
 
-START_TEST(meta_and_boot_come_back_and_are_checked)
+START_TEST(meta_and_boot_round_trip_and_are_checked)
 {
     uint8_t out[BOOT_BYTES];
     struct disk_meta m = {.sequence = 5, .node_id = 2, .term = 9, .vote = 3};
@@ -130,7 +130,7 @@ START_TEST(meta_and_boot_come_back_and_are_checked)
     ck_assert_int_eq(disk_boot_get(out, &b2), ST_OK);
     ck_assert(b2.is_clean && !b2.is_crashed && b2.number == 77);
     ck_assert_str_eq(b2.boot_id, "a-b-c");
-    put_u32(out + 8, DISK_FILE_VERSION + 1); /* with a valid checksum */
+    put_u32(out + 8, DISK_FILE_VERSION + 1); /* Keep the checksum valid. */
     put_u32(out + BOOT_BYTES - 4, crc32c(0, out, BOOT_BYTES - 4));
     ck_assert_int_eq(disk_boot_get(out, &b2), ST_VERSION);
     ck_assert_ptr_nonnull(strstr(disk_version_error(out), "newer version"));
@@ -141,7 +141,7 @@ START_TEST(meta_and_boot_come_back_and_are_checked)
 }
 END_TEST
 
-START_TEST(an_snapshot_head_comes_back_and_chunks_cannot_change_places)
+START_TEST(a_snapshot_header_round_trips_and_chunks_cannot_be_reordered)
 {
     static uint8_t out[SNAPSHOT_FILE_HEADER_BYTES];
     struct rlog_snapshot_meta m = {
@@ -169,11 +169,11 @@ suite_format(void)
 {
     Suite *s = suite_create("format");
     TCase *t = tcase_create("bytes");
-    tcase_add_test(t, a_segment_begins_as_in_the_manual);
-    tcase_add_test(t, a_record_is_as_in_the_manual);
-    tcase_add_test(t, append_entries_are_as_in_the_manual);
-    tcase_add_test(t, meta_and_boot_come_back_and_are_checked);
-    tcase_add_test(t, an_snapshot_head_comes_back_and_chunks_cannot_change_places);
+    tcase_add_test(t, a_segment_header_matches_the_man_page);
+    tcase_add_test(t, a_record_matches_the_man_page);
+    tcase_add_test(t, append_entries_match_the_man_page);
+    tcase_add_test(t, meta_and_boot_round_trip_and_are_checked);
+    tcase_add_test(t, a_snapshot_header_round_trips_and_chunks_cannot_be_reordered);
     suite_add_tcase(s, t);
     return s;
 }

@@ -1,5 +1,5 @@
-/* The guards against the library's defects (docs/raft.md), each directed: kept, and
- * missed when it is taken out. */
+/* Tests the guards against defects of the Raft library (docs/internals/raft.md). A
+ * scenario must pass with its guard and fail without it. */
 #include "tests/unit/raft/scenario.h"
 #include "tests/unit/raft/suites.h"
 
@@ -28,7 +28,7 @@ g1_stale_append(void)
     return ok;
 }
 
-START_TEST(g1_an_answer_to_an_older_term_says_nothing)
+START_TEST(g1_a_reply_to_an_older_term_carries_only_the_term)
 {
     scenario_check(g1_stale_append, BROKEN_G1);
 }
@@ -57,7 +57,7 @@ g2_new_leader(void)
         ck_assert_int_eq(rig_start(rig, i, false), ST_OK);
     struct rig_node *leader = rig_leader(rig, 5000);
     ck_assert_int_eq(rig_submit(leader, 10, false, NULL), ST_OK);
-    rig_run(rig, 300); /* all is committed everywhere */
+    rig_run(rig, 300); /* Every node has committed everything. */
     struct rig_node *next = &rig->nodes[leader->id % 3 + 1];
     ck_assert_int_eq(rlog_transfer(leader->r, next->id, rig->now_ms), ST_OK);
     rig_run(rig, 100);
@@ -95,12 +95,13 @@ START_TEST(g2_no_change_before_an_entry_of_the_term_is_committed)
 END_TEST
 
 static bool
-g3_change_behind(void)
+g3_change_mid_message(void)
 {
     struct lone l;
     lone_start(&l);
     lone_follow(&l, 2, 1);
-    lone_append(&l, 2, 2, 1, 1, 3, 0, 3); /* entry 3 of 2..4 is the change */
+    /* Of entries 2 to 4, entry 3 is the change. */
+    lone_append(&l, 2, 2, 1, 1, 3, 0, 3);
     bool ok = l.n->r->raft.configuration_uncommitted_index == 3 &&
               rig_status(l.n).last_index == 4;
     lone_end(&l);
@@ -109,7 +110,7 @@ g3_change_behind(void)
 
 START_TEST(g3_a_change_inside_a_message_is_recorded_at_its_own_index)
 {
-    scenario_check(g3_change_behind, BROKEN_G3);
+    scenario_check(g3_change_mid_message, BROKEN_G3);
 }
 END_TEST
 
@@ -123,10 +124,11 @@ g4_low_rejection(void)
     for (int i = 0; i < 20; i++)
         ck_assert_int_eq(rig_submit(l.n, 10, false, NULL), ST_OK);
     lone_result(&l, 2, term, 0, 10);
-    lone_result(&l, 2, term, 12, 10); /* it lost something: probing from 10 */
-    lone_result(&l, 2, term, 10, 5);  /* an old one, or its log begins later */
+    lone_result(&l, 2, term, 12, 10); /* A rejection makes the leader probe from 10. */
+    /* A stale reply, or the peer's log starts later. */
+    lone_result(&l, 2, term, 10, 5);
     bool ok = raft_match_index(&l.n->r->raft, 2, &match) == 0 && match == 10;
-    lone_result(&l, 2, term, 12, 5); /* the hint is raised to what is matched */
+    lone_result(&l, 2, term, 12, 5); /* The hint is raised to the match index. */
     lone_result(&l, 2, term, 0, 15);
     ok = ok && raft_match_index(&l.n->r->raft, 2, &match) == 0 && match == 15;
     lone_end(&l);
@@ -147,9 +149,10 @@ g5_commit_back(void)
     lone_follow(&l, 2, 8);
     lone_append(&l, 2, 2, 8, 2, 0, 5, 0);
     bool ok = rig_status(l.n).commit_index == 5;
-    lone_append(&l, 2, 2, 2, 2, 0, 9, 0); /* the end of this message is 2 */
+    lone_append(&l, 2, 2, 2, 2, 0, 9, 0); /* This message ends at index 2. */
     ok = ok && rig_status(l.n).commit_index == 5 && l.n->fatal == ST_OK;
-    /* The library has forgotten and would let entry 4 be replaced. */
+    /* The library has lowered its commit index and would allow entry 4 to be
+     * replaced. */
     lone_append(&l, 3, 3, 3, 2, 1, 0, 0);
     ok = ok && l.n->fatal == ST_CONFLICT && rig_status(l.n).role == RLOG_STOPPED;
     lone_end(&l);
@@ -178,7 +181,7 @@ g6_below_log(void)
     memdisk_snapshots(&l.n->disk, l.n->r, l.rig->now_ms);
     ck_assert_uint_gt(rig_status(l.n).first_index, 400);
     l.entry_bytes = 8;
-    /* From the very beginning, one that was long on its way. */
+    /* A delayed message that starts at the beginning of the log. */
     lone_append(&l, 2, 2, 0, 0, 3, 900, 0);
     bool ok = rig_status(l.n).last_index == 1000 && l.n->fatal == ST_OK;
     ck_assert_int_eq(
@@ -202,7 +205,7 @@ g8_past_timeout(void)
     struct lone l;
     lone_start(&l);
     l.rig->now_ms += 5000;
-    rlog_tick(l.n->r, l.rig->now_ms); /* fires */
+    rlog_tick(l.n->r, l.rig->now_ms); /* The timer fires. */
     l.n->r->raft.election_timer_start = 0;
     bool ok = rlog_deadline(l.n->r) >= l.rig->now_ms + 5;
     lone_end(&l);
@@ -215,7 +218,7 @@ START_TEST(g8_a_timeout_in_the_past_does_not_spin)
 }
 END_TEST
 
-START_TEST(g9_a_refused_change_leaves_nothing_behind)
+START_TEST(g9_a_rejected_change_leaves_no_entry)
 {
     struct lone l;
     struct rlog_members members;
@@ -245,13 +248,13 @@ g10_refusal(void)
     struct raft_request_vote_result m;
     lone_start(&l);
     lone_follow(&l, 9, 3);
-    struct raft_request_vote ask = {.version = 2,
-                                    .term = 5,
-                                    .candidate_id = 3,
-                                    .last_log_index = 9,
-                                    .last_log_term = 5,
-                                    .pre_vote = true};
-    rlog_wire_put_vote(&body, &ask);
+    struct raft_request_vote request = {.version = 2,
+                                        .term = 5,
+                                        .candidate_id = 3,
+                                        .last_log_index = 9,
+                                        .last_log_term = 5,
+                                        .pre_vote = true};
+    rlog_wire_put_vote(&body, &request);
     ck_assert_int_eq(rig_inject(l.n, 3, RLOG_FRAME_VOTE, &body), ST_OK);
     ck_assert_int_eq(
         rlog_wire_get_vote_result(blob_slice(l.sent[RLOG_FRAME_VOTE_RESULT]), &m),
@@ -281,7 +284,7 @@ g11_vote_result(void)
     rlog_wire_put_vote_result(&body, &m);
     l.rig->now_ms += 7;
     ck_assert_int_eq(rig_inject(l.n, 3, RLOG_FRAME_VOTE_RESULT, &body), ST_OK);
-    bool ok = l.n->r->raft.now == stepped; /* the library never saw it */
+    bool ok = l.n->r->raft.now == stepped; /* The library never received the result. */
     bytes_fini(&body);
     lone_end(&l);
     return ok;
@@ -320,7 +323,7 @@ g12_repeated_install(void)
     return ok;
 }
 
-START_TEST(g12_a_transfer_is_not_begun_again_while_it_runs)
+START_TEST(g12_a_running_transfer_is_not_restarted)
 {
     scenario_check(g12_repeated_install, BROKEN_G12);
 }
@@ -332,24 +335,24 @@ g13_second_change_replaced(void)
     struct lone l;
     struct rlog_members members;
     lone_start(&l);
-    lone_append(&l, 2, 2, 1, 1, 1, 1, 2); /* a change at 2: four members */
-    lone_append(&l, 2, 2, 2, 2, 1, 2, 3); /* its commit comes with the next change */
-    lone_append(&l, 3, 3, 2, 2, 1, 2, 0); /* which another leader replaces */
+    lone_append(&l, 2, 2, 1, 1, 1, 1, 2); /* Entry 2 changes to four members. */
+    lone_append(&l, 2, 2, 2, 2, 1, 2, 3); /* Its commit arrives with the next change. */
+    lone_append(&l, 3, 3, 2, 2, 1, 2, 0); /* Another leader replaces that change. */
     bool ok = rlog_newest_members(l.n->r, &members) == 2 && members.count == 4;
     lone_end(&l);
     return ok;
 }
 
-START_TEST(g13_a_replaced_change_leaves_the_one_before_in_force)
+START_TEST(g13_a_replaced_change_restores_the_previous_configuration)
 {
     scenario_check(g13_second_change_replaced, BROKEN_G13);
 }
 END_TEST
 
-/* Node 4 became a voter while it did not hear; then a voter and the leader are lost,
- * and one of the two comes back. Three of four are there. */
+/* Node 4 is promoted while it is isolated. Then a voter and the leader stop, and the
+ * leader restarts. The three running nodes must elect a leader. */
 static bool
-elected_with_one_that_does_not_know_of_its_vote(void)
+elected_with_an_unaware_voter(void)
 {
     struct rig *rig = rig_new(4);
     struct rlog_members members;
@@ -386,13 +389,13 @@ elected_with_one_that_does_not_know_of_its_vote(void)
     return ok;
 }
 
-START_TEST(who_does_not_know_yet_that_it_is_a_voter_votes)
+START_TEST(a_standby_that_missed_its_promotion_still_votes)
 {
-    scenario_check(elected_with_one_that_does_not_know_of_its_vote, BROKEN_STAND_BY);
+    scenario_check(elected_with_an_unaware_voter, BROKEN_STAND_BY);
 }
 END_TEST
 
-/* A leader of three is about to take the vote of one. */
+/* A three-node cluster whose leader is about to demote one follower. */
 struct demotion {
     struct rig *rig;
     struct rig_node *leader;
@@ -424,8 +427,8 @@ demotion_propose(struct demotion *d)
     return index;
 }
 
-/* It is proposed while the leader does not reach the other, and the leader is lost. The
- * two that are left are a majority of those that were. */
+/* The demotion is proposed while the other follower is unreachable, and then the leader
+ * stops. The two remaining nodes are a quorum of the old configuration. */
 static bool
 elected_after_a_demotion_that_was_lost(void)
 {
@@ -444,14 +447,15 @@ elected_after_a_demotion_that_was_lost(void)
     return ok;
 }
 
-START_TEST(a_demotion_that_was_lost_leaves_a_majority)
+START_TEST(an_uncommitted_demotion_leaves_a_quorum)
 {
     scenario_check(elected_after_a_demotion_that_was_lost, BROKEN_DEMOTED);
 }
 END_TEST
 
-/* What was kept from it comes when the change is committed, with no more delay. */
-START_TEST(who_loses_its_vote_hears_of_it_once_it_is_committed)
+/* The entries that were withheld from the demoted node are sent as soon as the change
+ * commits. */
+START_TEST(a_demoted_node_learns_of_its_demotion_after_the_commit)
 {
     struct demotion d = demotion_begin();
     struct rlog_members known;
@@ -478,7 +482,7 @@ suite_guards(void)
     Suite *s = suite_create("guards");
     TCase *t = tcase_create("directed");
     tcase_set_timeout(t, 60);
-    tcase_add_test(t, g1_an_answer_to_an_older_term_says_nothing);
+    tcase_add_test(t, g1_a_reply_to_an_older_term_carries_only_the_term);
     tcase_add_test(t, g1_an_ack_beyond_the_log_is_refused);
     tcase_add_test(t, g2_a_term_begins_with_a_committed_entry_of_its_own);
     tcase_add_test(t, g2_no_change_before_an_entry_of_the_term_is_committed);
@@ -487,14 +491,14 @@ suite_guards(void)
     tcase_add_test(t, g5_the_commit_index_stays_and_nothing_below_it_is_replaced);
     tcase_add_test(t, g6_entries_from_below_the_log_are_not_appended);
     tcase_add_test(t, g8_a_timeout_in_the_past_does_not_spin);
-    tcase_add_test(t, g9_a_refused_change_leaves_nothing_behind);
+    tcase_add_test(t, g9_a_rejected_change_leaves_no_entry);
     tcase_add_test(t, g10_a_pre_vote_refusal_carries_the_newer_term);
     tcase_add_test(t, g11_vote_results_reach_the_library_only_as_candidate);
-    tcase_add_test(t, g12_a_transfer_is_not_begun_again_while_it_runs);
-    tcase_add_test(t, g13_a_replaced_change_leaves_the_one_before_in_force);
-    tcase_add_test(t, who_does_not_know_yet_that_it_is_a_voter_votes);
-    tcase_add_test(t, a_demotion_that_was_lost_leaves_a_majority);
-    tcase_add_test(t, who_loses_its_vote_hears_of_it_once_it_is_committed);
+    tcase_add_test(t, g12_a_running_transfer_is_not_restarted);
+    tcase_add_test(t, g13_a_replaced_change_restores_the_previous_configuration);
+    tcase_add_test(t, a_standby_that_missed_its_promotion_still_votes);
+    tcase_add_test(t, an_uncommitted_demotion_leaves_a_quorum);
+    tcase_add_test(t, a_demoted_node_learns_of_its_demotion_after_the_commit);
     suite_add_tcase(s, t);
     return s;
 }

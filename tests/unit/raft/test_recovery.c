@@ -1,4 +1,5 @@
-/* The restart gate: kept, and missed when taken out. */
+/* Tests the recovering state after a machine crash. A scenario must pass with its rule
+ * and fail without it. */
 #include "tests/unit/raft/scenario.h"
 #include "tests/unit/raft/suites.h"
 
@@ -8,13 +9,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Node 1 after a crash of its machine, alone: entry 1 and a few more of term 2. */
+/* Restarts node 1 after a machine crash. Its log has entry 1 and four entries of term
+ * 2. */
 static void
 crashed_start(struct lone *l)
 {
     lone_start(l);
     lone_follow(l, 2, 5);
-    l->n->disk.sync_asked = l->n->disk.written;
+    l->n->disk.sync_requested = l->n->disk.written;
     memdisk_sync(&l->n->disk, l->n->r, l->rig->now_ms);
     rig_stop(l->rig, 1, true, false);
     ck_assert_int_eq(rig_start(l->rig, 1, true), ST_OK);
@@ -25,7 +27,7 @@ crashed_start(struct lone *l)
 }
 
 static void
-ask_vote(struct lone *l, uint64_t term, uint64_t last_index, uint64_t last_term)
+request_vote(struct lone *l, uint64_t term, uint64_t last_index, uint64_t last_term)
 {
     struct bytes body = {0};
     struct raft_request_vote m = {.version = 2,
@@ -48,7 +50,7 @@ granted(struct lone *l)
 }
 
 static void
-tell_position(struct lone *l, uint64_t peer, uint64_t index, uint64_t term)
+send_position(struct lone *l, uint64_t peer, uint64_t index, uint64_t term)
 {
     struct bytes body = {0};
     struct rlog_position p = {.last_term = term, .last_index = index, .is_reply = true};
@@ -58,7 +60,7 @@ tell_position(struct lone *l, uint64_t peer, uint64_t index, uint64_t term)
 }
 
 static bool
-gate_keeps_out(void)
+recovering_node_abstains(void)
 {
     struct lone l;
     struct bytes body = {0};
@@ -66,61 +68,64 @@ gate_keeps_out(void)
     crashed_start(&l);
     bool ok = rig_status(l.n).is_recovering;
     rig_run(l.rig, 5000);
-    ok = ok && rig_status(l.n).role == RLOG_FOLLOWER; /* it does not stand */
-    ask_vote(&l, 9, 50, 8);
-    ok = ok && !granted(&l); /* nor vote */
+    ok = ok && rig_status(l.n).role == RLOG_FOLLOWER; /* It does not campaign. */
+    request_vote(&l, 9, 50, 8);
+    ok = ok && !granted(&l); /* It does not vote. */
     lone_append(&l, 2, 4, 5, 2, 0, 0, 0);
     rlog_wire_put_timeout_now(&body, &now);
     ck_assert_int_eq(rig_inject(l.n, 2, RLOG_FRAME_TIMEOUT_NOW, &body), ST_OK);
-    ok = ok && rig_status(l.n).role == RLOG_FOLLOWER; /* nor take over */
+    /* It ignores a leadership transfer. */
+    ok = ok && rig_status(l.n).role == RLOG_FOLLOWER;
     bytes_fini(&body);
     lone_end(&l);
     return ok;
 }
 
-START_TEST(a_crashed_node_neither_votes_nor_stands)
+START_TEST(a_crashed_node_neither_votes_nor_campaigns)
 {
-    scenario_check(gate_keeps_out, BROKEN_GATE);
+    scenario_check(recovering_node_abstains, BROKEN_GATE);
 }
 END_TEST
 
 static bool
-gate_needs_own_term(void)
+recovery_needs_own_term(void)
 {
     struct lone l;
     crashed_start(&l);
-    tell_position(&l, 2, 5, 2); /* before it was elected */
-    /* A new leader that has committed nothing of its own yet. */
+    send_position(&l, 2, 5, 2); /* Node 2's position before its election. */
+    /* The new leader has not yet committed an entry of its own term. */
     lone_append(&l, 2, 7, 5, 2, 0, 3, 0);
     memdisk_deliver(&l.n->disk, l.n->r, l.rig->now_ms);
     bool ok = rig_status(l.n).is_recovering;
-    tell_position(&l, 2, 6, 7);
+    send_position(&l, 2, 6, 7);
     lone_append(&l, 2, 7, 5, 2, 1, 3, 0);
-    lone_append(&l, 2, 7, 6, 7, 0, 6, 0);     /* its own entry is committed */
-    ok = ok && rig_status(l.n).is_recovering; /* but not synced here */
+    lone_append(&l, 2, 7, 6, 7, 0, 6, 0);     /* The leader's own entry is committed. */
+    ok = ok && rig_status(l.n).is_recovering; /* This node has not synced it. */
     memdisk_write(&l.n->disk, l.n->r, l.rig->now_ms);
     ok = ok && rig_status(l.n).is_recovering;
     memdisk_sync(&l.n->disk, l.n->r, l.rig->now_ms);
-    ok = ok && !rig_status(l.n).is_recovering && l.n->disk.gates_opened == 1;
+    ok = ok && !rig_status(l.n).is_recovering && l.n->disk.recoveries_done == 1;
     lone_end(&l);
     return ok;
 }
 
-START_TEST(it_opens_at_a_synced_commit_of_the_leaders_own_term)
+START_TEST(recovery_ends_at_a_synced_commit_of_the_leaders_own_term)
 {
-    scenario_check(gate_needs_own_term, BROKEN_GATE_TERM);
+    scenario_check(recovery_needs_own_term, BROKEN_GATE_TERM);
 }
 END_TEST
 
-/* The leader that counts on entries 6 to 9, which are lost here, leads still. */
+/* Entries 6 to 9 were lost in the crash, and the leader that relies on them is still in
+ * office. */
 static bool
-gate_needs_what_was_lost(void)
+recovery_needs_lost_entries(void)
 {
     struct lone l;
     crashed_start(&l);
     bool ok = rig_status(l.n).term == 2 && l.n->disk.term == 2;
-    tell_position(&l, 2, 9, 2);
-    lone_append(&l, 2, 2, 5, 2, 0, 5, 0); /* committed, synced, of its own term */
+    send_position(&l, 2, 9, 2);
+    /* Index 5 is committed, synced and of the leader's term. */
+    lone_append(&l, 2, 2, 5, 2, 0, 5, 0);
     ok = ok && rig_status(l.n).is_recovering;
     lone_append(&l, 2, 2, 5, 2, 4, 8, 0);
     memdisk_deliver(&l.n->disk, l.n->r, l.rig->now_ms);
@@ -131,18 +136,18 @@ gate_needs_what_was_lost(void)
     return ok;
 }
 
-START_TEST(it_stays_closed_below_where_the_leaders_log_ended)
+START_TEST(recovery_lasts_until_the_leaders_reported_log_end)
 {
-    scenario_check(gate_needs_what_was_lost, BROKEN_GATE_END);
+    scenario_check(recovery_needs_lost_entries, BROKEN_GATE_END);
 }
 END_TEST
 
-/* The next leader's log can be shorter than what the last one had not committed. */
-START_TEST(a_new_leader_says_anew_how_far_it_is)
+/* The next leader's log can be shorter than the previous leader's uncommitted log. */
+START_TEST(a_new_leader_must_report_its_own_position)
 {
     struct lone l;
     crashed_start(&l);
-    tell_position(&l, 2, 900, 2);
+    send_position(&l, 2, 900, 2);
     lone_append(&l, 2, 2, 5, 2, 1, 5, 0);
     memdisk_deliver(&l.n->disk, l.n->r, l.rig->now_ms);
     ck_assert(rig_status(l.n).is_recovering);
@@ -150,9 +155,10 @@ START_TEST(a_new_leader_says_anew_how_far_it_is)
     lone_append(&l, 3, 4, 6, 2, 1, 5, 0);
     memdisk_deliver(&l.n->disk, l.n->r, l.rig->now_ms);
     rig_run(l.rig, 200);
-    ck_assert_uint_gt(l.sent_count[RLOG_FRAME_POSITION], reported); /* it is asked */
+    /* The new leader is asked. */
+    ck_assert_uint_gt(l.sent_count[RLOG_FRAME_POSITION], reported);
     ck_assert(rig_status(l.n).is_recovering);
-    tell_position(&l, 3, 7, 4);
+    send_position(&l, 3, 7, 4);
     lone_append(&l, 3, 4, 7, 4, 0, 7, 0);
     ck_assert(!rig_status(l.n).is_recovering);
     lone_end(&l);
@@ -160,46 +166,46 @@ START_TEST(a_new_leader_says_anew_how_far_it_is)
 END_TEST
 
 static bool
-gate_relaxes(void)
+votes_for_best_log(void)
 {
     struct lone l;
     crashed_start(&l);
-    tell_position(&l, 2, 9, 2);
-    ask_vote(&l, 9, 50, 8);
-    bool ok = !granted(&l); /* node 3 is not known yet */
-    tell_position(&l, 3, 7, 2);
-    ask_vote(&l, 10, 8, 2);
-    ok = ok && !granted(&l); /* not as good as the best */
-    ask_vote(&l, 11, 9, 2);
+    send_position(&l, 2, 9, 2);
+    request_vote(&l, 9, 50, 8);
+    bool ok = !granted(&l); /* Node 3's position is unknown. */
+    send_position(&l, 3, 7, 2);
+    request_vote(&l, 10, 8, 2);
+    ok = ok && !granted(&l); /* The candidate lacks the best log. */
+    request_vote(&l, 11, 9, 2);
     ok = ok && granted(&l);
     rig_run(l.rig, 5000);
-    ok = ok && rig_status(l.n).role == RLOG_FOLLOWER; /* itself it is not */
+    ok = ok && rig_status(l.n).role == RLOG_FOLLOWER; /* Its own log is not the best. */
     lone_end(&l);
     return ok;
 }
 
-START_TEST(with_all_logs_seen_it_votes_for_the_best)
+START_TEST(a_recovering_node_that_knows_all_positions_votes_for_the_best_log)
 {
-    scenario_check(gate_relaxes, BROKEN_GATE_RELAX);
+    scenario_check(votes_for_best_log, BROKEN_GATE_RELAX);
 }
 END_TEST
 
-/* The leader that it heard was deposed before anything of its term was committed. */
-START_TEST(a_leader_that_fell_silent_does_not_keep_it_from_voting)
+/* The leader was deposed before any entry of its term was committed. */
+START_TEST(a_silent_leader_does_not_keep_a_recovering_node_from_voting)
 {
     struct lone l;
     crashed_start(&l);
-    tell_position(&l, 2, 9, 2); /* so it may not stand itself */
-    tell_position(&l, 3, 5, 2);
+    send_position(&l, 2, 9, 2); /* Node 2's better log keeps node 1 from campaigning. */
+    send_position(&l, 3, 5, 2);
     lone_append(&l, 2, 7, 5, 2, 0, 3, 0);
-    ask_vote(&l, 8, 9, 2);
-    ck_assert(!granted(&l)); /* there is a leader */
+    request_vote(&l, 8, 9, 2);
+    ck_assert(!granted(&l)); /* A leader exists. */
     lone_append(&l, 2, 8, 5, 2, 0, 3, 0);
     rig_run(l.rig, 2500);
     ck_assert(rig_status(l.n).is_recovering);
-    ask_vote(&l, 9, 4, 2);
-    ck_assert(!granted(&l)); /* not as good as the best */
-    ask_vote(&l, 10, 9, 2);
+    request_vote(&l, 9, 4, 2);
+    ck_assert(!granted(&l)); /* The candidate lacks the best log. */
+    request_vote(&l, 10, 9, 2);
     ck_assert(granted(&l));
     lone_end(&l);
 }
@@ -210,7 +216,7 @@ complete_cluster_crash(void)
 {
     struct rig *rig = rig_new(3);
     uint64_t index = 0;
-    rig->grace_ms = 0; /* none */
+    rig->grace_ms = 0; /* Disable the grace period. */
     for (unsigned i = 1; i <= 3; i++)
         ck_assert_int_eq(rig_start(rig, i, false), ST_OK);
     struct rig_node *leader = rig_leader(rig, 5000);
@@ -234,19 +240,20 @@ complete_cluster_crash(void)
     return ok;
 }
 
-START_TEST(a_power_cut_of_all_recovers_at_once_with_the_best_log)
+START_TEST(a_full_power_failure_recovers_immediately_with_the_best_log)
 {
     scenario_check(complete_cluster_crash, BROKEN_GATE_RELAX);
 }
 END_TEST
 
-START_TEST(grace_ends_it_when_no_leader_is_heard)
+START_TEST(the_grace_period_ends_recovery_if_there_is_no_leader)
 {
     struct lone l;
     crashed_start(&l);
     rig_run(l.rig, 29000);
     ck_assert(rig_status(l.n).is_recovering);
-    lone_append(&l, 2, 4, 5, 2, 0, 0, 0); /* a leader: it begins again */
+    /* A leader's message restarts the grace period. */
+    lone_append(&l, 2, 4, 5, 2, 0, 0, 0);
     rig_run(l.rig, 29000);
     ck_assert(rig_status(l.n).is_recovering);
     rig_run(l.rig, 2000);
@@ -257,11 +264,11 @@ START_TEST(grace_ends_it_when_no_leader_is_heard)
 }
 END_TEST
 
-/* Three nodes with an entry each millisecond; a follower is away for a while, after a
- * crash of its machine or (is_blank) with its log set aside, and once more before its
- * gate is open. */
+/* Submits one entry per millisecond to three nodes while a follower restarts twice, the
+ * second time during recovery. The follower's machine crashes or, if is_empty is true,
+ * its log is quarantined. */
 static bool
-follower_comes_back(bool is_blank)
+follower_restarts(bool is_empty)
 {
     struct rig *rig = rig_new(3);
     uint64_t index = 0;
@@ -276,17 +283,17 @@ follower_comes_back(bool is_blank)
         rig_run(rig, 1);
         if (i == 120) {
             ck_assert_uint_lt(n->disk.synced, n->disk.written);
-            rig_stop(rig, n->id, !is_blank, true);
-            if (is_blank)
+            rig_stop(rig, n->id, !is_empty, true);
+            if (is_empty)
                 memdisk_wipe(&n->disk);
-            n->is_rejoining = is_blank;
+            n->is_rejoining = is_empty;
         }
         if (i == 132) {
             ck_assert(rig_status(n).is_recovering);
-            rig_stop(rig, n->id, !is_blank, true);
+            rig_stop(rig, n->id, !is_empty, true);
         }
         if (i == 130 || i == 140)
-            ck_assert_int_eq(rig_start(rig, n->id, !is_blank), ST_OK);
+            ck_assert_int_eq(rig_start(rig, n->id, !is_empty), ST_OK);
         recovering_ms += n->r != NULL && rig_status(n).is_recovering;
     }
     bool ok = leader->role == RLOG_LEADER && leader->term == term &&
@@ -300,23 +307,23 @@ follower_comes_back(bool is_blank)
 static bool
 crashed_follower(void)
 {
-    return follower_comes_back(false);
+    return follower_restarts(false);
 }
 
 static bool
-blank_follower(void)
+empty_follower(void)
 {
-    return follower_comes_back(true);
+    return follower_restarts(true);
 }
 
-START_TEST(a_follower_that_comes_back_under_load_costs_no_term_and_its_gate_opens)
+START_TEST(a_follower_recovers_under_load_without_an_election)
 {
     scenario_check(crashed_follower, BROKEN_LOST_TAIL);
-    scenario_check(blank_follower, BROKEN_LOST_TAIL);
+    scenario_check(empty_follower, BROKEN_LOST_TAIL);
 }
 END_TEST
 
-/* Loses what node 2 says of its position. */
+/* Drops the position frames of node 2. */
 static bool
 drop_positions(struct rig *rig, struct rig_frame *frame)
 {
@@ -324,9 +331,9 @@ drop_positions(struct rig *rig, struct rig_frame *frame)
     return frame->from != 2 || frame->kind != RLOG_FRAME_POSITION;
 }
 
-/* The leader's vote for it has not reached the stand-by when its machine crashes: by
- * its own log it has no vote, but the leader, whose term ends meanwhile, needs it. */
-START_TEST(a_crashed_stand_by_votes_for_the_one_that_made_it_a_voter)
+/* The standby's machine crashes before it receives its promotion. According to its own
+ * log it is not a voter, but the leader has stepped down and needs its vote. */
+START_TEST(a_crashed_standby_votes_for_the_node_that_promoted_it)
 {
     struct rig *rig = rig_new(2);
     struct rlog_members members;
@@ -350,9 +357,10 @@ START_TEST(a_crashed_stand_by_votes_for_the_one_that_made_it_a_voter)
     ck_assert_int_eq(rig_start(rig, 2, false), ST_OK);
     rig_run(rig, 2000);
     ck_assert(rig_status(leader).peers[0].is_connected);
-    ck_assert(rig_status(leader).peers[0].is_recovering); /* for all that is known */
+    /* Recovering is assumed until a position arrives. */
+    ck_assert(rig_status(leader).peers[0].is_recovering);
     rig->watch = NULL;
-    rig_run(rig, 2000); /* it is said again */
+    rig_run(rig, 2000); /* The position is sent again. */
     ck_assert(!rig_status(leader).peers[0].is_recovering);
     rig_cut(rig, 2, true);
     members.members[1].is_voter = true;
@@ -371,22 +379,22 @@ START_TEST(a_crashed_stand_by_votes_for_the_one_that_made_it_a_voter)
 END_TEST
 
 Suite *
-suite_gate(void)
+suite_recovery(void)
 {
-    Suite *s = suite_create("gate");
+    Suite *s = suite_create("recovery");
     TCase *t = tcase_create("directed");
     tcase_set_timeout(t, 60);
-    tcase_add_test(t, a_crashed_node_neither_votes_nor_stands);
-    tcase_add_test(t, it_opens_at_a_synced_commit_of_the_leaders_own_term);
-    tcase_add_test(t, it_stays_closed_below_where_the_leaders_log_ended);
-    tcase_add_test(t, a_new_leader_says_anew_how_far_it_is);
-    tcase_add_test(t, with_all_logs_seen_it_votes_for_the_best);
-    tcase_add_test(t, a_leader_that_fell_silent_does_not_keep_it_from_voting);
-    tcase_add_test(t, a_power_cut_of_all_recovers_at_once_with_the_best_log);
-    tcase_add_test(t, grace_ends_it_when_no_leader_is_heard);
-    tcase_add_test(
-        t, a_follower_that_comes_back_under_load_costs_no_term_and_its_gate_opens);
-    tcase_add_test(t, a_crashed_stand_by_votes_for_the_one_that_made_it_a_voter);
+    tcase_add_test(t, a_crashed_node_neither_votes_nor_campaigns);
+    tcase_add_test(t, recovery_ends_at_a_synced_commit_of_the_leaders_own_term);
+    tcase_add_test(t, recovery_lasts_until_the_leaders_reported_log_end);
+    tcase_add_test(t, a_new_leader_must_report_its_own_position);
+    tcase_add_test(t,
+                   a_recovering_node_that_knows_all_positions_votes_for_the_best_log);
+    tcase_add_test(t, a_silent_leader_does_not_keep_a_recovering_node_from_voting);
+    tcase_add_test(t, a_full_power_failure_recovers_immediately_with_the_best_log);
+    tcase_add_test(t, the_grace_period_ends_recovery_if_there_is_no_leader);
+    tcase_add_test(t, a_follower_recovers_under_load_without_an_election);
+    tcase_add_test(t, a_crashed_standby_votes_for_the_node_that_promoted_it);
     suite_add_tcase(s, t);
     return s;
 }

@@ -1,5 +1,5 @@
-/* A node whose log was set aside comes back: blank, strictly gated, and missed by the
- * leader that counts on what it had. */
+/* Tests a node that rejoins after its log was quarantined. It starts empty, recovers
+ * under strict rules, and makes the leader reset its match index. */
 #include "tests/unit/raft/scenario.h"
 #include "tests/unit/raft/suites.h"
 
@@ -17,9 +17,9 @@ links_up(struct lone *l)
     rlog_tick(l->n->r, l->rig->now_ms);
 }
 
-/* Node 1 had entries up to 5 of term 2; its log was set aside. */
+/* Restarts node 1 with its log quarantined. It had entries of term 2 up to index 5. */
 static void
-blank_start(struct lone *l)
+empty_start(struct lone *l)
 {
     lone_start(l);
     lone_follow(l, 2, 5);
@@ -30,11 +30,11 @@ blank_start(struct lone *l)
     links_up(l);
 }
 
-/* The same, with entries 1 to 4 back. */
+/* Restarts node 1 with its log quarantined, then replicates entries 1 to 4 to it. */
 static void
 partial_start(struct lone *l)
 {
-    blank_start(l);
+    empty_start(l);
     lone_append(l, 2, 3, 0, 0, 4, 0, 1);
     memdisk_deliver(&l->n->disk, l->n->r, l->rig->now_ms);
     ck_assert_uint_eq(rig_status(l->n).last_index, 4);
@@ -62,7 +62,7 @@ votes_for(struct lone *l, uint64_t term, uint64_t last_index, uint64_t last_term
 }
 
 static void
-tell_position(struct lone *l, uint64_t peer, uint64_t index, uint64_t term)
+send_position(struct lone *l, uint64_t peer, uint64_t index, uint64_t term)
 {
     struct bytes body = {0};
     struct rlog_position p = {.last_term = term, .last_index = index};
@@ -71,14 +71,15 @@ tell_position(struct lone *l, uint64_t peer, uint64_t index, uint64_t term)
     bytes_fini(&body);
 }
 
-START_TEST(an_empty_log_is_taken_with_a_term_and_one_that_rejoins_must_have_one)
+START_TEST(an_empty_log_is_accepted_but_a_rejoining_node_needs_a_term)
 {
     struct lone l;
     lone_start(&l);
     lone_follow(&l, 2, 5);
     rig_stop(l.rig, 1, false, false);
     memdisk_wipe(&l.n->disk);
-    ck_assert_int_eq(rig_start(l.rig, 1, false), ST_OK); /* a new member */
+    /* It starts as a new member. */
+    ck_assert_int_eq(rig_start(l.rig, 1, false), ST_OK);
     rig_stop(l.rig, 1, false, false);
     l.n->is_rejoining = true;
     ck_assert_int_eq(rig_start(l.rig, 1, false), ST_OK);
@@ -89,10 +90,10 @@ START_TEST(an_empty_log_is_taken_with_a_term_and_one_that_rejoins_must_have_one)
 }
 END_TEST
 
-START_TEST(it_keeps_its_term)
+START_TEST(a_rejoining_node_keeps_its_term)
 {
     struct lone l;
-    blank_start(&l);
+    empty_start(&l);
     ck_assert_uint_eq(l.n->disk.term, 2);
     ck_assert_uint_eq(rig_status(l.n).term, 2);
     ck_assert(rig_status(l.n).is_recovering && rig_status(l.n).is_rejoining);
@@ -101,48 +102,49 @@ START_TEST(it_keeps_its_term)
 END_TEST
 
 static bool
-strict_gate(void)
+strict_recovery(void)
 {
     struct lone l;
     partial_start(&l);
-    tell_position(&l, 2, 4, 3);
-    tell_position(&l, 3, 4, 3);
-    bool ok = !votes_for(&l, 5, 9, 3); /* all logs are seen */
-    rig_run(l.rig, 70000);             /* and grace is long over */
+    send_position(&l, 2, 4, 3);
+    send_position(&l, 3, 4, 3);
+    bool ok = !votes_for(&l, 5, 9, 3); /* All positions are known. */
+    rig_run(l.rig, 70000);             /* The grace period is long over. */
     ok = ok && rig_status(l.n).is_recovering && rig_status(l.n).role == RLOG_FOLLOWER;
     ok = ok && !votes_for(&l, 9, 9, 3);
     lone_end(&l);
     return ok;
 }
 
-START_TEST(it_has_neither_grace_nor_relaxation)
+START_TEST(a_rejoining_node_never_votes_before_it_has_caught_up)
 {
-    scenario_check(strict_gate, BROKEN_GATE_STRICT);
+    scenario_check(strict_recovery, BROKEN_GATE_STRICT);
 }
 END_TEST
 
-START_TEST(its_gate_opens_at_a_synced_commit_of_a_leaders_own_term)
+START_TEST(rejoining_ends_at_a_synced_commit_of_the_leaders_own_term)
 {
     struct lone l;
     partial_start(&l);
-    lone_append(&l, 2, 4, 4, 3, 0, 4, 0); /* a new leader, nothing of its own yet */
+    /* A new leader without an entry of its term. */
+    lone_append(&l, 2, 4, 4, 3, 0, 4, 0);
     memdisk_deliver(&l.n->disk, l.n->r, l.rig->now_ms);
     ck_assert(rig_status(l.n).is_recovering);
-    tell_position(&l, 2, 5, 4);
+    send_position(&l, 2, 5, 4);
     lone_append(&l, 2, 4, 4, 3, 1, 5, 0);
     ck_assert(rig_status(l.n).is_recovering);
     memdisk_write(&l.n->disk, l.n->r, l.rig->now_ms);
     ck_assert(rig_status(l.n).is_recovering);
-    ck_assert_uint_eq(l.n->disk.gates_opened, 0);
+    ck_assert_uint_eq(l.n->disk.recoveries_done, 0);
     memdisk_sync(&l.n->disk, l.n->r, l.rig->now_ms);
     ck_assert(!rig_status(l.n).is_recovering && !rig_status(l.n).is_rejoining);
-    ck_assert_uint_eq(l.n->disk.gates_opened, 1);
+    ck_assert_uint_eq(l.n->disk.recoveries_done, 1);
     ck_assert(votes_for(&l, 9, 9, 4));
     lone_end(&l);
 }
 END_TEST
 
-START_TEST(a_restart_in_the_middle_of_it_is_as_strict)
+START_TEST(a_restart_while_rejoining_keeps_the_strict_rules)
 {
     struct lone l;
     partial_start(&l);
@@ -151,8 +153,8 @@ START_TEST(a_restart_in_the_middle_of_it_is_as_strict)
     links_up(&l);
     ck_assert_uint_eq(rig_status(l.n).last_index, 4);
     ck_assert(rig_status(l.n).is_rejoining);
-    tell_position(&l, 2, 4, 3);
-    tell_position(&l, 3, 4, 3);
+    send_position(&l, 2, 4, 3);
+    send_position(&l, 3, 4, 3);
     ck_assert(!votes_for(&l, 5, 9, 3));
     lone_end(&l);
 }
@@ -175,7 +177,7 @@ submit_some(struct rig_node *leader, int count)
 }
 
 static void
-come_back_blank(struct rig *rig, uint64_t id)
+restart_empty(struct rig *rig, uint64_t id)
 {
     rig_stop(rig, id, false, true);
     memdisk_wipe(&rig->nodes[id].disk);
@@ -183,8 +185,8 @@ come_back_blank(struct rig *rig, uint64_t id)
     ck_assert_int_eq(rig_start(rig, id, false), ST_OK);
 }
 
-/* From the log, and (_i == 1) from a snapshot. */
-START_TEST(any_node_rejoins_and_has_all_again)
+/* The node catches up from the log if _i is 0, and from a snapshot if _i is 1. */
+START_TEST(any_node_can_rejoin_and_catch_up)
 {
     for (uint64_t id = 1; id <= 3; id++) {
         struct rig *rig = rig_new(3);
@@ -200,7 +202,7 @@ START_TEST(any_node_rejoins_and_has_all_again)
             rig_snapshot(rig, &rig->nodes[i]);
         rig_run(rig, 100);
         ck_assert(_i == 0 || rig_status(leader).first_index > 1);
-        come_back_blank(rig, id);
+        restart_empty(rig, id);
         rig_run(rig, 20);
         leader = rig_leader(rig, 9000);
         ck_assert_uint_ne(leader->id, id);
@@ -209,7 +211,7 @@ START_TEST(any_node_rejoins_and_has_all_again)
         rig_run(rig, 300);
         ck_assert(!rig_status(&rig->nodes[id]).is_recovering);
         ck_assert_uint_eq(rig->nodes[id].restores, _i == 1 ? 1 : 0);
-        /* A whole member again: it makes a majority. */
+        /* The node is a full member again and counts towards the quorum. */
         rig->nodes[id].is_rejoining = false;
         rig_stop(rig, leader->id, false, true);
         rig_run(rig, 50);
@@ -220,7 +222,7 @@ START_TEST(any_node_rejoins_and_has_all_again)
 }
 END_TEST
 
-START_TEST(two_at_once_elect_nobody)
+START_TEST(two_rejoining_nodes_elect_no_leader)
 {
     struct rig *rig = rig_new(3);
     start_all(rig);
@@ -230,8 +232,8 @@ START_TEST(two_at_once_elect_nobody)
     uint64_t b = a % 3 + 1;
     rig_stop(rig, a, false, true);
     rig_stop(rig, b, false, true);
-    come_back_blank(rig, a);
-    come_back_blank(rig, b);
+    restart_empty(rig, a);
+    restart_empty(rig, b);
     rig_run(rig, 90000);
     for (unsigned i = 1; i <= 3; i++)
         ck_assert_int_ne(rig->nodes[i].role, RLOG_LEADER);
@@ -246,7 +248,7 @@ static void
 begin_install(void *ctx)
 {
     (void)ctx;
-    installs++; /* and it takes for ever */
+    installs++; /* The install never completes. */
 }
 
 static void
@@ -256,7 +258,7 @@ count_cancel(void *ctx)
     cancels++;
 }
 
-START_TEST(an_install_under_way_is_not_cancelled_when_the_log_is_closed)
+START_TEST(a_running_install_is_not_cancelled_when_the_log_is_closed)
 {
     static struct rlog_disk_ops ops;
     struct rig *rig = rig_new(3);
@@ -288,7 +290,7 @@ START_TEST(an_install_under_way_is_not_cancelled_when_the_log_is_closed)
 }
 END_TEST
 
-/* ---- the leader's side ---- */
+/* --- The leader's side --- */
 
 static uint64_t
 match_of(struct lone *l, uint64_t peer)
@@ -297,9 +299,9 @@ match_of(struct lone *l, uint64_t peer)
     return s.peers[s.peers[0].id == peer ? 0 : 1].match_index;
 }
 
-/* After which entry the newest AppendEntries to node 2 goes on. */
+/* Returns prev_log_index of the latest AppendEntries to node 2. */
 static uint64_t
-sent_behind(struct lone *l)
+last_prev_index(struct lone *l)
 {
     static struct rlog_entry entries[RLOG_WIRE_ENTRIES_MAX];
     struct raft_append_entries m;
@@ -321,31 +323,31 @@ lost_tail(void)
     lone_result(&l, 2, term, 0, 10);
     rlog_peer_down(l.n->r, 2, false, l.rig->now_ms);
     rlog_peer_up(l.n->r, 2, l.rig->now_ms);
-    tell_position(&l, 2, 10, term); /* all that it had acknowledged */
+    send_position(&l, 2, 10, term); /* Node 2 has all that it acknowledged. */
     bool ok = rig_status(l.n).role == RLOG_LEADER;
-    tell_position(&l, 3, 0, 0); /* had acknowledged nothing */
+    send_position(&l, 3, 0, 0); /* Node 3 had acknowledged nothing. */
     ok = ok && rig_status(l.n).role == RLOG_LEADER;
     ok = ok && match_of(&l, 2) == 10;
-    tell_position(&l, 2, 9, term);
+    send_position(&l, 2, 9, term);
     ok = ok && match_of(&l, 2) == 0 && rig_status(l.n).role == RLOG_LEADER &&
          rig_status(l.n).term == term && l.n->fatal == ST_OK;
-    rig_run(l.rig, 100); /* the next message begins after what it has */
-    ok = ok && sent_behind(&l) == 9;
+    rig_run(l.rig, 100); /* The next message starts after the peer's last entry. */
+    ok = ok && last_prev_index(&l) == 9;
     lone_result(&l, 2, term, 0, 12);
     ok = ok && match_of(&l, 2) == 12;
     lone_end(&l);
     return ok;
 }
 
-START_TEST(a_leader_counts_anew_what_a_peer_has_that_lost_something)
+START_TEST(the_leader_resets_the_match_index_of_a_peer_that_lost_entries)
 {
     scenario_check(lost_tail, BROKEN_LOST_TAIL);
 }
 END_TEST
 
-/* What it lost may have replaced older entries, so that its log is as long as before.
- */
-START_TEST(a_peer_that_is_recovering_is_counted_anew_once_for_each_link)
+/* The lost entries may have replaced older entries, so the peer's log can be as long as
+ * before. */
+START_TEST(the_match_index_of_a_recovering_peer_is_reset_once_per_link)
 {
     struct lone l;
     struct bytes body = {0};
@@ -372,7 +374,7 @@ START_TEST(a_peer_that_is_recovering_is_counted_anew_once_for_each_link)
 }
 END_TEST
 
-START_TEST(restarts_and_broken_links_cost_no_term)
+START_TEST(restarts_and_link_failures_cause_no_election)
 {
     struct rig *rig = rig_new(3);
     start_all(rig);
@@ -407,18 +409,17 @@ suite_rejoin(void)
     Suite *s = suite_create("rejoin");
     TCase *t = tcase_create("rejoin");
     tcase_set_timeout(t, 120);
-    tcase_add_test(
-        t, an_empty_log_is_taken_with_a_term_and_one_that_rejoins_must_have_one);
-    tcase_add_test(t, it_keeps_its_term);
-    tcase_add_test(t, it_has_neither_grace_nor_relaxation);
-    tcase_add_test(t, its_gate_opens_at_a_synced_commit_of_a_leaders_own_term);
-    tcase_add_test(t, a_restart_in_the_middle_of_it_is_as_strict);
-    tcase_add_loop_test(t, any_node_rejoins_and_has_all_again, 0, 2);
-    tcase_add_test(t, two_at_once_elect_nobody);
-    tcase_add_test(t, an_install_under_way_is_not_cancelled_when_the_log_is_closed);
-    tcase_add_test(t, a_leader_counts_anew_what_a_peer_has_that_lost_something);
-    tcase_add_test(t, a_peer_that_is_recovering_is_counted_anew_once_for_each_link);
-    tcase_add_test(t, restarts_and_broken_links_cost_no_term);
+    tcase_add_test(t, an_empty_log_is_accepted_but_a_rejoining_node_needs_a_term);
+    tcase_add_test(t, a_rejoining_node_keeps_its_term);
+    tcase_add_test(t, a_rejoining_node_never_votes_before_it_has_caught_up);
+    tcase_add_test(t, rejoining_ends_at_a_synced_commit_of_the_leaders_own_term);
+    tcase_add_test(t, a_restart_while_rejoining_keeps_the_strict_rules);
+    tcase_add_loop_test(t, any_node_can_rejoin_and_catch_up, 0, 2);
+    tcase_add_test(t, two_rejoining_nodes_elect_no_leader);
+    tcase_add_test(t, a_running_install_is_not_cancelled_when_the_log_is_closed);
+    tcase_add_test(t, the_leader_resets_the_match_index_of_a_peer_that_lost_entries);
+    tcase_add_test(t, the_match_index_of_a_recovering_peer_is_reset_once_per_link);
+    tcase_add_test(t, restarts_and_link_failures_cause_no_election);
     suite_add_tcase(s, t);
     return s;
 }

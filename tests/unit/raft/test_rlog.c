@@ -1,4 +1,5 @@
-/* Three nodes in one process: replication, levels, failover, snapshots. */
+/* Tests replication, durability, leadership transfer, snapshots and membership changes,
+ * with several nodes in one process. */
 #include "tests/unit/raft/rig.h"
 #include "tests/unit/raft/suites.h"
 
@@ -8,7 +9,7 @@
 #include <string.h>
 
 static struct rig *
-started(unsigned count)
+start_cluster(unsigned count)
 {
     struct rig *rig = rig_new(count);
     for (unsigned i = 1; i <= count; i++)
@@ -18,7 +19,7 @@ started(unsigned count)
 
 START_TEST(three_nodes_elect_a_leader_and_replicate)
 {
-    struct rig *rig = started(3);
+    struct rig *rig = start_cluster(3);
     struct rig_node *leader = rig_leader(rig, 5000);
     uint64_t index = 0;
     rig_converge(rig, 2, 1000);
@@ -35,7 +36,7 @@ END_TEST
 
 START_TEST(a_written_only_entry_commits_without_a_sync)
 {
-    struct rig *rig = started(3);
+    struct rig *rig = start_cluster(3);
     struct rig_node *leader = rig_leader(rig, 5000);
     rig_converge(rig, 2, 1000);
     rig_run(rig, 200);
@@ -48,16 +49,16 @@ START_TEST(a_written_only_entry_commits_without_a_sync)
     ck_assert_uint_eq(rig_status(leader).commit_index, index);
     for (unsigned i = 1; i <= 3; i++)
         ck_assert_uint_eq(rig->nodes[i].disk.syncs, syncs[i]);
-    rig_run(rig, 60); /* in the background within 50 ms of the write */
+    rig_run(rig, 60); /* A background sync follows within 50 ms of the write. */
     for (unsigned i = 1; i <= 3; i++)
         ck_assert_uint_eq(rig->nodes[i].disk.syncs, syncs[i] + 1);
     rig_free(rig);
 }
 END_TEST
 
-START_TEST(a_synced_entry_waits_for_the_sync_and_holds_back_what_follows)
+START_TEST(a_synced_entry_waits_for_the_sync_and_delays_later_entries)
 {
-    struct rig *rig = started(1);
+    struct rig *rig = start_cluster(1);
     struct rig_node *n = rig_leader(rig, 5000);
     rig_converge(rig, 2, 1000);
     n->is_disk_stopped = true;
@@ -76,7 +77,7 @@ END_TEST
 
 START_TEST(a_restarted_follower_catches_up)
 {
-    struct rig *rig = started(3);
+    struct rig *rig = start_cluster(3);
     struct rig_node *leader = rig_leader(rig, 5000);
     uint64_t id = leader->id % 3 + 1;
     uint64_t index = 0;
@@ -95,7 +96,7 @@ END_TEST
 
 START_TEST(large_entries_are_split_by_bytes_and_never_shortened)
 {
-    struct rig *rig = started(3);
+    struct rig *rig = start_cluster(3);
     struct rig_node *leader = rig_leader(rig, 5000);
     uint64_t id = leader->id % 3 + 1;
     uint64_t index = 0;
@@ -114,7 +115,7 @@ END_TEST
 
 START_TEST(the_uncommitted_window_is_bounded)
 {
-    struct rig *rig = started(3);
+    struct rig *rig = start_cluster(3);
     struct rig_node *leader = rig_leader(rig, 5000);
     enum status st = ST_OK;
     int count = 0;
@@ -128,9 +129,9 @@ START_TEST(the_uncommitted_window_is_bounded)
 }
 END_TEST
 
-START_TEST(a_submit_from_apply_is_taken)
+START_TEST(a_submit_from_the_apply_callback_is_accepted)
 {
-    struct rig *rig = started(3);
+    struct rig *rig = start_cluster(3);
     struct rig_node *leader = rig_leader(rig, 5000);
     leader->apply_submits = 200;
     ck_assert_int_eq(rig_submit(leader, 10, false, NULL), ST_OK);
@@ -140,9 +141,9 @@ START_TEST(a_submit_from_apply_is_taken)
 }
 END_TEST
 
-START_TEST(leadership_is_handed_over_within_a_few_round_trips)
+START_TEST(a_leadership_transfer_takes_a_few_round_trips)
 {
-    struct rig *rig = started(3);
+    struct rig *rig = start_cluster(3);
     struct rig_node *leader = rig_leader(rig, 5000);
     uint64_t index = 0;
     rig_converge(rig, 2, 1000);
@@ -163,9 +164,9 @@ START_TEST(leadership_is_handed_over_within_a_few_round_trips)
 }
 END_TEST
 
-START_TEST(a_hand_over_that_fails_ends_after_an_election_timeout)
+START_TEST(a_failed_leadership_transfer_ends_after_an_election_timeout)
 {
-    struct rig *rig = started(3);
+    struct rig *rig = start_cluster(3);
     struct rig_node *leader = rig_leader(rig, 5000);
     uint64_t target = leader->id % 3 + 1;
     rig_converge(rig, 2, 1000);
@@ -181,23 +182,23 @@ START_TEST(a_hand_over_that_fails_ends_after_an_election_timeout)
 }
 END_TEST
 
-START_TEST(the_majority_clock_is_the_time_of_an_answered_round)
+START_TEST(the_quorum_contact_time_advances_with_each_answered_round)
 {
-    struct rig *rig = started(3);
+    struct rig *rig = start_cluster(3);
     struct rig_node *leader = rig_leader(rig, 5000);
     rig_converge(rig, 2, 1000);
     rig_run(rig, 500);
-    rig->now_ms += 20; /* between two heartbeats */
-    uint64_t asked_ms = rig->now_ms;
-    ck_assert_uint_lt(rig_status(leader).majority_heard_ms, asked_ms);
-    rlog_round(leader->r, asked_ms);
+    rig->now_ms += 20; /* This is between two heartbeats. */
+    uint64_t round_ms = rig->now_ms;
+    ck_assert_uint_lt(rig_status(leader).majority_heard_ms, round_ms);
+    rlog_send_heartbeats(leader->r, round_ms);
     rig_run(rig, 2);
-    ck_assert_uint_ge(rig_status(leader).majority_heard_ms, asked_ms);
+    ck_assert_uint_ge(rig_status(leader).majority_heard_ms, round_ms);
     rig_cut(rig, leader->id, true);
-    asked_ms = rig->now_ms;
-    rlog_round(leader->r, asked_ms);
+    round_ms = rig->now_ms;
+    rlog_send_heartbeats(leader->r, round_ms);
     rig_run(rig, 500);
-    ck_assert_uint_lt(rig_status(leader).majority_heard_ms, asked_ms);
+    ck_assert_uint_lt(rig_status(leader).majority_heard_ms, round_ms);
     rig_run(rig, 2000);
     ck_assert_int_ne(leader->role, RLOG_LEADER);
     rig_free(rig);
@@ -206,7 +207,7 @@ END_TEST
 
 START_TEST(a_snapshot_trims_the_log_and_survives_a_restart)
 {
-    struct rig *rig = started(3);
+    struct rig *rig = start_cluster(3);
     struct rig_node *leader = rig_leader(rig, 5000);
     uint64_t index = 0;
     for (int i = 0; i < 3000; i++) {
@@ -223,7 +224,8 @@ START_TEST(a_snapshot_trims_the_log_and_survives_a_restart)
     ck_assert_int_eq(rlog_snapshot_begin(leader->r, &ignored), ST_EXISTS);
     struct rlog_status s = rig_status(leader);
     ck_assert_uint_eq(s.snapshot_index, index);
-    ck_assert_uint_ge(s.first_index, index - 900); /* 16 MiB or 512 entries */
+    /* The log retains 16 MiB or 512 entries. */
+    ck_assert_uint_ge(s.first_index, index - 900);
     ck_assert_uint_le(s.first_index, index - 500);
     ck_assert_uint_eq(rlog_log_bytes(leader->r), 0);
     for (unsigned i = 1; i <= 3; i++)
@@ -252,7 +254,7 @@ fill(struct rig *rig, struct rig_node *leader, int count, size_t size)
 
 START_TEST(a_follower_far_behind_gets_the_snapshot_in_chunks)
 {
-    struct rig *rig = started(3);
+    struct rig *rig = start_cluster(3);
     struct rig_node *leader = rig_leader(rig, 5000);
     uint64_t id = leader->id % 3 + 1;
     uint64_t index;
@@ -271,9 +273,9 @@ START_TEST(a_follower_far_behind_gets_the_snapshot_in_chunks)
 }
 END_TEST
 
-START_TEST(a_snapshot_transfer_goes_on_after_a_reconnect)
+START_TEST(a_snapshot_transfer_resumes_after_a_reconnect)
 {
-    struct rig *rig = started(3);
+    struct rig *rig = start_cluster(3);
     struct rig_node *leader = rig_leader(rig, 5000);
     uint64_t id = leader->id % 3 + 1;
     uint64_t index;
@@ -299,7 +301,8 @@ START_TEST(a_snapshot_transfer_goes_on_after_a_reconnect)
     ck_assert_int_eq(rig_submit(leader, 10, true, &index), ST_OK);
     rig_converge(rig, index, 5000);
     ck_assert_uint_eq(rig->nodes[id].restores, 1);
-    /* 77 chunks; at most a window of four again for each cut */
+    /* The snapshot has 77 chunks, and each disconnect repeats at most a window of
+     * four. */
     ck_assert_uint_le(rig->frames_sent[RLOG_FRAME_SNAPSHOT_CHUNK], 77 + 12);
     rig_free(rig);
 }
@@ -307,7 +310,7 @@ END_TEST
 
 START_TEST(a_newer_snapshot_during_a_transfer_does_not_stop_it)
 {
-    struct rig *rig = started(3);
+    struct rig *rig = start_cluster(3);
     struct rig_node *leader = rig_leader(rig, 5000);
     uint64_t id = leader->id % 3 + 1;
     uint64_t index;
@@ -339,7 +342,7 @@ START_TEST(members_change_one_voter_at_a_time)
         memdisk_fini(&rig->nodes[i].disk);
         memdisk_init(&rig->nodes[i].disk, &members);
     }
-    memdisk_fini(&rig->nodes[4].disk); /* joins: knows nothing */
+    memdisk_fini(&rig->nodes[4].disk); /* Node 4 is not a member yet. */
     memdisk_init(&rig->nodes[4].disk, &members);
     for (unsigned i = 1; i <= 4; i++)
         ck_assert_int_eq(rig_start(rig, i, false), ST_OK);
@@ -367,9 +370,9 @@ START_TEST(members_change_one_voter_at_a_time)
 }
 END_TEST
 
-START_TEST(a_failed_term_write_is_the_end)
+START_TEST(a_failed_term_write_is_fatal)
 {
-    struct rig *rig = started(3);
+    struct rig *rig = start_cluster(3);
     rig->nodes[1].disk.fail_term = true;
     rig->nodes[2].disk.fail_term = true;
     rig->nodes[3].disk.fail_term = true;
@@ -383,12 +386,12 @@ START_TEST(a_failed_term_write_is_the_end)
 }
 END_TEST
 
-START_TEST(a_lone_leader_has_always_a_majority)
+START_TEST(a_single_node_always_has_a_quorum)
 {
     struct rig *rig = rig_new(1);
     ck_assert_int_eq(rig_start(rig, 1, false), ST_OK);
     struct rig_node *leader = rig_leader(rig, 5000);
-    /* Also when nobody has called it for long. */
+    /* This holds even long after the last tick. */
     ck_assert_uint_ge(rig_status(leader).majority_heard_ms, rig->now_ms + 100000);
     rig_free(rig);
 }
@@ -402,21 +405,21 @@ suite_rlog(void)
     tcase_set_timeout(t, 60);
     tcase_add_test(t, three_nodes_elect_a_leader_and_replicate);
     tcase_add_test(t, a_written_only_entry_commits_without_a_sync);
-    tcase_add_test(t, a_synced_entry_waits_for_the_sync_and_holds_back_what_follows);
+    tcase_add_test(t, a_synced_entry_waits_for_the_sync_and_delays_later_entries);
     tcase_add_test(t, a_restarted_follower_catches_up);
     tcase_add_test(t, large_entries_are_split_by_bytes_and_never_shortened);
     tcase_add_test(t, the_uncommitted_window_is_bounded);
-    tcase_add_test(t, a_submit_from_apply_is_taken);
-    tcase_add_test(t, leadership_is_handed_over_within_a_few_round_trips);
-    tcase_add_test(t, a_hand_over_that_fails_ends_after_an_election_timeout);
-    tcase_add_test(t, the_majority_clock_is_the_time_of_an_answered_round);
+    tcase_add_test(t, a_submit_from_the_apply_callback_is_accepted);
+    tcase_add_test(t, a_leadership_transfer_takes_a_few_round_trips);
+    tcase_add_test(t, a_failed_leadership_transfer_ends_after_an_election_timeout);
+    tcase_add_test(t, the_quorum_contact_time_advances_with_each_answered_round);
     tcase_add_test(t, a_snapshot_trims_the_log_and_survives_a_restart);
     tcase_add_test(t, a_follower_far_behind_gets_the_snapshot_in_chunks);
-    tcase_add_test(t, a_snapshot_transfer_goes_on_after_a_reconnect);
+    tcase_add_test(t, a_snapshot_transfer_resumes_after_a_reconnect);
     tcase_add_test(t, a_newer_snapshot_during_a_transfer_does_not_stop_it);
     tcase_add_test(t, members_change_one_voter_at_a_time);
-    tcase_add_test(t, a_failed_term_write_is_the_end);
-    tcase_add_test(t, a_lone_leader_has_always_a_majority);
+    tcase_add_test(t, a_failed_term_write_is_fatal);
+    tcase_add_test(t, a_single_node_always_has_a_quorum);
     suite_add_tcase(s, t);
     return s;
 }

@@ -1,5 +1,6 @@
-/* The ordering rules (docs/raft.md): kept, and missed when taken out. R9 and R10 are
- * the disk's: test_disk_damage.c, test_disk_failures.c. */
+/* Tests the ordering rules (docs/internals/raft.md). A scenario must pass with its rule
+ * and fail without it. R9 and R10 concern the disk and are tested in
+ * test_disk_corruption.c and test_disk_failures.c. */
 #include "tests/unit/raft/scenario.h"
 #include "tests/unit/raft/suites.h"
 
@@ -11,7 +12,7 @@
 
 static bool was_late;
 
-/* What a message says must be on the disk of its sender. */
+/* Checks that the term in each message is already on the sender's disk. */
 static bool
 watch_terms(struct rig *rig, struct rig_frame *f)
 {
@@ -61,7 +62,7 @@ acked(struct lone *l)
     return m.rejected == 0 ? m.last_log_index : 0;
 }
 
-START_TEST(r2_a_follower_answers_for_what_is_stored_and_a_leader_sends_before)
+START_TEST(r2_a_follower_acks_stored_entries_and_a_leader_sends_before_storing)
 {
     struct lone l;
     lone_start(&l);
@@ -76,7 +77,7 @@ START_TEST(r2_a_follower_answers_for_what_is_stored_and_a_leader_sends_before)
     ck_assert_int_eq(rig_submit(l.n, 10, true, NULL), ST_OK);
     ck_assert_uint_ge(l.sent_count[RLOG_FRAME_APPEND], before + 2);
     ck_assert_uint_eq(rig_status(l.n).stored_index, 4);
-    /* It may even be committed by the others alone. */
+    /* The followers alone can commit the entry. */
     lone_result(&l, 2, term, 0, 6);
     lone_result(&l, 3, term, 0, 6);
     ck_assert_uint_eq(rig_status(l.n).commit_index, 6);
@@ -91,7 +92,7 @@ r3_synced_first(void)
 {
     struct lone l;
     lone_start(&l);
-    lone_append(&l, 2, 2, 1, 1, 2, 0, 2); /* entry 2 is a change: is_sync */
+    lone_append(&l, 2, 2, 1, 1, 2, 0, 2); /* Entry 2 is a change, which needs a sync. */
     memdisk_write(&l.n->disk, l.n->r, l.rig->now_ms);
     bool ok = acked(&l) < 2;
     memdisk_sync(&l.n->disk, l.n->r, l.rig->now_ms);
@@ -111,8 +112,8 @@ r4_stale_completion(void)
 {
     struct lone l;
     lone_start(&l);
-    lone_append(&l, 2, 2, 1, 1, 2, 0, 0); /* entries 2, 3: positions 1, 2 */
-    lone_append(&l, 3, 3, 1, 1, 1, 0, 0); /* replaces entry 2: position 3 */
+    lone_append(&l, 2, 2, 1, 1, 2, 0, 0); /* Entries 2 and 3 get positions 1 and 2. */
+    lone_append(&l, 3, 3, 1, 1, 1, 0, 0); /* A new entry 2 gets position 3. */
     rlog_on_written(l.n->r, 2, l.rig->now_ms);
     bool ok = rig_status(l.n).stored_index == 1 && acked(&l) < 2;
     rlog_on_written(l.n->r, 3, l.rig->now_ms);
@@ -133,11 +134,11 @@ r5_old_cursors(void)
     struct lone l;
     lone_start(&l);
     lone_lead(&l);
-    for (int i = 0; i < 20; i++) /* more than a window: some wait */
+    for (int i = 0; i < 20; i++) /* This exceeds the window, so some entries wait. */
         ck_assert_int_eq(rig_submit(l.n, 1 << 20, false, NULL), ST_OK);
     uint64_t term = rig_status(l.n).term + 1;
-    lone_result(&l, 2, term - 1, 0, 1);      /* not probing any more */
-    lone_append(&l, 3, term, 1, 1, 2, 0, 0); /* another leader, another log */
+    lone_result(&l, 2, term - 1, 0, 1);      /* The leader stops probing. */
+    lone_append(&l, 3, term, 1, 1, 2, 0, 0); /* Another leader replaces the log. */
     memdisk_write(&l.n->disk, l.n->r, l.rig->now_ms);
     ck_assert_uint_eq(rig_status(l.n).last_index, 3);
     rlog_peer_down(l.n->r, 3, true, l.rig->now_ms);
@@ -146,13 +147,13 @@ r5_old_cursors(void)
     l.sent[RLOG_FRAME_APPEND] = NULL;
     lone_lead(&l);
     const struct blob *newest = l.sent[RLOG_FRAME_APPEND];
-    /* The barrier of the new term. */
+    /* The message must contain the barrier of the new term. */
     bool ok = newest != NULL && get_u32(newest->data + 4) >= 1;
     lone_end(&l);
     return ok;
 }
 
-START_TEST(r5_what_was_bound_in_an_older_term_is_dropped)
+START_TEST(r5_send_cursors_are_reset_in_a_new_term)
 {
     scenario_check(r5_old_cursors, BROKEN_R5);
 }
@@ -196,7 +197,7 @@ r6_long_message(void)
     return ok;
 }
 
-START_TEST(r6_a_long_message_is_split_and_not_cut_short)
+START_TEST(r6_a_large_message_is_split_and_not_truncated)
 {
     scenario_check(r6_long_message, BROKEN_R6);
 }
@@ -216,19 +217,20 @@ r7_commit_first(void)
     return ok;
 }
 
-START_TEST(r7_only_what_is_committed_is_applied)
+START_TEST(r7_only_committed_entries_are_applied)
 {
     scenario_check(r7_commit_first, BROKEN_R7);
 }
 END_TEST
 
-START_TEST(r7_a_deposed_leader_is_told_before_it_applies_the_next_ones_entries)
+START_TEST(r7_a_deposed_leader_learns_its_role_before_applying_new_entries)
 {
     struct lone l;
     lone_start(&l);
     uint64_t term = lone_lead(&l);
     ck_assert_int_eq(rig_submit(l.n, 10, false, NULL), ST_OK);
-    lone_append(&l, 3, term + 1, 1, 1, 2, 3, 0); /* rig.c checks the role in apply_cb */
+    /* apply_cb in rig.c checks the role. */
+    lone_append(&l, 3, term + 1, 1, 1, 2, 3, 0);
     ck_assert_uint_eq(l.n->applied, 3);
     ck_assert_int_eq(l.n->role, RLOG_FOLLOWER);
     lone_end(&l);
@@ -257,7 +259,7 @@ r8_overtaken_snapshot(void)
     rig_cut(rig, slow->id, false);
     rig_converge(rig, 1500, 9000);
     bool ok = !rlog_snapshot_is_running(slow->r) && slow->restores == 1;
-    rlog_snapshot_write(slow->r, blob_new(10)); /* goes nowhere */
+    rlog_snapshot_write(slow->r, blob_new(10)); /* This write is discarded. */
     rlog_snapshot_finish(slow->r);
     rig_run(rig, 10);
     ok = ok && rig_status(slow).snapshot_index >= 1500;
@@ -265,7 +267,7 @@ r8_overtaken_snapshot(void)
     return ok;
 }
 
-START_TEST(r8_a_local_snapshot_that_an_install_overtook_is_given_up)
+START_TEST(r8_a_received_snapshot_cancels_a_local_snapshot)
 {
     scenario_check(r8_overtaken_snapshot, BROKEN_R8);
 }
@@ -279,15 +281,14 @@ suite_rules(void)
     tcase_set_timeout(t, 60);
     tcase_add_test(t, r1_term_and_vote_are_durable_before_any_message);
     tcase_add_test(t,
-                   r2_a_follower_answers_for_what_is_stored_and_a_leader_sends_before);
+                   r2_a_follower_acks_stored_entries_and_a_leader_sends_before_storing);
     tcase_add_test(t, r3_a_synced_entry_is_not_acknowledged_before_its_sync);
     tcase_add_test(t, r4_completions_of_replaced_entries_are_not_reported);
-    tcase_add_test(t, r5_what_was_bound_in_an_older_term_is_dropped);
-    tcase_add_test(t, r6_a_long_message_is_split_and_not_cut_short);
-    tcase_add_test(t, r7_only_what_is_committed_is_applied);
-    tcase_add_test(t,
-                   r7_a_deposed_leader_is_told_before_it_applies_the_next_ones_entries);
-    tcase_add_test(t, r8_a_local_snapshot_that_an_install_overtook_is_given_up);
+    tcase_add_test(t, r5_send_cursors_are_reset_in_a_new_term);
+    tcase_add_test(t, r6_a_large_message_is_split_and_not_truncated);
+    tcase_add_test(t, r7_only_committed_entries_are_applied);
+    tcase_add_test(t, r7_a_deposed_leader_learns_its_role_before_applying_new_entries);
+    tcase_add_test(t, r8_a_received_snapshot_cancels_a_local_snapshot);
     suite_add_tcase(s, t);
     return s;
 }

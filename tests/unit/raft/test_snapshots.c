@@ -1,5 +1,5 @@
-/* Three nodes in one process: starting with much to load, and snapshots that take long.
- */
+/* Tests slow startups, slow snapshot transfers and restores, and log size accounting,
+ * with three nodes in one process. */
 #include "base/limits.h"
 #include "raft/disk/format.h"
 #include "raft/entries.h"
@@ -9,7 +9,7 @@
 #define SNAPSHOT_BYTES 20000000u
 
 static struct rig *
-started(void)
+start_cluster(void)
 {
     struct rig *rig = rig_new(3);
     for (uint64_t id = 1; id <= 3; id++)
@@ -17,9 +17,10 @@ started(void)
     return rig;
 }
 
-/* A follower is stopped, and is started again when the log begins after its end. */
+/* Stops a follower and trims the leader's log past the follower's last entry. Returns
+ * the stopped follower. */
 static struct rig_node *
-dropped(struct rig *rig, struct rig_node *leader)
+leave_follower_behind(struct rig *rig, struct rig_node *leader)
 {
     struct rig_node *n = &rig->nodes[leader->id % 3 + 1];
     rig_stop(rig, n->id, false, true);
@@ -35,11 +36,11 @@ dropped(struct rig *rig, struct rig_node *leader)
     return n;
 }
 
-/* Each has its own image to load before it can be connected to. Whoever is first has
- * begun to stand by then, in vain. */
-START_TEST(nodes_that_start_one_after_the_other_elect_when_two_are_there)
+/* Each node must load its snapshot before it accepts connections. The first node is
+ * already campaigning when the second becomes reachable. */
+START_TEST(staggered_starts_elect_a_leader_once_two_nodes_are_up)
 {
-    struct rig *rig = started();
+    struct rig *rig = start_cluster();
     for (unsigned round = 0; round < 40; round++) {
         struct rig_node *leader = rig_leader(rig, round == 0 ? 5000 : 150);
         uint64_t index;
@@ -55,11 +56,11 @@ START_TEST(nodes_that_start_one_after_the_other_elect_when_two_are_there)
 }
 END_TEST
 
-START_TEST(nothing_is_applied_while_a_snapshot_is_restored_and_nobody_is_elected)
+START_TEST(a_slow_restore_applies_nothing_and_causes_no_election)
 {
-    struct rig *rig = started();
+    struct rig *rig = start_cluster();
     struct rig_node *leader = rig_leader(rig, 5000);
-    struct rig_node *n = dropped(rig, leader);
+    struct rig_node *n = leave_follower_behind(rig, leader);
     uint64_t term = leader->term;
     uint64_t index;
     n->is_slow_restore = true;
@@ -68,7 +69,7 @@ START_TEST(nothing_is_applied_while_a_snapshot_is_restored_and_nobody_is_elected
         rig_run(rig, 1);
     ck_assert_uint_eq(n->restores, 1);
     uint64_t at = n->applied;
-    /* Longer than an election timeout, and than the library waits for an install. */
+    /* This lasts longer than the election timeout and the library's install timeout. */
     for (int i = 0; i < 70; i++) {
         ck_assert_int_eq(rig_submit(leader, 100, true, &index), ST_OK);
         rig_run(rig, 100);
@@ -87,9 +88,9 @@ END_TEST
 
 START_TEST(a_node_that_stops_while_it_restores_starts_with_the_new_snapshot)
 {
-    struct rig *rig = started();
+    struct rig *rig = start_cluster();
     struct rig_node *leader = rig_leader(rig, 5000);
-    struct rig_node *n = dropped(rig, leader);
+    struct rig_node *n = leave_follower_behind(rig, leader);
     uint64_t index;
     n->is_slow_restore = true;
     ck_assert_int_eq(rig_start(rig, n->id, false), ST_OK);
@@ -107,10 +108,10 @@ START_TEST(a_node_that_stops_while_it_restores_starts_with_the_new_snapshot)
 }
 END_TEST
 
-START_TEST(a_restore_that_fails_is_the_end)
+START_TEST(a_failed_restore_is_fatal)
 {
-    struct rig *rig = started();
-    struct rig_node *n = dropped(rig, rig_leader(rig, 5000));
+    struct rig *rig = start_cluster();
+    struct rig_node *n = leave_follower_behind(rig, rig_leader(rig, 5000));
     n->is_slow_restore = true;
     ck_assert_int_eq(rig_start(rig, n->id, false), ST_OK);
     for (int i = 0; i < 3000 && n->restores == 0; i++)
@@ -123,8 +124,8 @@ END_TEST
 
 START_TEST(a_snapshot_is_sent_no_faster_than_its_rate)
 {
-    struct rig *rig = started();
-    struct rig_node *n = dropped(rig, rig_leader(rig, 5000));
+    struct rig *rig = start_cluster();
+    struct rig_node *n = leave_follower_behind(rig, rig_leader(rig, 5000));
     uint64_t min_ms = (uint64_t)(SNAPSHOT_BYTES - 2 * LIMIT_SNAPSHOT_CHUNK) * 1000 /
                       LIMIT_SNAPSHOT_RATE;
     uint64_t begin_ms = rig->now_ms;
@@ -133,7 +134,7 @@ START_TEST(a_snapshot_is_sent_no_faster_than_its_rate)
     for (int i = 0; i < 3000 && n->restores == 0; i++) {
         rig_run(rig, 1);
         uint64_t now = rig->frames_sent[RLOG_FRAME_SNAPSHOT_CHUNK];
-        ck_assert_uint_le(now - chunks, 2); /* evenly */
+        ck_assert_uint_le(now - chunks, 2); /* The chunks are evenly paced. */
         chunks = now;
     }
     ck_assert_uint_eq(n->restores, 1);
@@ -143,11 +144,10 @@ START_TEST(a_snapshot_is_sent_no_faster_than_its_rate)
 }
 END_TEST
 
-/* What asks for a snapshot must be what the disk has: of an empty entry that is a head.
- */
-START_TEST(small_entries_count_with_what_they_cost_on_the_disk)
+/* The log size that triggers a snapshot must include the record headers. */
+START_TEST(small_entries_count_with_their_disk_overhead)
 {
-    struct rig *rig = started();
+    struct rig *rig = start_cluster();
     struct rig_node *leader = rig_leader(rig, 5000);
     uint64_t before = rlog_log_bytes(leader->r);
     for (int i = 0; i < 1000; i++) {
@@ -160,8 +160,8 @@ START_TEST(small_entries_count_with_what_they_cost_on_the_disk)
 }
 END_TEST
 
-/* Nor may millions of them stay in memory. */
-START_TEST(small_entries_are_evicted_by_what_they_cost_in_memory)
+/* Otherwise millions of small entries could stay in memory. */
+START_TEST(small_entries_are_evicted_according_to_their_memory_overhead)
 {
     struct rlog_entries e;
     struct blob *blob = blob_new(1);
@@ -187,14 +187,13 @@ suite_snapshots(void)
     Suite *s = suite_create("snapshots");
     TCase *t = tcase_create("snapshots");
     tcase_set_timeout(t, 60);
-    tcase_add_test(t, nodes_that_start_one_after_the_other_elect_when_two_are_there);
-    tcase_add_test(
-        t, nothing_is_applied_while_a_snapshot_is_restored_and_nobody_is_elected);
+    tcase_add_test(t, staggered_starts_elect_a_leader_once_two_nodes_are_up);
+    tcase_add_test(t, a_slow_restore_applies_nothing_and_causes_no_election);
     tcase_add_test(t, a_node_that_stops_while_it_restores_starts_with_the_new_snapshot);
-    tcase_add_test(t, a_restore_that_fails_is_the_end);
+    tcase_add_test(t, a_failed_restore_is_fatal);
     tcase_add_test(t, a_snapshot_is_sent_no_faster_than_its_rate);
-    tcase_add_test(t, small_entries_count_with_what_they_cost_on_the_disk);
-    tcase_add_test(t, small_entries_are_evicted_by_what_they_cost_in_memory);
+    tcase_add_test(t, small_entries_count_with_their_disk_overhead);
+    tcase_add_test(t, small_entries_are_evicted_according_to_their_memory_overhead);
     suite_add_tcase(s, t);
     return s;
 }

@@ -1,4 +1,5 @@
-/* Frames and members: there and back, and nothing else gets through. */
+/* Tests that Raft frames and member lists survive encoding and decoding, and that
+ * invalid input is rejected. */
 #include "tests/unit/raft/suites.h"
 
 #include "base/crc32c.h"
@@ -34,7 +35,7 @@ an_append(uint32_t count)
     return b;
 }
 
-START_TEST(append_entries_come_back_and_refer_to_the_frame)
+START_TEST(append_entries_round_trip_and_reference_the_frame)
 {
     struct raft_append_entries m;
     uint64_t timestamp;
@@ -71,8 +72,9 @@ START_TEST(a_frame_of_any_other_length_is_refused)
 }
 END_TEST
 
-/* Every single byte changed to some others: refused, or still within all bounds. */
-START_TEST(what_a_changed_byte_lets_through_is_still_sound)
+/* Changes each byte in several ways. The frame must be rejected or remain within all
+ * bounds. */
+START_TEST(a_frame_accepted_despite_a_changed_byte_is_within_bounds)
 {
     struct raft_append_entries m;
     uint64_t timestamp;
@@ -97,7 +99,8 @@ START_TEST(what_a_changed_byte_lets_through_is_still_sound)
             }
             blob_put(c);
         }
-    /* Terms, indexes, commit and stamp may change; sizes, sums, payloads not. */
+    /* Changes to terms, indexes, the commit index and the timestamp can pass. Changes
+     * to sizes, checksums and payloads cannot. */
     ck_assert_uint_gt(passed, 0);
     blob_put(b);
 }
@@ -129,16 +132,18 @@ START_TEST(entries_that_the_library_would_assert_on_are_refused)
     struct rlog_entry e = {.term = 5, .type = RLOG_BARRIER, .is_sync = true};
     put_one(&body, &e, "");
     ck_assert_int_eq(get_one(&body), ST_OK);
-    e.is_sync = false; /* a barrier counts when synced */
+    e.is_sync = false; /* A barrier must be synced. */
     put_one(&body, &e, "");
     ck_assert_int_eq(get_one(&body), ST_INVALID);
-    e = (struct rlog_entry){.term = 6, .type = RLOG_COMMAND}; /* above the message's */
+    /* The term exceeds the message's. */
+    e = (struct rlog_entry){.term = 6, .type = RLOG_COMMAND};
     put_one(&body, &e, "");
     ck_assert_int_eq(get_one(&body), ST_INVALID);
     e.term = 0;
     put_one(&body, &e, "");
     ck_assert_int_eq(get_one(&body), ST_INVALID);
-    /* A change whose payload is not one: the library would read past its end. */
+    /* The payload is not a valid configuration, and the library would read past its
+     * end. */
     e = (struct rlog_entry){
         .term = 5, .type = RLOG_CHANGE, .is_sync = true, .size = 16};
     uint8_t bad[16] = {1, 200};
@@ -149,7 +154,7 @@ START_TEST(entries_that_the_library_would_assert_on_are_refused)
 }
 END_TEST
 
-START_TEST(the_small_frames_come_back)
+START_TEST(the_small_frames_round_trip)
 {
     struct bytes b = {0};
     uint64_t timestamp;
@@ -161,7 +166,7 @@ START_TEST(the_small_frames_come_back)
         ST_OK);
     ck_assert(ar2.term == 7 && ar2.last_log_index == 90 && ar2.features == 1 &&
               ar2.capacity == 2 && timestamp == 55 && disk == RLOG_WIRE_SLOW);
-    b.data[1] = 4; /* not a flag */
+    b.data[1] = 4; /* An unknown flag. */
     ck_assert_int_eq(
         rlog_wire_get_append_result(slice_of(b.data, b.size), &ar2, &timestamp, &disk),
         ST_INVALID);
@@ -197,7 +202,7 @@ START_TEST(the_small_frames_come_back)
 }
 END_TEST
 
-START_TEST(snapshot_frames_come_back_and_are_checked)
+START_TEST(snapshot_frames_round_trip_and_are_checked)
 {
     struct bytes b = {0};
     struct rlog_snapshot_meta m = {.index = 90,
@@ -260,7 +265,7 @@ START_TEST(members_are_encoded_as_the_library_does)
 }
 END_TEST
 
-START_TEST(members_that_are_not_right_are_refused)
+START_TEST(invalid_member_lists_are_rejected)
 {
     struct rlog_members m;
     rig_members(3, &m);
@@ -269,7 +274,8 @@ START_TEST(members_that_are_not_right_are_refused)
     ck_assert_int_eq(rlog_members_check(&m), ST_INVALID);
     rig_members(3, &m);
     m.members[2].id = 1;
-    ck_assert_int_eq(rlog_members_check(&m), ST_INVALID); /* not ascending */
+    /* The ids are not ascending. */
+    ck_assert_int_eq(rlog_members_check(&m), ST_INVALID);
     rig_members(3, &m);
     m.members[1].address[0] = 0;
     ck_assert_int_eq(rlog_members_check(&m), ST_INVALID);
@@ -286,8 +292,9 @@ START_TEST(members_that_are_not_right_are_refused)
 }
 END_TEST
 
-/* Noise as every kind of frame: refused or harmless, never more. */
-START_TEST(noise_does_no_harm)
+/* Sends random bytes as every kind of frame. Each frame must be rejected or
+ * harmless. */
+START_TEST(random_frames_are_harmless)
 {
     struct rig *rig = rig_new(3);
     uint64_t x = 88172645463325252u;
@@ -321,15 +328,15 @@ suite_wire(void)
     Suite *s = suite_create("wire");
     TCase *t = tcase_create("frames");
     tcase_set_timeout(t, 60);
-    tcase_add_test(t, append_entries_come_back_and_refer_to_the_frame);
+    tcase_add_test(t, append_entries_round_trip_and_reference_the_frame);
     tcase_add_test(t, a_frame_of_any_other_length_is_refused);
-    tcase_add_test(t, what_a_changed_byte_lets_through_is_still_sound);
+    tcase_add_test(t, a_frame_accepted_despite_a_changed_byte_is_within_bounds);
     tcase_add_test(t, entries_that_the_library_would_assert_on_are_refused);
-    tcase_add_test(t, the_small_frames_come_back);
-    tcase_add_test(t, snapshot_frames_come_back_and_are_checked);
+    tcase_add_test(t, the_small_frames_round_trip);
+    tcase_add_test(t, snapshot_frames_round_trip_and_are_checked);
     tcase_add_test(t, members_are_encoded_as_the_library_does);
-    tcase_add_test(t, members_that_are_not_right_are_refused);
-    tcase_add_test(t, noise_does_no_harm);
+    tcase_add_test(t, invalid_member_lists_are_rejected);
+    tcase_add_test(t, random_frames_are_harmless);
     suite_add_tcase(s, t);
     return s;
 }

@@ -1,4 +1,4 @@
-/* tests/unit/test-replica: the unit tests of src/replica. */
+/* Runs the unit tests of src/replica. */
 #include "queue/record_check.h"
 #include "suites.h"
 

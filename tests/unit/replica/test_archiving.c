@@ -1,5 +1,5 @@
-/* Replicas with the keepers of their archives, which work whenever they are asked what has
- * come back. */
+/* Tests replicas together with their archive stores. Each store runs synchronously
+ * whenever its replica polls for completed jobs. */
 #include "archive/frame.h"
 #include "archive/store.h"
 #include "broker/fanout.h"
@@ -10,7 +10,7 @@
 #include "tests/unit/archive/memfiles.h"
 #include "tests/unit/replica/three.h"
 
-#define BODY_BYTES (128u << 10) /* a segment each */
+#define BODY_BYTES (128u << 10) /* Each message fills one segment. */
 
 struct worker {
     struct memfiles files;
@@ -22,16 +22,16 @@ struct worker {
 
 static struct three t;
 static struct worker workers[NODES];
-static struct one *leader;
-static struct worker *leaders;
-static bool may_be_damaged;
+static struct three_node *leader;
+static struct worker *leader_worker;
+static bool may_be_corrupt;
 
 static void
 put(void *box, struct archive_job *job)
 {
-    struct mail_list chain = {0};
-    mail_list_add(&chain, &job->mail);
-    (void)mailbox_put(box, &chain);
+    struct mail_list list = {0};
+    mail_list_add(&list, &job->mail);
+    (void)mailbox_put(box, &list);
 }
 
 static void
@@ -44,7 +44,7 @@ static struct mail *
 take(void *ctx, bool is_waiting)
 {
     struct worker *w = ctx;
-    ck_assert_msg(!is_waiting, "the core stands still");
+    ck_assert_msg(!is_waiting, "the core thread would block on the archive store");
     if (w->is_stuck)
         return NULL;
     for (struct mail *m = mailbox_take(&w->jobs), *next; m != NULL; m = next) {
@@ -60,20 +60,20 @@ static void
 event_cb(void *ctx, const char *event, const char *fields)
 {
     (void)ctx;
-    ck_assert_msg(may_be_damaged || strcmp(event, "archive.damaged") != 0, "%s %s",
+    ck_assert_msg(may_be_corrupt || strcmp(event, "archive.damaged") != 0, "%s %s",
                   event, fields);
 }
 
-/* And its node anew. */
+/* Creates the node's archive store and restarts the node. */
 static void
-start_store(struct one *n)
+start_store(struct three_node *n)
 {
     struct worker *w = &workers[n->id - 1];
     const struct archive_files files = memfiles_table(&w->files);
     w->store = archive_store_new(
         &files, &(struct archive_store_callbacks){put, event_cb, &w->done});
     n->archive = (struct archive_worker){post, take, w, false};
-    one_reopen(n);
+    three_node_reopen(n);
 }
 
 static void
@@ -81,11 +81,11 @@ setup(void)
 {
     three_start(&t);
     memset(workers, 0, sizeof workers);
-    may_be_damaged = false;
+    may_be_corrupt = false;
     for (int i = 0; i < NODES; i++)
         start_store(&t.nodes[i]);
     leader = three_leader(&t);
-    leaders = &workers[leader->id - 1];
+    leader_worker = &workers[leader->id - 1];
 }
 
 static void
@@ -106,7 +106,8 @@ topic(void)
     return state_queue_by_name(replica_state(leader->replica), slice_from_text("news"));
 }
 
-/* Makes the topic first. Nothing is committed before the next turn. */
+/* Publishes count messages, and creates the topic if necessary. Nothing commits until
+ * the next step. */
 static void
 publish(int count)
 {
@@ -144,11 +145,11 @@ snapshot_index(void)
 
 START_TEST(without_topics_the_store_gets_no_job)
 {
-    leaders->is_stuck = true;
+    leader_worker->is_stuck = true;
     replica_request_snapshot(leader->replica, 1);
     three_run(&t, 2000);
     ck_assert_uint_gt(snapshot_index(), 0);
-    ck_assert_ptr_null(mailbox_take(&leaders->jobs));
+    ck_assert_ptr_null(mailbox_take(&leader_worker->jobs));
 }
 END_TEST
 
@@ -160,9 +161,9 @@ START_TEST(files_follow_the_commit_and_not_the_leaders_state)
     uint64_t before = topic_archive_bytes(topic()->topic);
     for (int i = 0; i < NODES; i++)
         t.nodes[i].has_failed = &t.nodes[i] != leader;
-    publish(10); /* and so the first ones are dropped */
+    publish(10); /* This trims the first segments. */
     three_run(&t, 4000);
-    ck_assert_uint_eq(leaders->files.written_bytes, before);
+    ck_assert_uint_eq(leader_worker->files.written_bytes, before);
     ck_assert_uint_eq(archiving_status(leader->replica)->report.file_bytes, before);
     for (int i = 0; i < NODES; i++)
         t.nodes[i].has_failed = false;
@@ -175,21 +176,21 @@ START_TEST(a_snapshot_waits_for_the_sync_of_the_archives)
 {
     publish(3);
     three_run(&t, 200);
-    leaders->is_stuck = true;
+    leader_worker->is_stuck = true;
     replica_request_snapshot(leader->replica, 1);
     three_run(&t, 2000);
     ck_assert_uint_eq(snapshot_index(), 0);
-    leaders->is_stuck = false;
+    leader_worker->is_stuck = false;
     while (snapshot_index() == 0)
         three_run(&t, 1);
-    memfiles_power_cut(&leaders->files, 1);
+    memfiles_power_cut(&leader_worker->files, 1);
     assert_all_complete();
 }
 END_TEST
 
-START_TEST(P8_a_leader_takes_no_requests_while_too_much_waits_for_its_store)
+START_TEST(P8_a_leader_accepts_no_requests_while_its_store_is_backlogged)
 {
-    leaders->is_stuck = true;
+    leader_worker->is_stuck = true;
     for (uint32_t i = 0; i < ARCHIVING_BUSY_BYTES / BODY_BYTES; i++) {
         ck_assert(replica_accepts_requests(leader->replica));
         publish(1);
@@ -197,18 +198,19 @@ START_TEST(P8_a_leader_takes_no_requests_while_too_much_waits_for_its_store)
     }
     three_run(&t, 200);
     ck_assert(!replica_accepts_requests(leader->replica));
-    leaders->is_stuck = false;
+    leader_worker->is_stuck = false;
     three_run(&t, 2000);
     ck_assert(replica_accepts_requests(leader->replica));
     assert_all_complete();
 }
 END_TEST
 
-START_TEST(the_leader_drops_what_no_majority_has_room_for)
+START_TEST(the_leader_trims_segments_that_no_quorum_has_space_for)
 {
     publish(7);
     for (int i = 0; i < 2; i++) {
-        workers[i].files.total_bytes = 6 * BODY_BYTES; /* a third is the margin */
+        /* A third of the disk is the margin. */
+        workers[i].files.total_bytes = 6 * BODY_BYTES;
         three_run(&t, 4000);
         ck_assert_uint_eq(topic()->topic->count, i == 0 ? 7 : 3);
     }
@@ -218,7 +220,7 @@ END_TEST
 
 START_TEST(a_follower_that_starts_from_a_snapshot_repairs_without_another_entry)
 {
-    struct one *follower = &t.nodes[leader->id % NODES];
+    struct three_node *follower = &t.nodes[leader->id % NODES];
     struct memfiles *files = &workers[follower->id - 1].files;
     publish(3);
     three_run(&t, 2000);
@@ -227,15 +229,15 @@ START_TEST(a_follower_that_starts_from_a_snapshot_repairs_without_another_entry)
     three_run(&t, 2000);
     bytes_clear(memfiles_bytes(files, (struct segment_name){topic()->number, 0}));
     archive_store_free(workers[follower->id - 1].store);
-    may_be_damaged = true;
+    may_be_corrupt = true;
     start_store(follower);
     three_run(&t, 5000);
     assert_all_complete();
 }
 END_TEST
 
-/* Seed 1971: the last whole copy was removed with its node. */
-START_TEST(the_others_are_needed_while_one_node_misses_segments)
+/* Simulator seed 1971 removed the node that had the last intact copy. */
+START_TEST(the_other_nodes_are_needed_while_one_node_lacks_segments)
 {
     uint64_t total_bytes = workers[_i].files.total_bytes;
     ck_assert(!archiving_needs(leader->replica, 1));
@@ -252,7 +254,7 @@ START_TEST(the_others_are_needed_while_one_node_misses_segments)
 }
 END_TEST
 
-START_TEST(a_frame_that_is_none_is_refused)
+START_TEST(a_malformed_frame_is_rejected)
 {
     struct blob *body = blob_copy(slice_from_text("\3 short"));
     ck_assert_int_eq(
@@ -262,9 +264,10 @@ START_TEST(a_frame_that_is_none_is_refused)
 }
 END_TEST
 
-START_TEST(a_leader_whose_archive_hangs_or_fails_hands_over_and_takes_snapshots)
+START_TEST(a_leader_with_a_broken_archive_transfers_leadership_and_snapshots)
 {
-    bool *is_broken = _i == 0 ? &leaders->is_stuck : &leaders->files.fails_writes;
+    bool *is_broken =
+        _i == 0 ? &leader_worker->is_stuck : &leader_worker->files.fails_writes;
     *is_broken = true;
     publish(3);
     three_run(&t, 200);
@@ -281,7 +284,7 @@ END_TEST
 START_TEST(the_log_is_kept_while_no_majority_has_the_archives)
 {
     struct worker *second = &workers[leader->id % NODES];
-    leaders->files.fails_writes = true;
+    leader_worker->files.fails_writes = true;
     *(_i == 0 ? &second->is_stuck : &second->files.fails_writes) = true;
     publish(3);
     three_run(&t, 200);
@@ -291,7 +294,7 @@ START_TEST(the_log_is_kept_while_no_majority_has_the_archives)
 }
 END_TEST
 
-START_TEST(a_follower_whose_archive_hangs_goes_on_and_fetches_later)
+START_TEST(a_follower_whose_archive_hangs_continues_and_fetches_later)
 {
     size_t follower = leader->id % NODES;
     workers[follower].is_stuck = true;
@@ -308,26 +311,27 @@ START_TEST(a_follower_whose_archive_hangs_goes_on_and_fetches_later)
 }
 END_TEST
 
-/* As when the archives' own file system is not mounted, and the one below is small. */
-START_TEST(nothing_is_dropped_for_files_that_are_away_while_the_disks_have_room)
+/* This happens if the archive's file system is not mounted and the underlying file
+ * system is small. */
+START_TEST(an_unmounted_archive_causes_no_trimming_while_the_disks_have_space)
 {
-    const uint64_t room_bytes = 2 * ARCHIVE_SEGMENT_BYTES;
+    const uint64_t capacity_bytes = 2 * ARCHIVE_SEGMENT_BYTES;
     const struct archive_frame frame = {
         .type = ARCHIVE_FRAME_REPORT,
-        .report = {.capacity_bytes = room_bytes, .missing = 3}};
+        .report = {.capacity_bytes = capacity_bytes, .missing = 3}};
     const struct record_settings_set change = {
-        .count = 1, .items = {{SETTING_ARCHIVE_MAX_BYTES, 2 * room_bytes}}};
+        .count = 1, .items = {{SETTING_ARCHIVE_MAX_BYTES, 2 * capacity_bytes}}};
     uint64_t batch;
     publish(1);
     ck_assert_int_eq(broker_set_settings(replica_broker(leader->replica),
                                          slice_from_text("news"), &change, &batch),
                      ST_OK);
-    while (topic_archive_bytes(topic()->topic) <= room_bytes) {
+    while (topic_archive_bytes(topic()->topic) <= capacity_bytes) {
         publish(1);
         three_run(&t, 2);
     }
     for (int i = 0; i < NODES; i++)
-        workers[i].is_stuck = &workers[i] != leaders;
+        workers[i].is_stuck = &workers[i] != leader_worker;
     three_run(&t, 10);
     struct blob *body = archive_frame_encode(&frame);
     for (int i = 0; i < NODES; i++)
@@ -350,20 +354,19 @@ archiving_suite(void)
     tcase_add_test(tc, without_topics_the_store_gets_no_job);
     tcase_add_test(tc, files_follow_the_commit_and_not_the_leaders_state);
     tcase_add_test(tc, a_snapshot_waits_for_the_sync_of_the_archives);
-    tcase_add_test(tc,
-                   P8_a_leader_takes_no_requests_while_too_much_waits_for_its_store);
-    tcase_add_test(tc, the_leader_drops_what_no_majority_has_room_for);
+    tcase_add_test(tc, P8_a_leader_accepts_no_requests_while_its_store_is_backlogged);
+    tcase_add_test(tc, the_leader_trims_segments_that_no_quorum_has_space_for);
     tcase_add_test(
         tc, a_follower_that_starts_from_a_snapshot_repairs_without_another_entry);
-    tcase_add_loop_test(tc, the_others_are_needed_while_one_node_misses_segments, 0,
+    tcase_add_loop_test(tc, the_other_nodes_are_needed_while_one_node_lacks_segments, 0,
                         NODES);
-    tcase_add_test(tc, a_frame_that_is_none_is_refused);
+    tcase_add_test(tc, a_malformed_frame_is_rejected);
     tcase_add_loop_test(
-        tc, a_leader_whose_archive_hangs_or_fails_hands_over_and_takes_snapshots, 0, 2);
+        tc, a_leader_with_a_broken_archive_transfers_leadership_and_snapshots, 0, 2);
     tcase_add_loop_test(tc, the_log_is_kept_while_no_majority_has_the_archives, 0, 2);
-    tcase_add_test(tc, a_follower_whose_archive_hangs_goes_on_and_fetches_later);
-    tcase_add_test(
-        tc, nothing_is_dropped_for_files_that_are_away_while_the_disks_have_room);
+    tcase_add_test(tc, a_follower_whose_archive_hangs_continues_and_fetches_later);
+    tcase_add_test(tc,
+                   an_unmounted_archive_causes_no_trimming_while_the_disks_have_space);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -3,9 +3,9 @@
 
 #include "suites.h"
 
-#define T       UINT64_C(1800000000000) /* the true time at monotonic time 0 */
+#define T       UINT64_C(1800000000000) /* The true time at monotonic time 0. */
 #define HOUR_MS 3600000
-#define ABSENT  INT64_MIN /* a node that sends nothing */
+#define ABSENT  INT64_MIN /* Marks a node that sends nothing. */
 
 static struct cluster_clock t;
 static uint64_t now_ms;
@@ -215,14 +215,14 @@ START_TEST(a_follower_takes_the_time_of_the_newest_term)
 {
     start(3);
     receive(2, T, T, 7, false);
-    receive(3, T, T + 5000, 6, true);  /* an older term */
-    receive(3, T, T + 5000, 7, false); /* another follower */
-    receive(3, T, 0, 9, false);        /* a node that knows no time */
+    receive(3, T, T + 5000, 6, true);  /* An older term. */
+    receive(3, T, T + 5000, 7, false); /* Another follower. */
+    receive(3, T, 0, 9, false);        /* A node without a cluster time. */
     ck_assert_uint_eq(cluster_clock_time_ms(&t, now_ms + 100), T + 100);
     receive(3, T, T + 300, 7, true);
     ck_assert_uint_eq(cluster_clock_time_ms(&t, now_ms), T + 300);
     now_ms += 1000;
-    receive(3, T, T, 7, true); /* a delayed frame */
+    receive(3, T, T, 7, true); /* A delayed frame. */
     ck_assert_uint_eq(cluster_clock_time_ms(&t, now_ms), T + 800);
     receive(2, T, T - 3000, 8, false);
     ck_assert_uint_eq(cluster_clock_time_ms(&t, now_ms), T - 3000);
@@ -232,8 +232,8 @@ END_TEST
 Suite *
 cluster_clock_suite(void)
 {
-    Suite *suite = suite_create("timekeeper");
-    TCase *tc = tcase_create("timekeeper");
+    Suite *suite = suite_create("cluster_clock");
+    TCase *tc = tcase_create("cluster_clock");
     tcase_add_test(tc, the_frame_has_the_documented_layout);
     tcase_add_test(tc, a_malformed_frame_is_rejected);
     tcase_add_test(tc, peers_beyond_the_limit_are_ignored);

@@ -1,5 +1,5 @@
-/* Agreement: a node that has applied something else than the others is noticed while
- * all run, and who is wrong ends, be it the leader. */
+/* Tests the consistency check. A node whose applied hash differs from the others' is
+ * detected at run time and stops, even if it is the leader. */
 #include "replica/consistency.h"
 
 #include "base/bytes.h"
@@ -13,13 +13,14 @@
 
 static struct three t;
 
-/* What its disk has of an entry that all have committed is not what they have. */
+/* Changes the checksum of a committed entry on the node's disk and restarts the
+ * node. */
 static void
-diverge(struct one *n)
+diverge(struct three_node *n)
 {
     ck_assert_uint_gt(n->disk.count, 2);
     n->disk.records[1].entry.crc ^= (uint32_t)n->id;
-    one_reopen(n);
+    three_node_reopen(n);
 }
 
 static void
@@ -29,11 +30,11 @@ write_an_entry(void)
     three_run(&t, 200);
 }
 
-static struct one *
-settle(void)
+static struct three_node *
+start_and_commit(void)
 {
     three_start(&t);
-    struct one *leader = three_leader(&t);
+    struct three_node *leader = three_leader(&t);
     three_run(&t, 1000);
     write_an_entry();
     for (int i = 0; i < NODES; i++)
@@ -51,16 +52,16 @@ failures(void)
 }
 
 static struct replica_status
-status_of(const struct one *n)
+status_of(const struct three_node *n)
 {
     struct replica_status s;
     replica_get_status(n->replica, &s);
     return s;
 }
 
-START_TEST(nodes_that_agree_go_on_and_know_it)
+START_TEST(nodes_with_equal_hashes_advance_the_verified_index)
 {
-    (void)settle();
+    (void)start_and_commit();
     three_run(&t, LONG_MS);
     write_an_entry();
     three_run(&t, 2 * CONSISTENCY_EVERY_MS);
@@ -74,33 +75,33 @@ START_TEST(nodes_that_agree_go_on_and_know_it)
 }
 END_TEST
 
-START_TEST(a_follower_that_a_majority_contradicts_ends)
+START_TEST(a_follower_that_a_majority_contradicts_stops)
 {
-    struct one *leader = settle();
-    struct one *wrong = &t.nodes[leader->id % NODES];
-    t.only = leader->id;
+    struct three_node *leader = start_and_commit();
+    struct three_node *wrong = &t.nodes[leader->id % NODES];
+    t.only_candidate = leader->id;
     diverge(wrong);
     three_run(&t, 5000);
     ck_assert_uint_eq(failures(), 1);
     ck_assert(wrong->has_failed && wrong->reason == ST_CONFLICT);
     ck_assert(leader->is_serving);
-    ck_assert_uint_eq(leader->differences, 1); /* it is said once, and counted */
+    ck_assert_uint_eq(leader->hash_mismatches, 1); /* The mismatch is logged once. */
     ck_assert_uint_eq(status_of(leader).mismatches_total, 1);
     three_end(&t);
 }
 END_TEST
 
-START_TEST(a_leader_that_its_followers_contradict_ends)
+START_TEST(a_leader_that_its_followers_contradict_stops)
 {
-    struct one *wrong = settle();
-    t.only = wrong->id; /* it is elected again */
+    struct three_node *wrong = start_and_commit();
+    t.only_candidate = wrong->id; /* It is elected again. */
     diverge(wrong);
     ck_assert_ptr_eq(three_leader(&t), wrong);
-    t.only = 0;
+    t.only_candidate = 0;
     for (int ms = 0; ms < 5000 && failures() == 0; ms++)
         three_run(&t, 1);
     ck_assert(wrong->has_failed && wrong->reason == ST_CONFLICT);
-    for (int i = 0; i < NODES; i++) /* as its process is gone */
+    for (int i = 0; i < NODES; i++) /* Its process has exited. */
         if (&t.nodes[i] != wrong)
             replica_peer_down(t.nodes[i].replica, wrong->id, true, t.now_ms);
     ck_assert_ptr_ne(three_leader(&t), wrong);
@@ -110,19 +111,19 @@ START_TEST(a_leader_that_its_followers_contradict_ends)
 }
 END_TEST
 
-/* Two of three are up, and nobody can say which one is right. */
-START_TEST(a_follower_ends_when_nobody_can_say_who_is_right)
+/* Only two of the three nodes are up, so no majority can decide which is correct. */
+START_TEST(a_follower_stops_if_a_mismatch_stays_undecided)
 {
-    struct one *leader = settle();
-    struct one *away = &t.nodes[leader->id % NODES];
-    struct one *other = &t.nodes[(leader->id + 1) % NODES];
-    t.only = leader->id;
+    struct three_node *leader = start_and_commit();
+    struct three_node *away = &t.nodes[leader->id % NODES];
+    struct three_node *other = &t.nodes[(leader->id + 1) % NODES];
+    t.only_candidate = leader->id;
     away->has_failed = true;
     replica_peer_down(leader->replica, away->id, true, t.now_ms);
     diverge(other);
     replica_peer_down(other->replica, away->id, true, t.now_ms);
     three_run(&t, CONSISTENCY_UNCLEAR_MS - 3000);
-    ck_assert_uint_eq(leader->differences, 1);
+    ck_assert_uint_eq(leader->hash_mismatches, 1);
     ck_assert(!other->has_failed);
     three_run(&t, 5000);
     ck_assert(other->has_failed && other->reason == ST_CORRUPT);
@@ -131,11 +132,11 @@ START_TEST(a_follower_ends_when_nobody_can_say_who_is_right)
 }
 END_TEST
 
-/* All three differ: none of them may throw away what it has. */
-START_TEST(nothing_is_thrown_away_when_all_differ)
+/* All three nodes differ, so none may discard its data. */
+START_TEST(no_data_is_discarded_when_all_nodes_differ)
 {
-    struct one *leader = settle();
-    t.only = leader->id;
+    struct three_node *leader = start_and_commit();
+    t.only_candidate = leader->id;
     diverge(&t.nodes[0]);
     diverge(&t.nodes[1]);
     diverge(&t.nodes[2]);
@@ -147,11 +148,11 @@ START_TEST(nothing_is_thrown_away_when_all_differ)
 }
 END_TEST
 
-START_TEST(the_chains_of_the_newest_entries_are_kept)
+START_TEST(the_applied_hashes_of_recent_entries_are_retained)
 {
-    struct one *leader = settle();
+    struct three_node *leader = start_and_commit();
     const struct rlog *log = replica_rlog(leader->replica);
-    uint64_t chain;
+    uint64_t hash;
     uint64_t first;
     ck_assert(rlog_applied_hash_at(log, 0, &first) && first == 0);
     for (int i = 0; i < RLOG_APPLIED_HASHES; i++) {
@@ -160,21 +161,21 @@ START_TEST(the_chains_of_the_newest_entries_are_kept)
     }
     uint64_t applied = rlog_applied(log);
     ck_assert_uint_gt(applied, RLOG_APPLIED_HASHES);
-    ck_assert(!rlog_applied_hash_at(log, applied - RLOG_APPLIED_HASHES, &chain));
+    ck_assert(!rlog_applied_hash_at(log, applied - RLOG_APPLIED_HASHES, &hash));
     ck_assert(rlog_applied_hash_at(log, applied - RLOG_APPLIED_HASHES + 1, &first));
-    ck_assert(!rlog_applied_hash_at(log, applied + 1, &chain));
-    ck_assert(rlog_applied_hash_at(log, applied, &chain));
-    ck_assert(chain == status_of(leader).log.applied_hash && chain != first);
+    ck_assert(!rlog_applied_hash_at(log, applied + 1, &hash));
+    ck_assert(rlog_applied_hash_at(log, applied, &hash));
+    ck_assert(hash == status_of(leader).log.applied_hash && hash != first);
     three_end(&t);
 }
 END_TEST
 
-START_TEST(a_frame_is_the_bytes_of_its_table)
+START_TEST(the_frame_has_the_documented_layout)
 {
     struct consistency a = {0};
     uint8_t body[CONSISTENCY_FRAME_BYTES];
-    (void)settle();
-    const struct one *n = &t.nodes[0];
+    (void)start_and_commit();
+    const struct three_node *n = &t.nodes[0];
     struct replica_status s = status_of(n);
     consistency_put(&a, replica_rlog(n->replica), body);
     ck_assert_uint_eq(get_u64(body), 1);
@@ -185,7 +186,7 @@ START_TEST(a_frame_is_the_bytes_of_its_table)
 }
 END_TEST
 
-START_TEST(a_frame_that_is_not_ours_is_refused)
+START_TEST(a_malformed_frame_is_rejected)
 {
     struct consistency a = {0};
     uint8_t body[CONSISTENCY_FRAME_BYTES] = {1};
@@ -198,7 +199,7 @@ START_TEST(a_frame_that_is_not_ours_is_refused)
                          ST_INVALID);
         body[i] ^= 2;
     }
-    body[24] = 1; /* a majority further than itself */
+    body[24] = 1; /* The verified index exceeds the sender's applied index. */
     ck_assert_int_eq(consistency_receive(&a, 2, slice_of(body, sizeof body)),
                      ST_INVALID);
     body[8] = 1;
@@ -212,17 +213,17 @@ END_TEST
 Suite *
 consistency_suite(void)
 {
-    Suite *s = suite_create("agreement");
-    TCase *c = tcase_create("agreement");
+    Suite *s = suite_create("consistency");
+    TCase *c = tcase_create("consistency");
     tcase_set_timeout(c, 60);
-    tcase_add_test(c, nodes_that_agree_go_on_and_know_it);
-    tcase_add_test(c, a_follower_that_a_majority_contradicts_ends);
-    tcase_add_test(c, a_leader_that_its_followers_contradict_ends);
-    tcase_add_test(c, a_follower_ends_when_nobody_can_say_who_is_right);
-    tcase_add_test(c, nothing_is_thrown_away_when_all_differ);
-    tcase_add_test(c, the_chains_of_the_newest_entries_are_kept);
-    tcase_add_test(c, a_frame_is_the_bytes_of_its_table);
-    tcase_add_test(c, a_frame_that_is_not_ours_is_refused);
+    tcase_add_test(c, nodes_with_equal_hashes_advance_the_verified_index);
+    tcase_add_test(c, a_follower_that_a_majority_contradicts_stops);
+    tcase_add_test(c, a_leader_that_its_followers_contradict_stops);
+    tcase_add_test(c, a_follower_stops_if_a_mismatch_stays_undecided);
+    tcase_add_test(c, no_data_is_discarded_when_all_nodes_differ);
+    tcase_add_test(c, the_applied_hashes_of_recent_entries_are_retained);
+    tcase_add_test(c, the_frame_has_the_documented_layout);
+    tcase_add_test(c, a_malformed_frame_is_rejected);
     suite_add_tcase(s, c);
     return s;
 }

@@ -1,4 +1,5 @@
-/* Leadership goes to a better disk, and stays there. */
+/* Tests that leadership moves to a node with a healthier disk and stays there, and that
+ * requested snapshots are taken. */
 #include "suites.h"
 #include "tests/unit/replica/three.h"
 
@@ -14,17 +15,17 @@ leader_changes(struct three *t, uint64_t ms, uint64_t from)
     return changes;
 }
 
-START_TEST(a_leader_whose_disk_is_full_hands_over_once)
+START_TEST(a_leader_with_a_full_disk_transfers_leadership_once)
 {
     struct three t;
     three_start(&t);
-    struct one *leader = three_leader(&t);
+    struct three_node *leader = three_leader(&t);
     three_run(&t, 3000);
     leader->disk.health.is_full = true;
     ck_assert_uint_eq(leader_changes(&t, 3000, leader->id), 1);
     ck_assert_uint_eq(leader_changes(&t, 60000, three_leader(&t)->id), 0);
     ck_assert_uint_ne(three_leader(&t)->id, leader->id);
-    /* All of them: nobody is better. */
+    /* If all disks are full, no node is a better leader. */
     for (int i = 0; i < NODES; i++)
         t.nodes[i].disk.health.is_full = true;
     ck_assert_uint_eq(leader_changes(&t, 60000, three_leader(&t)->id), 0);
@@ -32,21 +33,22 @@ START_TEST(a_leader_whose_disk_is_full_hands_over_once)
 }
 END_TEST
 
-START_TEST(a_leader_whose_disk_is_slow_hands_over_and_is_not_chosen_again)
+START_TEST(a_leader_with_a_slow_disk_transfers_leadership_and_is_avoided)
 {
     struct three t;
     three_start(&t);
-    struct one *first = three_leader(&t);
+    struct three_node *first = three_leader(&t);
     three_run(&t, 3000);
     first->disk.health.busy_ms = 1100;
     ck_assert_uint_eq(leader_changes(&t, 3000, first->id), 1);
-    first->disk.health.busy_ms = 0; /* nothing to do, no trouble */
-    struct one *second = three_leader(&t);
+    first->disk.health.busy_ms = 0; /* The idle disk appears healthy again. */
+    struct three_node *second = three_leader(&t);
     second->disk.health.busy_ms = 1100;
     ck_assert_uint_eq(leader_changes(&t, 8000, second->id), 1);
     ck_assert_uint_ne(three_leader(&t)->id, first->id);
     second->disk.health.busy_ms = 0;
-    /* The third as well: now all were slow lately, and it stays. */
+    /* The third disk is slow too. All disks have now been slow recently, so the leader
+     * stays. */
     three_leader(&t)->disk.health.busy_ms = 1100;
     ck_assert_uint_eq(leader_changes(&t, 15000, three_leader(&t)->id), 0);
     three_end(&t);
@@ -54,21 +56,21 @@ START_TEST(a_leader_whose_disk_is_slow_hands_over_and_is_not_chosen_again)
 END_TEST
 
 static struct replica_status
-status_of(const struct one *n)
+status_of(const struct three_node *n)
 {
     struct replica_status status;
     replica_get_status(n->replica, &status);
     return status;
 }
 
-START_TEST(a_snapshot_that_is_asked_for_is_taken_once_whatever_the_log)
+START_TEST(a_requested_snapshot_is_taken_once_regardless_of_the_log_size)
 {
     struct three t;
     three_start(&t);
     (void)three_leader(&t);
     three_run(&t, 100);
-    for (int i = 0; i < NODES; i++) { /* the leader and its followers */
-        struct one *n = &t.nodes[i];
+    for (int i = 0; i < NODES; i++) { /* This covers the leader and both followers. */
+        struct three_node *n = &t.nodes[i];
         uint64_t index = status_of(n).log.applied_index;
         ck_assert_uint_lt(status_of(n).log.snapshot_index, index);
         replica_request_snapshot(n->replica, index);
@@ -83,18 +85,19 @@ START_TEST(a_snapshot_that_is_asked_for_is_taken_once_whatever_the_log)
 }
 END_TEST
 
-START_TEST(a_snapshot_of_what_is_not_yet_applied_waits_for_it)
+START_TEST(a_requested_snapshot_waits_until_its_index_is_applied)
 {
     struct three t;
     three_start(&t);
-    struct one *leader = three_leader(&t);
+    struct three_node *leader = three_leader(&t);
     three_run(&t, 100);
     uint64_t index = status_of(leader).log.applied_index;
     uint64_t snapshot = status_of(leader).log.snapshot_index;
     replica_request_snapshot(leader->replica, index + 1);
     three_run(&t, 200);
     ck_assert_uint_eq(status_of(leader).log.snapshot_index, snapshot);
-    ck_assert(replica_accepts_requests(leader->replica)); /* nobody is held up for it */
+    /* The pending snapshot blocks no request. */
+    ck_assert(replica_accepts_requests(leader->replica));
     (void)broker_barrier(replica_broker(leader->replica));
     three_run(&t, 200);
     ck_assert_uint_gt(status_of(leader).log.snapshot_index, index);
@@ -108,10 +111,10 @@ replica_disk_suite(void)
     Suite *s = suite_create("replica_disk");
     TCase *t = tcase_create("three");
     tcase_set_timeout(t, 60);
-    tcase_add_test(t, a_leader_whose_disk_is_full_hands_over_once);
-    tcase_add_test(t, a_leader_whose_disk_is_slow_hands_over_and_is_not_chosen_again);
-    tcase_add_test(t, a_snapshot_that_is_asked_for_is_taken_once_whatever_the_log);
-    tcase_add_test(t, a_snapshot_of_what_is_not_yet_applied_waits_for_it);
+    tcase_add_test(t, a_leader_with_a_full_disk_transfers_leadership_once);
+    tcase_add_test(t, a_leader_with_a_slow_disk_transfers_leadership_and_is_avoided);
+    tcase_add_test(t, a_requested_snapshot_is_taken_once_regardless_of_the_log_size);
+    tcase_add_test(t, a_requested_snapshot_waits_until_its_index_is_applied);
     suite_add_tcase(s, t);
     return s;
 }

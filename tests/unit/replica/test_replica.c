@@ -1,4 +1,5 @@
-/* Replicas over elections, outages and hand-overs: time, and what is in memory. */
+/* Tests cluster time and messages of durability 0 across elections, outages and
+ * leadership transfers. */
 #include "replica/replica.h"
 
 #include "base/bytes.h"
@@ -12,9 +13,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* A peer that has heard of a later term, as after the crash of its machine. */
+/* Deposes the leader with a reply that carries a later term, as a peer may send after a
+ * machine crash. */
 static void
-depose(struct three *t, struct one *leader)
+depose(struct three *t, struct three_node *leader)
 {
     struct rlog_status status;
     struct bytes body = {0};
@@ -30,8 +32,8 @@ depose(struct three *t, struct one *leader)
     bytes_fini(&body);
 }
 
-/* Cluster time is what every delay and every session limit runs on: however often the
- * leadership ends, also when the same node gets it again, it never runs ahead. */
+/* All delays and session timeouts use cluster time. It must never run ahead, however
+ * often leadership changes, even if the same node is reelected. */
 START_TEST(cluster_time_never_runs_ahead_over_elections)
 {
     struct three t;
@@ -39,44 +41,44 @@ START_TEST(cluster_time_never_runs_ahead_over_elections)
     three_start(&t);
     uint64_t before = 0;
     for (int round = 0; round < 40; round++) {
-        struct one *leader = three_leader(&t);
+        struct three_node *leader = three_leader(&t);
         again += leader->id == before;
         before = leader->id;
-        t.only = 0;
+        t.only_candidate = 0;
         uint64_t true_ms = three_wall(&t);
         uint64_t timestamp_ms = replica_state(leader->replica)->timestamp_ms;
         ck_assert_uint_le(timestamp_ms, true_ms + 5);
         ck_assert_uint_ge(timestamp_ms, true_ms - 2000 - 5000);
         three_run(&t, 9000);
-        (void)broker_barrier(
-            replica_broker(leader->replica)); /* an entry, with a stamp */
+        /* This writes an entry with a timestamp. */
+        (void)broker_barrier(replica_broker(leader->replica));
         three_run(&t, 1000);
         depose(&t, leader);
-        t.only = round % 2 == 0 ? leader->id : 0;
+        t.only_candidate = round % 2 == 0 ? leader->id : 0;
     }
     ck_assert_uint_ge(again, 20);
     three_end(&t);
 }
 END_TEST
 
-/* A follower's loop may have slept for long when an entry comes: the entry is of now.
- */
-START_TEST(an_entry_is_of_the_time_at_which_it_came)
+/* A follower's event loop may have slept for a long time when an entry arrives. The
+ * entry's timestamp must be related to its arrival time. */
+START_TEST(a_follower_relates_an_entrys_timestamp_to_its_arrival)
 {
     struct three t;
     three_start(&t);
-    struct one *old = three_leader(&t);
-    struct one *next = &t.nodes[old->id % NODES];
-    for (int i = 0; i < 400; i++, t.now_ms++) { /* the leader's loop alone turns */
+    struct three_node *old = three_leader(&t);
+    struct three_node *next = &t.nodes[old->id % NODES];
+    for (int i = 0; i < 400; i++, t.now_ms++) { /* Only the leader's event loop runs. */
         if (i == 200)
             (void)broker_barrier(replica_broker(old->replica));
-        replica_tick(old->replica, t.now_ms, one_wall(old));
+        replica_tick(old->replica, t.now_ms, three_node_wall(old));
         replica_end_iteration(old->replica, t.now_ms);
         memdisk_deliver(&old->disk, replica_rlog(old->replica), t.now_ms);
         three_deliver(&t);
     }
     uint64_t timestamp_ms = replica_state(next->replica)->timestamp_ms;
-    t.only = next->id;
+    t.only_candidate = next->id;
     depose(&t, old);
     for (int ms = 0; ms < 5000 && !next->is_serving; ms++)
         three_run(&t, 1);
@@ -93,20 +95,21 @@ reopen_all_after(struct three *t, uint64_t outage_ms)
     three_run(t, 100);
     t->now_ms += outage_ms;
     for (int i = 0; i < NODES; i++)
-        one_reopen(&t->nodes[i]);
-    three_drop_frames(t); /* of the old ones, and of who was opened before its peers */
+        three_node_reopen(&t->nodes[i]);
+    /* Drop the frames that were sent before or during the restarts. */
+    three_drop_frames(t);
     for (int i = 0; i < NODES; i++)
         t->nodes[i].is_serving = false;
 }
 
 static uint64_t
-cluster_time(const struct one *leader)
+cluster_time(const struct three_node *leader)
 {
     return broker_cluster_time_ms(replica_broker(leader->replica));
 }
 
-/* One clock that is a day ahead moves nothing. */
-START_TEST(an_outage_of_the_whole_cluster_counts)
+/* One clock that is wrong by a day has no effect. */
+START_TEST(cluster_time_advances_during_a_full_outage)
 {
     struct three t;
     three_start(&t);
@@ -115,7 +118,7 @@ START_TEST(an_outage_of_the_whole_cluster_counts)
     t.nodes[_i % NODES].skew_ms = _i < NODES ? 86400000 : -86400000;
     for (int round = 1; round <= 3; round++) {
         reopen_all_after(&t, 3600000);
-        const struct one *leader = three_leader(&t);
+        const struct three_node *leader = three_leader(&t);
         ck_assert_uint_le(cluster_time(leader), three_wall(&t) + 5);
         ck_assert_uint_ge(cluster_time(leader), three_wall(&t) - 2000);
         three_run(&t, 3000);
@@ -130,7 +133,7 @@ END_TEST
 static int64_t
 time_error_ms(struct three *t)
 {
-    const struct one *leader = three_leader(t);
+    const struct three_node *leader = three_leader(t);
     return (int64_t)(cluster_time(leader) - three_wall(t));
 }
 
@@ -151,7 +154,7 @@ START_TEST(cluster_time_recovers_when_a_stale_clock_is_corrected_after_an_outage
     three_start(&t);
     (void)three_leader(&t);
     t.nodes[0].skew_ms = -8 * HOUR_MS;
-    t.only = 1 + (uint64_t)_i;
+    t.only_candidate = 1 + (uint64_t)_i;
     reopen_all_after(&t, 8 * HOUR_MS);
     t.nodes[2].has_failed = true;
     ck_assert_int_le(time_error_ms(&t), 0);
@@ -179,7 +182,7 @@ START_TEST(cluster_time_runs_slower_until_clocks_that_stepped_back_catch_up)
 {
     struct three t;
     three_start(&t);
-    const struct one *leader = three_leader(&t);
+    const struct three_node *leader = three_leader(&t);
     set_all_clocks(&t, -20000);
     for (int i = 0; i < 600; i++) {
         uint64_t before_ms = cluster_time(leader);
@@ -208,12 +211,13 @@ START_TEST(full_restarts_accumulate_no_error)
 }
 END_TEST
 
-/* Node 1 leads. Either it or node 2 has the wrong clock, and node 3 stops. */
+/* Node 1 is the leader. Either node 1 or node 2 has the wrong clock, and node 3
+ * stops. */
 START_TEST(two_clocks_that_disagree_do_not_move_cluster_time)
 {
     struct three t;
     three_start(&t);
-    t.only = 1;
+    t.only_candidate = 1;
     (void)three_leader(&t);
     t.nodes[2].has_failed = true;
     t.nodes[_i % 2].skew_ms = _i < 2 ? HOUR_MS : -HOUR_MS;
@@ -224,13 +228,14 @@ START_TEST(two_clocks_that_disagree_do_not_move_cluster_time)
 }
 END_TEST
 
-/* Node 1 becomes the first leader. In the last cases node 3 has not started yet. */
+/* Node 1 becomes the first leader. In the last two cases, node 3 has not started
+ * yet. */
 START_TEST(one_wrong_clock_does_not_set_the_time_of_a_new_cluster)
 {
     struct three t;
     three_start(&t);
     three_drop_frames(&t);
-    t.only = 1;
+    t.only_candidate = 1;
     t.nodes[_i % 2].skew_ms = _i / 2 == 1 ? -HOUR_MS : HOUR_MS;
     t.nodes[2].has_failed = _i >= 4;
     assert_time_error(&t, 0, 5);
@@ -238,20 +243,20 @@ START_TEST(one_wrong_clock_does_not_set_the_time_of_a_new_cluster)
 }
 END_TEST
 
-/* The leader's own time comes with each second, not only with an entry. */
+/* The leader sends cluster time every second, not only with entries. */
 START_TEST(a_node_that_was_restarted_knows_the_time_of_a_quiet_cluster)
 {
     struct three t;
     three_start(&t);
-    struct one *old = three_leader(&t);
-    set_all_clocks(&t, -HOUR_MS); /* so that the clocks do not reveal cluster time */
+    struct three_node *old = three_leader(&t);
+    set_all_clocks(&t, -HOUR_MS); /* The wall clocks no longer reveal cluster time. */
     three_run(&t, 600000);
-    struct one *next = &t.nodes[old->id % NODES];
-    one_reopen(next);
+    struct three_node *next = &t.nodes[old->id % NODES];
+    three_node_reopen(next);
     three_run(&t, 3000);
     uint64_t last_ms = cluster_time(old);
     uint64_t deposed_ms = t.now_ms;
-    t.only = next->id;
+    t.only_candidate = next->id;
     depose(&t, old);
     for (int ms = 0; ms < 5000 && !next->is_serving; ms++)
         three_run(&t, 1);
@@ -262,16 +267,17 @@ START_TEST(a_node_that_was_restarted_knows_the_time_of_a_quiet_cluster)
 }
 END_TEST
 
-/* It is elected before the next second's time frames come (seed 1978). */
+/* The node is elected before the next periodic clock frames arrive (simulator seed
+ * 1978). */
 START_TEST(a_restarted_node_with_a_wrong_clock_learns_the_time_from_its_voters)
 {
     struct three t;
     three_start(&t);
-    struct one *old = three_leader(&t);
-    struct one *next = &t.nodes[old->id % NODES];
+    struct three_node *old = three_leader(&t);
+    struct three_node *next = &t.nodes[old->id % NODES];
     three_run(&t, 3000 + 250 * (uint64_t)_i);
     next->skew_ms = 600000;
-    one_reopen(next);
+    three_node_reopen(next);
     three_drop_frames(&t);
     three_run(&t, 200);
     ck_assert_int_eq(replica_transfer(old->replica, next->id, t.now_ms), ST_OK);
@@ -284,20 +290,20 @@ START_TEST(a_restarted_node_with_a_wrong_clock_learns_the_time_from_its_voters)
 END_TEST
 
 static uint64_t
-messages_at(const struct one *n)
+messages_at(const struct three_node *n)
 {
     const struct queue *q =
         state_queue_by_name(replica_state(n->replica), slice_from_text("q"));
     return q->counts.messages;
 }
 
-/* A leader with one message, which is in its memory only. */
-static struct one *
+/* Returns a leader that has one message of durability 0. */
+static struct three_node *
 leader_with_message(struct three *t)
 {
     struct queue_spec spec = {.name = slice_from_text("q")};
     uint64_t batch = 0;
-    struct one *leader = three_leader(t);
+    struct three_node *leader = three_leader(t);
     settings_defaults(TIER_STANDARD, (uint64_t)1 << 30, spec.settings);
     ck_assert_int_eq(
         broker_create_queue(replica_broker(leader->replica), &spec, &batch), ST_OK);
@@ -315,12 +321,12 @@ leader_with_message(struct three *t)
     return leader;
 }
 
-START_TEST(what_is_in_memory_goes_to_the_next_leader_when_it_is_handed_over)
+START_TEST(durability_0_messages_move_with_a_leadership_transfer)
 {
     struct three t;
     three_start(&t);
-    struct one *old = leader_with_message(&t);
-    struct one *next = &t.nodes[old->id % NODES];
+    struct three_node *old = leader_with_message(&t);
+    struct three_node *next = &t.nodes[old->id % NODES];
     ck_assert_int_eq(replica_transfer(old->replica, next->id, t.now_ms), ST_OK);
     ck_assert(!replica_accepts_requests(old->replica));
     ck_assert_int_eq(replica_transfer(old->replica, 0, t.now_ms), ST_AGAIN);
@@ -332,14 +338,14 @@ START_TEST(what_is_in_memory_goes_to_the_next_leader_when_it_is_handed_over)
 }
 END_TEST
 
-/* The target is never told: the old leader goes on. */
-START_TEST(what_was_passed_on_for_nothing_is_forgotten)
+/* The transfer never reaches its target, so the old leader continues. */
+START_TEST(followers_drop_the_messages_of_a_failed_transfer)
 {
     struct three t;
     three_start(&t);
-    struct one *leader = leader_with_message(&t);
-    struct one *other = &t.nodes[leader->id % NODES];
-    t.is_mute = true;
+    struct three_node *leader = leader_with_message(&t);
+    struct three_node *other = &t.nodes[leader->id % NODES];
+    t.drops_timeout_now = true;
     ck_assert_int_eq(replica_transfer(leader->replica, other->id, t.now_ms), ST_OK);
     three_run(&t, 200);
     ck_assert_uint_eq(messages_at(other), 1);
@@ -351,23 +357,24 @@ START_TEST(what_was_passed_on_for_nothing_is_forgotten)
 }
 END_TEST
 
-/* All were stopped in the middle of it: then it is lost, as the manual says. */
-START_TEST(what_was_passed_on_is_lost_when_it_comes_from_the_disk)
+/* If all nodes stop during the transfer, the message is lost, as documented for
+ * durability 0. */
+START_TEST(transferred_messages_are_not_recovered_from_disk)
 {
     struct three t;
     three_start(&t);
-    struct one *leader = leader_with_message(&t);
-    struct one *other = &t.nodes[leader->id % NODES];
-    t.is_mute = true;
+    struct three_node *leader = leader_with_message(&t);
+    struct three_node *other = &t.nodes[leader->id % NODES];
+    t.drops_timeout_now = true;
     ck_assert_int_eq(replica_transfer(leader->replica, other->id, t.now_ms), ST_OK);
     three_run(&t, 200);
     ck_assert_uint_eq(messages_at(other), 1);
-    t.only = other->id;
+    t.only_candidate = other->id;
     if (_i == 1)
         for (int i = 0; i < NODES; i++)
-            one_reopen(&t.nodes[i]);
+            three_node_reopen(&t.nodes[i]);
     else
-        one_reopen(leader);
+        three_node_reopen(leader);
     three_run(&t, 5000);
     ck_assert_ptr_eq(three_leader(&t), other);
     ck_assert_uint_eq(messages_at(other), _i == 1 ? 0 : 1);
@@ -382,8 +389,8 @@ replica_suite(void)
     TCase *t = tcase_create("three");
     tcase_set_timeout(t, 60);
     tcase_add_test(t, cluster_time_never_runs_ahead_over_elections);
-    tcase_add_test(t, an_entry_is_of_the_time_at_which_it_came);
-    tcase_add_loop_test(t, an_outage_of_the_whole_cluster_counts, 0, 2 * NODES);
+    tcase_add_test(t, a_follower_relates_an_entrys_timestamp_to_its_arrival);
+    tcase_add_loop_test(t, cluster_time_advances_during_a_full_outage, 0, 2 * NODES);
     tcase_add_loop_test(
         t, cluster_time_recovers_when_a_stale_clock_is_corrected_after_an_outage, 0, 2);
     tcase_add_test(t, cluster_time_follows_when_all_clocks_step_forward);
@@ -395,10 +402,9 @@ replica_suite(void)
     tcase_add_test(t, a_node_that_was_restarted_knows_the_time_of_a_quiet_cluster);
     tcase_add_loop_test(
         t, a_restarted_node_with_a_wrong_clock_learns_the_time_from_its_voters, 0, 4);
-    tcase_add_test(t, what_is_in_memory_goes_to_the_next_leader_when_it_is_handed_over);
-    tcase_add_test(t, what_was_passed_on_for_nothing_is_forgotten);
-    tcase_add_loop_test(t, what_was_passed_on_is_lost_when_it_comes_from_the_disk, 0,
-                        2);
+    tcase_add_test(t, durability_0_messages_move_with_a_leadership_transfer);
+    tcase_add_test(t, followers_drop_the_messages_of_a_failed_transfer);
+    tcase_add_loop_test(t, transferred_messages_are_not_recovered_from_disk, 0, 2);
     suite_add_tcase(s, t);
     return s;
 }

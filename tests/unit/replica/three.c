@@ -16,7 +16,7 @@ three_wall(const struct three *t)
 }
 
 uint64_t
-one_wall(const struct one *n)
+three_node_wall(const struct three_node *n)
 {
     return three_wall(n->three) + (uint64_t)n->skew_ms;
 }
@@ -24,12 +24,12 @@ one_wall(const struct one *n)
 static void
 send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
 {
-    struct one *n = ctx;
+    struct three_node *n = ctx;
     struct bytes body = {0};
-    if (frame->kind == RLOG_FRAME_VOTE && n->three->only != 0 &&
-        n->three->only != n->id)
+    if (frame->kind == RLOG_FRAME_VOTE && n->three->only_candidate != 0 &&
+        n->three->only_candidate != n->id)
         return;
-    if (frame->kind == RLOG_FRAME_TIMEOUT_NOW && n->three->is_mute)
+    if (frame->kind == RLOG_FRAME_TIMEOUT_NOW && n->three->drops_timeout_now)
         return;
     bytes_put_slice(&body, frame->header);
     for (uint32_t i = 0; i < frame->count; i++)
@@ -47,17 +47,17 @@ send_cb(void *ctx, uint64_t peer, const struct rlog_frame *frame)
 static void
 route_cb(void *ctx, bool is_serving, uint64_t leader)
 {
-    struct one *n = ctx;
+    struct three_node *n = ctx;
     (void)leader;
     n->is_serving = is_serving;
 }
 
 static void
-fatal_cb(void *ctx, enum status reason, const char *what)
+fatal_cb(void *ctx, enum status reason, const char *text)
 {
-    struct one *n = ctx;
+    struct three_node *n = ctx;
     if (!n->may_fail || n->has_failed)
-        ck_abort_msg("node %u: %s: %s", (unsigned)n->id, status_name(reason), what);
+        ck_abort_msg("node %u: %s: %s", (unsigned)n->id, status_name(reason), text);
     n->has_failed = true;
     n->is_serving = false;
     n->reason = reason;
@@ -66,13 +66,13 @@ fatal_cb(void *ctx, enum status reason, const char *what)
 static void
 event_cb(void *ctx, const char *event, const char *fields)
 {
-    struct one *n = ctx;
+    struct three_node *n = ctx;
     (void)fields;
-    n->differences += strcmp(event, "state.hash_mismatch") == 0;
+    n->hash_mismatches += strcmp(event, "state.hash_mismatch") == 0;
 }
 
 void
-one_open(struct one *n)
+three_node_open(struct three_node *n)
 {
     const struct replica_options options = {
         .rlog = {.id = n->id,
@@ -90,18 +90,18 @@ one_open(struct one *n)
                                                 .event_cb = event_cb,
                                                 .ctx = n};
     ck_assert_int_eq(replica_open(&options, &n->disk.disk, &callbacks, n->three->now_ms,
-                                  one_wall(n), &n->replica),
+                                  three_node_wall(n), &n->replica),
                      ST_OK);
 }
 
 void
-one_reopen(struct one *n)
+three_node_reopen(struct three_node *n)
 {
     replica_close(n->replica);
     n->is_serving = n->has_failed = false;
     memdisk_kill(&n->disk);
     memdisk_open(&n->disk);
-    one_open(n);
+    three_node_open(n);
     for (uint64_t peer = 1; peer <= NODES; peer++) {
         if (peer == n->id)
             continue;
@@ -125,12 +125,12 @@ three_start(struct three *t)
         (void)snprintf(members.members[i].address, sizeof members.members[i].address,
                        "node%u", i + 1);
     for (uint32_t i = 0; i < NODES; i++) {
-        struct one *n = &t->nodes[i];
+        struct three_node *n = &t->nodes[i];
         n->three = t;
         n->id = i + 1;
         memdisk_init(&n->disk, &members);
         memdisk_open(&n->disk);
-        one_open(n);
+        three_node_open(n);
     }
     for (uint32_t i = 0; i < NODES; i++)
         for (uint64_t peer = 1; peer <= NODES; peer++)
@@ -146,7 +146,7 @@ three_deliver(struct three *t)
         t->first = s->next;
         if (t->first == NULL)
             t->last = &t->first;
-        struct one *to = &t->nodes[s->to - 1];
+        struct three_node *to = &t->nodes[s->to - 1];
         if (!to->has_failed && !t->nodes[s->from - 1].has_failed) {
             ck_assert_int_eq(
                 replica_receive(to->replica, s->from, s->kind, s->body, t->now_ms),
@@ -163,21 +163,21 @@ three_run(struct three *t, uint64_t ms)
 {
     for (uint64_t end = t->now_ms + ms; t->now_ms < end; t->now_ms++) {
         for (int i = 0; i < NODES; i++) {
-            struct one *n = &t->nodes[i];
+            struct three_node *n = &t->nodes[i];
             struct mail_list out = {0};
             if (n->has_failed)
                 continue;
-            replica_tick(n->replica, t->now_ms, one_wall(n));
+            replica_tick(n->replica, t->now_ms, three_node_wall(n));
             replica_end_iteration(n->replica, t->now_ms);
             memdisk_deliver(&n->disk, replica_rlog(n->replica), t->now_ms);
             replica_take_rpcs(n->replica, t->now_ms, &out);
-            ck_assert_ptr_null(out.first); /* nobody is connected */
+            ck_assert_ptr_null(out.first); /* No client is connected. */
         }
         three_deliver(t);
     }
 }
 
-struct one *
+struct three_node *
 three_leader(struct three *t)
 {
     for (int ms = 0; ms < 10000; ms++) {

@@ -1,5 +1,6 @@
-/* Three replicas in one process: frames go from one to the other at once, disks are in
- * memory and complete at every step, a step is one millisecond. */
+/* A fixture of three replicas in one process. Time advances in steps of one
+ * millisecond. Frames arrive and in-memory disk operations complete within each
+ * step. */
 #ifndef HF_TESTS_REPLICA_THREE_H
 #define HF_TESTS_REPLICA_THREE_H
 
@@ -12,18 +13,18 @@
 
 struct three;
 
-struct one {
+struct three_node {
     struct three *three;
     uint64_t id;
     struct memdisk disk;
     struct replica *replica;
-    struct archive_worker archive; /* from its next start on */
-    int64_t skew_ms;               /* of its wall clock */
+    struct archive_worker archive; /* Used from the node's next start. */
+    int64_t skew_ms;               /* The error of its wall clock. */
     bool is_serving;
-    bool may_fail;   /* a fatal error stops the node and not the test */
-    bool has_failed; /* it takes part in nothing any more */
+    bool may_fail;   /* A fatal error stops the node instead of failing the test. */
+    bool has_failed; /* The node no longer runs, sends or receives. */
     enum status reason;
-    unsigned differences; /* events state.hash_mismatch */
+    unsigned hash_mismatches; /* The number of state.hash_mismatch events. */
 };
 
 struct sent {
@@ -36,25 +37,41 @@ struct sent {
 
 struct three {
     uint64_t now_ms;
-    uint64_t only; /* nobody else can be elected; 0 = anybody */
-    bool is_mute;  /* no leader tells its target to take over */
-    struct one nodes[NODES];
+    uint64_t only_candidate; /* The only node that can be elected, or 0 for any node. */
+    bool drops_timeout_now;  /* Leadership transfers never reach their target. */
+    struct three_node nodes[NODES];
     struct sent *first;
     struct sent **last;
 };
 
-/* The wall clocks: the right one, and a node's. */
+/* Returns the true wall-clock time. */
 uint64_t three_wall(const struct three *t);
-uint64_t one_wall(const struct one *n);
-void one_open(struct one *n);   /* a node starts on what its disk has */
-void one_reopen(struct one *n); /* a killed process comes back */
+
+/* Returns the time of the node's wall clock, including its skew. */
+uint64_t three_node_wall(const struct three_node *n);
+
+/* Starts a node from the content of its disk. */
+void three_node_open(struct three_node *n);
+
+/* Kills and restarts a node, and reconnects it to its peers. */
+void three_node_reopen(struct three_node *n);
+
+/* Starts and connects three new nodes. */
 void three_start(struct three *t);
+
+/* Closes the nodes and frees their disks. */
 void three_end(struct three *t);
-/* Frames that are on their way arrive, or vanish. */
+
+/* Delivers all queued frames. */
 void three_deliver(struct three *t);
+
+/* Discards all queued frames. */
 void three_drop_frames(struct three *t);
+
+/* Advances time by ms. */
 void three_run(struct three *t, uint64_t ms);
-/* Runs until one serves. */
-struct one *three_leader(struct three *t);
+
+/* Runs until a node is serving as the leader, and returns that node. */
+struct three_node *three_leader(struct three *t);
 
 #endif

@@ -1,4 +1,5 @@
-/* Rejoin: who may set its data aside, and what it leaves. */
+/* Tests when a node with a corrupt log may quarantine its data and rejoin the cluster,
+ * and which log line it writes. */
 #include "server/rejoin.h"
 
 #include "suites.h"
@@ -17,7 +18,7 @@
 
 static char dir[64];
 static struct config config;
-static struct log_failure trouble;
+static struct log_failure failure;
 
 static struct rlog_members
 members(uint32_t voters, uint32_t standbys)
@@ -42,27 +43,28 @@ static const struct {
     {2, 1, 1, false}, {0, 0, 1, false},
 };
 
-START_TEST(the_others_must_be_a_majority_without_it)
+START_TEST(remaining_voters_must_form_a_quorum)
 {
     struct rlog_members m = members(CASES[_i].voters, CASES[_i].standbys);
     ck_assert(rlog_members_can_spare(&m, CASES[_i].self) == CASES[_i].is_possible);
 }
 END_TEST
 
-/* A node of so many, closed; its log says so, too. What is logged goes to dir/said. */
+/* Creates the data directory of node 1 in a cluster with this many voters, and prepares
+ * a corruption error. Log output goes to dir/output. */
 static void
-make(uint32_t voters)
+create_node(uint32_t voters)
 {
     uint8_t cluster_id[DISK_CLUSTER_ID_BYTES];
     char data[80];
     struct disk_error error;
     memcpy(dir, "/tmp/holdfast-rejoin-XXXXXX", 28);
     ck_assert_ptr_nonnull(mkdtemp(dir));
-    (void)snprintf(data, sizeof data, "%s/said", dir);
+    (void)snprintf(data, sizeof data, "%s/output", dir);
     log_init(open(data, O_RDWR | O_CREAT | O_CLOEXEC, 0600), 1, LOG_INFO);
     (void)snprintf(data, sizeof data, "%s/data", dir);
     memset(&config, 0, sizeof config);
-    memset(&trouble, 0, sizeof trouble);
+    memset(&failure, 0, sizeof failure);
     config.node_id = 1;
     config.data_dir = strdup(data);
     config.cluster_token = strdup("token");
@@ -71,11 +73,11 @@ make(uint32_t voters)
     config_cluster_id(&config, cluster_id);
     ck_assert_int_eq(disk_init(data, 1, cluster_id, &config.initial_cluster, &error),
                      ST_OK);
-    trouble.status = ST_CORRUPT;
-    (void)snprintf(trouble.error.text, sizeof trouble.error.text,
+    failure.status = ST_CORRUPT;
+    (void)snprintf(failure.error.text, sizeof failure.error.text,
                    "%s/log/1.seg: at 64: damaged record", data);
-    (void)snprintf(trouble.error.file, sizeof trouble.error.file, "log/1.seg");
-    trouble.error.offset = 64;
+    (void)snprintf(failure.error.file, sizeof failure.error.file, "log/1.seg");
+    failure.error.offset = 64;
 }
 
 static void
@@ -88,22 +90,23 @@ end(void)
     dir_remove(dir);
 }
 
-/* Exactly one line, with all of these in it. */
+/* Asserts that exactly one line was logged and that it contains every string in the
+ * NULL-terminated list. */
 static void
-said(const char *const *words)
+expect_logged(const char *const *fragments)
 {
     char path[80];
     char text[4096];
-    (void)snprintf(path, sizeof path, "%s/said", dir);
+    (void)snprintf(path, sizeof path, "%s/output", dir);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     ssize_t n = read(fd, text, sizeof text - 1);
     (void)close(fd);
     ck_assert_int_gt(n, 0);
     text[n] = '\0';
     ck_assert_ptr_eq(strchr(text, '\n'), text + n - 1);
-    for (; *words != NULL; words++)
-        ck_assert_msg(strstr(text, *words) != NULL, "'%s' is not in '%s'", *words,
-                      text);
+    for (; *fragments != NULL; fragments++)
+        ck_assert_msg(strstr(text, *fragments) != NULL, "'%s' is not in '%s'",
+                      *fragments, text);
 }
 
 static bool
@@ -120,53 +123,54 @@ is_rejoining(void)
     return is;
 }
 
-START_TEST(damage_of_one_of_three_is_quarantine_with_one_line)
+START_TEST(corruption_on_one_of_three_nodes_is_quarantined)
 {
-    make(3);
-    ck_assert_int_eq(rejoin_try(&config, &trouble), ST_OK);
-    said((const char *const[]){"level=error", "event=disk.damaged", "file=log/1.seg",
-                               "offset=64", "quarantine_dir=quarantine-2", "rejoining",
-                               NULL});
+    create_node(3);
+    ck_assert_int_eq(rejoin_try(&config, &failure), ST_OK);
+    expect_logged((const char *const[]){
+        "level=error", "event=disk.damaged", "file=log/1.seg", "offset=64",
+        "quarantine_dir=quarantine-2", "rejoining", NULL});
     ck_assert(is_rejoining());
     end();
 }
 END_TEST
 
-START_TEST(a_conflict_of_one_of_three_is_too)
+START_TEST(log_conflict_on_one_of_three_nodes_is_quarantined)
 {
-    make(3);
-    trouble.status = ST_CONFLICT;
-    (void)snprintf(trouble.error.text, sizeof trouble.error.text,
+    create_node(3);
+    failure.status = ST_CONFLICT;
+    (void)snprintf(failure.error.text, sizeof failure.error.text,
                    "a committed entry conflicts with the leader's log");
-    ck_assert_int_eq(rejoin_try(&config, &trouble), ST_OK);
-    said((const char *const[]){"event=raft.conflict", "a committed entry conflicts",
-                               "quarantine_dir=quarantine-2", "rejoining", NULL});
+    ck_assert_int_eq(rejoin_try(&config, &failure), ST_OK);
+    expect_logged(
+        (const char *const[]){"event=raft.conflict", "a committed entry conflicts",
+                              "quarantine_dir=quarantine-2", "rejoining", NULL});
     ck_assert(is_rejoining());
     end();
 }
 END_TEST
 
-START_TEST(a_lone_node_refuses_with_the_commands_to_run)
+START_TEST(single_node_refuses_and_logs_the_repair_commands)
 {
     char command[200];
-    make(1);
-    ck_assert_int_eq(rejoin_try(&config, &trouble), ST_DENIED);
+    create_node(1);
+    ck_assert_int_eq(rejoin_try(&config, &failure), ST_DENIED);
     (void)snprintf(command, sizeof command,
                    "run: holdfastctl data check %s, then: holdfastctl data repair %s "
                    "--config /etc/holdfast.conf",
                    config.data_dir, config.data_dir);
-    said((const char *const[]){"event=disk.damaged", "quarantine_dir=none", command,
-                               NULL});
+    expect_logged((const char *const[]){"event=disk.damaged", "quarantine_dir=none",
+                                        command, NULL});
     ck_assert(!is_rejoining());
     end();
 }
 END_TEST
 
-START_TEST(what_the_log_says_of_the_members_goes_before_the_configuration)
+START_TEST(membership_in_the_log_overrides_the_config_file)
 {
-    make(3);
-    trouble.error.members = members(2, 0);
-    ck_assert_int_eq(rejoin_try(&config, &trouble), ST_DENIED);
+    create_node(3);
+    failure.error.members = members(2, 0);
+    ck_assert_int_eq(rejoin_try(&config, &failure), ST_DENIED);
     ck_assert(!is_rejoining());
     end();
 }
@@ -174,22 +178,22 @@ END_TEST
 
 START_TEST(lost_metadata_is_refused_in_any_case)
 {
-    make(3);
-    trouble.error.is_final = true;
-    ck_assert_int_eq(rejoin_try(&config, &trouble), ST_DENIED);
-    said((const char *const[]){"term and vote are lost", "holdfastctl data check",
-                               NULL});
+    create_node(3);
+    failure.error.is_final = true;
+    ck_assert_int_eq(rejoin_try(&config, &failure), ST_DENIED);
+    expect_logged((const char *const[]){"term and vote are lost",
+                                        "holdfastctl data check", NULL});
     ck_assert(!is_rejoining());
     end();
 }
 END_TEST
 
-START_TEST(a_disk_that_is_damaged_again_and_again_ends_it)
+START_TEST(quarantines_per_hour_are_limited)
 {
-    make(3);
+    create_node(3);
     for (int i = 0; i < DISK_QUARANTINES_PER_HOUR; i++)
-        ck_assert_int_eq(rejoin_try(&config, &trouble), ST_OK);
-    ck_assert_int_eq(rejoin_try(&config, &trouble), ST_AGAIN);
+        ck_assert_int_eq(rejoin_try(&config, &failure), ST_OK);
+    ck_assert_int_eq(rejoin_try(&config, &failure), ST_AGAIN);
     end();
 }
 END_TEST
@@ -199,14 +203,14 @@ rejoin_suite(void)
 {
     Suite *s = suite_create("rejoin");
     TCase *t = tcase_create("rejoin");
-    tcase_add_loop_test(t, the_others_must_be_a_majority_without_it, 0,
+    tcase_add_loop_test(t, remaining_voters_must_form_a_quorum, 0,
                         (int)(sizeof CASES / sizeof CASES[0]));
-    tcase_add_test(t, damage_of_one_of_three_is_quarantine_with_one_line);
-    tcase_add_test(t, a_conflict_of_one_of_three_is_too);
-    tcase_add_test(t, a_lone_node_refuses_with_the_commands_to_run);
-    tcase_add_test(t, what_the_log_says_of_the_members_goes_before_the_configuration);
+    tcase_add_test(t, corruption_on_one_of_three_nodes_is_quarantined);
+    tcase_add_test(t, log_conflict_on_one_of_three_nodes_is_quarantined);
+    tcase_add_test(t, single_node_refuses_and_logs_the_repair_commands);
+    tcase_add_test(t, membership_in_the_log_overrides_the_config_file);
     tcase_add_test(t, lost_metadata_is_refused_in_any_case);
-    tcase_add_test(t, a_disk_that_is_damaged_again_and_again_ends_it);
+    tcase_add_test(t, quarantines_per_hour_are_limited);
     suite_add_tcase(s, t);
     return s;
 }

@@ -1,4 +1,4 @@
-// What Go programs do beyond sending and receiving. Over TLS with a login, in the smallest frames.
+// Tests drain, delays, outcomes and flow control with go-amqp. It authenticates over TLS and uses the smallest frames.
 package main
 
 import (
@@ -45,7 +45,7 @@ func times(sender *amqp.Sender, receiver *amqp.Receiver) {
 	expect("soon", must(receiver.Receive(ctx, nil)).Value)
 }
 
-// Its three deliveries are more frames than the session's window has.
+// The three deliveries of this message need more frames than the session window allows.
 func outcomes(sender *amqp.Sender, receiver *amqp.Receiver) {
 	body := bytes.Repeat([]byte("0123456789"), 100000)
 	next := func(count uint32) *amqp.Message {
@@ -60,7 +60,7 @@ func outcomes(sender *amqp.Sender, receiver *amqp.Receiver) {
 	expect(nil, receiver.RejectMessage(ctx, next(2), nil))
 }
 
-// More than a sender's credit, and than a link may hold.
+// Sends more messages than a sender's credit, and more than a link may have in flight.
 func many(sender *amqp.Sender, receiver *amqp.Receiver) {
 	for i := int64(0); i < 3000; i++ {
 		must(sender.SendWithReceipt(ctx, &amqp.Message{Value: i}, nil))

@@ -1,4 +1,5 @@
-// What JMS programs do beyond sending and receiving. Over TLS with a login, through a failover: URL of all nodes.
+// Tests drain, delays, body types, unsupported features and a failover with Qpid JMS. It authenticates over TLS and
+// uses a "failover:" URL that lists all nodes.
 import static java.lang.System.getenv;
 
 import java.util.*;
@@ -66,7 +67,7 @@ class Features {
         for (var body : List.of(bytes, map, new UUID(1, 2))) expect(body, consumer.receiveBody(Object.class, WAIT_MS));
     }
 
-    // As a program does that makes a consumer for each message. More often than max-deliveries.
+    // Creates a new consumer for each message, as some programs do, more often than max-deliveries.
     static void oneByOne(JMSContext jms, Queue queue) {
         for (int i = 0; i < 8; i++) jms.createProducer().send(queue, "m" + i);
         for (int i = 0; i < 8; i++) {
@@ -92,7 +93,8 @@ class Features {
         drain(jms, queue);
     }
 
-    // jms is at the leader, the first of URLS, and comes back through another node. A follower's client stays.
+    // `jms` is connected to the leader, which is the first of URLS, and must reconnect to another node. The client of a
+    // follower must stay connected.
     static void failover(JMSContext jms, Queue queue) throws Exception {
         try (var staying = new JmsConnectionFactory(getenv("KEY"), getenv("SECRET"), getenv("URL")).createContext(JMSContext.CLIENT_ACKNOWLEDGE)) {
             var other = staying.createQueue("queues/staying");

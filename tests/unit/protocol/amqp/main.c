@@ -1,5 +1,5 @@
-/* tests/unit/test-amqp. CK_RUN_SUITE picks one suite. */
-#include "tests/unit/protocol/amqp/talk.h"
+/* Runs the unit tests of src/protocol/amqp. Set CK_RUN_SUITE to run a single suite. */
+#include "tests/unit/protocol/amqp/client.h"
 
 #include <stdlib.h>
 

@@ -1,4 +1,5 @@
-/* Notation: recursive, for what tests write is shallow. */
+/* Encodes and prints the AMQP notation. Recursion is safe because the values in tests
+ * are shallow. */
 #include "tests/unit/protocol/amqp/notation.h"
 
 #include "protocol/amqp/encode.h"
@@ -127,5 +128,5 @@ notation_print(struct slice values, struct bytes *out)
             bytes_put_u8(out, ' ');
     }
     if (values.size > 0)
-        bytes_put_text(out, "..."); /* a part of a message */
+        bytes_put_text(out, "..."); /* The frame contains only part of a message. */
 }

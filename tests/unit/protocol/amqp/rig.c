@@ -1,9 +1,10 @@
-/* Rig: it does for the door what src/net does, in the same order. */
+/* Implements the AMQP fixture. It calls the protocol in the same order as src/net
+ * does. */
 #include "tests/unit/protocol/amqp/rig.h"
 
 #include "base/mem.h"
 #include "broker/operate.h"
-#include "tests/unit/gateway/travel.h"
+#include "tests/unit/gateway/round_trip.h"
 
 #include <assert.h>
 #include <string.h>
@@ -82,13 +83,13 @@ rig_init(struct rig *r, bool needs_login)
 static bool
 pass_to_broker(struct rig *r)
 {
-    struct mail *mail = r->sockets.turn.to_core.first;
+    struct mail *mail = r->sockets.tick.to_core.first;
     bool has_any = mail != NULL;
-    r->sockets.turn.to_core = (struct mail_list){NULL, NULL};
+    r->sockets.tick.to_core = (struct mail_list){NULL, NULL};
     while (mail != NULL) {
         struct rpc_msg *rpc = CONTAINER_OF(mail, struct rpc_msg, mail);
         mail = mail->next;
-        assert(r->is_swept || travels_up(rpc));
+        assert(r->injects_failures || request_round_trips(rpc));
         broker_handle(r->world.b, rpc);
     }
     return has_any;
@@ -97,16 +98,16 @@ pass_to_broker(struct rig *r)
 static bool
 pass_to_protocol(struct rig *r)
 {
-    struct mail_list chain = {NULL, NULL};
+    struct mail_list list = {NULL, NULL};
     struct rpc_msg *rpc;
     bool has_any = false;
-    while ((rpc = world_rpc(&r->world, &chain)) != NULL) {
+    while ((rpc = world_rpc(&r->world, &list)) != NULL) {
         if (rpc->kind <= RPC_REFUSED && rpc_client(rpc->conn) > 0) {
             const struct request *request = CONTAINER_OF(rpc, struct request, rpc);
             stream_count_reply(&r->sockets.stream, request->charged_bytes,
                                request->expected_bytes);
         }
-        sockets_give(&r->sockets, rpc);
+        sockets_deliver(&r->sockets, rpc);
         has_any = true;
     }
     return has_any;
@@ -121,26 +122,26 @@ report_progress(struct rig *r)
             continue;
         struct signal *signal = world_signal(RPC_PROGRESS, login->account.rpc.conn);
         signal->bytes_sent = login->reported_bytes = login->account.bytes_sent;
-        mail_list_add(&r->sockets.turn.to_core, &signal->rpc.mail);
+        mail_list_add(&r->sockets.tick.to_core, &signal->rpc.mail);
     }
 }
 
 bool
-rig_turn(struct rig *r)
+rig_step(struct rig *r)
 {
     struct stream *s = &r->sockets.stream;
-    size_t heard = r->heard.size;
+    size_t received = r->received.size;
     bool has_passed = pass_to_broker(r);
     has_passed = pass_to_protocol(r) || has_passed;
-    if (sockets_take(&r->sockets, slice_of(NULL, 0)) &&
-        (s->due_ms <= s->tick->now_ms || (s->wants_output_space && !r->is_deaf))) {
+    if (sockets_feed(&r->sockets, slice_of(NULL, 0)) &&
+        (s->due_ms <= s->tick->now_ms || (s->wants_output_space && !r->is_stalled))) {
         r->sockets.protocol->tick(s);
         assert(s->due_ms > s->tick->now_ms || s->ending != ENDING_NONE);
     }
-    if (!r->is_deaf)
-        sockets_read(&r->sockets, &r->heard);
+    if (!r->is_stalled)
+        sockets_read(&r->sockets, &r->received);
     report_progress(r);
-    return has_passed || r->heard.size > heard || s->tick->to_core.first != NULL;
+    return has_passed || r->received.size > received || s->tick->to_core.first != NULL;
 }
 
 void
@@ -149,13 +150,13 @@ rig_run(struct rig *r)
     do {
         world_tick(&r->world, 0);
         world_commit(&r->world);
-    } while (rig_turn(r));
+    } while (rig_step(r));
 }
 
 void
 rig_wait(struct rig *r, uint64_t ms)
 {
-    r->sockets.turn.now_ms += ms;
+    r->sockets.tick.now_ms += ms;
     world_tick(&r->world, ms);
 }
 
@@ -167,7 +168,7 @@ rig_frame(struct rig *r, uint8_t type, uint16_t channel, struct slice body)
     bytes_put_u8(rest, 2);
     bytes_put_u8(rest, type);
     bytes_put_u16be(rest, channel);
-    (void)sockets_take(&r->sockets, body);
+    (void)sockets_feed(&r->sockets, body);
 }
 
 void
@@ -202,5 +203,5 @@ rig_fini(struct rig *r)
     sockets_close(&r->sockets);
     world_fini(&r->world);
     access_keys_put(r->keys);
-    bytes_fini(&r->heard);
+    bytes_fini(&r->received);
 }

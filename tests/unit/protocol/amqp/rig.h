@@ -1,5 +1,5 @@
-/* Rig: one AMQP connection without a socket, and a real broker with the queue "demo"
- * behind it. For unit tests and the fuzz target. */
+/* A fixture for unit tests and the fuzz target. It connects one AMQP connection,
+ * without a socket, to a real broker that has the queue "demo". */
 #ifndef HF_TESTS_UNIT_PROTOCOL_AMQP_RIG_H
 #define HF_TESTS_UNIT_PROTOCOL_AMQP_RIG_H
 
@@ -15,28 +15,42 @@ struct rig {
     struct list logins;
     struct world world;
     struct access_keys *keys;
-    struct bytes heard; /* what the client was sent; the test clears it */
-    bool is_deaf;       /* the client reads nothing */
-    bool is_swept;      /* allocations fail, and those of travels_up() must not count */
+    /* The bytes that the client has received. The test clears this buffer. */
+    struct bytes received;
+    bool is_stalled; /* The client does not read. */
+    /* The test injects allocation failures, so the fixture skips its serialization
+     * check, which allocates. */
+    bool injects_failures;
 };
 
-/* There is one access key: "id", with the secret "secret", for all queues. */
+/* Initializes the fixture with the access key "id", which has the secret "secret" and
+ * may use all queues. */
 void rig_init(struct rig *r, bool needs_login);
-/* The connection breaks, and the broker hears of it. */
+
+/* Breaks the connection and notifies the broker. */
 void rig_disconnect(struct rig *r);
+
+/* Disconnects, asserts that no request or consumer remains, and frees the fixture. */
 void rig_fini(struct rig *r);
-/* The key is another now. old: the secret before, which is good for a minute, or "". */
+
+/* Replaces the access key's secret and rules. old is the previous secret, which stays
+ * valid for a minute, or "". */
 void rig_set_key(struct rig *r, const char *secret, const char *old, const char *rules);
 
-/* The client sends a frame with this body. */
+/* Sends a frame with this body from the client. */
 void rig_frame(struct rig *r, uint8_t type, uint16_t channel, struct slice body);
-/* One turn of the broker and of the connection. Nothing is committed. False: nothing
- * happened. */
-bool rig_turn(struct rig *r);
-/* Turns and commits until nothing happens. */
+
+/* Runs one iteration of the broker and the connection without committing, and returns
+ * false if both were idle. */
+bool rig_step(struct rig *r);
+
+/* Runs iterations and commits until the broker and the connection are idle. */
 void rig_run(struct rig *r);
+
+/* Advances the simulated clock by ms. */
 void rig_wait(struct rig *r, uint64_t ms);
-/* Into "demo", as by another door. */
+
+/* Publishes a message to "demo" as another protocol would. */
 void rig_publish(struct rig *r,
                  struct message_fields fields,
                  const struct publish_parts *parts);

@@ -1,5 +1,6 @@
-/* Tests of a connection: headers, logins, attaching, time, and clients that break rules. */
-#include "tests/unit/protocol/amqp/talk.h"
+/* Tests AMQP connections against a real broker: protocol headers, authentication,
+ * attaching links, timeouts and protocol violations. */
+#include "tests/unit/protocol/amqp/client.h"
 
 #include "base/mem.h"
 
@@ -7,14 +8,15 @@
 
 #define SENDER   "ATTACH('s' 0 no _ _ _ TARGET('queues/demo'))"
 #define RECEIVER "ATTACH('r' 1 yes _ _ SOURCE('queues/demo'))"
-#define PLAIN    "SASL_INIT(#PLAIN# [a00a00696400736563726574])" /* id, secret */
+/* The credentials "id" and "secret". */
+#define PLAIN    "SASL_INIT(#PLAIN# [a00a00696400736563726574])"
 
 static void
 reconnect(bool needs_login, uint8_t header)
 {
     rig_fini(&rig);
     rig_init(&rig, needs_login);
-    say_header(header);
+    send_header(header);
 }
 
 static bool
@@ -23,7 +25,7 @@ has_ended(void)
     return rig.sockets.stream.ending != ENDING_NONE;
 }
 
-START_TEST(a_header_that_is_not_taken_is_answered_with_the_right_one)
+START_TEST(unsupported_header_gets_the_supported_header)
 {
     reconnect(true, 0);
     EXPECT("AMQP3");
@@ -40,8 +42,10 @@ static const struct {
     bool is_valid;
 } logins[] = {
     {PLAIN, "", true},
-    {"SASL_INIT(#PLAIN# [a00c696400696400736563726574])", "", true},  /* as itself */
-    {"SASL_INIT(#PLAIN# [a00c787800696400736563726574])", "", false}, /* as another */
+    /* The authorization identity is the key's own id. */
+    {"SASL_INIT(#PLAIN# [a00c696400696400736563726574])", "", true},
+    /* The authorization identity is a different id. */
+    {"SASL_INIT(#PLAIN# [a00c787800696400736563726574])", "", false},
     {"SASL_INIT(#PLAIN# [a009006964007365637265])", "", false},
     {"SASL_INIT(#PLAIN# [a00400696400])", "id", false},
     {"SASL_INIT(#PLAIN# <id>)", "", false},
@@ -57,44 +61,45 @@ START_TEST(only_a_secret_or_a_certificate_logs_in)
 {
     reconnect(true, 3);
     rig.sockets.peer_name = slice_from_text(logins[_i].certificate);
-    say("%s", logins[_i].init);
+    send_frames("%s", logins[_i].init);
     EXPECT(logins[_i].is_valid ? "*; *; SASL_OUTCOME(0)" : "*; *; SASL_OUTCOME(1)");
     ck_assert(has_ended() != logins[_i].is_valid);
     ck_assert((rig.sockets.stream.close_detail == NULL) == logins[_i].is_valid);
 }
 END_TEST
 
-START_TEST(D6_a_receiver_of_dead_letters_ends_with_the_right_manage)
+START_TEST(D6_dead_letter_receiver_is_detached_without_manage_permission)
 {
     reconnect(true, 3);
     create_news_and_cms();
     rig_set_key(&rig, "secret", "", "*:consume cms:manage");
-    say(PLAIN);
-    say_header(0);
-    hear();
-    say("OPEN('c'); BEGIN(_ 0 9 9); ATTACH('r' 1 yes _ _ SOURCE('queues/cms.dlq'))");
+    send_frames(PLAIN);
+    send_header(0);
+    receive_frames();
+    send_frames(
+        "OPEN('c'); BEGIN(_ 0 9 9); ATTACH('r' 1 yes _ _ SOURCE('queues/cms.dlq'))");
     EXPECT("OPEN(*); BEGIN(*); ATTACH(*)");
     rig_set_key(&rig, "secret", "", "*:consume cms:inspect");
-    say("ATTACH('q' 2 yes _ _ SOURCE('queues/cms.dlq'))");
+    send_frames("ATTACH('q' 2 yes _ _ SOURCE('queues/cms.dlq'))");
     EXPECT("DETACH(1 yes amqp:unauth*); ATTACH(*); DETACH(2 yes amqp:unauth*)");
 }
 END_TEST
 
-START_TEST(a_connection_may_do_what_its_key_may_do_now)
+START_TEST(access_key_changes_apply_to_open_connections)
 {
     reconnect(true, 3);
-    say(PLAIN);
-    say_header(0);
-    say("OPEN('c'); BEGIN(_ 0 9 9); " SENDER "; " RECEIVER);
-    hear();
+    send_frames(PLAIN);
+    send_header(0);
+    send_frames("OPEN('c'); BEGIN(_ 0 9 9); " SENDER "; " RECEIVER);
+    receive_frames();
     rig_set_key(&rig, "new", "secret", "de*:publish");
-    say("ATTACH('t' 2 no _ _ _ TARGET('queues/other'))");
+    send_frames("ATTACH('t' 2 no _ _ _ TARGET('queues/other'))");
     EXPECT("DETACH(1 yes amqp:unauthorized-access); ATTACH(*); DETACH(2 yes "
            "amqp:unauth*)");
-    say("TRANSFER(0 0) DATA<a>");
+    send_frames("TRANSFER(0 0) DATA<a>");
     EXPECT("DISPOSITION(* ACCEPTED())");
     rig_wait(&rig, 60000);
-    say("TRANSFER(0 1) DATA<b>");
+    send_frames("TRANSFER(0 1) DATA<b>");
     EXPECT("CLOSE(amqp:unauthorized-access)");
     ck_assert_uint_eq(demo()->counts.messages, 1);
 }
@@ -113,19 +118,19 @@ static const char *const refusals[][2] = {
     {"yes _ _ SOURCE('queues/demo' _ _ _ _ _ _ {#a# 'b'})", "*not-implemented*"},
 };
 
-START_TEST(a_refused_link_is_answered_and_detached_and_its_handle_is_free_again)
+START_TEST(refused_link_is_detached_and_its_handle_is_reusable)
 {
-    say("ATTACH('x' 0 %s); FLOW(0 9 0 9 0 0 5)", refusals[_i][0]);
-    const char *reply = hear();
-    ck_assert_msg(fits("ATTACH('x' 0 * 0 0 _ _ *); DETACH(0 yes *)", reply) &&
-                      fits(refusals[_i][1], strchr(reply, ';') + 1),
+    send_frames("ATTACH('x' 0 %s); FLOW(0 9 0 9 0 0 5)", refusals[_i][0]);
+    const char *reply = receive_frames();
+    ck_assert_msg(frames_match("ATTACH('x' 0 * 0 0 _ _ *); DETACH(0 yes *)", reply) &&
+                      frames_match(refusals[_i][1], strchr(reply, ';') + 1),
                   "%s", reply);
-    say("DETACH(0 yes); " SENDER);
+    send_frames("DETACH(0 yes); " SENDER);
     EXPECT("ATTACH('s' 0 yes 0 0 _ TARGET('queues/demo') _ _ _ 1048576); FLOW(*)");
 }
 END_TEST
 
-static const char *const breaches[][2] = {
+static const char *const violations[][2] = {
     {"OPEN('again')", "CLOSE(amqp:illegal-state)"},
     {"BEGIN(_ 0 1 1)", "CLOSE(amqp:illegal-state)"},
     {"END(); END()", "END(); CLOSE(amqp:illegal-state)"},
@@ -142,38 +147,39 @@ static const char *const breaches[][2] = {
     {RECEIVER "; TRANSFER(1 0)", "CLOSE(amqp:not-allowed)"},
 };
 
-START_TEST(who_breaks_the_rules_is_told_which)
+START_TEST(protocol_violation_closes_with_the_matching_error)
 {
-    say("%s", breaches[_i][0]);
-    EXPECT(breaches[_i][1]);
+    send_frames("%s", violations[_i][0]);
+    EXPECT(violations[_i][1]);
     ck_assert(has_ended());
 }
 END_TEST
 
-START_TEST(a_whole_connection_may_come_at_once)
+START_TEST(frames_from_attach_to_close_can_be_pipelined)
 {
-    say(RECEIVER "; FLOW(0 9 0 9 1 0 5 _ _ yes); DETACH(1 yes); END(); CLOSE()");
+    send_frames(RECEIVER
+                "; FLOW(0 9 0 9 1 0 5 _ _ yes); DETACH(1 yes); END(); CLOSE()");
     EXPECT("ATTACH('r' *); FLOW(* 1 0 5 _ no); DETACH(1 yes _); END(); CLOSE(_)");
 }
 END_TEST
 
 START_TEST(descriptors_may_be_symbols)
 {
-    say("[00] #amqp:end:list# ()");
+    send_frames("[00] #amqp:end:list# ()");
     EXPECT("END()");
 }
 END_TEST
 
-START_TEST(silence_is_broken_in_time_and_ends_a_connection)
+START_TEST(heartbeats_are_sent_and_idle_connection_times_out)
 {
     reconnect(false, 0);
-    say("OPEN('c' _ _ _ 1000)");
-    hear();
+    send_frames("OPEN('c' _ _ _ 1000)");
+    receive_frames();
     rig_wait(&rig, 499);
     EXPECT("");
     rig_wait(&rig, 1);
     EXPECT("EMPTY");
-    say(" ");
+    send_frames(" ");
     rig_wait(&rig, 2 * RIG_IDLE_MS - 1);
     EXPECT("EMPTY");
     rig_wait(&rig, 1);
@@ -181,35 +187,37 @@ START_TEST(silence_is_broken_in_time_and_ends_a_connection)
 }
 END_TEST
 
-START_TEST(no_frame_is_longer_than_the_client_takes)
+START_TEST(frames_respect_the_client_max_frame_size)
 {
     reconnect(false, 0);
-    say("OPEN('c' _ 512); BEGIN(_ 0 9 9); " SENDER ";" RECEIVER);
-    hear();
-    say("TRANSFER(0 0) HEADER(yes 9 100000) DATA*2000*; FLOW(0 9 0 9 1 0 1)");
+    send_frames("OPEN('c' _ 512); BEGIN(_ 0 9 9); " SENDER ";" RECEIVER);
+    receive_frames();
+    send_frames("TRANSFER(0 0) HEADER(yes 9 100000) DATA*2000*; FLOW(0 9 0 9 1 0 1)");
     rig_run(&rig);
-    ck_assert_uint_gt(rig.heard.size, 2000);
-    for (size_t at = 0, size; at < rig.heard.size; at += size)
-        ck_assert_uint_le(size = __builtin_bswap32(get_u32(rig.heard.data + at)), 512);
-    hear();
-    say("ATTACH('%0500d' 2 no)", 0);
+    ck_assert_uint_gt(rig.received.size, 2000);
+    for (size_t at = 0, size; at < rig.received.size; at += size)
+        ck_assert_uint_le(size = __builtin_bswap32(get_u32(rig.received.data + at)),
+                          512);
+    receive_frames();
+    send_frames("ATTACH('%0500d' 2 no)", 0);
     EXPECT("CLOSE(amqp:frame-size-too-small)");
 }
 END_TEST
 
-/* rig_fini() says that all was answered and given back. */
-START_TEST(without_memory_a_connection_ends_and_nothing_stays_held)
+/* rig_fini() asserts that every request got a reply and that no consumer remains. */
+START_TEST(allocation_failure_leaves_nothing_in_flight)
 {
     for (uint64_t nth = 1, calls = 1; nth <= calls + 1; nth++) {
         reconnect(false, 0);
         rig_publish(&rig, message_fields_default(), &(struct publish_parts){0});
-        say("OPEN('c')");
-        rig.is_swept = true;
+        send_frames("OPEN('c')");
+        rig.injects_failures = true;
         mem_fail_at(nth);
-        say("BEGIN(_ 0 9 9); " SENDER ";" RECEIVER "; FLOW(0 9 0 9 1 0 5)");
-        hear();
-        say("TRANSFER(0 0) DATA<a>; DISPOSITION(yes 0 _ no REJECTED(ERROR(#a#)))");
-        hear();
+        send_frames("BEGIN(_ 0 9 9); " SENDER ";" RECEIVER "; FLOW(0 9 0 9 1 0 5)");
+        receive_frames();
+        send_frames(
+            "TRANSFER(0 0) DATA<a>; DISPOSITION(yes 0 _ no REJECTED(ERROR(#a#)))");
+        receive_frames();
         calls = mem_fail_at(0);
     }
 }
@@ -220,22 +228,21 @@ suite_connection(void)
 {
     Suite *suite = suite_create("connection");
     TCase *tc = tcase_create("connection");
-    tcase_add_checked_fixture(tc, talk_begin, talk_end);
-    tcase_add_test(tc, a_header_that_is_not_taken_is_answered_with_the_right_one);
+    tcase_add_checked_fixture(tc, client_setup, client_teardown);
+    tcase_add_test(tc, unsupported_header_gets_the_supported_header);
     tcase_add_loop_test(tc, only_a_secret_or_a_certificate_logs_in, 0,
                         sizeof logins / sizeof logins[0]);
-    tcase_add_test(tc, D6_a_receiver_of_dead_letters_ends_with_the_right_manage);
-    tcase_add_test(tc, a_connection_may_do_what_its_key_may_do_now);
-    tcase_add_loop_test(
-        tc, a_refused_link_is_answered_and_detached_and_its_handle_is_free_again, 0,
-        sizeof refusals / sizeof refusals[0]);
-    tcase_add_loop_test(tc, who_breaks_the_rules_is_told_which, 0,
-                        sizeof breaches / sizeof breaches[0]);
-    tcase_add_test(tc, a_whole_connection_may_come_at_once);
+    tcase_add_test(tc, D6_dead_letter_receiver_is_detached_without_manage_permission);
+    tcase_add_test(tc, access_key_changes_apply_to_open_connections);
+    tcase_add_loop_test(tc, refused_link_is_detached_and_its_handle_is_reusable, 0,
+                        sizeof refusals / sizeof refusals[0]);
+    tcase_add_loop_test(tc, protocol_violation_closes_with_the_matching_error, 0,
+                        sizeof violations / sizeof violations[0]);
+    tcase_add_test(tc, frames_from_attach_to_close_can_be_pipelined);
     tcase_add_test(tc, descriptors_may_be_symbols);
-    tcase_add_test(tc, silence_is_broken_in_time_and_ends_a_connection);
-    tcase_add_test(tc, no_frame_is_longer_than_the_client_takes);
-    tcase_add_test(tc, without_memory_a_connection_ends_and_nothing_stays_held);
+    tcase_add_test(tc, heartbeats_are_sent_and_idle_connection_times_out);
+    tcase_add_test(tc, frames_respect_the_client_max_frame_size);
+    tcase_add_test(tc, allocation_failure_leaves_nothing_in_flight);
     suite_add_tcase(suite, tc);
     return suite;
 }

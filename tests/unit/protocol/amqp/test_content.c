@@ -1,11 +1,14 @@
-/* Tests of protocol/content: AMQP's values, and its messages as other doors get them. */
+/* Tests the decoding of AMQP values, and the conversion of AMQP messages for other
+ * protocols (protocol/content). */
 #include "protocol/content/content.h"
 
 #include "protocol/content/amqp_value.h"
+#include "tests/unit/protocol/amqp/client.h"
 #include "tests/unit/protocol/amqp/notation.h"
-#include "tests/unit/protocol/amqp/talk.h"
 
-/* The type and the body, then the attributes as name, T, N or B for the type, value. */
+/* Pairs of an AMQP message and its expected conversion. The conversion lists the body
+ * type, the body and the attributes. An attribute is written as its name, a type letter
+ * (T, N or B) and its value. */
 static const char *const messages[][2] = {
     {"HEADER()", "1 "},
     {"VALUE[40]", "1 "},
@@ -54,22 +57,22 @@ START_TEST(every_body_and_property_has_a_form_for_other_protocols)
 }
 END_TEST
 
-START_TEST(no_part_of_a_value_is_one)
+START_TEST(truncated_value_is_refused)
 {
     struct bytes b = {0};
     struct amqp_value v;
     notation_encode("OPEN('a' {#b# 4294967296})", &b);
     for (size_t size = 0; size <= b.size; size++) {
-        struct blob *lq = blob_copy(slice_of(b.data, size));
-        struct slice rest = blob_slice(lq);
+        struct blob *prefix = blob_copy(slice_of(b.data, size));
+        struct slice rest = blob_slice(prefix);
         ck_assert(amqp_read(&rest, &v) == (size == b.size));
-        blob_put(lq);
+        blob_put(prefix);
     }
     bytes_fini(&b);
 }
 END_TEST
 
-START_TEST(a_million_descriptors_need_no_stack)
+START_TEST(a_million_nested_descriptors_do_not_overflow_the_stack)
 {
     struct bytes b = {0};
     struct amqp_value v;
@@ -89,8 +92,8 @@ suite_content(void)
     TCase *tc = tcase_create("content");
     tcase_add_loop_test(tc, every_body_and_property_has_a_form_for_other_protocols, 0,
                         sizeof messages / sizeof messages[0]);
-    tcase_add_test(tc, no_part_of_a_value_is_one);
-    tcase_add_test(tc, a_million_descriptors_need_no_stack);
+    tcase_add_test(tc, truncated_value_is_refused);
+    tcase_add_test(tc, a_million_nested_descriptors_do_not_overflow_the_stack);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,5 +1,6 @@
-/* Tests of links on which the client sends. */
-#include "tests/unit/protocol/amqp/talk.h"
+/* Tests AMQP links on which the client sends, against a real broker: outcomes, credit
+ * and multi-frame transfers. */
+#include "tests/unit/protocol/amqp/client.h"
 
 #include "queue/waiting.h"
 
@@ -8,22 +9,23 @@
 static void
 attach(unsigned handle)
 {
-    say("ATTACH('s' %u no _ _ _ TARGET('queues/demo'))", handle);
+    send_frames("ATTACH('s' %u no _ _ _ TARGET('queues/demo'))", handle);
     EXPECT("ATTACH(*); FLOW(* 0 1024 _ no)");
 }
 
 static void
 setup(void)
 {
-    talk_begin();
+    client_setup();
     attach(0);
 }
 
 START_TEST(messages_are_accepted_when_committed_and_before_the_detach)
 {
-    say("TRANSFER(0 0) DATA<a>; TRANSFER(0 1) DATA<b>; TRANSFER(0 2 _ _ yes) DATA<c>;"
+    send_frames(
+        "TRANSFER(0 0) DATA<a>; TRANSFER(0 1) DATA<b>; TRANSFER(0 2 _ _ yes) DATA<c>;"
         "TRANSFER(0 3) DATA<d>; DETACH(0 no)");
-    EXPECT_OF(heard_so_far(), "");
+    EXPECT_OF(received_so_far(), "");
     EXPECT(
         "DISPOSITION(yes 0 1 yes ACCEPTED()); DISPOSITION(yes 3 3 *); DETACH(0 no _)");
     ck_assert_uint_eq(demo()->counts.messages, 4);
@@ -32,7 +34,8 @@ END_TEST
 
 START_TEST(the_queue_acts_on_header_annotations_and_group)
 {
-    say("TRANSFER(0 0) HEADER(yes 9 5000) MESSAGE_ANNOTATIONS{#x-opt-delivery-delay# "
+    send_frames(
+        "TRANSFER(0 0) HEADER(yes 9 5000) MESSAGE_ANNOTATIONS{#x-opt-delivery-delay# "
         "1500 "
         "#x-opt-dedup-id# 'once'} PROPERTIES(_ _ _ _ _ _ _ _ _ _ 'group');"
         "TRANSFER(0 1) MESSAGE_ANNOTATIONS{#x-opt-dedup-id# 'once'};"
@@ -66,29 +69,31 @@ static const char *const wrong[][2] = {
      "*invalid-field))"},
 };
 
-START_TEST(a_wrong_message_is_rejected_and_the_link_goes_on)
+START_TEST(invalid_message_is_rejected_and_the_link_stays_attached)
 {
-    say("TRANSFER(0 0) %s", wrong[_i][0]);
+    send_frames("TRANSFER(0 0) %s", wrong[_i][0]);
     EXPECT(wrong[_i][1]);
-    say("TRANSFER(0 1) VALUE'good'");
+    send_frames("TRANSFER(0 1) VALUE'good'");
     EXPECT("DISPOSITION(yes 1 1 yes ACCEPTED())");
     ck_assert_uint_eq(demo()->counts.messages, 1);
 }
 END_TEST
 
-START_TEST(a_link_that_fails_first_tells_what_was_stored)
+START_TEST(failing_link_reports_outcomes_before_it_detaches)
 {
-    say("TRANSFER(0 0) DATA<a>; TRANSFER(0 1) SEQUENCE(1); TRANSFER(0 2) DATA<c>");
+    send_frames(
+        "TRANSFER(0 0) DATA<a>; TRANSFER(0 1) SEQUENCE(1); TRANSFER(0 2) DATA<c>");
     EXPECT("DISPOSITION(yes 1 1 yes REJECTED(*)); DISPOSITION(yes 0 0 yes ACCEPTED()); "
            "DETACH(0 yes amqp:not-implemented)");
     ck_assert_uint_eq(demo()->counts.messages, 1);
 }
 END_TEST
 
-START_TEST(parts_of_two_links_may_alternate_and_one_may_be_aborted)
+START_TEST(transfers_of_two_links_can_interleave_and_be_aborted)
 {
     attach(1);
-    say("TRANSFER(0 0 _ _ _ yes) [005375a002]; TRANSFER(1 1 _ _ _ yes) DATA<x>;"
+    send_frames(
+        "TRANSFER(0 0 _ _ _ yes) [005375a002]; TRANSFER(1 1 _ _ _ yes) DATA<x>;"
         "TRANSFER(0 _ _ _ _ yes) [61]; TRANSFER(1 _ _ _ _ _ _ _ _ yes); TRANSFER(0) "
         "[62]");
     EXPECT("DISPOSITION(yes 0 0 yes ACCEPTED())");
@@ -102,10 +107,10 @@ static void
 begin_long(unsigned handle, unsigned frames)
 {
     for (; frames > 0; frames--)
-        say("TRANSFER(%u %u _ _ _ yes) DATA*65000*", handle, handle);
+        send_frames("TRANSFER(%u %u _ _ _ yes) DATA*65000*", handle, handle);
 }
 
-START_TEST(unfinished_messages_are_bounded_and_the_sockets_know_of_them)
+START_TEST(incomplete_messages_are_bounded_and_accounted)
 {
     begin_long(0, 17);
     EXPECT("DISPOSITION(*); DETACH(0 yes amqp:link:message-size-exceeded)");
@@ -123,35 +128,36 @@ START_TEST(credit_comes_back_with_outcomes_and_is_enforced)
 {
     unsigned id = 0;
     while (id < 600)
-        say("TRANSFER(0 %u _ _ yes)", id++);
-    EXPECT_OF(heard_so_far(), "");
+        send_frames("TRANSFER(0 %u _ _ yes)", id++);
+    EXPECT_OF(received_so_far(), "");
     EXPECT("FLOW(600 * 0 600 936 _ no)");
     while (id <= 600 + 936)
-        say("TRANSFER(0 %u _ _ yes)", id++);
+        send_frames("TRANSFER(0 %u _ _ yes)", id++);
     EXPECT("DETACH(0 yes amqp:link:transfer-limit-exceeded)");
     ck_assert_uint_eq(demo()->counts.messages, 600 + 936);
 }
 END_TEST
 
-START_TEST(a_full_queue_rejects_and_one_that_is_deleted_detaches)
+START_TEST(full_queue_rejects_and_deleted_queue_detaches)
 {
     const struct record_settings_set one = {1, {{SETTING_MAX_MESSAGES, 1}}};
     uint64_t batch;
     ck_assert(broker_set_settings(rig.world.b, slice_from_text("demo"), &one, &batch) ==
               ST_OK);
-    say("TRANSFER(0 0); TRANSFER(0 1)");
+    send_frames("TRANSFER(0 0); TRANSFER(0 1)");
     EXPECT("*ACCEPTED()); DISPOSITION(yes 1 1 yes "
            "REJECTED(amqp:resource-limit-exceeded))");
     ck_assert(broker_delete_queue(rig.world.b, slice_from_text("demo"), &batch) ==
               ST_OK);
-    say("TRANSFER(0 2)");
+    send_frames("TRANSFER(0 2)");
     EXPECT("*REJECTED(amqp:not-found)); DETACH(0 yes amqp:link:detach-forced)");
 }
 END_TEST
 
-START_TEST(what_is_resumed_is_stored_if_it_brings_its_message)
+START_TEST(resumed_transfer_is_stored_only_if_it_has_a_payload)
 {
-    say("TRANSFER(0 0 <a> _ _ _ _ _ yes); TRANSFER(0 1 <b> _ _ _ _ _ yes) DATA<b>");
+    send_frames(
+        "TRANSFER(0 0 <a> _ _ _ _ _ yes); TRANSFER(0 1 <b> _ _ _ _ _ yes) DATA<b>");
     EXPECT("DISPOSITION(yes 0 0 yes RELEASED()); DISPOSITION(yes 1 1 yes ACCEPTED())");
 }
 END_TEST
@@ -161,17 +167,17 @@ suite_producer(void)
 {
     Suite *suite = suite_create("producer");
     TCase *tc = tcase_create("producer");
-    tcase_add_checked_fixture(tc, setup, talk_end);
+    tcase_add_checked_fixture(tc, setup, client_teardown);
     tcase_add_test(tc, messages_are_accepted_when_committed_and_before_the_detach);
     tcase_add_test(tc, the_queue_acts_on_header_annotations_and_group);
-    tcase_add_loop_test(tc, a_wrong_message_is_rejected_and_the_link_goes_on, 0,
+    tcase_add_loop_test(tc, invalid_message_is_rejected_and_the_link_stays_attached, 0,
                         sizeof wrong / sizeof wrong[0]);
-    tcase_add_test(tc, a_link_that_fails_first_tells_what_was_stored);
-    tcase_add_test(tc, parts_of_two_links_may_alternate_and_one_may_be_aborted);
-    tcase_add_test(tc, unfinished_messages_are_bounded_and_the_sockets_know_of_them);
+    tcase_add_test(tc, failing_link_reports_outcomes_before_it_detaches);
+    tcase_add_test(tc, transfers_of_two_links_can_interleave_and_be_aborted);
+    tcase_add_test(tc, incomplete_messages_are_bounded_and_accounted);
     tcase_add_test(tc, credit_comes_back_with_outcomes_and_is_enforced);
-    tcase_add_test(tc, a_full_queue_rejects_and_one_that_is_deleted_detaches);
-    tcase_add_test(tc, what_is_resumed_is_stored_if_it_brings_its_message);
+    tcase_add_test(tc, full_queue_rejects_and_deleted_queue_detaches);
+    tcase_add_test(tc, resumed_transfer_is_stored_only_if_it_has_a_payload);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,5 +1,5 @@
-/* Tests of protocol/amqp with the topic "news" and its subscription "cms". */
-#include "tests/unit/protocol/amqp/talk.h"
+/* Tests AMQP links to the topic "news" and from its subscription "cms". */
+#include "tests/unit/protocol/amqp/client.h"
 
 #include <stdio.h>
 
@@ -10,35 +10,37 @@
 static void
 begin(void)
 {
-    talk_begin();
+    client_setup();
     create_news_and_cms();
-    say("ATTACH('in' 0 no _ _ SOURCE() TARGET('topics/news') _ _ 0);"
-        "ATTACH('out' 1 yes _ _ SOURCE('queues/cms') TARGET());"
-        "FLOW(0 1000 0 1000 1 0 10)");
-    (void)hear();
+    send_frames("ATTACH('in' 0 no _ _ SOURCE() TARGET('topics/news') _ _ 0);"
+                "ATTACH('out' 1 yes _ _ SOURCE('queues/cms') TARGET());"
+                "FLOW(0 1000 0 1000 1 0 10)");
+    (void)receive_frames();
 }
 
-#define FACTS(labels, own)                                                             \
+#define SYSTEM_ATTRIBUTES(labels, own)                                                 \
     "MESSAGE_ANNOTATIONS{#x-opt-sequence-number# *" labels                             \
     " #x-opt-enqueued-time# *" own "}"
 
-/* What is sent, and what arrives behind the header. */
+/* Pairs of a sent message and the sections that the receiver gets after the header. */
 static const char *const messages[][2] = {
-    {"HEADER()", FACTS("", "")},
-    {"VALUE[40]", FACTS("", "") " VALUE*"},
-    {"PROPERTIES(_ _ _ 'a')", FACTS("#x-opt-kind# 'a'", "") " PROPERTIES(_ _ _ 'a')"},
+    {"HEADER()", SYSTEM_ATTRIBUTES("", "")},
+    {"VALUE[40]", SYSTEM_ATTRIBUTES("", "") " VALUE*"},
+    {"PROPERTIES(_ _ _ 'a')",
+     SYSTEM_ATTRIBUTES("#x-opt-kind# 'a'", "") " PROPERTIES(_ _ _ 'a')"},
     {"PROPERTIES(_ _ _ 'a b') APPLICATION_PROPERTIES{'topic' #p# 'kind' 'k'}",
-     FACTS("#x-opt-kind# 'k' #x-opt-topic# 'p'", "") " PROPERTIES(*) APPLICATION*"},
+     SYSTEM_ATTRIBUTES("#x-opt-kind# 'k' #x-opt-topic# 'p'",
+                       "") " PROPERTIES(*) APPLICATION*"},
     {"DATA<a> MESSAGE_ANNOTATIONS{#own# 1 #x-opt-replayed# yes} DELIVERY_ANNOTATIONS{}",
-     "DELIVERY_ANNOTATIONS{} " FACTS("", " #own# 1") " DATA<a>"},
+     "DELIVERY_ANNOTATIONS{} " SYSTEM_ATTRIBUTES("", " #own# 1") " DATA<a>"},
 };
 
-START_TEST(a_message_gets_the_facts_and_keeps_all_else)
+START_TEST(message_gains_system_attributes_and_keeps_its_sections)
 {
     char pattern[512];
     (void)snprintf(pattern, sizeof pattern, "TRANSFER(1 *) HEADER(*) %s",
                    messages[_i][1]);
-    say("TRANSFER(0 0 _ _ yes) %s", messages[_i][0]);
+    send_frames("TRANSFER(0 0 _ _ yes) %s", messages[_i][0]);
     EXPECT(pattern);
 }
 END_TEST
@@ -56,7 +58,7 @@ static const char *const refusals[][2] = {
 START_TEST(wrong_addresses_and_labels_are_refused_and_create_nothing)
 {
     uint64_t queue_count = rig.world.state->queue_count;
-    say("%s", refusals[_i][0]);
+    send_frames("%s", refusals[_i][0]);
     EXPECT(refusals[_i][1]);
     ck_assert_uint_eq(rig.world.state->queue_count, queue_count);
 }
@@ -67,8 +69,8 @@ suite_topics(void)
 {
     Suite *suite = suite_create("topics");
     TCase *tc = tcase_create("topics");
-    tcase_add_checked_fixture(tc, begin, talk_end);
-    tcase_add_loop_test(tc, a_message_gets_the_facts_and_keeps_all_else, 0,
+    tcase_add_checked_fixture(tc, begin, client_teardown);
+    tcase_add_loop_test(tc, message_gains_system_attributes_and_keeps_its_sections, 0,
                         sizeof messages / sizeof messages[0]);
     tcase_add_loop_test(tc, wrong_addresses_and_labels_are_refused_and_create_nothing,
                         0, sizeof refusals / sizeof refusals[0]);

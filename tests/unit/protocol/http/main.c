@@ -1,4 +1,4 @@
-/* tests/unit/test-http: the unit tests of src/protocol/http. */
+/* Runs the unit tests of src/protocol/http. */
 #include "tests/unit/protocol/http/suites.h"
 
 #include <stdlib.h>

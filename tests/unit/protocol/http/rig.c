@@ -1,7 +1,8 @@
+/* Implements the HTTP fixture and its fake handler. */
 #include "tests/unit/protocol/http/rig.h"
 
 static bool
-has_begin(struct slice s, const char *text)
+has_prefix(struct slice s, const char *text)
 {
     size_t size = strlen(text);
     return s.size >= size && memcmp(s.data, text, size) == 0;
@@ -10,22 +11,22 @@ has_begin(struct slice s, const char *text)
 static bool
 is_for(const struct http_request *r)
 {
-    return !has_begin(r->path, "/none");
+    return !has_prefix(r->path, "/none");
 }
 
 static struct api_request *
-ask(struct http_exchange *x)
+build_request(struct http_exchange *x)
 {
     const struct http_request *r = x->request;
     ck_assert_ptr_nonnull(x->state);
-    if (has_begin(r->path, "/call")) {
+    if (has_prefix(r->path, "/call")) {
         bytes_put_slice(&x->saved_state, r->body);
-        bool is_peek = has_begin(r->path, "/call/peek");
+        bool is_peek = has_prefix(r->path, "/call/peek");
         return api_request_new(is_peek ? API_PEEK : API_DELETE, x->conn,
                                slice_of("q", 1), 1);
     }
     x->response.status = 200;
-    bytes_put_text(&x->response.headers, "X-Door: yes\r\n");
+    bytes_put_text(&x->response.headers, "X-Fake: yes\r\n");
     bytes_put_slice(&x->response.body, r->method);
     bytes_put_u8(&x->response.body, ' ');
     bytes_put_slice(&x->response.body, r->target);
@@ -57,25 +58,25 @@ context_new(void)
     return mem_alloc(1);
 }
 
-const struct http_handler rig_protocol = {.name = "made-up",
-                                          .state_new = context_new,
-                                          .state_free = mem_free,
-                                          .is_for = is_for,
-                                          .build_request = ask,
-                                          .build_response = reply,
-                                          .refuse = refuse};
-static const struct http_handler *const protocols[] = {&rig_protocol};
+const struct http_handler rig_handler = {.name = "fake",
+                                         .state_new = context_new,
+                                         .state_free = mem_free,
+                                         .is_for = is_for,
+                                         .build_request = build_request,
+                                         .build_response = reply,
+                                         .refuse = refuse};
+static const struct http_handler *const handlers[] = {&rig_handler};
 
 void
 rig_init(struct rig *r)
 {
     *r = (struct rig){0};
-    http_context_init(&r->site, protocols, 1, NULL, 7);
+    http_context_init(&r->context, handlers, 1, NULL, 7);
     r->io = (struct http_io){.now_ms = 1000,
                              .wall_ms = 784111777000,
                              .out = &r->out,
                              .to_core = &r->to_core};
-    r->conn = http_conn_new(&r->site, 42, false, r->io.now_ms);
+    r->conn = http_conn_new(&r->context, 42, false, r->io.now_ms);
     ck_assert_ptr_nonnull(r->conn);
 }
 
@@ -87,14 +88,14 @@ rig_fini(struct rig *r)
     rpc_list_free(&r->to_core);
     bytes_fini(&r->out);
     bytes_fini(&r->input);
-    ck_assert_uint_eq(r->site.pending_bytes, 0);
-    http_context_fini(&r->site);
+    ck_assert_uint_eq(r->context.pending_bytes, 0);
+    http_context_fini(&r->context);
 }
 
 void
 rig_send(struct rig *r, struct slice data)
 {
-    /* A copy of its own, so that the sanitizer sees a read behind its end. */
+    /* An exact-size copy lets AddressSanitizer detect an overread. */
     size_t size = r->input.size + data.size;
     uint8_t *copy = mem_alloc(size);
     if (r->input.size > 0)
@@ -127,7 +128,7 @@ rig_written(struct rig *r)
 }
 
 struct api_request *
-rig_take_call(struct rig *r)
+rig_pop_request(struct rig *r)
 {
     struct mail *mail = r->to_core.first;
     if (mail == NULL)

@@ -1,4 +1,5 @@
-/* Tests of admin/http_api, and of the server's responses in pieces: the test plays the core. */
+/* Tests the admin HTTP API (admin/http_api) and streamed responses. The test acts as
+ * the core. */
 #include "admin/http_api.h"
 #include "tests/unit/protocol/http/rig.h"
 
@@ -11,10 +12,10 @@ static struct access_keys *keys;
 static void
 setup(void)
 {
-    const struct http_handler *protocol = admin_http_handler();
+    const struct http_handler *handler = admin_http_handler();
     rig_init(&r);
-    http_context_fini(&r.site);
-    http_context_init(&r.site, &protocol, 1, NULL, 7);
+    http_context_fini(&r.context);
+    http_context_init(&r.context, &handler, 1, NULL, 7);
     r.io.keys = keys = access_keys_new(1);
     keys->keys[0] = (struct access_key){
         .id = "anna", .id_size = 4, .secret = {"secret"}, .secret_size = {6}};
@@ -27,7 +28,8 @@ teardown(void)
     access_keys_put(keys);
 }
 
-/* Answers the inquiry that must be with the core. Gives what the client gets behind a head. */
+/* Replies to the pending admin request and returns the client's new output, without the
+ * header of a 200 response. */
 static const char *
 reply(const char *text, bool has_more)
 {
@@ -43,7 +45,7 @@ reply(const char *text, bool has_more)
                                                      : written;
 }
 
-START_TEST(the_next_piece_is_asked_for_when_the_last_was_taken)
+START_TEST(next_chunk_is_requested_after_the_previous_chunk_is_sent)
 {
     rig_send_text(&r, CONTROL "POST /v1/key/self HTTP/1.1\r\n" HEADER);
     ck_assert_str_eq(reply("first", true), "5\r\nfirst\r\n");
@@ -56,14 +58,14 @@ START_TEST(the_next_piece_is_asked_for_when_the_last_was_taken)
 }
 END_TEST
 
-START_TEST(who_takes_nothing_is_cut_off_and_the_core_is_told)
+START_TEST(stalled_stream_is_closed_and_reported_to_the_core)
 {
     rig_send_text(&r, CONTROL);
     (void)reply("first", true);
     http_conn_tick(r.conn, false, &r.io);
     r.io.now_ms += LIMIT_STREAM_STUCK_MS;
     http_conn_tick(r.conn, false, &r.io);
-    ck_assert(http_conn_is_over(r.conn));
+    ck_assert(http_conn_has_ended(r.conn));
     ck_assert_str_eq(rig_written(&r), "");
     http_conn_close(r.conn, &r.io);
     r.conn = NULL;
@@ -71,16 +73,16 @@ START_TEST(who_takes_nothing_is_cut_off_and_the_core_is_told)
 }
 END_TEST
 
-START_TEST(an_old_client_gets_no_chunks)
+START_TEST(http_1_0_client_gets_no_chunked_encoding)
 {
     rig_send_text(&r, "POST /v1/control HTTP/1.0\r\nContent-Length: 0\r\nConnection: "
                       "keep-alive\r\n" HEADER);
     ck_assert_str_eq(reply("all", false), "all");
-    ck_assert(http_conn_is_over(r.conn));
+    ck_assert(http_conn_has_ended(r.conn));
 }
 END_TEST
 
-START_TEST(a_watch_asks_once_a_second_while_its_secret_is_good)
+START_TEST(watch_polls_once_a_second_while_its_secret_is_valid)
 {
     rig_send_text(&r, "GET /v1/watch HTTP/1.1\r\n" HEADER);
     ck_assert_str_eq(reply("{}", true), "1a\r\nevent: overview\ndata: {}\n\n\r\n");
@@ -95,11 +97,11 @@ START_TEST(a_watch_asks_once_a_second_while_its_secret_is_good)
     (void)reply("{}", true);
     r.io.wall_ms++;
     rig_wait(&r, 1000);
-    ck_assert(r.to_core.first == NULL && http_conn_is_over(r.conn));
+    ck_assert(r.to_core.first == NULL && http_conn_has_ended(r.conn));
 }
 END_TEST
 
-START_TEST(a_key_that_comes_a_moment_later_is_good)
+START_TEST(access_key_that_arrives_shortly_after_the_request_is_accepted)
 {
     keys->count = 0;
     rig_send_text(&r, "POST /v1/key/self HTTP/1.1\r\n" HEADER);
@@ -127,11 +129,11 @@ suite_admin(void)
     Suite *suite = suite_create("admin");
     TCase *tc = tcase_create("admin");
     tcase_add_checked_fixture(tc, setup, teardown);
-    tcase_add_test(tc, the_next_piece_is_asked_for_when_the_last_was_taken);
-    tcase_add_test(tc, who_takes_nothing_is_cut_off_and_the_core_is_told);
-    tcase_add_test(tc, an_old_client_gets_no_chunks);
-    tcase_add_test(tc, a_watch_asks_once_a_second_while_its_secret_is_good);
-    tcase_add_test(tc, a_key_that_comes_a_moment_later_is_good);
+    tcase_add_test(tc, next_chunk_is_requested_after_the_previous_chunk_is_sent);
+    tcase_add_test(tc, stalled_stream_is_closed_and_reported_to_the_core);
+    tcase_add_test(tc, http_1_0_client_gets_no_chunked_encoding);
+    tcase_add_test(tc, watch_polls_once_a_second_while_its_secret_is_valid);
+    tcase_add_test(tc, access_key_that_arrives_shortly_after_the_request_is_accepted);
     tcase_add_test(tc, a_wrong_secret_never_reaches_the_core);
     suite_add_tcase(suite, tc);
     return suite;

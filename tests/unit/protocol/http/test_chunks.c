@@ -1,13 +1,14 @@
-/* Tests of protocol/http/chunks. */
+/* Tests the parser for chunked transfer encoding. */
 #include "protocol/http/chunks.h"
 
 #include "tests/unit/protocol/http/suites.h"
 
 #define MAX 1000
 
-/* All at once, or a byte at a time: the same, and the rest stays. */
+/* Parses data both in one call and byte by byte, and asserts that the results agree.
+ * ret_left receives the number of unconsumed bytes. */
 static enum status
-take(struct slice data, struct bytes *out, size_t *ret_left)
+parse(struct slice data, struct bytes *out, size_t *ret_left)
 {
     struct http_chunks c = {0};
     struct slice rest = data;
@@ -31,7 +32,7 @@ take(struct slice data, struct bytes *out, size_t *ret_left)
     return status;
 }
 
-START_TEST(a_body_is_put_together)
+START_TEST(chunks_are_reassembled)
 {
     static const struct {
         const char *data;
@@ -47,7 +48,7 @@ START_TEST(a_body_is_put_together)
     for (size_t i = 0; i < COUNT_OF(valid); i++) {
         struct bytes out = {0};
         size_t left = 99;
-        ck_assert_int_eq(take(slice_from_text(valid[i].data), &out, &left), ST_OK);
+        ck_assert_int_eq(parse(slice_from_text(valid[i].data), &out, &left), ST_OK);
         ck_assert_str_eq(text_of(&out), valid[i].body);
         ck_assert_uint_eq(left, valid[i].left);
         bytes_fini(&out);
@@ -55,7 +56,7 @@ START_TEST(a_body_is_put_together)
 }
 END_TEST
 
-START_TEST(what_readers_could_disagree_about_is_refused)
+START_TEST(ambiguous_encodings_are_refused)
 {
     static const char *const bad[] = {
         "\r\n",
@@ -81,8 +82,8 @@ START_TEST(what_readers_could_disagree_about_is_refused)
     for (size_t i = 0; i < COUNT_OF(bad); i++) {
         struct bytes out = {0};
         size_t left;
-        ck_assert_msg(take(slice_from_text(bad[i]), &out, &left) == ST_INVALID,
-                      "\"%s\" was taken", bad[i]);
+        ck_assert_msg(parse(slice_from_text(bad[i]), &out, &left) == ST_INVALID,
+                      "\"%s\" was accepted", bad[i]);
         bytes_fini(&out);
     }
 }
@@ -96,19 +97,19 @@ START_TEST(bodies_extensions_and_trailers_have_their_limits)
     bytes_put_text(&data, "3e8\r\n");
     memset(bytes_extend(&data, MAX), 'x', MAX);
     bytes_put_text(&data, "\r\n1\r\nx\r\n0\r\n\r\n");
-    ck_assert_int_eq(take(slice_of(data.data, data.size), &out, &left), ST_RANGE);
+    ck_assert_int_eq(parse(slice_of(data.data, data.size), &out, &left), ST_RANGE);
     bytes_clear(&out);
     bytes_clear(&data);
     for (size_t i = 0; i < LIMIT_HTTP_HEADER_BYTES; i++)
         bytes_put_text(&data, i == 0 ? "1;" : "x");
-    ck_assert_int_eq(take(slice_of(data.data, data.size), &out, &left), ST_AGAIN);
+    ck_assert_int_eq(parse(slice_of(data.data, data.size), &out, &left), ST_AGAIN);
     bytes_put_text(&data, "xxxx");
-    ck_assert_int_eq(take(slice_of(data.data, data.size), &out, &left), ST_RANGE);
+    ck_assert_int_eq(parse(slice_of(data.data, data.size), &out, &left), ST_RANGE);
     bytes_clear(&data);
     bytes_put_text(&data, "0\r\n");
     for (size_t i = 0; i < LIMIT_HTTP_HEADER_BYTES; i++)
         bytes_put_text(&data, "a:b\r\n");
-    ck_assert_int_eq(take(slice_of(data.data, data.size), &out, &left), ST_RANGE);
+    ck_assert_int_eq(parse(slice_of(data.data, data.size), &out, &left), ST_RANGE);
     bytes_fini(&data);
     bytes_fini(&out);
 }
@@ -117,8 +118,8 @@ END_TEST
 Suite *
 suite_chunks(void)
 {
-    const TTest *const tests[] = {a_body_is_put_together,
-                                  what_readers_could_disagree_about_is_refused,
+    const TTest *const tests[] = {chunks_are_reassembled,
+                                  ambiguous_encodings_are_refused,
                                   bodies_extensions_and_trailers_have_their_limits};
     return suite_of("chunks", tests, COUNT_OF(tests));
 }

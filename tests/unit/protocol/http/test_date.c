@@ -1,4 +1,4 @@
-/* Tests of protocol/http/date. */
+/* Tests the formatting and parsing of HTTP dates and ISO 8601 basic timestamps. */
 #include "protocol/http/date.h"
 
 #include "tests/unit/protocol/http/suites.h"
@@ -32,7 +32,7 @@ START_TEST(a_date_is_written_and_read)
 }
 END_TEST
 
-START_TEST(what_is_no_date_is_refused)
+START_TEST(invalid_dates_are_refused)
 {
     static const char *const wrong[] = {
         "",
@@ -68,6 +68,6 @@ Suite *
 suite_date(void)
 {
     const TTest *const tests[] = {a_date_is_written_and_read,
-                                  what_is_no_date_is_refused};
+                                  invalid_dates_are_refused};
     return suite_of("date", tests, COUNT_OF(tests));
 }

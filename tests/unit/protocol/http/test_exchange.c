@@ -1,9 +1,10 @@
-/* Tests of protocol/http/exchange: what doors look at requests with. */
+/* Tests the helpers with which HTTP handlers read headers, percent-encoded text and
+ * query parameters. */
 #include "protocol/http/exchange.h"
 
 #include "tests/unit/protocol/http/suites.h"
 
-START_TEST(a_header_is_found_when_it_stands_once)
+START_TEST(header_is_found_only_if_it_is_unique)
 {
     static struct http_request r;
     r.headers[0] = (struct http_header){LITERAL("DATE"), LITERAL("today")};
@@ -35,7 +36,7 @@ START_TEST(text_is_decoded)
 }
 END_TEST
 
-START_TEST(items_come_one_by_one)
+START_TEST(query_parameters_are_returned_in_order)
 {
     struct slice rest = LITERAL("&a=1&&b&=c&d=e=f&");
     static const char *const wanted[][2] = {
@@ -56,7 +57,7 @@ END_TEST
 Suite *
 suite_exchange(void)
 {
-    const TTest *const tests[] = {a_header_is_found_when_it_stands_once,
-                                  text_is_decoded, items_come_one_by_one};
+    const TTest *const tests[] = {header_is_found_only_if_it_is_unique, text_is_decoded,
+                                  query_parameters_are_returned_in_order};
     return suite_of("exchange", tests, COUNT_OF(tests));
 }

@@ -1,13 +1,16 @@
-/* Tests of protocol/http/server: what is refused, and how it is told. */
+/* Tests which requests the HTTP server refuses, and the status and body of each
+ * refusal. */
 #include "protocol/http/request.h"
 
 #include "tests/unit/protocol/http/rig.h"
 
 #define HOST "Host: localhost\r\n"
 
-/* The status that a request ends its connection with; 0: it does not. */
+/* Sends a request and returns the status with which the server closes the connection,
+ * or 0 if the connection stays open. ret_is_from_handler is set to true if the HTTP
+ * handler wrote the error body. */
 static int
-status_of(struct slice request, bool *ret_is_protocols)
+status_of(struct slice request, bool *ret_is_from_handler)
 {
     struct rig r;
     rig_init(&r);
@@ -16,18 +19,18 @@ status_of(struct slice request, bool *ret_is_protocols)
     int status = 0;
     if (strstr(text, "\r\nConnection: close\r\n") != NULL)
         status = (int)strtol(text + strlen("HTTP/1.1 "), NULL, 10);
-    *ret_is_protocols = strstr(text, "\r\n\r\nno ") != NULL;
-    ck_assert_ptr_null(rig_take_call(&r));
+    *ret_is_from_handler = strstr(text, "\r\n\r\nno ") != NULL;
+    ck_assert_ptr_null(rig_pop_request(&r));
     rig_fini(&r);
     return status;
 }
 
 static const struct {
     int status;
-    bool is_protocols;
+    bool is_from_handler;
     const char *request;
 } refused[] = {
-    /* no HTTP */
+    /* Invalid request lines. */
     {400, false, "\x16\x03\x01\x02"},
     {400, false, "GET / HTTP/1.1\n"},
     {400, false, "GET  / HTTP/1.1\r\n" HOST "\r\n"},
@@ -41,7 +44,7 @@ static const struct {
     {400, false, "GET / http/1.1\r\n" HOST "\r\n"},
     {505, false, "GET / HTTP/2.0\r\n" HOST "\r\n"},
     {505, false, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"},
-    /* headers */
+    /* Invalid headers. */
     {400, false, "GET / HTTP/1.1\r\n\r\n"},
     {400, false, "GET / HTTP/1.1\r\n" HOST HOST "\r\n"},
     {400, false, "GET / HTTP/1.1\r\nHost: a b\r\n\r\n"},
@@ -50,7 +53,7 @@ static const struct {
     {400, false, "GET / HTTP/1.1\r\n" HOST " folded: a\r\n\r\n"},
     {400, false, "GET / HTTP/1.1\r\n" HOST "A: b\rC: d\r\n\r\n"},
     {400, false, "GET / HTTP/1.1\r\n" HOST "A\r\n\r\n"},
-    /* two readers, two lengths */
+    /* Body lengths that two parsers could interpret differently. */
     {400, false,
      "POST / HTTP/1.1\r\n" HOST "Content-Length: 1\r\nContent-Length: 1\r\n\r\nx"},
     {400, false, "POST / HTTP/1.1\r\n" HOST "Content-Length: 1, 1\r\n\r\nx"},
@@ -71,7 +74,7 @@ static const struct {
     {501, true, "POST / HTTP/1.1\r\n" HOST "Transfer-Encoding: identity\r\n\r\n"},
     {400, false, "POST / HTTP/1.1\r\n" HOST "Transfer-Encoding: \vchunked\r\n\r\n"},
     {400, true, "POST / HTTP/1.1\r\n" HOST "Transfer-Encoding: chunked\r\n\r\n1 \r\nx"},
-    /* understood, and not wanted */
+    /* Well-formed but unsupported requests. */
     {501, true, "PATCH / HTTP/1.1\r\n" HOST "\r\n"},
     {501, true, "get / HTTP/1.1\r\n" HOST "\r\n"},
     {501, false, "PATCH /none HTTP/1.1\r\n" HOST "\r\n"},
@@ -86,21 +89,21 @@ static const struct {
 START_TEST(a_refused_request_ends_the_connection_with_its_reason)
 {
     for (size_t i = 0; i < COUNT_OF(refused); i++) {
-        bool is_protocols;
-        int status = status_of(slice_from_text(refused[i].request), &is_protocols);
+        bool is_from_handler;
+        int status = status_of(slice_from_text(refused[i].request), &is_from_handler);
         ck_assert_msg(status == refused[i].status &&
-                          is_protocols == refused[i].is_protocols,
-                      "%d%s for \"%s\"", status, is_protocols ? " by the door" : "",
-                      refused[i].request);
+                          is_from_handler == refused[i].is_from_handler,
+                      "%d%s for \"%s\"", status,
+                      is_from_handler ? " from the handler" : "", refused[i].request);
     }
-    bool is_protocols;
+    bool is_from_handler;
     ck_assert_int_eq(
-        status_of(LITERAL("GET / HTTP/1.1\r\n" HOST "A: \0\r\n\r\n"), &is_protocols),
+        status_of(LITERAL("GET / HTTP/1.1\r\n" HOST "A: \0\r\n\r\n"), &is_from_handler),
         400);
 }
 END_TEST
 
-START_TEST(only_headers_that_were_read_are_shown)
+START_TEST(header_count_includes_only_parsed_headers)
 {
     static struct http_request request;
     struct http_framing framing;
@@ -112,7 +115,7 @@ START_TEST(only_headers_that_were_read_are_shown)
 }
 END_TEST
 
-START_TEST(what_stands_behind_a_refused_request_is_not_read)
+START_TEST(input_after_a_refused_request_is_ignored)
 {
     struct rig r;
     rig_init(&r);
@@ -124,12 +127,12 @@ START_TEST(what_stands_behind_a_refused_request_is_not_read)
                      "Connection: close\r\nContent-Length: 12\r\n\r\nBad Request\n");
     rig_send_text(&r, "GET /call HTTP/1.1\r\n" HOST "\r\n");
     ck_assert_str_eq(rig_written(&r), "");
-    ck_assert_ptr_null(rig_take_call(&r));
+    ck_assert_ptr_null(rig_pop_request(&r));
     rig_fini(&r);
 }
 END_TEST
 
-START_TEST(nobodys_request_is_not_found)
+START_TEST(request_without_a_handler_gets_404)
 {
     struct rig r;
     rig_init(&r);
@@ -141,7 +144,8 @@ START_TEST(nobodys_request_is_not_found)
 }
 END_TEST
 
-/* begin, then count times more, then end. */
+/* Returns status_of() for a request that consists of begin, count copies of more, and
+ * end. */
 static int
 status_of_long(const char *begin, const char *more, size_t count, const char *end)
 {
@@ -150,14 +154,14 @@ status_of_long(const char *begin, const char *more, size_t count, const char *en
     bytes_put_text(&text, begin);
     bytes_put_text(&text, middle);
     bytes_put_text(&text, end);
-    bool is_protocols;
-    int status = status_of(slice_of(text.data, text.size), &is_protocols);
+    bool is_from_handler;
+    int status = status_of(slice_of(text.data, text.size), &is_from_handler);
     mem_free(middle);
     bytes_fini(&text);
     return status;
 }
 
-START_TEST(heads_have_their_limits)
+START_TEST(request_line_and_headers_are_limited)
 {
     ck_assert_int_eq(status_of_long("GET /", "a", 8000, " HTTP/1.1\r\n" HOST "\r\n"),
                      0);
@@ -172,7 +176,7 @@ START_TEST(heads_have_their_limits)
 }
 END_TEST
 
-START_TEST(a_body_in_chunks_is_bounded_like_others)
+START_TEST(chunked_body_has_the_same_size_limit)
 {
     struct rig r;
     rig_init(&r);
@@ -191,11 +195,12 @@ START_TEST(a_body_in_chunks_is_bounded_like_others)
 }
 END_TEST
 
-START_TEST(a_crowd_of_long_bodies_leaves_room_for_small_ones)
+START_TEST(small_bodies_are_accepted_when_the_body_budget_is_full)
 {
     struct rig r;
     rig_init(&r);
-    r.site.pending_bytes = LIMIT_HTTP_PENDING_BYTES; /* others' */
+    /* Other connections have used up the budget. */
+    r.context.pending_bytes = LIMIT_HTTP_PENDING_BYTES;
     char *max = repeat("x", 99999);
     rig_send_text(&r, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: 5\r\n\r\n12");
     rig_send_text(&r, "345");
@@ -203,8 +208,8 @@ START_TEST(a_crowd_of_long_bodies_leaves_room_for_small_ones)
     rig_send_text(&r, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: 99999\r\n\r\n");
     rig_send_text(&r, max);
     ck_assert_ptr_nonnull(strstr(rig_written(&r), "\r\n\r\nno 503"));
-    ck_assert_uint_eq(r.site.pending_bytes, LIMIT_HTTP_PENDING_BYTES);
-    r.site.pending_bytes = 0;
+    ck_assert_uint_eq(r.context.pending_bytes, LIMIT_HTTP_PENDING_BYTES);
+    r.context.pending_bytes = 0;
     mem_free(max);
     rig_fini(&r);
 }
@@ -215,12 +220,12 @@ suite_refusals(void)
 {
     const TTest *const tests[] = {
         a_refused_request_ends_the_connection_with_its_reason,
-        only_headers_that_were_read_are_shown,
-        what_stands_behind_a_refused_request_is_not_read,
-        nobodys_request_is_not_found,
-        heads_have_their_limits,
-        a_body_in_chunks_is_bounded_like_others,
-        a_crowd_of_long_bodies_leaves_room_for_small_ones,
+        header_count_includes_only_parsed_headers,
+        input_after_a_refused_request_is_ignored,
+        request_without_a_handler_gets_404,
+        request_line_and_headers_are_limited,
+        chunked_body_has_the_same_size_limit,
+        small_bodies_are_accepted_when_the_body_budget_is_full,
     };
     return suite_of("refusals", tests, COUNT_OF(tests));
 }

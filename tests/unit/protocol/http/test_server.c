@@ -1,9 +1,10 @@
-/* Tests of protocol/http/server: what is answered, and in which order. */
+/* Tests the HTTP server with a fake handler: response order, keep-alive, CORS and
+ * timeouts. */
 #include "tests/unit/protocol/http/rig.h"
 
 #define HOST "Host: localhost:9493\r\n"
 #define OK(length, body)                                                               \
-    "HTTP/1.1 200 OK\r\nX-Door: yes\r\nContent-Length: " length "\r\n\r\n" body
+    "HTTP/1.1 200 OK\r\nX-Fake: yes\r\nContent-Length: " length "\r\n\r\n" body
 #define REPLIED(length, body)                                                          \
     "HTTP/1.1 200 OK\r\nContent-Length: " length "\r\n\r\n" body
 
@@ -18,7 +19,7 @@ static const char mixed[] =
     OK("11", "POST /c xyz")                                                            \
     OK("10", "PUT /d xyz") OK("26", "POST http://localhost/e?f ")
 
-START_TEST(requests_are_answered_in_order_however_their_bytes_come)
+START_TEST(responses_are_in_order_for_any_input_split)
 {
     for (size_t chunk = 1; chunk <= sizeof mixed; chunk++) {
         struct rig r;
@@ -28,22 +29,22 @@ START_TEST(requests_are_answered_in_order_however_their_bytes_come)
             rig_send(&r, slice_of(mixed + at, left < chunk ? left : chunk));
         }
         ck_assert_str_eq(rig_written(&r), MIXED_REPLIES);
-        ck_assert(!http_conn_is_over(r.conn));
+        ck_assert(!http_conn_has_ended(r.conn));
         rig_fini(&r);
     }
 }
 END_TEST
 
-START_TEST(a_request_behind_a_waiting_one_waits_too)
+START_TEST(pipelined_request_waits_for_the_previous_request)
 {
     struct rig r;
     rig_init(&r);
     rig_send_text(&r, "POST /call HTTP/1.1\r\n" HOST "Content-Length: 2\r\n\r\nhi"
                       "GET /next HTTP/1.1\r\n" HOST "\r\n");
     ck_assert_str_eq(rig_written(&r), "");
-    struct api_request *api_request = rig_take_call(&r);
+    struct api_request *api_request = rig_pop_request(&r);
     ck_assert_ptr_nonnull(api_request);
-    ck_assert_ptr_null(rig_take_call(&r));
+    ck_assert_ptr_null(rig_pop_request(&r));
     ck_assert(http_conn_is_waiting(r.conn));
     ck_assert_uint_eq(http_conn_deadline(r.conn), UINT64_MAX);
     rig_reply(&r, api_request, 301);
@@ -52,7 +53,7 @@ START_TEST(a_request_behind_a_waiting_one_waits_too)
 }
 END_TEST
 
-START_TEST(nothing_is_begun_while_much_is_unsent)
+START_TEST(no_request_starts_while_too_much_output_is_unsent)
 {
     struct rig r;
     rig_init(&r);
@@ -66,12 +67,12 @@ START_TEST(nothing_is_begun_while_much_is_unsent)
 }
 END_TEST
 
-START_TEST(the_core_forgets_a_call_whose_client_hangs_up)
+START_TEST(client_disconnect_cancels_the_api_request)
 {
     struct rig r;
     rig_init(&r);
     rig_send_text(&r, "GET /call HTTP/1.1\r\n" HOST "\r\nGET /");
-    struct api_request *api_request = rig_take_call(&r);
+    struct api_request *api_request = rig_pop_request(&r);
     http_conn_close(r.conn, &r.io);
     r.conn = NULL;
     struct rpc_msg *closed = (struct rpc_msg *)(void *)r.to_core.first;
@@ -84,13 +85,14 @@ START_TEST(the_core_forgets_a_call_whose_client_hangs_up)
 }
 END_TEST
 
-/* As when the node stops: a poll that nobody forgets would lease messages to nobody. */
-START_TEST(the_core_forgets_a_call_whose_client_was_told_an_end)
+/* This happens when the node stops. A long poll that is not cancelled would lease
+ * messages to a closed connection. */
+START_TEST(server_side_close_cancels_the_api_request)
 {
     struct rig r;
     rig_init(&r);
     rig_send_text(&r, "GET /call HTTP/1.1\r\n" HOST "\r\n");
-    struct api_request *api_request = rig_take_call(&r);
+    struct api_request *api_request = rig_pop_request(&r);
     http_conn_end(r.conn, 503, &r.io);
     http_conn_close(r.conn, &r.io);
     r.conn = NULL;
@@ -102,24 +104,24 @@ START_TEST(the_core_forgets_a_call_whose_client_was_told_an_end)
 }
 END_TEST
 
-START_TEST(a_new_core_ends_a_waiting_request_with_an_error)
+START_TEST(close_from_the_core_ends_a_waiting_request_with_503)
 {
     struct rig r;
     rig_init(&r);
     rig_send_text(&r, "GET /call HTTP/1.1\r\n" HOST "\r\n");
-    rpc_free(&rig_take_call(&r)->rpc);
+    rpc_free(&rig_pop_request(&r)->rpc);
     struct rpc_msg *close = mem_calloc(1, sizeof *close);
     close->kind = RPC_CLOSE;
     http_conn_deliver(r.conn, close, &r.io);
     ck_assert_str_eq(rig_written(&r), "HTTP/1.1 503 Service Unavailable\r\n"
                                       "Connection: close\r\nContent-Length: 6\r\n\r\n"
                                       "no 503");
-    ck_assert(http_conn_is_over(r.conn));
+    ck_assert(http_conn_has_ended(r.conn));
     rig_fini(&r);
 }
 END_TEST
 
-START_TEST(a_client_can_wait_for_leave_to_send_its_body)
+START_TEST(expect_100_continue_is_supported)
 {
     struct rig r;
     rig_init(&r);
@@ -135,7 +137,7 @@ START_TEST(a_client_can_wait_for_leave_to_send_its_body)
 }
 END_TEST
 
-START_TEST(the_connection_is_kept_as_the_client_wishes)
+START_TEST(keep_alive_follows_the_client_request)
 {
     static const struct {
         const char *request;
@@ -155,16 +157,16 @@ START_TEST(the_connection_is_kept_as_the_client_wishes)
         rig_send_text(&r, cases[i].request);
         char wanted[200];
         snprintf(wanted, sizeof wanted,
-                 "HTTP/1.1 200 OK\r\nX-Door: yes\r\n%sContent-Length: 6\r\n\r\nGET / ",
+                 "HTTP/1.1 200 OK\r\nX-Fake: yes\r\n%sContent-Length: 6\r\n\r\nGET / ",
                  cases[i].header);
         ck_assert_str_eq(rig_written(&r), wanted);
-        ck_assert(http_conn_is_over(r.conn) == cases[i].is_over);
+        ck_assert(http_conn_has_ended(r.conn) == cases[i].is_over);
         rig_fini(&r);
     }
 }
 END_TEST
 
-START_TEST(head_and_options_never_reach_a_protocol)
+START_TEST(head_and_options_never_reach_a_handler)
 {
     struct rig r;
     rig_init(&r);
@@ -181,16 +183,16 @@ START_TEST(head_and_options_never_reach_a_protocol)
     ck_assert_str_eq(rig_written(&r),
                      "HTTP/1.1 204 No Content\r\n"
                      "Allow: GET, HEAD, POST, PUT, DELETE, OPTIONS\r\n\r\n");
-    ck_assert_ptr_null(rig_take_call(&r));
+    ck_assert_ptr_null(rig_pop_request(&r));
     rig_fini(&r);
 }
 END_TEST
 
-START_TEST(pages_of_other_origins_can_be_let_in)
+START_TEST(configured_cors_origin_is_allowed)
 {
     struct rig r;
     rig_init(&r);
-    r.site.cors_origin = "https://a";
+    r.context.cors_origin = "https://a";
     rig_send_text(&r, "OPTIONS /call HTTP/1.1\r\n" HOST "Origin: https://a\r\n"
                       "Access-Control-Request-Headers: authorization, x-amz-date\r\n"
                       "\r\n");
@@ -210,7 +212,7 @@ START_TEST(pages_of_other_origins_can_be_let_in)
 }
 END_TEST
 
-START_TEST(deadlines_are_named_and_kept)
+START_TEST(deadlines_are_reported_and_enforced)
 {
     struct rig r;
     rig_init(&r);
@@ -228,13 +230,13 @@ START_TEST(deadlines_are_named_and_kept)
     ck_assert_str_eq(rig_written(&r), "HTTP/1.1 408 Request Timeout\r\n"
                                       "Connection: close\r\nContent-Length: 6\r\n\r\n"
                                       "no 408");
-    ck_assert(http_conn_is_over(r.conn));
-    rig_send_text(&r, "defghi"); /* goes nowhere */
+    ck_assert(http_conn_has_ended(r.conn));
+    rig_send_text(&r, "defghi"); /* Input after the timeout is ignored. */
     ck_assert_str_eq(rig_written(&r), "");
     rig_fini(&r);
     rig_init(&r);
     rig_wait(&r, LIMIT_HTTP_IDLE_MS);
-    ck_assert(http_conn_is_over(r.conn));
+    ck_assert(http_conn_has_ended(r.conn));
     ck_assert_str_eq(rig_written(&r), "");
     rig_fini(&r);
 }
@@ -244,17 +246,17 @@ Suite *
 suite_server(void)
 {
     const TTest *const tests[] = {
-        requests_are_answered_in_order_however_their_bytes_come,
-        a_request_behind_a_waiting_one_waits_too,
-        nothing_is_begun_while_much_is_unsent,
-        the_core_forgets_a_call_whose_client_hangs_up,
-        the_core_forgets_a_call_whose_client_was_told_an_end,
-        a_new_core_ends_a_waiting_request_with_an_error,
-        a_client_can_wait_for_leave_to_send_its_body,
-        the_connection_is_kept_as_the_client_wishes,
-        head_and_options_never_reach_a_protocol,
-        pages_of_other_origins_can_be_let_in,
-        deadlines_are_named_and_kept,
+        responses_are_in_order_for_any_input_split,
+        pipelined_request_waits_for_the_previous_request,
+        no_request_starts_while_too_much_output_is_unsent,
+        client_disconnect_cancels_the_api_request,
+        server_side_close_cancels_the_api_request,
+        close_from_the_core_ends_a_waiting_request_with_503,
+        expect_100_continue_is_supported,
+        keep_alive_follows_the_client_request,
+        head_and_options_never_reach_a_handler,
+        configured_cors_origin_is_allowed,
+        deadlines_are_reported_and_enforced,
     };
     return suite_of("server", tests, COUNT_OF(tests));
 }

@@ -1,9 +1,10 @@
-/* Tests of protocol/http/xml: what is written can be read, and little else. */
+/* Tests the XML writer and reader. Written text must round-trip, and the reader must
+ * refuse malformed or oversized documents. */
 #include "protocol/http/xml.h"
 
 #include "tests/unit/protocol/http/suites.h"
 
-START_TEST(text_is_escaped_and_comes_back)
+START_TEST(escaped_text_round_trips)
 {
     struct slice text = LITERAL("a<b> & \"c\"\r\n\t'\xc5\xbe' ]]> &amp;");
     struct bytes out = {0};
@@ -20,7 +21,7 @@ START_TEST(text_is_escaped_and_comes_back)
 }
 END_TEST
 
-START_TEST(what_xml_cannot_carry_is_known_and_replaced)
+START_TEST(characters_invalid_in_xml_are_detected_and_replaced)
 {
     ck_assert(xml_can_carry(LITERAL("")));
     ck_assert(xml_can_carry(LITERAL("\t\r\n \x7f \xef\xbf\xbd")));
@@ -75,7 +76,7 @@ START_TEST(elements_come_in_order_with_their_depth_and_text)
 }
 END_TEST
 
-START_TEST(text_beside_elements_is_noticed)
+START_TEST(mixed_content_is_detected)
 {
     static const char *const mixed[] = {"<a>x<b/></a>", "<a><b/>x</a>",
                                         "<a> <b/> <b/>x<b/></a>"};
@@ -100,7 +101,7 @@ status_of(struct slice text)
     return status;
 }
 
-START_TEST(what_is_no_xml_or_has_a_doctype_is_refused)
+START_TEST(malformed_xml_and_doctypes_are_refused)
 {
     static const char *const wrong[] = {
         "",
@@ -127,13 +128,13 @@ START_TEST(what_is_no_xml_or_has_a_doctype_is_refused)
     };
     for (size_t i = 0; i < COUNT_OF(wrong); i++)
         ck_assert_msg(status_of(slice_from_text(wrong[i])) == ST_INVALID,
-                      "\"%s\" was taken", wrong[i]);
+                      "\"%s\" was accepted", wrong[i]);
     ck_assert_int_eq(status_of(LITERAL("<a>\0</a>")), ST_INVALID);
     ck_assert_int_eq(status_of(LITERAL("\xff\xfe<\0a\0/\0>\0")), ST_INVALID);
 }
 END_TEST
 
-START_TEST(levels_and_elements_have_their_limits)
+START_TEST(depth_and_element_count_are_limited)
 {
     for (size_t levels = XML_LEVELS; levels <= 100000; levels *= 80) {
         struct bytes text = {0};
@@ -170,13 +171,14 @@ START_TEST(attributes_have_their_limit)
         mem_fail_at(0);
         ck_assert_int_eq(status_of(slice_of(text.data, text.size)),
                          k == 0 ? ST_OK : ST_INVALID);
-        ck_assert_uint_lt(mem_fail_at(0), 2 * XML_ATTRIBUTES); /* allocations */
+        /* The number of allocations is bounded. */
+        ck_assert_uint_lt(mem_fail_at(0), 2 * XML_ATTRIBUTES);
         bytes_fini(&text);
     }
 }
 END_TEST
 
-START_TEST(a_long_text_is_read_whole)
+START_TEST(long_text_is_read_completely)
 {
     for (int is_cdata = 0; is_cdata <= 1; is_cdata++) {
         struct bytes text = {0};
@@ -193,7 +195,7 @@ START_TEST(a_long_text_is_read_whole)
 }
 END_TEST
 
-START_TEST(without_memory_nothing_is_kept)
+START_TEST(allocation_failure_leaks_nothing)
 {
     struct slice text = LITERAL("<a b='c'><d>e</d><f/></a>");
     mem_fail_at(0);
@@ -213,15 +215,15 @@ Suite *
 suite_xml(void)
 {
     const TTest *const tests[] = {
-        text_is_escaped_and_comes_back,
-        what_xml_cannot_carry_is_known_and_replaced,
+        escaped_text_round_trips,
+        characters_invalid_in_xml_are_detected_and_replaced,
         elements_come_in_order_with_their_depth_and_text,
-        text_beside_elements_is_noticed,
-        what_is_no_xml_or_has_a_doctype_is_refused,
-        levels_and_elements_have_their_limits,
+        mixed_content_is_detected,
+        malformed_xml_and_doctypes_are_refused,
+        depth_and_element_count_are_limited,
         attributes_have_their_limit,
-        a_long_text_is_read_whole,
-        without_memory_nothing_is_kept,
+        long_text_is_read_completely,
+        allocation_failure_leaks_nothing,
     };
     return suite_of("xml", tests, COUNT_OF(tests));
 }

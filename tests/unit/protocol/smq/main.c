@@ -1,4 +1,4 @@
-/* tests/unit/test-smq: the unit tests of src/protocol/smq. */
+/* Runs the unit tests of src/protocol/smq. */
 #include "tests/unit/protocol/smq/suites.h"
 
 #include <stdlib.h>

@@ -1,7 +1,9 @@
+/* Implements the SMQ fixture, which signs requests with OpenSSL's one-shot HMAC
+ * function. */
 #include "tests/unit/protocol/smq/rig.h"
 
 #include "base/text.h"
-#include "tests/unit/gateway/travel.h"
+#include "tests/unit/gateway/round_trip.h"
 
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
@@ -23,7 +25,7 @@ set_key(struct access_key *key, const char *id, const char *secret, const char *
 void
 rig_init(struct rig *r)
 {
-    static const struct http_handler *const protocols[] = {&http_handler_smq};
+    static const struct http_handler *const handlers[] = {&http_handler_smq};
     *r = (struct rig){.key = "id1", .secret = "secret1"};
     r->keys = access_keys_new(2);
     set_key(&r->keys->keys[0], "reader", "other", "*:inspect mine*:consume");
@@ -33,13 +35,13 @@ rig_init(struct rig *r)
     memcpy(r->keys->keys[0].secret[1], "secret2", 7);
     r->keys->keys[0].until_ms = RIG_MS + 1000;
     access_keys_sort(r->keys);
-    http_context_init(&r->site, protocols, 1, NULL, 1);
+    http_context_init(&r->context, handlers, 1, NULL, 1);
     r->io = (struct http_io){.now_ms = 1,
                              .wall_ms = RIG_MS,
                              .keys = r->keys,
                              .out = &r->out,
                              .to_core = &r->to_core};
-    r->conn = http_conn_new(&r->site, 42, false, r->io.now_ms);
+    r->conn = http_conn_new(&r->context, 42, false, r->io.now_ms);
     ck_assert_ptr_nonnull(r->conn);
 }
 
@@ -48,7 +50,7 @@ rig_fini(struct rig *r)
 {
     http_conn_close(r->conn, &r->io);
     rpc_list_free(&r->to_core);
-    http_context_fini(&r->site);
+    http_context_fini(&r->context);
     access_keys_put(r->keys);
     bytes_fini(&r->out);
 }
@@ -62,7 +64,7 @@ rig_send(struct rig *r, const char *request)
 }
 
 struct api_request *
-rig_take_call(struct rig *r)
+rig_pop_request(struct rig *r)
 {
     struct rpc_msg *rpc = (struct rpc_msg *)(void *)r->to_core.first;
     if (rpc == NULL)
@@ -70,13 +72,13 @@ rig_take_call(struct rig *r)
     ck_assert_int_eq(rpc->kind, RPC_API_REQUEST);
     ck_assert_uint_eq(rpc->conn, 42);
     ck_assert_ptr_null(rpc->mail.next);
-    ck_assert(r->is_swept || travels_up(rpc));
+    ck_assert(r->injects_failures || request_round_trips(rpc));
     r->to_core = (struct mail_list){NULL, NULL};
     return (struct api_request *)(void *)rpc;
 }
 
 struct api_request *
-rig_ask(struct rig *r, const char *first, const char *headers, const char *body)
+rig_request(struct rig *r, const char *first, const char *headers, const char *body)
 {
     char method[16];
     char target[2000];
@@ -85,7 +87,7 @@ rig_ask(struct rig *r, const char *first, const char *headers, const char *body)
     uint8_t signature[64] = {0};
     unsigned size = 0;
     ck_assert_int_eq(sscanf(first, "%15s %1999s", method, target), 2);
-    /* headers that are signed stand in the order in which they are signed */
+    /* The caller must pass the x-mns- headers in their canonical order. */
     int length = snprintf(text, sizeof text, "%s\n\n\n%s\n", method, RIG_DATE);
     for (const char *at = headers; *at != 0; at = strchr(at, '\n') + 1)
         if (strncmp(at, "x-mns-", 6) == 0)
@@ -106,7 +108,7 @@ rig_ask(struct rig *r, const char *first, const char *headers, const char *body)
     bytes_put_text(&request, body);
     rig_send(r, text_of(&request));
     bytes_fini(&request);
-    return rig_take_call(r);
+    return rig_pop_request(r);
 }
 
 void
@@ -137,7 +139,7 @@ rig_body(struct rig *r)
     if (strncmp(body, XML_LINE, strlen(XML_LINE)) == 0) {
         body += strlen(XML_LINE);
         char *space = strstr(body, NAMESPACE);
-        if (space != NULL) /* it was taken out already */
+        if (space != NULL) /* An earlier call may have removed the namespace. */
             memmove(space, space + strlen(NAMESPACE),
                     strlen(space + strlen(NAMESPACE)) + 1);
     }
@@ -148,8 +150,9 @@ const char *
 rig_error(struct rig *r, const char *first, const char *headers, const char *body)
 {
     static char text[100];
-    struct api_request *api_request = rig_ask(r, first, headers, body);
-    if (api_request != NULL) { /* a wrong argument: the queue is there */
+    struct api_request *api_request = rig_request(r, first, headers, body);
+    /* For an invalid argument, the handler first checks that the queue exists. */
+    if (api_request != NULL) {
         ck_assert_int_eq(api_request->operation, API_QUEUE_GET);
         rig_reply(r, api_request);
     }
@@ -185,12 +188,12 @@ describe_entries(const struct api_request *api_request, struct bytes *out)
 const char *
 rig_describe(const struct api_request *api_request)
 {
-    static const char *const verbs[] = {"send",    "receive", "peek",   "delete",
-                                        "extend",  "create",  "set",    "get",
-                                        "discard", "list",    "sources"};
+    static const char *const operations[] = {"send",    "receive", "peek",   "delete",
+                                             "extend",  "create",  "set",    "get",
+                                             "discard", "list",    "sources"};
     static char text[500];
     struct bytes out = {0};
-    bytes_printf(&out, "%s %.*s", verbs[api_request->operation],
+    bytes_printf(&out, "%s %.*s", operations[api_request->operation],
                  api_request->queue_size, api_request->queue);
     describe_entries(api_request, &out);
     if (api_request->operation == API_RECEIVE || api_request->operation == API_PEEK)

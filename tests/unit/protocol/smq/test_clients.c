@@ -1,10 +1,11 @@
-/* Tests of the SMQ door with what the two Node clients send, @alicloud/mns 1.2.0 and
- * ali-mns 2.6.8, byte for byte: their signatures, their XML, their queries. */
+/* Tests the SMQ handler with requests recorded byte for byte from two Node.js clients,
+ * @alicloud/mns 1.2.0 and ali-mns 2.6.8. The requests cover their signatures, XML
+ * bodies and query strings. */
 #include "tests/unit/protocol/smq/rig.h"
 
 static const struct {
     const char *request;
-    const char *call;
+    const char *expected;
 } requests[] = {
     {"PUT /queues/q HTTP/1.1\r\n"
      "date: Thu, 17 Dec 2026 12:25:43 GMT\r\n"
@@ -232,16 +233,16 @@ static const struct {
      "delete q 01-7 00-0"},
 };
 
-START_TEST(what_clients_send_is_understood)
+START_TEST(recorded_requests_are_parsed)
 {
     for (size_t i = 0; i < COUNT_OF(requests); i++) {
         struct rig r;
         rig_init(&r);
         rig_send(&r, requests[i].request);
-        struct api_request *api_request = rig_take_call(&r);
+        struct api_request *api_request = rig_pop_request(&r);
         ck_assert_msg(api_request != NULL, "%s\n%s", requests[i].request,
                       rig_header(&r));
-        ck_assert_str_eq(rig_describe(api_request), requests[i].call);
+        ck_assert_str_eq(rig_describe(api_request), requests[i].expected);
         rpc_free(&api_request->rpc);
         rig_fini(&r);
     }
@@ -251,6 +252,6 @@ END_TEST
 Suite *
 suite_clients(void)
 {
-    const TTest *const tests[] = {what_clients_send_is_understood};
+    const TTest *const tests[] = {recorded_requests_are_parsed};
     return suite_of("clients", tests, COUNT_OF(tests));
 }

@@ -1,4 +1,4 @@
-/* Tests of the SMQ door: messages. */
+/* Tests the SMQ message operations by checking their API requests and XML responses. */
 #include "tests/unit/protocol/smq/rig.h"
 
 #include "base/text.h"
@@ -10,16 +10,16 @@
 static const struct uuid id = {
     {1, 2, 3, 4, 0, 0, 0x70, 0, 0x80, 0, 0, 0, 0, 0, 0, 0xff}};
 
-START_TEST(a_message_is_sent_as_it_was_meant)
+START_TEST(send_preserves_body_delay_and_priority)
 {
     struct rig r;
     rig_init(&r);
     struct api_request *api_request =
-        rig_ask(&r, SEND, "",
-                "<Message> <Unknown><MessageBody>x</MessageBody></Unknown>"
-                "<Priority> 16 </Priority>"
-                "<MessageBody> \"a\" &lt;b&gt;\n&#x1F49A;</MessageBody>"
-                "<DelaySeconds>604800</DelaySeconds></Message>");
+        rig_request(&r, SEND, "",
+                    "<Message> <Unknown><MessageBody>x</MessageBody></Unknown>"
+                    "<Priority> 16 </Priority>"
+                    "<MessageBody> \"a\" &lt;b&gt;\n&#x1F49A;</MessageBody>"
+                    "<DelaySeconds>604800</DelaySeconds></Message>");
     ck_assert_str_eq(rig_describe(api_request),
                      "send q \" \\\"a\\\" <b>\\n\xf0\x9f\x92\x9a\" "
                      "delay 604800 priority 16");
@@ -44,7 +44,7 @@ START_TEST(a_batch_is_answered_in_its_order)
     static const char two[] =
         "<Messages><Message><MessageBody>a</MessageBody></Message>"
         "<Message><MessageBody/></Message></Messages>";
-    struct api_request *api_request = rig_ask(&r, SEND, "", two);
+    struct api_request *api_request = rig_request(&r, SEND, "", two);
     ck_assert_str_eq(rig_describe(api_request), "send q \"a\" \"\"");
     ck_assert_uint_eq(api_request->flags, API_IS_ATOMIC);
     api_request->results[0].id = id;
@@ -58,12 +58,12 @@ START_TEST(a_batch_is_answered_in_its_order)
                      "</Message><Message><ErrorCode>InternalError</ErrorCode>"
                      "<ErrorMessage>Max allowed message count exceeded."
                      "</ErrorMessage></Message></Messages>\n");
-    api_request = rig_ask(&r, SEND, "", two);
+    api_request = rig_request(&r, SEND, "", two);
     api_request->code = FAILURE_BODY_SIZE;
     rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 400);
     ck_assert_ptr_nonnull(strstr(rig_body(&r), "<Code>InvalidArgument</Code>"));
-    api_request = rig_ask(&r, SEND, "", two);
+    api_request = rig_request(&r, SEND, "", two);
     api_request->code = FAILURE_REQUEST_SIZE;
     rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 400);
@@ -72,9 +72,10 @@ START_TEST(a_batch_is_answered_in_its_order)
 }
 END_TEST
 
-/* One message for a call that received or peeked it. json: as the core has its body. */
+/* Adds one message to the reply of a receive or peek. json is the body in the
+ * JSON-escaped form that the core stores. */
 static void
-give(struct api_request *api_request, const char *json)
+add_message(struct api_request *api_request, const char *json)
 {
     api_request->messages = mem_calloc(1, sizeof *api_request->messages);
     api_request->message_count = 1;
@@ -95,9 +96,9 @@ START_TEST(a_received_message_has_all_its_attributes)
     struct rig r;
     rig_init(&r);
     struct api_request *api_request =
-        rig_ask(&r, "GET " MESSAGES "?waitSeconds=30", "", "");
+        rig_request(&r, "GET " MESSAGES "?waitSeconds=30", "", "");
     ck_assert_str_eq(rig_describe(api_request), "receive q 1 wait 30");
-    give(api_request, "<\\u0041 \\\"");
+    add_message(api_request, "<\\u0041 \\\"");
     api_request->messages->first_ms = 1000000000002;
     rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 200);
@@ -120,9 +121,9 @@ START_TEST(a_peeked_message_has_no_handle)
     struct rig r;
     rig_init(&r);
     struct api_request *api_request =
-        rig_ask(&r, "GET " MESSAGES "?PeekOnly=true&NumOfMessages=16", "", "");
+        rig_request(&r, "GET " MESSAGES "?PeekOnly=true&NumOfMessages=16", "", "");
     ck_assert_str_eq(rig_describe(api_request), "peek q 16 wait 0");
-    give(api_request, "");
+    add_message(api_request, "");
     rig_reply(&r, api_request);
     ck_assert_str_eq(
         rig_body(&r),
@@ -146,9 +147,9 @@ START_TEST(a_body_that_xml_cannot_carry_comes_in_base64)
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         struct rig r;
         rig_init(&r);
-        struct api_request *api_request = rig_ask(&r, "GET " MESSAGES, "", "");
+        struct api_request *api_request = rig_request(&r, "GET " MESSAGES, "", "");
         ck_assert_str_eq(rig_describe(api_request), "receive q 1");
-        give(api_request, cases[i].json);
+        add_message(api_request, cases[i].json);
         rig_reply(&r, api_request);
         char wanted[200];
         snprintf(wanted, sizeof wanted,
@@ -161,11 +162,11 @@ START_TEST(a_body_that_xml_cannot_carry_comes_in_base64)
 }
 END_TEST
 
-START_TEST(no_message_is_an_error)
+START_TEST(empty_receive_returns_message_not_exist)
 {
     struct rig r;
     rig_init(&r);
-    rig_reply(&r, rig_ask(&r, "GET " MESSAGES, "", ""));
+    rig_reply(&r, rig_request(&r, "GET " MESSAGES, "", ""));
     ck_assert_uint_eq(rig_status(&r), 404);
     const char *id_in_header = strstr(rig_header(&r), "x-mns-request-id: ");
     ck_assert_ptr_nonnull(id_in_header);
@@ -183,21 +184,21 @@ START_TEST(no_message_is_an_error)
 }
 END_TEST
 
-START_TEST(a_handle_deletes_and_gets_more_time)
+START_TEST(receipt_handle_deletes_and_extends_the_lease)
 {
     struct rig r;
     rig_init(&r);
     struct api_request *api_request =
-        rig_ask(&r, "DELETE " MESSAGES "?receiptHandle=" HANDLE, "", "");
+        rig_request(&r, "DELETE " MESSAGES "?receiptHandle=" HANDLE, "", "");
     ck_assert_str_eq(rig_describe(api_request), "delete q ff-7");
     rig_reply(&r, api_request);
     ck_assert_str_eq(rig_body(&r), "");
     ck_assert_uint_eq(rig_status(&r), 204);
-    api_request = rig_ask(&r, "DELETE " MESSAGES "?receiptHandle=" HANDLE, "", "");
+    api_request = rig_request(&r, "DELETE " MESSAGES "?receiptHandle=" HANDLE, "", "");
     api_request->results[0].code = FAILURE_GONE;
     rig_reply(&r, api_request);
     ck_assert_ptr_nonnull(strstr(rig_body(&r), "<Code>MessageNotExist</Code>"));
-    api_request = rig_ask(
+    api_request = rig_request(
         &r, "PUT " MESSAGES "?receiptHandle=" HANDLE "&visibilityTimeout=9", "", "");
     ck_assert_str_eq(rig_describe(api_request), "extend q ff-7 for 9");
     ck_assert_uint_eq(api_request->flags, API_RENEWS);
@@ -214,15 +215,15 @@ START_TEST(a_handle_deletes_and_gets_more_time)
 }
 END_TEST
 
-START_TEST(of_many_handles_those_that_failed_are_told)
+START_TEST(batch_delete_reports_the_failed_handles)
 {
     struct rig r;
     rig_init(&r);
     struct api_request *api_request =
-        rig_ask(&r, "DELETE " MESSAGES, "",
-                "<ReceiptHandles><ReceiptHandle>" HANDLE "</ReceiptHandle>"
-                "<ReceiptHandle>&lt;</ReceiptHandle><ReceiptHandle>" HANDLE
-                "</ReceiptHandle></ReceiptHandles>");
+        rig_request(&r, "DELETE " MESSAGES, "",
+                    "<ReceiptHandles><ReceiptHandle>" HANDLE "</ReceiptHandle>"
+                    "<ReceiptHandle>&lt;</ReceiptHandle><ReceiptHandle>" HANDLE
+                    "</ReceiptHandle></ReceiptHandles>");
     ck_assert_str_eq(rig_describe(api_request), "delete q ff-7 00-0 ff-7");
     api_request->results[1].code = FAILURE_GONE;
     api_request->results[2].code = FAILURE_NO_LEASE;
@@ -232,7 +233,7 @@ START_TEST(of_many_handles_those_that_failed_are_told)
         rig_body(&r),
         "<Errors><Error><ErrorCode>ReceiptHandleError</ErrorCode><ErrorMessage>The "
         "receipt "
-        "handle is not one of this service.</ErrorMessage><ReceiptHandle>&lt;"
+        "handle is malformed.</ErrorMessage><ReceiptHandle>&lt;"
         "</ReceiptHandle></Error><Error><ErrorCode>MessageNotExist</ErrorCode>"
         "<ErrorMessage>Message not exist.</ErrorMessage><ReceiptHandle>" HANDLE
         "</ReceiptHandle></Error></Errors>\n");
@@ -288,7 +289,7 @@ static const struct {
      "400 InvalidArgument"},
 };
 
-START_TEST(wrong_arguments_are_told)
+START_TEST(invalid_arguments_are_reported)
 {
     struct rig r;
     rig_init(&r);
@@ -306,11 +307,11 @@ START_TEST(wrong_arguments_are_told)
 }
 END_TEST
 
-START_TEST(a_queue_that_is_not_there_is_told_before_a_wrong_argument)
+START_TEST(missing_queue_is_reported_before_an_invalid_argument)
 {
     struct rig r;
     rig_init(&r);
-    struct api_request *api_request = rig_ask(&r, SEND, "", "<Message/>");
+    struct api_request *api_request = rig_request(&r, SEND, "", "<Message/>");
     ck_assert_int_eq(api_request->operation, API_QUEUE_GET);
     api_request->code = FAILURE_NO_QUEUE;
     rig_reply(&r, api_request);
@@ -320,7 +321,7 @@ START_TEST(a_queue_that_is_not_there_is_told_before_a_wrong_argument)
 }
 END_TEST
 
-START_TEST(a_request_without_memory_fails_alone)
+START_TEST(allocation_failure_fails_only_that_request)
 {
     static const struct {
         const char *request;
@@ -339,9 +340,9 @@ START_TEST(a_request_without_memory_fails_alone)
         struct api_request *api_request = NULL;
         uint64_t nth = 0;
         while (api_request == NULL) {
-            r.is_swept = true;
+            r.injects_failures = true;
             mem_fail_at(++nth);
-            api_request = rig_ask(&r, cases[i].request, "", cases[i].body);
+            api_request = rig_request(&r, cases[i].request, "", cases[i].body);
             mem_fail_at(0);
             if (api_request == NULL)
                 ck_assert_ptr_nonnull(
@@ -367,7 +368,7 @@ START_TEST(the_namespace_has_a_trailing_slash_only_in_requests)
     for (size_t i = 0; i < COUNT_OF(requests); i++) {
         struct rig r;
         rig_init(&r);
-        struct api_request *api_request = rig_ask(&r, SEND, "", requests[i]);
+        struct api_request *api_request = rig_request(&r, SEND, "", requests[i]);
         ck_assert_str_eq(rig_describe(api_request), "send q \"a\"");
         rig_reply(&r, api_request);
         /* rig_body() removes the namespace only if it has no trailing slash. */
@@ -381,18 +382,18 @@ Suite *
 suite_message(void)
 {
     const TTest *const tests[] = {
-        a_message_is_sent_as_it_was_meant,
+        send_preserves_body_delay_and_priority,
         a_batch_is_answered_in_its_order,
         the_namespace_has_a_trailing_slash_only_in_requests,
         a_received_message_has_all_its_attributes,
         a_peeked_message_has_no_handle,
         a_body_that_xml_cannot_carry_comes_in_base64,
-        no_message_is_an_error,
-        a_handle_deletes_and_gets_more_time,
-        of_many_handles_those_that_failed_are_told,
-        wrong_arguments_are_told,
-        a_queue_that_is_not_there_is_told_before_a_wrong_argument,
-        a_request_without_memory_fails_alone,
+        empty_receive_returns_message_not_exist,
+        receipt_handle_deletes_and_extends_the_lease,
+        batch_delete_reports_the_failed_handles,
+        invalid_arguments_are_reported,
+        missing_queue_is_reported_before_an_invalid_argument,
+        allocation_failure_fails_only_that_request,
     };
     return suite_of("message", tests, COUNT_OF(tests));
 }

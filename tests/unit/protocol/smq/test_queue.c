@@ -1,14 +1,14 @@
-/* Tests of the SMQ door: queues. */
+/* Tests the SMQ queue operations by checking their API requests and XML responses. */
 #include "tests/unit/protocol/smq/rig.h"
 
-START_TEST(a_queue_is_made_with_all_attributes)
+START_TEST(queue_is_created_with_all_attributes)
 {
     struct rig r;
     rig_init(&r);
     struct api_request *api_request =
-        rig_ask(&r, "PUT /queues/a-1", "",
-                "<Queue><DelaySeconds>604800</DelaySeconds><Other>1</Other>"
-                "<PollingWaitSeconds>30</PollingWaitSeconds></Queue>");
+        rig_request(&r, "PUT /queues/a-1", "",
+                    "<Queue><DelaySeconds>604800</DelaySeconds><Other>1</Other>"
+                    "<PollingWaitSeconds>30</PollingWaitSeconds></Queue>");
     ck_assert_str_eq(rig_describe(api_request), "create a-1 604800 65536 345600 30 30");
     ck_assert_int_eq(api_request->settings[0].id, SETTING_DELAY_SECS);
     ck_assert_int_eq(api_request->settings[1].id, SETTING_MAX_MESSAGE_BYTES);
@@ -21,11 +21,12 @@ START_TEST(a_queue_is_made_with_all_attributes)
     ck_assert_ptr_nonnull(
         strstr(rig_header(&r), "\r\nLocation: http://localhost:8100/queues/a-1\r\n"));
     ck_assert_str_eq(rig_body(&r), "");
-    rig_reply(&r, rig_ask(&r, "PUT /queues/a-1", "X-Forwarded-Proto: https\r\n", ""));
+    rig_reply(&r,
+              rig_request(&r, "PUT /queues/a-1", "X-Forwarded-Proto: https\r\n", ""));
     ck_assert_uint_eq(rig_status(&r), 204);
     ck_assert_ptr_nonnull(
         strstr(rig_header(&r), "\r\nLocation: https://localhost:8100/queues/a-1\r\n"));
-    api_request = rig_ask(&r, "PUT /queues/a-1", "", "");
+    api_request = rig_request(&r, "PUT /queues/a-1", "", "");
     api_request->code = FAILURE_QUEUE_DIFFERS;
     rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 409);
@@ -39,8 +40,8 @@ START_TEST(only_named_attributes_change)
     struct rig r;
     rig_init(&r);
     struct api_request *api_request =
-        rig_ask(&r, "PUT /queues/a?metaOverride=True", "",
-                "<Queue><VisibilityTimeout>1</VisibilityTimeout></Queue>");
+        rig_request(&r, "PUT /queues/a?metaOverride=True", "",
+                    "<Queue><VisibilityTimeout>1</VisibilityTimeout></Queue>");
     ck_assert_str_eq(rig_describe(api_request), "set a 1");
     ck_assert_int_eq(api_request->settings[0].id, SETTING_LEASE_SECS);
     rig_reply(&r, api_request);
@@ -49,11 +50,11 @@ START_TEST(only_named_attributes_change)
 }
 END_TEST
 
-START_TEST(a_queue_is_shown)
+START_TEST(queue_attributes_are_returned)
 {
     struct rig r;
     rig_init(&r);
-    struct api_request *api_request = rig_ask(&r, "GET /queues/a_b.c", "", "");
+    struct api_request *api_request = rig_request(&r, "GET /queues/a_b.c", "", "");
     api_request->info = mem_calloc(1, sizeof *api_request->info);
     *api_request->info = (struct api_queue){.created_ms = 1999,
                                             .changed_ms = 2000,
@@ -78,12 +79,12 @@ START_TEST(a_queue_is_shown)
 }
 END_TEST
 
-START_TEST(a_queue_that_is_not_there_can_be_deleted)
+START_TEST(deleting_a_missing_queue_succeeds)
 {
     struct rig r;
     rig_init(&r);
     for (uint16_t code = 0; code <= FAILURE_NO_QUEUE; code += FAILURE_NO_QUEUE) {
-        struct api_request *api_request = rig_ask(&r, "DELETE /queues/a", "", "");
+        struct api_request *api_request = rig_request(&r, "DELETE /queues/a", "", "");
         ck_assert_str_eq(rig_describe(api_request), "discard a");
         api_request->code = code;
         rig_reply(&r, api_request);
@@ -97,10 +98,11 @@ START_TEST(queues_are_listed_in_pages)
 {
     struct rig r;
     rig_init(&r);
-    struct api_request *api_request = rig_ask(&r, "GET /queues/",
-                                              "x-mns-marker: a1\r\nx-mns-prefix: a\r\n"
-                                              "x-mns-ret-number: 2\r\n",
-                                              "");
+    struct api_request *api_request =
+        rig_request(&r, "GET /queues/",
+                    "x-mns-marker: a1\r\nx-mns-prefix: a\r\n"
+                    "x-mns-ret-number: 2\r\n",
+                    "");
     ck_assert_str_eq(rig_describe(api_request), "list 2 of a* after a1");
     bytes_put_text(&api_request->names, "\2a2\3a34");
     api_request->has_more = true;
@@ -110,7 +112,7 @@ START_TEST(queues_are_listed_in_pages)
         "<Queues><Queue><QueueURL>http://localhost:8100/queues/a2</QueueURL></Queue>"
         "<Queue><QueueURL>http://localhost:8100/queues/a34</QueueURL></Queue>"
         "<NextMarker>a34</NextMarker></Queues>\n");
-    api_request = rig_ask(&r, "GET /queues", "", "");
+    api_request = rig_request(&r, "GET /queues", "", "");
     ck_assert_str_eq(rig_describe(api_request), "list 1000 of * after ");
     rig_reply(&r, api_request);
     ck_assert_str_eq(rig_body(&r), "<Queues></Queues>\n");
@@ -118,7 +120,7 @@ START_TEST(queues_are_listed_in_pages)
 }
 END_TEST
 
-START_TEST(wrong_names_paths_and_attributes_are_told)
+START_TEST(invalid_names_paths_and_attributes_are_reported)
 {
     static const struct {
         const char *request;
@@ -159,13 +161,13 @@ START_TEST(wrong_names_paths_and_attributes_are_told)
     snprintf(request, sizeof request, "PUT /queues/%s", name);
     ck_assert_str_eq(rig_error(&r, request, "", ""), "400 QueueNameLengthError");
     request[strlen(request) - 1] = 0;
-    rpc_free(&rig_ask(&r, request, "", "")->rpc);
+    rpc_free(&rig_request(&r, request, "", "")->rpc);
     mem_free(name);
     rig_fini(&r);
 }
 END_TEST
 
-START_TEST(what_the_server_refuses_is_told_as_smq_tells_it)
+START_TEST(http_server_errors_use_the_smq_format)
 {
     struct rig r;
     rig_init(&r);
@@ -175,7 +177,7 @@ START_TEST(what_the_server_refuses_is_told_as_smq_tells_it)
     ck_assert_ptr_nonnull(strstr(rig_body(&r), "<Code>BadRequest</Code>"));
     rig_fini(&r);
     rig_init(&r);
-    rpc_free(&rig_ask(&r, "GET /queues/q/messages", "", "")->rpc);
+    rpc_free(&rig_request(&r, "GET /queues/q/messages", "", "")->rpc);
     struct rpc_msg *close = mem_calloc(1, sizeof *close);
     close->kind = RPC_CLOSE;
     http_conn_deliver(r.conn, close, &r.io);
@@ -191,13 +193,13 @@ Suite *
 suite_queue(void)
 {
     const TTest *const tests[] = {
-        a_queue_is_made_with_all_attributes,
+        queue_is_created_with_all_attributes,
         only_named_attributes_change,
-        a_queue_is_shown,
-        a_queue_that_is_not_there_can_be_deleted,
+        queue_attributes_are_returned,
+        deleting_a_missing_queue_succeeds,
         queues_are_listed_in_pages,
-        wrong_names_paths_and_attributes_are_told,
-        what_the_server_refuses_is_told_as_smq_tells_it,
+        invalid_names_paths_and_attributes_are_reported,
+        http_server_errors_use_the_smq_format,
     };
     return suite_of("queue", tests, COUNT_OF(tests));
 }

@@ -1,4 +1,4 @@
-/* Tests of the SMQ door: who may do what. */
+/* Tests the signatures and permissions of SMQ requests. */
 #include "tests/unit/protocol/smq/rig.h"
 
 #define GET "GET /queues/q"
@@ -7,13 +7,13 @@ START_TEST(a_request_is_signed_with_one_of_the_secrets)
 {
     struct rig r;
     rig_init(&r);
-    rpc_free(&rig_ask(&r, GET, "", "")->rpc);
+    rpc_free(&rig_request(&r, GET, "", "")->rpc);
     rig_fini(&r);
     rig_init(&r);
     r.secret = "secret2";
     ck_assert_str_eq(rig_error(&r, GET, "", ""), "403 SignatureDoesNotMatch");
     r.key = "reader";
-    rpc_free(&rig_ask(&r, GET, "", "")->rpc);
+    rpc_free(&rig_request(&r, GET, "", "")->rpc);
     rig_fini(&r);
     rig_init(&r);
     r.key = "reader";
@@ -21,7 +21,7 @@ START_TEST(a_request_is_signed_with_one_of_the_secrets)
     r.io.wall_ms += 1000;
     ck_assert_str_eq(rig_error(&r, GET, "", ""), "403 SignatureDoesNotMatch");
     r.secret = "other";
-    rpc_free(&rig_ask(&r, GET, "", "")->rpc);
+    rpc_free(&rig_request(&r, GET, "", "")->rpc);
     rig_fini(&r);
     rig_init(&r);
     r.key = "id";
@@ -35,10 +35,12 @@ START_TEST(the_signature_covers_headers_and_target)
     struct rig r;
     rig_init(&r);
     rpc_free(
-        &rig_ask(&r, "GET /queues", "x-mns-marker: a\r\nx-mns-prefix: b\r\n", "")->rpc);
+        &rig_request(&r, "GET /queues", "x-mns-marker: a\r\nx-mns-prefix: b\r\n", "")
+             ->rpc);
     rig_fini(&r);
     rig_init(&r);
-    /* in another order than they are signed in, and in other letters */
+    /* The signature fails if the signer does not sort the x-mns- headers, or omits an
+     * upper-case header. */
     ck_assert_str_eq(
         rig_error(&r, "GET /queues", "x-mns-prefix: b\r\nx-mns-marker: a\r\n", ""),
         "403 SignatureDoesNotMatch");
@@ -51,7 +53,7 @@ END_TEST
 #define HOST "Host: h\r\n"
 #define DATE "Date: " RIG_DATE "\r\n"
 
-START_TEST(what_is_missing_or_wrong_is_told_in_order)
+START_TEST(authentication_errors_are_reported_in_order)
 {
     static const struct {
         const char *headers;
@@ -93,7 +95,8 @@ START_TEST(a_digest_of_the_body_is_compared)
 {
     struct rig r;
     rig_init(&r);
-    /* The headers are not in what rig_ask() signs, so this is seen first. */
+    /* rig_request() does not sign Content-MD5, so the signature check fails before the
+     * digest check. */
     ck_assert_str_eq(rig_error(&r, GET, "Content-MD5: x\r\n", ""),
                      "403 SignatureDoesNotMatch");
     rig_send(&r, "PUT /queues/q HTTP/1.1\r\n" HOST DATE
@@ -105,7 +108,7 @@ START_TEST(a_digest_of_the_body_is_compared)
 }
 END_TEST
 
-START_TEST(a_key_does_what_its_rules_allow)
+START_TEST(access_key_permissions_are_enforced)
 {
     static const struct {
         const char *request;
@@ -127,7 +130,7 @@ START_TEST(a_key_does_what_its_rules_allow)
         rig_init(&r);
         r.key = "reader";
         r.secret = "other";
-        struct api_request *api_request = rig_ask(&r, cases[i].request, "", "");
+        struct api_request *api_request = rig_request(&r, cases[i].request, "", "");
         ck_assert_msg((api_request != NULL) == cases[i].is_allowed, "%s",
                       cases[i].request);
         if (api_request == NULL) {
@@ -150,9 +153,9 @@ suite_signature(void)
     const TTest *const tests[] = {
         a_request_is_signed_with_one_of_the_secrets,
         the_signature_covers_headers_and_target,
-        what_is_missing_or_wrong_is_told_in_order,
+        authentication_errors_are_reported_in_order,
         a_digest_of_the_body_is_compared,
-        a_key_does_what_its_rules_allow,
+        access_key_permissions_are_enforced,
     };
     return suite_of("signature", tests, COUNT_OF(tests));
 }

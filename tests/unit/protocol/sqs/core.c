@@ -1,4 +1,4 @@
-/* Core: the made-up engine. Everything is looked for from the beginning, each time. */
+/* Implements the fake core. Every lookup is a linear search. */
 #include "tests/unit/protocol/sqs/core.h"
 
 #include "base/mem.h"
@@ -8,7 +8,7 @@
 
 #define DEDUP_MS 300000
 #define PURGE_MS 60000
-#define STEP     64 /* messages and ids for which there is more room at a time */
+#define STEP     64 /* The growth step of the message and deduplication arrays. */
 
 static void
 drop_messages(struct core_queue *q)
@@ -136,7 +136,8 @@ key_of(const struct core_message *m)
                     p->fields.key_size);
 }
 
-/* In order, and an earlier one of its key is not free? */
+/* Returns true if the queue is ordered and an earlier message with the same key is
+ * delayed or in flight. */
 static bool
 is_blocked(const struct core *core, const struct core_queue *q, size_t at)
 {
@@ -149,18 +150,19 @@ is_blocked(const struct core *core, const struct core_queue *q, size_t at)
     return false;
 }
 
-/* Held messages whose time is over come back, or go to where dead letters go. */
+/* Requeues in-flight messages whose lease has expired, or dead-letters them at the
+ * delivery limit. */
 static void
-bring_back(struct core *core, struct core_queue *q)
+expire_leases(struct core *core, struct core_queue *q)
 {
     uint64_t max = q->info.settings[SETTING_MAX_DELIVERIES];
     for (size_t i = 0; i < q->count; i++) {
         struct core_message *m = &q->messages[i];
-        if (!m->is_held || m->ready_ms > core->now_ms)
+        if (!m->is_in_flight || m->ready_ms > core->now_ms)
             continue;
         struct core_queue *target = find_queue(core, q->info.dead_letter_queue,
                                                strlen(q->info.dead_letter_queue));
-        m->is_held = false;
+        m->is_in_flight = false;
         if (target == NULL || max == 0 || m->deliveries < max)
             continue;
         struct core_message moved = *m;
@@ -172,15 +174,15 @@ bring_back(struct core *core, struct core_queue *q)
 }
 
 static void
-give(struct core *core,
-     struct core_queue *q,
-     struct core_message *m,
-     struct api_request *api_request)
+lease_message(struct core *core,
+              struct core_queue *q,
+              struct core_message *m,
+              struct api_request *api_request)
 {
     const struct publish_fields *p = &m->send.publish;
     uint64_t secs = api_request->has_lease ? api_request->lease_secs
                                            : q->info.settings[SETTING_LEASE_SECS];
-    m->is_held = true;
+    m->is_in_flight = true;
     m->handle.lease++;
     m->deliveries++;
     m->ready_ms = core->now_ms + secs * 1000;
@@ -210,18 +212,18 @@ receive(struct core *core, struct core_queue *q, struct api_request *api_request
     uint64_t wait = api_request->has_wait ? api_request->wait_secs
                                           : q->info.settings[SETTING_WAIT_SECS];
     size_t count = q->count;
-    bring_back(core, q);
+    expire_leases(core, q);
     api_request->messages =
         mem_calloc(api_request->entries, sizeof *api_request->messages);
-    /* What is given together does not block each other: they are held from now on, so
-     * whether one is free is looked at before any is given. */
+    /* Determine availability before delivering any message. Otherwise a delivered
+     * message would block later messages with the same key in this batch. */
     bool *is_free = mem_calloc(count + 1, sizeof *is_free);
     for (size_t i = 0; i < q->count; i++)
         is_free[i] = q->messages[i].ready_ms <= core->now_ms && !is_blocked(core, q, i);
     for (size_t i = 0;
          i < q->count && api_request->message_count < api_request->entries; i++)
         if (is_free[i])
-            give(core, q, &q->messages[i], api_request);
+            lease_message(core, q, &q->messages[i], api_request);
     mem_free(is_free);
     if (api_request->message_count > 0 || wait == 0)
         return true;
@@ -251,25 +253,26 @@ settle(struct core *core, struct core_queue *q, struct api_request *api_request)
             api_request->results[i].code = FAILURE_NO_LEASE;
         else if (api_request->operation == API_EXTEND) {
             m->ready_ms = core->now_ms + api_request->handle_secs[i] * 1000;
-            m->is_held = true;
+            m->is_in_flight = true;
         } else {
             blob_put(m->send.publish.body);
             remove_message(q, m);
         }
     }
-    bring_back(core, q);
+    expire_leases(core, q);
 }
 
-/* False: it has another value, and that counts. */
+/* Applies the request's settings. If only_compares is true, it changes nothing and
+ * returns false if an explicit setting differs from the queue's value. */
 static bool
 apply_settings(struct core *core,
                struct core_queue *q,
                const struct api_request *api_request,
-               bool only_looks)
+               bool only_compares)
 {
     for (unsigned i = 0; i < api_request->setting_count; i++) {
         const struct api_setting *s = &api_request->settings[i];
-        if (!only_looks)
+        if (!only_compares)
             q->info.settings[s->id] = s->value;
         else if (!s->is_default && q->info.settings[s->id] != s->value)
             return false;
@@ -278,7 +281,7 @@ apply_settings(struct core *core,
         return true;
     char target[API_NAME_BYTES + 1] = "";
     memcpy(target, api_request->target, api_request->target_size);
-    if (only_looks)
+    if (only_compares)
         return strcmp(target, q->info.dead_letter_queue) == 0;
     memcpy(q->info.dead_letter_queue, target, sizeof(target));
     q->info.changed_ms = core->now_ms;
@@ -307,13 +310,13 @@ create(struct core *core, struct api_request *api_request)
 static void
 get(struct core *core, struct core_queue *q, struct api_request *api_request)
 {
-    bring_back(core, q);
+    expire_leases(core, q);
     api_request->info = mem_alloc(sizeof *api_request->info);
     *api_request->info = q->info;
     for (size_t i = 0; i < q->count; i++) {
         if (q->messages[i].ready_ms <= core->now_ms)
             api_request->info->waiting++;
-        else if (q->messages[i].is_held)
+        else if (q->messages[i].is_in_flight)
             api_request->info->in_flight++;
         else
             api_request->info->delayed++;
@@ -352,9 +355,10 @@ list(struct core *core, struct api_request *api_request)
     }
 }
 
-/* All at once, or with a rate nothing at all: enough for the door. */
+/* Starts a move task. Without a rate, all messages move immediately. With a rate, the
+ * task stays running and moves nothing, which suffices for the handler's tests. */
 static void
-start_run(struct core *core, struct core_queue *q, struct api_request *api_request)
+start_task(struct core *core, struct core_queue *q, struct api_request *api_request)
 {
     bool is_target = false;
     for (int i = 0; i < CORE_QUEUES; i++)
@@ -364,47 +368,47 @@ start_run(struct core *core, struct core_queue *q, struct api_request *api_reque
         api_request->code = FAILURE_NO_SOURCE;
         return;
     }
-    if (q->run.started_ms != 0 && q->run.state == TASK_RUNNING) {
+    if (q->task.started_ms != 0 && q->task.state == TASK_RUNNING) {
         api_request->code = FAILURE_TASK_RUNNING;
         return;
     }
-    q->run = (struct queue_task){.id = uuid7_make(core->now_ms, 0, ++core->sequence),
-                                 .rate = api_request->rate,
-                                 .total = q->count,
-                                 .started_ms = core->now_ms,
-                                 .state = api_request->rate > 0 ? TASK_RUNNING
-                                                                : TASK_FINISHED};
-    memcpy(q->run.target_name, api_request->target, api_request->target_size);
+    q->task = (struct queue_task){.id = uuid7_make(core->now_ms, 0, ++core->sequence),
+                                  .rate = api_request->rate,
+                                  .total = q->count,
+                                  .started_ms = core->now_ms,
+                                  .state = api_request->rate > 0 ? TASK_RUNNING
+                                                                 : TASK_FINISHED};
+    memcpy(q->task.target_name, api_request->target, api_request->target_size);
     while (api_request->rate == 0 && q->count > 0) {
         struct core_message m = q->messages[0];
-        const char *to = api_request->target_size > 0 ? q->run.target_name : m.origin;
+        const char *to = api_request->target_size > 0 ? q->task.target_name : m.origin;
         struct core_queue *target = find_queue(core, to, strlen(to));
         assert(target != NULL);
         m.deliveries = 0;
         m.ready_ms = 0;
-        m.is_held = false;
+        m.is_in_flight = false;
         m.origin[0] = '\0';
         remove_message(q, &q->messages[0]);
         core_add_message(target, &m);
-        q->run.moved++;
+        q->task.moved++;
     }
 }
 
 static void
-run(struct core *core, struct core_queue *q, struct api_request *api_request)
+handle_task(struct core *core, struct core_queue *q, struct api_request *api_request)
 {
     if (api_request->operation == API_MOVE_START)
-        start_run(core, q, api_request);
+        start_task(core, q, api_request);
     if (api_request->operation == API_MOVE_CANCEL &&
-        (uuid_compare(&q->run.id, &api_request->task) != 0 ||
-         q->run.state != TASK_RUNNING))
+        (uuid_compare(&q->task.id, &api_request->task) != 0 ||
+         q->task.state != TASK_RUNNING))
         api_request->code = FAILURE_NO_TASK;
-    if (api_request->code != 0 || q->run.started_ms == 0)
+    if (api_request->code != 0 || q->task.started_ms == 0)
         return;
     if (api_request->operation == API_MOVE_CANCEL)
-        q->run.state = TASK_CANCELLED;
+        q->task.state = TASK_CANCELLED;
     api_request->tasks = mem_alloc(sizeof *api_request->tasks);
-    api_request->tasks[0] = q->run;
+    api_request->tasks[0] = q->task;
     api_request->task_count = 1;
 }
 
@@ -469,7 +473,7 @@ core_reply(struct core *core, struct api_request *api_request)
     case API_MOVE_START:
     case API_MOVE_LIST:
     case API_MOVE_CANCEL:
-        run(core, q, api_request);
+        handle_task(core, q, api_request);
         break;
     }
     return true;

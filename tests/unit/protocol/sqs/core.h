@@ -1,6 +1,6 @@
-/* Core: a made-up engine behind the door, small enough to be read: queues as arrays, no
- * log, no limits, and its time is the test's. What it shares with the real one is the
- * contract in rpc/api_request.h. */
+/* A small fake core for testing the SQS handler. It stores queues in arrays, has no
+ * log, and uses the test's clock. It shares only the contract in rpc/api_request.h with
+ * the real core. */
 #ifndef HF_TESTS_UNIT_PROTOCOL_SQS_CORE_H
 #define HF_TESTS_UNIT_PROTOCOL_SQS_CORE_H
 
@@ -9,14 +9,14 @@
 #define CORE_QUEUES 64
 
 struct core_message {
-    struct api_send send; /* with a reference to the body */
+    struct api_send send; /* Owns a reference to the body. */
     struct api_receipt_handle handle;
     uint64_t sequence;
     uint64_t received_ms;
     uint64_t first_ms;
-    uint64_t ready_ms; /* delayed, or held until then */
+    uint64_t ready_ms; /* The time at which the delay or lease ends. */
     uint32_t deliveries;
-    bool is_held;
+    bool is_in_flight;
     char origin[API_NAME_BYTES + 1];
 };
 
@@ -28,28 +28,34 @@ struct core_dedup {
 };
 
 struct core_queue {
-    char name[API_NAME_BYTES + 1]; /* "": there is none */
+    char name[API_NAME_BYTES + 1]; /* "" if this slot is unused. */
     struct api_queue info;
     uint64_t purged_ms;
     size_t count;
     struct core_message *messages;
     size_t dedup_count;
     struct core_dedup *dedups;
-    struct queue_task run; /* the last one; zero id: there was none */
+    /* The latest move task. Its id is zero if there has been none. */
+    struct queue_task task;
 };
 
 struct core {
     uint64_t now_ms;
     uint64_t sequence;
-    uint16_t refuses; /* the code of the next answer; 0: as it is */
+    uint16_t refuses; /* If nonzero, the next request fails with this code. */
     struct core_queue queues[CORE_QUEUES];
 };
 
+/* Frees all queues and messages. */
 void core_fini(struct core *core);
-/* As if it had come in at another door; takes the reference to its body. */
+
+/* Appends a message as if another protocol had published it, and takes ownership of its
+ * body reference. */
 struct core_message *core_add_message(struct core_queue *q,
                                       const struct core_message *m);
-/* Fills in the reply. False: nothing is there to receive, and the call would wait. */
+
+/* Fills in the reply, or returns false if the request is a long poll that must wait for
+ * messages. */
 bool core_reply(struct core *core, struct api_request *api_request);
 
 #endif

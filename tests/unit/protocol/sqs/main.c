@@ -1,4 +1,4 @@
-/* tests/unit/test-sqs: the unit tests of src/protocol/sqs. */
+/* Runs the unit tests of src/protocol/sqs. */
 #include "tests/unit/protocol/sqs/rig.h"
 
 #include <stdlib.h>

@@ -1,5 +1,5 @@
-/* Recorded: requests as real clients sent them to a server on loopback, with the access
- * key id1 and its secret secret1; without headers that are neither signed nor read. */
+/* Requests that real clients sent to a loopback server with the access key id1 and the
+ * secret secret1. Headers that are neither signed nor read have been removed. */
 #include "tests/unit/protocol/sqs/rig.h"
 
 /* clang-format off */
@@ -108,7 +108,7 @@ const char recorded_celery_receive[] =
         "MaxNumberOfMessages=8&AttributeName.1=ApproximateReceiveCoun"
         "t&WaitTimeSeconds=2&Action=ReceiveMessage";
 
-/* the same, where nothing is acknowledged */
+/* Celery 5.2, deleting a message. */
 const char recorded_celery_delete[] =
         "GET /000000000000/jobs?ReceiptHandle=AQEB%2B%2Fhand+le%3D%3D&Action=DeleteMessage HTTP/1.1\r\n"
         "Host: localhost:27000\r\n"

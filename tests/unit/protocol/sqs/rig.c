@@ -1,16 +1,16 @@
-/* Rig: signing is done by OpenSSL's one-shot functions, so the door's
- * own way is compared with another one. */
+/* Implements the SQS fixture. It signs with OpenSSL's one-shot functions, so the tests
+ * check the handler against an independent implementation. */
 #include "tests/unit/protocol/sqs/rig.h"
 
 #include "protocol/http/date.h"
-#include "tests/unit/gateway/travel.h"
+#include "tests/unit/gateway/round_trip.h"
 
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
 #define SHA256 32
 
-static const struct http_handler *const protocols[] = {&http_handler_sqs};
+static const struct http_handler *const handlers[] = {&http_handler_sqs};
 
 static void
 set_key(struct access_key *key, const char *id, const char *secret, const char *rules)
@@ -27,7 +27,7 @@ void
 rig_init(struct rig *r)
 {
     memset(r, 0, sizeof *r);
-    http_context_init(&r->site, protocols, 1, NULL, 7);
+    http_context_init(&r->context, handlers, 1, NULL, 7);
     r->keys = access_keys_new(2);
     set_key(&r->keys->keys[0], "id1", "secret1",
             "*:publish,consume,inspect,manage,admin");
@@ -38,7 +38,7 @@ rig_init(struct rig *r)
     ck_assert_int_eq(
         http_timestamp_parse(slice_from_text(RIG_TIMESTAMP), &r->io.wall_ms), ST_OK);
     r->core.now_ms = r->io.wall_ms;
-    r->conn = http_conn_new(&r->site, 42, false, r->io.now_ms);
+    r->conn = http_conn_new(&r->context, 42, false, r->io.now_ms);
     r->id = "id1";
     r->secret = "secret1";
     r->region = "us-east-1";
@@ -50,7 +50,7 @@ rig_fini(struct rig *r)
     http_conn_close(r->conn, &r->io);
     rpc_list_free(&r->to_core);
     rpc_free(r->waiting == NULL ? NULL : &r->waiting->rpc);
-    http_context_fini(&r->site);
+    http_context_fini(&r->context);
     access_keys_put(r->keys);
     core_fini(&r->core);
     bytes_fini(&r->out);
@@ -58,26 +58,26 @@ rig_fini(struct rig *r)
 }
 
 void
-rig_pass(struct rig *r, uint64_t ms)
+rig_wait(struct rig *r, uint64_t ms)
 {
     r->io.now_ms += ms;
     r->io.wall_ms += ms;
     r->core.now_ms += ms;
 }
 
-/* What the door asked goes to the core, and its answer back. */
+/* Passes the handler's API request to the fake core and delivers the reply. */
 static void
 run_core(struct rig *r)
 {
     struct mail *mail = r->to_core.first;
     if (mail == NULL)
         return;
-    ck_assert_ptr_null(mail->next); /* one at a time */
+    ck_assert_ptr_null(mail->next); /* A connection has at most one pending request. */
     r->to_core = (struct mail_list){0};
     struct api_request *api_request = (struct api_request *)(void *)mail;
     ck_assert_int_eq(api_request->rpc.kind, RPC_API_REQUEST);
     ck_assert_uint_eq(api_request->rpc.conn, 42);
-    ck_assert(r->is_swept || travels_up(&api_request->rpc));
+    ck_assert(r->injects_failures || request_round_trips(&api_request->rpc));
     if (core_reply(&r->core, api_request))
         http_conn_deliver(r->conn, &api_request->rpc, &r->io);
     else
@@ -87,7 +87,7 @@ run_core(struct rig *r)
 const char *
 rig_send(struct rig *r, struct slice request)
 {
-    /* A copy of its own, so that the sanitizer sees a read behind its end. */
+    /* An exact-size copy lets AddressSanitizer detect an overread. */
     uint8_t *copy = mem_alloc(request.size);
     memcpy(copy, request.data, request.size);
     bytes_clear(&r->out);
@@ -127,7 +127,7 @@ hmac(uint8_t key[SHA256], const char *text)
     memcpy(key, out, SHA256);
 }
 
-/* Of the canonical request. */
+/* Computes the SigV4 signature of a canonical request. */
 static void
 sign(const struct rig *r, struct bytes *canonical, char out[2 * SHA256 + 1])
 {

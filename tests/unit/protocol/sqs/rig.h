@@ -1,49 +1,63 @@
-/* Rig: a connection with the SQS door behind it, and the made-up core behind that. */
+/* A fixture that connects one HTTP connection to the SQS handler and the fake core,
+ * without a socket. A returned string is valid until the next call. */
 #ifndef HF_TESTS_UNIT_PROTOCOL_SQS_RIG_H
 #define HF_TESTS_UNIT_PROTOCOL_SQS_RIG_H
 
 #include "protocol/http/server.h"
 
-#include "tests/unit/protocol/help.h"
+#include "tests/unit/protocol/helpers.h"
 #include "tests/unit/protocol/sqs/core.h"
 
-#define RIG_TIMESTAMP "20261217T122500Z" /* the time when it begins */
+#define RIG_TIMESTAMP "20261217T122500Z" /* The initial wall-clock time. */
 
 struct rig {
-    struct http_context site;
+    struct http_context context;
     struct http_conn *conn;
     struct http_io io;
     struct bytes out;
     struct mail_list to_core;
     struct core core;
     struct access_keys *keys;
-    /* How requests are signed. */
+    /* The credentials and region with which requests are signed. */
     const char *id;
     const char *secret;
     const char *region;
-    struct api_request *waiting; /* a receive that waits for messages */
-    struct bytes text;           /* what was returned last */
-    bool is_swept; /* allocations fail, and those of travels_up() must not count */
+    struct api_request *waiting; /* A long poll that is waiting for messages. */
+    struct bytes text;           /* The buffer for returned strings. */
+    /* The test injects allocation failures, so the fixture skips its serialization
+     * check, which allocates. */
+    bool injects_failures;
 };
 
-/* With the key id1 (secret1), which may do everything, and the key few (secret2), which
- * may send to jobs and inspect what begins with j. */
+/* Initializes the fixture with two access keys. "id1" (secret1) has all permissions.
+ * "few" (secret2) may publish to jobs and inspect j*. */
 void rig_init(struct rig *r);
-void rig_fini(struct rig *r);
-void rig_pass(struct rig *r, uint64_t ms); /* time */
 
-/* Sends a whole request, as it is. What comes back, without the Date; "": it waits.
- * Good until the next call, as all that is returned here. */
+/* Closes the connection and frees the fixture. */
+void rig_fini(struct rig *r);
+
+/* Advances the simulated clocks by ms. */
+void rig_wait(struct rig *r, uint64_t ms);
+
+/* Sends a complete raw request and returns the response without its Date header, or ""
+ * if the request is waiting. */
 const char *rig_send(struct rig *r, struct slice request);
-/* Signs and sends; returns the status, a blank, and the body without what is different
- * each time: ids of requests. */
+
+/* Signs and sends a JSON request, and returns the status, a space and the body without
+ * its request id. */
 const char *rig_json(struct rig *r, const char *action, const char *body);
+
+/* Signs and sends a form-encoded request, and returns the same format as rig_json(). */
 const char *rig_form(struct rig *r, const char *form);
-/* The same for a request with headers of its own ("name: value\r\n" of each, in the
- * order of their names, all signed but Host and X-Amz-Date, which are added). */
+
+/* Returns a signed POST request, which the caller frees. headers contains "name:
+ * value\r\n" lines in canonical order, and all are signed. The function adds Host and
+ * X-Amz-Date. */
 struct bytes
 rig_sign(const struct rig *r, const char *path, const char *headers, struct slice body);
-/* What stands between these two in a text; aborts the test when it is not there. */
+
+/* Returns the part of text between from and to, and fails the test if either is
+ * missing. */
 const char *
 rig_between(struct rig *r, const char *text, const char *from, const char *to);
 

@@ -1,5 +1,5 @@
-/* Tests of protocol/sqs/send and receive: a message's way in and out, by both
- * protocols. */
+/* Tests sending and receiving SQS messages in the JSON and query protocols, against the
+ * fake core. */
 #include "tests/unit/protocol/sqs/rig.h"
 
 #define URL "http://localhost:8100/000000000000/"
@@ -14,9 +14,9 @@ make_queue(struct rig *r, const char *more)
 }
 
 static void
-assert_has(const char *reply, const char *lq)
+assert_has(const char *reply, const char *fragment)
 {
-    ck_assert_msg(strstr(reply, lq) != NULL, "no %s in %s", lq, reply);
+    ck_assert_msg(strstr(reply, fragment) != NULL, "no %s in %s", fragment, reply);
 }
 
 START_TEST(json_in_json_out)
@@ -31,7 +31,7 @@ START_TEST(json_in_json_out)
                  "\"MessageAttributes\":{\"b\":{\"DataType\":\"Binary\","
                  "\"BinaryValue\":\"AP8K\"},"
                  "\"a\":{\"DataType\":\"String.x\",\"StringValue\":\"\\\\\"}}}");
-    /* md5 of aB"LF, and of the attributes in the order a, b */
+    /* The MD5 digests cover the unescaped body, and the attributes sorted by name. */
     assert_has(sent, "\"MD5OfMessageBody\":\"20a3a8432b56c4556235365234332c6b\"");
     assert_has(sent, "\"MD5OfMessageAttributes\":\"");
     ck_assert_ptr_null(strstr(sent, "SequenceNumber"));
@@ -97,8 +97,9 @@ START_TEST(form_in_xml_out)
 }
 END_TEST
 
-/* What Python sent as a form and Node as JSON is the same message. */
-START_TEST(both_protocols_make_the_same_of_it)
+/* A form request from boto3 and a JSON request from the JavaScript SDK must produce the
+ * same message. */
+START_TEST(json_and_form_requests_produce_the_same_message)
 {
     struct rig r;
     rig_init(&r);
@@ -116,7 +117,7 @@ START_TEST(both_protocols_make_the_same_of_it)
 }
 END_TEST
 
-START_TEST(what_a_message_cannot_be)
+START_TEST(invalid_messages_are_refused)
 {
     static const char *const cases[][2] = {
         {"\"MessageBody\":\"\"", "MissingRequiredParameterException"},
@@ -163,9 +164,9 @@ START_TEST(what_a_message_cannot_be)
 }
 END_TEST
 
-START_TEST(batches_fail_whole_or_by_entry)
+START_TEST(batches_fail_entirely_or_by_entry)
 {
-    static const char *const complete[][2] = {
+    static const char *const invalid_batches[][2] = {
         {"", "EmptyBatchRequest"},
         {"{\"Id\":\"a\"},{\"Id\":\"a\"}", "BatchEntryIdsNotDistinct"},
         {"{\"Id\":\"a b\"}", "InvalidBatchEntryId"},
@@ -180,10 +181,10 @@ START_TEST(batches_fail_whole_or_by_entry)
     char body[512];
     rig_init(&r);
     make_queue(&r, "\",\"Attributes\":{\"MaximumMessageSize\":\"1024\"}");
-    for (size_t i = 0; i < COUNT_OF(complete); i++) {
+    for (size_t i = 0; i < COUNT_OF(invalid_batches); i++) {
         snprintf(body, sizeof(body), "{\"QueueUrl\":\"jobs\",\"Entries\":[%s]}",
-                 complete[i][0]);
-        assert_has(rig_json(&r, "SendMessageBatch", body), complete[i][1]);
+                 invalid_batches[i][0]);
+        assert_has(rig_json(&r, "SendMessageBatch", body), invalid_batches[i][1]);
     }
     char *long_text = repeat("x", 1025), *request = mem_alloc(2048);
     snprintf(request, 2048,
@@ -198,7 +199,7 @@ START_TEST(batches_fail_whole_or_by_entry)
                "\"Failed\":[{\"Id\":\"bad\",\"Code\":\"InvalidMessageContents\"");
     assert_has(reply, "{\"Id\":\"big\",\"Code\":\"InvalidParameterValue\"");
     ck_assert_uint_eq(r.core.queues[0].count, 1);
-    /* None is left for the core to do. */
+    /* No valid entry remains for the core. */
     reply = rig_json(
         &r, "DeleteMessageBatch",
         "{\"QueueUrl\":\"jobs\",\"Entries\":[{\"Id\":\"a\",\"ReceiptHandle\":\"x\"}]}");
@@ -210,8 +211,8 @@ START_TEST(batches_fail_whole_or_by_entry)
 }
 END_TEST
 
-/* A handle is of one message, one receive and one queue. */
-START_TEST(handles_do_what_they_were_given_for)
+/* A receipt handle is valid for one delivery of one message in one queue. */
+START_TEST(receipt_handle_is_bound_to_its_queue_and_delivery)
 {
     struct rig r;
     char handle[64], body[256];
@@ -222,7 +223,8 @@ START_TEST(handles_do_what_they_were_given_for)
     const char *got = rig_json(&r, "ReceiveMessage",
                                "{\"QueueUrl\":\"jobs\",\"VisibilityTimeout\":10,"
                                "\"AttributeNames\":[\"SequenceNumber\"]}");
-    ck_assert_ptr_null(strstr(got, "Attributes")); /* it has none, and no empty list */
+    /* An empty attribute list is omitted. */
+    ck_assert_ptr_null(strstr(got, "Attributes"));
     snprintf(handle, sizeof(handle), "%s",
              rig_between(&r, got, "ReceiptHandle\":\"", "\""));
     snprintf(body, sizeof(body), "{\"QueueUrl\":\"jobs2\",\"ReceiptHandle\":\"%s\"}",
@@ -244,7 +246,7 @@ START_TEST(handles_do_what_they_were_given_for)
 }
 END_TEST
 
-START_TEST(fifo_queues_want_groups_and_ids)
+START_TEST(fifo_queues_require_group_and_deduplication_ids)
 {
     struct rig r;
     rig_init(&r);
@@ -306,11 +308,11 @@ suite_messages(void)
 {
     const TTest *const tests[] = {json_in_json_out,
                                   form_in_xml_out,
-                                  both_protocols_make_the_same_of_it,
-                                  what_a_message_cannot_be,
-                                  batches_fail_whole_or_by_entry,
-                                  handles_do_what_they_were_given_for,
-                                  fifo_queues_want_groups_and_ids,
+                                  json_and_form_requests_produce_the_same_message,
+                                  invalid_messages_are_refused,
+                                  batches_fail_entirely_or_by_entry,
+                                  receipt_handle_is_bound_to_its_queue_and_delivery,
+                                  fifo_queues_require_group_and_deduplication_ids,
                                   a_receive_waits_for_the_core};
     return suite_of("messages", tests, COUNT_OF(tests));
 }

@@ -1,9 +1,9 @@
-/* Tests of protocol/sqs/receive: messages that came in at another door, or died. */
+/* Tests how SQS receives dead letters and messages that other protocols published. */
 #include "protocol/sqs/attributes.h"
 
 #include "tests/unit/protocol/sqs/rig.h"
 
-/* Of "AWI=" as text, which is what is delivered. */
+/* The MD5 digest of the text "AWI=", which is the delivered body. */
 #define MD5_OF_AWI "dd319a8e1fdb777e29a0f38df4759664"
 #define RECEIVE                                                                        \
     "{\"QueueUrl\":\"jobs\",\"AttributeNames\":[\"All\"],\"MessageAttributeNames\":["  \
@@ -13,12 +13,12 @@
     "All"
 
 static void
-assert_has(const char *reply, const char *lq)
+assert_has(const char *reply, const char *fragment)
 {
-    ck_assert_msg(strstr(reply, lq) != NULL, "no %s in %s", lq, reply);
+    ck_assert_msg(strstr(reply, fragment) != NULL, "no %s in %s", fragment, reply);
 }
 
-/* As if a WebSocket client had published it. */
+/* Adds a message as if a WebSocket client had published it. */
 static void
 put_message(struct rig *r, uint8_t type, const char *wire, const char *attributes)
 {
@@ -48,7 +48,7 @@ begin(struct rig *r)
         "200");
 }
 
-START_TEST(texts_of_websocket_clients_are_attributes)
+START_TEST(string_attributes_from_websocket_are_delivered)
 {
     struct rig r;
     begin(&r);
@@ -68,7 +68,7 @@ START_TEST(texts_of_websocket_clients_are_attributes)
 }
 END_TEST
 
-/* XML has no U+0001, in whatever disguise. */
+/* XML cannot represent U+0001, even as a character reference. */
 START_TEST(a_body_that_xml_cannot_carry_is_encoded_and_marked)
 {
     struct rig r;
@@ -80,7 +80,7 @@ START_TEST(a_body_that_xml_cannot_carry_is_encoded_and_marked)
                "<Attribute><Name>BodyEncoding</Name><Value>base64</Value></Attribute>");
     blob_put(r.core.queues[0].messages[0].send.publish.body);
     r.core.queues[0].count = 0;
-    put_message(&r, 1, "\xef\xbf\xbf", ""); /* JSON does not escape this one */
+    put_message(&r, 1, "\xef\xbf\xbf", ""); /* JSON does not escape U+FFFF. */
     assert_has(rig_form(&r, RECEIVE_FORM), "<Body>77+/</Body>");
     rig_fini(&r);
 }
@@ -98,7 +98,7 @@ START_TEST(binary_messages_are_base64_and_marked)
 }
 END_TEST
 
-START_TEST(a_dead_letter_says_where_it_died)
+START_TEST(dead_letter_names_its_source_queue)
 {
     struct rig r;
     begin(&r);
@@ -112,9 +112,9 @@ START_TEST(a_dead_letter_says_where_it_died)
 }
 END_TEST
 
-/* What is kept can be read back, and a block that is damaged is never read past its
- * end. */
-START_TEST(blocks_are_read_with_care)
+/* A stored attribute block must round-trip, and a truncated block must not cause an
+ * overread. */
+START_TEST(truncated_attribute_blocks_are_read_safely)
 {
     struct sqs_attributes set = {.count = 1,
                                  .items = {{.name = LITERAL("k"),
@@ -122,13 +122,13 @@ START_TEST(blocks_are_read_with_care)
                                             .base64 = LITERAL("AWI=")}}};
     struct bytes hashed = {0}, block = {0};
     attributes_put(&set, &hashed);
-    struct sqs_block kept = {.body_md5 = (const uint8_t *)"0123456789abcdef",
-                             .sender = LITERAL("id1"),
-                             .dedup = LITERAL("d"),
-                             .trace = LITERAL("Root=1"),
-                             .count = 1,
-                             .attributes = slice_of(hashed.data, hashed.size)};
-    sqs_block_put(&kept, &block);
+    struct sqs_block stored = {.body_md5 = (const uint8_t *)"0123456789abcdef",
+                               .sender = LITERAL("id1"),
+                               .dedup = LITERAL("d"),
+                               .trace = LITERAL("Root=1"),
+                               .count = 1,
+                               .attributes = slice_of(hashed.data, hashed.size)};
+    sqs_block_put(&stored, &block);
     for (size_t size = 0; size <= block.size; size++) {
         uint8_t *copy = mem_alloc(size);
         memcpy(copy, block.data, size);
@@ -139,7 +139,7 @@ START_TEST(blocks_are_read_with_care)
             ck_assert_int_eq(is_complete, size == block.size);
             ck_assert(!is_complete ||
                       (a.is_binary && a.value.size == 2 && a.value.data[0] == 1));
-            ck_assert_slice_eq(read.trace, kept.trace);
+            ck_assert_slice_eq(read.trace, stored.trace);
         }
         mem_free(copy);
     }
@@ -151,10 +151,10 @@ END_TEST
 Suite *
 suite_other_protocols(void)
 {
-    const TTest *const tests[] = {texts_of_websocket_clients_are_attributes,
+    const TTest *const tests[] = {string_attributes_from_websocket_are_delivered,
                                   a_body_that_xml_cannot_carry_is_encoded_and_marked,
                                   binary_messages_are_base64_and_marked,
-                                  a_dead_letter_says_where_it_died,
-                                  blocks_are_read_with_care};
-    return suite_of("other doors", tests, COUNT_OF(tests));
+                                  dead_letter_names_its_source_queue,
+                                  truncated_attribute_blocks_are_read_safely};
+    return suite_of("other protocols", tests, COUNT_OF(tests));
 }

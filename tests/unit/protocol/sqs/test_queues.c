@@ -1,10 +1,11 @@
-/* Tests of protocol/sqs/queue and move: queues, their attributes, who may what. */
+/* Tests SQS queue operations, queue attributes, permissions and message move tasks
+ * against the fake core. */
 #include "tests/unit/protocol/sqs/rig.h"
 
 static void
-assert_has(const char *reply, const char *lq)
+assert_has(const char *reply, const char *fragment)
 {
-    ck_assert_msg(strstr(reply, lq) != NULL, "no %s in %s", lq, reply);
+    ck_assert_msg(strstr(reply, fragment) != NULL, "no %s in %s", fragment, reply);
 }
 
 static void
@@ -81,7 +82,7 @@ START_TEST(queue_attributes_are_checked)
 }
 END_TEST
 
-START_TEST(dead_letters_have_a_queue)
+START_TEST(redrive_policy_sets_the_dead_letter_queue)
 {
     static const char policy[] =
         "\"RedrivePolicy\":\"{\\\"deadLetterTargetArn\\\":\\\"arn:x:"
@@ -137,7 +138,7 @@ START_TEST(queues_are_listed_by_pages)
 }
 END_TEST
 
-START_TEST(a_key_does_what_it_may)
+START_TEST(access_key_permissions_are_enforced)
 {
     static const struct {
         const char *action, *body, *status;
@@ -166,7 +167,7 @@ START_TEST(a_key_does_what_it_may)
 }
 END_TEST
 
-START_TEST(the_url_is_the_way_by_which_the_client_came)
+START_TEST(queue_url_uses_the_host_and_scheme_of_the_request)
 {
     struct rig r;
     rig_init(&r);
@@ -184,7 +185,7 @@ START_TEST(the_url_is_the_way_by_which_the_client_came)
 }
 END_TEST
 
-START_TEST(move_tasks)
+START_TEST(move_task_can_be_started_listed_and_cancelled)
 {
     struct rig r;
     char body[256];
@@ -229,10 +230,10 @@ suite_queues(void)
 {
     const TTest *const tests[] = {a_new_queue_has_the_services_defaults,
                                   queue_attributes_are_checked,
-                                  dead_letters_have_a_queue,
+                                  redrive_policy_sets_the_dead_letter_queue,
                                   queues_are_listed_by_pages,
-                                  a_key_does_what_it_may,
-                                  the_url_is_the_way_by_which_the_client_came,
-                                  move_tasks};
+                                  access_key_permissions_are_enforced,
+                                  queue_url_uses_the_host_and_scheme_of_the_request,
+                                  move_task_can_be_started_listed_and_cancelled};
     return suite_of("queues", tests, COUNT_OF(tests));
 }

@@ -1,15 +1,15 @@
-/* Tests of protocol/sqs/input and the door itself: what is no request, and what the
- * core may answer. */
+/* Tests how the SQS handler treats malformed requests, errors from the core and
+ * allocation failures. */
 #include "rpc/error.h"
 #include "tests/unit/protocol/sqs/rig.h"
 
 static void
-assert_has(const char *reply, const char *lq)
+assert_has(const char *reply, const char *fragment)
 {
-    ck_assert_msg(strstr(reply, lq) != NULL, "no %s in %s", lq, reply);
+    ck_assert_msg(strstr(reply, fragment) != NULL, "no %s in %s", fragment, reply);
 }
 
-START_TEST(what_is_no_request)
+START_TEST(malformed_requests_are_refused)
 {
     static const char *const bodies[] = {
         "",
@@ -49,8 +49,8 @@ START_TEST(what_is_no_request)
 }
 END_TEST
 
-/* Nulls and unknown members mean nothing, and keys may be escaped. */
-START_TEST(what_means_nothing_is_ignored)
+/* Null values and unknown members are ignored, and keys may be escaped. */
+START_TEST(nulls_and_unknown_members_are_ignored)
 {
     struct rig r;
     rig_init(&r);
@@ -65,7 +65,7 @@ START_TEST(what_means_nothing_is_ignored)
 }
 END_TEST
 
-START_TEST(crowds_are_counted_and_not_kept)
+START_TEST(excess_attributes_entries_and_parameters_are_refused)
 {
     struct rig r;
     struct bytes body = {0};
@@ -93,7 +93,7 @@ START_TEST(crowds_are_counted_and_not_kept)
 }
 END_TEST
 
-START_TEST(codes_of_the_core_have_names)
+START_TEST(core_errors_map_to_sqs_exceptions)
 {
     static const struct {
         uint16_t code;
@@ -122,8 +122,9 @@ START_TEST(codes_of_the_core_have_names)
 }
 END_TEST
 
-/* The leader is gone while a receive waits: nobody can say more than "again". */
-START_TEST(a_lost_core_is_told_in_the_clients_protocol)
+/* If the leader is lost during a long poll, the server can only return a retryable
+ * error. */
+START_TEST(leader_loss_is_reported_in_the_client_protocol)
 {
     struct rig r;
     rig_init(&r);
@@ -140,8 +141,8 @@ START_TEST(a_lost_core_is_told_in_the_clients_protocol)
 }
 END_TEST
 
-/* Whichever allocation fails that a client can size. */
-START_TEST(without_memory_nothing_is_done)
+/* Fails each allocation whose size a client controls, one at a time. */
+START_TEST(allocation_failure_has_no_effect)
 {
     static const char *const cases[][2] = {
         {"SendMessage", "{\"QueueUrl\":\"jobs\",\"MessageBody\":\"x\"}"},
@@ -157,7 +158,7 @@ START_TEST(without_memory_nothing_is_done)
         bool has_failed = true;
         for (uint64_t nth = 1; has_failed; nth++) {
             size_t count = r.core.queues[0].count;
-            r.is_swept = true;
+            r.injects_failures = true;
             mem_fail_at(nth);
             const char *reply = rig_json(&r, cases[i][0], cases[i][1]);
             has_failed = mem_fail_at(0) >= nth;
@@ -174,11 +175,11 @@ END_TEST
 Suite *
 suite_requests(void)
 {
-    const TTest *const tests[] = {what_is_no_request,
-                                  what_means_nothing_is_ignored,
-                                  crowds_are_counted_and_not_kept,
-                                  codes_of_the_core_have_names,
-                                  a_lost_core_is_told_in_the_clients_protocol,
-                                  without_memory_nothing_is_done};
+    const TTest *const tests[] = {malformed_requests_are_refused,
+                                  nulls_and_unknown_members_are_ignored,
+                                  excess_attributes_entries_and_parameters_are_refused,
+                                  core_errors_map_to_sqs_exceptions,
+                                  leader_loss_is_reported_in_the_client_protocol,
+                                  allocation_failure_has_no_effect};
     return suite_of("requests", tests, COUNT_OF(tests));
 }

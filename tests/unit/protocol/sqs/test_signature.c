@@ -1,5 +1,5 @@
-/* Tests of protocol/sqs/signature: what real clients signed is good, and nothing else.
- */
+/* Tests SigV4 verification. Requests recorded from real clients must pass, and modified
+ * or expired requests must fail. */
 #include "protocol/sqs/signature.h"
 
 #include "protocol/sqs/canonical.h"
@@ -21,20 +21,21 @@ make_queue(struct rig *r)
                      "200 {\"QueueUrl\":\"http://localhost:8100/000000000000/jobs\"}");
 }
 
-/* Of the first line of an answer. */
+/* Returns the status code of an HTTP response. */
 static int
 status_of(const char *reply)
 {
     return (int)strtol(reply + 9, NULL, 10);
 }
 
-START_TEST(requests_of_real_clients_are_let_in)
+START_TEST(requests_of_real_clients_are_accepted)
 {
     struct rig r;
     rig_init(&r);
     make_queue(&r);
     const char *reply = rig_send(&r, slice_from_text(recorded[_i]));
-    if (recorded[_i] == recorded_celery_delete) /* its handle was made up */
+    /* The recorded receipt handle is fake. */
+    if (recorded[_i] == recorded_celery_delete)
         ck_assert_ptr_nonnull(strstr(reply, "ReceiptHandleIsInvalid"));
     else if (r.waiting == NULL)
         ck_assert_msg(status_of(reply) == 200, "%s", reply);
@@ -42,8 +43,8 @@ START_TEST(requests_of_real_clients_are_let_in)
 }
 END_TEST
 
-/* Is this byte in the target, the signature or the body? Some headers are not signed.
- */
+/* Returns true if the byte is in the target, the Authorization header or the body.
+ * Other headers are skipped because some are unsigned. */
 static bool
 is_signed(const char *text, const char *at)
 {
@@ -74,10 +75,10 @@ START_TEST(one_changed_byte_is_refused)
         text[at] = other(text[at]);
         const char *reply = rig_send(&r, slice_of(text, size));
         ck_assert_msg(r.waiting == NULL && reply[0] != '\0' && status_of(reply) >= 400,
-                      "let in: %s", text);
-        if (http_conn_is_over(r.conn) || strstr(reply, "Connection: close") != NULL) {
+                      "accepted: %s", text);
+        if (http_conn_has_ended(r.conn) || strstr(reply, "Connection: close") != NULL) {
             http_conn_close(r.conn, &r.io);
-            r.conn = http_conn_new(&r.site, 42, false, r.io.now_ms);
+            r.conn = http_conn_new(&r.context, 42, false, r.io.now_ms);
         }
     }
     mem_free(text);
@@ -111,7 +112,7 @@ START_TEST(each_reason_has_its_own_exception)
 }
 END_TEST
 
-START_TEST(a_signature_is_good_for_a_quarter_of_an_hour)
+START_TEST(signature_is_valid_for_15_minutes)
 {
     static const struct {
         int64_t minutes;
@@ -130,22 +131,23 @@ START_TEST(a_signature_is_good_for_a_quarter_of_an_hour)
 }
 END_TEST
 
-START_TEST(a_signed_url_ends_when_it_says)
+START_TEST(presigned_url_expires_on_time)
 {
     struct rig r;
     rig_init(&r);
     make_queue(&r);
-    rig_pass(&r, 6 * 60000 + 31000); /* signed at 12:30:32, for 60 s */
+    /* The URL was signed at 12:30:32 for 60 seconds. */
+    rig_wait(&r, 6 * 60000 + 31000);
     ck_assert_int_eq(status_of(rig_send(&r, slice_from_text(recorded_signed_url))),
                      200);
-    rig_pass(&r, 3000);
+    rig_wait(&r, 3000);
     ck_assert_ptr_nonnull(
         strstr(rig_send(&r, slice_from_text(recorded_signed_url)), "RequestExpired"));
     rig_fini(&r);
 }
 END_TEST
 
-START_TEST(the_older_secret_is_good_until_its_time)
+START_TEST(previous_secret_is_valid_until_it_expires)
 {
     struct rig r;
     rig_init(&r);
@@ -156,19 +158,19 @@ START_TEST(the_older_secret_is_good_until_its_time)
     key->until_ms = r.io.wall_ms + 1000;
     r.secret = "older";
     ck_assert_int_eq(rig_json(&r, "ListQueues", "{}")[0], '2');
-    rig_pass(&r, 1000);
+    rig_wait(&r, 1000);
     ck_assert_int_eq(rig_json(&r, "ListQueues", "{}")[0], '4');
     r.secret = "secret1";
     ck_assert_int_eq(rig_json(&r, "ListQueues", "{}")[0], '2');
-    /* A derived key is good only as long as the secret that it was made of. */
+    /* A cached derived key must become invalid when its secret changes. */
     memcpy(key->secret[0], "secret3", 7);
     ck_assert_int_eq(rig_json(&r, "ListQueues", "{}")[0], '4');
     rig_fini(&r);
 }
 END_TEST
 
-/* What x-amz-target says is the request's meaning: nobody may put it there unsigned. */
-START_TEST(headers_that_count_must_be_signed)
+/* X-Amz-Target selects the operation, so the header must be signed. */
+START_TEST(target_header_must_be_signed)
 {
     struct rig r;
     rig_init(&r);
@@ -184,8 +186,9 @@ START_TEST(headers_that_count_must_be_signed)
 }
 END_TEST
 
-/* Else a head of 8 KiB becomes megabytes to be hashed, for whoever knows a key's id. */
-START_TEST(no_header_can_be_signed_again_and_again)
+/* Otherwise an attacker who knows an access key id could expand an 8 KiB header into
+ * megabytes of data to hash. */
+START_TEST(repeated_signed_header_is_refused)
 {
     static char value[3000];
     static struct http_request request;
@@ -210,7 +213,7 @@ START_TEST(no_header_can_be_signed_again_and_again)
 }
 END_TEST
 
-START_TEST(derived_keys_are_remembered)
+START_TEST(derived_keys_are_cached)
 {
     struct hasher hasher;
     struct signature_checker checker;
@@ -253,15 +256,17 @@ END_TEST
 Suite *
 suite_signature(void)
 {
-    const TTest *const tests[] = {
-        each_reason_has_its_own_exception, a_signature_is_good_for_a_quarter_of_an_hour,
-        a_signed_url_ends_when_it_says,    the_older_secret_is_good_until_its_time,
-        headers_that_count_must_be_signed, no_header_can_be_signed_again_and_again,
-        derived_keys_are_remembered};
+    const TTest *const tests[] = {each_reason_has_its_own_exception,
+                                  signature_is_valid_for_15_minutes,
+                                  presigned_url_expires_on_time,
+                                  previous_secret_is_valid_until_it_expires,
+                                  target_header_must_be_signed,
+                                  repeated_signed_header_is_refused,
+                                  derived_keys_are_cached};
     Suite *suite = suite_of("signature", tests, COUNT_OF(tests));
     TCase *real = tcase_create("recorded");
     tcase_set_timeout(real, 120);
-    tcase_add_loop_test(real, requests_of_real_clients_are_let_in, 0,
+    tcase_add_loop_test(real, requests_of_real_clients_are_accepted, 0,
                         COUNT_OF(recorded));
     tcase_add_loop_test(real, one_changed_byte_is_refused, 0, COUNT_OF(recorded));
     suite_add_tcase(suite, real);

@@ -1,5 +1,5 @@
-/* tests/unit/test-websocket: the unit tests of src/protocol/websocket. CK_RUN_SUITE
- * picks one suite. */
+/* Runs the unit tests of src/protocol/websocket. Set CK_RUN_SUITE to run a single
+ * suite. */
 #include "suites.h"
 
 #include <stdlib.h>

@@ -1,7 +1,8 @@
-/* Parse: text through the decoder of requests. */
+/* Passes test messages to the request parser and checks that each resulting request can
+ * be serialized. */
 #include "parse.h"
 
-#include "tests/unit/gateway/travel.h"
+#include "tests/unit/gateway/round_trip.h"
 
 #define CONN  77
 #define QUEUE 5
@@ -15,22 +16,22 @@ parser(void)
     return p;
 }
 
-/* The payload in memory of its own, so that the sanitizer sees a read behind its end.
- */
+/* Parses an exact-size copy of the payload, so that AddressSanitizer detects an
+ * overread. A NULL source selects the login parser. */
 static struct request *
-parse(const struct request_source *speaker, bool is_text, struct slice payload)
+parse(const struct request_source *source, bool is_text, struct slice payload)
 {
     uint8_t *copy = mem_alloc(payload.size);
     if (payload.size > 0)
         memcpy(copy, payload.data, payload.size);
     struct slice copied = slice_of(copy, payload.size);
     struct request *r =
-        speaker == NULL ? request_parse_login(parser(), CONN, QUEUE, is_text, copied)
-                        : request_parse(parser(), speaker, is_text, copied);
+        source == NULL ? request_parse_login(parser(), CONN, QUEUE, is_text, copied)
+                       : request_parse(parser(), source, is_text, copied);
     mem_free(copy);
     ck_assert_ptr_nonnull(r);
     ck_assert_uint_eq(r->rpc.conn, CONN);
-    ck_assert(travels_up(&r->rpc));
+    ck_assert(request_round_trips(&r->rpc));
     return r;
 }
 
@@ -40,8 +41,8 @@ parse_bytes(enum login_role role,
             bool is_text,
             struct slice payload)
 {
-    struct request_source speaker = {.conn = CONN, .role = role, .type = type};
-    return parse(&speaker, is_text, payload);
+    struct request_source source = {.conn = CONN, .role = role, .type = type};
+    return parse(&source, is_text, payload);
 }
 
 struct request *
@@ -92,10 +93,10 @@ fill(const char *format, const char *text)
     static char buffers[4][4096];
     static unsigned next;
     char *buffer = buffers[next++ % 4];
-    const char *place = strstr(format, "%s");
-    ck_assert_ptr_nonnull(place);
-    int size = snprintf(buffer, sizeof(buffers[0]), "%.*s%s%s", (int)(place - format),
-                        format, text, place + 2);
+    const char *placeholder = strstr(format, "%s");
+    ck_assert_ptr_nonnull(placeholder);
+    int size = snprintf(buffer, sizeof(buffers[0]), "%.*s%s%s",
+                        (int)(placeholder - format), format, text, placeholder + 2);
     ck_assert_int_lt(size, (int)sizeof(buffers[0]));
     return buffer;
 }

@@ -1,10 +1,10 @@
-/* The suites of tests/unit/test-websocket, one a module, and what they share. */
+/* Declares the suites of tests/unit/test-websocket and their shared helper. */
 #ifndef HF_TESTS_UNIT_PROTOCOL_WEBSOCKET_SUITES_H
 #define HF_TESTS_UNIT_PROTOCOL_WEBSOCKET_SUITES_H
 
 #include "protocol/websocket/request.h"
 #include "rpc/rpc.h"
-#include "tests/unit/protocol/help.h"
+#include "tests/unit/protocol/helpers.h"
 
 Suite *suite_http_host(void);
 Suite *suite_http(void);
@@ -23,7 +23,8 @@ Suite *suite_request_subscriber(void);
 Suite *suite_frame(void);
 Suite *suite_frame_limits(void);
 
-/* One frame as a client sends it. head is the first byte: FIN, RSV, opcode. */
+/* Appends a masked client frame. header is the frame's first byte, with the FIN bit,
+ * the RSV bits and the opcode. */
 static inline void
 put_client_frame(struct bytes *out, unsigned header, struct slice payload)
 {

@@ -1,4 +1,4 @@
-/* Tests of protocol/websocket/delivery: messages, notices, pushes. */
+/* Tests the JSON format of deliveries, revocations and statistics pushes. */
 #include "protocol/websocket/reply.h"
 
 #include "suites.h"
@@ -11,7 +11,8 @@ id_of(const char *text)
     return id;
 }
 
-/* A delivery's text; body_and_key is freed with it. */
+/* Formats a delivery and returns its text, which is valid until the next call. id is
+ * NULL for a copy-mode message. */
 static const char *
 deliver(const char *id, const char *body, const char *key, uint8_t type, uint64_t ms)
 {
@@ -57,12 +58,12 @@ START_TEST(a_delivery_has_the_fields_of_the_base_protocol)
 }
 END_TEST
 
-START_TEST(a_message_of_a_topic_tells_its_facts)
+START_TEST(topic_message_includes_its_system_attributes)
 {
-    static const char kept[] = "b{\"a\":\"1\"}\7\0\0\0\0\0\0\0\1kp/q";
+    static const char stored[] = "b{\"a\":\"1\"}\7\0\0\0\0\0\0\0\1kp/q";
     struct bytes out = {0};
     struct delivery d = {
-        .body = blob_copy(slice_of(kept, sizeof kept - 1)),
+        .body = blob_copy(slice_of(stored, sizeof stored - 1)),
         .fields = {.type = BODY_TEXT,
                    .received_ms = 1500,
                    .body_size = 1,
@@ -85,7 +86,7 @@ START_TEST(a_message_of_a_topic_tells_its_facts)
 }
 END_TEST
 
-START_TEST(a_copy_has_no_id)
+START_TEST(copy_mode_message_has_no_id)
 {
     ck_assert_str_eq(deliver(NULL, "aGVsbG8=", "", 2, 1794231111000),
                      "{\"type\":2,\"body\":\"aGVsbG8=\",\"recdat\":1794231111}");
@@ -118,7 +119,7 @@ START_TEST(the_size_of_a_frame_is_that_of_its_text)
 }
 END_TEST
 
-START_TEST(notices_are_as_in_the_manual)
+START_TEST(revocations_match_the_base_protocol)
 {
     struct bytes out = {0};
     struct revocation n = {.id = id_of("01a1c09f-5b10-7000-8c4e-93d6f1a42e3f")};
@@ -159,10 +160,10 @@ suite_delivery(void)
 {
     const TTest *const tests[] = {
         a_delivery_has_the_fields_of_the_base_protocol,
-        a_message_of_a_topic_tells_its_facts,
-        a_copy_has_no_id,
+        topic_message_includes_its_system_attributes,
+        copy_mode_message_has_no_id,
         the_size_of_a_frame_is_that_of_its_text,
-        notices_are_as_in_the_manual,
+        revocations_match_the_base_protocol,
         a_push_has_cmd_and_csv,
         a_key_of_another_protocol_is_escaped,
     };

@@ -1,4 +1,4 @@
-/* Tests of protocol/websocket/extensions: which offers of compression are taken. */
+/* Tests which permessage-deflate offers the server accepts. */
 #include "protocol/websocket/extensions.h"
 
 #include "suites.h"
@@ -8,12 +8,12 @@
 static struct deflate_offer
 read_value(const char *value)
 {
-    struct deflate_offer offer = {.is_taken = false};
+    struct deflate_offer offer = {.is_accepted = false};
     extensions_read(slice_from_text(value), &offer);
     return offer;
 }
 
-START_TEST(good_offers_are_taken)
+START_TEST(valid_offers_are_accepted)
 {
     static const struct {
         const char *value;
@@ -35,14 +35,14 @@ START_TEST(good_offers_are_taken)
          10, true},
         {"x-webkit-deflate-frame, " D, 15, false},
         {"foo; bar=baz; qux, " D "; server_max_window_bits=13", 13, true},
-        /* the first that can be taken */
+        /* The first acceptable offer is used. */
         {D "; server_max_window_bits=8, " D "; server_max_window_bits=9, " D, 9, true},
         {D "; unknown, " D, 15, false},
         {D ", " D "; server_max_window_bits=9", 15, false},
     };
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         struct deflate_offer offer = read_value(cases[i].value);
-        ck_assert_msg(offer.is_taken, "declined: %s", cases[i].value);
+        ck_assert_msg(offer.is_accepted, "declined: %s", cases[i].value);
         ck_assert_uint_eq(offer.server_bits, cases[i].bits);
         ck_assert(offer.has_server_bits == cases[i].has_bits);
     }
@@ -71,7 +71,7 @@ START_TEST(bad_offers_are_declined)
         D "; client_max_window_bits=7",
         D "; client_max_window_bits=16",
         D "; client_max_window_bits=x",
-        /* not the grammar */
+        /* Syntax errors. */
         D ";",
         D ";;",
         D ",",
@@ -82,26 +82,26 @@ START_TEST(bad_offers_are_declined)
         D "; server_max_window_bits=\"12",
         D "; server_max_window_bits=\"12\\",
         D "; server_max_window_bits=\"\"",
-        "foo; bar=\"b,az\", " D, /* no token in the quotes */
+        "foo; bar=\"b,az\", " D, /* The quoted value is not a token. */
         D " extra",
         D "/1",
         "=",
         ";",
     };
     for (size_t i = 0; i < COUNT_OF(cases); i++)
-        ck_assert_msg(!read_value(cases[i]).is_taken, "taken: %s", cases[i]);
+        ck_assert_msg(!read_value(cases[i]).is_accepted, "accepted: %s", cases[i]);
 }
 END_TEST
 
-START_TEST(the_first_header_with_a_good_offer_counts)
+START_TEST(first_header_with_a_valid_offer_is_used)
 {
-    struct deflate_offer offer = {.is_taken = false};
+    struct deflate_offer offer = {.is_accepted = false};
     extensions_read(LITERAL(D "; unknown"), &offer);
-    ck_assert(!offer.is_taken);
+    ck_assert(!offer.is_accepted);
     extensions_read(LITERAL(D "; server_max_window_bits=11"), &offer);
     extensions_read(LITERAL(D), &offer);
     extensions_read(LITERAL(D ";"), &offer);
-    ck_assert(offer.is_taken && offer.has_server_bits);
+    ck_assert(offer.is_accepted && offer.has_server_bits);
     ck_assert_uint_eq(offer.server_bits, 11);
 }
 END_TEST
@@ -110,9 +110,9 @@ Suite *
 suite_extensions(void)
 {
     const TTest *const tests[] = {
-        good_offers_are_taken,
+        valid_offers_are_accepted,
         bad_offers_are_declined,
-        the_first_header_with_a_good_offer_counts,
+        first_header_with_a_valid_offer_is_used,
     };
     return suite_of("extensions", tests, COUNT_OF(tests));
 }

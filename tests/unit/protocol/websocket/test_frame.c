@@ -1,12 +1,12 @@
-/* Tests of protocol/websocket/frame: frames in, events out, however the input is
- * cut. */
+/* Tests that the frame decoder produces the expected events, regardless of how its
+ * input is split. */
 #include "protocol/websocket/frame.h"
 
 #include "suites.h"
 #include "transcript.h"
 
-#define FIN    0x80
-#define PACKED 0x40
+#define FIN        0x80
+#define COMPRESSED 0x40
 
 static struct bytes input;
 
@@ -28,7 +28,8 @@ text_frame(unsigned header, const char *payload)
     frame(header, slice_from_text(payload));
 }
 
-/* The input gives expected in one piece, in single bytes and cut at every place. */
+/* Asserts that the input yields the expected transcript in one chunk, in small chunks,
+ * and when split at each offset. */
 static void
 expect_with(const char *expected, bool may_compress)
 {
@@ -71,7 +72,7 @@ START_TEST(single_frames_are_messages)
 }
 END_TEST
 
-START_TEST(every_size_of_head_is_read)
+START_TEST(every_header_size_is_parsed)
 {
     static const size_t sizes[] = {0, 1, 125, 126, 127, 65535, 65536};
     char expected[100];
@@ -88,7 +89,7 @@ START_TEST(every_size_of_head_is_read)
 }
 END_TEST
 
-START_TEST(unmasking_gives_every_byte_back)
+START_TEST(unmasking_restores_every_byte)
 {
     uint8_t payload[300];
     struct ws_decoder d;
@@ -96,7 +97,7 @@ START_TEST(unmasking_gives_every_byte_back)
     for (size_t size = 0; size < sizeof(payload); size++) {
         for (size_t i = 0; i < size; i++)
             payload[i] = (uint8_t)(i * 7 + size);
-        for (size_t offset = 0; offset < 9; offset++) { /* places of any alignment */
+        for (size_t offset = 0; offset < 9; offset++) { /* Cover every alignment. */
             size_t used;
             struct bytes b = {0};
             (void)bytes_extend(&b, offset);
@@ -140,7 +141,7 @@ START_TEST(control_frames_come_between_fragments)
 }
 END_TEST
 
-START_TEST(a_message_that_is_not_whole_is_known)
+START_TEST(incomplete_message_is_detected)
 {
     begin();
     text_frame(WS_TEXT, "he");
@@ -158,7 +159,7 @@ START_TEST(a_message_that_is_not_whole_is_known)
 }
 END_TEST
 
-START_TEST(close_frames_give_their_code)
+START_TEST(close_frames_report_their_code)
 {
     expect_one(FIN | WS_CLOSE, LITERAL(""), "close:1005");
     expect_one(FIN | WS_CLOSE, LITERAL("\x03\xe8"), "close:1000");
@@ -170,7 +171,7 @@ START_TEST(close_frames_give_their_code)
     frame(FIN | WS_CLOSE, LITERAL("\x03\xe8"));
     text_frame(FIN | WS_CONTINUATION, "llo");
     bytes_put_text(&input, "\xff\xff garbage");
-    expect("close:1000"); /* whatever follows is swallowed */
+    expect("close:1000"); /* Input after the close frame is ignored. */
 }
 END_TEST
 
@@ -195,7 +196,7 @@ START_TEST(bad_close_frames_are_errors)
 }
 END_TEST
 
-/* Bytes as they are, not masked by us. */
+/* Asserts the transcript of raw bytes, which the test does not frame or mask. */
 static void
 expect_raw(struct slice raw, const char *expected)
 {
@@ -204,7 +205,7 @@ expect_raw(struct slice raw, const char *expected)
     expect(expected);
 }
 
-START_TEST(the_protocols_violations_are_1002)
+START_TEST(protocol_violations_are_1002)
 {
     static const unsigned headers[] = {
         FIN | 3,
@@ -219,8 +220,8 @@ START_TEST(the_protocols_violations_are_1002)
         FIN | 15,
         FIN | 0x20 | WS_TEXT,
         FIN | 0x10 | WS_TEXT,
-        FIN | PACKED | WS_TEXT, /* not agreed */
-        FIN | PACKED | WS_PING,
+        FIN | COMPRESSED | WS_TEXT, /* Compression was not negotiated. */
+        FIN | COMPRESSED | WS_PING,
         WS_PING,
         WS_PONG,
         WS_CLOSE,
@@ -234,7 +235,7 @@ START_TEST(the_protocols_violations_are_1002)
     char *payload = repeat("x", 126);
     expect_one(FIN | WS_PING, slice_from_text(payload), "error:1002");
     mem_free(payload);
-    expect_raw(LITERAL("\x81\x05hello"), "error:1002"); /* not masked */
+    expect_raw(LITERAL("\x81\x05hello"), "error:1002"); /* The frame is not masked. */
     expect_raw(LITERAL("\x89\x00"), "error:1002");
 }
 END_TEST
@@ -253,7 +254,7 @@ START_TEST(a_message_within_a_message_is_1002)
 }
 END_TEST
 
-START_TEST(lengths_have_their_shortest_form)
+START_TEST(lengths_must_use_the_shortest_encoding)
 {
     expect_raw(LITERAL("\x81\xfe\x00\x7d\1\2\3\4"), "error:1002");
     expect_raw(LITERAL("\x81\xfe\x00\x00\1\2\3\4"), "error:1002");
@@ -280,7 +281,7 @@ START_TEST(text_that_is_not_utf8_is_1007)
 }
 END_TEST
 
-START_TEST(characters_may_be_cut_by_fragments)
+START_TEST(characters_may_span_fragments)
 {
     begin();
     frame(WS_TEXT, LITERAL("a\xf0"));
@@ -310,18 +311,18 @@ suite_frame(void)
 {
     const TTest *const tests[] = {
         single_frames_are_messages,
-        every_size_of_head_is_read,
-        unmasking_gives_every_byte_back,
+        every_header_size_is_parsed,
+        unmasking_restores_every_byte,
         fragments_are_one_message,
         control_frames_come_between_fragments,
-        a_message_that_is_not_whole_is_known,
-        close_frames_give_their_code,
+        incomplete_message_is_detected,
+        close_frames_report_their_code,
         bad_close_frames_are_errors,
-        the_protocols_violations_are_1002,
+        protocol_violations_are_1002,
         a_message_within_a_message_is_1002,
-        lengths_have_their_shortest_form,
+        lengths_must_use_the_shortest_encoding,
         text_that_is_not_utf8_is_1007,
-        characters_may_be_cut_by_fragments,
+        characters_may_span_fragments,
         bad_text_fails_before_its_message_ends,
     };
     return suite_of("websocket", tests, COUNT_OF(tests));

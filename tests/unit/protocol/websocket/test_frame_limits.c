@@ -1,11 +1,11 @@
-/* Tests of protocol/websocket/frame: sizes, counts and memory. */
+/* Tests the frame decoder's limits on message size, fragment count and memory. */
 #include "protocol/websocket/frame.h"
 
 #include "suites.h"
 #include "transcript.h"
 
-#define FIN    0x80
-#define PACKED 0x40
+#define FIN        0x80
+#define COMPRESSED 0x40
 
 static struct bytes input;
 
@@ -25,7 +25,7 @@ put_many(unsigned header, size_t size)
     mem_free(payload);
 }
 
-/* Only the head of a frame that announces length. */
+/* Appends a frame header that announces length bytes, without the payload. */
 static void
 put_header(unsigned header, uint64_t length)
 {
@@ -35,7 +35,7 @@ put_header(unsigned header, uint64_t length)
     bytes_put_u32(&input, 0);
 }
 
-START_TEST(a_message_at_the_limit_is_taken_and_one_more_is_1009)
+START_TEST(message_at_the_limit_is_accepted_and_one_more_byte_is_1009)
 {
     static const size_t limits[] = {1024, 65536, 1048576};
     for (size_t i = 0; i < COUNT_OF(limits); i++) {
@@ -57,7 +57,7 @@ START_TEST(a_length_is_refused_without_its_payload)
         put_header(FIN | WS_TEXT, lengths[i]);
         ck_assert_str_eq(decode(65536, false), "error:1009");
         bytes_clear(&input);
-        put_header(FIN | PACKED | WS_BINARY, lengths[i] + 65536);
+        put_header(FIN | COMPRESSED | WS_BINARY, lengths[i] + 65536);
         ck_assert_str_eq(decode(65536, true),
                          lengths[i] == INT64_MAX ? "error:1002" : "error:1009");
     }
@@ -84,7 +84,7 @@ START_TEST(fragments_count_together)
 }
 END_TEST
 
-START_TEST(a_lower_limit_holds_within_a_message)
+START_TEST(lowered_limit_applies_to_a_message_in_progress)
 {
     struct ws_decoder d;
     struct ws_codec *codec = ws_codec_new();
@@ -118,7 +118,7 @@ START_TEST(too_many_fragments_are_1009)
     ck_assert_str_eq(decode(1024, false), "| within");
     put_many(FIN | WS_CONTINUATION, 1);
     ck_assert_str_eq(decode(1024, false), "error:1009");
-    /* The count begins anew with each message. */
+    /* The fragment count restarts with each message. */
     bytes_clear(&input);
     for (size_t i = 0; i < LIMIT_MESSAGE_FRAGMENTS; i++) {
         put_many(WS_TEXT, 0);
@@ -128,7 +128,8 @@ START_TEST(too_many_fragments_are_1009)
 }
 END_TEST
 
-/* Feeds size bytes that end nothing, and gives the memory that is held then. */
+/* Feeds size bytes that do not complete a message, and returns the decoder's memory
+ * use. */
 static size_t
 memory_after(struct ws_decoder *d, struct ws_codec *codec, uint8_t *data, size_t size)
 {
@@ -139,7 +140,7 @@ memory_after(struct ws_decoder *d, struct ws_codec *codec, uint8_t *data, size_t
     return ws_decoder_memory_bytes(d);
 }
 
-START_TEST(memory_follows_what_has_come)
+START_TEST(memory_grows_with_the_received_bytes)
 {
     struct ws_decoder d;
     struct ws_codec *codec = ws_codec_new();
@@ -183,7 +184,7 @@ START_TEST(memory_of_fragments_is_freed)
 }
 END_TEST
 
-START_TEST(without_memory_the_connection_ends)
+START_TEST(allocation_failure_ends_the_connection)
 {
     struct ws_codec *codec = ws_codec_new();
     struct ws_decoder d;
@@ -217,14 +218,14 @@ Suite *
 suite_frame_limits(void)
 {
     const TTest *const tests[] = {
-        a_message_at_the_limit_is_taken_and_one_more_is_1009,
+        message_at_the_limit_is_accepted_and_one_more_byte_is_1009,
         a_length_is_refused_without_its_payload,
         fragments_count_together,
-        a_lower_limit_holds_within_a_message,
+        lowered_limit_applies_to_a_message_in_progress,
         too_many_fragments_are_1009,
-        memory_follows_what_has_come,
+        memory_grows_with_the_received_bytes,
         memory_of_fragments_is_freed,
-        without_memory_the_connection_ends,
+        allocation_failure_ends_the_connection,
     };
     return suite_of("websocket_limits", tests, COUNT_OF(tests));
 }

@@ -1,23 +1,23 @@
-/* Tests of protocol/websocket/frame_write: the server's frames. */
+/* Tests the frames that the server writes by decoding them independently. */
 #include "protocol/websocket/frame.h"
 
 #include "suites.h"
 
 #include <zlib.h>
 
-/* One frame of ours, taken apart. */
-struct parts {
+/* A decoded server frame. */
+struct decoded_frame {
     uint8_t first;
     size_t header;
     struct slice payload;
 };
 
-static struct parts
-take_apart(struct slice frame)
+static struct decoded_frame
+decode_frame(struct slice frame)
 {
-    struct parts p = {.first = frame.data[0], .header = 2};
+    struct decoded_frame p = {.first = frame.data[0], .header = 2};
     uint64_t size = frame.data[1];
-    ck_assert_uint_le(size, 127); /* not masked */
+    ck_assert_uint_le(size, 127); /* The mask bit is clear. */
     if (size == 126) {
         size = (uint64_t)frame.data[2] << 8 | frame.data[3];
         ck_assert_uint_ge(size, 126);
@@ -36,13 +36,13 @@ take_apart(struct slice frame)
 
 static const size_t sizes[] = {0, 1, 125, 126, 127, 1000, 65535, 65536, 200000};
 
-START_TEST(frames_are_whole_final_and_not_masked)
+START_TEST(frames_are_unfragmented_and_unmasked)
 {
     for (size_t i = 0; i < COUNT_OF(sizes); i++) {
         struct bytes out = {0};
         char *payload = repeat("y", sizes[i]);
         ws_encode(&out, WS_BINARY, slice_of(payload, sizes[i]));
-        struct parts p = take_apart(slice_of(out.data, out.size));
+        struct decoded_frame p = decode_frame(slice_of(out.data, out.size));
         ck_assert_uint_eq(p.first, 0x82);
         ck_assert_slice_eq(p.payload, slice_of(payload, sizes[i]));
         bytes_fini(&out);
@@ -51,13 +51,14 @@ START_TEST(frames_are_whole_final_and_not_masked)
 }
 END_TEST
 
-START_TEST(a_frame_in_two_steps_is_the_same)
+START_TEST(two_step_encoding_equals_single_step_encoding)
 {
     for (size_t i = 0; i < COUNT_OF(sizes); i++) {
         struct bytes out = {0};
         struct bytes other = {0};
         char *payload = repeat("z", sizes[i]);
-        for (int turn = 0; turn < 2; turn++) { /* behind another frame, too */
+        /* The second frame is appended after the first. */
+        for (int round = 0; round < 2; round++) {
             size_t at = ws_encode_begin(&out);
             bytes_put(&out, payload, sizes[i]);
             ws_encode_end(&out, at, WS_TEXT);
@@ -72,15 +73,15 @@ START_TEST(a_frame_in_two_steps_is_the_same)
 }
 END_TEST
 
-/* Unpacks with a window of bits; the tail is put back. */
+/* Restores the four trailing bytes and decompresses with a window of 2^bits bytes. */
 static struct bytes
-unpack(struct slice packed, int bits, size_t size)
+decompress(struct slice compressed, int bits, size_t size)
 {
     struct bytes in = {0};
     struct bytes out = {0};
     z_stream z = {0};
     ck_assert_int_eq(inflateInit2(&z, -bits), Z_OK);
-    bytes_put_slice(&in, packed);
+    bytes_put_slice(&in, compressed);
     bytes_put(&in, "\x00\x00\xff\xff", 4);
     z.next_in = in.data;
     z.avail_in = (uInt)in.size;
@@ -94,7 +95,7 @@ unpack(struct slice packed, int bits, size_t size)
     return out;
 }
 
-START_TEST(packed_frames_unpack_within_their_window)
+START_TEST(compressed_frames_respect_the_window_size)
 {
     struct ws_codec *codec = ws_codec_new();
     for (uint8_t bits = 9; bits <= 15; bits++) {
@@ -108,11 +109,12 @@ START_TEST(packed_frames_unpack_within_their_window)
             size_t at = ws_encode_begin(&out);
             bytes_put(&out, text.data, text.size);
             ws_encode_end_deflate(&out, at, WS_TEXT, codec, bits);
-            struct parts p = take_apart(slice_of(out.data + at, out.size - at));
-            ck_assert_uint_eq(p.first, text.size < WS_PACK_MIN ? 0x81 : 0xc1);
+            struct decoded_frame p =
+                decode_frame(slice_of(out.data + at, out.size - at));
+            ck_assert_uint_eq(p.first, text.size < WS_COMPRESS_MIN_BYTES ? 0x81 : 0xc1);
             if (p.first == 0xc1) {
                 ck_assert_uint_lt(p.payload.size, text.size);
-                struct bytes back = unpack(p.payload, bits, text.size);
+                struct bytes back = decompress(p.payload, bits, text.size);
                 ck_assert(slice_equal(slice_of(back.data, back.size),
                                       slice_of(text.data, text.size)));
                 bytes_fini(&back);
@@ -127,7 +129,7 @@ START_TEST(packed_frames_unpack_within_their_window)
 }
 END_TEST
 
-START_TEST(what_does_not_get_smaller_goes_out_plain)
+START_TEST(incompressible_payload_is_sent_uncompressed)
 {
     struct ws_codec *codec = ws_codec_new();
     struct bytes out = {0};
@@ -140,7 +142,7 @@ START_TEST(what_does_not_get_smaller_goes_out_plain)
         size_t at = ws_encode_begin(&out);
         bytes_put(&out, noise, size);
         ws_encode_end_deflate(&out, at, WS_BINARY, codec, 15);
-        struct parts p = take_apart(slice_of(out.data, out.size));
+        struct decoded_frame p = decode_frame(slice_of(out.data, out.size));
         ck_assert_uint_eq(p.first, 0x82);
         ck_assert(slice_equal(p.payload, slice_of(noise, size)));
     }
@@ -165,10 +167,10 @@ Suite *
 suite_frame_write(void)
 {
     const TTest *const tests[] = {
-        frames_are_whole_final_and_not_masked,
-        a_frame_in_two_steps_is_the_same,
-        packed_frames_unpack_within_their_window,
-        what_does_not_get_smaller_goes_out_plain,
+        frames_are_unfragmented_and_unmasked,
+        two_step_encoding_equals_single_step_encoding,
+        compressed_frames_respect_the_window_size,
+        incompressible_payload_is_sent_uncompressed,
         a_close_frame_has_its_code,
     };
     return suite_of("frame_write", tests, COUNT_OF(tests));

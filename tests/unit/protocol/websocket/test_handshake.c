@@ -1,4 +1,4 @@
-/* Tests of protocol/websocket/handshake: the handshake. */
+/* Tests the parsing of WebSocket upgrade requests, and the server's responses. */
 #include "protocol/websocket/handshake.h"
 
 #include "suites.h"
@@ -6,7 +6,7 @@
 #define HOST    "Host: demo.q.localhost:9443\r\n"
 #define UPGRADE "Upgrade: websocket\r\nConnection: Upgrade\r\n"
 #define KEY     "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"
-#undef VERSION /* the build's own */
+#undef VERSION /* The build defines a macro with this name. */
 #define VERSION "Sec-WebSocket-Version: 13\r\n"
 #define VALID   "GET / HTTP/1.1\r\n" HOST UPGRADE KEY VERSION
 
@@ -15,7 +15,7 @@ outcome_of(struct slice request)
 {
     struct http_upgrade upgrade;
     size_t used;
-    /* A copy of its own, so that the sanitizer sees a read behind its end. */
+    /* An exact-size copy lets AddressSanitizer detect an overread. */
     uint8_t *copy = mem_alloc(request.size);
     if (request.size > 0)
         memcpy(copy, request.data, request.size);
@@ -25,7 +25,7 @@ outcome_of(struct slice request)
     return outcome;
 }
 
-START_TEST(an_upgrade_is_taken_with_its_parts)
+START_TEST(upgrade_is_accepted_and_its_fields_are_parsed)
 {
     struct http_upgrade upgrade;
     size_t used = 0;
@@ -39,7 +39,7 @@ START_TEST(an_upgrade_is_taken_with_its_parts)
 }
 END_TEST
 
-START_TEST(letter_case_lists_and_blanks_do_not_matter)
+START_TEST(letter_case_lists_and_spaces_are_tolerated)
 {
     ck_assert_int_eq(outcome_of(LITERAL("GET / HTTP/1.1\r\nhost:a.b\r\n"
                                         "UPGRADE: h2c, WebSocket\r\n"
@@ -56,7 +56,7 @@ START_TEST(letter_case_lists_and_blanks_do_not_matter)
 }
 END_TEST
 
-START_TEST(each_part_of_a_head_needs_the_next)
+START_TEST(every_prefix_of_a_request_needs_more_input)
 {
     static const char request[] = VALID "\r\n";
     for (size_t size = 0; size < sizeof(request) - 1; size++)
@@ -83,7 +83,7 @@ static const struct slice refused[] = {
     REQUEST("GET /?a=b HTTP/1.1\r\n" HOST UPGRADE KEY VERSION "\r\n"),
     REQUEST("GET http://demo/ HTTP/1.1\r\n" HOST UPGRADE KEY VERSION "\r\n"),
     REQUEST("GET * HTTP/1.1\r\n" HOST UPGRADE KEY VERSION "\r\n"),
-    /* hosts */
+    /* Invalid Host headers. */
     REQUEST("GET / HTTP/1.1\r\n" UPGRADE KEY VERSION "\r\n"),
     REQUEST(VALID HOST "\r\n"),
     REQUEST("GET / HTTP/1.1\r\nHost:\r\n" UPGRADE KEY VERSION "\r\n"),
@@ -95,14 +95,14 @@ static const struct slice refused[] = {
     REQUEST("GET / HTTP/1.1\r\nHost: [::1\r\n" UPGRADE KEY VERSION "\r\n"),
     REQUEST("GET / HTTP/1.1\r\nHost: [:/1]\r\n" UPGRADE KEY VERSION "\r\n"),
     REQUEST("GET / HTTP/1.1\r\nHost: [::1]x\r\n" UPGRADE KEY VERSION "\r\n"),
-    /* upgrade, connection */
+    /* Invalid Upgrade and Connection headers. */
     REQUEST("GET / HTTP/1.1\r\n" HOST "Connection: upgrade\r\n" KEY VERSION "\r\n"),
     REQUEST("GET / HTTP/1.1\r\n" HOST "Upgrade: websocket\r\n" KEY VERSION "\r\n"),
     REQUEST("GET / HTTP/1.1\r\n" HOST "Upgrade: websockets\r\n"
             "Connection: upgrade\r\n" KEY VERSION "\r\n"),
     REQUEST("GET / HTTP/1.1\r\n" HOST "Upgrade: websocket\r\n"
             "Connection: close\r\n" KEY VERSION "\r\n"),
-    /* versions, keys */
+    /* Invalid versions and keys. */
     REQUEST("GET / HTTP/1.1\r\n" HOST UPGRADE KEY "\r\n"),
     REQUEST("GET / HTTP/1.1\r\n" HOST UPGRADE KEY "Sec-WebSocket-Version: 12\r\n\r\n"),
     REQUEST("GET / HTTP/1.1\r\n" HOST UPGRADE KEY "Sec-WebSocket-Version: 013\r\n\r\n"),
@@ -122,12 +122,12 @@ static const struct slice refused[] = {
             "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==dGhl\r\n\r\n"),
     REQUEST("GET / HTTP/1.1\r\n" HOST UPGRADE VERSION
             "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25*ZQ==\r\n\r\n"),
-    /* bodies */
+    /* Requests with a body. */
     REQUEST(VALID "Content-Length: 2\r\n\r\n"),
     REQUEST(VALID "Content-Length: 0, 0\r\n\r\n"),
     REQUEST(VALID "Content-Length: 00\r\n\r\n"),
     REQUEST(VALID "Transfer-Encoding: chunked\r\n\r\n"),
-    /* grammar */
+    /* Header syntax errors. */
     REQUEST(VALID "Folded: a\r\n b\r\n\r\n"),
     REQUEST(VALID " Folded: a\r\n\r\n"),
     REQUEST(VALID "Blank : a\r\n\r\n"),
@@ -145,12 +145,12 @@ static const struct slice refused[] = {
 START_TEST(every_other_request_is_refused)
 {
     for (size_t i = 0; i < COUNT_OF(refused); i++)
-        ck_assert_msg(outcome_of(refused[i]) == HTTP_REFUSE, "taken: %.*s",
+        ck_assert_msg(outcome_of(refused[i]) == HTTP_REFUSE, "accepted: %.*s",
                       (int)refused[i].size, (const char *)refused[i].data);
 }
 END_TEST
 
-START_TEST(what_is_harmless_is_taken)
+START_TEST(harmless_variations_are_accepted)
 {
     ck_assert_int_eq(outcome_of(LITERAL(VALID "Content-Length: 0\r\n\r\n")),
                      HTTP_UPGRADE);
@@ -169,7 +169,7 @@ START_TEST(what_is_harmless_is_taken)
 }
 END_TEST
 
-START_TEST(what_cannot_be_http_is_refused_at_once)
+START_TEST(non_http_input_is_refused_immediately)
 {
     ck_assert_int_eq(outcome_of(LITERAL("\x16\x03\x01")), HTTP_REFUSE);
     ck_assert_int_eq(outcome_of(LITERAL("\r\n")), HTTP_REFUSE);
@@ -185,7 +185,8 @@ START_TEST(what_cannot_be_http_is_refused_at_once)
 }
 END_TEST
 
-/* GOOD with count headers in all, or padded to size bytes. */
+/* Appends a valid request that is extended to the given number of headers, or padded to
+ * size bytes. */
 static void
 put_request(struct bytes *b, unsigned headers, size_t size)
 {
@@ -201,7 +202,7 @@ put_request(struct bytes *b, unsigned headers, size_t size)
     bytes_put_text(b, "\r\n");
 }
 
-START_TEST(heads_and_headers_are_limited)
+START_TEST(header_size_and_count_are_limited)
 {
     struct bytes b = {0};
     put_request(&b, LIMIT_HTTP_HEADERS, 0);
@@ -241,7 +242,7 @@ accept_text(const char *extensions, struct bytes *out)
     bytes_fini(&request);
 }
 
-START_TEST(the_answer_has_the_accept_value_of_the_rfc)
+START_TEST(response_has_the_accept_value_of_the_rfc)
 {
     struct bytes out = {0};
     accept_text("", &out);
@@ -255,7 +256,7 @@ START_TEST(the_answer_has_the_accept_value_of_the_rfc)
 }
 END_TEST
 
-START_TEST(the_answer_agrees_to_deflate_without_context)
+START_TEST(response_negotiates_deflate_without_context_takeover)
 {
     struct bytes out = {0};
     accept_text("Sec-WebSocket-Extensions: permessage-deflate; "
@@ -276,7 +277,7 @@ START_TEST(the_answer_agrees_to_deflate_without_context)
 }
 END_TEST
 
-START_TEST(a_refusal_is_a_whole_response)
+START_TEST(refusal_is_a_complete_http_response)
 {
     struct bytes out = {0};
     http_refusal(&out);
@@ -295,16 +296,16 @@ Suite *
 suite_http(void)
 {
     const TTest *const tests[] = {
-        an_upgrade_is_taken_with_its_parts,
-        letter_case_lists_and_blanks_do_not_matter,
-        each_part_of_a_head_needs_the_next,
+        upgrade_is_accepted_and_its_fields_are_parsed,
+        letter_case_lists_and_spaces_are_tolerated,
+        every_prefix_of_a_request_needs_more_input,
         every_other_request_is_refused,
-        what_is_harmless_is_taken,
-        what_cannot_be_http_is_refused_at_once,
-        heads_and_headers_are_limited,
-        the_answer_has_the_accept_value_of_the_rfc,
-        the_answer_agrees_to_deflate_without_context,
-        a_refusal_is_a_whole_response,
+        harmless_variations_are_accepted,
+        non_http_input_is_refused_immediately,
+        header_size_and_count_are_limited,
+        response_has_the_accept_value_of_the_rfc,
+        response_negotiates_deflate_without_context_takeover,
+        refusal_is_a_complete_http_response,
     };
     return suite_of("http", tests, COUNT_OF(tests));
 }

@@ -1,4 +1,4 @@
-/* Tests of protocol/websocket/host: the queue that a host name means. */
+/* Tests how a host name selects a queue. */
 #include "protocol/websocket/handshake.h"
 
 #include "suites.h"
@@ -28,7 +28,7 @@ START_TEST(the_first_label_names_the_queue)
 }
 END_TEST
 
-START_TEST(a_host_without_a_queues_name_means_the_default)
+START_TEST(host_without_a_queue_name_selects_the_default_queue)
 {
     ck_assert_str_eq(queue_of("localhost", "q.localhost"), "");
     ck_assert_str_eq(queue_of("127.0.0.1", "q.localhost"), "");
@@ -64,7 +64,7 @@ suite_http_host(void)
 {
     const TTest *const tests[] = {
         the_first_label_names_the_queue,
-        a_host_without_a_queues_name_means_the_default,
+        host_without_a_queue_name_selects_the_default_queue,
         a_label_that_no_queue_can_have_is_invalid,
     };
     return suite_of("http_host", tests, COUNT_OF(tests));

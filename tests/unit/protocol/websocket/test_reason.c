@@ -1,4 +1,4 @@
-/* Tests of protocol/websocket/reason: texts and their parameters. */
+/* Tests the reason texts of failure replies, including their parameters. */
 #include "protocol/websocket/reason.h"
 
 #include "protocol/websocket/reply.h"
@@ -30,7 +30,7 @@ START_TEST(every_failure_has_a_reason)
 }
 END_TEST
 
-START_TEST(a_date_without_data_names_the_first)
+START_TEST(date_without_data_names_the_earliest_date)
 {
     static const struct {
         uint64_t secs;
@@ -52,7 +52,7 @@ START_TEST(a_date_without_data_names_the_first)
 }
 END_TEST
 
-START_TEST(a_flag_or_count_says_what_is_wrong_with_it)
+START_TEST(invalid_flag_or_count_has_a_specific_reason)
 {
     struct request *r = failed(RPC_ADMIN, 408);
     r->admin->command = ADMIN_GETSTATS;
@@ -89,8 +89,8 @@ suite_reason(void)
 {
     const TTest *const tests[] = {
         every_failure_has_a_reason,
-        a_date_without_data_names_the_first,
-        a_flag_or_count_says_what_is_wrong_with_it,
+        date_without_data_names_the_earliest_date,
+        invalid_flag_or_count_has_a_specific_reason,
         a_setting_is_named_with_its_limits,
     };
     return suite_of("reason", tests, COUNT_OF(tests));

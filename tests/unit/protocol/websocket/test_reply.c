@@ -1,4 +1,5 @@
-/* Tests of protocol/websocket/reply: every shape, as the manual shows it. */
+/* Tests the JSON of every reply shape against the base protocol
+ * (holdfast-protocol(7)). */
 #include "protocol/websocket/reply.h"
 
 #include "base/log.h"
@@ -18,7 +19,7 @@ request_with(const char *context)
     return r;
 }
 
-/* The reply's text; the request is freed. */
+/* Formats the reply, frees the request and returns the text. */
 static const char *
 format(struct request *r)
 {
@@ -40,7 +41,7 @@ format_shape(enum reply_shape shape, const char *context)
     return format(r);
 }
 
-START_TEST(short_replies_are_as_in_the_manual)
+START_TEST(short_replies_match_the_base_protocol)
 {
     ck_assert_str_eq(format_shape(REPLY_STATUS, ""), "{\"status\":\"Success.\"}");
     ck_assert_str_eq(format_shape(REPLY_ID, ""),
@@ -115,7 +116,7 @@ START_TEST(a_list_has_a_line_for_each_message)
 }
 END_TEST
 
-START_TEST(a_detailed_list_says_why_and_when_and_whether_there_is_more)
+START_TEST(detailed_list_includes_reason_time_and_continuation)
 {
     struct request *r = request_with("");
     r->reply.shape = REPLY_LIST;
@@ -163,7 +164,7 @@ format_message(struct message_view view, const char *body_and_key)
     return format(r);
 }
 
-START_TEST(one_message_is_as_in_the_manual)
+START_TEST(message_reply_matches_the_base_protocol)
 {
     struct message_view view = example_view();
     ck_assert_str_eq(format_message(view, "hello"),
@@ -257,7 +258,7 @@ START_TEST(history_has_a_line_for_each_record)
 }
 END_TEST
 
-START_TEST(a_bulk_says_how_many_and_where_to_go_on)
+START_TEST(bulk_reply_includes_count_and_continuation)
 {
     struct request *r = request_with("");
     r->reply.shape = REPLY_BULK;
@@ -267,7 +268,7 @@ START_TEST(a_bulk_says_how_many_and_where_to_go_on)
                                 "\"last\":\"" ID "\"}");
     r = request_with("5");
     r->reply.shape = REPLY_BULK;
-    memset(&r->reply.id, 0, sizeof r->reply.id); /* there was nothing to look at */
+    memset(&r->reply.id, 0, sizeof r->reply.id); /* No message was scanned. */
     ck_assert_str_eq(format(r), "{\"context\":5,\"status\":\"Success.\",\"count\":0,"
                                 "\"more\":false}");
 }
@@ -299,17 +300,17 @@ Suite *
 suite_reply(void)
 {
     const TTest *const tests[] = {
-        short_replies_are_as_in_the_manual,
+        short_replies_match_the_base_protocol,
         the_context_comes_first,
         a_failure_has_a_code_and_a_reason_whatever_the_shape,
         a_list_has_a_line_for_each_message,
-        a_detailed_list_says_why_and_when_and_whether_there_is_more,
+        detailed_list_includes_reason_time_and_continuation,
         the_longest_list_fits,
-        one_message_is_as_in_the_manual,
+        message_reply_matches_the_base_protocol,
         a_damaged_message_shows_its_file,
         the_configuration_has_every_setting,
         history_has_a_line_for_each_record,
-        a_bulk_says_how_many_and_where_to_go_on,
+        bulk_reply_includes_count_and_continuation,
         a_history_report_has_a_line_for_each_event,
     };
     return suite_of("reply", tests, COUNT_OF(tests));

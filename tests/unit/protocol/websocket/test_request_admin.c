@@ -1,4 +1,4 @@
-/* Tests of protocol/websocket/request_admin: the administrators' commands. */
+/* Tests the parsing and validation of the admin role's commands. */
 #include "parse.h"
 
 #define ROLE ROLE_ADMIN
@@ -75,7 +75,7 @@ START_TEST(other_commands_are_400_and_the_connection_stays)
 }
 END_TEST
 
-START_TEST(what_is_not_json_is_100_and_ends)
+START_TEST(invalid_json_is_100_and_closes)
 {
     static const char *const texts[] = {"Hello", "{\"cmd\":", "{cmd:'getcfg'}", "",
                                         "{\"cmd\":\"getcfg\",\"cmd\":\"getcfg\"}"};
@@ -87,7 +87,7 @@ START_TEST(what_is_not_json_is_100_and_ends)
 }
 END_TEST
 
-START_TEST(a_subscription_is_0_or_from_30_to_900)
+START_TEST(stats_interval_is_0_or_from_30_to_900)
 {
     static const char *const bad[] = {"29",     "1",    "-1",   "901", "30.5",
                                       "\"30\"", "null", "true", "[]"};
@@ -110,7 +110,7 @@ START_TEST(a_subscription_is_0_or_from_30_to_900)
 }
 END_TEST
 
-START_TEST(a_day_of_history_is_checked_by_the_calendar)
+START_TEST(history_date_must_be_a_calendar_date)
 {
     static const struct {
         const char *date;
@@ -174,7 +174,7 @@ START_TEST(average_and_totals_are_booleans)
         ck_assert(r->code == 408 && r->admin->has_date && r->reply.number == 1);
         parse_free(r);
     }
-    /* Each has its own name. */
+    /* getusage requires "totals" and does not accept "average" instead. */
     struct request *r = command("{\"cmd\":\"getusage\",\"average\":true,\"year\":2026,"
                                 "\"month\":1,\"day\":1}");
     ck_assert(r->code == 408 && r->reply.number == 0);
@@ -234,7 +234,7 @@ START_TEST(counts_are_from_1_to_1600)
 }
 END_TEST
 
-START_TEST(a_message_has_an_id_or_the_broker_says_so)
+START_TEST(invalid_message_id_is_left_to_the_broker)
 {
     static const char *const names[] = {"getmsg", "getdlqmsg", "delmsg", "movetodlq",
                                         "deldlqmsg"};
@@ -339,7 +339,7 @@ START_TEST(read_only_settings_are_415)
 }
 END_TEST
 
-START_TEST(of_several_settings_the_lowest_code_counts)
+START_TEST(lowest_code_of_several_invalid_settings_is_reported)
 {
     static const struct code_case cases[] = {
         {"{\"cmd\":\"setcfg\"}", "416"},
@@ -366,13 +366,14 @@ START_TEST(of_several_settings_the_lowest_code_counts)
 }
 END_TEST
 
-START_TEST(a_redrive_is_of_one_or_of_many)
+START_TEST(redrive_selects_one_message_or_many)
 {
     struct request *r = command(
         "{\"cmd\":\"redrive\",\"id\":\"01a1c09f-62da-7000-a30b-0817c9a42e3f\"}");
     ck_assert(r->code == 0 && r->admin->bulk.is_one && r->admin->has_id);
     parse_free(r);
-    r = command("{\"cmd\":\"redrive\",\"id\":\"x\"}"); /* 301 by the broker */
+    /* The broker rejects this id with 301. */
+    r = command("{\"cmd\":\"redrive\",\"id\":\"x\"}");
     ck_assert(r->code == 0 && r->admin->bulk.is_one && !r->admin->has_id);
     parse_free(r);
     r = command("{\"cmd\":\"redrive\",\"count\":10000,\"reason\":\"nack\",\"older\":60,"
@@ -402,7 +403,7 @@ START_TEST(a_redrive_is_of_one_or_of_many)
 }
 END_TEST
 
-START_TEST(a_list_of_dead_letters_has_filters_with_its_details)
+START_TEST(dead_letter_filters_require_details)
 {
     struct request *r =
         command("{\"cmd\":\"getdlqmsgs\",\"after\":\"\",\"count\":5,\"details\":true,"
@@ -412,7 +413,7 @@ START_TEST(a_list_of_dead_letters_has_filters_with_its_details)
     ck_assert(bulk->reasons == 1u << DEAD_MOVED && bulk->older_secs == 60);
     ck_assert_slice_eq(slice_of(bulk->key, bulk->key_size), LITERAL("k-1"));
     parse_free(r);
-    /* Without them these are fields that nobody knows. */
+    /* Without "details", the filters are unknown fields and are ignored. */
     r = command("{\"cmd\":\"getdlqmsgs\",\"after\":\"\",\"count\":5,\"reason\":7}");
     ck_assert(r->code == 0 && !r->admin->is_detailed && r->admin->bulk.reasons == 0);
     parse_free(r);
@@ -429,13 +430,13 @@ START_TEST(a_list_of_dead_letters_has_filters_with_its_details)
 }
 END_TEST
 
-START_TEST(a_purge_says_of_what)
+START_TEST(purge_requires_a_state)
 {
-    static const char *const places[] = {
+    static const char *const states[] = {
         [BULK_WAITING] = "waiting", [BULK_ALL] = "all", [BULK_DLQ] = "dlq"};
-    for (size_t i = 0; i < COUNT_OF(places); i++) {
+    for (size_t i = 0; i < COUNT_OF(states); i++) {
         struct request *r = command(
-            fill("{\"cmd\":\"purge\",\"state\":\"%s\",\"count\":5}", places[i]));
+            fill("{\"cmd\":\"purge\",\"state\":\"%s\",\"count\":5}", states[i]));
         ck_assert(r->code == 0 && r->admin->bulk.scope == (enum bulk_scope)i);
         parse_free(r);
     }
@@ -458,21 +459,21 @@ suite_request_admin(void)
     const TTest *const tests[] = {
         every_command_is_known,
         other_commands_are_400_and_the_connection_stays,
-        what_is_not_json_is_100_and_ends,
-        a_subscription_is_0_or_from_30_to_900,
-        a_day_of_history_is_checked_by_the_calendar,
+        invalid_json_is_100_and_closes,
+        stats_interval_is_0_or_from_30_to_900,
+        history_date_must_be_a_calendar_date,
         average_and_totals_are_booleans,
         a_page_begins_after_or_before_an_id,
         counts_are_from_1_to_1600,
-        a_message_has_an_id_or_the_broker_says_so,
+        invalid_message_id_is_left_to_the_broker,
         addmsg_has_the_fields_of_a_publish,
         every_writable_setting_has_its_range,
         only_plain_integers_are_settings,
         read_only_settings_are_415,
-        of_several_settings_the_lowest_code_counts,
-        a_redrive_is_of_one_or_of_many,
-        a_list_of_dead_letters_has_filters_with_its_details,
-        a_purge_says_of_what,
+        lowest_code_of_several_invalid_settings_is_reported,
+        redrive_selects_one_message_or_many,
+        dead_letter_filters_require_details,
+        purge_requires_a_state,
     };
     return suite_of("request_admin", tests, COUNT_OF(tests));
 }

@@ -1,4 +1,5 @@
-/* Tests of protocol/websocket/request_login: the first message of a connection. */
+/* Tests the parsing and validation of the login request, which is the first message of
+ * a connection. */
 #include "parse.h"
 
 #define NAME "\"username\":\"u\",\"password\":\"p\""
@@ -35,7 +36,7 @@ START_TEST(a_login_has_its_fields)
 }
 END_TEST
 
-START_TEST(what_is_no_json_object_is_100)
+START_TEST(login_that_is_not_a_json_object_is_100)
 {
     static const char *const texts[] = {
         "Hello",
@@ -106,7 +107,7 @@ START_TEST(names_and_passwords_are_texts_of_1_to_128_bytes)
 }
 END_TEST
 
-START_TEST(roles_and_queue_types_are_these)
+START_TEST(invalid_roles_and_queue_types_are_refused)
 {
     static const char *const roles[] = {"\"root\"",
                                         "\"\"",
@@ -161,7 +162,7 @@ START_TEST(a_subscriber_needs_a_capacity_or_a_session)
 }
 END_TEST
 
-START_TEST(a_session_id_that_is_none_is_left_to_the_broker)
+START_TEST(invalid_session_id_is_left_to_the_broker)
 {
     static const char *const bad[] = {"\"nonsense\"", "5",    "true", "{\"a\":1}",
                                       "null",         "\"\"", "[]",   "\"" ID "0\""};
@@ -189,7 +190,7 @@ START_TEST(replay_is_a_boolean)
 }
 END_TEST
 
-START_TEST(what_a_role_does_not_have_is_ignored)
+START_TEST(fields_of_other_roles_are_ignored)
 {
     static const char *const more = ",\"capacity\":\"x\",\"sessionid\":5,\"replay\":7";
     ck_assert_str_eq(code_of(PUB, more), "0");
@@ -235,7 +236,7 @@ START_TEST(a_publisher_can_publish_in_its_login)
 }
 END_TEST
 
-START_TEST(of_several_bad_fields_the_lowest_code_counts)
+START_TEST(lowest_code_of_several_invalid_fields_is_reported)
 {
     ck_assert_str_eq(parse_login_code("{}"), "103 ends");
     ck_assert_str_eq(parse_login_code("{\"context\":null}"), "101 ends");
@@ -253,17 +254,17 @@ suite_request_login(void)
 {
     const TTest *const tests[] = {
         a_login_has_its_fields,
-        what_is_no_json_object_is_100,
+        login_that_is_not_a_json_object_is_100,
         a_binary_login_is_102,
         names_and_passwords_are_texts_of_1_to_128_bytes,
-        roles_and_queue_types_are_these,
+        invalid_roles_and_queue_types_are_refused,
         an_administrator_of_a_copy_queue_is_108,
         a_subscriber_needs_a_capacity_or_a_session,
-        a_session_id_that_is_none_is_left_to_the_broker,
+        invalid_session_id_is_left_to_the_broker,
         replay_is_a_boolean,
-        what_a_role_does_not_have_is_ignored,
+        fields_of_other_roles_are_ignored,
         a_publisher_can_publish_in_its_login,
-        of_several_bad_fields_the_lowest_code_counts,
+        lowest_code_of_several_invalid_fields_is_reported,
     };
     return suite_of("request_login", tests, COUNT_OF(tests));
 }

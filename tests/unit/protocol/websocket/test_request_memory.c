@@ -1,5 +1,5 @@
-/* Tests of protocol/websocket/request without memory: whichever allocation fails, the
- * answer is NULL and nothing leaks (the address sanitizer looks). */
+/* Tests the request parser by failing each allocation in turn. The parser must return
+ * NULL, and AddressSanitizer checks that nothing leaks. */
 #include "suites.h"
 
 static const struct {
@@ -34,16 +34,16 @@ static struct request *
 parse_case(size_t i)
 {
     struct request_parser *p = request_parser_new();
-    struct request_source speaker = {.conn = 1, .role = cases[i].role};
+    struct request_source source = {.conn = 1, .role = cases[i].role};
     struct slice text = slice_from_text(cases[i].text);
     struct request *r = cases[i].is_login
                             ? request_parse_login(p, 1, 1, cases[i].is_text, text)
-                            : request_parse(p, &speaker, cases[i].is_text, text);
+                            : request_parse(p, &source, cases[i].is_text, text);
     request_parser_free(p);
     return r;
 }
 
-START_TEST(every_failed_allocation_gives_null)
+START_TEST(every_failed_allocation_returns_null)
 {
     for (size_t i = 0; i < COUNT_OF(cases); i++) {
         bool has_failed = true;
@@ -64,6 +64,6 @@ END_TEST
 Suite *
 suite_request_memory(void)
 {
-    const TTest *const tests[] = {every_failed_allocation_gives_null};
+    const TTest *const tests[] = {every_failed_allocation_returns_null};
     return suite_of("request_memory", tests, COUNT_OF(tests));
 }

@@ -1,11 +1,12 @@
-/* Tests of protocol/websocket/request_publish: the three forms of a message and their
- * fields. */
+/* Tests the parsing of publish requests in their three forms (JSON object, plain text
+ * and binary), and the validation of each field. */
 #include "parse.h"
 
 #define ROLE ROLE_PUBLISHER
 #define TYPE QUEUE_DISTRIBUTE
 
-/* "type durability delay body|key" of a publish, or its code. */
+/* Parses a publish and returns "type durability delay body|key", or its failure
+ * code. */
 static const char *
 publish_as(enum queue_type type, bool is_text, struct slice payload)
 {
@@ -59,7 +60,7 @@ START_TEST(a_body_stays_in_wire_form)
 }
 END_TEST
 
-START_TEST(bad_bodies_are_200_and_none_is_206)
+START_TEST(invalid_body_is_200_and_missing_body_is_206)
 {
     static const struct code_case cases[] = {
         {"{\"body\":5}", "200"},
@@ -83,7 +84,7 @@ START_TEST(bad_bodies_are_200_and_none_is_206)
 }
 END_TEST
 
-START_TEST(types_are_whole_numbers_1_and_2)
+START_TEST(type_is_the_integer_1_or_2)
 {
     static const char *const bad[] = {"0",    "3",    "-1",  "1.5",  "\"1\"",
                                       "null", "true", "[1]", "1e30", "{}"};
@@ -95,7 +96,7 @@ START_TEST(types_are_whole_numbers_1_and_2)
 }
 END_TEST
 
-START_TEST(base64_is_checked_unescaped_and_stored_so)
+START_TEST(base64_is_unescaped_before_validation_and_storage)
 {
     static const char *const bad[] = {
         "not base64!", "!!!!",    "aGVs*G8=",         "\xc3\xa9",  "=",          "====",
@@ -138,7 +139,7 @@ START_TEST(durabilities_are_0_1_and_2)
 }
 END_TEST
 
-START_TEST(keys_are_1_to_128_of_their_characters)
+START_TEST(message_key_has_1_to_128_allowed_characters)
 {
     static const char *const bad[] = {
         "\"\"",       "\"a b\"",     "\"a,b\"",    "\"\xc3\xa9\"", "\"a\\nb\"",
@@ -165,7 +166,7 @@ START_TEST(keys_are_1_to_128_of_their_characters)
 }
 END_TEST
 
-START_TEST(every_character_of_a_key_is_judged)
+START_TEST(every_character_of_a_message_key_is_validated)
 {
     for (unsigned c = 1; c < 256; c++) {
         char key[2] = {(char)c, 0};
@@ -173,7 +174,7 @@ START_TEST(every_character_of_a_key_is_judged)
                                "0123456789-_.:/+=",
                                (int)c) != NULL;
         if (c >= 0x80 || c < 0x20 || c == '"' || c == '\\')
-            continue; /* not alone in a JSON text */
+            continue; /* This byte cannot appear by itself in a JSON string. */
         const char *got =
             publish(fill("{\"body\":\"x\",\"publisherkey\":\"%s\"}", key));
         ck_assert_str_eq(got, is_valid ? fill("1 1 0 x|%s", key) : "205");
@@ -181,7 +182,7 @@ START_TEST(every_character_of_a_key_is_judged)
 }
 END_TEST
 
-START_TEST(of_several_bad_fields_the_lowest_code_counts)
+START_TEST(lowest_code_of_several_invalid_fields_is_reported)
 {
     static const struct code_case cases[] = {
         {"{\"body\":5,\"type\":9}", "200"},
@@ -221,7 +222,7 @@ START_TEST(duplicate_keys_and_deep_nesting_are_100_and_the_connection_stays)
 }
 END_TEST
 
-START_TEST(text_that_is_no_object_is_the_message)
+START_TEST(text_that_is_not_an_object_becomes_the_body)
 {
     static const char *const texts[] = {
         "Hello",        "two words",  "[1,2,3]", "[{}]", "42",        "-1.5e3",
@@ -236,14 +237,14 @@ START_TEST(text_that_is_no_object_is_the_message)
                      "1 1 0 {\\\"body\\\":\\\"x\\\"} y|");
     ck_assert_str_eq(publish("a\nb\x01\x7f\t"), "1 1 0 a\\nb\\u0001\x7f\\t|");
     ck_assert_str_eq(publish_as(TYPE, true, LITERAL("a\0b")), "1 1 0 a\\u0000b|");
-    /* Deep, but no object. */
+    /* Deep nesting is allowed if the text is not an object. */
     char *open = repeat("[", 40);
     ck_assert_str_eq(publish(open), fill("1 1 0 %s|", open));
     mem_free(open);
 }
 END_TEST
 
-START_TEST(a_text_of_controls_grows_six_times)
+START_TEST(control_characters_expand_sixfold)
 {
     char *text = repeat("\x01", 1048576);
     struct request *r = parse_text(ROLE, TYPE, text);
@@ -303,7 +304,7 @@ context_of(const char *context)
     return text;
 }
 
-START_TEST(contexts_are_copied_as_they_came)
+START_TEST(contexts_are_copied_verbatim)
 {
     static const char *const valid[] = {
         "7",
@@ -366,7 +367,7 @@ START_TEST(a_refused_publish_keeps_its_context)
 }
 END_TEST
 
-START_TEST(attributes_ttl_and_dedupid_go_with_the_message)
+START_TEST(attributes_ttl_and_dedupid_are_parsed)
 {
     struct request *r =
         parse_text(ROLE_PUBLISHER, QUEUE_DISTRIBUTE,
@@ -392,7 +393,7 @@ START_TEST(attributes_ttl_and_dedupid_go_with_the_message)
 }
 END_TEST
 
-START_TEST(labels_go_with_the_message_and_wrong_ones_are_left_to_a_topic)
+START_TEST(labels_are_parsed_and_invalid_labels_are_only_flagged)
 {
     static const char *const wrong[] = {"7", "null", "\"a b\"", "\"a,b\"",
                                         "\"\\ud800\""};
@@ -401,7 +402,7 @@ START_TEST(labels_go_with_the_message_and_wrong_ones_are_left_to_a_topic)
         "{\"body\":\"b\",\"dedupid\":\"d\",\"kind\":\"\\u006b\",\"topic\":\"a\\/b\"}");
     ck_assert(slice_equal(blob_slice(r->publish.body), slice_from_text("b")));
     ck_assert(slice_equal(publish_labels(&r->publish).kind, slice_from_text("k")));
-    ck_assert(slice_equal(publish_labels(&r->publish).path, slice_from_text("a/b")));
+    ck_assert(slice_equal(publish_labels(&r->publish).subject, slice_from_text("a/b")));
     parse_free(r);
     for (size_t i = 0; i <= COUNT_OF(wrong); i++) {
         bool is_wrong = i < COUNT_OF(wrong);
@@ -420,25 +421,25 @@ suite_request_publish(void)
     const TTest *const tests[] = {
         an_object_has_fields_with_defaults,
         a_body_stays_in_wire_form,
-        bad_bodies_are_200_and_none_is_206,
-        types_are_whole_numbers_1_and_2,
-        base64_is_checked_unescaped_and_stored_so,
+        invalid_body_is_200_and_missing_body_is_206,
+        type_is_the_integer_1_or_2,
+        base64_is_unescaped_before_validation_and_storage,
         delays_are_from_0_to_two_days,
         durabilities_are_0_1_and_2,
-        keys_are_1_to_128_of_their_characters,
-        every_character_of_a_key_is_judged,
-        of_several_bad_fields_the_lowest_code_counts,
+        message_key_has_1_to_128_allowed_characters,
+        every_character_of_a_message_key_is_validated,
+        lowest_code_of_several_invalid_fields_is_reported,
         duplicate_keys_and_deep_nesting_are_100_and_the_connection_stays,
-        text_that_is_no_object_is_the_message,
-        a_text_of_controls_grows_six_times,
+        text_that_is_not_an_object_becomes_the_body,
+        control_characters_expand_sixfold,
         a_binary_frame_becomes_base64,
         a_copy_queue_refuses_options_whatever_their_value,
-        contexts_are_copied_as_they_came,
+        contexts_are_copied_verbatim,
         other_contexts_are_101_and_not_echoed,
         contexts_have_at_most_256_bytes,
         a_refused_publish_keeps_its_context,
-        attributes_ttl_and_dedupid_go_with_the_message,
-        labels_go_with_the_message_and_wrong_ones_are_left_to_a_topic,
+        attributes_ttl_and_dedupid_are_parsed,
+        labels_are_parsed_and_invalid_labels_are_only_flagged,
     };
     return suite_of("request_publish", tests, COUNT_OF(tests));
 }

@@ -1,4 +1,4 @@
-/* Tests of protocol/websocket/request_subscriber: ack, nack, capacity, logout. */
+/* Tests the parsing of a subscriber's requests: ack, nack, capacity and logout. */
 #include "parse.h"
 
 #include <stdio.h>
@@ -24,7 +24,7 @@ START_TEST(acks_and_nacks_have_an_id)
 }
 END_TEST
 
-START_TEST(an_ack_without_a_good_id_is_left_to_the_broker)
+START_TEST(ack_without_a_valid_id_is_left_to_the_broker)
 {
     static const char *const texts[] = {
         "{\"ack\":1}",
@@ -76,7 +76,7 @@ START_TEST(capacities_are_from_1_to_1024)
 }
 END_TEST
 
-START_TEST(a_logout_is_true)
+START_TEST(logout_must_be_true)
 {
     static const char *const bad[] = {"false", "1", "0", "\"true\"", "null", "{}"};
     for (size_t i = 0; i < COUNT_OF(bad); i++)
@@ -89,7 +89,7 @@ START_TEST(a_logout_is_true)
 }
 END_TEST
 
-START_TEST(the_first_of_logout_ack_and_capacity_counts)
+START_TEST(precedence_is_logout_then_ack_then_capacity)
 {
     static const struct {
         const char *text;
@@ -131,7 +131,7 @@ START_TEST(everything_else_is_304_and_the_connection_stays)
 }
 END_TEST
 
-START_TEST(what_is_not_json_is_100_and_ends)
+START_TEST(invalid_json_is_100_and_closes)
 {
     static const char *const texts[] = {
         "Hello", "", "{\"id\":", "{'a':1}", "{\"a\":1,\"a\":1}", "{} x", "01"};
@@ -169,7 +169,7 @@ START_TEST(a_copy_subscriber_may_send_nothing)
 }
 END_TEST
 
-START_TEST(a_nack_may_ask_for_a_retry_and_give_a_reason_of_one_short_line)
+START_TEST(nack_accepts_a_retry_delay_and_a_sanitized_reason)
 {
     char text[512];
     (void)snprintf(text, sizeof text,
@@ -195,15 +195,15 @@ suite_request_subscriber(void)
 {
     const TTest *const tests[] = {
         acks_and_nacks_have_an_id,
-        an_ack_without_a_good_id_is_left_to_the_broker,
+        ack_without_a_valid_id_is_left_to_the_broker,
         other_acks_are_302,
         capacities_are_from_1_to_1024,
-        a_logout_is_true,
-        the_first_of_logout_ack_and_capacity_counts,
+        logout_must_be_true,
+        precedence_is_logout_then_ack_then_capacity,
         everything_else_is_304_and_the_connection_stays,
-        what_is_not_json_is_100_and_ends,
+        invalid_json_is_100_and_closes,
         a_copy_subscriber_may_send_nothing,
-        a_nack_may_ask_for_a_retry_and_give_a_reason_of_one_short_line,
+        nack_accepts_a_retry_delay_and_a_sanitized_reason,
     };
     return suite_of("request_subscriber", tests, COUNT_OF(tests));
 }

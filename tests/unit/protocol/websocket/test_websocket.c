@@ -1,5 +1,4 @@
-/* Tests of protocol/websocket/websocket: a connection from its first byte to its last, without
- * a socket. */
+/* Tests a WebSocket connection from the upgrade to the close, without a socket. */
 #include "protocol/websocket/websocket.h"
 
 #include "suites.h"
@@ -39,19 +38,21 @@ put_frame(const char *text)
 {
     size_t size = strlen(text);
     ck_assert_uint_lt(size, 126);
-    uint8_t header[] = {0x81, (uint8_t)(0x80 | size), 0, 0, 0, 0}; /* a mask of zeros */
+    /* The mask is all zeros. */
+    uint8_t header[] = {0x81, (uint8_t)(0x80 | size), 0, 0, 0, 0};
     bytes_put(&in, header, sizeof(header));
     bytes_put(&in, text, size);
 }
 
-/* The client sends what was put, step bytes at a time; the broker answers all at once. */
+/* Sends the buffered input, step bytes at a time, and returns false if the connection
+ * has ended. */
 static bool
 send_in_steps(size_t step)
 {
     bool continues = true;
     for (size_t at = 0; at < in.size && continues; at += step) {
         size_t size = in.size - at < step ? in.size - at : step;
-        continues = sockets_take(&sockets, slice_of(in.data + at, size));
+        continues = sockets_feed(&sockets, slice_of(in.data + at, size));
     }
     bytes_clear(&in);
     return continues;
@@ -64,10 +65,10 @@ reply(enum rpc_kind kind)
     ck_assert_ptr_nonnull(r);
     ck_assert_int_eq(r->rpc.kind, kind);
     ck_assert_uint_eq(r->code, 0);
-    sockets_give(&sockets, &r->rpc);
+    sockets_deliver(&sockets, &r->rpc);
 }
 
-/* What was said since the last call ends like this. */
+/* Asserts that the output since the previous call ends with these bytes. */
 static void
 expect(struct slice end)
 {
@@ -89,7 +90,7 @@ log_in(size_t step)
     expect(slice_from_text("{\"status\":\"Success.\"}"));
 }
 
-START_TEST(a_conversation_may_come_byte_by_byte)
+START_TEST(input_may_arrive_byte_by_byte)
 {
     static const size_t steps[] = {1, 1000};
     log_in(steps[_i]);
@@ -100,7 +101,7 @@ START_TEST(a_conversation_may_come_byte_by_byte)
 }
 END_TEST
 
-START_TEST(who_does_not_wait_for_its_logins_answer_has_ended)
+START_TEST(request_before_the_login_reply_ends_the_connection)
 {
     bytes_put_text(&in, UPGRADE);
     put_frame(LOGIN);
@@ -110,7 +111,7 @@ START_TEST(who_does_not_wait_for_its_logins_answer_has_ended)
 }
 END_TEST
 
-START_TEST(a_queue_that_is_not_there_is_refused_in_http)
+START_TEST(unknown_queue_gets_http_400)
 {
     bytes_put_text(&in, "GET / HTTP/1.1\r\nHost: no.queue.example\r\n\r\n");
     ck_assert(!send_in_steps(1000));
@@ -120,7 +121,7 @@ START_TEST(a_queue_that_is_not_there_is_refused_in_http)
 }
 END_TEST
 
-START_TEST(last_words_are_close_frames)
+START_TEST(server_side_close_sends_a_close_frame)
 {
     log_in(1000);
     sockets.protocol->end(&sockets.stream, CLOSE_REASON_TOO_SLOW);
@@ -135,16 +136,16 @@ START_TEST(a_silent_client_is_pinged)
     sockets.protocol->tick(&sockets.stream);
     ck_assert_uint_eq(output_unsent_bytes(&sockets.stream.out), 0);
     ck_assert_uint_eq(sockets.stream.due_ms, 31000);
-    sockets.turn.now_ms = 31000;
+    sockets.tick.now_ms = 31000;
     sockets.protocol->tick(&sockets.stream);
     expect(slice_of("\x89\x00", 2));
     ck_assert_uint_eq(sockets.stream.due_ms, 61000);
 }
 END_TEST
 
-/* A client that logs in, gets a message and publishes one, as far as it comes. */
+/* Logs in, delivers a message and publishes a message, until the connection fails. */
 static void
-converse(void)
+run_client(void)
 {
     struct delivery *d = mem_calloc(1, sizeof(*d));
     *d = (struct delivery){.rpc = {.kind = RPC_DELIVERY, .conn = 5},
@@ -156,18 +157,18 @@ converse(void)
     put_frame(LOGIN);
     (void)send_in_steps(1000);
     while ((r = sockets_next(&sockets)) != NULL)
-        sockets_give(&sockets, &r->rpc);
-    sockets_give(&sockets, &d->rpc);
+        sockets_deliver(&sockets, &r->rpc);
+    sockets_deliver(&sockets, &d->rpc);
     put_frame("{\"body\":\"hello\"}");
     (void)send_in_steps(1000);
 }
 
-START_TEST(without_memory_the_connection_ends)
+START_TEST(allocation_failure_ends_the_connection)
 {
     bool has_failed = true;
     for (uint64_t nth = 1; has_failed; nth++) {
         mem_fail_at(nth);
-        converse();
+        run_client();
         has_failed = mem_fail_at(0) >= nth;
         ck_assert((sockets.stream.ending == ENDING_NONE) == !has_failed);
         tear_down();
@@ -180,15 +181,15 @@ END_TEST
 Suite *
 suite_protocol(void)
 {
-    Suite *s = suite_create("door");
-    TCase *t = tcase_create("door");
+    Suite *s = suite_create("protocol");
+    TCase *t = tcase_create("protocol");
     tcase_add_checked_fixture(t, set_up, tear_down);
-    tcase_add_loop_test(t, a_conversation_may_come_byte_by_byte, 0, 2);
-    tcase_add_test(t, who_does_not_wait_for_its_logins_answer_has_ended);
-    tcase_add_test(t, a_queue_that_is_not_there_is_refused_in_http);
-    tcase_add_test(t, last_words_are_close_frames);
+    tcase_add_loop_test(t, input_may_arrive_byte_by_byte, 0, 2);
+    tcase_add_test(t, request_before_the_login_reply_ends_the_connection);
+    tcase_add_test(t, unknown_queue_gets_http_400);
+    tcase_add_test(t, server_side_close_sends_a_close_frame);
     tcase_add_test(t, a_silent_client_is_pinged);
-    tcase_add_test(t, without_memory_the_connection_ends);
+    tcase_add_test(t, allocation_failure_ends_the_connection);
     suite_add_tcase(s, t);
     return s;
 }

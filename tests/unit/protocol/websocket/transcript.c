@@ -1,4 +1,4 @@
-/* Transcript: a decoder's events, in words. */
+/* Formats the frame decoder's events as text. */
 #include "transcript.h"
 
 #include "protocol/websocket/frame.h"
@@ -45,7 +45,8 @@ add_event(const struct ws_event *event)
     }
 }
 
-/* Feeds one piece from memory of its own, which is freed behind it. */
+/* Decodes one chunk from a temporary copy, so that AddressSanitizer detects an overread
+ * or a retained pointer. */
 static void
 feed(struct ws_decoder *d, struct ws_codec *codec, struct slice chunk, size_t max_bytes)
 {

@@ -1,0 +1,113 @@
+/* Checks redrive and move tasks. The first three rules are checked when the leader
+ * moves a message. The others are checked against replies and the state of each node.
+ *
+ *   task-scope      Only a running task moves messages, and only those that were dead
+ *                   letters at its start.
+ *   task-rate       A task does not exceed its rate.
+ *   task-reset      A moved message has a delivery count of 0 and is last in its queue.
+ *   task-monotonic  A task's count never decreases, and an ended task never changes.
+ *   one-queue       No message is in both queues. no-loss covers a message in neither.
+ *   task-ends       No task is running at the end, and none has skipped a message. */
+#include "client.h"
+#include "mutant.h"
+#include "queue/task.h"
+
+#include <string.h>
+
+static bool
+was_dead_at(const struct message *m, uint64_t at_ms)
+{
+    if (m->state == MESSAGE_DEAD)
+        return m->dead_ms <= at_ms;
+    return m->delivery.source_queue != 0 && m->ready_ms <= at_ms;
+}
+
+static void
+check_leaving(struct sim *s, const struct message *m, uint64_t now_ms)
+{
+    const struct queue_task *task = task_running(m->queue, pull_world(s).kind);
+    if (task == NULL || !was_dead_at(m, task->started_ms))
+        sim_violation(s, "task-scope: a message is moved that belongs to no task");
+    if (task->rate != 0 &&
+        1000 * (task->moved + 1) > task->rate * (now_ms - task->started_ms))
+        sim_violation(s, "task-rate: more than %u messages per second", task->rate);
+    s->counts.moved++;
+}
+
+void __real_message_redrive(struct state *s,
+                            struct message *m,
+                            struct queue *to,
+                            uint64_t order,
+                            uint64_t now_ms);
+void __wrap_message_redrive(struct state *s,
+                            struct message *m,
+                            struct queue *to,
+                            uint64_t order,
+                            uint64_t now_ms);
+
+void
+__wrap_message_redrive(struct state *s,
+                       struct message *m,
+                       struct queue *to,
+                       uint64_t order,
+                       uint64_t now_ms)
+{
+    if (to->subscription != NULL) { /* checker_topics.c checks subscriptions. */
+        __real_message_redrive(s, m, to, order, now_ms);
+        if (mutant_breaks(BROKEN_DROPPED))
+            message_remove(s, m);
+        return;
+    }
+    /* A follower's next_order can be higher after a rollback. */
+    uint64_t next_order = s->undo_log != NULL ? to->next_order : 0;
+    if (s->undo_log != NULL)
+        check_leaving(checker_world(), m, now_ms);
+    __real_message_redrive(s, m, to, order, now_ms);
+    if (m->deliveries != 0 || m->order < next_order ||
+        strcmp(m->queue->name, PULL_QUEUE) != 0)
+        sim_violation(
+            checker_world(),
+            "task-reset: the moved message is in %s with %u deliveries and order %llu",
+            m->queue->name, m->deliveries, (unsigned long long)m->order);
+}
+
+void
+tasks_reported(struct sim *s, const struct sim_client *c, const struct queue_task *task)
+{
+    const struct queue_task *before = &c->pull.task;
+    if (uuid_compare(&task->id, &before->id) != 0)
+        return;
+    bool is_same = task->state == before->state && task->moved == before->moved;
+    if (task->moved < before->moved || (before->state != TASK_RUNNING && !is_same))
+        sim_violation(s,
+                      "task-monotonic: client %u saw state %u with %llu moved, and now "
+                      "state %u with %llu",
+                      c->id, before->state, (unsigned long long)before->moved,
+                      task->state, (unsigned long long)task->moved);
+}
+
+void
+tasks_check_state(struct sim *s, const struct state *state)
+{
+    const struct queue *q = state_queue_by_name(state, slice_from_text(PULL_QUEUE));
+    if (q == NULL)
+        return;
+    const struct queue *source = pull_source(state, q);
+    const struct queue_task *task = task_by_age(source, 0);
+    struct tree_node *n = tree_first(source == q ? &q->dead : &source->messages);
+    for (; n != NULL; n = tree_next(n)) {
+        const struct message *m = CONTAINER_OF(n, struct message, in_ids);
+        if (source != q && queue_message(q, &m->id) != NULL)
+            sim_violation(s, "one-queue: a message is in both queues");
+        if (task != NULL && task->state == TASK_FINISHED &&
+            !message_is_expired(m, task->ended_ms) && was_dead_at(m, task->started_ms))
+            sim_violation(s, "task-ends: a finished task has skipped a message");
+    }
+}
+
+void
+tasks_finish(struct sim *s, const struct queue *source)
+{
+    if (task_running(source, pull_world(s).kind) != NULL)
+        sim_violation(s, "task-ends: a task is still running at the end");
+}

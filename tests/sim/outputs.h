@@ -1,0 +1,73 @@
+/* Tracks outputs, which are the replies and pushes on their way from a broker to a
+ * client.
+ *
+ * checker_emitted() checks an output when it becomes binding. That happens when the
+ * broker sends it, or when the next leader epoch finds it as a logged reply after a
+ * failover. The output is tracked until it leaves the client's node, which may be
+ * seconds later or never. */
+#ifndef HF_SIM_OUTPUTS_H
+#define HF_SIM_OUTPUTS_H
+
+#include "conn.h"
+
+/* checker_outputs.c */
+
+/* Records that a request, a signal or a reattach is about to reach a broker. */
+void
+outputs_on_request(struct sim *s, const struct broker *b, const struct rpc_msg *rpc);
+/* Records that a broker has decided a reply or a presettled delivery. */
+void outputs_decided(struct sim *s, const struct broker *b, struct rpc_msg *rpc);
+
+/* Checks the outputs that a broker sends. */
+void outputs_sent(struct sim *s, const struct broker *b, const struct mail_list *out);
+/* Records the logged replies of an entry that is applied for the first time. */
+void outputs_logged(struct sim *s, const struct rlog_entry *entry);
+/* Checks all earlier logged replies when the node is about to follow the EPOCH record
+ * at floor_ms. */
+void outputs_check_logged(struct sim *s, struct sim_node *n, uint64_t floor_ms);
+/* Checks an RPC message when it leaves the node of a connected client. */
+void outputs_passed(struct sim *s, struct sim_conn *c, struct rpc_msg *rpc);
+/* Discards the connection's remaining outputs when its node follows a new leader
+ * epoch. */
+void outputs_end_epoch(struct sim *s, struct sim_conn *c);
+
+/* Frees all tracked outputs of a connection. */
+void outputs_forget(struct sim_conn *c);
+/* Records that the messages of this reply are about to be released, so the client may
+ * get an empty reply. */
+void outputs_revoked(struct sim *s, const struct rpc_msg *reply);
+
+/* checker_unresponsive.c */
+
+/* Records that a gateway frame has arrived. */
+void unresponsive_record_frame(const struct sim *s, uint32_t from, uint32_t to);
+/* Checks a new delivery to that origin, by the leader that owns state. */
+void
+unresponsive_check_delivery(struct sim *s, const struct state *state, uint16_t origin);
+/* Checks the node's readiness at the end of an iteration of its loop. */
+void unresponsive_check_ready(struct sim *s, const struct sim_node *n);
+
+/* checker_failover.c */
+
+/* Returns true if machine crashes may have undone committed entries that were not
+ * fsynced. */
+bool commits_may_be_undone(const struct sim *s);
+/* Observes a log event of a node. */
+void failover_on_event(struct sim *s,
+                       struct sim_node *n,
+                       const char *event,
+                       const char *fields);
+/* Checks that a broker had a documented reason to close a connection. */
+void failover_closed_by_leader(struct sim *s, const struct sim_conn *c);
+
+/* Checks that a node had a documented reason to close a connection. */
+void failover_closed_by_node(struct sim *s, const struct sim_conn *c);
+/* Tracks an output that has left the client's node. */
+void failover_passed(struct sim *s, struct sim_conn *c, const struct rpc_msg *rpc);
+
+/* Records a delivery that was lost in a failover. */
+void failover_lost(struct sim *s, struct sim_conn *c, const struct uuid *id);
+/* Checks that a lost delivery was resent before the reply to a request from sent_us. */
+void failover_check_resent(struct sim *s, const struct sim_conn *c, uint64_t sent_us);
+
+#endif

@@ -1,0 +1,160 @@
+/* Tests a leader that starts from a salvaged log in which waiting, in-flight and
+ * delayed messages have corrupt bodies. */
+#include "tests/unit/broker/suites.h"
+#include "tests/unit/broker/world.h"
+
+#include "base/crc32c.h"
+#include "broker/internal.h"
+
+#include <string.h>
+
+static struct world w;
+static struct uuid ids[4];
+
+/* Applies the entry on both nodes as if it came from the log. */
+static void
+apply(struct bytes *entry)
+{
+    w.index++;
+    state_apply(w.state, w.index, slice_of(entry->data, entry->size));
+    state_apply(w.other, w.index, slice_of(entry->data, entry->size));
+    bytes_fini(entry);
+}
+
+static void
+apply_publish(int i, uint32_t delay_secs, bool is_damaged)
+{
+    struct bytes entry = {0};
+    struct queue *q = world_queue(&w);
+    struct record r = {.type = RECORD_PUBLISH, .queue = q->number};
+    ids[i].b[15] = (uint8_t)(i + 1);
+    r.publish = (struct record_publish){
+        .id = ids[i], .order = q->next_order, .fields = message_fields_default()};
+    r.publish.fields.received_ms = w.state->timestamp_ms;
+    r.publish.fields.delay_secs = delay_secs;
+    r.publish.fields.durability = 2;
+    record_publish_set_body(&r.publish, slice_of(NULL, 0), slice_from_text("body"));
+    entry_begin(&entry, w.state->timestamp_ms);
+    entry_add(&entry, &r);
+    entry.data[entry.size - 1] ^= is_damaged ? 1 : 0;
+    apply(&entry);
+}
+
+static void
+apply_assign(int i)
+{
+    struct bytes entry = {0};
+    struct queue *q = world_queue(&w);
+    struct record open = {.type = RECORD_SESSION_OPEN, .queue = q->number};
+    struct record assign = {.type = RECORD_ASSIGN, .queue = q->number};
+    open.session = (struct record_session){.session = q->next_session, .capacity = 5};
+    open.session.id.b[0] = 7;
+    assign.message =
+        (struct record_message){.id = ids[i], .session = open.session.session};
+    entry_begin(&entry, w.state->timestamp_ms);
+    entry_add(&entry, &open);
+    entry_add(&entry, &assign);
+    apply(&entry);
+}
+
+static struct reply *
+run_command(enum admin_command command, int i, struct request **ret_request)
+{
+    static struct mail_list outgoing;
+    struct request *r = world_request(RPC_ADMIN, 2);
+    r->admin->command = command;
+    r->admin->has_id = true;
+    r->admin->id = ids[i];
+    world_send(&w, r);
+    world_commit(&w);
+    struct rpc_msg *rpc = world_rpc(&w, &outgoing);
+    ck_assert_ptr_nonnull(rpc);
+    *ret_request = (struct request *)(void *)rpc;
+    return &(*ret_request)->reply;
+}
+
+static void
+setup(void)
+{
+    struct queue_spec spec;
+    world_init(&w, 1);
+    world_lead(&w);
+    world_spec(&spec, "demo");
+    world_create(&w, &spec);
+    world_commit(&w);
+    world_drain(&w);
+    world_stop(&w);
+    for (int i = 0; i < 4; i++)
+        apply_publish(i, i == 2 ? 3600 : 0, i != 3);
+    apply_assign(1);
+}
+
+START_TEST(a_new_leader_dead_letters_corrupt_messages_on_every_node)
+{
+    struct request *r;
+    world_lead(&w);
+    world_commit(&w);
+    ck_assert_ptr_null(world_check(&w));
+    for (int k = 0; k < 2; k++)
+        for (int i = 0; i < 4; i++) {
+            struct state *s = k == 0 ? w.state : w.other;
+            struct queue *q = state_queue(s, world_queue(&w)->number);
+            const struct message *m = queue_message(q, &ids[i]);
+            ck_assert_int_eq(m->state, i < 3 ? MESSAGE_DEAD : MESSAGE_WAITING);
+            ck_assert_int_eq(m->dead_reason, i < 3 ? DEAD_DAMAGED : 0);
+        }
+    world_log_in(&w, world_login(&w, 2, ROLE_ADMIN), true);
+    world_drain(&w);
+    struct reply *reply = run_command(ADMIN_GETDLQMSG, 1, &r);
+    ck_assert_uint_eq(r->code, 0);
+    ck_assert(reply->rows[0].is_damaged);
+    ck_assert(slice_equal(blob_slice(reply->rows[0].body), slice_from_text("bodx")));
+    rpc_free(&r->rpc);
+    run_command(ADMIN_DELDLQMSG, 1, &r);
+    ck_assert_uint_eq(r->code, 0);
+    rpc_free(&r->rpc);
+    ck_assert_ptr_null(queue_message(world_queue(&w), &ids[1]));
+    ck_assert_ptr_null(world_check(&w));
+    world_fini(&w);
+}
+END_TEST
+
+START_TEST(the_next_leader_repeats_an_uncommitted_dead_lettering)
+{
+    world_lead(&w);
+    world_stop(&w);
+    ck_assert_int_eq(queue_message(world_queue(&w), &ids[0])->state, MESSAGE_WAITING);
+    ck_assert_int_eq(queue_message(world_queue(&w), &ids[1])->state, MESSAGE_UNACKED);
+    world_fail_over(&w);
+    world_commit(&w);
+    for (int i = 0; i < 3; i++)
+        ck_assert_int_eq(queue_message(world_queue(&w), &ids[i])->state, MESSAGE_DEAD);
+    ck_assert_ptr_null(world_check(&w));
+    world_fini(&w);
+}
+END_TEST
+
+START_TEST(a_corrupt_dead_letter_cannot_be_redriven)
+{
+    uint64_t batch;
+    world_lead(&w);
+    ck_assert_int_eq(broker_redrive(w.b, slice_from_text("demo"), &ids[0], &batch),
+                     ST_CORRUPT);
+    world_commit(&w);
+    ck_assert_ptr_null(world_check(&w));
+    world_fini(&w);
+}
+END_TEST
+
+Suite *
+suite_corrupt(void)
+{
+    Suite *s = suite_create("corrupt");
+    TCase *t = tcase_create("corrupt");
+    tcase_add_checked_fixture(t, setup, NULL);
+    tcase_add_test(t, a_new_leader_dead_letters_corrupt_messages_on_every_node);
+    tcase_add_test(t, the_next_leader_repeats_an_uncommitted_dead_lettering);
+    tcase_add_test(t, a_corrupt_dead_letter_cannot_be_redriven);
+    suite_add_tcase(s, t);
+    return s;
+}

@@ -1,0 +1,228 @@
+/* Tests connection admission without sockets, as well as the queue cache and address
+ * parsing. */
+#include "net/admission.h"
+#include "net/queue_cache.h"
+#include "net/socket.h"
+#include "suites.h"
+
+#include <netinet/in.h>
+#include <string.h>
+
+static struct sockaddr_storage
+v4(uint32_t address)
+{
+    struct sockaddr_storage out = {0};
+    struct sockaddr_in *in = (struct sockaddr_in *)&out;
+    in->sin_family = AF_INET;
+    in->sin_addr.s_addr = htonl(address);
+    return out;
+}
+
+static struct sockaddr_storage
+v6(uint8_t prefix, uint8_t last)
+{
+    struct sockaddr_storage out = {0};
+    struct sockaddr_in6 *in = (struct sockaddr_in6 *)&out;
+    in->sin6_family = AF_INET6;
+    in->sin6_addr.s6_addr[7] = prefix;
+    in->sin6_addr.s6_addr[15] = last;
+    return out;
+}
+
+/* --- Admission --- */
+
+static struct admission admission;
+static unsigned wakeups;
+static int evicted[8]; /* The ids of the evicted connections, in eviction order. */
+static unsigned evicted_count;
+
+static void
+on_wakeup(void *ctx, unsigned thread)
+{
+    (void)ctx;
+    ck_assert_uint_eq(thread, 0);
+    wakeups++;
+}
+
+static void
+on_evicted(void *ctx)
+{
+    evicted[evicted_count++] = *(int *)ctx;
+}
+
+static void
+open_admission(uint64_t max_sockets)
+{
+    struct admission_options options = {
+        .threads = 1, .max_sockets = max_sockets, .notify_cb = on_wakeup};
+    admission_init(&admission, &options);
+    wakeups = evicted_count = 0;
+}
+
+/* Admits a new connection that the test identifies by number. */
+static struct admission_entry *
+admit(struct sockaddr_storage from, int number)
+{
+    static int numbers[8];
+    struct admission_entry *e = admission_enter(&admission, &from, 0, 1000);
+    numbers[number] = number;
+    if (e != NULL)
+        ck_assert(admission_own(e, on_evicted, &numbers[number]));
+    return e;
+}
+
+static void
+close_admission(struct admission_entry **entries, int count)
+{
+    for (int i = 0; i < count; i++)
+        admission_leave(&admission, entries[i]);
+    ck_assert_uint_eq(atomic_load(&admission.count), 0);
+    admission_fini(&admission);
+}
+
+START_TEST(oldest_connection_of_the_busiest_address_is_evicted)
+{
+    open_admission(4);
+    struct admission_entry *e[] = {admit(v4(1), 0), admit(v4(2), 1), admit(v4(2), 2),
+                                   admit(v4(3), 3), admit(v4(4), 4), admit(v4(2), 5)};
+    /* One wakeup suffices until the thread runs its evictions. */
+    ck_assert_uint_eq(wakeups, 1);
+    admission_run_evictions(&admission, 0);
+    ck_assert_uint_eq(evicted_count, 2);
+    ck_assert_int_eq(evicted[0], 1);
+    ck_assert_int_ne(evicted[1], 1);
+    close_admission(e, 6);
+}
+END_TEST
+
+START_TEST(silent_connections_do_not_evict_an_active_connection)
+{
+    open_admission(3);
+    struct admission_entry *e[5] = {admit(v4(1), 0)};
+    ck_assert(admission_advance(&admission, e[0], ADMISSION_RECEIVED));
+    for (int i = 1; i < 5; i++)
+        e[i] = admit(v4(1), i);
+    admission_run_evictions(&admission, 0);
+    ck_assert_uint_eq(evicted_count, 2);
+    ck_assert_int_eq(evicted[0], 1);
+    ck_assert_int_eq(evicted[1], 2);
+    close_admission(e, 5);
+}
+END_TEST
+
+START_TEST(tie_evicts_the_connection_with_the_least_progress)
+{
+    open_admission(3);
+    struct admission_entry *e[5] = {admit(v4(1), 0), admit(v4(1), 1), admit(v4(1), 2)};
+    ck_assert(admission_advance(&admission, e[0], ADMISSION_AWAITING_LOGIN));
+    ck_assert(admission_advance(&admission, e[1], ADMISSION_RECEIVED));
+    e[3] = admit(v4(2), 3);
+    e[4] = admit(v4(3), 4);
+    admission_run_evictions(&admission, 0);
+    ck_assert_uint_eq(evicted_count, 2);
+    ck_assert_int_eq(evicted[0], 2);
+    ck_assert_int_eq(evicted[1], 3);
+    close_admission(e, 5);
+}
+END_TEST
+
+START_TEST(authenticated_connections_are_not_evicted)
+{
+    open_admission(2);
+    admission_leave(&admission, admit(v4(1), 0));
+    /* Both connections have logged in and still use their sockets. */
+    admission_leave(&admission, admit(v4(1), 1));
+    ck_assert_ptr_null(admit(v4(2), 2));
+    ck_assert_uint_eq(wakeups, 0);
+    close_admission(NULL, 0);
+}
+END_TEST
+
+START_TEST(address_over_its_limit_evicts_its_own_connection)
+{
+    open_admission(100);
+    admission.max_per_address = 1;
+    struct admission_entry *e[] = {admit(v6(1, 1), 0), admit(v6(2, 1), 1),
+                                   /* In the same /64 as the first address. */
+                                   admit(v6(1, 2), 2)};
+    admission_run_evictions(&admission, 0);
+    ck_assert_uint_eq(evicted_count, 1);
+    ck_assert_int_eq(evicted[0], 0);
+    close_admission(e, 3);
+}
+END_TEST
+
+START_TEST(eviction_before_ownership_is_reported_by_admission_own)
+{
+    open_admission(1);
+    struct sockaddr_storage from = v4(1);
+    struct admission_entry *early = admission_enter(&admission, &from, 0, 1000);
+    struct admission_entry *e[] = {early, admit(v4(1), 1)};
+    admission_run_evictions(&admission, 0);
+    ck_assert(!admission_own(early, on_evicted, NULL));
+    ck_assert_uint_eq(evicted_count, 0);
+    close_admission(e, 2);
+}
+END_TEST
+
+START_TEST(queue_cache_tracks_limits_and_the_longest_login_timeout)
+{
+    struct queue_cache d;
+    queue_cache_init(&d);
+    ck_assert_uint_eq(limit_load(&d.longest_login_secs), 10);
+    struct net_queue q = {.number = 1, .name = "a", .login_timeout_secs = 5};
+    ck_assert(queue_cache_set(&d, &q));
+    ck_assert(!queue_cache_set(&d, &q));
+    struct net_queue other = {.number = 2, .name = "b", .login_timeout_secs = 30};
+    ck_assert(queue_cache_set(&d, &other));
+    ck_assert_uint_eq(limit_load(&d.longest_login_secs), 30);
+    struct cached_queue *found = queue_cache_find(&d, slice_from_text("a"));
+    ck_assert_uint_eq(found->number, 1);
+    q.max_message_bytes = 99;
+    ck_assert(!queue_cache_set(&d, &q));
+    /* The change is visible immediately. */
+    ck_assert_uint_eq(limit_load(&found->max_message_bytes), 99);
+    queue_cache_remove(&d, 2);
+    ck_assert_uint_eq(limit_load(&d.longest_login_secs), 5);
+    queue_cache_remove(&d, 1);
+    ck_assert_ptr_null(queue_cache_find(&d, slice_from_text("a")));
+    queue_cache_fini(&d);
+    /* The test's reference keeps the entry alive. */
+    ck_assert_str_eq(found->name, "a");
+    queue_cache_put(found);
+}
+END_TEST
+
+START_TEST(addresses_are_split_into_host_and_port)
+{
+    char host[128];
+    char port[8];
+    ck_assert_int_eq(socket_split("127.0.0.1:9443", host, port), ST_OK);
+    ck_assert_str_eq(host, "127.0.0.1");
+    ck_assert_str_eq(port, "9443");
+    ck_assert_int_eq(socket_split("[::1]:1", host, port), ST_OK);
+    ck_assert_str_eq(host, "::1");
+    ck_assert_int_eq(socket_split("node2.example:65535", host, port), ST_OK);
+    static const char *const bad[] = {
+        "", ":", "a", "a:", ":1", "[]:1", "[::1:1", "a:123456"};
+    for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
+        ck_assert_int_eq(socket_split(bad[i], host, port), ST_INVALID);
+}
+END_TEST
+
+Suite *
+suite_admission(void)
+{
+    Suite *s = suite_create("admission");
+    TCase *t = tcase_create("admission");
+    tcase_add_test(t, oldest_connection_of_the_busiest_address_is_evicted);
+    tcase_add_test(t, silent_connections_do_not_evict_an_active_connection);
+    tcase_add_test(t, tie_evicts_the_connection_with_the_least_progress);
+    tcase_add_test(t, authenticated_connections_are_not_evicted);
+    tcase_add_test(t, address_over_its_limit_evicts_its_own_connection);
+    tcase_add_test(t, eviction_before_ownership_is_reported_by_admission_own);
+    tcase_add_test(t, queue_cache_tracks_limits_and_the_longest_login_timeout);
+    tcase_add_test(t, addresses_are_split_into_host_and_port);
+    suite_add_tcase(s, t);
+    return s;
+}
