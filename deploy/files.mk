@@ -1,5 +1,5 @@
-# What `make install` puts beside the programs: shell completions, examples, and, when configure was told where units go,
-# the systemd unit with the snippets that make its user and its data directory.
+# The files that `make install` installs besides the programs: shell completions and examples. If configure was given a
+# systemd unit directory, it also installs the unit and the files that create its user and data directory.
 bashcompletiondir = $(datadir)/bash-completion/completions
 bashcompletion_DATA = deploy/completion/holdfastctl
 zshcompletiondir = $(datadir)/zsh/site-functions
@@ -23,7 +23,7 @@ tmpfilesdir = $(prefix)/lib/tmpfiles.d
 tmpfiles_DATA = deploy/holdfast-data.conf
 endif
 
-# The unit names the program by its path.
+# The unit contains the absolute path of holdfastd.
 CLEANFILES += units/holdfast.service
 units/holdfast.service: $(srcdir)/deploy/holdfast.service Makefile
 	$(AM_V_GEN)$(MKDIR_P) units && \

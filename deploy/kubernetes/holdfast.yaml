@@ -1,4 +1,4 @@
-# Three nodes of Holdfast as a StatefulSet: see README.md beside this file, first of all for how a cluster is begun.
+# A three-node Holdfast cluster as a StatefulSet. Read README.md in this directory before you create a cluster.
 # Pod holdfast-0 is node 1, holdfast-1 is node 2, holdfast-2 is node 3.
 apiVersion: v1
 kind: ConfigMap
@@ -6,7 +6,7 @@ metadata:
   name: holdfast
   labels: {app.kubernetes.io/name: holdfast}
 data:
-  # @ID@ becomes the node's number and @POD@ the pod's name, by the init container.
+  # The init container replaces @ID@ with the node id and @POD@ with the pod name.
   holdfast.conf: |
     node-id = @ID@
     cluster-token = change-me
@@ -27,7 +27,8 @@ data:
     control-socket = /run/holdfast/control.sock
     log-format = json
 ---
-# The nodes' names, for each other. A node must be found before it is ready, else none would ever be.
+# The DNS names for peer connections. They include pods that are not ready, because a node needs its peers to become
+# ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -42,7 +43,7 @@ spec:
     - {name: cluster, port: 9453, targetPort: cluster}
     - {name: ops, port: 9463, targetPort: ops}
 ---
-# Clients: any ready node will do. For clients outside make it a LoadBalancer that passes TLS on as it is.
+# The service for clients, which can use any ready node. For external clients, use a LoadBalancer with TLS passthrough.
 apiVersion: v1
 kind: Service
 metadata:
@@ -54,7 +55,7 @@ spec:
   ports:
     - {name: clients, port: 443, targetPort: clients}
 ---
-# Drains of machines take one node at a time: two of three are a majority.
+# Only one pod may be evicted at a time, because a quorum needs two of the three nodes.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -73,9 +74,9 @@ metadata:
 spec:
   serviceName: holdfast-nodes
   replicas: 3
-  # All at once: a node is ready only when there is a majority.
+  # Start all pods together, because a node becomes ready only when there is a quorum.
   podManagementPolicy: Parallel
-  # Updates go on with the next node when this one has been ready for so long.
+  # A rolling update continues when the updated pod has been ready for minReadySeconds.
   updateStrategy: {type: RollingUpdate}
   minReadySeconds: 10
   selector:
@@ -86,7 +87,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # preStop, the hand-over, drain-secs and the last sync.
+      # Allows time for preStop, the leadership transfer, drain-secs and the final fsync.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -95,7 +96,7 @@ spec:
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
-      # Never two nodes on one machine: it would take a majority with it.
+      # Each pod needs its own machine. Otherwise one machine failure could remove the quorum.
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -109,8 +110,8 @@ spec:
                 labelSelector:
                   matchLabels: {app.kubernetes.io/name: holdfast}
       initContainers:
-        # Writes the node's configuration, and makes its data directory only while holdfast-new-cluster exists: an
-        # empty volume at any other time is a lost disk, and a node that forgot its vote must not start.
+        # Writes the node's configuration. Initializes the data directory only while holdfast-new-cluster exists. At any
+        # other time an empty volume means a lost disk, and a node that has lost its votes must not start.
         - name: prepare
           image: holdfast:0.1.0
           env:
@@ -146,7 +147,7 @@ spec:
             - {name: clients, containerPort: 9443}
             - {name: cluster, containerPort: 9453}
             - {name: ops, containerPort: 9463}
-          # Reading a large log and snapshot takes its time: up to ten minutes here. From then on /livez counts.
+          # Allows up to ten minutes to load a large log and snapshot. The liveness probe starts afterwards.
           startupProbe:
             httpGet: {path: /startupz, port: ops}
             periodSeconds: 2
@@ -165,8 +166,8 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # A leader hands over first, so that its clients find another node by themselves; the pause is for the
-                # services to forget this pod. TERM then lets the other clients go, over drain-secs.
+                # A leader first transfers leadership. The sleep gives the services time to remove this pod. SIGTERM
+                # then drains the clients over drain-secs.
                 command:
                   - bash
                   - -c
@@ -196,7 +197,7 @@ spec:
           secret: {secretName: holdfast-cluster, defaultMode: 0440}
         - name: client
           secret: {secretName: holdfast-client, defaultMode: 0440}
-  # What is left when pods or the set are deleted, which is the default, said aloud.
+  # Volumes are retained when pods or the StatefulSet are deleted. This is also the default.
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   volumeClaimTemplates:
     - metadata:
@@ -206,7 +207,8 @@ spec:
         resources:
           requests: {storage: 20Gi}
 ---
-# Only nodes reach the cluster port, and only those with the label the ops port; the kubelet's probes always do.
+# Only Holdfast pods can reach the cluster port, and only labelled pods can reach the metrics port. The kubelet's probes
+# are always allowed.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,8 +1,7 @@
-# An example: scrape three Holdfast nodes and load the alert rules beside this file.
+# An example configuration that scrapes three Holdfast nodes and loads the alert rules in this directory.
 #
-# metrics-listen is on loopback by default. Either run Prometheus (or an agent of it) on each
-# node, or give metrics-listen an address of a network that only the monitoring reaches: there
-# is no login, and queue names can be read there.
+# metrics-listen uses loopback by default. Either run Prometheus or an agent on each node, or bind metrics-listen to a
+# private monitoring network. The endpoint has no authentication and reveals queue names.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
