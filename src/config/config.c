@@ -49,10 +49,13 @@ struct key {
         name, KEY_NUMBER, offsetof(struct config, field), min, max, required           \
     }
 
-#define LISTEN_KEY(name, field, required)                                              \
-    {                                                                                  \
-        name, KEY_LISTEN, offsetof(struct config, field), 0, 0, required               \
-    }
+/* Only the WebSocket listener is required. */
+#define LISTEN_KEY(id, key, ...)                                                       \
+    {key, KEY_LISTEN, offsetof(struct config, listen[LISTENER_##id]),                  \
+     0,   0,          LISTENER_##id == LISTENER_WEBSOCKET},
+#define LISTENER_ROW(id, key, name, protocol, tls_key, port) {key, name, tls_key, port},
+
+const struct listener_info LISTENER_INFO[] = {LISTENERS(LISTENER_ROW)};
 
 static const struct key KEYS[] = {
     NUMBER_KEY("node-id", node_id, 1, NODE_ID_MAX, true),
@@ -60,15 +63,8 @@ static const struct key KEYS[] = {
     {"initial-cluster", KEY_MEMBERS, offsetof(struct config, initial_cluster), 0, 0,
      true},
     TEXT_KEY("data-dir", data_dir, true),
-    LISTEN_KEY("websocket-listen", websocket_listen, true),
     {"cluster-listen", KEY_ADDRESS, offsetof(struct config, cluster_listen), 0, 0,
      true},
-    LISTEN_KEY("sqs-listen", sqs_listen, false),
-    LISTEN_KEY("admin-listen", admin_listen, false),
-    LISTEN_KEY("sqs-tls-listen", sqs_tls_listen, false),
-    LISTEN_KEY("amqp-anonymous-listen", amqp_anonymous_listen, false),
-    LISTEN_KEY("amqp-listen", amqp_listen, false),
-    LISTEN_KEY("amqp-tls-listen", amqp_tls_listen, false),
     TEXT_KEY("amqp-client-ca", amqp_client_ca, false),
     NUMBER_KEY("amqp-idle-secs", amqp_idle_secs, 1, 86400, false),
     {"auto-create", KEY_SWITCH, offsetof(struct config, auto_create), 0, 0, false},
@@ -98,7 +94,7 @@ static const struct key KEYS[] = {
     NUMBER_KEY("snapshot-min-bytes", snapshot_min_bytes, 4096, 1ull << 40, false),
     {"log-level", KEY_LEVEL, offsetof(struct config, log_level), 0, 0, false},
     {"log-format", KEY_FORMAT, offsetof(struct config, log_format), 0, 0, false},
-};
+    LISTENERS(LISTEN_KEY)};
 #define KEY_COUNT (sizeof KEYS / sizeof KEYS[0])
 
 struct reading {
@@ -543,26 +539,17 @@ is_loopback(const char *text)
 static enum status
 check_plaintext(const struct config *c, char *error, size_t error_size)
 {
-    const struct {
-        const struct config_listen *listen;
-        const char *key;
-        const char *instead;
-        unsigned port;
-    } plain[] = {
-        {&c->sqs_listen, "sqs-listen", "sqs-tls-listen", 9503},
-        {&c->amqp_anonymous_listen, "amqp-anonymous-listen", "amqp-tls-listen", 5672},
-        {&c->amqp_listen, "amqp-listen", "amqp-tls-listen", 5672},
-    };
-    for (size_t k = 0; k < sizeof plain / sizeof plain[0] && !c->allow_plaintext; k++) {
-        for (size_t i = 0; i < plain[k].listen->count; i++) {
-            const char *address = plain[k].listen->addresses[i];
+    for (size_t id = 0; id < LISTENER_COUNT && !c->allow_plaintext; id++) {
+        const struct listener_info *info = &LISTENER_INFO[id];
+        for (size_t i = 0; info->tls_key != NULL && i < c->listen[id].count; i++) {
+            const char *address = c->listen[id].addresses[i];
             if (is_loopback(address))
                 continue;
             (void)snprintf(
                 error, error_size,
                 "%s: %s: %s: a listener without TLS must use a loopback address such "
                 "as 127.0.0.1:%u; use %s, or set allow-plaintext = yes",
-                c->file, plain[k].key, address, plain[k].port, plain[k].instead);
+                c->file, info->key, address, info->port, info->tls_key);
             return ST_INVALID;
         }
     }

@@ -16,6 +16,40 @@
 #define NODE_ID_MAX                1000000
 #define CONFIG_BOOT_ID_FILE        "/proc/sys/kernel/random/boot_id"
 
+/* The client listeners. The configuration keys, the startup checks and the sockets are
+ * all derived from this table. Its columns are:
+ *
+ *   id        The suffix of the enum listener_id constant.
+ *   key       The configuration key.
+ *   name      The name in log events.
+ *   protocol  Selects the function configure_PROTOCOL() in server/listeners.c.
+ *   tls_key   NULL if the listener requires TLS. Otherwise the listener is restricted
+ *             to loopback unless allow-plaintext is set, and errors suggest this key.
+ *   port      The port that those errors give as an example. */
+/* clang-format off */
+#define LISTENERS(X) \
+    X(WEBSOCKET, "websocket-listen", "websocket", websocket, NULL, 0) \
+    X(SQS, "sqs-listen", "sqs", sqs, "sqs-tls-listen", 9503) \
+    X(SQS_TLS, "sqs-tls-listen", "sqs-tls", sqs, NULL, 0) \
+    X(AMQP_ANONYMOUS, "amqp-anonymous-listen", "amqp", amqp, "amqp-tls-listen", 5672) \
+    X(AMQP, "amqp-listen", "amqp-login", amqp, "amqp-tls-listen", 5672) \
+    X(AMQP_TLS, "amqp-tls-listen", "amqp-tls", amqp, NULL, 0) \
+    X(ADMIN, "admin-listen", "admin", admin, NULL, 0)
+/* clang-format on */
+
+#define LISTENER_ID(id, ...) LISTENER_##id,
+enum listener_id { LISTENERS(LISTENER_ID) LISTENER_COUNT };
+
+struct listener_info {
+    const char *key;
+    const char *name;
+    const char *tls_key;
+    unsigned port;
+};
+
+extern const struct listener_info LISTENER_INFO[LISTENER_COUNT];
+
+/* The addresses of one listener. The listener is disabled if there are none. */
 struct config_listen {
     char *addresses[CONFIG_LISTEN_MAX];
     size_t count;
@@ -27,14 +61,7 @@ struct config {
     char *cluster_token;
     struct rlog_members initial_cluster;
     char *data_dir;
-    struct config_listen websocket_listen;
-    /* No TLS. Loopback only, unless allow_plaintext is set. */
-    struct config_listen sqs_listen;
-    struct config_listen sqs_tls_listen;
-    struct config_listen admin_listen;
-    struct config_listen amqp_anonymous_listen; /* No TLS and no authentication. */
-    struct config_listen amqp_listen;           /* No TLS. */
-    struct config_listen amqp_tls_listen;
+    struct config_listen listen[LISTENER_COUNT];
     char *amqp_client_ca; /* If NULL, no client certificate is requested. */
     uint64_t amqp_idle_secs;
     bool auto_create;

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define BINDINGS_MAX (6 * CONFIG_LISTEN_MAX + 2 * RESOLVED_MAX)
+#define BINDINGS_MAX (LISTENER_COUNT * CONFIG_LISTEN_MAX + 2 * RESOLVED_MAX)
 #define RESOLVED_MAX 8
 
 /* A socket that the node would open. */
@@ -69,13 +69,6 @@ add_plain(struct bindings *p, const char *key, const char *text)
     struct address a;
     if (text != NULL && text[0] != '\0' && address_parse(text, &a) == ST_OK)
         add(p, (struct binding){.key = key, .text = text}, a.host, a.port, true);
-}
-
-static void
-add_all(struct bindings *p, const char *key, const struct config_listen *l)
-{
-    for (size_t i = 0; i < l->count; i++)
-        add_plain(p, key, l->addresses[i]);
 }
 
 /* Adds the peer listener, which follows the rules of cluster/. The host can be a name,
@@ -190,13 +183,9 @@ bool
 config_listen_check(const struct config *c)
 {
     struct bindings p = {.config = c, .is_valid = true};
-    add_all(&p, "websocket-listen", &c->websocket_listen);
-    add_all(&p, "sqs-listen", &c->sqs_listen);
-    add_all(&p, "sqs-tls-listen", &c->sqs_tls_listen);
-    add_all(&p, "amqp-anonymous-listen", &c->amqp_anonymous_listen);
-    add_all(&p, "amqp-listen", &c->amqp_listen);
-    add_all(&p, "amqp-tls-listen", &c->amqp_tls_listen);
-    add_all(&p, "admin-listen", &c->admin_listen);
+    for (size_t id = 0; id < LISTENER_COUNT; id++)
+        for (size_t i = 0; i < c->listen[id].count; i++)
+            add_plain(&p, LISTENER_INFO[id].key, c->listen[id].addresses[i]);
     add_cluster(&p, c->cluster_listen);
     add_plain(&p, "metrics-listen", c->metrics_listen);
     check_ports(&p);

@@ -1,11 +1,27 @@
-/* Builds the table of listeners from the configuration. */
+/* Each protocol has a function configure_PROTOCOL(), which sets the protocol and its
+ * options for one listener. */
 #include "server/listeners.h"
 
 #include "admin/http_api.h"
 #include "admin/http_dispatch.h"
+#include "protocol/amqp/amqp.h"
+#include "protocol/http/http.h"
+#include "protocol/websocket/websocket.h"
 
 #include <openssl/rand.h>
 #include <stdlib.h>
+
+/* A listener and the storage for its options, which net_open() reads. */
+struct listener {
+    enum listener_id id;
+    struct net_listener *net;
+    union {
+        struct websocket_options websocket;
+        struct http_options http;
+        struct amqp_options amqp;
+    } options;
+    const struct http_handler *handler;
+};
 
 static uint64_t
 wall_ms_cb(void *context)
@@ -24,110 +40,97 @@ random_cb(void *context)
     return random;
 }
 
-static struct http_options
-sqs_options(struct node *n, bool has_tls)
-{
-    const char *origin = n->config->sqs_cors_origin;
-    static const struct http_handler *const handlers[] = {&http_handler_smq,
-                                                          &http_handler_sqs};
-    return (struct http_options){
-        .handlers = handlers,
-        .handler_count = sizeof handlers / sizeof handlers[0],
-        .cors_origin = origin[0] == '\0' ? NULL : origin,
-        .has_tls = has_tls,
-        .wall_ms_cb = wall_ms_cb,
-        .random_cb = random_cb,
-        .keys_cb = keyring_get,
-        .context = &n->keyring,
-    };
-}
-
 static void
-add(struct listeners *d,
-    struct net_listener listener,
-    const struct config_listen *listen)
-{
-    if (listen->count == 0)
-        return;
-    listener.listen_addresses = (const char *const *)listen->addresses;
-    listener.listen_count = listen->count;
-    d->items[d->count++] = listener;
-}
-
-static void
-add_amqp(struct listeners *d, struct node *n)
+configure_websocket(struct node *n, struct listener *l)
 {
     const struct config *c = n->config;
-    d->amqp = (struct amqp_options){
-        .may_create = c->auto_create,
-        .idle_ms = (uint32_t)(1000 * c->amqp_idle_secs),
-        .wall_ms_cb = wall_ms_cb,
-        .keys_cb = keyring_get,
-        .context = &n->keyring,
-    };
-    d->amqp_login = d->amqp;
-    d->amqp_login.needs_login = true;
-    struct net_listener listener = {.name = "amqp",
-                                    .protocol = amqp_protocol(),
-                                    .options = &d->amqp,
-                                    .is_plain = true,
-                                    .asks_certificate = true};
-    add(d, listener, &c->amqp_anonymous_listen);
-    listener.name = "amqp-login";
-    listener.options = &d->amqp_login;
-    add(d, listener, &c->amqp_listen);
-    listener.name = "amqp-tls";
-    listener.is_plain = false;
-    add(d, listener, &c->amqp_tls_listen);
-}
-
-static void
-add_admin(struct listeners *d, struct node *n)
-{
-    d->admin_handler = admin_http_handler();
-    d->admin = (struct http_options){
-        .handlers = &d->admin_handler,
-        .handler_count = 1,
-        .has_tls = true,
-        .wall_ms_cb = wall_ms_cb,
-        .random_cb = random_cb,
-        .keys_cb = keyring_get,
-        .context = &n->keyring,
-        .put_cb = http_dispatcher_post,
-        .put_context = n->http_dispatcher,
-    };
-    const struct net_listener listener = {.name = "admin",
-                                          .protocol = http_protocol(),
-                                          .options = &d->admin,
-                                          .is_local = true};
-    add(d, listener, &n->config->admin_listen);
-}
-
-void
-listeners_init(struct listeners *d, struct node *n)
-{
-    const struct config *c = n->config;
-    d->count = 0;
-    d->websocket = (struct websocket_options){
+    l->net->protocol = websocket_protocol();
+    l->options.websocket = (struct websocket_options){
         .default_queue = c->default_queue,
         .queue_domain = c->queue_domain,
         .allowed_origins = c->allowed_origins,
         .names = {.instance_type = c->instance_type, .region = c->region},
     };
-    d->sqs = sqs_options(n, false);
-    d->sqs_tls = sqs_options(n, true);
-    const struct net_listener websocket = {.name = "websocket",
-                                           .protocol = websocket_protocol(),
-                                           .options = &d->websocket};
-    const struct net_listener sqs = {.name = "pull",
-                                     .protocol = http_protocol(),
-                                     .options = &d->sqs,
-                                     .is_plain = true};
-    const struct net_listener sqs_tls = {
-        .name = "pull-tls", .protocol = http_protocol(), .options = &d->sqs_tls};
-    add(d, websocket, &c->websocket_listen);
-    add(d, sqs, &c->sqs_listen);
-    add(d, sqs_tls, &c->sqs_tls_listen);
-    add_amqp(d, n);
-    add_admin(d, n);
+}
+
+static void
+configure_http(struct node *n,
+               struct listener *l,
+               const struct http_handler *const *handlers,
+               size_t handler_count)
+{
+    l->net->protocol = http_protocol();
+    l->options.http = (struct http_options){
+        .handlers = handlers,
+        .handler_count = handler_count,
+        .has_tls = !l->net->is_plain,
+        .wall_ms_cb = wall_ms_cb,
+        .random_cb = random_cb,
+        .keys_cb = keyring_get,
+        .context = &n->keyring,
+    };
+}
+
+static void
+configure_sqs(struct node *n, struct listener *l)
+{
+    static const struct http_handler *const handlers[] = {&http_handler_smq,
+                                                          &http_handler_sqs};
+    const char *origin = n->config->sqs_cors_origin;
+    configure_http(n, l, handlers, sizeof handlers / sizeof handlers[0]);
+    l->options.http.cors_origin = origin[0] == '\0' ? NULL : origin;
+}
+
+static void
+configure_admin(struct node *n, struct listener *l)
+{
+    l->handler = admin_http_handler();
+    configure_http(n, l, &l->handler, 1);
+    l->options.http.put_cb = http_dispatcher_post;
+    l->options.http.put_context = n->http_dispatcher;
+    l->net->is_local = true;
+}
+
+static void
+configure_amqp(struct node *n, struct listener *l)
+{
+    l->net->protocol = amqp_protocol();
+    l->net->asks_certificate = true;
+    l->options.amqp = (struct amqp_options){
+        .needs_login = l->id != LISTENER_AMQP_ANONYMOUS,
+        .may_create = n->config->auto_create,
+        .idle_ms = (uint32_t)(1000 * n->config->amqp_idle_secs),
+        .wall_ms_cb = wall_ms_cb,
+        .keys_cb = keyring_get,
+        .context = &n->keyring,
+    };
+}
+
+#define CONFIGURE(id, key, name, protocol, ...) configure_##protocol,
+
+enum status
+listeners_open(struct node *n, struct net_options options)
+{
+    static void (*const configure[])(struct node *,
+                                     struct listener *) = {LISTENERS(CONFIGURE)};
+    struct listener listeners[LISTENER_COUNT];
+    struct net_listener enabled[LISTENER_COUNT];
+    options.listeners = enabled;
+    options.listener_count = 0;
+    for (enum listener_id id = 0; id < LISTENER_COUNT; id++) {
+        const struct config_listen *listen = &n->config->listen[id];
+        struct listener *l = &listeners[id];
+        if (listen->count == 0)
+            continue;
+        *l = (struct listener){.id = id, .net = &enabled[options.listener_count++]};
+        *l->net = (struct net_listener){
+            .name = LISTENER_INFO[id].name,
+            .options = &l->options,
+            .is_plain = LISTENER_INFO[id].tls_key != NULL,
+            .listen_addresses = (const char *const *)listen->addresses,
+            .listen_count = listen->count,
+        };
+        configure[id](n, l);
+    }
+    return net_open(&options, &n->net);
 }

@@ -223,8 +223,8 @@ open_disk(struct node *n)
 static uint8_t
 has_ipv4(const struct config *c)
 {
-    for (size_t i = 0; i < c->websocket_listen.count; i++)
-        if (c->websocket_listen.addresses[i][0] != '[')
+    for (size_t i = 0; i < c->listen[LISTENER_WEBSOCKET].count; i++)
+        if (c->listen[LISTENER_WEBSOCKET].addresses[i][0] != '[')
             return 1;
     return 0;
 }
@@ -316,11 +316,7 @@ static enum status
 open_net(struct node *n)
 {
     const struct config *c = n->config;
-    struct listeners listeners;
-    listeners_init(&listeners, n);
     const struct net_options options = {
-        .listeners = listeners.items,
-        .listener_count = listeners.count,
         .cert_file = c->tls_cert,
         .key_file = c->tls_key,
         .client_ca_file = c->amqp_client_ca,
@@ -331,7 +327,7 @@ open_net(struct node *n)
         .wakeup_cb = wake_core,
         .wakeup_ctx = n,
     };
-    return net_open(&options, &n->net);
+    return listeners_open(n, options);
 }
 
 static enum status

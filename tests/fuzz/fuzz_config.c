@@ -71,10 +71,8 @@ put_config(struct bytes *out, const struct config *c)
     put_text(out, "cluster-token", c->cluster_token);
     put_members(out, &c->initial_cluster);
     put_text(out, "data-dir", c->data_dir);
-    put_listen(out, "websocket-listen", &c->websocket_listen);
-    put_listen(out, "sqs-listen", &c->sqs_listen);
-    put_listen(out, "sqs-tls-listen", &c->sqs_tls_listen);
-    put_listen(out, "admin-listen", &c->admin_listen);
+    for (size_t id = 0; id < LISTENER_COUNT; id++)
+        put_listen(out, LISTENER_INFO[id].key, &c->listen[id]);
     put_text(out, "allow-plaintext", c->allow_plaintext ? "yes" : "no");
     put_text(out, "sqs-cors-origin", c->sqs_cors_origin);
     put_text(out, "cluster-listen", c->cluster_listen);
@@ -117,8 +115,8 @@ check_range(const struct config *c)
         for (uint32_t j = 0; j < i; j++)
             require(c->initial_cluster.members[j].id != m->id);
     }
-    require(c->websocket_listen.count >= 1);
-    require(c->websocket_listen.count <= CONFIG_LISTEN_MAX);
+    require(c->listen[LISTENER_WEBSOCKET].count >= 1);
+    require(c->listen[LISTENER_WEBSOCKET].count <= CONFIG_LISTEN_MAX);
     require(c->cluster_token[0] != '\0' && c->data_dir[0] != '\0');
     require(c->heartbeat_ms * 3 <= c->election_ms && c->election_ms <= 60000);
     require(c->network_threads <= 64 && c->drain_secs <= 600);
@@ -139,9 +137,10 @@ fits_line(const struct config_listen *l)
 static bool
 fits_lines(const struct config *c)
 {
-    return fits_line(&c->websocket_listen) && fits_line(&c->sqs_listen) &&
-           fits_line(&c->sqs_tls_listen) && fits_line(&c->admin_listen) &&
-           strlen(c->control_socket) <= ITEM_BYTES;
+    for (size_t id = 0; id < LISTENER_COUNT; id++)
+        if (!fits_line(&c->listen[id]))
+            return false;
+    return strlen(c->control_socket) <= ITEM_BYTES;
 }
 
 /* Checks that the configuration survives a round trip. */

@@ -52,8 +52,8 @@ START_TEST(valid_config_is_read_with_defaults)
     ck_assert_uint_eq(c->node_id, 2);
     ck_assert_uint_eq(c->initial_cluster.count, 3);
     ck_assert_str_eq(c->initial_cluster.members[2].address, "c:3");
-    ck_assert_uint_eq(c->websocket_listen.count, 2);
-    ck_assert_str_eq(c->websocket_listen.addresses[1], "[::1]:443");
+    ck_assert_uint_eq(c->listen[LISTENER_WEBSOCKET].count, 2);
+    ck_assert_str_eq(c->listen[LISTENER_WEBSOCKET].addresses[1], "[::1]:443");
     ck_assert_str_eq(c->control_socket, "/var/lib/holdfast/control.sock");
     ck_assert_uint_eq(c->election_ms, 1000);
     ck_assert_int_eq(c->log_level, LOG_INFO);
@@ -114,9 +114,9 @@ START_TEST(spaces_around_list_items_are_ignored)
     ck_assert_uint_eq(c->initial_cluster.count, 6);
     ck_assert_str_eq(c->initial_cluster.members[3].address, "d:4");
     ck_assert_str_eq(c->initial_cluster.members[4].address, "e:5");
-    ck_assert_uint_eq(c->websocket_listen.count, 5);
-    ck_assert_str_eq(c->websocket_listen.addresses[2], "10.0.0.1:1");
-    ck_assert_str_eq(c->websocket_listen.addresses[3], "10.0.0.2:2");
+    ck_assert_uint_eq(c->listen[LISTENER_WEBSOCKET].count, 5);
+    ck_assert_str_eq(c->listen[LISTENER_WEBSOCKET].addresses[2], "10.0.0.1:1");
+    ck_assert_str_eq(c->listen[LISTENER_WEBSOCKET].addresses[3], "10.0.0.2:2");
     config_free(c);
 }
 END_TEST
@@ -127,18 +127,19 @@ START_TEST(plaintext_listener_needs_loopback_or_allow_plaintext)
     char error[256] = "";
     struct config *c = NULL;
     ck_assert_int_eq(read_text(VALID, error, sizeof error, &c), ST_OK);
-    ck_assert_uint_eq(c->sqs_listen.count + c->sqs_tls_listen.count, 0);
+    ck_assert_uint_eq(c->listen[LISTENER_SQS].count + c->listen[LISTENER_SQS_TLS].count,
+                      0);
     config_free(c);
     snprintf(text, sizeof text,
              "%ssqs-listen = 127.0.0.1:1,[::1]:1\nsqs-tls-listen = 0.0.0.0:2\n", VALID);
     ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_OK);
-    ck_assert_uint_eq(c->sqs_listen.count, 2);
-    ck_assert_str_eq(c->sqs_tls_listen.addresses[0], "0.0.0.0:2");
+    ck_assert_uint_eq(c->listen[LISTENER_SQS].count, 2);
+    ck_assert_str_eq(c->listen[LISTENER_SQS_TLS].addresses[0], "0.0.0.0:2");
     config_free(c);
     snprintf(text, sizeof text, "%ssqs-listen = 0.0.0.0:1\nallow-plaintext = yes\n",
              VALID);
     ck_assert_int_eq(read_text(text, error, sizeof error, &c), ST_OK);
-    ck_assert_str_eq(c->sqs_listen.addresses[0], "0.0.0.0:1");
+    ck_assert_str_eq(c->listen[LISTENER_SQS].addresses[0], "0.0.0.0:1");
     config_free(c);
 }
 END_TEST
