@@ -96,7 +96,7 @@ AC_DEFUN([hf_NEED], [
     $3 was not found"])
 ])
 
-hf_NEED([LIBEVENT], [libevent_core >= 2.1 libevent_extra libevent_pthreads], [libevent (core, extra, pthreads)])
+hf_NEED([LIBEVENT], [libevent_core >= 2.1 libevent_pthreads], [libevent (core, pthreads)])
 hf_NEED([OPENSSL], [openssl >= 3.0], [OpenSSL 3.0 or newer])
 hf_NEED([YAJL], [yajl >= 2.0], [yajl])
 hf_NEED([LIBUV], [libuv >= 1.40], [libuv])

@@ -2,7 +2,6 @@
 noinst_LIBRARIES += src/metrics/libmetrics.a
 src_metrics_libmetrics_a_SOURCES = \
 	src/metrics/http.c src/metrics/http.h \
-	src/metrics/http_limit.c src/metrics/http_limit.h \
 	src/metrics/json.c \
 	src/metrics/metrics.c src/metrics/metrics.h \
 	src/metrics/process.c src/metrics/process.h \

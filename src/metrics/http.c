@@ -1,377 +1,357 @@
-/* Runs the metrics thread. http_limit.c limits its connections.
+/* Runs the metrics thread, which moves bytes between its sockets and the HTTP server of
+ * src/protocol/http in a poll() loop. It does not use src/net, because it must work
+ * while the node is loading and while the client threads are overloaded.
  *
  * At most one snapshot request to the core thread is outstanding. An HTTP request that
  * arrives meanwhile could be newer than that snapshot, so it waits for the next
  * snapshot. */
 #include "metrics/http.h"
 
-#include "base/list.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/now.h"
-#include "metrics/http_limit.h"
 #include "net/socket.h"
-#include "net/worker.h"
+#include "protocol/http/server.h"
 
-#include <assert.h>
 #include <errno.h>
-#include <event2/buffer.h>
-#include <event2/event.h>
-#include <event2/http.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdatomic.h>
-#include <string.h>
 #include <sys/eventfd.h>
+#include <time.h>
 #include <unistd.h>
 
-#define TICK_MS     100
-#define BACKLOG     128
-/* Accept every method, so that clients get our 405 instead of libevent's 501. */
-#define ALL_METHODS 0x1ff
-#define PAGES_MAX   16
+#define TICK_MS           100
+#define BACKLOG           128
+#define SEND_BUFFER_BYTES (128 << 10)
+/* The total input of a connection. */
+#define INPUT_BYTES       ((size_t)LIMIT_METRICS_HEADER_BYTES + LIMIT_METRICS_BODY_BYTES)
+/* A connection is not evicted before this age, so that it can send its request. */
+#define EVICT_AGE_MS      4
+#define SLOTS             LIMIT_METRICS_CONNECTIONS
+#define TEXT_TYPE         "text/plain; charset=utf-8"
 
-/* A request that waits for a snapshot. */
-struct waiting {
-    struct list_node in_list;
-    struct evhttp_request *request;
+struct connection {
+    struct http_conn *http; /* NULL if the slot is free. */
+    int fd;
+    struct bytes in;
+    size_t parsed_bytes;
+    struct bytes out;
+    size_t sent_bytes;
+    uint64_t accepted_ms;
+    uint64_t active_ms; /* The time of the last byte sent or received. */
+    /* The page that waits for a snapshot, or NULL. */
     const struct metrics_http_page *page;
     uint64_t snapshot_seq; /* The first snapshot that is recent enough. */
-    uint64_t since_ms;
 };
 
 struct metrics_http {
     struct metrics_http_options options;
     pthread_t thread;
     bool is_started;
-    struct event_base *base;
-    struct evhttp *http;
-    struct event *wakeup_event;
-    struct event *tick_event;
-    struct connection_limiter limiter;
-    struct list waiting;
+    int listener;
+    uint64_t now_ms;
+    uint64_t accept_ms; /* Accepting is paused until this time. */
+    struct http_context context;
+    struct connection connections[SLOTS]; /* The index is the connection's id. */
+    /* The handler returns this empty request to suspend an exchange. It never leaves
+     * this thread, and delivering it resumes the exchange. */
+    struct admin_request suspend;
+    struct mail_list to_core; /* The HTTP server's messages, which are not sent. */
+    /* The rendered page for the exchanges that are being resumed. */
+    struct http_response rendered;
     uint64_t snapshot_seq; /* The sequence number of the latest snapshot request. */
     bool is_snapshot_pending;
-    uint16_t port;
 
     /* These fields are shared with other threads. */
     int wakeup;
-    struct mailbox box;
+    _Atomic(void *) snapshot;
     _Atomic bool is_snapshot_requested;
     _Atomic bool is_stopping;
 };
 
-/* --- replies --- */
+/* --- The HTTP handler --- */
 
 static void
-unref_body(const void *data, size_t size, void *ctx)
+put_headers(struct http_exchange *x, const char *type)
 {
-    (void)data;
-    (void)size;
-    bytes_fini(ctx);
-    mem_free(ctx);
+    bytes_printf(&x->response.headers,
+                 "Content-Type: %s\r\nCache-Control: no-store\r\n"
+                 "X-Content-Type-Options: nosniff\r\n%s",
+                 type, x->response.status == 405 ? "Allow: GET, HEAD\r\n" : "");
+    x->closes = true;
 }
 
-/* Moves text into a new evbuffer, which several responses can share. Returns NULL if
- * allocation fails. */
-static struct evbuffer *
-body_of(struct bytes *text)
+static void
+refuse(struct http_exchange *x)
 {
-    struct evbuffer *body = evbuffer_new();
-    struct bytes *owned = mem_alloc(sizeof *owned);
-    *owned = *text;
-    *text = (struct bytes){0};
-    if (body == NULL ||
-        evbuffer_add_reference(body, owned->data, owned->size, unref_body, owned) != 0)
-        unref_body(NULL, 0, owned);
-    return body;
+    unsigned *status = &x->response.status;
+    *status = *status == 501 ? 405 : *status;
+    put_headers(x, TEXT_TYPE);
+    bytes_put_text(&x->response.body, *status == 404 ? "no such page\n"
+                                      : *status == 405
+                                          ? "only GET and HEAD are allowed\n"
+                                          : "invalid request\n");
 }
 
-static const char *
-reason_of(int code)
+static const struct metrics_http_page *
+find_page(const struct metrics_http *o, const struct http_request *r)
 {
-    switch (code) {
-    case HTTP_OK:
-        return "OK";
-    case HTTP_NOTFOUND:
-        return "Not Found";
-    case HTTP_BADMETHOD:
-        return "Method Not Allowed";
-    case HTTP_SERVUNAVAIL:
-        return "Service Unavailable";
+    bool is_for_proxy = r->target.data[0] != '/';
+    for (size_t i = 0; !is_for_proxy && i < o->options.page_count; i++)
+        if (slice_equal(r->path, slice_from_text(o->options.pages[i].path)))
+            return &o->options.pages[i];
+    return NULL;
+}
+
+static struct admin_request *
+step(struct http_exchange *x, struct admin_request *resumed)
+{
+    struct metrics_http *o = x->state;
+    struct connection *c = &o->connections[x->conn];
+    if (resumed != NULL) {
+        x->response.status = o->rendered.status;
+        bytes_put(&x->response.body, o->rendered.body.data, o->rendered.body.size);
+        put_headers(x, c->page->type);
+        c->page = NULL;
+        return NULL;
     }
-    return "Error";
+    bool is_allowed = slice_equal(x->request->method, slice_from_text("GET")) ||
+                      slice_equal(x->request->method, slice_from_text("HEAD"));
+    const struct metrics_http_page *page = find_page(o, x->request);
+    if (!is_allowed || page == NULL) {
+        x->response.status = is_allowed ? 404 : 405;
+        refuse(x);
+    } else if (!page->needs_core) {
+        x->response.status =
+            (unsigned)page->render_cb(o->options.ctx, NULL, &x->response.body);
+        put_headers(x, page->type);
+    } else {
+        c->page = page;
+        c->snapshot_seq = o->snapshot_seq + 1;
+        return &o->suspend;
+    }
+    return NULL;
 }
 
-/* Sends a response. Does not modify or free body. */
-static void
-reply(struct evhttp_request *request, int code, const char *type, struct evbuffer *body)
+static bool
+is_for(const struct http_request *r)
 {
-    struct evkeyvalq *headers = evhttp_request_get_output_headers(request);
-    bool is_head = evhttp_request_get_command(request) == EVHTTP_REQ_HEAD;
-    char length[24];
-    size_t size = body == NULL ? 0 : evbuffer_get_length(body);
-    (void)evutil_snprintf(length, sizeof length, "%zu", size);
-    (void)evhttp_add_header(headers, "Content-Type", type);
-    (void)evhttp_add_header(headers, "Content-Length", length);
-    (void)evhttp_add_header(headers, "Cache-Control", "no-store");
-    (void)evhttp_add_header(headers, "X-Content-Type-Options", "nosniff");
-    (void)evhttp_add_header(headers, "Connection", "close");
-    if (code == HTTP_BADMETHOD)
-        (void)evhttp_add_header(headers, "Allow", "GET, HEAD");
-    struct evbuffer *copy = is_head || size == 0 ? NULL : evbuffer_new();
-    if (copy != NULL)
-        (void)evbuffer_add_buffer_reference(copy, body);
-    evhttp_send_reply(request, code, reason_of(code), copy);
-    if (copy != NULL)
-        evbuffer_free(copy);
+    (void)r;
+    return true;
 }
 
-static void
-reply_page(struct metrics_http *o,
-           struct evhttp_request *request,
-           const struct metrics_http_page *page)
+static const struct http_handler HANDLER = {
+    .name = "metrics",
+    .max_body_bytes = LIMIT_METRICS_BODY_BYTES,
+    .is_for = is_for,
+    .step = step,
+    .refuse = refuse,
+};
+
+/* Prepares a call of the HTTP server. */
+static struct http_io
+io_of(struct metrics_http *o, struct connection *c)
 {
-    struct bytes text = {0};
-    int code = page->render_cb(o->options.ctx, NULL, &text);
-    struct evbuffer *body = body_of(&text);
-    reply(request, code, page->type, body);
-    if (body != NULL)
-        evbuffer_free(body);
+    o->to_core = (struct mail_list){NULL, NULL};
+    return (struct http_io){.now_ms = o->now_ms,
+                            .wall_ms = 1000 * (uint64_t)time(NULL),
+                            .out = &c->out,
+                            .to_core = &o->to_core};
 }
 
+/* --- Snapshots --- */
+
+/* Responds to the waiting requests that need snapshot seq or an earlier one, and that
+ * arrived no later than until_ms. snapshot can be NULL. Renders each page at most once. */
 static void
-reply_text(struct evhttp_request *request, int code, const char *text)
+resume(struct metrics_http *o, const void *snapshot, uint64_t seq, uint64_t until_ms)
 {
-    struct evbuffer *body = evbuffer_new();
-    if (body != NULL)
-        (void)evbuffer_add(body, text, strlen(text));
-    reply(request, code, "text/plain; charset=utf-8", body);
-    if (body != NULL)
-        evbuffer_free(body);
+    for (size_t i = 0; i < o->options.page_count; i++) {
+        const struct metrics_http_page *page = &o->options.pages[i];
+        o->rendered.status = 0;
+        for (struct connection *c = o->connections; c < o->connections + SLOTS; c++) {
+            if (c->page != page || c->snapshot_seq > seq || c->active_ms > until_ms)
+                continue;
+            if (o->rendered.status == 0)
+                o->rendered.status = (unsigned)page->render_cb(o->options.ctx, snapshot,
+                                                               &o->rendered.body);
+            struct http_io io = io_of(o, c);
+            http_conn_deliver(c->http, &o->suspend.rpc, &io);
+        }
+        bytes_fini(&o->rendered.body);
+    }
 }
 
-/* --- requests that wait for the core --- */
-
+/* Uses a snapshot that has arrived, responds to requests that have waited too long, and
+ * requests the next snapshot if one is needed. */
 static void
-waiting_free(struct waiting *w)
+serve_waiting(struct metrics_http *o)
 {
-    list_remove(&w->in_list);
-    mem_free(w);
-}
-
-static void
-reply_without_snapshot(struct metrics_http *o, struct waiting *w)
-{
-    struct evhttp_request *request = w->request;
-    const struct metrics_http_page *page = w->page;
-    waiting_free(w);
-    reply_page(o, request, page);
-}
-
-static void
-reply_all_without_snapshot(struct metrics_http *o)
-{
-    struct list_node *node;
-    while ((node = list_first(&o->waiting)) != NULL)
-        reply_without_snapshot(o, CONTAINER_OF(node, struct waiting, in_list));
-}
-
-static void
-request_snapshot(struct metrics_http *o)
-{
-    assert(!o->is_snapshot_pending);
+    void *snapshot = atomic_exchange(&o->snapshot, NULL);
+    if (snapshot != NULL) {
+        resume(o, snapshot, o->snapshot_seq, UINT64_MAX);
+        o->options.free_cb(snapshot);
+        o->is_snapshot_pending = false;
+    }
+    if (o->now_ms > LIMIT_METRICS_CORE_MS)
+        resume(o, NULL, UINT64_MAX, o->now_ms + TICK_MS - LIMIT_METRICS_CORE_MS);
+    bool is_needed = false;
+    for (size_t i = 0; i < SLOTS; i++)
+        is_needed = is_needed || o->connections[i].page != NULL;
+    if (!is_needed || o->is_snapshot_pending)
+        return;
     o->snapshot_seq++;
     o->is_snapshot_pending = true;
     atomic_store(&o->is_snapshot_requested, true);
     if (o->options.request_cb(o->options.ctx))
         return;
     /* Withdraw the request, unless the core thread has just accepted it. */
-    if (atomic_exchange(&o->is_snapshot_requested, false))
-        o->is_snapshot_pending = false;
-    reply_all_without_snapshot(o);
+    o->is_snapshot_pending = !atomic_exchange(&o->is_snapshot_requested, false);
+    resume(o, NULL, UINT64_MAX, UINT64_MAX);
 }
 
-/* Replies to all requests that wait for this page and this snapshot. Renders the page
- * at most once. */
+/* --- Connections --- */
+
+/* Closes a connection. If its response was not sent completely, a zero linger time makes
+ * the kernel discard the buffered part. */
 static void
-reply_waiting(struct metrics_http *o,
-              const struct metrics_http_page *page,
-              const struct metrics_http_snapshot *snapshot)
+close_connection(struct metrics_http *o, struct connection *c)
 {
-    struct evbuffer *body = NULL;
-    int code = 0;
-    LIST_FOREACH_SAFE (node, &o->waiting) {
-        struct waiting *w = CONTAINER_OF(node, struct waiting, in_list);
-        if (w->page != page || w->snapshot_seq > o->snapshot_seq)
-            continue;
-        if (code == 0) {
-            struct bytes text = {0};
-            code = page->render_cb(o->options.ctx, snapshot, &text);
-            body = body_of(&text);
-        }
-        struct evhttp_request *request = w->request;
-        waiting_free(w);
-        reply(request, code, page->type, body);
-    }
-    if (body != NULL)
-        evbuffer_free(body);
+    const struct linger linger = {.l_onoff = c->sent_bytes < c->out.size};
+    struct http_io io = io_of(o, c);
+    if (c->http == NULL)
+        return;
+    http_conn_close(c->http, &io);
+    if (o->to_core.first != NULL)
+        rpc_free(CONTAINER_OF(o->to_core.first, struct rpc_msg, mail));
+    /* Discard unread input, which would make close() reset the connection. */
+    (void)recv(c->fd, bytes_extend(&c->in, INPUT_BYTES), INPUT_BYTES, 0);
+    (void)setsockopt(c->fd, SOL_SOCKET, SO_LINGER, &linger, sizeof linger);
+    (void)close(c->fd);
+    bytes_fini(&c->in);
+    bytes_fini(&c->out);
+    *c = (struct connection){.http = NULL};
 }
 
+/* Accepts one connection into a free slot, or else into the slot of the oldest one. */
 static void
-on_reply(struct metrics_http *o, struct metrics_http_snapshot *snapshot)
+accept_connection(struct metrics_http *o)
 {
-    assert(o->is_snapshot_pending);
-    for (size_t i = 0; i < o->options.page_count; i++)
-        reply_waiting(o, &o->options.pages[i], snapshot);
-    o->options.free_cb(snapshot);
-    o->is_snapshot_pending = false;
-    if (!list_is_empty(&o->waiting))
-        request_snapshot(o);
-}
-
-static void
-expire_waiting(struct metrics_http *o)
-{
-    uint64_t now = now_monotonic_ms();
-    LIST_FOREACH_SAFE (node, &o->waiting) {
-        struct waiting *w = CONTAINER_OF(node, struct waiting, in_list);
-        if (now - w->since_ms + TICK_MS > LIMIT_METRICS_CORE_MS)
-            reply_without_snapshot(o, w);
-    }
-}
-
-/* --- events --- */
-
-static const struct metrics_http_page *
-find_page(const struct metrics_http *o, const char *path)
-{
-    for (size_t i = 0; path != NULL && i < o->options.page_count; i++)
-        if (strcmp(o->options.pages[i].path, path) == 0)
-            return &o->options.pages[i];
-    return NULL;
-}
-
-static void
-on_request(struct evhttp_request *request, void *ctx)
-{
-    struct metrics_http *o = ctx;
-    enum evhttp_cmd_type method = evhttp_request_get_command(request);
-    if (method != EVHTTP_REQ_GET && method != EVHTTP_REQ_HEAD) {
-        reply_text(request, HTTP_BADMETHOD, "only GET and HEAD are allowed\n");
+    struct connection *c = o->connections;
+    for (size_t i = 1; i < SLOTS; i++) /* A free slot has the time 0. */
+        if (o->connections[i].accepted_ms < c->accepted_ms)
+            c = &o->connections[i];
+    o->accept_ms = c->accepted_ms + EVICT_AGE_MS;
+    if (o->now_ms < o->accept_ms)
+        return;
+    int fd = accept4(o->listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+    if (fd < 0) {
+        /* The usual cause is a lack of file descriptors, which src/net already logs. */
+        if (errno != EAGAIN && errno != ECONNABORTED)
+            o->accept_ms = o->now_ms + TICK_MS;
         return;
     }
-    const struct evhttp_uri *uri = evhttp_request_get_evhttp_uri(request);
-    bool is_for_proxy = uri == NULL || evhttp_uri_get_scheme(uri) != NULL;
-    const struct metrics_http_page *page =
-        find_page(o, is_for_proxy ? NULL : evhttp_uri_get_path(uri));
-    if (page == NULL) {
-        reply_text(request, HTTP_NOTFOUND, "no such page\n");
-        return;
-    }
-    if (!page->needs_core) {
-        reply_page(o, request, page);
-        return;
-    }
-    struct waiting *w = mem_calloc(1, sizeof *w);
-    w->request = request;
-    w->page = page;
-    w->snapshot_seq = o->snapshot_seq + 1;
-    w->since_ms = now_monotonic_ms();
-    list_push_back(&o->waiting, &w->in_list);
-    if (!o->is_snapshot_pending)
-        request_snapshot(o);
+    close_connection(o, c);
+    struct http_conn *http =
+        http_conn_new(&o->context, (uint64_t)(c - o->connections), false, o->now_ms);
+    if (http == NULL)
+        (void)close(fd);
+    else
+        *c = (struct connection){
+            .http = http, .fd = fd, .accepted_ms = o->now_ms, .active_ms = o->now_ms};
 }
 
-static void
-on_wakeup(evutil_socket_t fd, short what, void *ctx)
+/* Sends the response, or reads and parses the request. Returns false if the connection
+ * has ended. */
+static bool
+transfer(struct metrics_http *o, struct connection *c)
 {
-    (void)what;
-    struct metrics_http *o = ctx;
-    uint64_t wakeups;
-    /* Reset the eventfd before reading the mailbox, so that no wakeup is lost. */
-    ssize_t got = read(fd, &wakeups, sizeof wakeups);
-    (void)got;
-    struct mail *mail = mailbox_take(&o->box);
-    while (mail != NULL) { /* The mailbox contains at most one snapshot. */
-        struct metrics_http_snapshot *snapshot =
-            CONTAINER_OF(mail, struct metrics_http_snapshot, mail);
-        mail = mail->next;
-        on_reply(o, snapshot);
+    c->active_ms = o->now_ms;
+    if (http_conn_has_ended(c->http)) {
+        ssize_t sent = send(c->fd, c->out.data + c->sent_bytes,
+                            c->out.size - c->sent_bytes, MSG_NOSIGNAL);
+        c->sent_bytes += sent > 0 ? (size_t)sent : 0;
+        return sent < 0 ? errno == EAGAIN : c->sent_bytes < c->out.size;
     }
-    if (atomic_load(&o->is_stopping))
-        (void)event_base_loopbreak(o->base);
+    if (c->page != NULL || c->in.size == INPUT_BYTES)
+        return false; /* A waiting connection is polled only for errors. */
+    bytes_reserve(&c->in, INPUT_BYTES - c->in.size);
+    ssize_t got = recv(c->fd, c->in.data + c->in.size, INPUT_BYTES - c->in.size, 0);
+    if (got <= 0)
+        return got < 0 && errno == EAGAIN;
+    c->in.size += (size_t)got;
+    struct http_io io = io_of(o, c);
+    c->parsed_bytes += http_conn_parse(
+        c->http, slice_of(c->in.data + c->parsed_bytes, c->in.size - c->parsed_bytes),
+        &io);
+    return true;
 }
 
+/* Waits for the sockets, the wakeup or the next tick. The first SLOTS entries of fds
+ * belong to the connections, and the next one to the listener. */
 static void
-on_tick(evutil_socket_t fd, short what, void *ctx)
+wait_for_events(struct metrics_http *o, struct pollfd fds[SLOTS + 2])
 {
-    (void)fd;
-    (void)what;
-    struct metrics_http *o = ctx;
-    connection_limiter_tick(&o->limiter, now_monotonic_ms());
-    expire_waiting(o);
+    bool is_paused = o->now_ms < o->accept_ms;
+    eventfd_t wakeups;
+    for (size_t i = 0; i < SLOTS; i++) {
+        const struct connection *c = &o->connections[i];
+        fds[i] = (struct pollfd){.fd = c->http != NULL ? c->fd : -1};
+        if (c->http != NULL && c->page == NULL)
+            fds[i].events = http_conn_has_ended(c->http) ? POLLOUT : POLLIN;
+    }
+    fds[SLOTS] = (struct pollfd){.fd = is_paused ? -1 : o->listener, .events = POLLIN};
+    fds[SLOTS + 1] = (struct pollfd){.fd = o->wakeup, .events = POLLIN};
+    /* After a failure, no event is set and the next iteration tries again. */
+    (void)poll(fds, SLOTS + 2, is_paused ? (int)(o->accept_ms - o->now_ms) : TICK_MS);
+    /* Reset the eventfd before reading the shared fields, so that no wakeup is lost. */
+    if (fds[SLOTS + 1].revents != 0)
+        (void)eventfd_read(o->wakeup, &wakeups);
+    o->now_ms = now_monotonic_ms();
 }
 
 static void *
 run(void *ctx)
 {
     struct metrics_http *o = ctx;
-    if (event_base_dispatch(o->base) < 0)
-        log_event(LOG_ERROR, "metrics.failed", "reason=%s consequence=%s",
-                  log_quote("the event loop failed"),
-                  log_quote("metrics and health checks are unavailable"));
+    struct pollfd fds[SLOTS + 2];
+    while (!atomic_load(&o->is_stopping)) {
+        wait_for_events(o, fds);
+        for (size_t i = 0; i < SLOTS; i++) {
+            struct connection *c = &o->connections[i];
+            if (c->http != NULL &&
+                ((fds[i].revents != 0 && !transfer(o, c)) ||
+                 o->now_ms - c->active_ms > 1000 * LIMIT_METRICS_IDLE_SECS ||
+                 o->now_ms - c->accepted_ms > LIMIT_METRICS_LIFE_MS))
+                close_connection(o, c);
+        }
+        serve_waiting(o);
+        if (fds[SLOTS].revents != 0)
+            accept_connection(o);
+    }
     return NULL;
 }
 
-/* --- startup and shutdown --- */
+/* --- Startup and shutdown --- */
 
 static enum status
-open_http(struct metrics_http *o)
+open_listener(struct metrics_http *o)
 {
-    int fd = -1;
-    enum status status = socket_listen(o->options.address, &fd);
+    const unsigned timeout_ms = LIMIT_METRICS_IDLE_SECS * 1000;
+    const int size = SEND_BUFFER_BYTES;
+    enum status status = socket_listen(o->options.address, &o->listener);
     if (status != ST_OK)
         return status;
-    o->port = socket_port(fd);
-    o->http = evhttp_new(o->base);
-    struct evconnlistener *listener =
-        evconnlistener_new(o->base, NULL, NULL,
-                           LEV_OPT_CLOSE_ON_FREE | LEV_OPT_CLOSE_ON_EXEC, BACKLOG, fd);
-    if (listener == NULL) {
-        (void)close(fd);
-        return ST_NOMEM;
-    }
-    if (o->http == NULL || evhttp_bind_listener(o->http, listener) == NULL) {
-        evconnlistener_free(listener);
-        return ST_NOMEM;
-    }
-    connection_limiter_begin(&o->limiter, o->http, listener);
-    evhttp_set_gencb(o->http, on_request, o);
-    evhttp_set_allowed_methods(o->http, ALL_METHODS);
-    evhttp_set_max_headers_size(o->http, LIMIT_METRICS_HEADER_BYTES);
-    evhttp_set_max_body_size(o->http, LIMIT_METRICS_BODY_BYTES);
-    evhttp_set_timeout(o->http, LIMIT_METRICS_IDLE_SECS);
-    return ST_OK;
-}
-
-static enum status
-open_events(struct metrics_http *o)
-{
-    const struct timeval period = {.tv_usec = TICK_MS * 1000};
-    o->wakeup = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-    o->base = worker_new_event_base();
-    if (o->wakeup < 0 || o->base == NULL)
-        return ST_IO;
-    enum status status = open_http(o);
-    if (status != ST_OK)
-        return status;
-    o->wakeup_event = event_new(o->base, o->wakeup, EV_READ | EV_PERSIST, on_wakeup, o);
-    o->tick_event = event_new(o->base, -1, EV_PERSIST, on_tick, o);
-    if (o->wakeup_event == NULL || o->tick_event == NULL ||
-        event_add(o->wakeup_event, NULL) != 0 || event_add(o->tick_event, &period) != 0)
-        return ST_IO;
-    return ST_OK;
+    /* Accepted connections inherit these options. They limit how much output the kernel
+     * buffers for a client that does not read, and for how long. */
+    (void)setsockopt(o->listener, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms,
+                     sizeof timeout_ms);
+    (void)setsockopt(o->listener, SOL_SOCKET, SO_SNDBUF, &size, sizeof size);
+    return listen(o->listener, BACKLOG) == 0 ? ST_OK : ST_IO;
 }
 
 /* Starts the thread with all signals blocked, because the main thread handles
@@ -392,12 +372,15 @@ enum status
 metrics_http_open(const struct metrics_http_options *options,
                   struct metrics_http **ret_metrics_http)
 {
-    assert(options->page_count <= PAGES_MAX);
+    const struct http_handler *handler = &HANDLER;
     struct metrics_http *o = mem_calloc(1, sizeof *o);
     o->options = *options;
-    list_init(&o->waiting);
-    mailbox_init(&o->box);
-    enum status status = open_events(o);
+    o->listener = -1;
+    o->suspend.rpc.kind = RPC_ADMIN_REQUEST;
+    http_context_init(&o->context, &handler, 1, NULL, 0);
+    o->context.state[0] = o;
+    o->wakeup = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
+    enum status status = o->wakeup < 0 ? ST_IO : open_listener(o);
     if (status == ST_OK)
         status = start_thread(o);
     if (status != ST_OK) {
@@ -410,28 +393,6 @@ metrics_http_open(const struct metrics_http_options *options,
     return ST_OK;
 }
 
-static void
-wake(struct metrics_http *o)
-{
-    uint64_t one = 1;
-    ssize_t written;
-    do
-        written = write(o->wakeup, &one, sizeof one);
-    while (written < 0 && errno == EINTR);
-}
-
-static void
-free_box(struct metrics_http *o)
-{
-    struct mail *mail = mailbox_take(&o->box);
-    while (mail != NULL) {
-        struct metrics_http_snapshot *snapshot =
-            CONTAINER_OF(mail, struct metrics_http_snapshot, mail);
-        mail = mail->next;
-        o->options.free_cb(snapshot);
-    }
-}
-
 void
 metrics_http_close(struct metrics_http *o)
 {
@@ -439,20 +400,16 @@ metrics_http_close(struct metrics_http *o)
         return;
     if (o->is_started) {
         atomic_store(&o->is_stopping, true);
-        wake(o);
+        (void)eventfd_write(o->wakeup, 1);
         (void)pthread_join(o->thread, NULL);
     }
-    reply_all_without_snapshot(o);
-    free_box(o);
-    if (o->http != NULL)
-        evhttp_free(o->http); /* Also frees the listener and all connections. */
-    connection_limiter_end(&o->limiter);
-    if (o->wakeup_event != NULL)
-        event_free(o->wakeup_event);
-    if (o->tick_event != NULL)
-        event_free(o->tick_event);
-    if (o->base != NULL)
-        event_base_free(o->base);
+    for (size_t i = 0; i < SLOTS; i++)
+        close_connection(o, &o->connections[i]);
+    if (o->snapshot != NULL)
+        o->options.free_cb(o->snapshot);
+    http_context_fini(&o->context);
+    if (o->listener >= 0)
+        (void)close(o->listener);
     if (o->wakeup >= 0)
         (void)close(o->wakeup);
     mem_free(o);
@@ -461,7 +418,7 @@ metrics_http_close(struct metrics_http *o)
 uint16_t
 metrics_http_port(const struct metrics_http *o)
 {
-    return o->port;
+    return socket_port(o->listener);
 }
 
 bool
@@ -472,10 +429,8 @@ metrics_http_wants_snapshot(struct metrics_http *o)
 }
 
 void
-metrics_http_reply(struct metrics_http *o, struct metrics_http_snapshot *snapshot)
+metrics_http_reply(struct metrics_http *o, void *snapshot)
 {
-    struct mail_list list = {NULL, NULL};
-    mail_list_add(&list, &snapshot->mail);
-    if (mailbox_put(&o->box, &list))
-        wake(o);
+    atomic_store(&o->snapshot, snapshot);
+    (void)eventfd_write(o->wakeup, 1);
 }

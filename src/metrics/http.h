@@ -1,7 +1,7 @@
 /* Implements the metrics listener, the HTTP server for a node's metrics, health checks
  * and status.
  *
- * The listener runs libevent's HTTP server on its own thread, so that its clients
+ * The listener runs the server of src/protocol/http on its own thread, so that its clients
  * cannot slow the core thread or the network threads. The caller supplies the pages as
  * a table of render functions. If a page needs data from the core thread, the listener
  * requests a snapshot and waits up to LIMIT_METRICS_CORE_MS. Waiting requests share one
@@ -9,21 +9,14 @@
  *
  * Only GET and HEAD are allowed, and other methods get status 405. Paths are compared
  * without decoding, and unknown paths get status 404. A connection carries one request
- * of bounded size and lasts at most LIMIT_METRICS_LIFE_MS. When the count reaches
- * LIMIT_METRICS_CONNECTIONS, the oldest connections are closed. */
+ * of bounded size and lasts at most LIMIT_METRICS_LIFE_MS. When there are
+ * LIMIT_METRICS_CONNECTIONS, a new connection replaces the oldest one. */
 #ifndef HF_METRICS_HTTP_H
 #define HF_METRICS_HTTP_H
 
 #include "base/bytes.h"
-#include "base/mailbox.h"
 
 struct metrics_http;
-
-/* The header of a snapshot from the core thread. It must be the first member of the
- * caller's snapshot struct. */
-struct metrics_http_snapshot {
-    struct mail mail;
-};
 
 struct metrics_http_page {
     const char *path; /* For example, "/metrics". */
@@ -32,9 +25,7 @@ struct metrics_http_page {
     /* Appends the response body to out and returns the HTTP status code. snapshot is
      * NULL if the page needs none or the core thread did not supply one. Runs on the
      * metrics thread. */
-    int (*render_cb)(void *ctx,
-                     const struct metrics_http_snapshot *snapshot,
-                     struct bytes *out);
+    int (*render_cb)(void *ctx, const void *snapshot, struct bytes *out);
 };
 
 struct metrics_http_options {
@@ -45,7 +36,7 @@ struct metrics_http_options {
      * the core thread cannot reply at present. Runs on the metrics thread. */
     bool (*request_cb)(void *ctx);
     /* Runs on the metrics or core thread. */
-    void (*free_cb)(struct metrics_http_snapshot *snapshot);
+    void (*free_cb)(void *snapshot);
     void *ctx;
 };
 
@@ -56,7 +47,7 @@ struct metrics_http_options {
  * failures. */
 enum status metrics_http_open(const struct metrics_http_options *options,
                               struct metrics_http **ret_metrics_http) MUST_USE;
-/* Stops and joins the thread, completes waiting requests without a snapshot, and frees
+/* Stops and joins the thread, closes all connections, and frees
  * the listener. Accepts NULL. */
 void metrics_http_close(struct metrics_http *o);
 
@@ -70,6 +61,6 @@ bool metrics_http_wants_snapshot(struct metrics_http *o);
 
 /* Passes the requested snapshot to the metrics thread. Takes ownership of snapshot.
  * Core thread only. */
-void metrics_http_reply(struct metrics_http *o, struct metrics_http_snapshot *snapshot);
+void metrics_http_reply(struct metrics_http *o, void *snapshot);
 
 #endif

@@ -10,7 +10,6 @@
 #include "broker/events.h"
 #include "config/memory_budget.h"
 #include "diagnostics/problems.h"
-#include "metrics/http.h"
 #include "metrics/process.h"
 #include "net/net.h"
 #include "raft/disk/disk.h"
@@ -85,7 +84,6 @@ struct metrics_queue {
 };
 
 struct metrics {
-    struct metrics_http_snapshot snapshot; /* Must be the first member. */
     uint64_t node_id;
     uint64_t started_ms; /* The start of the process, in UNIX time. */
     struct replica_status replica;

@@ -14,8 +14,10 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-struct event_base *
-worker_new_event_base(void)
+/* Creates a libevent base without locks, for use by one thread. Returns NULL if memory
+ * or descriptors run out. */
+static struct event_base *
+new_event_base(void)
 {
     struct event_config *config = event_config_new();
     if (config == NULL)
@@ -77,7 +79,7 @@ worker_init(struct worker *w, struct net_shared *shared, unsigned index)
     w->budget.pending_request_max = shared->pending_request_max;
     init_lists(w);
     w->wakeup = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-    w->base = worker_new_event_base();
+    w->base = new_event_base();
     w->buffer = mem_try_alloc(WORKER_BUFFER_BYTES);
     w->hand_out = mem_try_calloc(shared->worker_count, sizeof(*w->hand_out));
     if (w->base != NULL)

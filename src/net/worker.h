@@ -105,9 +105,6 @@ struct worker {
     } published; /* A copy of counts from the last iteration. Any thread may read it. */
 };
 
-/* Creates a libevent base without locks, for use by one thread. Returns NULL if memory
- * or descriptors run out. */
-struct event_base *worker_new_event_base(void);
 /* Initializes a worker and its event base without starting the thread. Returns
  * ST_NOMEM, or ST_IO if no descriptor is available. Call worker_fini() even after a
  * failure. */

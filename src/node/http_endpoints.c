@@ -4,6 +4,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "metrics/http.h"
 #include "metrics/metrics.h"
 #include "metrics/prometheus.h"
 #include "node/node.h"
@@ -53,7 +54,7 @@ respond_no_snapshot(const struct endpoints *p, struct bytes *out)
 }
 
 static int
-livez_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *out)
+livez_cb(void *ctx, const void *snapshot, struct bytes *out)
 {
     const struct endpoints *p = ctx;
     (void)snapshot;
@@ -70,7 +71,7 @@ livez_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *
 }
 
 static int
-startupz_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *out)
+startupz_cb(void *ctx, const void *snapshot, struct bytes *out)
 {
     const struct endpoints *p = ctx;
     (void)snapshot;
@@ -80,9 +81,9 @@ startupz_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct byte
 }
 
 static int
-readyz_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *out)
+readyz_cb(void *ctx, const void *snapshot, struct bytes *out)
 {
-    const struct metrics *m = (const void *)snapshot;
+    const struct metrics *m = snapshot;
     if (m == NULL)
         return respond_no_snapshot(ctx, out);
     const char *reason = metrics_not_ready(m);
@@ -91,9 +92,9 @@ readyz_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes 
 }
 
 static int
-status_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *out)
+status_cb(void *ctx, const void *snapshot, struct bytes *out)
 {
-    const struct metrics *m = (const void *)snapshot;
+    const struct metrics *m = snapshot;
     if (m != NULL) {
         metrics_json(m, out);
         return CODE_OK;
@@ -106,9 +107,9 @@ status_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes 
 }
 
 static int
-metrics_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *out)
+metrics_cb(void *ctx, const void *snapshot, struct bytes *out)
 {
-    const struct metrics *m = (const void *)snapshot;
+    const struct metrics *m = snapshot;
     struct process_status process;
     if (m == NULL)
         return respond_no_snapshot(ctx, out);
@@ -133,9 +134,9 @@ request_cb(void *ctx)
 }
 
 static void
-free_cb(struct metrics_http_snapshot *snapshot)
+free_cb(void *snapshot)
 {
-    metrics_free((struct metrics *)(void *)snapshot);
+    metrics_free(snapshot);
 }
 
 /* --- core thread --- */
@@ -218,5 +219,5 @@ endpoints_tick(struct endpoints *p, uint64_t now_ms)
         return;
     atomic_store_explicit(&p->tick_ms, now_ms, memory_order_relaxed);
     if (metrics_http_wants_snapshot(p->http))
-        metrics_http_reply(p->http, &metrics_collect(p->node)->snapshot);
+        metrics_http_reply(p->http, metrics_collect(p->node));
 }

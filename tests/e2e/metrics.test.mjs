@@ -180,8 +180,9 @@ const residentKb = (pid) => Number(/RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/$
 
 test("a 1 GiB request to the metrics port is rejected without using memory", async () => {
   const before = residentKb(follower.pid);
-  for (const head of ["POST /metrics HTTP/1.1\r\nContent-Length: 1073741824\r\n\r\n", "POST /metrics HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n40000000\r\n",
-    "POST /metrics HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n", "GET /metrics HTTP/1.1\r\n\r\n", "GET /metrics HTTP/1.1\r\nX: ", "GET /"]) {
+  const post = "POST /metrics HTTP/1.1\r\nHost: localhost\r\n";
+  for (const head of [`${post}Content-Length: 1073741824\r\n\r\n`, `${post}Transfer-Encoding: chunked\r\n\r\n40000000\r\n`,
+    `${post}Transfer-Encoding: chunked\r\n\r\n`, "GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n", "GET /metrics HTTP/1.1\r\nX: ", "GET /"]) {
     await new Promise((done) => {
       let left = 1 << 30;
       const part = Buffer.alloc(1 << 20, 0x78);

@@ -45,6 +45,7 @@ struct http_conn {
     bool is_tls;
     bool has_begun; /* The first byte of a request has arrived. */
     bool has_requested;
+    bool is_head; /* The current request has the method HEAD. */
     bool
         needs_close_signal; /* The core thread may still have state for this connection. */
     bool is_open;           /* A streamed response has begun. */
@@ -100,8 +101,10 @@ set_state(struct http_conn *c, enum conn_state state, const struct http_io *io)
 static struct http_exchange
 exchange_of(struct http_conn *c, const struct http_request *request, struct http_io *io)
 {
-    if (request != NULL)
+    if (request != NULL) {
         c->handler = http_context_find(c->context, request);
+        c->is_head = slice_equal(request->method, slice_of("HEAD", 4));
+    }
     struct http_exchange x = {
         .request = request,
         .keys = io->keys,
@@ -120,12 +123,10 @@ exchange_of(struct http_conn *c, const struct http_request *request, struct http
 static void
 finish(struct http_conn *c, struct http_exchange *x, struct http_io *io)
 {
-    const struct http_request *request = x->request;
     struct http_response_style style = {
         .is_http_1_0 = c->framing.is_http_1_0,
         .keeps_alive = c->framing.keeps_alive,
-        .is_head_request =
-            request != NULL && slice_equal(request->method, slice_of("HEAD", 4)),
+        .is_head_request = c->is_head,
         .cors_origin = c->context->cors_origin,
         .date = http_context_date(c->context, io->wall_ms),
     };
@@ -140,6 +141,7 @@ finish(struct http_conn *c, struct http_exchange *x, struct http_io *io)
             slice_of(x->response.body.data, x->response.body.size), is_last,
             style.is_http_1_0, io->out);
     c->is_open = !is_last;
+    c->is_head = false;
     bytes_fini(&x->response.headers);
     bytes_fini(&x->response.body);
     if (x->saved_state.capacity > SAVED_STATE_RETAINED_BYTES)

@@ -19,7 +19,6 @@
 #define BIG_BYTES (4u << 20)
 
 struct number {
-    struct metrics_http_snapshot snapshot;
     uint64_t value;
 };
 
@@ -29,20 +28,20 @@ static _Atomic int snapshot_requests;
 static _Atomic int live; /* The number of allocated snapshots. */
 
 static int
-number_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *out)
+number_cb(void *ctx, const void *snapshot, struct bytes *out)
 {
     (void)ctx;
     if (snapshot == NULL) {
         bytes_put_text(out, "none\n");
         return 503;
     }
-    const struct number *n = (const void *)snapshot;
+    const struct number *n = snapshot;
     bytes_printf(out, "%llu\n", (unsigned long long)n->value);
     return 200;
 }
 
 static int
-plain_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *out)
+plain_cb(void *ctx, const void *snapshot, struct bytes *out)
 {
     (void)ctx;
     ck_assert_ptr_null(snapshot);
@@ -51,7 +50,7 @@ plain_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *
 }
 
 static int
-big_cb(void *ctx, const struct metrics_http_snapshot *snapshot, struct bytes *out)
+big_cb(void *ctx, const void *snapshot, struct bytes *out)
 {
     (void)ctx;
     (void)snapshot;
@@ -74,7 +73,7 @@ request_cb(void *ctx)
 }
 
 static void
-free_cb(struct metrics_http_snapshot *snapshot)
+free_cb(void *snapshot)
 {
     live--;
     mem_free(snapshot);
@@ -145,7 +144,7 @@ finish(int fd, bool is_core_answering)
             struct number *n = mem_calloc(1, sizeof *n);
             n->value = ++value;
             live++;
-            metrics_http_reply(listener, &n->snapshot);
+            metrics_http_reply(listener, n);
         }
         if (poll(&p, 1, 1) != 1)
             continue;
@@ -197,20 +196,37 @@ START_TEST(head_returns_the_size_and_no_body)
 }
 END_TEST
 
+START_TEST(head_that_waits_for_a_snapshot_returns_no_body)
+{
+    const char *reply = finish(begin("HEAD /number"), true);
+    ck_assert_int_eq(code_of(reply), 200);
+    ck_assert_str_eq(body_of(reply), "");
+}
+END_TEST
+
+START_TEST(client_that_stops_sending_still_gets_its_response)
+{
+    int fd = dial();
+    send_text(fd, "GET /number HTTP/1.0\r\n\r\n");
+    ck_assert_int_eq(shutdown(fd, SHUT_WR), 0);
+    ck_assert_int_eq(code_of(finish(fd, true)), 200);
+}
+END_TEST
+
 START_TEST(other_paths_and_methods_are_refused)
 {
     static const char *const paths[] = {
-        "GET /",        "GET /plain/", "GET /../plain",
-        "GET /%70lain", "GET /Plain",  "GET /plain;$(id)`x`'",
-        "GET //plain",  "GET ?",       "GET http://x/plain"};
-    static const char *const methods[] = {"POST /plain",  "DELETE /plain",
-                                          "OPTIONS *",    "TRACE /plain",
-                                          "PATCH /plain", "CONNECT x:1"};
+        "GET /",      "GET /plain/",          "GET /../plain", "GET /%70lain",
+        "GET /Plain", "GET /plain;$(id)`x`'", "GET //plain",   "GET http://x/plain"};
+    static const char *const methods[] = {"POST /plain", "DELETE /plain", "OPTIONS *",
+                                          "TRACE /plain", "PATCH /plain"};
     for (size_t i = 0; i < sizeof paths / sizeof paths[0]; i++)
         ck_assert_msg(code_of(finish(begin(paths[i]), true)) == 404, "%s", paths[i]);
     for (size_t i = 0; i < sizeof methods / sizeof methods[0]; i++)
         ck_assert_msg(code_of(finish(begin(methods[i]), true)) == 405, "%s",
                       methods[i]);
+    ck_assert_int_eq(code_of(finish(begin("GET ?"), true)), 400);
+    ck_assert_int_eq(code_of(finish(begin("CONNECT x:1"), true)), 400);
     int code = code_of(finish(begin("BREW /plain"), true));
     ck_assert_msg(code >= 400, "%d", code);
 }
@@ -331,11 +347,13 @@ START_TEST(headers_and_bodies_are_bounded)
     (void)send(fd, header, sizeof header, MSG_NOSIGNAL);
     ck_assert_int_ne(code_of(finish(fd, true)), 200);
     fd = dial();
-    send_text(fd, "POST /plain HTTP/1.1\r\nContent-Length: 1073741824\r\n\r\n");
+    send_text(fd,
+              "POST /plain HTTP/1.1\r\nHost: x\r\nContent-Length: 1073741824\r\n\r\n");
     ck_assert_int_eq(code_of(finish(fd, true)), 413);
     fd = dial();
-    send_text(fd, "POST /plain HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n"
-                  "40000000\r\n");
+    send_text(fd,
+              "POST /plain HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
+              "40000000\r\n");
     (void)send(fd, header, sizeof header, MSG_NOSIGNAL);
     ck_assert_int_ne(code_of(finish(fd, true)), 200);
     ck_assert_int_eq(code_of(finish(begin("GET /plain"), true)), 200);
@@ -377,6 +395,8 @@ suite_metrics_listener(void)
     tcase_add_checked_fixture(c, set_up, tear_down);
     tcase_add_test(c, pages_are_answered_by_path);
     tcase_add_test(c, head_returns_the_size_and_no_body);
+    tcase_add_test(c, head_that_waits_for_a_snapshot_returns_no_body);
+    tcase_add_test(c, client_that_stops_sending_still_gets_its_response);
     tcase_add_test(c, other_paths_and_methods_are_refused);
     tcase_add_test(c, concurrent_requests_share_a_snapshot);
     tcase_add_test(c, unresponsive_core_yields_503_after_a_timeout);
