@@ -9,9 +9,9 @@
  * consistency check finds a node that the operator forgot. */
 #include "base/exit_code.h"
 #include "offline/data.h"
+#include "offline/log_trial.h"
 #include "queue/record_skip.h"
 #include "raft/members.h"
-#include "offline/log_trial.h"
 
 #include <inttypes.h>
 #include <stdio.h>

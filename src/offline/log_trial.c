@@ -1,11 +1,11 @@
 /* Runs the child processes of a log trial and describes the records that fail in them. */
 #include "offline/log_trial.h"
 
+#include "base/assert_hook.h"
 #include "base/mem.h"
 #include "queue/record_skip.h"
 #include "queue/snapshot_write.h"
 #include "raft/disk/snapshot_read.h"
-#include "base/assert_hook.h"
 
 #include <errno.h>
 #include <inttypes.h>

@@ -5,8 +5,8 @@
  * smashing, cannot be intercepted. They go to stderr unchanged. */
 #include "server/crash.h"
 
-#include "base/log.h"
 #include "base/assert_hook.h"
+#include "base/log.h"
 
 #include <assert.h>
 #include <event2/event.h>

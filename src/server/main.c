@@ -17,6 +17,7 @@
  * data, cluster, backup and restore commands. */
 #include "admin/args.h"
 #include "backup/verify.h"
+#include "base/assert_hook.h"
 #include "base/log.h"
 #include "base/map.h"
 #include "base/version.h"
@@ -26,7 +27,6 @@
 #include "offline/init.h"
 #include "offline/join.h"
 #include "offline/recover.h"
-#include "base/assert_hook.h"
 #include "server/crash.h"
 #include "server/server.h"
 

@@ -130,7 +130,7 @@ describe("three nodes", () => {
       assert.match(readFileSync(join(where, "reason"), "utf8"), /reason: .* at \d+: /);
       const lines = nodeLog(cluster, id).split("\n").filter((line) => line.includes(`quarantine_dir=${made[0]}`));
       assert.equal(lines.length, 1);
-      assert.match(lines[0], /level=error .*event=disk\.damaged file=\S+ offset=\d+ what=.* consequence="rejoining/);
+      assert.match(lines[0], /level=error .*event=disk\.damaged file=\S+ offset=\d+ detail=.* consequence="rejoining/);
       const got = await drain(cluster);
       assert.deepEqual([...load.confirmed].filter((body) => !got.has(body)), []);
     });

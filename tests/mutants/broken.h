@@ -75,13 +75,13 @@ enum broken {
     BROKEN_SNAPSHOT, /* Queue: a snapshot lacks one message. */
     BROKEN_BODY,     /* Queue: a snapshot has one wrong byte in a body. */
 
-    BROKEN_FAIR,    /* Fair message keys are served only by age. */
-    BROKEN_DEDUP,   /* A deduplication id is deleted with its message. */
-    BROKEN_LATE,    /* Retention ends one second late. */
-    BROKEN_BOTH,    /* A task leaves a copy of each message that it moves. */
-    BROKEN_NEITHER, /* Messages that a task has moved are lost at failover. */
-    BROKEN_TASK_RESET,    /* Messages that a task moves retain their delivery counts. */
-    BROKEN_SCOPE,   /* A task moves messages that were dead-lettered after its start. */
+    BROKEN_FAIR,       /* Fair message keys are served only by age. */
+    BROKEN_DEDUP,      /* A deduplication id is deleted with its message. */
+    BROKEN_LATE,       /* Retention ends one second late. */
+    BROKEN_BOTH,       /* A task leaves a copy of each message that it moves. */
+    BROKEN_NEITHER,    /* Messages that a task has moved are lost at failover. */
+    BROKEN_TASK_RESET, /* Messages that a task moves retain their delivery counts. */
+    BROKEN_SCOPE, /* A task moves messages that were dead-lettered after its start. */
     /* A task skips messages that were dead-lettered just before its start. */
     BROKEN_BEHIND,
     BROKEN_RATE,   /* The steps of a task run 50 ms early. */

@@ -233,7 +233,8 @@ static enum ctl_exit
 filter_backup(struct download *d)
 {
     struct bytes out = {0};
-    const char *arguments[8] = {"holdfastd", "--backup-extract", d->partial, d->filtered};
+    const char *arguments[8] = {"holdfastd", "--backup-extract", d->partial,
+                                d->filtered};
     int count = 4;
     if (d->o->has_no_secrets)
         arguments[count++] = "--no-secrets";

@@ -261,7 +261,7 @@ START_TEST(a_nul_byte_is_refused_with_its_line)
     *strstr(text, "a.b\n") = '\0';
     ck_assert_int_eq(read_bytes(text, (size_t)size, error, sizeof error, &c),
                      ST_INVALID);
-    ck_assert_ptr_nonnull(strstr(error, ":13: a NUL byte"));
+    ck_assert_ptr_nonnull(strstr(error, ":13: the line contains a NUL byte"));
 }
 END_TEST
 
