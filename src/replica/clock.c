@@ -198,7 +198,7 @@ cluster_clock_node_skew_ms(const struct cluster_clock *t, uint64_t now_ms)
 bool
 cluster_clock_can_lead(const struct cluster_clock *t, uint64_t now_ms)
 {
-    return t->time.ms != 0 || majority_interval(t, now_ms).min_ms != 0;
+    return majority_interval(t, now_ms).min_ms != 0;
 }
 
 uint64_t

@@ -116,8 +116,9 @@ enum status cluster_clock_receive(struct cluster_clock *t,
 struct clock_event
 cluster_clock_tick(struct cluster_clock *t, uint64_t now_ms, uint64_t wall_ms);
 
-/* Returns true if this node knows cluster time or the clocks of a majority. A new leader
- * waits for that, because its own clock may be wrong. */
+/* Returns true if this node knows the clocks of a majority. A new leader waits for that,
+ * because its own clock may be wrong, and because its copy of cluster time may come from
+ * a node that was suspended and read a frame late. */
 bool cluster_clock_can_lead(const struct cluster_clock *t, uint64_t now_ms);
 /* Makes this node the source of cluster time for term, and returns cluster time: the
  * latest of the time that it knows, the start of the majority interval and floor_ms. */

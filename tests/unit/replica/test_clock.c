@@ -211,6 +211,20 @@ START_TEST(a_first_leader_waits_for_the_clocks_of_a_majority)
 }
 END_TEST
 
+/* Node 2 was suspended, so it read the previous leader's last frame late. */
+START_TEST(a_leader_that_knows_cluster_time_also_waits_for_a_majority)
+{
+    start(3);
+    receive(2, T + now_ms, T + now_ms - 10000, 4, false);
+    cluster_clock_down(&t, 2);
+    run(100, (const int64_t[5]){0, ABSENT, ABSENT});
+    ck_assert(!cluster_clock_can_lead(&t, now_ms));
+    run(100, (const int64_t[5]){0, ABSENT, 0});
+    ck_assert(cluster_clock_can_lead(&t, now_ms));
+    ck_assert_uint_eq(cluster_clock_lead(&t, 5, 1, now_ms), T + now_ms);
+}
+END_TEST
+
 START_TEST(a_follower_takes_the_time_of_the_newest_term)
 {
     start(3);
@@ -244,6 +258,7 @@ cluster_clock_suite(void)
     tcase_add_test(tc, the_clock_of_a_silent_peer_stops_counting);
     tcase_add_test(tc, a_skewed_clock_is_reported_until_it_is_corrected);
     tcase_add_test(tc, a_first_leader_waits_for_the_clocks_of_a_majority);
+    tcase_add_test(tc, a_leader_that_knows_cluster_time_also_waits_for_a_majority);
     tcase_add_test(tc, a_follower_takes_the_time_of_the_newest_term);
     suite_add_tcase(suite, tc);
     return suite;
