@@ -155,7 +155,8 @@ void segment_event(struct archive_store *k,
                    const char *consequence);
 
 /* Applies a listing. Deletes the segments that the manifest has dropped, and records
- * new sizes and checksums. */
+ * new sizes and checksums. The listing of an installed snapshot also invalidates the
+ * segments that differ from it (K4). */
 void segments_list(struct archive_store *k, const struct archive_listing *listing);
 
 /* Deletes the files and file tails that no listing or log entry accounts for. */
@@ -188,6 +189,9 @@ uint64_t write_sync_step(struct archive_store *k);
 
 /* Retries one failed write. */
 uint64_t write_retry_step(struct archive_store *k);
+
+/* Frees the failed writes without retrying them. */
+void write_drop_retries(struct archive_store *k);
 
 /* Frees the failed writes, the pending sync job and the write buffer. */
 void write_fini(struct archive_store *k);

@@ -42,6 +42,9 @@ struct archive_listing {
     uint32_t next_queue;
     /* True if the listing is from the snapshot with which the node started. */
     bool is_from_startup;
+    /* True if the listing is from a snapshot that the node has received from a leader.
+     * It then includes every segment, and the store has received no later entries. */
+    bool is_from_install;
 };
 
 /* The core thread's view of the cluster. */

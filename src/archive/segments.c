@@ -160,10 +160,36 @@ list_one(struct archive_store *k, const struct listed_segment *listed, bool is_t
         segment_mark_suspect(k, s, s->end);
 }
 
+/* K4: resets each segment that differs from a complete listing, so that it is treated
+ * like a file that was found at startup. */
+static void
+reset_changed(struct archive_store *k, const struct archive_listing *listing)
+{
+    size_t at = 0;
+    for (struct stored_segment *s = segment_of(tree_first(&k->segments)); s != NULL;
+         s = segment_of(tree_next(&s->in_segments))) {
+        while (at < listing->segment_count &&
+               segment_name_compare(listing->segments[at].name, s->listed.name) < 0)
+            at++;
+        const struct listed_segment *l =
+            at < listing->segment_count ? &listing->segments[at] : NULL;
+        if (l != NULL && segment_name_compare(l->name, s->listed.name) == 0 &&
+            l->size_bytes == s->end && l->size_bytes == s->listed.size_bytes &&
+            l->crc == s->listed.crc)
+            continue;
+        segment_enter(k, s, SEGMENT_INTACT);
+        s->end = s->verified_from = s->listed.size_bytes = s->listed.crc = 0;
+    }
+}
+
 void
 segments_list(struct archive_store *k, const struct archive_listing *listing)
 {
     struct segment_name from = {0, 0};
+    if (listing->is_from_install) {
+        write_drop_retries(k);
+        reset_changed(k, listing);
+    }
     for (size_t i = 0; i < listing->topic_count; i++) {
         const struct listed_topic *t = &listing->topics[i];
         drop_between(k, from, (struct segment_name){t->number, t->start});
@@ -177,6 +203,8 @@ segments_list(struct archive_store *k, const struct archive_listing *listing)
             i + 1 == listing->segment_count || s[1].name.topic != s->name.topic;
         list_one(k, s, listing->is_from_startup && !is_open);
     }
+    if (listing->is_from_install && k->view.is_current)
+        segments_prune(k);
 }
 
 /* Bytes that are not accounted for come from entries that the cluster has lost in a

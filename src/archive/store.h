@@ -21,6 +21,9 @@
  * - K2: A sync job completes when all earlier bytes from the log are durable, dropped
  *   from the manifest or abandoned for lack of disk space.
  * - K3: Bytes that a file already contains are not written again.
+ * - K4: When a snapshot is installed, each segment that differs from its manifest is
+ *   verified again or deleted. The node may have written entries that the cluster has
+ *   since lost in a power failure.
  *
  * The caller supplies the time and the file operations (archive/files.h). All functions
  * run on one thread. */

@@ -34,10 +34,18 @@ struct retry {
 };
 
 void
-write_fini(struct archive_store *k)
+write_drop_retries(struct archive_store *k)
 {
     LIST_FOREACH_SAFE (node, &k->retries)
         mem_free(CONTAINER_OF(node, struct retry, in_retries));
+    list_init(&k->retries);
+    k->retry_bytes = 0;
+}
+
+void
+write_fini(struct archive_store *k)
+{
+    write_drop_retries(k);
     archive_job_free(k->sync);
     bytes_fini(&k->gathered);
 }

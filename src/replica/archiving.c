@@ -188,15 +188,18 @@ drop_listing(struct archiving *a)
 }
 
 static void
-begin_listing(struct replica *r)
+begin_listing(struct replica *r, bool is_from_install)
 {
     struct archiving *a = &r->archiving;
     a->listing = archive_job_new(ARCHIVE_LIST);
-    bool has_changed = archive_listing_make(r->state, a->reported, a->reported_count,
+    bool has_changed = archive_listing_make(r->state, a->reported,
+                                            is_from_install ? 0 : a->reported_count,
                                             &a->listing->listing);
+    a->listing->listing.is_from_install = is_from_install;
     a->listing->listing.is_from_startup = !r->restore.is_open;
     /* A topic may have been created and deleted since the last listing. */
-    if (!has_changed && a->reported_next_queue == r->state->next_queue) {
+    if (!is_from_install && !has_changed &&
+        a->reported_next_queue == r->state->next_queue) {
         drop_listing(a);
     } else if (r->phase == PHASE_LEADING) {
         a->lead_count = r->lead_count;
@@ -223,7 +226,7 @@ archiving_restored(struct replica *r)
     if (!activate(r))
         return;
     drop_listing(&r->archiving);
-    begin_listing(r);
+    begin_listing(r, r->restore.is_open);
 }
 
 /* --- Peers --- */
@@ -447,7 +450,7 @@ archiving_watch(struct replica *r)
     if (r->phase == PHASE_LEADING)
         trim_to_capacity(r);
     if (a->listing == NULL)
-        begin_listing(r);
+        begin_listing(r, false);
     (void)archiving_poll(r);
 }
 

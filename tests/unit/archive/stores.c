@@ -70,6 +70,15 @@ store_node_list(struct store_node *n, bool is_of_start)
 }
 
 void
+store_node_install(struct store_node *n)
+{
+    struct archive_job *job = archive_job_new(ARCHIVE_LIST);
+    (void)archive_listing_make(n->all->state, NULL, 0, &job->listing);
+    job->listing.is_from_install = true;
+    handle(n, job);
+}
+
+void
 store_node_replay(struct store_node *n, size_t from)
 {
     struct archive_job *job = archive_job_new(ARCHIVE_WRITE);

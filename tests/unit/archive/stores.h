@@ -61,6 +61,9 @@ void store_node_stop(struct store_node *n);
 /* Sends the current manifests to the node's store. */
 void store_node_list(struct store_node *n, bool is_of_start);
 
+/* Sends the current manifests to the node's store as those of an installed snapshot. */
+void store_node_install(struct store_node *n);
+
 /* Passes all log entries from position from onwards to the store as one job. */
 void store_node_replay(struct store_node *n, size_t from);
 

@@ -172,6 +172,67 @@ START_TEST(data_of_lost_entries_is_removed_after_log_recovery)
 }
 END_TEST
 
+/* Gives node a count entries that continue the log and that the other nodes lack. */
+static void
+apply_lost_entries(int count)
+{
+    static struct stores lost;
+    stores_init(&lost, 3 * BODY_BYTES);
+    for (int i = 0; i < 10; i++)
+        stores_publish(&lost, 1, BODY_BYTES);
+    stores_publish(&lost, 2, 10);
+    for (int i = 0; i < count; i++)
+        stores_publish(&lost, 1, BODY_BYTES);
+    a->all = &lost;
+    store_node_replay(a, t.log_count);
+    store_node_list(a, false);
+    a->all = &t;
+    stores_fini(&lost);
+}
+
+static const struct {
+    int lost_count;
+    int committed_count;
+} HISTORIES[] = {{1, 1}, {2, 2}, {7, 0}, {7, 1}, {7, 4}, {1, 7}};
+
+START_TEST(data_of_lost_entries_is_replaced_when_a_snapshot_is_installed)
+{
+    apply_lost_entries(HISTORIES[_i].lost_count);
+    struct archive_store *store = a->store;
+    a->store = NULL; /* The node misses the entries that replace the lost ones. */
+    publish(HISTORIES[_i].committed_count);
+    a->store = store;
+    store_node_install(a);
+    const struct blob *read = store_node_read(a, segment(OPEN), 0, false);
+    ck_assert(read == NULL ||
+              memcmp(read->data, file(b, OPEN)->data, segment(OPEN).size_bytes) == 0);
+    stores_run(&t, 1000);
+    assert_complete(a);
+}
+END_TEST
+
+START_TEST(a_failed_write_of_a_lost_entry_is_not_retried_after_an_install)
+{
+    a->files.fails_writes = true;
+    apply_lost_entries(2);
+    store_node_install(a);
+    publish(1);
+    a->files.fails_writes = false;
+    stores_run(&t, 3000);
+    assert_complete(a);
+}
+END_TEST
+
+START_TEST(an_install_does_not_read_unchanged_segments)
+{
+    a->files.read_bytes = 0;
+    store_node_install(a);
+    stores_run(&t, 1000);
+    ck_assert_uint_eq(a->files.read_bytes, 0);
+    assert_complete(a);
+}
+END_TEST
+
 START_TEST(P8_a_start_reads_only_the_open_segments)
 {
     file(a, 1)->size--;
@@ -453,6 +514,11 @@ store_suite(void)
     tcase_add_loop_test(tc, a_sync_waits_until_failed_writes_succeed, 0, 2);
     tcase_add_test(tc, files_of_trimmed_segments_and_deleted_topics_are_removed);
     tcase_add_test(tc, data_of_lost_entries_is_removed_after_log_recovery);
+    tcase_add_loop_test(tc,
+                        data_of_lost_entries_is_replaced_when_a_snapshot_is_installed,
+                        0, sizeof HISTORIES / sizeof HISTORIES[0]);
+    tcase_add_test(tc, a_failed_write_of_a_lost_entry_is_not_retried_after_an_install);
+    tcase_add_test(tc, an_install_does_not_read_unchanged_segments);
     tcase_add_test(tc, P8_a_start_reads_only_the_open_segments);
     tcase_add_loop_test(tc, corruption_is_detected_and_repaired, 0, 3);
     tcase_add_test(tc, a_corrupt_copy_is_not_served_and_is_repaired);

@@ -1,7 +1,9 @@
 /* Tests replicas together with their archive stores. Each store runs synchronously
  * whenever its replica polls for completed jobs. */
 #include "archive/frame.h"
+#include "archive/listing.h"
 #include "archive/store.h"
+#include "base/crc32c.h"
 #include "broker/fanout.h"
 #include "broker/internal.h"
 #include "broker/topics.h"
@@ -236,6 +238,27 @@ START_TEST(a_follower_that_starts_from_a_snapshot_repairs_without_another_entry)
 }
 END_TEST
 
+/* The follower's first segment has the right size, but it comes from a lost entry. */
+START_TEST(an_install_repairs_a_segment_that_was_listed_before)
+{
+    struct three_node *follower = &t.nodes[leader->id % NODES];
+    struct worker *w = &workers[follower->id - 1];
+    struct archive_job *job = archive_job_new(ARCHIVE_LIST);
+    publish(3);
+    three_run(&t, 2000);
+    (void)archive_listing_make(replica_state(follower->replica), NULL, 0,
+                               &job->listing);
+    struct bytes *file = memfiles_bytes(&w->files, job->listing.segments[0].name);
+    file->data[file->size - 1] ^= 1;
+    job->listing.segments[0].crc = crc32c(0, file->data, file->size);
+    post(w, job);
+    may_be_corrupt = true;
+    archiving_restored(follower->replica);
+    three_run(&t, 5000);
+    assert_all_complete();
+}
+END_TEST
+
 /* Simulator seed 1971 removed the node that had the last intact copy. */
 START_TEST(the_other_nodes_are_needed_while_one_node_lacks_segments)
 {
@@ -358,6 +381,7 @@ archiving_suite(void)
     tcase_add_test(tc, the_leader_trims_segments_that_no_quorum_has_space_for);
     tcase_add_test(
         tc, a_follower_that_starts_from_a_snapshot_repairs_without_another_entry);
+    tcase_add_test(tc, an_install_repairs_a_segment_that_was_listed_before);
     tcase_add_loop_test(tc, the_other_nodes_are_needed_while_one_node_lacks_segments, 0,
                         NODES);
     tcase_add_test(tc, a_malformed_frame_is_rejected);
