@@ -77,7 +77,7 @@ struct replica {
 };
 
 /* Logs an event with the current term, and with number in the field "index". */
-void replica_event(struct replica *r, const char *name, uint64_t number);
+void replica_event(struct replica *r, const char *name, uint64_t index);
 /* Starts loading the newest snapshot, as rlog_callbacks.restore_cb. At startup it loads
  * the snapshot completely. Later it returns ST_AGAIN, and replica_continue_restoring()
  * does the work. */

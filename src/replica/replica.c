@@ -18,11 +18,11 @@
 #define LEADER_TICK_MS 100 /* The maximum interval between a leader's iterations. */
 
 void
-replica_event(struct replica *r, const char *name, uint64_t number)
+replica_event(struct replica *r, const char *name, uint64_t index)
 {
     char fields[64];
     (void)snprintf(fields, sizeof fields, "term=%llu index=%llu",
-                   (unsigned long long)r->term, (unsigned long long)number);
+                   (unsigned long long)r->term, (unsigned long long)index);
     r->callbacks.event_cb(r->callbacks.ctx, name, fields);
 }
 
@@ -329,8 +329,13 @@ replica_transfer(struct replica *r, uint64_t target, uint64_t now_ms)
     if (r->phase != PHASE_LEADING)
         return rlog_transfer(r->rlog, target, now_ms);
     enum status st = transfer_begin(&r->transfer, r->rlog, r->broker, target, &dropped);
-    if (dropped > 0)
-        replica_event(r, "leader.transfer_dropped_messages", dropped);
+    if (dropped > 0) {
+        char fields[64];
+        (void)snprintf(fields, sizeof fields, "term=%llu messages=%llu",
+                       (unsigned long long)r->term, (unsigned long long)dropped);
+        r->callbacks.event_cb(r->callbacks.ctx, "leader.transfer_dropped_messages",
+                              fields);
+    }
     return st;
 }
 

@@ -382,6 +382,27 @@ START_TEST(transferred_messages_are_not_recovered_from_disk)
 }
 END_TEST
 
+START_TEST(a_transfer_logs_the_number_of_dropped_messages)
+{
+    struct three t;
+    three_start(&t);
+    struct three_node *old = leader_with_message(&t);
+    struct state *s = replica_state(old->replica);
+    struct record_publish publish = {.id = uuid7_make(WALL_MS, 1, 3),
+                                     .order = 1,
+                                     .fields = message_fields_default()};
+    publish.fields.received_ms = s->timestamp_ms;
+    publish.fields.durability = 0;
+    publish.fields.body_size = LIMIT_TRANSFER_BYTES;
+    queue_publish(s, state_queue_by_name(s, slice_from_text("q")), &publish,
+                  blob_new(LIMIT_TRANSFER_BYTES));
+    ck_assert_int_eq(replica_transfer(old->replica, old->id % NODES + 1, t.now_ms),
+                     ST_OK);
+    ck_assert_pstr_eq(strchr(old->dropped_fields, ' '), " messages=1");
+    three_end(&t);
+}
+END_TEST
+
 Suite *
 replica_suite(void)
 {
@@ -405,6 +426,7 @@ replica_suite(void)
     tcase_add_test(t, durability_0_messages_move_with_a_leadership_transfer);
     tcase_add_test(t, followers_drop_the_messages_of_a_failed_transfer);
     tcase_add_loop_test(t, transferred_messages_are_not_recovered_from_disk, 0, 2);
+    tcase_add_test(t, a_transfer_logs_the_number_of_dropped_messages);
     suite_add_tcase(s, t);
     return s;
 }

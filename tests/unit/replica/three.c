@@ -67,7 +67,8 @@ static void
 event_cb(void *ctx, const char *event, const char *fields)
 {
     struct three_node *n = ctx;
-    (void)fields;
+    if (strcmp(event, "leader.transfer_dropped_messages") == 0)
+        (void)snprintf(n->dropped_fields, sizeof n->dropped_fields, "%s", fields);
     n->hash_mismatches += strcmp(event, "state.hash_mismatch") == 0;
 }
 

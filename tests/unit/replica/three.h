@@ -25,6 +25,7 @@ struct three_node {
     bool has_failed; /* The node no longer runs, sends or receives. */
     enum status reason;
     unsigned hash_mismatches; /* The number of state.hash_mismatch events. */
+    char dropped_fields[64];  /* The fields of leader.transfer_dropped_messages. */
 };
 
 struct sent {
