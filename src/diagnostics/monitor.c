@@ -68,7 +68,8 @@ monitor_cluster(struct monitor *v, const struct cluster_sample *sample, uint64_t
         for (uint32_t old = 0; old < v->cluster.node_count; old++)
             if (v->cluster.nodes[old].id == sample->nodes[i].id)
                 problems[i] = v->node_problems[old];
-        problems_check_node(&problems[i], &sample->nodes[i], now_ms);
+        problems_check_node(&problems[i], &sample->nodes[i], now_ms,
+                            sample_wall_ms(sample, now_ms));
     }
     memcpy(v->node_problems, problems, sizeof problems);
     if (sample->is_serving != v->cluster.is_serving)

@@ -242,12 +242,13 @@ certificate(struct problem_text *s, const struct problem_subject *of)
     enum health which = problems_first_certificate(of->node);
     bool is_client = which == HEALTH_CLIENT_CERTIFICATE_MS;
     uint64_t end_ms = of->node->health[which];
+    uint64_t wall_ms = sample_wall_ms(of->cluster, of->now_ms);
     bytes_printf(&s->text, "The certificate in %s ",
                  is_client ? "tls-cert" : "cluster-cert");
-    if (end_ms > of->now_ms)
-        bytes_printf(&s->text, "expires in %s.", duration(end_ms - of->now_ms).text);
+    if (end_ms > wall_ms)
+        bytes_printf(&s->text, "expires in %s.", duration(end_ms - wall_ms).text);
     else
-        bytes_printf(&s->text, "expired %s ago.", duration(of->now_ms - end_ms).text);
+        bytes_printf(&s->text, "expired %s ago.", duration(wall_ms - end_ms).text);
     bytes_printf(&s->cause,
                  "%s cannot connect to a node whose certificate has expired.",
                  is_client ? "Clients" : "Other nodes");

@@ -75,16 +75,19 @@ problems_first_certificate(const struct node_sample *f)
 }
 
 static enum severity
-certificate_severity(const struct node_sample *f, uint64_t now_ms)
+certificate_severity(const struct node_sample *f, uint64_t wall_ms)
 {
     uint64_t end_ms = f->health[problems_first_certificate(f)];
-    if (end_ms == 0 || end_ms >= now_ms + PROBLEM_CERTIFICATE_DAYS * DAY_MS)
+    if (end_ms == 0 || end_ms >= wall_ms + PROBLEM_CERTIFICATE_DAYS * DAY_MS)
         return SEVERITY_NONE;
-    return wrong_if(end_ms < now_ms + CERTIFICATE_WRONG_MS, SEVERITY_WARN);
+    return wrong_if(end_ms < wall_ms + CERTIFICATE_WRONG_MS, SEVERITY_WARN);
 }
 
 void
-problems_check_node(struct problems *p, const struct node_sample *f, uint64_t now_ms)
+problems_check_node(struct problems *p,
+                    const struct node_sample *f,
+                    uint64_t now_ms,
+                    uint64_t wall_ms)
 {
     const uint64_t *h = f->health;
     bool is_full = h[HEALTH_DISK_FULL] != 0;
@@ -105,7 +108,7 @@ problems_check_node(struct problems *p, const struct node_sample *f, uint64_t no
                      h[HEALTH_MEMORY_PERCENT] >= FULL_PERCENT,
                  warn_if(h[HEALTH_MEMORY_PERCENT] >= NEARLY_FULL_PERCENT)),
         now_ms);
-    set(p, PROBLEM_CERTIFICATE, certificate_severity(f, now_ms), now_ms);
+    set(p, PROBLEM_CERTIFICATE, certificate_severity(f, wall_ms), now_ms);
     set(p, PROBLEM_ARCHIVE,
         wrong_if(h[HEALTH_SEGMENTS_LOST] > 0, warn_if(h[HEALTH_SEGMENTS_MISSING] > 0)),
         now_ms);

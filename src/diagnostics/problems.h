@@ -67,9 +67,11 @@ void problems_check_cluster(struct problems *p,
                             uint64_t now_ms);
 
 /* Updates a node's problems in p from a sample. A continuing problem retains its
- * since_ms. */
-void
-problems_check_node(struct problems *p, const struct node_sample *f, uint64_t now_ms);
+ * since_ms. now_ms is cluster time, and wall_ms is the result of sample_wall_ms(). */
+void problems_check_node(struct problems *p,
+                         const struct node_sample *f,
+                         uint64_t now_ms,
+                         uint64_t wall_ms);
 
 /* Updates a queue's problems in p from a sample. A continuing problem retains its
  * since_ms. */

@@ -1,5 +1,5 @@
 /* Defines the measurements that the problem rules (problems.h) evaluate. All times are
- * in cluster time. */
+ * in cluster time, except for the expiry of certificates. */
 #ifndef HF_DIAGNOSTICS_SAMPLE_H
 #define HF_DIAGNOSTICS_SAMPLE_H
 
@@ -98,6 +98,14 @@ void sample_read_queue(struct queue_sample *f,
 /* Returns the delivery time of the session's oldest in-flight message. Returns 0 if
  * there is no such message or the time is unknown. */
 uint64_t sample_in_flight_since_ms(const struct session *x);
+
+/* Converts the cluster time now_ms to the time of a majority of the wall clocks. TLS
+ * checks certificates against wall clocks, which can differ greatly from cluster time. */
+static inline uint64_t
+sample_wall_ms(const struct cluster_sample *cluster, uint64_t now_ms)
+{
+    return (uint64_t)((int64_t)now_ms - cluster->time_skew_ms);
+}
 
 /* Returns the time elapsed since then_ms, or 0 if then_ms is in the future. */
 static inline uint64_t

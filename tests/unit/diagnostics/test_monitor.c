@@ -4,6 +4,7 @@
 #include "tests/unit/diagnostics/suites.h"
 
 #include "diagnostics/browse.h"
+#include "diagnostics/problem_text.h"
 #include "diagnostics/report.h"
 
 #include <stdio.h>
@@ -172,6 +173,34 @@ START_TEST(a_long_queue_is_sampled_and_searched_in_steps)
 }
 END_TEST
 
+START_TEST(certificate_expiry_ignores_the_skew_of_cluster_time)
+{
+    const uint64_t day_ms = 24 * (uint64_t)HOUR_MS;
+    struct cluster_sample cluster = {.is_serving = true,
+                                     .time_skew_ms = 400 * (int64_t)day_ms,
+                                     .node_count = 1,
+                                     .nodes = {{.id = 1, .is_connected = true}}};
+    uint64_t now_ms = WORLD_WALL_MS + 400 * day_ms;
+    uint64_t *end_ms = &cluster.nodes[0].health[HEALTH_CLIENT_CERTIFICATE_MS];
+    *end_ms = WORLD_WALL_MS + 100 * day_ms;
+    monitor_cluster(&monitor, &cluster, now_ms);
+    ck_assert_int_eq(monitor.node_problems[0].worst, SEVERITY_NONE);
+
+    struct problem_text text;
+    *end_ms = WORLD_WALL_MS + 13 * day_ms;
+    monitor_cluster(&monitor, &cluster, now_ms);
+    ck_assert_int_eq(monitor.node_problems[0].worst, SEVERITY_WARN);
+    problem_text_init(&text, PROBLEM_CERTIFICATE,
+                      &(struct problem_subject){.now_ms = now_ms,
+                                                .cluster = &cluster,
+                                                .node = cluster.nodes});
+    bytes_put_u8(&text.text, 0);
+    ck_assert_str_eq((const char *)text.text.data,
+                     "The certificate in tls-cert expires in 13 days.");
+    problem_text_fini(&text);
+}
+END_TEST
+
 Suite *
 suite_monitor(void)
 {
@@ -183,6 +212,7 @@ suite_monitor(void)
     tcase_add_test(tc, missing_consumer_growth_and_stuck_consumer_are_reported);
     tcase_add_test(tc, the_worst_queues_are_listed_and_the_rest_is_summed);
     tcase_add_test(tc, a_long_queue_is_sampled_and_searched_in_steps);
+    tcase_add_test(tc, certificate_expiry_ignores_the_skew_of_cluster_time);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -133,7 +133,7 @@ static const struct {
 START_TEST(node_sample_yields_the_expected_problem)
 {
     struct problems p = {0};
-    problems_check_node(&p, &NODES[_i].sample, NOW);
+    problems_check_node(&p, &NODES[_i].sample, NOW, NOW);
     expect(&p, (struct problem_subject){.node = &NODES[_i].sample}, NODES[_i].expected);
 }
 END_TEST
