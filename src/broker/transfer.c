@@ -32,6 +32,23 @@ forward_lease(struct broker *b, const struct message *m)
     batch_add(b, leader_queue_of(m->queue), &record);
 }
 
+/* Forwards an unacked message's consumer. If the message had a lease earlier, that lease
+ * has already been forwarded to preserve its number, and it must end first. */
+static void
+forward_assignment(struct broker *b, struct leader_queue *lq, const struct message *m)
+{
+    if (m->delivery.lease > 0) {
+        struct record record;
+        record.type = RECORD_RETURN;
+        record.queue = m->queue->number;
+        record.back = (struct record_return){
+            .id = m->id, .is_unseen = 1, .ready_ms = m->ready_ms, .order = m->order};
+        batch_add(b, lq, &record);
+    }
+    struct record_message fields = {.id = m->id, .session = m->consumer->number};
+    batch_add_message(b, lq, RECORD_ASSIGN, &fields);
+}
+
 static void
 forward_message(struct forwarding *p, struct leader_queue *lq, const struct message *m)
 {
@@ -50,12 +67,10 @@ forward_message(struct forwarding *p, struct leader_queue *lq, const struct mess
     record.queue = lq->queue->number;
     record.publish = message_publish(m);
     batch_add(p->b, lq, &record);
-    if (m->delivery.lease > 0) {
+    if (m->delivery.lease > 0)
         forward_lease(p->b, m);
-    } else if (m->state == MESSAGE_UNACKED) {
-        struct record_message fields = {.id = m->id, .session = m->consumer->number};
-        batch_add_message(p->b, lq, RECORD_ASSIGN, &fields);
-    }
+    if (m->state == MESSAGE_UNACKED)
+        forward_assignment(p->b, lq, m);
 }
 
 /* Unacked messages are forwarded in the order of each session's list, so that

@@ -316,6 +316,22 @@ apply_in_queue(struct state *s,
     }
 }
 
+/* Returns the id of the one existing message that the record changes, or NULL if the
+ * record has another type. */
+static const struct uuid *
+message_id_of(const struct record *record)
+{
+    enum record_type type = record->type;
+    if ((type >= RECORD_ASSIGN && type <= RECORD_DLQ_DELETE) ||
+        type == RECORD_RELEASE || type == RECORD_REDRIVE)
+        return &record->message.id;
+    if (type == RECORD_LEASE || type == RECORD_EXTEND)
+        return &record->lease.id;
+    if (type == RECORD_RETURN)
+        return &record->back.id;
+    return type == RECORD_REASON ? &record->reason.id : NULL;
+}
+
 /* Returns true if the record belongs to the leadership transfer in progress: it
  * transfers another durability-0 message, or it is the EPOCH of this node as the
  * transfer target. Any other record means that the old leader continued or a different
@@ -327,11 +343,11 @@ continues_transfer(const struct state *s, const struct record *record)
         return s->is_transfer_target;
     if (record->type == RECORD_PUBLISH)
         return record->publish.fields.durability == 0;
-    if (record->type != RECORD_ASSIGN && record->type != RECORD_LEASE)
+    if (record->type != RECORD_ASSIGN && record->type != RECORD_LEASE &&
+        record->type != RECORD_RETURN)
         return false;
     const struct queue *q = state_queue(s, record->queue);
-    const struct uuid *id =
-        record->type == RECORD_ASSIGN ? &record->message.id : &record->lease.id;
+    const struct uuid *id = message_id_of(record);
     const struct message *m = q == NULL ? NULL : queue_message(q, id);
     return m != NULL && m->fields.durability == 0;
 }

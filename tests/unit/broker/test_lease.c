@@ -479,6 +479,27 @@ START_TEST(a_consumer_logout_counts_towards_max_deliveries)
 }
 END_TEST
 
+START_TEST(a_transfer_keeps_the_consumer_of_a_formerly_leased_message)
+{
+    set_setting(&w, SETTING_DEFAULT_DURABILITY, 0);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 3);
+    send_text(&w, "one", 0);
+    struct api_receipt_handle old = receive(&w);
+    ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &old, 0, 0), 0);
+    subscribe(&w, 20);
+    world_commit(&w);
+    world_drain(&w);
+    uint64_t session = queue_message(world_queue(&w), &old.id)->consumer->number;
+    world_transfer_leadership(&w);
+    world_tick(&w, 1);
+    const struct message *m = queue_message(world_queue(&w), &old.id);
+    ck_assert_int_eq(m->state, MESSAGE_UNACKED);
+    ck_assert_uint_eq(m->consumer->number, session);
+    ck_assert_uint_eq(m->deliveries, 1);
+    ck_assert_uint_gt(m->delivery.lease, old.lease);
+}
+END_TEST
+
 Suite *
 suite_lease(void)
 {
@@ -510,6 +531,7 @@ suite_lease(void)
     tcase_add_test(tc, a_purge_deletes_everything_except_dead_letters);
     tcase_add_test(tc, an_oversized_message_fails_alone_or_fails_an_atomic_batch);
     tcase_add_test(tc, a_consumer_logout_counts_towards_max_deliveries);
+    tcase_add_test(tc, a_transfer_keeps_the_consumer_of_a_formerly_leased_message);
     suite_add_tcase(suite, tc);
     return suite;
 }
