@@ -20,14 +20,12 @@
 #include "broker/internal.h"
 #include "broker/lease.h"
 #include "broker/settle.h"
-#include "queue/subscription.h"
-#include "queue/task.h"
+#include "queue/message_history.h"
 #include "queue/waiting.h"
 
 /* Returns true if other contains the message that left q after handle was issued. */
 static bool
-has_moved_message(const struct state *s,
-                  const struct queue *other,
+has_moved_message(const struct queue *other,
                   const struct queue *q,
                   const struct api_receipt_handle *handle)
 {
@@ -35,46 +33,25 @@ has_moved_message(const struct state *s,
     if (m == NULL || m->fields.envelope_size == 0)
         return m != NULL;
     /* A topic's message has the same id in all subscriptions. Their copies and their
-     * dead letters are different messages. Every move increments the lease number. */
-    if (m->delivery.lease <= handle->lease)
-        return false;
-    if (m->delivery.source_queue != 0)
-        return m->delivery.source_queue == q->number;
-    return other->subscription == NULL || queue_dead_target(s, other) == q;
-}
-
-/* Returns true if a task of q has run since the message with this id was accepted. q may
- * be NULL. */
-static bool
-has_task_since(const struct queue *q, const struct uuid *id)
-{
-    const struct queue_task *task;
-    for (uint32_t age = 0; q != NULL && (task = task_by_age(q, age)) != NULL; age++)
-        if (task->ended_ms == 0 || task->ended_ms >= uuid7_ms(id))
-            return true;
-    return false;
+     * dead letters are different messages. Every move increments the lease number. A
+     * redriven copy does not record its subscription, so it counts as this message. */
+    return m->delivery.lease > handle->lease &&
+           (m->delivery.source_queue == q->number || msg_history_may_be_redriven(m));
 }
 
 /* Returns true if a message that q no longer contains is now in another queue.
  *
- * Repeated deletes are common, so this searches all queues only if a task or a second
- * dead-letter queue can have taken the message beyond q's dead-letter queue. */
+ * Repeated deletes are common. They usually refer to a message that is newer than every
+ * message that has moved out of q, and then need no search. */
 static bool
 is_in_other_queue(const struct state *s,
                   const struct queue *q,
                   const struct api_receipt_handle *handle)
 {
-    const struct queue *dlq = queue_dead_target(s, q);
-    if (dlq != NULL && has_moved_message(s, dlq, q, handle))
-        return true;
-    bool needs_search = has_task_since(q, &handle->id) ||
-                        has_task_since(dlq, &handle->id) ||
-                        has_task_since(subscription_of_dlq(s, q), &handle->id) ||
-                        (dlq != NULL && queue_dead_target(s, dlq) != NULL);
-    if (!needs_search)
+    if (!queue_may_have_moved(s, q, &handle->id))
         return false;
     LIST_FOREACH (node, &s->queues) /* bound: LIMIT_QUEUES */
-        if (has_moved_message(s, CONTAINER_OF(node, struct queue, in_state), q, handle))
+        if (has_moved_message(CONTAINER_OF(node, struct queue, in_state), q, handle))
             return true;
     return false;
 }

@@ -201,6 +201,8 @@ index_move_message(struct message *m, const struct message_position *to)
         keys_leave(m->queue, m, q == m->queue ? to->state : MESSAGE_NONE);
     unlink_from_state(m->queue, m);
     move_ids(m, q, to->state);
+    if (q != m->queue && m->state != MESSAGE_NONE)
+        raise_max_id(&m->queue->max_moved_id, &m->id);
     m->queue = q;
     m->order = to->order;
     m->ready_ms = to->ready_ms;
@@ -408,6 +410,7 @@ index_remove_queue(struct state *s, struct queue *q)
     map_remove(&s->by_number, &q->in_by_number);
     tree_remove(&s->names, &q->in_names);
     q->is_deleted = true;
+    raise_max_id(&s->max_untracked_id, &q->max_moved_id);
     s->queue_count--;
     if (q->subscription != NULL) {
         list_remove(&q->subscription->in_topic);

@@ -67,6 +67,13 @@ position_renew(struct message_position *position,
         position->delivery.renewed_secs =
             (uint32_t)((now_ms - f->received_ms + 999) / 1000);
 }
+/* Sets *max to id if id is higher. */
+static inline void
+raise_max_id(struct uuid *max, const struct uuid *id)
+{
+    if (uuid_compare(id, max) > 0)
+        *max = *id;
+}
 /* Moves a message to a new position and updates all indexes. Either state may be
  * MESSAGE_NONE. An unacknowledged message is inserted into its session's list by
  * unacked_order, which is at the end except during a rollback or a snapshot load. */

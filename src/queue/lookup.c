@@ -116,6 +116,15 @@ queue_message(const struct queue *q, const struct uuid *id)
     return node == NULL ? NULL : CONTAINER_OF(node, struct message, in_by_id);
 }
 
+bool
+queue_may_have_moved(const struct state *s,
+                     const struct queue *q,
+                     const struct uuid *id)
+{
+    return uuid_compare(id, &q->max_moved_id) <= 0 ||
+           uuid_compare(id, &s->max_untracked_id) <= 0;
+}
+
 static bool
 is_above_all(const struct tree *ids, const struct uuid *id)
 {

@@ -57,6 +57,17 @@ msg_history_kind_of_reason(enum dead_reason reason)
     return of[reason];
 }
 
+bool
+msg_history_may_be_redriven(const struct message *m)
+{
+    if (m->history == NULL)
+        return false;
+    for (uint8_t i = 0; i < m->history->count; i++)
+        if (m->history->events[i].kind == MSG_HISTORY_REDRIVEN)
+            return true;
+    return m->history->dropped > 0;
+}
+
 static size_t
 msg_history_size(uint8_t capacity)
 {

@@ -186,6 +186,7 @@ struct queue {
     struct subscription *subscription; /* NULL unless this is a subscription. */
     uint64_t next_order; /* Greater than every order that this queue has used. */
     uint64_t next_session;
+    struct uuid max_moved_id; /* See queue_may_have_moved(). Not replicated. */
     struct queue_counts counts;
     struct notified notified;
     uint64_t *all_bytes;        /* Points to state->messages_bytes. */

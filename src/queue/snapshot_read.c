@@ -396,6 +396,7 @@ load_message(struct snapshot_loader *l, struct reader *r, bool is_copy)
         return status;
     }
     l->last = m;
+    raise_max_id(&l->state->max_untracked_id, &m->id);
     l->message_bytes += SNAPSHOT_FRAME_HEADER_BYTES + size;
     l->messages_digest += digest_message(m);
     l->counts.messages++;

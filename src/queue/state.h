@@ -95,6 +95,9 @@ struct state {
                               const struct record_logged_replies *logged_replies);
     void *logged_replies_ctx;
     struct apply_position applying;
+    /* The highest id that may have moved without raising the max_moved_id of an existing
+     * queue: before the snapshot was loaded, or out of a deleted queue. Not replicated. */
+    struct uuid max_untracked_id;
     uint32_t snapshot_generation;
     /* This follower has durability-0 messages from a leadership transfer. */
     bool has_transferred;
@@ -156,6 +159,12 @@ struct queue *state_queue_next(const struct queue *q);
 
 /* Returns the message with this id in any state, or NULL. */
 struct message *queue_message(const struct queue *q, const struct uuid *id);
+/* Returns false if the message with this id has certainly never moved from q, or from an
+ * earlier queue with the same name, to another queue. Takes constant time. The result is
+ * an upper bound that can differ between nodes, so it may only be used to avoid a search. */
+bool queue_may_have_moved(const struct state *s,
+                          const struct queue *q,
+                          const struct uuid *id);
 /* Returns true if no message in q has this id. If the id is above all others, as new
  * ids are, this avoids the cache misses of a hash lookup. */
 bool queue_id_is_free(const struct queue *q, const struct uuid *id);

@@ -212,6 +212,53 @@ START_TEST(a_message_past_its_retention_is_really_deleted)
 }
 END_TEST
 
+/* After a failover, new ids are ahead of cluster time and of the times of tasks. */
+START_TEST(a_message_that_moved_after_a_failover_is_not_reported_as_gone)
+{
+    create_queue(&w, "other");
+    world_fail_over(&w);
+    send_text(&w, "job", 0);
+    struct api_receipt_handle handle = receive(&w);
+    ck_assert_uint_eq(settle_by_handle(&w, API_EXTEND, &handle, 0, 0), 0);
+    run_task(world_queue(&w), TASK_MOVE, "other");
+    ck_assert_uint_lt(task_by_age(world_queue(&w), 0)->ended_ms, uuid7_ms(&handle.id));
+    ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
+}
+END_TEST
+
+START_TEST(a_message_in_a_former_dead_letter_queue_is_not_reported_as_gone)
+{
+    uint64_t batch;
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, new_queue("dead")->number);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    send_text(&w, "job", 0);
+    struct api_receipt_handle handle = receive_and_time_out();
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, new_queue("other")->number);
+    ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, 0);
+    ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
+    world_fail_over(&w);
+    ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
+    ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("demo"), &batch), ST_OK);
+    create_queue(&w, "demo");
+    ck_assert_uint_eq(delete_late(&handle), FAILURE_NO_LEASE);
+}
+END_TEST
+
+START_TEST(a_repeated_delete_of_a_newer_message_needs_no_search)
+{
+    set_setting(&w, SETTING_DEAD_LETTER_QUEUE, new_queue("dead")->number);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    send_text(&w, "failing", 0);
+    receive_and_time_out();
+    send_text(&w, "job", 0);
+    struct api_receipt_handle handle = receive(&w);
+    ck_assert_uint_eq(delete_late(&handle), 0);
+    ck_assert(!queue_may_have_moved(w.state, world_queue(&w), &handle.id));
+    ck_assert_uint_eq(delete_late(&handle), FAILURE_GONE);
+}
+END_TEST
+
 Suite *
 suite_late_delete(void)
 {
@@ -231,6 +278,9 @@ suite_late_delete(void)
                         0, 2);
     tcase_add_loop_test(tc, a_moved_message_is_not_reported_as_gone, 0, 2);
     tcase_add_test(tc, a_message_past_its_retention_is_really_deleted);
+    tcase_add_test(tc, a_message_that_moved_after_a_failover_is_not_reported_as_gone);
+    tcase_add_test(tc, a_message_in_a_former_dead_letter_queue_is_not_reported_as_gone);
+    tcase_add_test(tc, a_repeated_delete_of_a_newer_message_needs_no_search);
     suite_add_tcase(suite, tc);
     return suite;
 }

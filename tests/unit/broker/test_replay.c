@@ -396,6 +396,27 @@ START_TEST(dry_replays_do_not_starve_real_replays_of_reads)
 }
 END_TEST
 
+/* The snapshot does not record which messages have moved. */
+START_TEST(a_copy_that_moved_to_another_subscription_is_not_reported_as_gone)
+{
+    news_publish_many(&n, 1);
+    ck_assert_uint_eq(news_subscribe(&n, "other", (struct filter){"", ""}, 0), 0);
+    struct api_receipt_handle handle = receive(&n.w);
+    ck_assert_uint_eq(settle_by_handle(&n.w, API_EXTEND, &handle, 0, 0), 0);
+    ck_assert_uint_eq(
+        news_start(&n, (struct task_spec){.kind = TASK_MOVE,
+                                          .target = slice_from_text("other")}),
+        0);
+    news_advance(&n, 2);
+    expect(TASK_FINISHED, 1, 0);
+    news_check_snapshot(&n);
+    world_fail_over(&n.w);
+    ck_assert_uint_eq(
+        settle_by_handle(&n.w, API_DELETE, &handle, 0, API_ACCEPTS_OLD_HANDLE),
+        FAILURE_NO_LEASE);
+}
+END_TEST
+
 Suite *
 suite_replay(void)
 {
@@ -427,6 +448,8 @@ suite_replay(void)
     tcase_add_loop_test(
         tc, waiting_for_capacity_after_a_failed_read_does_not_fail_a_replay, 0, 2);
     tcase_add_test(tc, dry_replays_do_not_starve_real_replays_of_reads);
+    tcase_add_test(tc,
+                   a_copy_that_moved_to_another_subscription_is_not_reported_as_gone);
     suite_add_tcase(suite, tc);
     return suite;
 }
