@@ -52,8 +52,28 @@ report_already_skipped(struct skip *s)
     return EXIT_DONE;
 }
 
-/* Handles a node whose snapshot includes the entry. A record cannot be taken out of a
- * snapshot, so the node has to get its data from the other nodes. */
+static void
+explain_rejoin(const struct skip *s)
+{
+    if (s->trial.is_snapshot_corrupt)
+        (void)fprintf(stderr, "The snapshot does not load, so this node cannot start "
+                              "with its own data.\n");
+    else
+        (void)fprintf(stderr, "The snapshot loads and every later entry applies, so no "
+                              "record fails on this node. "
+                              "Check the index: 'holdfastctl data check' prints it on "
+                              "a node that fails.\n");
+    (void)fprintf(
+        stderr,
+        "Only if this command has already skipped records of entry %" PRIu64
+        " on another node, "
+        "run it here again with --rejoin, which quarantines all data of this node.\n",
+        s->options->index);
+}
+
+/* Handles a node whose snapshot includes the entry and whose log has no failing record. A
+ * record cannot be taken out of a snapshot, so the node has to get its data from the other
+ * nodes. */
 static int
 rejoin(struct skip *s)
 {
@@ -69,17 +89,18 @@ rejoin(struct skip *s)
                               "get its data from them. Nothing was changed.\n");
         return EXIT_REFUSED;
     }
+    if (!s->options->is_rejoin)
+        explain_rejoin(s);
+    (void)fprintf(stderr,
+                  "Never use --rejoin on a majority of the nodes. The cluster could "
+                  "not elect a leader afterwards.\n");
     if (!s->options->is_rejoin) {
-        (void)fprintf(stderr,
-                      "If the node took that snapshot before the record was skipped on "
-                      "the other nodes, run this command again with --rejoin. Nothing "
-                      "was changed.\n");
+        (void)fprintf(stderr, "Nothing was changed.\n");
         return EXIT_REFUSED;
     }
     (void)fprintf(stderr,
-                  "Its log and snapshots will be quarantined, and it will get all "
-                  "data from the other nodes. A majority of the nodes must keep "
-                  "their data.\n");
+                  "This node's log and snapshots will be quarantined, and it will "
+                  "get all data from the other nodes.\n");
     if (!data_is_confirmed(s->options->is_confirmed))
         return EXIT_USAGE;
     disk_entries_close(s->entries); /* The quarantine takes the lock itself. */
@@ -104,6 +125,8 @@ report_no_failure(struct skip *s)
     uint64_t last_index = disk_entries_info(s->entries)->last_index;
     if (is_already_skipped(s))
         return report_already_skipped(s);
+    if (index <= disk_entries_info(s->entries)->snapshot_index)
+        return rejoin(s);
     if (index <= last_index) {
         (void)fprintf(
             stderr,
@@ -158,9 +181,12 @@ skip_or_explain(struct skip *s)
 {
     uint64_t index = s->options->index;
     struct disk_error error;
-    if (index <= disk_entries_info(s->entries)->snapshot_index)
-        return is_already_skipped(s) ? report_already_skipped(s) : rejoin(s);
+    /* The trial runs first, so that a mistyped index never leads to --rejoin on a node
+     * that has a record to skip. */
     enum status st = log_trial_run(&s->trial, s->disk.dir, s->entries, &error);
+    if (s->trial.is_snapshot_corrupt &&
+        index <= disk_entries_info(s->entries)->snapshot_index)
+        return rejoin(s);
     if (st != ST_OK)
         return data_fail(st, &error);
     if (s->trial.failure_count == 0)

@@ -283,6 +283,7 @@ load_state(struct applier *a, const char *dir, uint64_t snapshot_index)
     enum status st = log_trial_load_snapshot(dir, snapshot_index, &a->state);
     if (st == ST_OK)
         return ST_OK;
+    a->trial->is_snapshot_corrupt = st == ST_CORRUPT;
     (void)snprintf(a->error->text, sizeof a->error->text,
                    "the snapshot up to entry %" PRIu64 " cannot be loaded: %s",
                    snapshot_index, status_name(st));

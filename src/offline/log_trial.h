@@ -36,6 +36,7 @@ struct log_trial {
     /* Copies of the affected entries, with the failed records skipped. */
     struct rlog_entry *replacements;
     size_t replacement_count;
+    bool is_snapshot_corrupt; /* The snapshot does not load, so no entry was applied. */
 };
 
 /* Loads the snapshot at index from the data directory. The caller frees ret_state.

@@ -2,7 +2,7 @@
 // The tests run in order on one cluster. They create bad records by editing the logs of stopped nodes.
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
-import { copyFileSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
+import { copyFileSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Cluster, program, until } from "./lib.mjs";
@@ -185,4 +185,36 @@ test("an entry with a bad header is skipped entirely, and a forgotten node that 
   await converged();
   assert.equal(quarantines(2).length, before + 1);
   assert.ok(!keys().includes("backdated"));
+});
+
+test("a mistyped index names the entry that fails, and only a node without such an entry is offered --rejoin", { timeout: 240000 }, async () => {
+  // A node limits its quarantines per hour, and the earlier tests have used them up.
+  for (const node of ALL) for (const name of quarantines(node)) rmSync(path(node, "data", name), { recursive: true });
+  cluster.ctl(1, "backup", join(cluster.dir, "third-backup"));
+  cluster.ctl(1, "key", "create", "mistyped", "--allow", "*:publish");
+  cluster.ctl(2, "backup", join(cluster.dir, "fourth-backup"));
+  await converged();
+  await each("kill", ALL);
+  const [index] = [1, 3].map((node) => poisonKey(node, "mistyped"));
+  for (const more of [[], ["--rejoin"]]) {
+    const refused = skip(1, 2, "--yes", ...more);
+    assert.equal(refused.status, REFUSED);
+    assert.match(refused.stderr, new RegExp(`first entry that fails on this node is ${index}, not 2`));
+    assert.doesNotMatch(refused.stderr, /--rejoin/);
+  }
+  assert.deepEqual(quarantines(1), []);
+  assert.match(skip(2, index, "--yes").stderr, /no record fails on this node[^]*Never use --rejoin on a majority/);
+
+  // The checksum of the snapshot's first chunk is correct, but the state in it does not load.
+  const snapshot = path(2, "data", "snapshots", readdirSync(path(2, "data", "snapshots")).sort().at(-1));
+  const file = readFileSync(snapshot);
+  const chunk = file.subarray(4104, 4104 + file.readUInt32LE(4096));
+  chunk[chunk.length - 1] ^= 1;
+  file.writeUInt32LE(crc32c(Buffer.alloc(8), chunk), 4100);
+  writeFileSync(snapshot, file);
+  assert.match(skip(2, index, "--yes").stderr, /snapshot does not load[^]*Never use --rejoin on a majority/);
+  assert.equal(skip(2, index, "--rejoin", "--yes").json.outcome, "rejoining");
+  for (const node of [1, 3]) assert.equal(skip(node, index, "--yes").json.outcome, "skipped");
+  await each("start", ALL);
+  await converged();
 });
