@@ -187,13 +187,14 @@ print_verdict(const struct disk_verdict *v, const struct log_trial *trial)
  * verdict. Returns an error, with its text in v->error, if that could not be done. */
 static enum status
 check_log(const struct disk_options *disk,
+          bool shows_progress,
           struct disk_verdict *v,
           struct log_trial *trial)
 {
     struct disk_entries *entries = NULL;
     enum status st = disk_entries_open(disk, false, &entries, &v->error);
     if (st == ST_OK)
-        st = log_trial_run(trial, disk->dir, entries, &v->error);
+        st = log_trial_run(trial, disk->dir, entries, shows_progress, &v->error);
     disk_entries_close(entries);
     if (st == ST_OK && trial->failure_count > 0) {
         unsigned long long index = trial->failures[0].index;
@@ -225,7 +226,7 @@ data_check(const struct data_options *options)
     json_array_begin(&l.w, "files");
     enum status st = disk_check(&disk, found_cb, &l, &v);
     if (st == ST_OK && v.status == ST_OK)
-        st = check_log(&disk, &v, &trial);
+        st = check_log(&disk, !options->is_json, &v, &trial);
     if (st != ST_OK) {
         log_trial_fini(&trial);
         bytes_fini(&l.out);

@@ -183,7 +183,8 @@ skip_or_explain(struct skip *s)
     struct disk_error error;
     /* The trial runs first, so that a mistyped index never leads to --rejoin on a node
      * that has a record to skip. */
-    enum status st = log_trial_run(&s->trial, s->disk.dir, s->entries, &error);
+    enum status st =
+        log_trial_run(&s->trial, s->disk.dir, s->entries, !s->options->is_json, &error);
     if (s->trial.is_snapshot_corrupt &&
         index <= disk_entries_info(s->entries)->snapshot_index)
         return rejoin(s);

@@ -3,6 +3,7 @@
 
 #include "base/assert_hook.h"
 #include "base/mem.h"
+#include "base/now.h"
 #include "queue/record_skip.h"
 #include "queue/snapshot_write.h"
 #include "raft/disk/snapshot_read.h"
@@ -11,14 +12,18 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#define PROGRESS_MS 2000
+
 /* The result that a child passes to its parent through shared memory. */
 struct child_report {
     bool is_finished;
+    bool has_failures; /* The trial has found a failing record, in any process. */
     /* failed.index is 0 unless applying an entry failed. */
     struct apply_position failed;
     char reason[TRIAL_REASON_BYTES];
@@ -29,6 +34,9 @@ struct applier {
     struct disk_entries *entries;
     struct state *state;
     uint64_t next_index;
+    bool shows_progress;
+    struct rlog_entry entry; /* The entry that is being applied. */
+    uint64_t reported_ms;    /* The monotonic time of the last progress message. */
     struct child_report *report;
     struct disk_error *error;
 };
@@ -72,103 +80,36 @@ read_next(struct applier *a, struct rlog_entry *ret_entry)
     return ST_IO;
 }
 
-static enum status
-apply_through(struct applier *a, uint64_t last_index)
+/* Makes room for one more element. The capacity is the next power of two. */
+static void *
+grow(void *array, size_t count, size_t element_bytes)
 {
-    for (; a->next_index <= last_index; a->next_index++) {
-        const struct rlog_entry *replacement = next_replacement(a);
-        struct rlog_entry entry;
-        if (replacement != NULL) {
-            entry = *replacement;
-            blob_get(entry.blob);
-        } else if (read_next(a, &entry) != ST_OK) {
-            return ST_IO;
-        }
-        if (entry.type == RLOG_COMMAND)
-            state_apply(a->state, entry.index, rlog_payload(&entry));
-        else
-            state_skip(a->state, entry.index);
-        blob_put(entry.blob);
-    }
-    return ST_OK;
+    if ((count & (count - 1)) != 0)
+        return array;
+    return mem_realloc(array, (count == 0 ? 1 : 2 * count) * element_bytes);
 }
 
-/* --- The child --- */
-
-static struct applier *child_applier; /* For the signal handler. */
-
+/* Adds an entry to the replacements, which take over one reference to its blob. */
 static void
-child_failed_cb(void *ctx, const char *assertion)
+add_replacement(struct log_trial *t, const struct rlog_entry *entry)
 {
-    struct applier *a = ctx;
-    /* Prefer the explanation in `condition && "explanation"` to the condition. */
-    const char *quote = strchr(assertion, '"');
-    const char *text = quote != NULL ? quote + 1 : assertion;
-    size_t size = strcspn(text, "\"");
-    if (size >= sizeof a->report->reason)
-        size = sizeof a->report->reason - 1;
-    memcpy(a->report->reason, text, size);
-    a->report->failed = a->state->applying;
-    _exit(1);
+    t->replacements = grow(t->replacements, t->replacement_count, sizeof *entry);
+    t->replacements[t->replacement_count++] = *entry;
 }
 
-static void
-child_signal_cb(int number)
+/* Initializes the next element of t->failures. The caller increments failure_count. */
+static struct failed_record *
+next_failure(struct log_trial *t,
+             const struct rlog_entry *entry,
+             uint32_t position,
+             const char *reason)
 {
-    (void)number;
-    child_failed_cb(child_applier, "applying it crashes the process");
-}
-
-static void __attribute__((noreturn)) run_child(struct applier *a)
-{
-    static const int faults[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL};
-    child_applier = a;
-    assert_hook_set(child_failed_cb, a);
-    for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++)
-        (void)signal(faults[i], child_signal_cb);
-    a->report->is_finished =
-        apply_through(a, disk_entries_info(a->entries)->last_index) == ST_OK;
-    _exit(0);
-}
-
-/* Applies the rest of the log in a child. Returns ST_OK if a->report has its result. */
-static enum status
-try_remaining(struct applier *a)
-{
-    int status = 0;
-    memset(a->report, 0, sizeof *a->report);
-    pid_t child = fork();
-    if (child == 0)
-        run_child(a);
-    if (child < 0) {
-        (void)snprintf(a->error->text, sizeof a->error->text,
-                       "cannot start a process to apply the log: %s", strerror(errno));
-        return ST_IO;
-    }
-    while (waitpid(child, &status, 0) < 0 && errno == EINTR)
-        continue;
-    if (a->report->is_finished || a->report->failed.index != 0)
-        return ST_OK;
-    (void)snprintf(
-        a->error->text, sizeof a->error->text,
-        "the process that applies the log ended early (%s %d), and no record "
-        "was the cause; check the disk and the free memory, then retry",
-        WIFSIGNALED(status) ? "signal" : "exit status",
-        WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
-    return ST_IO;
-}
-
-/* --- The parent --- */
-
-/* Decodes the entry up to the record at position, and returns the last status. */
-static enum status
-decode_at(struct slice entry, uint32_t position, struct record *ret_record)
-{
-    struct entry_reader reader;
-    enum status st = entry_open(&reader, entry);
-    for (uint32_t i = 0; st == ST_OK && i < position; i++)
-        st = entry_next(&reader, ret_record);
-    return st;
+    t->failures = grow(t->failures, t->failure_count, sizeof *t->failures);
+    struct failed_record *f = &t->failures[t->failure_count];
+    *f = (struct failed_record){
+        .index = entry->index, .term = entry->term, .position = position};
+    (void)snprintf(f->reason, sizeof f->reason, "%s", reason);
+    return f;
 }
 
 /* Copies a name from the log so that it is safe to print and valid UTF-8. */
@@ -213,6 +154,131 @@ describe(const struct state *s,
     }
 }
 
+/* Skips the next record if something that it refers to is missing. */
+static void
+before_record_cb(void *ctx, const struct entry_reader *next)
+{
+    struct applier *a = ctx;
+    struct entry_reader reader = *next;
+    struct record record;
+    if (entry_next(&reader, &record) != ST_OK)
+        return;
+    struct slice bytes =
+        slice_of(next->reader.at, (size_t)(reader.reader.at - next->reader.at));
+    const char *reason = state_missing_dependency(a->state, &record);
+    if (reason == NULL)
+        return;
+    describe(a->state, bytes, &record,
+             next_failure(a->trial, &a->entry, a->state->applying.record, reason));
+    a->trial->failure_count++;
+    entry_mark_skipped(a->entry.blob, bytes);
+    if (next_replacement(a) == NULL) {
+        blob_get(a->entry.blob);
+        add_replacement(a->trial, &a->entry);
+    }
+}
+
+static enum status
+apply_through(struct applier *a, uint64_t last_index)
+{
+    struct rlog_entry *entry = &a->entry;
+    for (; a->next_index <= last_index; a->next_index++) {
+        const struct rlog_entry *replacement = next_replacement(a);
+        if (replacement != NULL) {
+            *entry = *replacement;
+            blob_get(entry->blob);
+        } else if (read_next(a, entry) != ST_OK) {
+            return ST_IO;
+        }
+        if (entry->type == RLOG_COMMAND)
+            state_apply_with(a->state, entry->index, rlog_payload(entry),
+                             before_record_cb, a);
+        else
+            state_skip(a->state, entry->index);
+        blob_put(entry->blob);
+    }
+    return ST_OK;
+}
+
+/* --- The child --- */
+
+static struct applier *child_applier; /* For the signal handler. */
+
+static void
+child_failed_cb(void *ctx, const char *assertion)
+{
+    struct applier *a = ctx;
+    /* Prefer the explanation in `condition && "explanation"` to the condition. */
+    const char *quote = strchr(assertion, '"');
+    const char *text = quote != NULL ? quote + 1 : assertion;
+    size_t size = strcspn(text, "\"");
+    if (size >= sizeof a->report->reason)
+        size = sizeof a->report->reason - 1;
+    memcpy(a->report->reason, text, size);
+    a->report->failed = a->state->applying;
+    _exit(1);
+}
+
+static void
+child_signal_cb(int number)
+{
+    (void)number;
+    child_failed_cb(child_applier, "applying it crashes the process");
+}
+
+static void __attribute__((noreturn)) run_child(struct applier *a)
+{
+    static const int faults[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL};
+    child_applier = a;
+    assert_hook_set(child_failed_cb, a);
+    for (size_t i = 0; i < sizeof faults / sizeof faults[0]; i++)
+        (void)signal(faults[i], child_signal_cb);
+    a->report->is_finished =
+        apply_through(a, disk_entries_info(a->entries)->last_index) == ST_OK;
+    a->report->has_failures = a->trial->failure_count > 0;
+    _exit(0);
+}
+
+/* Applies the rest of the log in a child. Returns ST_OK if a->report has its result. */
+static enum status
+try_remaining(struct applier *a)
+{
+    int status = 0;
+    memset(a->report, 0, sizeof *a->report);
+    pid_t child = fork();
+    if (child == 0)
+        run_child(a);
+    if (child < 0) {
+        (void)snprintf(a->error->text, sizeof a->error->text,
+                       "cannot start a process to apply the log: %s", strerror(errno));
+        return ST_IO;
+    }
+    while (waitpid(child, &status, 0) < 0 && errno == EINTR)
+        continue;
+    if (a->report->is_finished || a->report->failed.index != 0)
+        return ST_OK;
+    (void)snprintf(
+        a->error->text, sizeof a->error->text,
+        "the process that applies the log ended early (%s %d), and no record "
+        "was the cause; check the disk and the free memory, then retry",
+        WIFSIGNALED(status) ? "signal" : "exit status",
+        WIFSIGNALED(status) ? WTERMSIG(status) : WEXITSTATUS(status));
+    return ST_IO;
+}
+
+/* --- The parent --- */
+
+/* Decodes the entry up to the record at position, and returns the last status. */
+static enum status
+decode_at(struct slice entry, uint32_t position, struct record *ret_record)
+{
+    struct entry_reader reader;
+    enum status st = entry_open(&reader, entry);
+    for (uint32_t i = 0; st == ST_OK && i < position; i++)
+        st = entry_next(&reader, ret_record);
+    return st;
+}
+
 /* Skips the record that the child reported, in the copy of its entry. */
 static enum status
 skip_in_entry(struct applier *a, struct rlog_entry *entry, struct failed_record *f)
@@ -247,30 +313,49 @@ skip_in_entry(struct applier *a, struct rlog_entry *entry, struct failed_record 
     return ST_CORRUPT;
 }
 
+static void
+report_progress(struct applier *a)
+{
+    uint64_t now_ms = now_monotonic_ms();
+    if (!a->shows_progress || now_ms < a->reported_ms + PROGRESS_MS)
+        return;
+    a->reported_ms = now_ms;
+    (void)fprintf(stderr,
+                  "Applying log entry %" PRIu64 " of %" PRIu64
+                  ". Failing records so far: %zu.\n",
+                  a->next_index, disk_entries_info(a->entries)->last_index,
+                  a->trial->failure_count);
+}
+
 static enum status
 skip_failed(struct applier *a)
 {
     struct log_trial *t = a->trial;
     enum status st = apply_through(a, a->report->failed.index - 1);
     if (st == ST_OK && next_replacement(a) == NULL) {
-        t->replacements = mem_realloc(t->replacements, (t->replacement_count + 1) *
-                                                           sizeof *t->replacements);
-        st = read_next(a, &t->replacements[t->replacement_count]);
-        t->replacement_count += st == ST_OK;
+        struct rlog_entry original;
+        st = read_next(a, &original);
+        if (st == ST_OK)
+            add_replacement(t, &original);
     }
     if (st != ST_OK)
         return st;
     struct rlog_entry *entry = next_replacement(a);
-    t->failures =
-        mem_realloc(t->failures, (t->failure_count + 1) * sizeof *t->failures);
-    struct failed_record *f = &t->failures[t->failure_count];
-    *f = (struct failed_record){.index = entry->index,
-                                .term = entry->term,
-                                .position = a->report->failed.record};
-    memcpy(f->reason, a->report->reason, sizeof f->reason);
-    st = skip_in_entry(a, entry, f);
+    st = skip_in_entry(
+        a, entry, next_failure(t, entry, a->report->failed.record, a->report->reason));
     t->failure_count += st == ST_OK;
+    report_progress(a);
     return st;
+}
+
+static int
+compare_failures(const void *left, const void *right)
+{
+    const struct failed_record *a = left;
+    const struct failed_record *b = right;
+    if (a->index != b->index)
+        return a->index < b->index ? -1 : 1;
+    return (a->position > b->position) - (a->position < b->position);
 }
 
 static enum status
@@ -294,12 +379,15 @@ enum status
 log_trial_run(struct log_trial *trial,
               const char *dir,
               struct disk_entries *entries,
+              bool shows_progress,
               struct disk_error *ret_error)
 {
     uint64_t snapshot_index = disk_entries_info(entries)->snapshot_index;
     struct applier a = {.trial = trial,
                         .entries = entries,
                         .next_index = snapshot_index + 1,
+                        .shows_progress = shows_progress,
+                        .reported_ms = now_monotonic_ms(),
                         .error = ret_error};
     *trial = (struct log_trial){0};
     a.report = mmap(NULL, sizeof *a.report, PROT_READ | PROT_WRITE,
@@ -313,6 +401,12 @@ log_trial_run(struct log_trial *trial,
     /* Each iteration skips one more record, so the size of the log bounds this loop. */
     while (st == ST_OK && (st = try_remaining(&a)) == ST_OK && !a.report->is_finished)
         st = skip_failed(&a);
+    /* The last child changed only its own copies of the entries, so repeat its work. */
+    if (st == ST_OK && a.report->has_failures)
+        st = apply_through(&a, disk_entries_info(entries)->last_index);
+    if (trial->failure_count > 0)
+        qsort(trial->failures, trial->failure_count, sizeof *trial->failures,
+              compare_failures);
     state_free(a.state);
     (void)munmap(a.report, sizeof *a.report);
     return st;

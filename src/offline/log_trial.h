@@ -4,7 +4,9 @@
  * Applying a bad record ends in a failed assertion, so the entries are applied in a child
  * process. If the child fails, the parent applies the entries before the failure, marks the
  * record as skipped in its own copy of the entry, and starts a new child from there. This
- * also finds the later records that depended on a skipped one.
+ * also finds the later records that depended on a skipped one. Most of those refer to a
+ * missing queue, session or message. Both processes recognize and skip such a record before
+ * they apply it, so it needs no new child.
  *
  * The result for an entry depends only on the entries before it. Nodes whose logs have
  * different lengths therefore skip the same records in the entries that they share. */
@@ -46,7 +48,8 @@ enum status log_trial_load_snapshot(const char *dir,
                                     struct state **ret_state) MUST_USE;
 
 /* Applies the log and fills in trial, which the caller releases with log_trial_fini(), also
- * on failure. Forks, so the process must have only one thread.
+ * on failure. Forks, so the process must have only one thread. If shows_progress is
+ * true and the trial needs many children, it prints its progress to stderr.
  *
  * Returns ST_OK if the trial was completed, whether or not records failed. Otherwise
  * ret_error has the reason: ST_CORRUPT if the snapshot does not load, ST_VERSION if the
@@ -55,6 +58,7 @@ enum status log_trial_load_snapshot(const char *dir,
 enum status log_trial_run(struct log_trial *trial,
                           const char *dir,
                           struct disk_entries *entries,
+                          bool shows_progress,
                           struct disk_error *ret_error) MUST_USE;
 
 /* Frees the results of a trial. */

@@ -420,8 +420,53 @@ state_is_readable(const struct state *s)
     return s->format_version <= FORMAT_VERSION_CURRENT;
 }
 
+static bool
+refers_to_session(enum record_type type)
+{
+    return (type >= RECORD_SESSION_RESUME && type <= RECORD_SESSION_RECEIVED) ||
+           type == RECORD_SESSION_CLOSE || type == RECORD_SESSION_REATTACH;
+}
+
+const char *
+state_missing_dependency(const struct state *s, const struct record *record)
+{
+    enum record_type type = record->type;
+    if (!record_has_queue(type) || type == RECORD_QUEUE_CREATE)
+        return NULL;
+    const struct queue *q = state_queue(s, record->queue);
+    if (q == NULL)
+        return "the record refers to an unknown queue";
+    if (refers_to_session(type) &&
+        queue_session_by_number(q, record->session.session) == NULL)
+        return "the record refers to an unknown session";
+    const struct uuid *id = message_id_of(record);
+    if (id == NULL)
+        return NULL;
+    const struct message *m = queue_message(q, id);
+    if (m == NULL)
+        return "the record refers to an unknown message";
+    if (type == RECORD_ASSIGN &&
+        queue_session_by_number(q, record->message.session) == NULL)
+        return "the record refers to an unknown session";
+    bool ends_delivery = type == RECORD_ACK || type == RECORD_NACK ||
+                         type == RECORD_RETURN || type == RECORD_RELEASE;
+    return ends_delivery && m->state != MESSAGE_UNACKED && m->state != MESSAGE_LEASED
+               ? "the record ends the delivery of a message that is not in flight"
+               : NULL;
+}
+
 void
 state_apply(struct state *s, uint64_t index, struct slice entry)
+{
+    state_apply_with(s, index, entry, NULL, NULL);
+}
+
+void
+state_apply_with(struct state *s,
+                 uint64_t index,
+                 struct slice entry,
+                 void (*before_cb)(void *ctx, const struct entry_reader *next),
+                 void *ctx)
 {
     struct entry_reader reader;
     struct record record;
@@ -431,10 +476,14 @@ state_apply(struct state *s, uint64_t index, struct slice entry)
     assert(index > s->applied);
     assert(reader.timestamp_ms >= s->timestamp_ms &&
            "the entry's timestamp is before that of the previous entry");
-    for (s->applying.record = 1;
-         state_is_readable(s) && (status = entry_next(&reader, &record)) == ST_OK;
-         s->applying.record++)
+    for (s->applying.record = 1; state_is_readable(s); s->applying.record++) {
+        if (before_cb != NULL && reader.left > 0)
+            before_cb(ctx, &reader);
+        status = entry_next(&reader, &record);
+        if (status != ST_OK)
+            break;
         state_apply_record(s, &record, reader.timestamp_ms);
+    }
     if (!state_is_readable(s))
         return;
     assert(status != ST_VERSION &&

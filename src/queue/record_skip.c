@@ -45,13 +45,19 @@ entry_has_skipped(struct slice entry)
     return false;
 }
 
+void
+entry_mark_skipped(struct blob *entry, struct slice record)
+{
+    entry->data[record.data - entry->data] |= RECORD_SKIPPED;
+}
+
 bool
 entry_skip_record(struct blob *entry, uint32_t position)
 {
     struct slice record = entry_record_at(blob_slice(entry), position);
     if (record.size == 0 || (record.data[0] & RECORD_SKIPPED) != 0)
         return false;
-    entry->data[record.data - entry->data] |= RECORD_SKIPPED;
+    entry_mark_skipped(entry, record);
     return true;
 }
 

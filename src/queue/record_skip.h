@@ -15,6 +15,8 @@ struct slice entry_record_at(struct slice entry, uint32_t position);
 /* Returns true if any record of the entry is marked as skipped. */
 bool entry_has_skipped(struct slice entry);
 
+/* Marks a record as skipped. record is its bytes within entry, from the type byte on. */
+void entry_mark_skipped(struct blob *entry, struct slice record);
 /* Marks the record at position as skipped. Returns false, and changes nothing, if there is
  * no such record or it is already skipped. */
 bool entry_skip_record(struct blob *entry, uint32_t position) MUST_USE;

@@ -123,6 +123,18 @@ bool state_free_step(struct state *s, uint32_t messages) MUST_USE;
  * gap for entries that are not commands. Aborts with a message on stderr if the entry
  * cannot be decoded or does not match the state. */
 void state_apply(struct state *s, uint64_t index, struct slice entry);
+/* Works like state_apply(), and calls before_cb before it decodes each record. next is
+ * positioned at that record. The callback may rewrite the record with the same size. */
+void state_apply_with(struct state *s,
+                      uint64_t index,
+                      struct slice entry,
+                      void (*before_cb)(void *ctx, const struct entry_reader *next),
+                      void *ctx);
+/* Returns a static description if applying the record is certain to abort because its
+ * queue, session or message is missing or its message is not in flight. Otherwise returns
+ * NULL, and the record can still abort for another reason. */
+const char *state_missing_dependency(const struct state *s,
+                                     const struct record *record);
 /* Returns false if an entry raised the format version above FORMAT_VERSION_CURRENT. No
  * later record is applied, and the node must stop. */
 bool state_is_readable(const struct state *s);

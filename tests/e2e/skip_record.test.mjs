@@ -6,6 +6,7 @@ import { copyFileSync, readFileSync, readdirSync, rmSync, writeFileSync } from "
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Cluster, program, until } from "./lib.mjs";
+import { Topics, numbered } from "./subscriptions.mjs";
 
 const [QUEUE_CREATE, ACCESS_SET] = [3, 40]; // record types
 const REFUSED = 7;
@@ -216,5 +217,30 @@ test("a mistyped index names the entry that fails, and only a node without such 
   assert.equal(skip(2, index, "--rejoin", "--yes").json.outcome, "rejoining");
   for (const node of [1, 3]) assert.equal(skip(node, index, "--yes").json.outcome, "skipped");
   await each("start", ALL);
+  await converged();
+});
+
+test("records that refer to a skipped queue need no process of their own", { timeout: 240000 }, async () => {
+  const t = Object.assign(new Topics(), { cluster });
+  await t.json("queue create demy");
+  await t.publish("demy", numbered(500));
+  await t.consume("demy", 500);
+  await converged();
+  await each("kill", [3]);
+  const originals = segments(3).map((name) => path(3, "data", "log", name)).map((file) => [file, readFileSync(file)]);
+  // Each new process costs dozens of page faults, so their number reveals forks without a time limit.
+  const childFaults = () => Number(readFileSync("/proc/self/stat", "utf8").split(") ").at(-1).split(" ")[8]);
+  const measure = () => {
+    const start = childFaults();
+    return { failed: check(3).json.failed_records, faults: childFaults() - start };
+  };
+  const healthy = measure();
+  const index = poison(3, QUEUE_CREATE, "demy", (fields) => fields.write("demo", fields.indexOf("demy")));
+  const { failed, faults } = measure();
+  assert.equal(failed[0].index, index);
+  assert.deepEqual(["publish", "assign", "ack"].map((type) => failed.filter((r) => r.type === type).length), [500, 500, 500]);
+  assert.ok(faults < 2 * healthy.faults + 10 * failed.length, `${faults} page faults, and ${healthy.faults} for the healthy log`);
+  for (const [file, original] of originals) writeFileSync(file, original);
+  await each("start", [3]);
   await converged();
 });
