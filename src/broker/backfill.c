@@ -266,6 +266,8 @@ is_wanted(const struct queue *q,
 {
     const struct queue_task *task = step->task;
     struct labels labels = envelope_read(publish->envelope).labels;
+    if (topic_is_placeholder(publish))
+        return false;
     if (task != NULL && task->key_size > 0 &&
         !slice_equal(publish->key, slice_of(task->key, task->key_size)))
         return false;

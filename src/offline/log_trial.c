@@ -154,7 +154,8 @@ describe(const struct state *s,
     }
 }
 
-/* Skips the next record if something that it refers to is missing. */
+/* Skips the next record if something that it refers to is missing. Also replaces a skipped
+ * publish with its placeholder, which needs the state directly before that record. */
 static void
 before_record_cb(void *ctx, const struct entry_reader *next)
 {
@@ -165,6 +166,8 @@ before_record_cb(void *ctx, const struct entry_reader *next)
         return;
     struct slice bytes =
         slice_of(next->reader.at, (size_t)(reader.reader.at - next->reader.at));
+    if (next_replacement(a) != NULL)
+        entry_put_placeholder(a->entry.blob, bytes, a->state, next->timestamp_ms);
     const char *reason = state_missing_dependency(a->state, &record);
     if (reason == NULL)
         return;

@@ -173,6 +173,8 @@ topic_publish(struct state *s,
     else
         t->since_ms = t->last_ms + 1;
     t->end.sequence++;
+    if (topic_is_placeholder(publish))
+        return;
     if (publish->dedup.size > 0)
         dedup_add(s, q, publish);
 

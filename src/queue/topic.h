@@ -70,6 +70,15 @@ struct archive_location topic_next_location(const struct queue *q,
 enum status topic_read_message(struct slice *bytes,
                                struct record_publish *ret_publish) MUST_USE;
 
+/* Returns true if a topic's PUBLISH record is a placeholder for a record that an operator
+ * has skipped (queue/record_skip.h). A placeholder occupies the sequence number and the
+ * archive bytes of that record, but it is not a message and is never delivered. */
+static inline bool
+topic_is_placeholder(const struct record_publish *publish)
+{
+    return uuid_is_zero(&publish->id);
+}
+
 struct archived_record {
     uint32_t topic;
     struct archive_location location;

@@ -6,9 +6,9 @@ import { copyFileSync, readFileSync, readdirSync, rmSync, writeFileSync } from "
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { Cluster, program, until } from "./lib.mjs";
-import { Topics, numbered } from "./subscriptions.mjs";
+import { EARLY, Topics, numbered } from "./subscriptions.mjs";
 
-const [QUEUE_CREATE, ACCESS_SET] = [3, 40]; // record types
+const [QUEUE_CREATE, PUBLISH, ACCESS_SET] = [3, 7, 40]; // record types
 const REFUSED = 7;
 const ALL = [1, 2, 3];
 
@@ -243,4 +243,36 @@ test("records that refer to a skipped queue need no process of their own", { tim
   for (const [file, original] of originals) writeFileSync(file, original);
   await each("start", [3]);
   await converged();
+});
+
+test("later publishes to a topic survive a skipped one, and the archive stays usable", { timeout: 240000 }, async () => {
+  const t = Object.assign(new Topics(), { cluster });
+  const topic = await t.pair("live");
+  await t.json(`subscription create paused --topic ${topic}`);
+  await t.json("subscription pause paused");
+  for (const body of ["POISON-first", "a", "POISON-middle", "b", "POISON-entry", "c"]) await t.publish(topic, [{ body }]);
+  await converged();
+  await each("kill", ALL);
+  for (const node of ALL) {
+    const breakChecksum = (fields) => { fields[48] ^= 1; };
+    const index = poison(node, PUBLISH, "POISON-first", breakChecksum);
+    poison(node, PUBLISH, "POISON-middle", breakChecksum);
+    poison(node, PUBLISH, "POISON-entry", (_, entry) => entry.writeBigUInt64LE(1n, 8));
+    assert.deepEqual(skip(node, index, "--yes").json.skipped.map((r) => r.type), ["publish", "publish", "entry"]);
+    assert.equal(skip(node, index, "--yes").json.outcome, "already_skipped");
+  }
+  await each("start", ALL);
+  await converged();
+  await t.publish(topic, [{ body: "d" }]);
+  const expectAll = async (name) => {
+    assert.deepEqual((await t.consume(name, 4)).map((m) => m.body), ["a", "b", "c", "d"]);
+    await until(() => cluster.ctl(1, "msg", "list", "--queue", name).messages.length === 0);
+  };
+  await expectAll("live");
+  await t.json("subscription resume paused");
+  await expectAll("paused");
+  await t.json("replay start --subscription live --from", EARLY);
+  await expectAll("live");
+  assert.equal((await t.json(`archive find ${topic}`)).messages.length, 4);
+  for (t.node of [0, 1, 2]) await t.json("archive verify");
 });

@@ -482,7 +482,7 @@ search_cb(void *ctx, struct slice bytes)
     s->read_bytes += bytes.size;
     while (topic_read_message(&bytes, &p) == ST_OK) {
         uint64_t sequence = envelope_read(p.envelope).sequence;
-        if (sequence <= s->after || !is_match(s, &p))
+        if (sequence <= s->after || topic_is_placeholder(&p) || !is_match(s, &p))
             continue;
         if (s->count == s->max) {
             s->next_ms = p.fields.received_ms;
