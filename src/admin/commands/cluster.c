@@ -116,7 +116,8 @@ run_leader(struct command *command)
 }
 
 /* Replies with a digest of the entire state, which requires a full traversal. Nodes
- * that have applied the same entries have the same digest. */
+ * that have applied the same entries have the same digest, unless the leader has made
+ * changes that are not committed yet. */
 static void
 run_digest(struct command *command)
 {
