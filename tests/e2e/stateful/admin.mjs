@@ -125,7 +125,7 @@ export class Admin {
   }
 
   /**
-   * Sends a request to the admin listener and returns { status, text }. The status is 0 if the connection ended.
+   * Sends a request to the admin listener and returns { status, text }. The status is 0 if the response was cut off.
    * If `isStream` is true, the connection is closed after the first part of the response.
    */
   request(node, key, method, path, { body, headers, isStream } = {}) {
@@ -133,7 +133,7 @@ export class Admin {
       const options = { method, path, agent: this.#agent, headers: { authorization: `Bearer ${key.id}:${key.secret}`, ...headers } };
       const request = https.request(node.admin, options, (response) => {
         let text = "";
-        response.setEncoding("utf8").on("error", () => {}).on("close", () => done({ status: response.statusCode, text }));
+        response.setEncoding("utf8").on("error", () => {}).on("close", () => done({ status: response.complete || isStream ? response.statusCode : 0, text }));
         response.on("data", (more) => {
           text += more;
           if (isStream) request.destroy();
@@ -146,7 +146,10 @@ export class Admin {
   /** Reads the commands from a node and returns an action for each. Throws if a command cannot be covered. */
   async actions() {
     const { nodes } = this.fuzzer;
-    const document = JSON.parse((await this.request(nodes.all[0], nodes.rootKey, "GET", "/v1/openapi.json")).text);
+    const document = await nodes.poll(() => "the OpenAPI document", async () => {
+      const { status, text } = await this.request(nodes.leader, nodes.rootKey, "GET", "/v1/openapi.json");
+      return status === 200 && JSON.parse(text);
+    });
     const resolved = (value) => JSON.parse(JSON.stringify(value), (_, part) => (part?.$ref ? resolved(part.$ref.split("/").slice(1).reduce((at, name) => at[name], document)) : part));
     const usages = new Map((await nodes.command(["command", "list"])).commands.map((usage) => [usage.split(" ", 2).join(" "), usage]));
     const actions = STREAM_COMMANDS.map((name) => ({ name, weight: 0.2, run: async (random) => (await this.#sendArgv(random, name.split(" "))).isOk }));
@@ -225,7 +228,8 @@ export class Admin {
   /** Creates those of BASE_OBJECTS that do not exist. An object of another kind that has taken the name is deleted first. */
   async createBaseObjects() {
     const { nodes, pools } = this.fuzzer;
-    const attempt = (...argv) => nodes.command(argv, EXIT_NOT_FOUND, EXIT_EXISTS, EXIT_REFUSED);
+    // Random steps can cause a permanent rejection. Before the first step it is temporary, and learnSettings() needs all objects.
+    const attempt = (...argv) => nodes.command(argv, EXIT_NOT_FOUND, EXIT_EXISTS, ...(this.fuzzer.step > 0 ? [EXIT_REFUSED] : []));
     for (const [noun, name, ...options] of BASE_OBJECTS) {
       const { kind } = noun === "key" ? {} : await attempt("queue", "show", name);
       if (kind === noun) continue;

@@ -129,7 +129,7 @@ export class Nodes {
   }
 
   /** Polls until the function returns a true value, and returns that value. Throws if a node fails first. */
-  async #poll(describe, attempt) {
+  async poll(describe, attempt) {
     for (const end = Date.now() + HANG_MS; Date.now() < end; await sleep(30)) {
       this.checkProcesses();
       const result = await attempt();
@@ -139,7 +139,7 @@ export class Nodes {
   }
 
   async waitForLeader() {
-    this.leader = await this.#poll(() => "a leader", async () => {
+    this.leader = await this.poll(() => "a leader", async () => {
       const states = await Promise.all(this.all.map(async (node) => (await control(node, ["cluster", "status"]))?.json));
       return this.all.find((_, i) => states[i]?.role === "leader" && states[i].serving);
     });
@@ -149,7 +149,7 @@ export class Nodes {
   /** Runs a command on the leader until it succeeds or ends with one of the accepted exit codes. Returns its JSON result. */
   async command(argv, ...acceptedExits) {
     let reply;
-    await this.#poll(() => `the success of "${argv.join(" ")}". The last reply was ${JSON.stringify(reply)}`, async () => {
+    await this.poll(() => `the success of "${argv.join(" ")}". The last reply was ${JSON.stringify(reply)}`, async () => {
       reply = await control(await this.waitForLeader(), argv);
       return [0, ...acceptedExits].includes(reply?.exit);
     });
@@ -178,16 +178,28 @@ export class Nodes {
   async checkAgreement() {
     await this.command(["key", "create", "probe", "--allow", "probe:inspect"], EXIT_EXISTS);
     await this.command(["key", "delete", "probe"], EXIT_NOT_FOUND);
-    const digests = new Map();
-    await this.#poll(() => "all nodes to apply the same entries", async () => {
+    // One mismatch proves nothing, because the leader's digest includes changes that have no log index yet.
+    const seen = new Set();
+    let replies;
+    await this.poll(() => `all nodes to have the same state. The last digests were ${JSON.stringify(replies)}`, async () => {
       await this.#resetAddresses();
-      const replies = await Promise.all(this.running().map(async (node) => (await control(node, ["cluster", "digest"]))?.json));
+      replies = await Promise.all(this.running().map(async (node) => (await control(node, ["cluster", "digest"]))?.json));
       return replies.filter((reply) => reply?.digest).some(({ node, applied_index: index, digest }) => {
-        const byNode = digests.set(index, { ...digests.get(index), [node]: digest }).get(index);
-        if (new Set(Object.values(byNode)).size > 1) throw new Failure(`The nodes' states differ at index ${index}: ${JSON.stringify(byNode)}.`);
-        return Object.keys(byNode).length === replies.length;
+        seen.add(`${node} ${index} ${digest}`);
+        return this.running().every(({ id }) => seen.has(`${id} ${index} ${digest}`));
       });
     });
+  }
+
+  /**
+   * Throws unless all running nodes obtain their missing archive segments. A node that has installed the leader's snapshot
+   * fetches them afterwards, and "data check" would rightly report them if the node stopped earlier.
+   */
+  async waitForArchives() {
+    await Promise.all(this.running().map((node) => this.poll(() => `node ${node.id} to fetch its archive segments`, async () => {
+      const reply = await control(node, ["archive", "status"]);
+      return reply?.exit === 0 && !reply.json.nodes.some((report) => report.node === node.id && report.missing > 0);
+    })));
   }
 
   // --- Restarts, backups and restores ---

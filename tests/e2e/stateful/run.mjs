@@ -167,7 +167,7 @@ class Fuzzer {
     const disruptions = actions.filter((action) => action.isDisruption);
     for (let round = 0; ; round++) {
       await this.#round(actions.filter((action) => !action.isDisruption), Math.min(this.step + ROUND_STEPS, this.options.steps), deadline);
-      await this.#supervise(nodes.startStopped());
+      await this.#supervise(nodes.startStopped().then(() => nodes.waitForArchives()));
       if (this.step >= this.options.steps || Date.now() >= deadline) break;
       if (disruptions.length > 0) await this.#supervise(this.#perform(disruptions[round % disruptions.length], new Random(this.seed, "disruption", round)));
       await this.#supervise(this.admin.createBaseObjects());
