@@ -160,12 +160,12 @@ START_TEST(a_long_queue_is_sampled_and_searched_in_steps)
     send_text(&w, "a needle", 0);
     pass(1000);
     report_queue(new_report(), search.queue);
-    expect("'count':5000}],'looked':5000,'of':50");
+    expect("'count':5000}],'scanned':5000,'total':50");
     browse_put_page(&new_report()->w, w.state, w.b, &search);
     struct slice next =
         slice_of(out.data + out.size - 1 - UUID_TEXT_SIZE, UUID_TEXT_SIZE);
     ck_assert_int_eq(uuid_parse(next, &after), ST_OK);
-    expect("'messages':[],'looked':5000,'next':");
+    expect("'messages':[],'scanned':5000,'next':");
     search.after = &after;
     browse_put_page(&new_report()->w, w.state, w.b, &search);
     expect("'body':'a needle'");
