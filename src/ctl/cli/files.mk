@@ -4,7 +4,6 @@ src_ctl_cli_libcli_a_SOURCES = \
 	src/ctl/cli/answer.c src/ctl/cli/answer.h \
 	src/ctl/cli/exit.c src/ctl/cli/exit.h \
 	src/ctl/cli/interrupt.c src/ctl/cli/interrupt.h \
-	src/ctl/cli/nearest.c src/ctl/cli/nearest.h \
 	src/ctl/cli/options.c src/ctl/cli/options.h \
 	src/ctl/cli/output.c src/ctl/cli/output.h \
 	src/ctl/cli/progress.c src/ctl/cli/progress.h \

@@ -1,7 +1,7 @@
 /* Builds the option table and parses the command line with it. */
 #include "ctl/cli/options.h"
 
-#include "ctl/cli/nearest.h"
+#include "base/nearest.h"
 
 #include <errno.h>
 #include <stdio.h>

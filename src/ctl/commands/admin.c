@@ -2,11 +2,11 @@
  * Lists are in admin_list.c, and multi-step operations are in admin_bulk.c. */
 #include "ctl/commands/admin.h"
 
+#include "base/nearest.h"
 #include "base/text.h"
 #include "base/uuid.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
-#include "ctl/cli/nearest.h"
 #include "ctl/cli/terminal.h"
 #include "ctl/commands/commands.h"
 #include "ctl/transport/login.h"

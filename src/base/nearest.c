@@ -1,6 +1,6 @@
 /* Finds the closest word by Damerau-Levenshtein distance, which counts deletions,
  * insertions, substitutions and swaps of adjacent letters. */
-#include "ctl/cli/nearest.h"
+#include "base/nearest.h"
 
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* Suggests a correction for a mistyped command, option or setting. */
-#ifndef HF_CTL_CLI_NEAREST_H
-#define HF_CTL_CLI_NEAREST_H
+#ifndef HF_BASE_NEAREST_H
+#define HF_BASE_NEAREST_H
 
 #include "base/bytes.h"
 
