@@ -37,7 +37,7 @@ GATEWAY_LIBS = src/gateway/libgateway.a $(BROKER_LIBS)
 REPLICA_LIBS = src/replica/libreplica.a src/gateway/libgateway.a src/archive/libarchive.a raft/librlog.a $(RAFT_LIBS) $(BROKER_LIBS)
 DIAGNOSTICS_LIBS = src/diagnostics/libdiagnostics.a src/protocol/content/libcontent.a $(BROKER_LIBS)
 NET_LIBS = src/metrics/libmetrics.a src/net/libnet.a $(WEBSOCKET_LIBS) $(LIBEVENT_LIBS)
-SERVER_LIBS = src/server/libserver.a src/admin/commands/libadmin_commands.a src/admin/libadmin.a src/node/libnode.a src/offline/liboffline.a \
+SERVER_LIBS = src/server/libserver.a src/admin/commands/libadmin_commands.a src/admin/libadmin.a src/command/libcommand.a src/node/libnode.a src/offline/liboffline.a \
 	src/backup/libbackup.a src/metrics/libmetrics.a src/config/libconfig.a src/diagnostics/libdiagnostics.a src/auth/libauth.a \
 	src/net/libnet.a src/replica/libreplica.a src/gateway/libgateway.a src/archive/disk/libarchive_disk.a src/archive/libarchive.a cluster/libcluster.a \
 	raft/offline/libraft_offline.a raft/disk/libraft_disk.a raft/librlog.a $(RAFT_LIBS) \
@@ -46,12 +46,13 @@ SERVER_LIBS = src/server/libserver.a src/admin/commands/libadmin_commands.a src/
 	src/broker/libbroker.a src/rpc/librpc.a src/queue/libqueue.a src/base/libbase.a \
 	$(LIBEVENT_LIBS) $(LIBUV_LIBS) $(OPENSSL_LIBS) $(YAJL_LIBS) $(ZLIB_LIBS) $(INIH_LIBS) $(EXPAT_LIBS)
 CTL_LIBS = src/ctl/libctl.a src/ctl/commands/libctl_commands.a src/ctl/transport/libctl_transport.a src/ctl/cli/libcli.a \
-	src/client/libclient.a src/protocol/http/libhttp.a src/protocol/libprotocol.a src/rpc/librpc.a $(BASE_LIBS)
+	src/command/libcommand.a src/client/libclient.a src/protocol/http/libhttp.a src/protocol/libprotocol.a src/rpc/librpc.a $(BASE_LIBS)
 # A unit test links one of these lists, followed by $(UNIT_LIBS).
 
 include $(srcdir)/src/base/files.mk
 include $(srcdir)/src/queue/files.mk
 include $(srcdir)/src/rpc/files.mk
+include $(srcdir)/src/command/files.mk
 include $(srcdir)/src/protocol/files.mk
 include $(srcdir)/src/broker/files.mk
 include $(srcdir)/src/protocol/content/files.mk

@@ -1,5 +1,4 @@
-/* Argument parsing and reply helpers for admin commands. All options are defined in one
- * table, and each command specifies the subset that it accepts. */
+/* Lookup, conversion and reply helpers for the handlers of admin commands. */
 #include "admin/args.h"
 
 #include "admin/authz.h"
@@ -10,45 +9,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
-
-#define COUNT_MAX 1000000000u
-
-static const struct {
-    const char *name;
-    enum command_option option;
-    bool has_value;
-} OPTIONS[] = {
-    {"--queue", COMMAND_QUEUE, true},
-    {"--all", COMMAND_ALL, false},
-    {"--count", COMMAND_COUNT, true},
-    {"--filter", COMMAND_FILTER, true},
-    {"--dry-run", COMMAND_DRY, false},
-    {"--close", COMMAND_CLOSE, false},
-    {"--keep", COMMAND_KEEP, true},
-    {"--allow", COMMAND_ALLOW, true},
-    {"--rate", COMMAND_RATE, true},
-    {"--to", COMMAND_TO, true},
-    {"--no-wait", COMMAND_NO_WAIT, false},
-    {"--tier", COMMAND_TIER, true},
-    {"--topic", COMMAND_TOPIC, true},
-    {"--subscription", COMMAND_SUBSCRIPTION, true},
-    {"--kinds", COMMAND_KINDS, true},
-    {"--prefix", COMMAND_PREFIX, true},
-    {"--from", COMMAND_FROM, true},
-    {"--key", COMMAND_KEY, true},
-    {"--state", COMMAND_STATE, true},
-    {"--match", COMMAND_MATCH, true},
-    {"--after", COMMAND_AFTER, true},
-};
-
-bool
-command_is_option(struct slice name, bool has_value)
-{
-    for (size_t i = 0; i < sizeof OPTIONS / sizeof OPTIONS[0]; i++)
-        if (slice_equal(name, slice_from_text(OPTIONS[i].name + strlen("--"))))
-            return OPTIONS[i].has_value == has_value;
-    return false;
-}
 
 bool
 command_read_number(const char *text, uint64_t *ret_number)
@@ -69,141 +29,10 @@ command_read_id(const char *text, struct uuid *ret_id)
     return uuid_parse(slice_from_text(text), ret_id) == ST_OK;
 }
 
-static bool
-read_count(const char *text, uint32_t *ret_count)
+uint64_t
+command_integer(const char *text)
 {
-    uint64_t count = 0;
-    if (!command_read_number(text, &count) || count > COUNT_MAX)
-        return false;
-    *ret_count = (uint32_t)count;
-    return true;
-}
-
-/* Stores an option's value. Returns false if the value is invalid. */
-static bool
-set_option(struct command_args *args, enum command_option option, const char *value)
-{
-    switch (option) {
-    case COMMAND_QUEUE:
-        args->queue = value;
-        return true;
-    case COMMAND_ALL:
-        args->is_all = true;
-        return true;
-    case COMMAND_COUNT:
-        return read_count(value, &args->count);
-    case COMMAND_FILTER:
-        args->filter = value;
-        return true;
-    case COMMAND_ALLOW:
-        args->allow = value;
-        return true;
-    case COMMAND_DRY:
-        args->is_dry = true;
-        return true;
-    case COMMAND_KEEP:
-        return read_count(value, &args->keep_secs);
-    case COMMAND_RATE:
-        return read_count(value, &args->rate);
-    case COMMAND_TO:
-        args->to = value;
-        return value[0] != '\0';
-    case COMMAND_NO_WAIT:
-        args->has_no_wait = true;
-        return true;
-    case COMMAND_CLOSE:
-        args->is_close = true;
-        return true;
-    case COMMAND_TOPIC:
-        args->topic = value;
-        return true;
-    case COMMAND_SUBSCRIPTION:
-        args->subscription = value;
-        return true;
-    case COMMAND_KINDS:
-        args->kinds = value;
-        return true;
-    case COMMAND_PREFIX:
-        args->prefix = value;
-        return true;
-    case COMMAND_FROM:
-        args->from = value;
-        return true;
-    case COMMAND_AFTER:
-        args->after = value;
-        return true;
-    case COMMAND_MATCH:
-        args->match = value;
-        return true;
-    case COMMAND_STATE:
-        args->state = value;
-        return true;
-    case COMMAND_KEY:
-        args->key = value;
-        return value[0] != '\0' && strlen(value) <= LIMIT_KEY_BYTES;
-    case COMMAND_TIER:
-        args->tier = strcmp(value, "dev") == 0 ? TIER_DEV : TIER_STANDARD;
-        return args->tier == TIER_DEV || strcmp(value, "standard") == 0;
-    case COMMAND_SETTINGS:
-    case COMMAND_NO_POSITIONAL:
-        break;
-    }
-    return false;
-}
-
-/* Parses the option at argv[*at] and advances *at to its value, if it has one.
- * Returns false if the command does not accept the option or the value is missing or
- * invalid. */
-static bool
-read_option(const struct command *command,
-            unsigned options,
-            size_t *at,
-            struct command_args *args)
-{
-    for (size_t i = 0; i < sizeof OPTIONS / sizeof OPTIONS[0]; i++) {
-        if (strcmp(command->argv[*at], OPTIONS[i].name) != 0 ||
-            (options & OPTIONS[i].option) == 0)
-            continue;
-        if (OPTIONS[i].has_value && ++*at == command->argc)
-            return false;
-        return set_option(args, OPTIONS[i].option, command->argv[*at]);
-    }
-    return false;
-}
-
-bool
-command_read_args(struct command *command,
-                  unsigned options,
-                  struct command_args *ret_args)
-{
-    struct command_args args = {.tier = TIER_STANDARD};
-    bool has_settings = (options & COMMAND_SETTINGS) != 0;
-    for (size_t i = 2; i < command->argc; i++) {
-        const char *word = command->argv[i];
-        bool is_option = strncmp(word, "--", 2) == 0;
-        size_t begin = i;
-        if (is_option && read_option(command, options, &i, &args))
-            continue;
-        if (is_option || (options & COMMAND_NO_POSITIONAL) != 0 ||
-            (args.positional != NULL && !has_settings)) {
-            command_fail(command, EXIT_USAGE,
-                         i > begin ? "the value of %s is missing or invalid"
-                                   : "unexpected argument '%s'",
-                         word);
-            return false;
-        }
-        if (args.positional == NULL)
-            args.positional = word;
-        else
-            args.settings[args.setting_count++] = word;
-    }
-    if (has_settings && args.positional == NULL) {
-        command_fail(command, EXIT_USAGE, "the name of the %s is required",
-                     command->argv[0]);
-        return false;
-    }
-    *ret_args = args;
-    return true;
+    return text != NULL ? strtoull(text, NULL, 10) : 0;
 }
 
 enum queue_kind
@@ -267,10 +96,11 @@ first_queue(const struct state *s)
 }
 
 const struct queue *
-command_find_queue(struct command *command, const struct command_args *args)
+command_find_queue(struct command *command)
 {
     const struct state *s = replica_state(command->node->replica);
-    const char *name = args->queue != NULL ? args->queue : command->own_queue;
+    const char *name =
+        command->options.queue != NULL ? command->options.queue : command->own_queue;
     const struct queue *q = NULL;
     if (name != NULL) {
         q = command_find(command, KIND_QUEUE, name);
@@ -385,21 +215,19 @@ command_time(uint64_t ms, char ret_text[COMMAND_TIME_BYTES])
 
 void
 command_list(struct command *command,
-             unsigned options,
+
              const char *name,
              command_put_cb *put_cb)
 {
     const struct state *s = replica_state(command->node->replica);
-    struct command_args args;
+    const struct options *o = &command->options;
     struct json_writer w;
-    if (!command_read_args(command, options | COMMAND_NO_POSITIONAL, &args))
-        return;
-    enum queue_kind kind = args.topic != NULL          ? KIND_TOPIC
-                           : args.subscription != NULL ? KIND_SUBSCRIPTION
-                                                       : KIND_QUEUE;
-    const char *named = kind == KIND_TOPIC          ? args.topic
-                        : kind == KIND_SUBSCRIPTION ? args.subscription
-                                                    : args.queue;
+    enum queue_kind kind = o->topic != NULL          ? KIND_TOPIC
+                           : o->subscription != NULL ? KIND_SUBSCRIPTION
+                                                     : KIND_QUEUE;
+    const char *named = kind == KIND_TOPIC          ? o->topic
+                        : kind == KIND_SUBSCRIPTION ? o->subscription
+                                                    : o->queue;
     const struct queue *only = NULL;
     if (named != NULL && (only = command_find(command, kind, named)) == NULL)
         return;

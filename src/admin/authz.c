@@ -5,45 +5,6 @@
 #include "broker/access.h"
 #include "queue/subscription.h"
 
-#include <string.h>
-
-/* The permissions for commands that are not COMMAND_BY_PERMISSION. An access key needs
- * one of on_queue on the command's queue and one of on_all on all names. 0 means that
- * no permission is needed or that the handler checks it. A command that is not listed
- * needs the admin permission on all names. */
-static const struct need {
-    const char *noun;
-    const char *verb;
-    uint8_t on_queue;
-    uint8_t on_all;
-} NEEDS[] = {
-    {"admin", "ask", 0, 0},
-    {"admin", "events", 0, 0},
-    {"archive", "find", ACCESS_TO_READ, 0},
-    {"archive", "status", 0, ACCESS_TO_SEE},
-    {"cluster", "leader", 0, 0},
-    {"cluster", "members", 0, ACCESS_TO_SEE},
-    {"cluster", "status", 0, ACCESS_TO_SEE},
-    {"command", "list", 0, 0},
-    {"dlq", "purge", ACCESS_MANAGE, 0},
-    {"key", "self", 0, 0},
-    {"login", "list", ACCESS_TO_SEE, 0},
-    {"login", "rotate", ACCESS_ADMIN, 0},
-    {"msg", "history", ACCESS_TO_READ, 0},
-    {"msg", "move", ACCESS_MANAGE, 0},
-    {"msg", "purge", ACCESS_MANAGE, 0},
-    {"node", "health", 0, ACCESS_TO_SEE},
-    {"overview", "show", 0, 0},
-    {"problem", "list", 0, 0},
-    {"queue", "create", 0, 0},
-    {"queue", "delete", 0, 0},
-    {"queue", "list", 0, 0},
-    {"queue", "set", 0, 0},
-    {"queue", "show", 0, 0},
-    {"session", "end", ACCESS_MANAGE, 0},
-    {"session", "list", ACCESS_TO_SEE, 0},
-};
-
 /* Authenticates the access key against this node's current keys, because the node that
  * received the request may be behind. */
 static bool
@@ -62,17 +23,21 @@ log_in(struct command *command)
 }
 
 bool
-caller_admit(struct command *command, bool is_by_permission)
+caller_admit(struct command *command, const struct command_permission *needed)
 {
-    struct need need = {.on_all = is_by_permission ? 0 : ACCESS_ADMIN};
     if (command->login != NULL && !log_in(command))
         return false;
-    for (size_t i = 0; i < sizeof NEEDS / sizeof NEEDS[0]; i++)
-        if (strcmp(NEEDS[i].noun, command->argv[0]) == 0 &&
-            strcmp(NEEDS[i].verb, command->argv[1]) == 0)
-            need = NEEDS[i];
-    command->queue_permissions = need.on_queue;
-    return need.on_all == 0 || caller_require(command, need.on_all, ALL_NAMES);
+    switch (needed->scope) {
+    case PERMISSION_CLUSTER_ADMIN:
+        return caller_require(command, ACCESS_ADMIN, ALL_NAMES);
+    case PERMISSION_ON_ALL:
+        return caller_require(command, needed->any_of, ALL_NAMES);
+    case PERMISSION_ON_QUEUE:
+    case PERMISSION_IN_HANDLER:
+        break;
+    }
+    command->queue_permissions = needed->any_of;
+    return true;
 }
 
 bool

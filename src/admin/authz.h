@@ -16,9 +16,10 @@
 
 /* Authenticates the command's access key, if it has one, and checks the cluster-wide
  * permissions that the command requires. Sets command->queue_permissions.
- * is_by_permission is true for a command that checks its own permissions. On failure,
+ * On failure,
  * sends an error reply, frees the command and returns false. */
-bool caller_admit(struct command *command, bool is_by_permission) MUST_USE;
+bool caller_admit(struct command *command,
+                  const struct command_permission *needed) MUST_USE;
 /* Returns true if the caller has at least one of the permissions on the name. */
 bool caller_has(const struct command *command, uint8_t permissions, const char *name);
 /* Returns true if the caller may see q. Permission to see a topic includes its

@@ -118,8 +118,7 @@ dispatcher_run(struct dispatcher *e, struct command *command)
     bool was_forwarded =
         command->done_cb == forwarded_done_cb; /* Forward at most once. */
     replica_get_status(n->replica, &status);
-    if ((routing == COMMAND_AT_LEADER || routing == COMMAND_BY_PERMISSION) &&
-        is_between_leaders(n, &status))
+    if (routing == COMMAND_AT_LEADER && is_between_leaders(n, &status))
         list_push_back(&e->deferred, &command->link);
     else if (routing == COMMAND_HERE || status.is_serving)
         act(command, command_run);

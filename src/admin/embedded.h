@@ -1,5 +1,5 @@
-/* Provides the console's files and openapi.json, which the embed script compiles into
- * the program. */
+/* Provides the console's files and openapi_shared.json, which the embed script compiles
+ * into the program. */
 #ifndef HF_ADMIN_EMBEDDED_H
 #define HF_ADMIN_EMBEDDED_H
 

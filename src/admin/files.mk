@@ -9,12 +9,13 @@ src_admin_libadmin_a_SOURCES = \
 	src/admin/http_api.c src/admin/http_api.h \
 	src/admin/http_dispatch.c src/admin/http_dispatch.h \
 	src/admin/json_request.c src/admin/json_request.h \
+	src/admin/openapi.c src/admin/openapi.h \
 	src/admin/registry.c src/admin/registry.h \
 	src/admin/socket.c src/admin/socket.h \
 	src/admin/stream.c src/admin/stream.h
 nodist_src_admin_libadmin_a_SOURCES = src/admin/embedded.c
 
-embedded_files = src/admin/openapi.json $(console_files)
+embedded_files = src/admin/openapi_shared.json $(console_files)
 EXTRA_DIST += src/admin/embed $(embedded_files)
 CLEANFILES += src/admin/embedded.c
 

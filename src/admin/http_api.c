@@ -13,6 +13,7 @@
 #include "admin/http_api.h"
 
 #include "admin/embedded.h"
+#include "admin/openapi.h"
 #include "base/exit_code.h"
 #include "base/json.h"
 #include "base/mem.h"
@@ -111,16 +112,20 @@ static struct admin_request *
 serve_file(struct http_exchange *x, struct slice name)
 {
     const struct embedded_file *file = embedded_files();
+    bool is_openapi = is(name, "openapi.json");
     while (file->name != NULL && !is(name, file->name))
         file++;
-    if (file->name == NULL)
+    if (file->name == NULL && !is_openapi)
         return fail(x, 404,
                     "not found: the console is at /, and " API
                     "openapi.json describes the API");
     if (!is(x->request->method, "GET") && !is(x->request->method, "HEAD"))
         return fail_method(x, "GET, HEAD");
-    put_header(&x->response, 200, file->media_type);
-    bytes_put_slice(&x->response.body, file->content);
+    put_header(&x->response, 200, is_openapi ? "application/json" : file->media_type);
+    if (is_openapi)
+        openapi_write(&x->response.body);
+    else
+        bytes_put_slice(&x->response.body, file->content);
     return NULL;
 }
 

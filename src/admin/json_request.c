@@ -55,14 +55,21 @@ add_option(struct command *command, const struct json_member *m)
 {
     struct bytes arg = {0};
     bool is_flag = m->type == JSON_TRUE || m->type == JSON_FALSE;
-    /* "cluster add" parses --stand-by itself, so the option table lacks it. */
-    if (!command_is_option(m->key, !is_flag) && !(is_flag && is_named(m, "stand-by")))
+    const struct parameter *option = option_find(m->key, SCOPE_SERVER);
+    if (option == NULL || is_flag != (option->type == TYPE_FLAG))
         return false;
     if (m->type == JSON_FALSE)
         return true;
     bytes_put_text(&arg, "--");
     bytes_put_slice(&arg, m->key);
     return add_argument(command, &arg) && (is_flag || add_value(command, m, false));
+}
+
+/* Returns true if the last argument would be parsed as an option. */
+static bool
+ends_with_option(const struct command *command)
+{
+    return strncmp(command->argv[command->argc - 1], "--", 2) == 0;
 }
 
 static bool
@@ -73,7 +80,8 @@ add_settings(struct command *command, const struct json_member *m)
     bool is_valid =
         m->type == JSON_OBJECT && json_parse(&o, m->value) == JSON_IS_OBJECT;
     for (size_t i = 0; is_valid && i < o.count; i++)
-        is_valid = add_value(command, &o.members[i], true);
+        is_valid =
+            add_value(command, &o.members[i], true) && !ends_with_option(command);
     json_object_fini(&o);
     return is_valid;
 }
@@ -92,32 +100,34 @@ add_noun_and_verb(struct command *command, const struct json_member *cmd)
     return add_argument(command, &verb);
 }
 
-/* The fields that become positional arguments, in argument order. */
-static const char *const POSITIONAL_FIELDS[] = {
-    "name", "id", "role", "format_version", "file", "request", "address"};
-
-static bool
-is_positional(const struct json_member *m)
+/* Returns the field for the positional argument at this index, or NULL. The first
+ * argument of every command may also be called "name" or "id". */
+static const struct json_member *
+find_positional(const struct command_def *def,
+                const struct json_object *o,
+                size_t index)
 {
-    for (size_t i = 0; i < sizeof POSITIONAL_FIELDS / sizeof POSITIONAL_FIELDS[0]; i++)
-        if (is_named(m, POSITIONAL_FIELDS[i]))
-            return true;
-    return false;
+    const struct parameter *p = command_argument(def, index);
+    if (p == NULL || p->kind == PARAMETER_SETTINGS)
+        return NULL;
+    const struct json_member *m = json_find(o, p->name);
+    if (m == NULL && index == 0 && (m = json_find(o, "name")) == NULL)
+        m = json_find(o, "id");
+    return m;
 }
 
 /* Appends a positional argument. Rejects a value that would be parsed as an option. */
 static bool
-add_positional(struct command *command, const struct json_member *m)
+add_positional(struct command *command,
+               const struct parameter *p,
+               const struct json_member *m)
 {
-    if (command->argc != (is_named(m, "address") ? 3 : 2))
-        return false;
-    if (is_named(m, "request") && m->type == JSON_OBJECT) {
+    if (p->schema != NULL && m->type == JSON_OBJECT) {
         struct bytes arg = {0};
         bytes_put_slice(&arg, m->value);
         return add_argument(command, &arg);
     }
-    return add_value(command, m, false) &&
-           strncmp(command->argv[command->argc - 1], "--", 2) != 0;
+    return add_value(command, m, false) && !ends_with_option(command);
 }
 
 /* Converts all fields. Returns the first invalid field, or NULL. If is_wss is set, the
@@ -125,15 +135,17 @@ add_positional(struct command *command, const struct json_member *m)
 static const struct json_member *
 add_fields(struct command *command, const struct json_object *o, bool is_wss)
 {
-    for (size_t i = 0; i < sizeof POSITIONAL_FIELDS / sizeof POSITIONAL_FIELDS[0];
-         i++) {
-        const struct json_member *arg = json_find(o, POSITIONAL_FIELDS[i]);
-        if (arg != NULL && !add_positional(command, arg))
-            return arg;
-    }
-    for (const struct json_member *m = o->members; m < o->members + o->count; m++) {
-        if (is_positional(m) ||
-            (is_wss && (is_named(m, "cmd") || is_named(m, "context"))))
+    const struct command_def *def = command_definition(command);
+    const struct json_member *m;
+    size_t count = 0;
+    for (; (m = find_positional(def, o, count)) != NULL; count++)
+        if (!add_positional(command, command_argument(def, count), m))
+            return m;
+    for (m = o->members; m < o->members + o->count; m++) {
+        bool is_done = is_wss && (is_named(m, "cmd") || is_named(m, "context"));
+        for (size_t i = 0; i < count; i++)
+            is_done |= m == find_positional(def, o, i);
+        if (is_done)
             continue;
         if (is_wss && is_named(m, "text") &&
             (m->type == JSON_TRUE || m->type == JSON_FALSE))
@@ -166,7 +178,8 @@ json_request_read(struct command *command, struct slice request)
     json_object_init(&o);
     bool is_known = json_parse(&o, request) == JSON_IS_OBJECT &&
                     add_noun_and_verb(command, json_find(&o, "cmd")) &&
-                    command_routing(command) == COMMAND_BY_PERMISSION;
+                    command_definition(command) != NULL &&
+                    command_definition(command)->allows_websocket;
     if (!is_known)
         command_fail_code(command, FAILURE_COMMAND);
     bool is_valid = is_known && read_fields(command, &o, true);
@@ -182,9 +195,9 @@ json_request_read_fields(struct command *command, const char *name, struct slice
     struct json_object o;
     bool is_valid = false;
     json_object_init(&o);
-    if (!add_noun_and_verb(command, &cmd) || !command_exists(command))
+    if (!add_noun_and_verb(command, &cmd) || command_definition(command) == NULL)
         command_fail(command, EXIT_NOT_FOUND, "there is no command '%s'", name);
-    else if (strcmp(command->argv[0], "backup") == 0)
+    else if (command_definition(command)->is_argv_only)
         command_fail(command, EXIT_USAGE,
                      "a backup cannot be returned as JSON: use holdfastctl --url or "
                      "/v1/control");

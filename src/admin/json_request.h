@@ -4,7 +4,7 @@
  *   {"cmd":"subscription set","name":"cms","kinds":"a,b","settings":{"lease-secs":90}}
  *
  * It runs as an ordinary struct command with a caller. WebSocket clients can run only
- * COMMAND_BY_PERMISSION commands, which check the caller's permissions themselves. Core
+ * the commands whose definition has allows_websocket. Core
  * thread only. */
 #ifndef HF_ADMIN_JSON_REQUEST_H
 #define HF_ADMIN_JSON_REQUEST_H

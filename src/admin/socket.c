@@ -354,7 +354,7 @@ listener_closed_cb(uv_handle_t *handle)
 void
 control_close(struct control *c)
 {
-    command_groups_stop(c->node);
+    c->node->command_handlers->stop_cb(c->node);
     dispatcher_end(&c->dispatcher);
     LIST_FOREACH_SAFE (node, &c->clients) {
         client_close(CONTAINER_OF(node, struct control_connection, link));
@@ -390,6 +390,6 @@ control_tick(struct control *c, uint64_t now_ms)
         if (client->stream != NULL && is_stuck(client, now_ms))
             client_close(client);
     }
-    command_groups_tick(c->node, now_ms);
+    c->node->command_handlers->tick_cb(c->node, now_ms);
     dispatcher_tick(&c->dispatcher, now_ms);
 }

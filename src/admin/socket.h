@@ -18,6 +18,7 @@
 #define HF_ADMIN_SOCKET_H
 
 #include "base/exit_code.h"
+#include "command/table.h"
 #include "node/node.h"
 
 struct control_stream;
@@ -46,6 +47,12 @@ struct command {
     struct actor actor; /* The requester, for the audit log. */
     size_t argc;
     char *argv[CONTROL_ARGS_MAX]; /* The command owns the strings. */
+    /* The parsed form of argv, which command_run() fills in. args contains the
+     * positional arguments after the noun and verb. An absent optional argument is
+     * NULL. */
+    struct options options;
+    char *args[CONTROL_ARGS_MAX];
+    size_t arg_count;
     /* caller has the requester's permissions (authz.h), or is NULL for the operator,
      * which has all permissions. own_queue is the default queue, or NULL. Both are
      * borrowed until the command completes. */
@@ -138,7 +145,7 @@ void command_wait_batch(struct command *command, uint64_t batch);
  * connection id that the caller must set in the request to the broker. */
 uint64_t command_wait_reply(struct command *command);
 
-/* Checks the argument count and permissions, and runs the command on this node. Takes
+/* Checks the permissions and arguments, and runs the command on this node. Takes
  * ownership of the command. Defined in registry.c. */
 void command_run(struct command *command);
 

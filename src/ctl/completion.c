@@ -5,21 +5,29 @@
 
 #include <string.h>
 
-static bool
-is_first_of_noun(const struct ctl_command *c)
-{
-    return c == table_commands() || strcmp(c[-1].noun, c->noun) != 0;
-}
-
 static void
-put_options_of(struct bytes *out, uint64_t set)
+put_options_of(struct bytes *out, const struct command_def *c)
 {
     const char *space = "";
-    for (int i = 0; i < OPTION_IDS; i++) {
-        if ((set & UINT64_C(1) << i) == 0)
+    for (enum option_id id = 0; id < OPTION_IDS; id++) {
+        if (!command_option(c, id, SCOPE_CLI, NULL))
             continue;
-        bytes_printf(out, "%s--%s", space, option_info((enum option_id)i)->name);
+        bytes_printf(out, "%s--%s", space, option_info(id)->name);
         space = " ";
+    }
+}
+
+/* Appends the options that take no value, with the separator between them. */
+static void
+put_flags(struct bytes *out, const char *separator)
+{
+    const char *before = "";
+    for (enum option_id id = 0; id < OPTION_IDS; id++) {
+        if (option_info(id)->type != TYPE_FLAG ||
+            option_info(id)->scope == SCOPE_SERVER)
+            continue;
+        bytes_printf(out, "%s--%s", before, option_info(id)->name);
+        before = separator;
     }
 }
 
@@ -46,7 +54,7 @@ put_quoted(struct bytes *out, const char *text)
 }
 
 static bool
-is_choice(const struct option_info *info)
+is_choice(const struct parameter *info)
 {
     return info->value != NULL && strchr(info->value, '|') != NULL;
 }
@@ -57,12 +65,12 @@ static void
 bash_values(struct bytes *out)
 {
     bytes_put_text(out, "    case $prev in\n");
-    for (int i = 0; i < OPTION_IDS; i++) {
-        const struct option_info *info = option_info((enum option_id)i);
-        if (info->type == OPTION_TYPE_FLAG)
+    for (enum option_id i = 0; i < OPTION_IDS; i++) {
+        const struct parameter *info = option_info(i);
+        if (info->type == TYPE_FLAG || info->scope == SCOPE_SERVER)
             continue;
         bytes_printf(out, "    --%s)\n", info->name);
-        if (info->type == OPTION_TYPE_FILE) {
+        if (info->type == TYPE_FILE) {
             bytes_put_text(out, "        compopt -o filenames 2>/dev/null\n"
                                 "        mapfile -t COMPREPLY < <(compgen -f -- "
                                 "\"$cur\")\n");
@@ -89,13 +97,7 @@ bash_words(struct bytes *out)
                    "        fi\n"
                    "        case $word in\n"
                    "        ");
-    const char *bar = "";
-    for (int i = 0; i < OPTION_IDS; i++) {
-        if (option_info((enum option_id)i)->type != OPTION_TYPE_FLAG)
-            continue;
-        bytes_printf(out, "%s--%s", bar, option_info((enum option_id)i)->name);
-        bar = " | ";
-    }
+    put_flags(out, " | ");
     bytes_put_text(out, ") ;;\n"
                         "        --*=*) ;;\n"
                         "        -*) skip=1 ;;\n"
@@ -111,14 +113,14 @@ bash_options(struct bytes *out)
                         "        case \"${words[0]-} ${words[1]-}\" in\n");
     /* Patterns with a verb must precede those for a bare noun. */
     for (int alone = 0; alone < 2; alone++)
-        for (const struct ctl_command *c = table_commands(); c->noun != NULL; c++) {
+        FOR_EACH_COMMAND (c) {
             if ((c->verb == NULL) != (alone == 1))
                 continue;
             if (c->verb != NULL)
                 bytes_printf(out, "        '%s %s') options='", c->noun, c->verb);
             else
                 bytes_printf(out, "        '%s '*) options='", c->noun);
-            put_options_of(out, table_options(c));
+            put_options_of(out, c);
             bytes_put_text(out, "' ;;\n");
         }
     bytes_put_text(out, "        ' ') options='--json --help --version' ;;\n"
@@ -131,9 +133,10 @@ bash_options(struct bytes *out)
 }
 
 static bool
-takes_file(const struct ctl_command *c)
+takes_file(const struct command_def *c)
 {
-    return strstr(c->arguments, "DIR") != NULL || strstr(c->arguments, "FILE") != NULL;
+    const struct parameter *p = command_argument(c, 0);
+    return p != NULL && (strcmp(p->value, "DIR") == 0 || strcmp(p->value, "FILE") == 0);
 }
 
 /* Completes the word after a noun with its verbs, and with file names if the bare noun
@@ -143,7 +146,7 @@ bash_noun(struct bytes *out, const struct ctl_noun *n)
 {
     struct bytes verbs = {0};
     bool has_file = false;
-    for (const struct ctl_command *c = table_commands(); c->noun != NULL; c++) {
+    FOR_EACH_COMMAND (c) {
         if (strcmp(c->noun, n->noun) != 0)
             continue;
         if (c->verb == NULL)
@@ -174,7 +177,7 @@ bash_verbs(struct bytes *out)
     bytes_put_text(out, "' -- \"$cur\")\n        ;;\n");
     for (const struct ctl_noun *n = table_nouns(); n->noun != NULL; n++)
         bash_noun(out, n);
-    for (const struct ctl_command *c = table_commands(); c->noun != NULL; c++)
+    FOR_EACH_COMMAND (c)
         if (c->verb != NULL && takes_file(c))
             bytes_printf(out,
                          "    '2:%s %s')\n"
@@ -209,19 +212,18 @@ put_bash(struct bytes *out)
 /* --- zsh --- */
 
 static void
-zsh_option(struct bytes *out, const struct option_info *info)
+zsh_option(struct bytes *out, const struct parameter *info)
 {
     struct bytes spec = {0};
     bytes_printf(&spec, "--%s[%s]", info->name, info->help);
-    if (info->type == OPTION_TYPE_FILE)
+    if (info->type == TYPE_FILE)
         bytes_put_text(&spec, ":file:_files");
     else if (is_choice(info)) {
         bytes_put_text(&spec, ":value:(");
         put_choices(&spec, info->value);
         bytes_put_u8(&spec, ')');
     } else if (info->value != NULL)
-        bytes_printf(&spec,
-                     ":%s: ", info->type == OPTION_TYPE_NUMBER ? "number" : "value");
+        bytes_printf(&spec, ":%s: ", info->type == TYPE_NUMBER ? "number" : "value");
     bytes_put_u8(&spec, 0);
     bytes_put_text(out, "            ");
     put_quoted(out, (const char *)spec.data);
@@ -246,8 +248,7 @@ zsh_specs(struct bytes *out)
 {
     bytes_put_text(out, "    case \"$noun $verb\" in\n");
     for (int alone = 0; alone < 2; alone++)
-        for (const struct ctl_command *c = table_commands(); c->noun != NULL; c++) {
-            uint64_t set = table_options(c);
+        FOR_EACH_COMMAND (c) {
             if ((c->verb == NULL) != (alone == 1))
                 continue;
             if (c->verb != NULL)
@@ -255,9 +256,9 @@ zsh_specs(struct bytes *out)
                              c->verb);
             else
                 bytes_printf(out, "    '%s '*)\n        options=(\n", c->noun);
-            for (int i = 0; i < OPTION_IDS; i++)
-                if ((set & UINT64_C(1) << i) != 0)
-                    zsh_option(out, option_info((enum option_id)i));
+            for (enum option_id i = 0; i < OPTION_IDS; i++)
+                if (command_option(c, i, SCOPE_CLI, NULL))
+                    zsh_option(out, option_info(i));
             bytes_put_text(out, "        )\n        ;;\n");
         }
     bytes_put_text(out, "    *)\n        options=(\n");
@@ -274,13 +275,12 @@ zsh_verbs(struct bytes *out)
     for (const struct ctl_noun *n = table_nouns(); n->noun != NULL; n++)
         zsh_describe(out, n->noun, n->help);
     bytes_put_text(out, "        )\n        ;;\n");
-    for (const struct ctl_command *c = table_commands(); c->noun != NULL; c++) {
-        if (is_first_of_noun(c))
-            bytes_printf(out, "    %s)\n        words_of=(\n", c->noun);
-        if (c->verb != NULL)
-            zsh_describe(out, c->verb, c->help);
-        if (c[1].noun == NULL || is_first_of_noun(c + 1))
-            bytes_put_text(out, "        )\n        ;;\n");
+    for (const struct ctl_noun *n = table_nouns(); n->noun != NULL; n++) {
+        bytes_printf(out, "    %s)\n        words_of=(\n", n->noun);
+        FOR_EACH_COMMAND (c)
+            if (c->verb != NULL && strcmp(c->noun, n->noun) == 0)
+                zsh_describe(out, c->verb, c->summary);
+        bytes_put_text(out, "        )\n        ;;\n");
     }
     bytes_put_text(out, "    esac\n");
 }
@@ -327,17 +327,6 @@ put_zsh(struct bytes *out)
 
 /* --- fish --- */
 
-/* Returns the set of options that take no value. */
-static uint64_t
-flags(void)
-{
-    uint64_t set = 0;
-    for (int i = 0; i < OPTION_IDS; i++)
-        if (option_info((enum option_id)i)->type == OPTION_TYPE_FLAG)
-            set |= UINT64_C(1) << i;
-    return set;
-}
-
 static void
 fish_commands(struct bytes *out)
 {
@@ -347,13 +336,13 @@ fish_commands(struct bytes *out)
         put_quoted(out, n->help);
         bytes_put_u8(out, '\n');
     }
-    for (const struct ctl_command *c = table_commands(); c->noun != NULL; c++) {
+    FOR_EACH_COMMAND (c) {
         if (c->verb == NULL)
             continue;
         bytes_printf(out,
                      "complete -c holdfastctl -n '__holdfastctl_at 1 %s' -a %s -d ",
                      c->noun, c->verb);
-        put_quoted(out, c->help);
+        put_quoted(out, c->summary);
         bytes_put_u8(out, '\n');
     }
 }
@@ -363,7 +352,7 @@ static void
 fish_files(struct bytes *out)
 {
     bytes_put_text(out, "complete -c holdfastctl -n '__holdfastctl_in");
-    for (const struct ctl_command *c = table_commands(); c->noun != NULL; c++)
+    FOR_EACH_COMMAND (c)
         if (takes_file(c))
             bytes_printf(out, " %s%s%s", c->noun, c->verb != NULL ? "/" : "",
                          c->verb != NULL ? c->verb : "");
@@ -373,20 +362,20 @@ fish_files(struct bytes *out)
 static void
 fish_option(struct bytes *out, enum option_id id)
 {
-    const struct option_info *info = option_info(id);
+    const struct parameter *info = option_info(id);
     bytes_put_text(out, "complete -c holdfastctl");
-    if (info->scope != OPTION_REACH_ALL) {
+    if ((info->transports & ON_MACHINE) == 0) {
         bytes_put_text(out, " -n '__holdfastctl_in");
-        for (const struct ctl_command *c = table_commands(); c->noun != NULL; c++)
-            if ((table_options(c) & UINT64_C(1) << id) != 0)
+        FOR_EACH_COMMAND (c)
+            if (command_option(c, id, SCOPE_CLI, NULL))
                 bytes_printf(out, " %s%s%s", c->noun, c->verb != NULL ? "/" : "",
                              c->verb != NULL ? c->verb : "");
         bytes_put_u8(out, '\'');
     }
     bytes_printf(out, " -l %s", info->name);
-    if (info->type == OPTION_TYPE_FILE)
+    if (info->type == TYPE_FILE)
         bytes_put_text(out, " -r -F");
-    else if (info->type != OPTION_TYPE_FLAG)
+    else if (info->type != TYPE_FLAG)
         bytes_put_text(out, " -x");
     if (is_choice(info)) {
         bytes_put_text(out, " -a '");
@@ -413,7 +402,7 @@ put_fish(struct bytes *out)
         "        if test $skip -eq 1\n"
         "            set skip 0\n"
         "        else if contains -- $word ");
-    put_options_of(out, flags());
+    put_flags(out, " ");
     bytes_put_text(
         out,
         "; or string match -q -- '--*=*' $word\n"
@@ -441,8 +430,9 @@ put_fish(struct bytes *out)
     fish_commands(out);
     fish_files(out);
     bytes_put_u8(out, '\n');
-    for (int i = 0; i < OPTION_IDS; i++)
-        fish_option(out, (enum option_id)i);
+    for (enum option_id i = 0; i < OPTION_IDS; i++)
+        if (option_info(i)->scope != SCOPE_SERVER)
+            fish_option(out, i);
 }
 
 enum ctl_exit

@@ -7,17 +7,6 @@
 
 #define COLUMN 36 /* The position at which descriptions start. */
 
-/* Appends a command's synopsis, such as "queue create NAME". */
-static void
-put_command(struct bytes *out, const struct ctl_command *c)
-{
-    bytes_put_text(out, c->noun);
-    if (c->verb != NULL)
-        bytes_printf(out, " %s", c->verb);
-    if (c->arguments[0] != '\0')
-        bytes_printf(out, " %s", c->arguments);
-}
-
 /* Pads the line that starts at offset begin up to COLUMN. Starts a new line if it is
  * already too long. */
 static void
@@ -33,89 +22,73 @@ put_padding(struct bytes *out, size_t begin)
 }
 
 static void
-put_row(struct bytes *out, const struct ctl_command *c)
+put_row(struct bytes *out, const struct command_def *c)
 {
     size_t begin = out->size;
     bytes_put_text(out, "  ");
-    put_command(out, c);
+    command_put_usage(c, SCOPE_CLI, out);
     put_padding(out, begin);
-    bytes_printf(out, "%s\n", c->help);
+    bytes_printf(out, "%s\n", c->summary);
 }
 
 static void
-put_option(struct bytes *out, const struct option_info *info, const char *help)
+put_options(struct bytes *out, const struct command_def *c)
 {
-    size_t begin = out->size;
-    bytes_printf(out, "  --%s", info->name);
-    if (info->value != NULL)
-        bytes_printf(out, " %s", info->value);
-    put_padding(out, begin);
-    bytes_printf(out, "%s\n", help != NULL ? help : info->help);
-}
-
-static void
-put_options(struct bytes *out, const struct ctl_command *c)
-{
-    const char *topic_help =
-        (c->options & OPT(KIND)) != 0 ? "subject of the message (topics only)" : NULL;
-    uint64_t set = table_options(c);
-    for (int i = 0; i < OPTION_IDS; i++)
-        if ((set & UINT64_C(1) << i) != 0)
-            put_option(out, option_info((enum option_id)i),
-                       i == OPTION_COUNT    ? c->count_help
-                       : i == OPTION_FILTER ? c->filter_help
-                       : i == OPTION_TO     ? c->to_help
-                       : i == OPTION_TOPIC  ? topic_help
-                                            : NULL);
+    struct parameter p;
+    for (enum option_id id = 0; id < OPTION_IDS; id++) {
+        size_t begin = out->size;
+        if (!command_option(c, id, SCOPE_CLI, &p))
+            continue;
+        bytes_printf(out, "  --%s", p.name);
+        if (p.value != NULL)
+            bytes_printf(out, " %s", p.value);
+        put_padding(out, begin);
+        bytes_printf(out, "%s\n", p.help);
+    }
 }
 
 static const char *
-transport_help(const struct ctl_command *c)
+transport_help(const struct command_def *c)
 {
     static const char *const transports[8] = {
         [ON_MACHINE] = "Runs on this machine.",
         [ON_SOCKET] = "Uses the control socket of a node (--socket) or its admin "
                       "port\n(--url https://HOST:PORT or --context).",
-        [ON_MACHINE | ON_SOCKET] =
-            "Runs on this machine and uses its node's control socket (--socket).",
         [ON_WSS] =
             "Connects to a queue as a client (--url wss://HOST:PORT/ or --context).",
         [ON_SOCKET | ON_WSS] =
             "Uses the control socket of a node (--socket), its admin port\n(--url "
             "https://... or --context) or a queue (--url wss://... or --context).",
     };
-    return transports[c->transports & 7] != NULL ? transports[c->transports & 7] : "";
+    return transports[command_transports(c)];
 }
 
 static const char *
-permission_help(const struct ctl_command *c)
+permission_help(const struct command_def *c)
 {
-    switch (c->permission) {
-    case PERMISSION_ANY:
+    switch (command_transports(c)) {
+    case ON_MACHINE:
         return "Requires only access to the files.";
-    case PERMISSION_NODE:
+    case ON_SOCKET:
         return "Requires root, membership of the socket's group, or an access key.";
-    case PERMISSION_BY_NAME:
-        return "Requires root, membership of the socket's group, or the permissions "
-               "listed\nin holdfast-topics(7).";
-    case PERMISSION_LOGIN:
+    case ON_WSS:
         return "Requires a login of the queue.";
-    case PERMISSION_ADMIN:
-        return (c->transports & ON_SOCKET) != 0
+    default:
+        return (c->handlers & HAS_WSS) != 0
                    ? "Requires root, membership of the socket's group, an access key, "
                      "or the\nqueue's admin login."
-                   : "Requires the queue's admin login.";
+                   : "Requires root, membership of the socket's group, or the "
+                     "permissions listed\nin holdfast-topics(7).";
     }
-    return "";
 }
 
 static void
-put_one(struct bytes *out, const struct ctl_command *c)
+put_one(struct bytes *out, const struct command_def *c)
 {
     bytes_put_text(out, "usage: holdfastctl ");
-    put_command(out, c);
-    bytes_printf(out, " [OPTION...]\n\n  %s\n\n%s\n%s\n\n", c->help, transport_help(c),
-                 permission_help(c));
+    command_put_usage(c, SCOPE_CLI, out);
+    bytes_printf(out, " [OPTION...]\n\n  %s\n\n%s\n%s\n\n", c->summary,
+                 transport_help(c), permission_help(c));
     put_options(out, c);
 }
 
@@ -123,7 +96,7 @@ static void
 put_noun(struct bytes *out, const struct ctl_noun *n)
 {
     bytes_printf(out, "%s: %s\n\n", n->noun, n->help);
-    for (const struct ctl_command *c = table_commands(); c->noun != NULL; c++)
+    FOR_EACH_COMMAND (c)
         if (strcmp(c->noun, n->noun) == 0)
             put_row(out, c);
     bytes_printf(out, "\nRun 'holdfastctl help %s VERB' to list a command's options.\n",
@@ -136,7 +109,7 @@ put_all(struct bytes *out)
     bytes_put_text(out, "usage: holdfastctl NOUN VERB [ARGUMENT...] [OPTION...]\n");
     for (const struct ctl_noun *n = table_nouns(); n->noun != NULL; n++) {
         bytes_printf(out, "\n%s: %s\n", n->noun, n->help);
-        for (const struct ctl_command *c = table_commands(); c->noun != NULL; c++)
+        FOR_EACH_COMMAND (c)
             if (strcmp(c->noun, n->noun) == 0)
                 put_row(out, c);
     }
@@ -146,23 +119,27 @@ put_all(struct bytes *out)
 
 /* Writes a command's description as JSON. */
 static void
-put_row_json(struct json_writer *w, const struct ctl_command *c)
+put_row_json(struct json_writer *w, const struct command_def *c)
 {
-    uint64_t set = table_options(c);
+    struct bytes arguments = {0};
+    command_put_arguments(c, &arguments);
     json_object_begin(w, NULL);
     json_put_string(w, "noun", c->noun);
     if (c->verb != NULL)
         json_put_string(w, "verb", c->verb);
-    json_put_string(w, "arguments", c->arguments);
-    json_put_string(w, "help", c->help);
-    json_put_bool(w, "machine", (c->transports & ON_MACHINE) != 0);
-    json_put_bool(w, "socket", (c->transports & ON_SOCKET) != 0);
-    json_put_bool(w, "wss", (c->transports & ON_WSS) != 0);
+    json_put_text(w, "arguments",
+                  arguments.size > 0 ? slice_of(arguments.data + 1, arguments.size - 1)
+                                     : slice_from_text(""));
+    bytes_fini(&arguments);
+    json_put_string(w, "help", c->summary);
+    json_put_bool(w, "machine", (command_transports(c) & ON_MACHINE) != 0);
+    json_put_bool(w, "socket", (command_transports(c) & ON_SOCKET) != 0);
+    json_put_bool(w, "wss", (command_transports(c) & ON_WSS) != 0);
     json_put_bool(w, "stream", c->is_stream);
     json_array_begin(w, "options");
-    for (int i = 0; i < OPTION_IDS; i++)
-        if ((set & UINT64_C(1) << i) != 0)
-            json_put_string(w, NULL, option_info((enum option_id)i)->name);
+    for (enum option_id i = 0; i < OPTION_IDS; i++)
+        if (command_option(c, i, SCOPE_CLI, NULL))
+            json_put_string(w, NULL, option_info(i)->name);
     json_array_end(w);
     json_object_end(w);
 }
@@ -172,7 +149,7 @@ put_row_json(struct json_writer *w, const struct ctl_command *c)
 static void
 put_json(struct bytes *out,
          struct slice text,
-         const struct ctl_command *one,
+         const struct command_def *one,
          const struct ctl_noun *n)
 {
     struct json_writer w;
@@ -180,20 +157,11 @@ put_json(struct bytes *out,
     json_object_begin(&w, NULL);
     json_put_text(&w, "help", text);
     json_array_begin(&w, "commands");
-    for (const struct ctl_command *c = table_commands(); c->noun != NULL; c++)
+    FOR_EACH_COMMAND (c)
         if (one != NULL ? c == one : n == NULL || strcmp(c->noun, n->noun) == 0)
             put_row_json(&w, c);
     json_array_end(&w);
     json_object_end(&w);
-}
-
-static const struct ctl_noun *
-find_noun(const char *name)
-{
-    for (const struct ctl_noun *n = table_nouns(); n->noun != NULL; n++)
-        if (strcmp(n->noun, name) == 0)
-            return n;
-    return NULL;
 }
 
 enum ctl_exit
@@ -202,10 +170,10 @@ ctl_help(const struct options *o, int argc, char **argv)
     struct bytes text = {0};
     struct bytes json = {0};
     int used = 0;
-    const struct ctl_command *c = table_find(argc, argv, &used);
-    const struct ctl_noun *n = argc > 0 ? find_noun(argv[0]) : NULL;
-    bool is_alone = n != NULL && c != NULL && c->verb == NULL && c[1].noun != NULL &&
-                    strcmp(c[1].noun, n->noun) == 0;
+    const struct command_def *c = table_find(argc, argv, &used);
+    const struct ctl_noun *n = argc > 0 ? table_find_noun(argv[0]) : NULL;
+    bool is_alone = n != NULL && c != NULL && c->verb == NULL &&
+                    table_next(c) != NULL && strcmp(table_next(c)->noun, n->noun) == 0;
     if (argc > 0 && (n == NULL || (c == NULL && argc > 1)))
         return ctl_fail(o, CTL_USAGE,
                         "there is no command '%s%s%s': see holdfastctl help", argv[0],

@@ -17,39 +17,35 @@
 
 #define QUESTION_BYTES 256
 #define VERSION_BYTES  128
-#define CLIENT_OPTIONS                                                                 \
-    (OPT(URL) | OPT(CONTEXT) | OPT(LOGIN_FILE) | OPT(KEY_FILE) | OPT(CA) | OPT(HOST))
 
-/* Rejects options that the command does not accept. */
-static enum ctl_exit
-check_options(const struct options *o, const struct ctl_command *c)
+/* Returns true if an option specifies a remote node or queue. */
+static bool
+has_remote_option(const struct options *o)
 {
-    uint64_t known = table_options(c);
-    /* choose_transport() gives a more helpful error for this option. */
-    if (c->transports == ON_WSS)
-        known |= OPT(KEY_FILE);
-    for (int i = 0; i < OPTION_IDS; i++)
-        if ((o->given & ~known & UINT64_C(1) << i) != 0)
-            return ctl_fail(o, CTL_USAGE, "%s%s%s does not take --%s", c->noun,
-                            c->verb != NULL ? " " : "", c->verb != NULL ? c->verb : "",
-                            option_info((enum option_id)i)->name);
-    return CTL_DONE;
+    return o->url != NULL || o->context != NULL || o->login_file != NULL ||
+           o->key_file != NULL || o->ca != NULL || o->host != NULL;
 }
 
 static enum ctl_exit
-check_arguments(const struct options *o, const struct ctl_command *c, int argc)
+check_arguments(const struct options *o,
+                const struct command_def *c,
+                int argc,
+                char **argv)
 {
-    if (argc >= c->min_args && (c->max_args < 0 || argc <= c->max_args))
-        return CTL_DONE;
-    return ctl_fail(o, CTL_USAGE, "usage: holdfastctl %s%s%s%s%s", c->noun,
-                    c->verb != NULL ? " " : "", c->verb != NULL ? c->verb : "",
-                    c->arguments[0] != '\0' ? " " : "", c->arguments);
+    char error[OPTIONS_ERROR_BYTES];
+    struct options checked = *o;
+    /* choose_transport() gives a more helpful error for this option. */
+    if (command_transports(c) == ON_WSS)
+        checked.given[OPTION_KEY_FILE] = false;
+    return command_check(c, SCOPE_CLI, &checked, (size_t)argc, argv, error)
+               ? CTL_DONE
+               : ctl_fail(o, CTL_USAGE, "%s", error);
 }
 
 /* Validates --filter first, so that the error message is the same for every
  * transport. */
 static enum ctl_exit
-check_filter(const struct options *o, const struct ctl_command *c)
+check_filter(const struct options *o, const struct command_def *c)
 {
     struct bytes members = {0};
     enum ctl_exit code = filter_put(o, strcmp(c->noun, "dlq") == 0, &members);
@@ -61,16 +57,17 @@ check_filter(const struct options *o, const struct ctl_command *c)
  * other transport, if the options, environment or current context name a queue, or if
  * this user cannot access the local control socket. */
 static bool
-is_client(const struct options *o, const struct ctl_command *c, bool has_target)
+is_client(const struct options *o, const struct command_def *c, bool has_target)
 {
-    if ((c->transports & ON_WSS) == 0 || (c->transports & ON_SOCKET) == 0)
-        return (c->transports & ON_WSS) != 0;
-    if ((o->given & CLIENT_OPTIONS) != 0)
+    if ((command_transports(c) & ON_WSS) == 0 ||
+        (command_transports(c) & ON_SOCKET) == 0)
+        return (command_transports(c) & ON_WSS) != 0;
+    if (has_remote_option(o))
         return true;
-    if ((o->given & OPT(QUEUE)) != 0) /* A WebSocket login is bound to one queue. */
+    if (o->queue != NULL) /* A WebSocket login is bound to one queue. */
         return false;
-    if (c->permission ==
-        PERMISSION_BY_NAME) /* The command is not specific to the target's queue. */
+    /* Without a WSS() handler, the command is not specific to the target's queue. */
+    if ((c->handlers & HAS_WSS) == 0)
         return has_target && !control_socket_exists(o);
     return has_target || !control_socket_exists(o);
 }
@@ -80,28 +77,28 @@ is_client(const struct options *o, const struct ctl_command *c, bool has_target)
  * socket. */
 static enum ctl_exit
 choose_transport(const struct options *o,
-                 const struct ctl_command *c,
+                 const struct command_def *c,
                  struct target *target,
                  struct https_target *https)
 {
-    bool is_named = (o->given & CLIENT_OPTIONS) != 0;
+    bool is_named = has_remote_option(o);
     if (o->socket != NULL && is_named)
         return ctl_fail(o, CTL_USAGE,
                         "--socket cannot be combined with --url or other options for "
                         "remote access");
-    if (o->socket != NULL || c->transports == ON_MACHINE)
+    if (o->socket != NULL || command_transports(c) == ON_MACHINE)
         return CTL_DONE;
     enum ctl_exit code = target_find(o, target);
     if (code != CTL_DONE)
         return code;
     bool is_https = target->url != NULL && dial_is_https(target->url);
-    if (is_https && (c->transports & ON_SOCKET) == 0)
+    if (is_https && (command_transports(c) & ON_SOCKET) == 0)
         return ctl_fail(
             o, CTL_USAGE,
             "%s connects to a queue, but an https URL refers to an admin port: use "
             "--url wss://HOST:PORT/QUEUE (websocket-listen) and --login-file",
             c->noun);
-    if (!is_https && is_named && (c->transports & ON_WSS) == 0)
+    if (!is_https && is_named && (command_transports(c) & ON_WSS) == 0)
         return ctl_fail(o, CTL_USAGE,
                         "this command connects to a node, not a queue: use --url "
                         "https://HOST:PORT (admin-listen) and --key-file, or --socket");
@@ -115,15 +112,16 @@ choose_transport(const struct options *o,
 }
 
 static enum ctl_exit
-confirm_command(const struct options *o, const struct ctl_command *c, const char *first)
+confirm_command(const struct options *o, const struct command_def *c, const char *first)
 {
+    const struct ctl_handlers *h = table_handlers(c);
     char question[QUESTION_BYTES];
     const char *at = c->question != NULL ? strstr(c->question, "%s") : NULL;
     if (c->question == NULL || o->is_dry_run || o->is_sure)
         return CTL_DONE;
-    if (c->question_cb != NULL && isatty(STDIN_FILENO) != 0) {
+    if (h->question_cb != NULL && isatty(STDIN_FILENO) != 0) {
         struct bytes prompt = {0};
-        enum ctl_exit code = c->question_cb(o, o->state->is_client, &prompt);
+        enum ctl_exit code = h->question_cb(o, o->state->is_client, &prompt);
         (void)snprintf(question, sizeof question, "%.*s", (int)prompt.size,
                        (const char *)prompt.data);
         bytes_fini(&prompt);
@@ -142,15 +140,16 @@ confirm_command(const struct options *o, const struct ctl_command *c, const char
 
 static enum ctl_exit
 call(const struct options *o,
-     const struct ctl_command *c,
+     const struct command_def *c,
      int argc,
      char **argv,
      int used)
 {
-    bool needs_task = (o->given & (OPT(RATE) | OPT(NO_WAIT))) != 0 &&
-                      (c->transports & ON_SOCKET) != 0;
-    if (o->state->is_client && c->wss_cb != NULL && !needs_task) {
-        enum ctl_exit code = c->wss_cb(o, argc - used, argv + used);
+    const struct ctl_handlers *h = table_handlers(c);
+    bool needs_task = (o->given[OPTION_RATE] || o->has_no_wait) &&
+                      (command_transports(c) & ON_SOCKET) != 0;
+    if (o->state->is_client && h->wss_cb != NULL && !needs_task) {
+        enum ctl_exit code = h->wss_cb(o, argc - used, argv + used);
         /* If request_cb is set, admin_send_request() found that the operation needs a
          * task. */
         if (o->state->request_cb == NULL)
@@ -158,23 +157,21 @@ call(const struct options *o,
     }
     if (o->state->is_client)
         o->state->request_cb = admin_request_remote;
-    if (c->run_cb != NULL)
-        return c->run_cb(o, argc - used, argv + used);
+    if (h->run_cb != NULL)
+        return h->run_cb(o, argc - used, argv + used);
     return ctl_control(o, argc, (const char *const *)argv);
 }
 
 static enum ctl_exit
 run_command(const struct options *o,
-            const struct ctl_command *c,
+            const struct command_def *c,
             int argc,
             char **argv,
             int used)
 {
     struct target target = {.url = NULL};
     struct https_target https = {.urls = NULL};
-    enum ctl_exit code = check_options(o, c);
-    if (code == CTL_DONE)
-        code = check_arguments(o, c, argc - used);
+    enum ctl_exit code = check_arguments(o, c, argc - used, argv + used);
     if (code == CTL_DONE)
         code = check_filter(o, c);
     if (code == CTL_DONE)
@@ -198,9 +195,8 @@ put_suggestion(const char *noun, const char *typed, char *out, size_t size)
     nearest_begin(&n, slice_from_text(typed));
     for (const struct ctl_noun *i = table_nouns(); noun == NULL && i->noun != NULL; i++)
         nearest_consider(&n, slice_from_text(i->noun));
-    for (const struct ctl_command *c = table_commands();
-         noun != NULL && c->noun != NULL; c++)
-        if (c->verb != NULL && strcmp(c->noun, noun) == 0)
+    FOR_EACH_COMMAND (c)
+        if (noun != NULL && c->verb != NULL && strcmp(c->noun, noun) == 0)
             nearest_consider(&n, slice_from_text(c->verb));
     if (n.best[0] != '\0')
         (void)snprintf(out, size, " ('%s%s%s'?)", noun != NULL ? noun : "",
@@ -214,7 +210,7 @@ fail_unknown_command(const struct options *o, int argc, char **argv)
     char suggestion[80] = "";
     if (argc == 0)
         return ctl_fail(o, CTL_USAGE, "a command is required: see holdfastctl help");
-    if (!table_has_noun(argv[0])) {
+    if (table_find_noun(argv[0]) == NULL) {
         put_suggestion(NULL, argv[0], suggestion, sizeof suggestion);
         return ctl_fail(o, CTL_USAGE,
                         "there is no command '%s%s%s'%s: see holdfastctl help", argv[0],
@@ -247,11 +243,11 @@ ctl_run(int argc, char **argv)
     struct options o;
     int count = 0;
     int used = 0;
-    const struct ctl_command *c = NULL;
+    const struct command_def *c = NULL;
     (void)signal(SIGPIPE, SIG_IGN);
     enum ctl_exit code = options_parse(argc, argv, &state, &o, &count);
     if (code == CTL_DONE) {
-        c = table_find(count, argv, &used);
+        c = state.command = table_find(count, argv, &used);
         /* "pub help" is a valid command that publishes the text "help". */
         bool is_noun_help = c == NULL && count == 2 && strcmp(argv[1], "help") == 0;
         if (o.is_version)

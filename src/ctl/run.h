@@ -8,9 +8,6 @@
  * argv. */
 int ctl_run(int argc, char **argv);
 
-/* Prints help for all commands, or for the noun and optional verb in argv. Returns
- * CTL_USAGE if they are unknown. */
-enum ctl_exit ctl_help(const struct options *o, int argc, char **argv);
 /* Prints the completion script for the shell named in argv, or returns CTL_USAGE. The
  * help does not list this command. */
 enum ctl_exit ctl_completion(const struct options *o, int argc, char **argv);

@@ -23,7 +23,7 @@
 struct archive_scan;
 struct archive_thread;
 struct backup;
-struct command_group;
+struct command_handlers;
 struct control;
 struct http_dispatcher;
 struct queue_cache_row;
@@ -54,8 +54,8 @@ struct node {
     struct net *net;
     struct auth *auth;
     struct control *control;
-    const struct command_group *command_groups; /* The admin commands of this node. */
-    struct http_dispatcher *http_dispatcher;    /* Serves the admin port. */
+    const struct command_handlers *command_handlers;
+    struct http_dispatcher *http_dispatcher; /* Serves the admin port. */
     struct archive_scan *archive_tasks;
     struct backup *backup; /* The backup in progress, or NULL. */
     uint32_t

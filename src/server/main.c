@@ -16,6 +16,7 @@
  * Operators use only the first two forms directly. holdfastctl runs the others for its
  * data, cluster, backup and restore commands. */
 #include "admin/args.h"
+#include "admin/openapi.h"
 #include "backup/verify.h"
 #include "base/assert_hook.h"
 #include "base/log.h"
@@ -50,6 +51,7 @@ static const char USAGE[] =
     "       holdfastd --backup-check FILE [--name NAME] [--json]\n"
     "       holdfastd --backup-extract FILE TO [--queue NAME] [--no-secrets]\n"
     "       holdfastd --restore FILE --config FILE [--queue NAME] [--json]\n"
+    "       holdfastd --openapi\n"
     "       holdfastd --version\n";
 
 struct arguments {
@@ -176,8 +178,8 @@ open_log(const struct config *c)
     return fd;
 }
 
-/* If an assertion fails while a committed entry is applied, every restart would fail in the
- * same way. This hook logs which entry it is and how to skip it, and exits. */
+/* If an assertion fails while a committed entry is applied, every restart would fail in
+ * the same way. This hook logs which entry it is and how to skip it, and exits. */
 static void
 assertion_failed_cb(void *ctx, const char *assertion)
 {
@@ -258,6 +260,17 @@ report_config_error(const struct arguments *a, const char *error)
                   log_quote(error));
 }
 
+static int
+print_openapi(void)
+{
+    struct bytes text = {0};
+    openapi_write(&text);
+    size_t written = fwrite(text.data, 1, text.size, stdout);
+    bool is_complete = written == text.size && fflush(stdout) == 0;
+    bytes_fini(&text);
+    return is_complete ? 0 : 1;
+}
+
 int
 main(int argc, char **argv)
 {
@@ -268,6 +281,8 @@ main(int argc, char **argv)
         (void)printf("holdfastd %s\n", version_text());
         return 0;
     }
+    if (argc == 2 && strcmp(argv[1], "--openapi") == 0)
+        return print_openapi();
     if (!parse_arguments(argc, argv, &arguments)) {
         (void)fputs(USAGE, stderr);
         return 2;

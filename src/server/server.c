@@ -373,7 +373,7 @@ node_open(struct config *config, struct log_failure *failure, struct node **ret_
         st = open_cluster(n);
     if (st == ST_OK)
         st = open_net(n);
-    n->command_groups = COMMAND_GROUPS;
+    n->command_handlers = &COMMAND_HANDLERS;
     if (st == ST_OK)
         st = control_open(n, &n->control);
     if (st == ST_OK)

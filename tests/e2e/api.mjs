@@ -1,12 +1,11 @@
 // A test client for the admin port. It validates every reply, and every successful request, against openapi.json.
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
 import https from "node:https";
-import { join } from "node:path";
 import Ajv from "ajv/dist/2020.js";
-import { REPLY_MS, root, until } from "./lib.mjs";
+import { program, REPLY_MS, until } from "./lib.mjs";
 
-export const description = JSON.parse(readFileSync(join(root, "src/admin/openapi.json"), "utf8"));
+export const description = JSON.parse(execFileSync(program("server", "holdfastd"), ["--openapi"]));
 
 // The published schema allows additional fields. The tests use a strict copy, so that an undocumented field fails.
 const closed = JSON.parse(JSON.stringify(description), (_, value) => (value?.properties ? { additionalProperties: false, ...value } : value));

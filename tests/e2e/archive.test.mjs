@@ -98,7 +98,7 @@ test("P8 messages are found by time and key without reading the entire archive",
     next = page.next_ms && ["--from", new Date(page.next_ms).toISOString(), "--after", String(page.next_after)];
   }
   assert.deepEqual(paged, ids);
-  await t.refused(2, /takes a sequence number/, "archive find news --after x");
+  await t.refused(2, /--after takes an integer from 1 to/, "archive find news --after x");
   await t.refused(4, /no topic 'demo'/, "archive find demo");
   await t.refused(2, /invalid time/, "archive find news --from yesterday");
   await t.refused(2, /later than --from/, "archive verify --from now --to 2020-01-01");

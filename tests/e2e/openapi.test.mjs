@@ -1,10 +1,11 @@
 // Checks openapi.json against the server by sending every command once. api.mjs validates the requests and replies.
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { readdirSync } from "node:fs";
 import { after, before, test } from "node:test";
 import { Validator } from "@seriousme/openapi-schema-validator";
 import { Api, description } from "./api.mjs";
-import { Cluster, until } from "./lib.mjs";
+import { Cluster, program, until } from "./lib.mjs";
 
 let cluster;
 let api;
@@ -95,6 +96,14 @@ test("keys, events and the cluster", async () => {
   await api.ok("cluster/add", { id: 4, address: "127.0.0.1:1", "stand-by": true });
   await until(async () => (await api.ok("cluster/remove", { id: 4 })).done);
   await api.ok("cluster/step-down", { to: api.nodeId });
+});
+
+test("an argument or setting that looks like an option is never parsed as one", async () => {
+  assert.equal(await api.status("queue/create", { name: "odd", settings: { "--tier": "dev" } }), 400);
+  assert.equal(await api.status("dlq/redrive", { queue: "demo", id: "--all" }), 400);
+  const ctl = (verb, ...options) => execFileSync(program("ctl", "holdfastctl"), ["queue", verb, ...options, "--json", "--socket", cluster.info.nodes[0].socket, "--", "--all"]);
+  for (const verb of ["create", "show"]) assert.equal(JSON.parse(ctl(verb)).queue, "--all");
+  ctl("delete", "--yes");
 });
 
 test("every described path has succeeded at least once", () => {

@@ -52,7 +52,7 @@ test("an invalid command fails with an explanation and changes nothing", async (
     [2, /archive-days does not apply to a queue/, "queue set demo archive-days=5"],
     [2, /dead-letter-queue does not apply to a subscription/, "queue set cms dead-letter-queue=demo"],
     [7, /is a topic/, "queue set demo dead-letter-queue=news"],
-    [2, /specify it with --topic/, "subscription create s"],
+    [2, /requires --topic NAME/, "subscription create s"],
     [4, /no topic 'demo': that name belongs to a queue/, "subscription create s --topic demo"],
     [2, /1 to 116 characters/, `subscription create ${"s".repeat(117)} --topic news`],
     [2, /each kind must have 1 to 64/, "subscription set cms lease-secs=7 --kinds a,,b"],

@@ -26,21 +26,20 @@ done_cb(void *ctx, struct command *command)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static struct node node = {.command_groups = COMMAND_GROUPS};
-    struct command_args args;
+    static struct node node = {.command_handlers = &COMMAND_HANDLERS};
     if (!utf8_is_valid(slice_of(data, size)))
         return 0;
     struct command *command = command_new(&node, done_cb, NULL);
     if (!json_request_read(command, slice_of(data, size)))
         return 0;
-    require(command_routing(command) == COMMAND_BY_PERMISSION);
+    require(command_definition(command)->allows_websocket);
     for (size_t i = 0; i < command->argc; i++) {
         uint64_t ms = 0;
         require(utf8_is_valid(slice_from_text(command->argv[i])));
         require(calendar_parse(command->argv[i], NOW_MS, &ms) != ST_OK ||
                 ms < UINT64_C(1) << 48);
     }
-    if (command_read_args(command, ~(unsigned)COMMAND_NO_POSITIONAL, &args))
+    if (command_parse(command, command_definition(command)))
         command_done(command);
     return 0;
 }

@@ -1,45 +1,42 @@
-"""The commands and options of holdfastctl, read from its two tables in src/ctl."""
+"""Reads the commands and options of holdfastctl from src/command/commands.def."""
 import re
 
 from common import read
 
-TABLE, OPTIONS = "src/ctl/table.c", "src/ctl/cli/options.h"
+DEFINITIONS = "src/command/commands.def"
 
 
-class Command:
-    def __init__(self, row, ways):
-        def text(field):
-            m = re.search(rf'\.{field} = "([^"]*)"', row)
-            return m[1] if m else None
-        self.noun, self.verb, self.arguments, self.help = text("noun"), text("verb"), text("arguments"), text("help")
-        self.own = set(re.findall(r"OPT\((\w+)\)", row))
-        if "MESSAGE_OPTIONS" in row:
-            self.own |= set(re.findall(r"OPT\((\w+)\)", re.search(r"#define MESSAGE_OPTIONS ((?:.*\\\n)*.*)", read(OPTIONS))[1]))
-        self.ways = set(re.findall(r"ON_\w+", row))
-        self.options = self.own.union(*(ways.get(w, set()) for w in self.ways))
-        self.name = f"{self.noun} {self.verb}" if self.verb else self.noun
+def entries(macro):
+    """Returns the argument text of each use of a macro. A use continues on indented lines."""
+    return re.findall(rf"^{macro}\((.*(?:\n .*)*)", read(DEFINITIONS), re.M)
 
 
 def options():
-    """Returns {option id: (name, kind of value or None)}."""
-    found = re.findall(r'^    X\((\w+), (\w+), \w+, "([a-z-]+)"', read(OPTIONS), re.M)
-    return {key: (name, None if kind == "FLAG" else kind) for key, kind, name in found}
+    """Returns {ID: (name, type)} for the options of holdfastctl. The type of a flag is None."""
+    rows = [re.match(r'(\w+), (\w+), \w+, "([a-z-]+)"', entry).groups() for entry in entries("OPTION") if "SCOPE_SERVER" not in entry]
+    return {key: (name, None if kind == "FLAG" else kind) for key, kind, name in rows}
+
+
+class Command:
+    """One definition. `own` has the IDs of the holdfastctl options that it lists."""
+
+    def __init__(self, entry):
+        self.noun, self.verb = re.match(r'"([a-z]+)", (?:"([a-z-]+)"|NULL)', entry).groups()
+        self.name = f"{self.noun} {self.verb}" if self.verb else self.noun
+        self.is_api_only, self.is_argv_only = ".is_api_only" in entry, ".is_argv_only" in entry
+        entry = entry.replace("MESSAGE_OPTIONS", re.search(r"#define MESSAGE_OPTIONS ((?:.*\\\n)*.*)", read(DEFINITIONS))[1])
+        self.own = set(re.findall(r"\bOPT\((\w+)", entry)) & set(options())
+
+
+def all_commands():
+    """Returns every command, including those that only the API offers."""
+    return [Command(entry) for entry in entries("COMMAND")]
 
 
 def commands():
-    """Returns all commands, each with the names of its options."""
-    text = read(TABLE)
-    ways = {"ON_SOCKET": "SOCKET_OPTIONS", "ON_WSS": "WSS_OPTIONS"}
-    ways = {way: set(re.findall(r"OPT\((\w+)\)", re.search(rf"#define {name}((?:.*\\\n)*.*)", text)[1])) for way, name in ways.items()}
-    rows = text.partition("COMMANDS[] = {\n")[2].partition("\n};")[0]
-    table, found = options(), []
-    everywhere = set(re.findall(r"^    X\((\w+),.* ALL, ", read(OPTIONS), re.M))
-    for row in re.split(r"^    (?=\{\.noun = \")", rows, flags=re.M)[1:]:
-        command = Command(row.partition("{.noun = NULL}")[0], ways)
-        command.options = {table[key][0] for key in command.options | everywhere}
-        found.append(command)
-    return found
+    """Returns the commands that holdfastctl offers."""
+    return [command for command in all_commands() if not command.is_api_only]
 
 
 def nouns():
-    return re.findall(r'^    \{"([a-z]+)", "', read(TABLE).partition("COMMANDS[] = {")[0], re.M)
+    return [entry.split('"')[1] for entry in entries("NOUN")]

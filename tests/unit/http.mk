@@ -12,4 +12,4 @@ tests_unit_test_http_SOURCES = \
 	tests/unit/protocol/http/test_refusals.c \
 	tests/unit/protocol/http/test_server.c \
 	tests/unit/protocol/http/test_xml.c
-tests_unit_test_http_LDADD = src/admin/libadmin.a $(HTTP_LIBS) $(UNIT_LIBS)
+tests_unit_test_http_LDADD = src/admin/libadmin.a src/command/libcommand.a $(HTTP_LIBS) $(UNIT_LIBS)

@@ -143,8 +143,8 @@ status_cb(void *ctx, struct command *command, const struct archive_listing *list
     command_done(command);
 }
 
-static void
-run_status(struct command *command)
+void
+handle_archive_status(struct command *command)
 {
     archive_scan_begin(command, &(struct archive_scope){.topic = 0},
                        &(struct archive_scan_callbacks){.reply_cb = status_cb});
@@ -181,14 +181,11 @@ drop(struct command *command,
     command_reply(command);
 }
 
-static void
-run_drop(struct command *command)
+void
+handle_archive_drop(struct command *command)
 {
-    struct command_args args;
     struct segment_name name;
-    if (!command_read_args(command, COMMAND_DRY, &args))
-        return;
-    if (args.positional == NULL || !segment_name_parse(args.positional, &name)) {
+    if (!segment_name_parse(command->args[0], &name)) {
         command_fail(command, EXIT_USAGE,
                      "a segment file name is required, as shown by 'archive status'");
         return;
@@ -200,24 +197,16 @@ run_drop(struct command *command)
                                           : topic_segment_at(q->topic, name.position);
     if (s == NULL || s->start.position != name.position)
         command_fail(command, EXIT_NOT_FOUND, "no topic has a segment %s",
-                     args.positional);
+                     command->args[0]);
     else
-        drop(command, q, s, args.is_dry);
+        drop(command, q, s, command->options.is_dry_run);
 }
-
-const struct command_info COMMANDS_ARCHIVE[] = {
-    {"archive", "status", COMMAND_HERE, 0, 0, run_status, "archive status"},
-    {"archive", "drop", COMMAND_AT_LEADER, 1, 2, run_drop,
-     "archive drop FILE [--dry-run]"},
-    {.noun = NULL},
-};
 
 /* --- Commands that read segment files --- */
 
-#define SHA256_BYTES   32
-#define FAULTS_NAMED   4
-#define FIND_COUNT     100
-#define FIND_COUNT_MAX 5000
+#define SHA256_BYTES 32
+#define FAULTS_NAMED 4
+#define FIND_COUNT   100
 
 /* A reply under construction. It is separate from the command because a stopping node
  * frees the command while a worker thread may still be writing the reply. */
@@ -376,31 +365,28 @@ free_verify_cb(void *ctx)
 /* Reads the topic and time range from the arguments. On failure, sends an error reply,
  * frees the command and returns false. */
 static bool
-read_scope(struct command *command,
-           const struct command_args *args,
-           struct archive_scope *ret_scope)
+read_scope(struct command *command, struct archive_scope *ret_scope)
 {
+    const struct options *o = &command->options;
     const struct queue *q = NULL;
-    if (args->positional != NULL &&
-        (q = command_find(command, KIND_TOPIC, args->positional)) == NULL)
+    if (command->args[0] != NULL &&
+        (q = command_find(command, KIND_TOPIC, command->args[0])) == NULL)
         return false;
     ret_scope->topic = q == NULL ? 0 : q->number;
-    if (!command_read_time(command, args->from, &ret_scope->from_ms) ||
-        !command_read_time(command, args->to, &ret_scope->before_ms))
+    if (!command_read_time(command, o->from, &ret_scope->from_ms) ||
+        !command_read_time(command, o->to, &ret_scope->before_ms))
         return false;
-    if (args->to == NULL || ret_scope->from_ms < ret_scope->before_ms)
+    if (o->to == NULL || ret_scope->from_ms < ret_scope->before_ms)
         return true;
     command_fail(command, EXIT_USAGE, "--to must be later than --from");
     return false;
 }
 
-static void
-run_verify(struct command *command)
+void
+handle_archive_verify(struct command *command)
 {
-    struct command_args args;
     struct archive_scope scope;
-    if (!command_read_args(command, COMMAND_FROM | COMMAND_TO, &args) ||
-        !read_scope(command, &args, &scope))
+    if (!read_scope(command, &scope))
         return;
     struct verification *v = mem_calloc(1, sizeof *v);
     v->node = command->node;
@@ -534,47 +520,22 @@ free_find_cb(void *ctx)
     mem_free(s);
 }
 
-static void
-run_find(struct command *command)
+void
+handle_archive_find(struct command *command)
 {
-    struct command_args args;
+    const struct options *o = &command->options;
     struct archive_scope scope;
-    uint64_t after = 0;
-    if (!command_read_args(command,
-                           COMMAND_FROM | COMMAND_TO | COMMAND_KEY | COMMAND_AFTER |
-                               COMMAND_COUNT,
-                           &args) ||
-        !read_scope(command, &args, &scope))
+    if (!read_scope(command, &scope))
         return;
-    if (args.positional == NULL || args.count > FIND_COUNT_MAX) {
-        command_fail(command, EXIT_USAGE,
-                     "a topic is required, and --count must be at most %d",
-                     FIND_COUNT_MAX);
-        return;
-    }
-    if (args.after != NULL && !command_read_number(args.after, &after)) {
-        command_fail(command, EXIT_USAGE,
-                     "--after takes a sequence number of at least 1");
-        return;
-    }
     struct search *s = mem_calloc(1, sizeof *s);
     s->scope = scope;
-    s->after = after;
-    s->max = args.count != 0 ? args.count : FIND_COUNT;
-    s->has_key = args.key != NULL;
+    s->after = command_integer(o->after);
+    s->max = o->count != 0 ? (uint32_t)o->count : FIND_COUNT;
+    s->has_key = o->key != NULL;
     if (s->has_key)
-        bytes_put_text(&s->key, args.key);
+        bytes_put_text(&s->key, o->key);
     draft_begin(&s->draft, command, "messages");
     archive_scan_begin(command, &scope,
                        &(struct archive_scan_callbacks){
                            search_cb, searched_cb, reply_find_cb, free_find_cb, s});
 }
-
-const struct command_info COMMANDS_SCAN[] = {
-    {"archive", "verify", COMMAND_HERE, 0, 5, run_verify,
-     "archive verify [TOPIC] [--from TIME] [--to TIME]"},
-    {"archive", "find", COMMAND_HERE, 1, 11, run_find,
-     "archive find TOPIC [--from TIME] [--to TIME] [--key KEY] [--after NUMBER] "
-     "[--count N]"},
-    {.noun = NULL},
-};

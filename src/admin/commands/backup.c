@@ -1,16 +1,14 @@
 /* Implements the backup commands, which stream a snapshot of this node to holdfastctl.
  *
- * 1. BACKUP_REQUESTING: The leader returns a log index that covers all confirmed changes,
- *    and verifies that it is still the leader.
- * 2. BACKUP_APPLYING: This node waits until it has applied that index.
- * 3. BACKUP_SNAPSHOTTING: This node takes a snapshot, unless its newest one includes
- *    the index.
- * 4. The node opens the snapshot file and streams it in the format of backup/format.h.
- *    The open file stays readable even if it is deleted.
+ * 1. BACKUP_REQUESTING: The leader returns a log index that covers all confirmed
+ * changes, and verifies that it is still the leader. 2. BACKUP_APPLYING: This node
+ * waits until it has applied that index. 3. BACKUP_SNAPSHOTTING: This node takes a
+ * snapshot, unless its newest one includes the index. 4. The node opens the snapshot
+ * file and streams it in the format of backup/format.h. The open file stays readable
+ * even if it is deleted.
  *
  * A backup therefore costs one snapshot, and a slow reader costs only the disk space of
  * that file. Only one backup at a time can be in steps 1 to 3. */
-#include "admin/commands/backup_archive.h"
 #include "admin/commands/table.h"
 #include "admin/stream.h"
 #include "backup/format.h"
@@ -27,7 +25,6 @@
 #define SNAPSHOT_MS    60000 /* The timeout if a snapshot makes no progress. */
 #define PROGRESS_MS    500
 #define CHUNK_CHUNKS   4
-#define POSITION_VERB  "position" /* An internal verb that only nodes send. */
 /* Works like "stream", but marks the backup as one to which "backup archive" will be
  * appended. */
 #define BEFORE_ARCHIVE "state"
@@ -273,8 +270,8 @@ position_reply_cb(void *ctx, struct command *reply)
     }
 }
 
-static void
-run_stream(struct command *command)
+void
+handle_backup_stream(struct command *command)
 {
     struct node *n = command->node;
     if (n->backup != NULL) {
@@ -294,8 +291,8 @@ run_stream(struct command *command)
 
 /* Replies with a log index that covers all changes confirmed so far. The commit of the
  * barrier proves that this node was still the leader. */
-static void
-run_position(struct command *command)
+void
+handle_backup_position(struct command *command)
 {
     struct node *n = command->node;
     struct json_writer w;
@@ -305,12 +302,3 @@ run_position(struct command *command)
     json_object_end(&w);
     command_wait_batch(command, broker_barrier(replica_broker(n->replica)));
 }
-
-const struct command_info COMMANDS_BACKUP[] = {
-    {"backup", "stream", COMMAND_HERE, 0, 0, run_stream, "backup stream"},
-    {"backup", BEFORE_ARCHIVE, COMMAND_HERE, 0, 0, run_stream, "backup state"},
-    {"backup", POSITION_VERB, COMMAND_AT_LEADER, 0, 0, run_position, "backup position"},
-    {"backup", "archive", COMMAND_HERE, 0, 2, backup_archive_run,
-     "backup archive [--queue NAME]"},
-    {.noun = NULL},
-};

@@ -1,10 +1,9 @@
 /* Streams the archive section of a backup. The node does not verify the files. Each
  * segment header contains the checksum from the manifest, and holdfastctl verifies
  * every backup. */
-#include "admin/commands/backup_archive.h"
-
 #include "admin/args.h"
 #include "admin/commands/archive_scan.h"
+#include "admin/commands/table.h"
 #include "admin/stream.h"
 #include "archive/disk/dir.h"
 #include "backup/archive_format.h"
@@ -105,14 +104,12 @@ reply_cb(void *ctx, struct command *command, const struct archive_listing *listi
 }
 
 void
-backup_archive_run(struct command *command)
+handle_backup_archive(struct command *command)
 {
-    struct command_args args;
     struct archive_scope scope = {.topic = 0};
-    if (!command_read_args(command, COMMAND_QUEUE | COMMAND_NO_POSITIONAL, &args))
-        return;
-    if (args.queue != NULL) {
-        const struct queue *q = command_find(command, KIND_QUEUE, args.queue);
+    if (command->options.queue != NULL) {
+        const struct queue *q =
+            command_find(command, KIND_QUEUE, command->options.queue);
         if (q == NULL)
             return;
         scope.topic =

@@ -163,21 +163,18 @@ step(struct command *command)
 /* Creates the job and parses --filter. On failure, sends an error reply, frees the
  * command and returns NULL. */
 static struct bulk_job *
-job_new(struct command *command,
-        const struct command_args *args,
-        const struct queue *q,
-        uint8_t states)
+job_new(struct command *command, const struct queue *q, uint8_t states)
 {
+    const struct options *o = &command->options;
     struct broker *b = replica_broker(command->node->replica);
     struct bulk_job *job = mem_calloc(1, sizeof *job);
     command->job = job; /* The command frees the job. */
     job->bulk.states = states;
-    job->is_all = args->count == 0;
-    job->left = args->count;
-    job->is_dry = args->is_dry;
+    job->is_all = o->count == 0;
+    job->left = (uint32_t)o->count;
+    job->is_dry = o->is_dry_run;
     (void)snprintf(job->queue, sizeof job->queue, "%s", q->name);
-    if (args->filter != NULL &&
-        !read_filters(job, args->filter, broker_cluster_time_ms(b))) {
+    if (o->filter != NULL && !read_filters(job, o->filter, broker_cluster_time_ms(b))) {
         command_fail(command, EXIT_USAGE,
                      states == BULK_STATE_DEAD
                          ? "--filter takes a comma-separated list of "
@@ -190,13 +187,10 @@ job_new(struct command *command,
 }
 
 void
-command_bulk(struct command *command,
-             const struct command_args *args,
-             bool is_redrive,
-             uint8_t states)
+command_bulk(struct command *command, bool is_redrive, uint8_t states)
 {
-    const struct queue *q = command_find_queue(command, args);
-    struct bulk_job *job = q == NULL ? NULL : job_new(command, args, q, states);
+    const struct queue *q = command_find_queue(command);
+    struct bulk_job *job = q == NULL ? NULL : job_new(command, q, states);
     if (job == NULL)
         return;
     job->bulk.is_redrive = is_redrive;
@@ -204,23 +198,22 @@ command_bulk(struct command *command,
 }
 
 void
-command_bulk_task(struct command *command,
-                  const struct command_args *args,
-                  enum task_kind kind)
+command_bulk_task(struct command *command, enum task_kind kind)
 {
+    const struct options *o = &command->options;
     uint8_t states = kind == TASK_REDRIVE ? BULK_STATE_DEAD : BULK_STATE_WAITING;
-    const struct queue *q = command_find_queue(command, args);
-    const struct bulk_job *job = q == NULL ? NULL : job_new(command, args, q, states);
+    const struct queue *q = command_find_queue(command);
+    const struct bulk_job *job = q == NULL ? NULL : job_new(command, q, states);
     if (job == NULL)
         return;
     struct task_spec spec = {
         .kind = kind,
-        .rate = args->rate,
-        .target = slice_from_text(args->to != NULL ? args->to : ""),
+        .rate = (uint32_t)o->rate,
+        .target = slice_from_text(o->to != NULL ? o->to : ""),
         .key = job->bulk.key,
         .reasons = job->bulk.reasons,
         .before_ms = job->bulk.before_ms,
-        .max = args->count,
+        .max = (uint32_t)o->count,
         .text = job->bulk.text,
     };
     command_reply_start(

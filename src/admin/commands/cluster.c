@@ -1,5 +1,6 @@
 /* Implements the cluster commands that report this node's view of the cluster or
  * transfer leadership. */
+#include "admin/args.h"
 #include "admin/commands/table.h"
 #include "base/json.h"
 #include "base/log.h"
@@ -41,8 +42,8 @@ put_disk(struct json_writer *w, struct node *n, const struct rlog_status *s)
     json_put_bool(w, "has_disk_space", s->has_capacity);
 }
 
-static void
-run_status(struct command *command)
+void
+handle_cluster_status(struct command *command)
 {
     struct node *n = command->node;
     struct replica_status s;
@@ -96,8 +97,8 @@ run_status(struct command *command)
     command_done(command);
 }
 
-static void
-run_leader(struct command *command)
+void
+handle_cluster_leader(struct command *command)
 {
     struct replica_status s;
     struct json_writer w;
@@ -118,8 +119,8 @@ run_leader(struct command *command)
 /* Replies with a digest of the entire state, which requires a full traversal. Nodes
  * that have applied the same entries have the same digest, unless the leader has made
  * changes that are not committed yet. */
-static void
-run_digest(struct command *command)
+void
+handle_cluster_digest(struct command *command)
 {
     const struct state *s = replica_state(command->node->replica);
     struct json_writer w;
@@ -137,17 +138,11 @@ run_digest(struct command *command)
     command_done(command);
 }
 
-static void
-run_step_down(struct command *command)
+void
+handle_cluster_step_down(struct command *command)
 {
     struct node *n = command->node;
-    uint64_t to = 0;
-    if (command->argc != 2 &&
-        (command->argc != 4 || strcmp(command->argv[2], "--to") != 0 ||
-         !command_parse_id(command->argv[3], &to))) {
-        command_fail(command, EXIT_USAGE, "usage: cluster step-down [--to ID]");
-        return;
-    }
+    uint64_t to = command_integer(command->options.to);
     struct rlog_members members;
     node_members(n, &members);
     if (to != 0 && rlog_members_find(&members, to) == NULL) {
@@ -172,12 +167,3 @@ run_step_down(struct command *command)
     bytes_put_text(&command->text, "leadership transfer started");
     command_done(command);
 }
-
-const struct command_info COMMANDS_CLUSTER[] = {
-    {"cluster", "status", COMMAND_HERE, 0, 0, run_status, "cluster status"},
-    {"cluster", "leader", COMMAND_HERE, 0, 0, run_leader, "cluster leader"},
-    {"cluster", "digest", COMMAND_HERE, 0, 0, run_digest, "cluster digest"},
-    {"cluster", "step-down", COMMAND_ABOUT_LEADER, 0, 2, run_step_down,
-     "cluster step-down [--to ID]"},
-    {.noun = NULL},
-};

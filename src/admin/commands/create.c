@@ -20,7 +20,7 @@ struct creation {
     uv_work_t work;
     struct command *command;
     enum queue_kind kind;
-    struct command_args args;
+    const char *name;
     struct subscription_spec spec;       /* Queues and topics use only spec.queue. */
     struct record_settings_set settings; /* The settings in the arguments. */
     enum status status;
@@ -48,20 +48,20 @@ describe_creation(const struct creation *c)
     struct json_writer w;
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
-    json_put_string(&w, "queue", c->args.positional);
+    json_put_string(&w, "queue", c->name);
     json_put_string(&w, "kind", command_kind_name(c->kind));
     bytes_printf(&command->text, "%s %s is created", command_kind_name(c->kind),
-                 c->args.positional);
-    if (broker_is_host_label(slice_from_text(c->args.positional))) {
+                 c->name);
+    if (broker_is_host_label(slice_from_text(c->name))) {
         char host[320];
-        (void)snprintf(host, sizeof host, "%s%s%s", c->args.positional,
+        (void)snprintf(host, sizeof host, "%s%s%s", c->name,
                        config->queue_domain[0] != '\0' ? "." : "",
                        config->queue_domain);
         json_put_string(&w, "host", host);
         bytes_printf(&command->text, "; its host name is %s", host);
     } else {
         char path[LIMIT_QUEUE_NAME_BYTES + 2];
-        (void)snprintf(path, sizeof path, "/%s", c->args.positional);
+        (void)snprintf(path, sizeof path, "/%s", c->name);
         json_put_string(&w, "path", path);
         bytes_printf(&command->text, "; its address is wss://HOST:PORT%s", path);
     }
@@ -75,8 +75,8 @@ describe_creation(const struct creation *c)
         json_object_end(&w);
         bytes_printf(&command->text, "\n  %-10s  username %-*s  password %s",
                      command_role_name((enum login_role)i),
-                     (int)(strlen(c->args.positional) + strlen("-subscriber")),
-                     c->names[i], c->passwords[i]);
+                     (int)(strlen(c->name) + strlen("-subscriber")), c->names[i],
+                     c->passwords[i]);
     }
     json_object_end(&w);
     json_object_end(&w);
@@ -102,8 +102,9 @@ create(struct creation *c)
     struct node *n = c->command->node;
     struct broker *b = replica_broker(n->replica);
     struct queue_spec *spec = &c->spec.queue;
-    spec->name = slice_from_text(c->args.positional);
-    spec->tier = c->args.tier;
+    const char *tier = c->command->options.tier;
+    spec->name = slice_from_text(c->name);
+    spec->tier = tier != NULL && strcmp(tier, "dev") == 0 ? TIER_DEV : TIER_STANDARD;
     memcpy(spec->logins, c->logins, sizeof spec->logins);
     node_queue_settings(n, spec->tier, spec->settings);
     if (c->kind == KIND_SUBSCRIPTION)
@@ -121,7 +122,7 @@ reply(const struct creation *c, unsigned code)
     struct command *command = c->command;
     const struct state *s = replica_state(command->node->replica);
     const struct queue *q = state_queue_by_name(s, c->spec.queue.name);
-    const char *name = c->args.positional;
+    const char *name = c->name;
     size_t suffix = c->kind == KIND_SUBSCRIPTION ? strlen(SUBSCRIPTION_DLQ_SUFFIX) : 0;
     if (code == 0) {
         describe_creation(c);
@@ -165,52 +166,31 @@ create_done_cb(uv_work_t *work, int cancelled)
 /* Reads the topic, filter and start time of a new subscription. On failure, sends an
  * error reply, frees the command and returns false. */
 static bool
-read_subscription(struct command *command,
-                  const struct command_args *args,
-                  struct subscription_spec *spec)
+read_subscription(struct command *command, struct subscription_spec *spec)
 {
-    if (args->topic == NULL) {
-        command_fail(command, EXIT_USAGE,
-                     "a subscription requires a topic: specify it with --topic");
-        return false;
-    }
-    spec->topic = slice_from_text(args->topic);
-    return caller_require(command, ACCESS_TO_SET, args->topic) &&
-           command_find(command, KIND_TOPIC, args->topic) != NULL &&
-           command_read_filter(command, args, &spec->filter) &&
-           command_read_time(command, args->from, &spec->from_ms);
+    const struct options *o = &command->options;
+    spec->topic = slice_from_text(o->topic);
+    return caller_require(command, ACCESS_TO_SET, o->topic) &&
+           command_find(command, KIND_TOPIC, o->topic) != NULL &&
+           command_read_filter(command, &spec->filter) &&
+           command_read_time(command, o->from, &spec->from_ms);
 }
 
-static void
-run_create(struct command *command)
+void
+handle_create(struct command *command)
 {
     struct creation *c = mem_calloc(1, sizeof *c);
-    unsigned options = COMMAND_SETTINGS | COMMAND_TIER;
     c->command = command;
     c->kind = command_noun_kind(command);
     c->work.data = c;
-    if (c->kind == KIND_SUBSCRIPTION)
-        options |= COMMAND_TOPIC | COMMAND_KINDS | COMMAND_PREFIX | COMMAND_FROM;
-    if (!command_read_args(command, options, &c->args) ||
-        !caller_require(command, ACCESS_ADMIN, c->args.positional) ||
-        !command_read_settings(command, &c->args, c->kind, &c->settings) ||
-        (c->kind == KIND_SUBSCRIPTION &&
-         !read_subscription(command, &c->args, &c->spec))) {
+    c->name = command->args[0];
+    if (!caller_require(command, ACCESS_ADMIN, c->name) ||
+        !command_read_settings(command, c->kind, &c->settings) ||
+        (c->kind == KIND_SUBSCRIPTION && !read_subscription(command, &c->spec))) {
         mem_free(c);
         return;
     }
     for (int i = 0; i < ROLE_COUNT; i++)
-        command_login_name(c->args.positional, (enum login_role)i, c->names[i]);
+        command_login_name(c->name, (enum login_role)i, c->names[i]);
     (void)uv_queue_work(&command->node->loop, &c->work, create_work_cb, create_done_cb);
 }
-
-const struct command_info COMMANDS_CREATE[] = {
-    {"queue", "create", COMMAND_AT_LEADER, 1, 3 + SETTING_COUNT, run_create,
-     "queue create NAME [SETTING=VALUE...] [--tier standard|dev]"},
-    {"topic", "create", COMMAND_BY_PERMISSION, 1, 3 + SETTING_COUNT, run_create,
-     "topic create NAME [SETTING=VALUE...] [--tier standard|dev]"},
-    {"subscription", "create", COMMAND_BY_PERMISSION, 1, 11 + SETTING_COUNT, run_create,
-     "subscription create NAME --topic NAME [SETTING=VALUE...] [--kinds KIND,...] "
-     "[--prefix PATH] [--from TIME] [--tier standard|dev]"},
-    {.noun = NULL},
-};

@@ -140,18 +140,16 @@ put_monitored(struct command *command, struct report *r, const char *match)
     bytes_fini(&words);
 }
 
-static void
-run_overview(struct command *command)
+void
+handle_overview_show(struct command *command)
 {
     const struct viewer viewer = {.is_operator = command->caller == NULL,
                                   .key = command->caller};
-    struct command_args args;
-    if (!command_read_args(command, COMMAND_MATCH | COMMAND_NO_POSITIONAL, &args))
-        return;
     struct report r = begin(command);
     put_source(&r);
     report_nodes(&r);
-    put_monitored(command, &r, args.match != NULL ? args.match : "");
+    put_monitored(command, &r,
+                  command->options.match != NULL ? command->options.match : "");
     json_array_begin(&r.w, "recent");
     if (r.monitor->cluster.is_serving)
         broker_read_latest_audit(r.broker, EVENTS_LISTED, &viewer, &r.w);
@@ -160,8 +158,8 @@ run_overview(struct command *command)
     command_done(command);
 }
 
-static void
-run_problem_list(struct command *command)
+void
+handle_problem_list(struct command *command)
 {
     struct report r = begin(command);
     put_source(&r);
@@ -170,8 +168,8 @@ run_problem_list(struct command *command)
     command_done(command);
 }
 
-static void
-run_node_health(struct command *command)
+void
+handle_node_health(struct command *command)
 {
     diagnostics_write_health(command->node, &command->json);
     command_done(command);
@@ -232,10 +230,10 @@ put_setting(const struct command *command,
     json_object_end(w);
 }
 
-static void
-run_queue_inspect(struct command *command)
+void
+handle_queue_inspect(struct command *command)
 {
-    const struct queue *q = command_find(command, KIND_QUEUE, command->argv[2]);
+    const struct queue *q = command_find(command, KIND_QUEUE, command->args[0]);
     struct ranking tasks = {.max = TASKS_RETAINED};
     if (q == NULL)
         return;
@@ -258,10 +256,10 @@ run_queue_inspect(struct command *command)
     command_done(command);
 }
 
-static void
-run_topic_inspect(struct command *command)
+void
+handle_topic_inspect(struct command *command)
 {
-    const struct queue *q = command_find(command, KIND_TOPIC, command->argv[2]);
+    const struct queue *q = command_find(command, KIND_TOPIC, command->args[0]);
     if (q == NULL)
         return;
     struct report r = begin(command);
@@ -285,41 +283,33 @@ find_readable(struct command *command, const char *name)
 /* Fills in all of search except the queue. Returns NULL on success, or an error
  * message. */
 static const char *
-read_search(const struct command_args *args, struct search *search, struct uuid *after)
+read_search(const struct options *o, struct search *search, struct uuid *after)
 {
     *search = (struct search){
-        .state = args->state != NULL ? browse_find_state(args->state) : BROWSE_WAITING,
-        .match = slice_from_text(args->match != NULL ? args->match : ""),
-        .after = args->after != NULL ? after : NULL,
-        .count = args->count != 0 ? args->count : SEARCH_COUNT,
+        .state = o->message_state != NULL ? browse_find_state(o->message_state)
+                                          : BROWSE_WAITING,
+        .match = slice_from_text(o->match != NULL ? o->match : ""),
+        .after = o->after != NULL ? after : NULL,
+        .count = o->count != 0 ? (uint32_t)o->count : SEARCH_COUNT,
     };
     if (search->count > SEARCH_COUNT_MAX)
         search->count = SEARCH_COUNT_MAX;
-    if (args->queue == NULL)
-        return "a queue is required: specify it with --queue";
-    if (search->state == BROWSE_STATES)
-        return "--state takes waiting, delayed, held or dead";
-    if (args->after != NULL && !command_read_id(args->after, after))
+    if (o->after != NULL && !command_read_id(o->after, after))
         return "--after takes a message id";
     return NULL;
 }
 
-static void
-run_msg_search(struct command *command)
+void
+handle_msg_search(struct command *command)
 {
-    unsigned options = COMMAND_QUEUE | COMMAND_STATE | COMMAND_MATCH | COMMAND_AFTER |
-                       COMMAND_COUNT | COMMAND_NO_POSITIONAL;
-    struct command_args args;
     struct search search;
     struct uuid after;
-    if (!command_read_args(command, options, &args))
-        return;
-    const char *wrong = read_search(&args, &search, &after);
+    const char *wrong = read_search(&command->options, &search, &after);
     if (wrong != NULL) {
         command_fail(command, EXIT_USAGE, "%s", wrong);
         return;
     }
-    search.queue = find_readable(command, args.queue);
+    search.queue = find_readable(command, command->options.queue);
     if (search.queue == NULL)
         return;
     struct report r = begin(command);
@@ -367,22 +357,19 @@ put_also_in(const struct command *command,
     json_array_end(w);
 }
 
-static void
-run_msg_inspect(struct command *command)
+void
+handle_msg_inspect(struct command *command)
 {
     const struct state *s = replica_state(command->node->replica);
     const struct queue *q;
-    struct command_args args;
     struct uuid id;
-    if (!command_read_args(command, COMMAND_QUEUE, &args))
-        return;
-    if (args.positional == NULL || !command_read_id(args.positional, &id)) {
+    if (!command_read_id(command->args[0], &id)) {
         command_fail(command, EXIT_USAGE, "a valid message id is required");
         return;
     }
-    if (args.queue == NULL)
+    if (command->options.queue == NULL)
         q = next_with(command, NULL, &id);
-    else if ((q = find_readable(command, args.queue)) == NULL)
+    else if ((q = find_readable(command, command->options.queue)) == NULL)
         return;
     const struct message *m = q != NULL ? message_history_find(s, q, &id) : NULL;
     if (m == NULL) {
@@ -397,20 +384,3 @@ run_msg_inspect(struct command *command)
     json_object_end(&r.w);
     command_reply_query(command);
 }
-
-const struct command_info COMMANDS_DIAGNOSTICS[] = {
-    {"overview", "show", COMMAND_AT_LEADER_IF_ANY, 0, 2, run_overview,
-     "overview show [--match TEXT]"},
-    {"problem", "list", COMMAND_AT_LEADER_IF_ANY, 0, 0, run_problem_list,
-     "problem list"},
-    {"node", "health", COMMAND_HERE, 0, 0, run_node_health, "node health"},
-    {"queue", "inspect", COMMAND_BY_PERMISSION, 1, 1, run_queue_inspect,
-     "queue inspect NAME"},
-    {"topic", "inspect", COMMAND_BY_PERMISSION, 1, 1, run_topic_inspect,
-     "topic inspect NAME"},
-    {"msg", "search", COMMAND_BY_PERMISSION, 2, 10, run_msg_search,
-     "msg search --queue NAME [--state STATE] [--match TEXT] [--after ID] [--count N]"},
-    {"msg", "inspect", COMMAND_BY_PERMISSION, 1, 3, run_msg_inspect,
-     "msg inspect ID [--queue NAME]"},
-    {.noun = NULL},
-};

@@ -23,28 +23,27 @@ redrive_one_as_task(struct command *command, const struct queue *q, struct messa
 }
 
 static void
-redrive_one(struct command *command,
-            const struct command_args *args,
-            const struct queue *q)
+redrive_one(struct command *command, const struct queue *q)
 {
+    const struct options *o = &command->options;
     struct uuid id;
     uint64_t batch = 0;
     struct json_writer w;
-    if (!command_read_id(args->positional, &id)) {
+    if (!command_read_id(command->args[0], &id)) {
         command_fail(command, EXIT_USAGE, "'%s' is not a valid message id",
-                     args->positional);
+                     command->args[0]);
         return;
     }
     struct message *m =
         dead_letters_find(replica_state(command->node->replica), q, &id);
     bool is_there = m != NULL;
-    if (is_there && m->queue != q && !args->is_dry) {
+    if (is_there && m->queue != q && !o->is_dry_run) {
         redrive_one_as_task(command, q, m);
         return;
     }
     enum status st = is_there ? ST_OK : ST_NOTFOUND;
     struct broker *b = replica_broker(command->node->replica);
-    if (is_there && args->is_dry)
+    if (is_there && o->is_dry_run)
         batch = broker_barrier(b);
     else if (is_there)
         st = broker_redrive(b, slice_from_text(q->name), &id, &batch);
@@ -60,39 +59,33 @@ redrive_one(struct command *command,
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_put_string(&w, "queue", q->name);
-    json_put_string(&w, "id", args->positional);
+    json_put_string(&w, "id", command->args[0]);
     json_put_u64(&w, "redriven", 1);
-    json_put_bool(&w, "dry_run", args->is_dry);
+    json_put_bool(&w, "dry_run", o->is_dry_run);
     json_object_end(&w);
     bytes_printf(&command->text, "%s %s in queue %s",
-                 args->is_dry ? "would be redriven:" : "redriven:", args->positional,
+                 o->is_dry_run ? "would be redriven:" : "redriven:", command->args[0],
                  q->name);
     command_wait_batch(command, batch);
 }
 
-static void
-run_dlq_redrive(struct command *command)
+void
+handle_dlq_redrive(struct command *command)
 {
-    struct command_args args;
-    if (!command_read_args(command,
-                           COMMAND_QUEUE | COMMAND_ALL | COMMAND_COUNT |
-                               COMMAND_FILTER | COMMAND_DRY | COMMAND_RATE |
-                               COMMAND_NO_WAIT,
-                           &args))
-        return;
-    if ((args.positional != NULL) + args.is_all + (args.count > 0) != 1 ||
-        (args.positional != NULL && args.filter != NULL)) {
+    const struct options *o = &command->options;
+    if ((command->args[0] != NULL) + o->is_all + (o->count > 0) != 1 ||
+        (command->args[0] != NULL && o->filter != NULL)) {
         command_fail(command, EXIT_USAGE,
                      "specify exactly one of ID, --all and --count; --filter requires "
                      "--all or --count");
         return;
     }
-    const struct queue *q = command_find_queue(command, &args);
+    const struct queue *q = command_find_queue(command);
     if (q == NULL || !caller_require(command, ACCESS_MANAGE, q->name))
         return;
-    bool needs_task = args.rate != 0 || args.has_no_wait;
-    bool has_text = command_filter_text(args.filter) != NULL;
-    if (needs_task && !args.is_all)
+    bool needs_task = o->rate != 0 || o->has_no_wait;
+    bool has_text = command_filter_text(o->filter) != NULL;
+    if (needs_task && !o->is_all)
         command_fail(command, EXIT_USAGE, "--rate and --no-wait require --all");
     else if (q->topic != NULL)
         command_fail_code(command, FAILURE_IS_TOPIC);
@@ -101,7 +94,7 @@ run_dlq_redrive(struct command *command)
                      "%s is the dead-letter queue of a subscription: specify the "
                      "subscription instead",
                      q->name);
-    else if (q->subscription != NULL && args.count > TASK_STEP_MESSAGES)
+    else if (q->subscription != NULL && o->count > TASK_STEP_MESSAGES)
         command_fail(
             command, EXIT_USAGE,
             "--count must be at most %d for a subscription: use --all for more",
@@ -109,38 +102,20 @@ run_dlq_redrive(struct command *command)
     else if (has_text && needs_task)
         command_fail(command, EXIT_USAGE,
                      "--rate and --no-wait cannot be combined with text=");
-    else if (has_text && q->subscription != NULL && args.is_all && !args.is_dry)
+    else if (has_text && q->subscription != NULL && o->is_all && !o->is_dry_run)
         command_fail(command, EXIT_USAGE,
                      "for a subscription, text= requires a --count of at most %d",
                      TASK_STEP_MESSAGES);
-    else if (args.positional != NULL)
-        redrive_one(command, &args, q);
-    else if (((args.is_all && !has_text) || q->subscription != NULL) && !args.is_dry)
-        command_bulk_task(command, &args, TASK_REDRIVE);
+    else if (command->args[0] != NULL)
+        redrive_one(command, q);
+    else if (((o->is_all && !has_text) || q->subscription != NULL) && !o->is_dry_run)
+        command_bulk_task(command, TASK_REDRIVE);
     else
-        command_bulk(command, &args, true, BULK_STATE_DEAD);
+        command_bulk(command, true, BULK_STATE_DEAD);
 }
 
-static void
-run_dlq_purge(struct command *command)
+void
+handle_dlq_purge(struct command *command)
 {
-    struct command_args args;
-    if (!command_read_args(command,
-                           COMMAND_QUEUE | COMMAND_COUNT | COMMAND_FILTER | COMMAND_DRY,
-                           &args))
-        return;
-    if (args.positional != NULL) {
-        command_fail(command, EXIT_USAGE, "unexpected argument '%s'", args.positional);
-        return;
-    }
-    command_bulk(command, &args, false, BULK_STATE_DEAD);
+    command_bulk(command, false, BULK_STATE_DEAD);
 }
-
-const struct command_info COMMANDS_DLQ[] = {
-    {"dlq", "redrive", COMMAND_BY_PERMISSION, 1, 12, run_dlq_redrive,
-     "dlq redrive ID|--all|--count N [--queue NAME] [--filter NAME=VALUE,...] "
-     "[--dry-run] [--rate N] [--no-wait]"},
-    {"dlq", "purge", COMMAND_AT_LEADER, 0, 8, run_dlq_purge,
-     "dlq purge [--queue NAME] [--count N] [--filter NAME=VALUE,...] [--dry-run]"},
-    {.noun = NULL},
-};

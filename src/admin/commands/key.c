@@ -11,8 +11,8 @@
 #include "broker/access.h"
 #include "node/members.h"
 
-static void
-run_key_list(struct command *command)
+void
+handle_key_list(struct command *command)
 {
     const struct state *s = replica_state(command->node->replica);
     uint64_t now_ms = broker_cluster_time_ms(replica_broker(command->node->replica));
@@ -81,24 +81,15 @@ set_key(struct command *command, struct record_access *key, const char *old_secr
     mem_free_secret(secret);
 }
 
-static void
-run_key_create(struct command *command)
+void
+handle_key_create(struct command *command)
 {
     const struct state *s = replica_state(command->node->replica);
-    struct command_args args;
     struct access_key rules;
-    const char *error = "specify the key's permissions with one or more --allow "
-                        "options, such as --allow 'orders*:publish,consume'";
-    if (!command_read_args(command, COMMAND_ALLOW, &args))
-        return;
-    if (args.positional == NULL) {
-        command_fail(command, EXIT_USAGE, "the name of the access key is required");
-        return;
-    }
-    struct record_access key = {.id = slice_from_text(args.positional)};
-    if (args.allow != NULL)
-        key.rules = slice_from_text(args.allow);
-    if (args.allow == NULL || access_rules_parse(key.rules, &rules, &error) != ST_OK) {
+    const char *error = NULL;
+    struct record_access key = {.id = slice_from_text(command->args[0]),
+                                .rules = slice_from_text(command->options.allow)};
+    if (access_rules_parse(key.rules, &rules, &error) != ST_OK) {
         command_fail(command, EXIT_USAGE, "%s", error);
         return;
     }
@@ -106,7 +97,7 @@ run_key_create(struct command *command)
         command_fail(command, EXIT_EXISTS,
                      "the access key '%s' already exists: use 'key rotate' to generate "
                      "a new secret",
-                     args.positional);
+                     command->args[0]);
         return;
     }
     set_key(command, &key, "");
@@ -118,34 +109,29 @@ static const struct record_access *
 find_key(struct command *command, const char *id)
 {
     const struct state *s = replica_state(command->node->replica);
-    const struct stored_access *stored =
-        id == NULL ? NULL : access_find(s, slice_from_text(id));
+    const struct stored_access *stored = access_find(s, slice_from_text(id));
     if (stored == NULL)
-        command_fail(command, id == NULL ? EXIT_USAGE : EXIT_NOT_FOUND,
-                     id == NULL ? "the name of the access key is required"
-                                : "there is no key '%s'",
-                     id);
+        command_fail(command, EXIT_NOT_FOUND, "there is no key '%s'", id);
     return stored == NULL ? NULL : &stored->fields;
 }
 
-static void
-run_key_rotate(struct command *command)
+void
+handle_key_rotate(struct command *command)
 {
-    struct command_args args;
-    if (!command_read_args(command, COMMAND_KEEP, &args))
-        return;
-    const struct record_access *old = find_key(command, args.positional);
+    const struct options *o = &command->options;
+    const struct record_access *old = find_key(command, command->args[0]);
     if (old == NULL)
         return;
     struct record_access key = {.id = old->id, .rules = old->rules};
     struct bytes text = {0};
     if (old->secrets[0].size == 0) { /* Restored from a backup without secrets. */
         bytes_put_text(&text, "The key had no secret, so no old secret stays valid.\n");
-    } else if (args.keep_secs > 0) {
+    } else if (o->keep_secs > 0) {
         key.secrets[1] = old->secrets[0];
         key.until_ms = broker_cluster_time_ms(replica_broker(command->node->replica)) +
-                       args.keep_secs * 1000ull;
-        bytes_printf(&text, "The old secret remains valid for %u s.\n", args.keep_secs);
+                       o->keep_secs * 1000ull;
+        bytes_printf(&text, "The old secret remains valid for %u s.\n",
+                     (unsigned)o->keep_secs);
     } else {
         bytes_put_text(&text, "The old secret is no longer valid.\n");
     }
@@ -154,11 +140,11 @@ run_key_rotate(struct command *command)
     bytes_fini(&text);
 }
 
-static void
-run_key_delete(struct command *command)
+void
+handle_key_delete(struct command *command)
 {
     uint64_t batch = 0;
-    const char *id = command->argv[2];
+    const char *id = command->args[0];
     if (find_key(command, id) == NULL)
         return;
     enum status st = broker_delete_access(replica_broker(command->node->replica),
@@ -171,8 +157,8 @@ run_key_delete(struct command *command)
     command_wait_batch(command, batch);
 }
 
-static void
-run_key_self(struct command *command)
+void
+handle_key_self(struct command *command)
 {
     struct json_writer w;
     if (command->caller == NULL) {
@@ -188,14 +174,3 @@ run_key_self(struct command *command)
     json_object_end(&w);
     command_done(command);
 }
-
-const struct command_info COMMANDS_KEY[] = {
-    {"key", "self", COMMAND_HERE, 0, 0, run_key_self, "key self"},
-    {"key", "create", COMMAND_AT_LEADER, 1, 3, run_key_create,
-     "key create NAME --allow RULE..."},
-    {"key", "list", COMMAND_AT_LEADER, 0, 0, run_key_list, "key list"},
-    {"key", "rotate", COMMAND_AT_LEADER, 1, 3, run_key_rotate,
-     "key rotate NAME [--keep SECS]"},
-    {"key", "delete", COMMAND_AT_LEADER, 1, 1, run_key_delete, "key delete NAME"},
-    {.noun = NULL},
-};

@@ -48,10 +48,10 @@ list_of_queue(struct command *command, struct json_writer *w, const struct queue
     }
 }
 
-static void
-run_login_list(struct command *command)
+void
+handle_login_list(struct command *command)
 {
-    command_list(command, COMMAND_QUEUE, "logins", list_of_queue);
+    command_list(command, "logins", list_of_queue);
 }
 
 static void
@@ -121,36 +121,27 @@ rotate_done_cb(uv_work_t *work, int cancelled)
     mem_free_secret(r);
 }
 
-static void
-run_login_rotate(struct command *command)
+void
+handle_login_rotate(struct command *command)
 {
-    struct command_args args;
+    const struct options *o = &command->options;
     int role = 0;
-    if (!command_read_args(command, COMMAND_QUEUE | COMMAND_CLOSE | COMMAND_KEEP,
-                           &args))
-        return;
-    if (args.is_close && args.keep_secs > 0) {
+    if (o->is_close && o->keep_secs > 0) {
         command_fail(command, EXIT_USAGE, "--close and --keep cannot be combined");
         return;
     }
-    while (role < ROLE_COUNT &&
-           (args.positional == NULL ||
-            strcmp(args.positional, command_role_name((enum login_role)role)) != 0))
+    while (role + 1 < ROLE_COUNT &&
+           strcmp(command->args[0], command_role_name((enum login_role)role)) != 0)
         role++;
-    if (role == ROLE_COUNT) {
-        command_fail(command, EXIT_USAGE,
-                     "the role must be publisher, subscriber or admin");
-        return;
-    }
-    const struct queue *q = command_find_queue(command, &args);
+    const struct queue *q = command_find_queue(command);
     if (q == NULL)
         return;
     struct rotation *r = mem_calloc(1, sizeof *r);
     const struct login_secret *old = &q->logins[role];
     r->command = command;
     r->role = r->set.role = (enum login_role)role;
-    r->is_close = args.is_close;
-    r->keep_secs = args.keep_secs;
+    r->is_close = o->is_close;
+    r->keep_secs = (uint32_t)o->keep_secs;
     r->work.data = r;
     (void)snprintf(r->queue, sizeof r->queue, "%s", q->name);
     if (old->username_size > 0)
@@ -159,11 +150,3 @@ run_login_rotate(struct command *command)
         command_login_name(q->name, r->role, r->username);
     (void)uv_queue_work(&command->node->loop, &r->work, rotate_work_cb, rotate_done_cb);
 }
-
-const struct command_info COMMANDS_LOGIN[] = {
-    {"login", "list", COMMAND_AT_LEADER, 0, 2, run_login_list,
-     "login list [--queue NAME]"},
-    {"login", "rotate", COMMAND_AT_LEADER, 1, 5, run_login_rotate,
-     "login rotate publisher|subscriber|admin [--queue NAME] [--close | --keep SECS]"},
-    {.noun = NULL},
-};

@@ -24,6 +24,8 @@
 
 #define CA_BYTES_MAX 65536
 
+_Static_assert(COMMAND_NODE_ID_MAX == NODE_ID_MAX, "commands accept every node id");
+
 /* --- members --- */
 
 static bool
@@ -72,8 +74,8 @@ put_member(struct json_writer *w,
     json_object_end(w);
 }
 
-static void
-run_members(struct command *command)
+void
+handle_cluster_members(struct command *command)
 {
     struct node *n = command->node;
     struct rlog_members members;
@@ -228,36 +230,35 @@ is_address(const char *text)
            strlen(text) < sizeof((struct rlog_member *)0)->address;
 }
 
-static void
-run_add(struct command *command)
+/* If text is not a valid peer address, sends an error reply, frees the command and
+ * returns false. */
+static bool
+check_address(struct command *command, const char *text)
 {
-    struct rlog_change change = {.target = RLOG_TARGET_VOTER};
-    bool is_valid = command_parse_id(command->argv[2], &change.id);
-    for (size_t i = 3; i < command->argc && is_valid; i++) {
-        if (strcmp(command->argv[i], "--stand-by") == 0)
-            change.target = RLOG_TARGET_STANDBY;
-        else if (strcmp(command->argv[i], "--no-wait") == 0)
-            continue; /* Only holdfastctl uses this option. The node never waits. */
-        else if (i == 3 && is_address(command->argv[i]))
-            change.address = command->argv[i];
-        else
-            is_valid = false;
-    }
-    if (is_valid)
-        take_step(command, &change);
-    else
+    bool is_valid = is_address(text);
+    if (!is_valid)
         command_fail(command, EXIT_USAGE,
-                     "usage: cluster add ID [HOST:PORT] [--stand-by]");
+                     "'%.200s' is not a valid address: use HOST:PORT", text);
+    return is_valid;
 }
 
-static void
-run_remove(struct command *command)
+void
+handle_cluster_add(struct command *command)
 {
-    struct rlog_change change = {.target = RLOG_TARGET_REMOVED};
-    if (!command_parse_id(command->argv[2], &change.id)) {
-        command_fail(command, EXIT_USAGE, "usage: cluster remove ID");
-        return;
-    }
+    struct rlog_change change = {
+        .id = command_integer(command->args[0]),
+        .address = command->args[1],
+        .target = command->options.is_standby ? RLOG_TARGET_STANDBY : RLOG_TARGET_VOTER,
+    };
+    if (change.address == NULL || check_address(command, change.address))
+        take_step(command, &change);
+}
+
+void
+handle_cluster_remove(struct command *command)
+{
+    struct rlog_change change = {.id = command_integer(command->args[0]),
+                                 .target = RLOG_TARGET_REMOVED};
     change.is_needed = archiving_needs(command->node->replica, change.id);
     take_step(command, &change);
 }
@@ -269,7 +270,7 @@ members_reply_removed(struct command *command)
     const struct rlog_status nobody = {.id = 0};
     if (command->argc <= 2 || strcmp(command->argv[0], "cluster") != 0 ||
         strcmp(command->argv[1], "remove") != 0 ||
-        !command_parse_id(command->argv[2], &change.id) ||
+        !command_read_number(command->argv[2], &change.id) ||
         change.id != command->node->config->node_id)
         return false;
     print_change(command, &nobody, &change, RLOG_CHANGE_DONE);
@@ -308,17 +309,14 @@ show_format_version(struct command *command, uint32_t version)
 }
 
 /* Shows or raises the format version. After raising it, no node can be downgraded. */
-static void
-run_format_version(struct command *command)
+void
+handle_cluster_format_version(struct command *command)
 {
     struct node *n = command->node;
     struct broker *b = replica_broker(n->replica);
-    uint64_t version = broker_format_version(b);
+    uint64_t version = command->arg_count > 0 ? command_integer(command->args[0])
+                                              : broker_format_version(b);
     uint64_t batch = 0;
-    if (command->argc > 2 && !command_read_number(command->argv[2], &version)) {
-        command_fail(command, EXIT_USAGE, "usage: cluster format-version [N]");
-        return;
-    }
     if (version == broker_format_version(b)) {
         show_format_version(command, broker_format_version(b));
         command_done(command);
@@ -370,17 +368,15 @@ put_peers(struct json_writer *w, const struct node *n, uint64_t id, const char *
 
 /* Replies with the information that a new node needs to join. holdfastctl adds the
  * certificate. */
-static void
-run_invite(struct command *command)
+void
+handle_cluster_invite(struct command *command)
 {
     struct node *n = command->node;
     struct bytes ca = {0};
     struct json_writer w;
-    uint64_t id = 0;
-    if (!command_parse_id(command->argv[2], &id) || !is_address(command->argv[3])) {
-        command_fail(command, EXIT_USAGE, "usage: cluster invite ID HOST:PORT");
+    uint64_t id = command_integer(command->args[0]);
+    if (!check_address(command, command->args[1]))
         return;
-    }
     enum status st = file_read(n->config->cluster_ca, CA_BYTES_MAX, &ca);
     if (st != ST_OK) {
         bytes_fini(&ca);
@@ -392,24 +388,11 @@ run_invite(struct command *command)
     json_object_begin(&w, NULL);
     json_put_u64(&w, "invite", 1);
     json_put_u64(&w, "node", id);
-    json_put_string(&w, "address", command->argv[3]);
+    json_put_string(&w, "address", command->args[1]);
     json_put_string(&w, "cluster_token", n->config->cluster_token);
-    put_peers(&w, n, id, command->argv[3]);
+    put_peers(&w, n, id, command->args[1]);
     json_put_text(&w, "ca", slice_of(ca.data, ca.size));
     json_object_end(&w);
     bytes_fini(&ca);
     command_done(command);
 }
-
-const struct command_info COMMANDS_MEMBERS[] = {
-    {"cluster", "members", COMMAND_AT_LEADER_IF_ANY, 0, 0, run_members,
-     "cluster members"},
-    {"cluster", "add", COMMAND_ABOUT_LEADER, 1, 4, run_add,
-     "cluster add ID [HOST:PORT] [--stand-by]"},
-    {"cluster", "remove", COMMAND_ABOUT_LEADER, 1, 2, run_remove, "cluster remove ID"},
-    {"cluster", "format-version", COMMAND_AT_LEADER, 0, 1, run_format_version,
-     "cluster format-version [N]"},
-    {"cluster", "invite", COMMAND_HERE, 2, 2, run_invite,
-     "cluster invite ID HOST:PORT"},
-    {.noun = NULL},
-};

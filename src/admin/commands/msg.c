@@ -8,22 +8,12 @@
 #include "queue/bulk.h"
 #include "queue/message_history.h"
 
-static void
-run_msg_purge(struct command *command)
+void
+handle_msg_purge(struct command *command)
 {
-    struct command_args args;
-    if (!command_read_args(command,
-                           COMMAND_QUEUE | COMMAND_ALL | COMMAND_COUNT |
-                               COMMAND_FILTER | COMMAND_DRY,
-                           &args))
-        return;
-    if (args.positional != NULL) {
-        command_fail(command, EXIT_USAGE, "unexpected argument '%s'", args.positional);
-        return;
-    }
-    command_bulk(command, &args, false,
-                 args.is_all ? BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT
-                             : BULK_STATE_WAITING);
+    command_bulk(command, false,
+                 command->options.is_all ? BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT
+                                         : BULK_STATE_WAITING);
 }
 
 static void
@@ -83,27 +73,24 @@ put_history_report(struct command *command,
     json_object_end(&w);
 }
 
-static void
-run_msg_history(struct command *command)
+void
+handle_msg_history(struct command *command)
 {
     struct broker *b = replica_broker(command->node->replica);
-    struct command_args args;
     struct uuid id;
     struct history_report history_report;
-    if (!command_read_args(command, COMMAND_QUEUE, &args))
-        return;
-    if (args.positional == NULL || !command_read_id(args.positional, &id)) {
+    if (!command_read_id(command->args[0], &id)) {
         command_fail(command, EXIT_USAGE, "a valid message id is required");
         return;
     }
-    const struct queue *q = command_find_queue(command, &args);
+    const struct queue *q = command_find_queue(command);
     if (q == NULL)
         return;
     const struct message *m =
         message_history_find(replica_state(command->node->replica), q, &id);
     if (m == NULL) {
         command_fail(command, EXIT_NOT_FOUND, "there is no message %s in queue %s",
-                     args.positional, q->name);
+                     command->args[0], q->name);
         return;
     }
     message_history_report(q, m, broker_cluster_time_ms(b), &history_report);
@@ -112,27 +99,10 @@ run_msg_history(struct command *command)
     command_wait_batch(command, broker_barrier(b));
 }
 
-static void
-run_msg_move(struct command *command)
+void
+handle_msg_move(struct command *command)
 {
-    unsigned options =
-        COMMAND_QUEUE | COMMAND_TO | COMMAND_FILTER | COMMAND_RATE | COMMAND_NO_WAIT;
-    struct command_args args;
-    if (!command_read_args(command, options, &args))
-        return;
-    if (args.positional != NULL)
-        command_fail(command, EXIT_USAGE, "unexpected argument '%s'", args.positional);
-    else if (args.to == NULL ||
-             caller_require(command, ACCESS_PUBLISH | ACCESS_MANAGE, args.to))
-        command_bulk_task(command, &args, TASK_MOVE);
+    if (command->options.to == NULL ||
+        caller_require(command, ACCESS_PUBLISH | ACCESS_MANAGE, command->options.to))
+        command_bulk_task(command, TASK_MOVE);
 }
-
-const struct command_info COMMANDS_MSG[] = {
-    {"msg", "move", COMMAND_AT_LEADER, 0, 9, run_msg_move,
-     "msg move [--queue NAME] [--to NAME] [--filter key=KEY] [--rate N] [--no-wait]"},
-    {"msg", "purge", COMMAND_AT_LEADER, 0, 9, run_msg_purge,
-     "msg purge [--queue NAME] [--all] [--count N] [--filter key=KEY] [--dry-run]"},
-    {"msg", "history", COMMAND_AT_LEADER, 1, 3, run_msg_history,
-     "msg history ID [--queue NAME]"},
-    {.noun = NULL},
-};

@@ -48,8 +48,8 @@ put_settings(struct json_writer *w,
     json_object_end(w);
 }
 
-static void
-run_queue_list(struct command *command)
+void
+handle_queue_list(struct command *command)
 {
     struct node *n = command->node;
     const struct state *s = replica_state(n->replica);
@@ -94,11 +94,11 @@ describe_counts(struct command *command, const struct queue *q)
                  (unsigned long long)q->counts.leased, (unsigned long long)live.polls);
 }
 
-static void
-run_show(struct command *command)
+void
+handle_show(struct command *command)
 {
     const struct queue *q =
-        command_find(command, command_noun_kind(command), command->argv[2]);
+        command_find(command, command_noun_kind(command), command->args[0]);
     struct json_writer w;
     if (q == NULL)
         return;
@@ -126,10 +126,10 @@ run_show(struct command *command)
     command_reply_query(command);
 }
 
-static void
-run_delete(struct command *command)
+void
+handle_delete(struct command *command)
 {
-    const char *name = command->argv[2];
+    const char *name = command->args[0];
     const struct queue *q = command_find(command, command_noun_kind(command), name);
     uint64_t batch = 0;
     if (q == NULL)
@@ -158,16 +158,3 @@ run_delete(struct command *command)
                      status_name(st));
     }
 }
-
-const struct command_info COMMANDS_QUEUE[] = {
-    {"queue", "list", COMMAND_AT_LEADER, 0, 0, run_queue_list, "queue list"},
-    {"queue", "show", COMMAND_AT_LEADER, 1, 1, run_show, "queue show NAME"},
-    {"queue", "delete", COMMAND_AT_LEADER, 1, 1, run_delete, "queue delete NAME"},
-    {"topic", "show", COMMAND_BY_PERMISSION, 1, 1, run_show, "topic show NAME"},
-    {"topic", "delete", COMMAND_BY_PERMISSION, 1, 1, run_delete, "topic delete NAME"},
-    {"subscription", "show", COMMAND_BY_PERMISSION, 1, 1, run_show,
-     "subscription show NAME"},
-    {"subscription", "delete", COMMAND_BY_PERMISSION, 1, 1, run_delete,
-     "subscription delete NAME"},
-    {.noun = NULL},
-};

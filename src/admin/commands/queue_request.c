@@ -34,9 +34,9 @@ permissions_for(const struct request *r)
 /* Finds the queue and checks the request's size against its limit. On failure, sends an
  * error reply, frees the command and returns NULL. */
 static const struct queue *
-find_queue(struct command *command, const struct command_args *args, size_t size)
+find_queue(struct command *command, size_t size)
 {
-    const struct queue *q = command_find_queue(command, args);
+    const struct queue *q = command_find_queue(command);
     if (q == NULL || size <= q->settings[SETTING_MAX_WS_MSG_LEN])
         return q;
     command_fail(command, EXIT_USAGE,
@@ -45,20 +45,17 @@ find_queue(struct command *command, const struct command_args *args, size_t size
     return NULL;
 }
 
-static void
-run_ask(struct command *command)
+void
+handle_admin_ask(struct command *command)
 {
-    struct command_args args;
-    if (!command_read_args(command, COMMAND_QUEUE, &args))
-        return;
-    struct slice text = slice_from_text(args.positional != NULL ? args.positional : "");
+    struct slice text = slice_from_text(command->args[0]);
     struct request *r = parse(text);
     if (r == NULL) {
         command_fail_status(command, ST_NOMEM, "");
         return;
     }
     command->queue_permissions = permissions_for(r);
-    const struct queue *q = find_queue(command, &args, text.size);
+    const struct queue *q = find_queue(command, text.size);
     if (q == NULL) {
         rpc_free(&r->rpc);
         return;
@@ -71,11 +68,11 @@ run_ask(struct command *command)
 }
 
 /* Handles the audit and notifications requests for the entire cluster. */
-static void
-run_events(struct command *command)
+void
+handle_admin_events(struct command *command)
 {
     struct broker *b = replica_broker(command->node->replica);
-    struct request *r = parse(slice_from_text(command->argv[2]));
+    struct request *r = parse(slice_from_text(command->args[0]));
     struct json_writer w;
     if (r == NULL) {
         command_fail_status(command, ST_NOMEM, "");
@@ -96,10 +93,3 @@ run_events(struct command *command)
     }
     rpc_free(&r->rpc);
 }
-
-const struct command_info COMMANDS_QUEUE_REQUEST[] = {
-    {"admin", "ask", COMMAND_AT_LEADER, 1, 3, run_ask,
-     "admin ask REQUEST [--queue NAME]"},
-    {"admin", "events", COMMAND_AT_LEADER, 1, 1, run_events, "admin events REQUEST"},
-    {.noun = NULL},
-};

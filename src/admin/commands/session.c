@@ -45,27 +45,19 @@ list_of_queue(struct command *command, struct json_writer *w, const struct queue
         bytes_printf(&command->text, "\n... and more in queue %s", q->name);
 }
 
-static void
-run_session_list(struct command *command)
+void
+handle_session_list(struct command *command)
 {
-    command_list(command, COMMAND_QUEUE, "sessions", list_of_queue);
+    command_list(command, "sessions", list_of_queue);
 }
 
-static void
-run_session_end(struct command *command)
+void
+handle_session_end(struct command *command)
 {
-    struct command_args args;
-    uint64_t number = 0;
+    uint64_t number = command_integer(command->args[0]);
     uint64_t batch = 0;
     struct json_writer w;
-    if (!command_read_args(command, COMMAND_QUEUE, &args))
-        return;
-    if (args.positional == NULL || !command_read_number(args.positional, &number)) {
-        command_fail(command, EXIT_USAGE,
-                     "a session number is required: see 'session list'");
-        return;
-    }
-    const struct queue *q = command_find_queue(command, &args);
+    const struct queue *q = command_find_queue(command);
     if (q == NULL)
         return;
     const struct session *x = queue_session_by_number(q, number);
@@ -87,11 +79,3 @@ run_session_end(struct command *command)
                  (unsigned long long)number, q->name, held);
     command_wait_batch(command, batch);
 }
-
-const struct command_info COMMANDS_SESSION[] = {
-    {"session", "list", COMMAND_AT_LEADER, 0, 2, run_session_list,
-     "session list [--queue NAME]"},
-    {"session", "end", COMMAND_AT_LEADER, 1, 3, run_session_end,
-     "session end NUMBER [--queue NAME]"},
-    {.noun = NULL},
-};

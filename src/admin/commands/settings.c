@@ -76,7 +76,7 @@ command_put_setting(struct json_writer *w,
 /* --- reading --- */
 
 /* Resolves the value of dead-letter-queue to a queue number, or to 0 if name is empty.
- * argv[2] names the queue being configured. On failure, sends an error reply, frees the
+ * args[0] names the queue being configured. On failure, sends an error reply, frees the
  * command and returns false. */
 static bool
 read_target(struct command *command, const char *name, uint64_t *ret_number)
@@ -86,7 +86,7 @@ read_target(struct command *command, const char *name, uint64_t *ret_number)
     if (name[0] != '\0' &&
         !caller_require(command, ACCESS_PUBLISH | ACCESS_MANAGE, name))
         return false;
-    if (name[0] != '\0' && (q == NULL || strcmp(name, command->argv[2]) == 0)) {
+    if (name[0] != '\0' && (q == NULL || strcmp(name, command->args[0]) == 0)) {
         command_fail(command, q == NULL ? EXIT_NOT_FOUND : EXIT_USAGE,
                      q == NULL ? "dead-letter-queue: there is no queue '%s'"
                                : "dead-letter-queue: '%s' is the queue itself; use an "
@@ -134,13 +134,12 @@ has_setting(const struct record_settings_set *set, enum setting_id id)
 
 bool
 command_read_settings(struct command *command,
-                      const struct command_args *args,
                       enum queue_kind kind,
                       struct record_settings_set *ret_set)
 {
     struct record_settings_set set = {.count = 0};
-    for (size_t i = 0; i < args->setting_count; i++) {
-        const char *word = args->settings[i];
+    for (size_t i = 1; i < command->arg_count; i++) {
+        const char *word = command->args[i];
         const char *equals = strchr(word, '=');
         size_t size = equals != NULL ? (size_t)(equals - word) : strlen(word);
         enum setting_id id = setting_find(slice_of(word, size));
@@ -177,12 +176,10 @@ copy_given(const char *given, char *out, size_t size)
 }
 
 bool
-command_read_filter(struct command *command,
-                    const struct command_args *args,
-                    struct filter *filter)
+command_read_filter(struct command *command, struct filter *filter)
 {
-    if (copy_given(args->kinds, filter->kinds, sizeof filter->kinds) &&
-        copy_given(args->prefix, filter->prefix, sizeof filter->prefix) &&
+    if (copy_given(command->options.kinds, filter->kinds, sizeof filter->kinds) &&
+        copy_given(command->options.prefix, filter->prefix, sizeof filter->prefix) &&
         filter_is_valid(filter))
         return true;
     command_refuse(command, FAILURE_TOPIC_FILTER,
@@ -315,18 +312,20 @@ change(struct command *command,
         command_reply(command);
 }
 
-static void
-run_change(struct command *command)
+void
+handle_set(struct command *command)
 {
+    const struct options *o = &command->options;
     enum queue_kind noun = command_noun_kind(command);
-    unsigned options = noun == KIND_SUBSCRIPTION ? COMMAND_KINDS | COMMAND_PREFIX : 0;
-    struct command_args args;
     struct record_settings_set set;
-    if (!command_read_args(command, options | COMMAND_SETTINGS, &args))
+    if (command->arg_count == 1 && o->kinds == NULL && o->prefix == NULL) {
+        command_fail(
+            command, EXIT_USAGE,
+            "there is nothing to change: specify SETTING=VALUE, --kinds or --prefix");
         return;
-    const struct queue *q = command_find(command, noun, args.positional);
-    if (q == NULL ||
-        !command_read_settings(command, &args, command_kind_of(command, q), &set))
+    }
+    const struct queue *q = command_find(command, noun, command->args[0]);
+    if (q == NULL || !command_read_settings(command, command_kind_of(command, q), &set))
         return;
     for (uint32_t i = 0; i < set.count; i++) {
         struct setting_permission needed =
@@ -334,22 +333,12 @@ run_change(struct command *command)
         if (!caller_require(command, needed.permissions, needed.name))
             return;
     }
-    if (args.kinds == NULL && args.prefix == NULL) {
+    if (o->kinds == NULL && o->prefix == NULL) {
         change(command, q, &set, NULL);
         return;
     }
     struct filter filter = q->subscription->fields.filter;
     if (caller_require(command, ACCESS_TO_SET, q->subscription->topic->name) &&
-        command_read_filter(command, &args, &filter))
+        command_read_filter(command, &filter))
         change(command, q, &set, &filter);
 }
-
-const struct command_info COMMANDS_SETTINGS[] = {
-    {"queue", "set", COMMAND_AT_LEADER, 2, 1 + SETTING_COUNT, run_change,
-     "queue set NAME SETTING=VALUE..."},
-    {"topic", "set", COMMAND_BY_PERMISSION, 2, 1 + SETTING_COUNT, run_change,
-     "topic set NAME SETTING=VALUE..."},
-    {"subscription", "set", COMMAND_BY_PERMISSION, 2, 5 + SETTING_COUNT, run_change,
-     "subscription set NAME [SETTING=VALUE...] [--kinds KIND,...] [--prefix PATH]"},
-    {.noun = NULL},
-};

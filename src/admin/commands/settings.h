@@ -17,18 +17,15 @@ struct setting_permission {
  * is borrowed from q or its topic. */
 struct setting_permission command_setting_permission(const struct queue *q,
                                                      enum setting_id id);
-/* Parses args->settings into ret_set. Each setting must apply to the kind, appear at
- * most once and be in range. On failure, sends an error reply, frees the command and
- * returns false. */
+/* Parses the arguments after the name into ret_set. Each setting must apply to the
+ * kind, appear at most once and be in range. On failure, sends an error reply, frees
+ * the command and returns false. */
 bool command_read_settings(struct command *command,
-                           const struct command_args *args,
                            enum queue_kind kind,
                            struct record_settings_set *ret_set) MUST_USE;
 /* Updates filter from --kinds and --prefix, where present, and validates it. On
  * failure, sends an error reply, frees the command and returns false. */
-bool command_read_filter(struct command *command,
-                         const struct command_args *args,
-                         struct filter *filter) MUST_USE;
+bool command_read_filter(struct command *command, struct filter *filter) MUST_USE;
 #define COMMAND_SETTING_BYTES (LIMIT_QUEUE_NAME_BYTES + 1)
 
 /* Formats a setting's value as a keyword, a number or a queue name. For

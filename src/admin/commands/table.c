@@ -1,49 +1,50 @@
-/* The table of all admin commands, and the command that lists them. */
+/* The table of command handlers, and the command that lists all commands. */
 #include "admin/commands/table.h"
 
 #include "admin/commands/archive_scan.h"
 #include "base/json.h"
 
-static void
-run_list(struct command *command)
+void
+handle_command_list(struct command *command)
 {
+    struct bytes usage = {0};
     struct json_writer w;
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_array_begin(&w, "commands");
-    for (const struct command_group *g = COMMAND_GROUPS; g->commands != NULL; g++)
-        for (const struct command_info *c = g->commands; c->noun != NULL; c++)
-            json_put_string(&w, NULL, c->usage);
+    for (const struct command_def *c = COMMANDS; c->noun != NULL; c++) {
+        if ((c->handlers & HAS_SERVER) == 0)
+            continue;
+        bytes_clear(&usage);
+        command_put_usage(c, SCOPE_SERVER, &usage);
+        json_put_text(&w, NULL, slice_of(usage.data, usage.size));
+    }
     json_array_end(&w);
     json_object_end(&w);
+    bytes_fini(&usage);
     command_done(command);
 }
 
-static const struct command_info COMMANDS_LIST[] = {
-    {"command", "list", COMMAND_HERE, 0, 0, run_list, "command list"},
-    {.noun = NULL},
+static const struct command_binding BINDINGS[] = {
+#define SERVER(f)                          f
+#define COMMAND(noun, verb, handlers, ...) {handlers},
+#include "command/commands.def"
 };
 
-const struct command_group COMMAND_GROUPS[] = {
-    {.commands = COMMANDS_LIST},
-    {.commands = COMMANDS_QUEUE_REQUEST},
-    {.commands = COMMANDS_ARCHIVE},
-    {.commands = COMMANDS_SCAN,
-     .tick_cb = archive_scans_tick,
-     .stop_cb = archive_scans_stop},
-    {.commands = COMMANDS_BACKUP, .tick_cb = backup_tick, .stop_cb = backup_stop},
-    {.commands = COMMANDS_CLUSTER},
-    {.commands = COMMANDS_CREATE},
-    {.commands = COMMANDS_DLQ},
-    {.commands = COMMANDS_DIAGNOSTICS, .tick_cb = diagnostics_tick},
-    {.commands = COMMANDS_KEY},
-    {.commands = COMMANDS_LOGIN},
-    {.commands = COMMANDS_MEMBERS, .reply_removed_cb = members_reply_removed},
-    {.commands = COMMANDS_MSG},
-    {.commands = COMMANDS_QUEUE},
-    {.commands = COMMANDS_TASK},
-    {.commands = COMMANDS_SESSION},
-    {.commands = COMMANDS_SETTINGS},
-    {.commands = COMMANDS_TOPIC},
-    {.commands = NULL},
-};
+static void
+tick_cb(struct node *n, uint64_t now_ms)
+{
+    archive_scans_tick(n, now_ms);
+    backup_tick(n, now_ms);
+    diagnostics_tick(n, now_ms);
+}
+
+static void
+stop_cb(struct node *n)
+{
+    archive_scans_stop(n);
+    backup_stop(n);
+}
+
+const struct command_handlers COMMAND_HANDLERS = {BINDINGS, tick_cb, stop_cb,
+                                                  members_reply_removed};

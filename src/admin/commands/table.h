@@ -1,31 +1,15 @@
-/* The table of all admin commands that a node implements.
- *
- * Each file of handlers defines one array of commands. COMMAND_GROUPS lists those arrays
- * with their hooks, and the server passes it to the dispatcher. */
+/* Declares the server's handlers that command/commands.def names, and the hooks of the
+ * commands that work in the background. */
 #ifndef HF_ADMIN_COMMANDS_TABLE_H
 #define HF_ADMIN_COMMANDS_TABLE_H
 
 #include "admin/registry.h"
 
-extern const struct command_group COMMAND_GROUPS[];
+extern const struct command_handlers COMMAND_HANDLERS;
 
-extern const struct command_info COMMANDS_QUEUE_REQUEST[];
-extern const struct command_info COMMANDS_ARCHIVE[];
-extern const struct command_info COMMANDS_SCAN[];
-extern const struct command_info COMMANDS_BACKUP[];
-extern const struct command_info COMMANDS_CLUSTER[];
-extern const struct command_info COMMANDS_CREATE[];
-extern const struct command_info COMMANDS_DLQ[];
-extern const struct command_info COMMANDS_DIAGNOSTICS[];
-extern const struct command_info COMMANDS_KEY[];
-extern const struct command_info COMMANDS_LOGIN[];
-extern const struct command_info COMMANDS_MEMBERS[];
-extern const struct command_info COMMANDS_MSG[];
-extern const struct command_info COMMANDS_QUEUE[];
-extern const struct command_info COMMANDS_TASK[];
-extern const struct command_info COMMANDS_SESSION[];
-extern const struct command_info COMMANDS_SETTINGS[];
-extern const struct command_info COMMANDS_TOPIC[];
+#define SERVER(f)                          command_handler_cb f;
+#define COMMAND(noun, verb, handlers, ...) handlers
+#include "command/commands.def"
 
 /* Updates the health monitor and requests health reports from peers. This is a tick
  * hook. */

@@ -140,9 +140,9 @@ static const struct queue *
 find_task(struct command *command, struct uuid *ret_id)
 {
     const struct state *s = replica_state(command->node->replica);
-    if (!command_read_id(command->argv[2], ret_id)) {
+    if (!command_read_id(command->args[0], ret_id)) {
         command_fail(command, EXIT_USAGE,
-                     "'%s' is not a valid task id: see 'task list'", command->argv[2]);
+                     "'%s' is not a valid task id: see 'task list'", command->args[0]);
         return NULL;
     }
     LIST_FOREACH (node, &s->queues) {
@@ -157,8 +157,8 @@ find_task(struct command *command, struct uuid *ret_id)
     return NULL;
 }
 
-static void
-run_task_show(struct command *command)
+void
+handle_task_show(struct command *command)
 {
     struct uuid id;
     const struct queue *q = find_task(command, &id);
@@ -166,8 +166,8 @@ run_task_show(struct command *command)
         reply(command, q, task_by_id(q, &id));
 }
 
-static void
-run_task_cancel(struct command *command)
+void
+handle_task_cancel(struct command *command)
 {
     struct uuid id;
     const struct queue *q = find_task(command, &id);
@@ -193,27 +193,14 @@ list_of_queue(struct command *command, struct json_writer *w, const struct queue
     }
 }
 
-static void
-run_task_list(struct command *command)
+void
+handle_task_list(struct command *command)
 {
-    command_list(command, COMMAND_QUEUE, "tasks", list_of_queue);
+    command_list(command, "tasks", list_of_queue);
 }
 
-static void
-run_replay_list(struct command *command)
+void
+handle_replay_list(struct command *command)
 {
-    command_list(command, COMMAND_SUBSCRIPTION, "tasks", list_of_queue);
+    command_list(command, "tasks", list_of_queue);
 }
-
-const struct command_info COMMANDS_TASK[] = {
-    {"task", "list", COMMAND_BY_PERMISSION, 0, 2, run_task_list,
-     "task list [--queue NAME]"},
-    {"task", "show", COMMAND_BY_PERMISSION, 1, 1, run_task_show, "task show ID"},
-    {"task", "cancel", COMMAND_BY_PERMISSION, 1, 1, run_task_cancel, "task cancel ID"},
-    {"replay", "list", COMMAND_BY_PERMISSION, 0, 2, run_replay_list,
-     "replay list [--subscription NAME]"},
-    {"replay", "show", COMMAND_BY_PERMISSION, 1, 1, run_task_show, "replay show ID"},
-    {"replay", "cancel", COMMAND_BY_PERMISSION, 1, 1, run_task_cancel,
-     "replay cancel ID"},
-    {.noun = NULL},
-};

@@ -66,10 +66,10 @@ list_topic(struct command *command, struct json_writer *w, const struct queue *q
     json_object_end(w);
 }
 
-static void
-run_topic_list(struct command *command)
+void
+handle_topic_list(struct command *command)
 {
-    command_list(command, 0, "topics", list_topic);
+    command_list(command, "topics", list_topic);
 }
 
 /* --- Subscriptions --- */
@@ -140,18 +140,18 @@ list_subscription(struct command *command, struct json_writer *w, const struct q
     json_object_end(w);
 }
 
-static void
-run_subscription_list(struct command *command)
+void
+handle_subscription_list(struct command *command)
 {
-    command_list(command, COMMAND_TOPIC, "subscriptions", list_subscription);
+    command_list(command, "subscriptions", list_subscription);
 }
 
 /* Pauses or resumes a subscription. Both require a permission on the topic, because the
  * topic's owner revokes a subscription by pausing it. */
-static void
-run_pause_or_resume(struct command *command)
+void
+handle_pause_or_resume(struct command *command)
 {
-    const struct queue *q = command_find(command, KIND_SUBSCRIPTION, command->argv[2]);
+    const struct queue *q = command_find(command, KIND_SUBSCRIPTION, command->args[0]);
     struct json_writer w;
     if (q == NULL ||
         !caller_require(command, ACCESS_TO_SET, q->subscription->topic->name))
@@ -194,31 +194,24 @@ command_refuse_range(struct command *command,
                    since, now);
 }
 
-static void
-run_replay_start(struct command *command)
+void
+handle_replay_start(struct command *command)
 {
-    unsigned options = COMMAND_SUBSCRIPTION | COMMAND_FROM | COMMAND_TO | COMMAND_KEY |
-                       COMMAND_RATE | COMMAND_DRY | COMMAND_NO_WAIT |
-                       COMMAND_NO_POSITIONAL;
-    struct command_args args;
-    if (!command_read_args(command, options, &args))
-        return;
-    const char *name =
-        args.subscription != NULL ? args.subscription : command->own_queue;
-    if (name == NULL || args.from == NULL) {
-        command_fail(command, EXIT_USAGE, "a replay requires --%s",
-                     name == NULL ? "subscription NAME" : "from TIME");
+    const struct options *o = &command->options;
+    const char *name = o->subscription != NULL ? o->subscription : command->own_queue;
+    if (name == NULL) {
+        command_fail(command, EXIT_USAGE, "a replay requires --subscription NAME");
         return;
     }
     struct task_spec spec = {
-        .kind = args.is_dry ? TASK_DRY_REPLAY : TASK_REPLAY,
-        .rate = args.rate,
-        .key = slice_from_text(args.key != NULL ? args.key : ""),
+        .kind = o->is_dry_run ? TASK_DRY_REPLAY : TASK_REPLAY,
+        .rate = (uint32_t)o->rate,
+        .key = slice_from_text(o->key != NULL ? o->key : ""),
     };
     const struct queue *q = command_find(command, KIND_SUBSCRIPTION, name);
     if (q == NULL || !caller_require(command, ACCESS_MANAGE, name) ||
-        !command_read_time(command, args.from, &spec.from_ms) ||
-        !command_read_time(command, args.to, &spec.before_ms))
+        !command_read_time(command, o->from, &spec.from_ms) ||
+        !command_read_time(command, o->to, &spec.before_ms))
         return;
     unsigned code = broker_start_task(replica_broker(command->node->replica), q, &spec);
     if (code == FAILURE_RANGE)
@@ -227,17 +220,3 @@ run_replay_start(struct command *command)
     else
         command_reply_start(command, q, &spec, code);
 }
-
-const struct command_info COMMANDS_TOPIC[] = {
-    {"topic", "list", COMMAND_BY_PERMISSION, 0, 0, run_topic_list, "topic list"},
-    {"subscription", "list", COMMAND_BY_PERMISSION, 0, 2, run_subscription_list,
-     "subscription list [--topic NAME]"},
-    {"subscription", "pause", COMMAND_BY_PERMISSION, 1, 1, run_pause_or_resume,
-     "subscription pause NAME"},
-    {"subscription", "resume", COMMAND_BY_PERMISSION, 1, 1, run_pause_or_resume,
-     "subscription resume NAME"},
-    {"replay", "start", COMMAND_BY_PERMISSION, 0, 12, run_replay_start,
-     "replay start --subscription NAME --from TIME [--to TIME] [--key KEY] [--rate N] "
-     "[--dry-run] [--no-wait]"},
-    {.noun = NULL},
-};

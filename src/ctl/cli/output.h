@@ -21,20 +21,20 @@ enum ctl_exit {
     CTL_TIMEOUT = 9,     /* No reply in time. The outcome is unknown. */
 };
 
+struct command_def;
 struct control_reply;
 struct https_target;
 struct options;
 
 /* The mutable state of one invocation. */
 struct ctl_state {
-    bool has_document;   /* True once the --json document is written. */
-    bool is_client;      /* True if the command uses WebSocket. */
-    bool is_silenced;    /* See ctl_silence(). */
-    char error[1024];    /* The first error message. */
-    char silenced[1024]; /* The last suppressed error message. */
-    char lists[2048];    /* Storage for the joined values of list options. */
-    size_t lists_used;
-    char username[129]; /* Credentials from the prompt, wiped at exit. */
+    const struct command_def *command; /* The command that is running. */
+    bool has_document;                 /* True once the --json document is written. */
+    bool is_client;                    /* True if the command uses WebSocket. */
+    bool is_silenced;                  /* See ctl_silence(). */
+    char error[1024];                  /* The first error message. */
+    char silenced[1024];               /* The last suppressed error message. */
+    char username[129];                /* Credentials from the prompt, wiped at exit. */
     char password[129];
     /* The admin port that replaces the control socket, or NULL. */
     struct https_target *https;

@@ -42,7 +42,8 @@ send_to_node(struct admin *a, struct slice request)
 {
     struct options only = *a->options; /* Pass only --queue to the node. */
     struct bytes text = {0};
-    only.given &= OPT(QUEUE);
+    memset(only.given, 0, sizeof only.given);
+    only.given[OPTION_QUEUE] = a->options->given[OPTION_QUEUE];
     bytes_put_slice(&text, request);
     bytes_put_u8(&text, 0);
     const char *words[] = {"admin", a->is_for_events ? "events" : "ask",

@@ -1,14 +1,12 @@
 /* The holdfastctl commands that are built on the admin requests of the base protocol.
  * They run over a WebSocket admin login or through a node's control socket, and get the
- * same replies either way.
- *
- * Each ctl_ command handler receives the arguments after the noun and verb, prints its
- * result or error, and returns the exit code. */
+ * same replies either way. */
 #ifndef HF_CTL_COMMANDS_ADMIN_H
 #define HF_CTL_COMMANDS_ADMIN_H
 
 #include "base/json.h"
 #include "client/wsclient.h"
+#include "ctl/cli/handlers.h"
 #include "ctl/transport/socket.h"
 
 /* A connection for admin requests, with its latest reply. */
@@ -33,8 +31,8 @@ void admin_end(struct admin *a);
  * reports success. On failure, prints an error and returns the exit code. A missing
  * message gives CTL_NOT_FOUND.
  *
- * FAILURE_NEEDS_TASK prints nothing. It sets state->request_cb and returns CTL_REFUSED, so
- * that the command restarts as a node command over WebSocket. */
+ * FAILURE_NEEDS_TASK prints nothing. It sets state->request_cb and returns CTL_REFUSED,
+ * so that the command restarts as a node command over WebSocket. */
 enum ctl_exit admin_send_request(struct admin *a, struct slice request) MUST_USE;
 /* Sends a request like admin_send_request(), but returns CTL_DONE for an error reply
  * too. The caller must check the reply's code. */
@@ -57,73 +55,5 @@ enum ctl_exit admin_command(const struct options *o,
                             const char *cmd,
                             const char *id,
                             const char *text) MUST_USE;
-
-/* Lists a queue's messages. */
-enum ctl_exit ctl_msg_list(const struct options *o, int argc, char **argv);
-
-/* Prints a message with its body. */
-enum ctl_exit ctl_msg_get(const struct options *o, int argc, char **argv);
-
-/* Publishes a message as the administrator. */
-enum ctl_exit ctl_msg_add(const struct options *o, int argc, char **argv);
-
-/* Deletes a message. */
-enum ctl_exit ctl_msg_delete(const struct options *o, int argc, char **argv);
-
-/* Lists dead letters. */
-enum ctl_exit ctl_dlq_list(const struct options *o, int argc, char **argv);
-
-/* Prints a dead letter with its body. */
-enum ctl_exit ctl_dlq_get(const struct options *o, int argc, char **argv);
-
-/* Dead-letters a message. */
-enum ctl_exit ctl_dlq_move(const struct options *o, int argc, char **argv);
-
-/* Deletes a dead letter. */
-enum ctl_exit ctl_dlq_delete(const struct options *o, int argc, char **argv);
-
-/* Purges messages over WebSocket. */
-enum ctl_exit ctl_msg_purge(const struct options *o, int argc, char **argv);
-
-/* Prints a message's history over WebSocket. */
-enum ctl_exit ctl_msg_history(const struct options *o, int argc, char **argv);
-
-/* Redrives dead letters over WebSocket. */
-enum ctl_exit ctl_dlq_redrive(const struct options *o, int argc, char **argv);
-
-/* Purges dead letters over WebSocket. */
-enum ctl_exit ctl_dlq_purge(const struct options *o, int argc, char **argv);
-/* Counts the affected messages with a dry run, and appends the confirmation prompt for
- * msg purge to ret_question. */
-enum ctl_exit ctl_msg_purge_question(const struct options *o,
-                                     bool is_wss,
-                                     struct bytes *ret_question);
-
-/* Counts the affected dead letters with a dry run, and appends the confirmation prompt
- * for dlq purge to ret_question. */
-enum ctl_exit ctl_dlq_purge_question(const struct options *o,
-                                     bool is_wss,
-                                     struct bytes *ret_question);
-
-/* Prints the audit log. */
-enum ctl_exit ctl_audit(const struct options *o, int argc, char **argv);
-
-/* Prints notifications, and waits for new ones with --follow. */
-enum ctl_exit ctl_notifications(const struct options *o, int argc, char **argv);
-
-/* Prints one or all of a queue's settings. */
-enum ctl_exit ctl_cfg_get(const struct options *o, int argc, char **argv);
-
-/* Changes a queue's settings atomically. */
-enum ctl_exit ctl_cfg_set(const struct options *o, int argc, char **argv);
-
-/* Prints a queue's current counters. */
-enum ctl_exit ctl_stats_live(const struct options *o, int argc, char **argv);
-
-/* Prints a queue's statistics for one day. */
-enum ctl_exit ctl_stats_day(const struct options *o, int argc, char **argv);
-
-/* Prints a queue's resource usage for one day. */
-enum ctl_exit ctl_usage_day(const struct options *o, int argc, char **argv);
 
 #endif

@@ -155,7 +155,7 @@ enum ctl_exit
 ctl_dlq_redrive(const struct options *o, int argc, char **argv)
 {
     struct bulk b = {.o = o, .cmd = "redrive", .done = "redriven"};
-    bool has_count = (o->given & OPT(COUNT)) != 0;
+    bool has_count = o->given[OPTION_COUNT];
     if ((argc > 0) + o->is_all + has_count != 1 || (argc > 0 && o->filter != NULL))
         return ctl_fail(o, CTL_USAGE,
                         "specify exactly one of ID, --all and --count; --filter "
@@ -238,7 +238,7 @@ build_purge_prompt(const struct options *o,
     struct bytes name = {0};
     uint64_t count = 0;
     dry.is_dry_run = true;
-    dry.given |= OPT(DRY_RUN);
+    dry.given[OPTION_DRY_RUN] = true;
     enum ctl_exit code = is_wss ? count_via_websocket(&dry, target, &count, &name)
                                 : count_via_node(&dry, noun, &count, &name);
     if (code == CTL_DONE)

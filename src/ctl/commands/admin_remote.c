@@ -12,16 +12,15 @@ static void
 put_options(const struct options *o, struct json_writer *w)
 {
     for (enum option_id id = 0; id < OPTION_IDS; id++) {
-        const struct option_info *info = option_info(id);
-        const void *field = (const char *)o + info->offset;
-        if (info->scope != OPTION_REACH_NODE || (o->given >> id & 1) == 0)
+        const struct parameter *info = option_info(id);
+        if (info->scope == SCOPE_CLI || !o->given[id])
             continue;
-        if (info->type == OPTION_TYPE_FLAG)
+        if (info->type == TYPE_FLAG)
             json_put_bool(w, info->name, true);
-        else if (info->type == OPTION_TYPE_NUMBER)
+        else if (info->type == TYPE_NUMBER)
             json_put_u64(w, info->name, option_number(o, id));
         else
-            json_put_string(w, info->name, *(const char *const *)field);
+            json_put_string(w, info->name, option_text(o, id));
     }
 }
 

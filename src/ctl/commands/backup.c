@@ -324,7 +324,7 @@ ctl_backup(const struct options *o, int argc, char **argv)
     enum ctl_exit code = open_partial(&d);
     bool is_ours = code == CTL_DONE;
     struct options plain = *o;
-    plain.given &= ~OPT(QUEUE); /* The node always sends all queues. */
+    plain.given[OPTION_QUEUE] = false; /* The node always sends all queues. */
     ctl_progress_begin(&d.progress, "backup", PROGRESS_BYTES);
     if (code == CTL_DONE)
         code = download(&d, &plain,

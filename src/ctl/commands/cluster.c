@@ -21,7 +21,7 @@
 #include <time.h>
 
 #define POLL_INTERVAL_MS 200
-#define WORDS_MAX        6
+#define WORDS_MAX        4
 
 struct change {
     const struct options *o;
@@ -168,9 +168,11 @@ ctl_cluster_remove(const struct options *o, int argc, char **argv)
 enum ctl_exit
 ctl_cluster_replace(const struct options *o, int argc, char **argv)
 {
-    struct change in = {.o = o,
-                        .words = {"cluster", "add", argv[1], argv[2], "--stand-by"},
-                        .count = 5,
+    struct options standby = *o;
+    standby.given[OPTION_STAND_BY] = true;
+    struct change in = {.o = &standby,
+                        .words = {"cluster", "add", argv[1], argv[2]},
+                        .count = 4,
                         .must_catch_up = true};
     struct change out = {.o = o, .words = {"cluster", "remove", argv[0]}, .count = 3};
     struct change vote = {

@@ -5,6 +5,7 @@
 #include "ctl/commands/commands.h"
 #include "ctl/transport/socket.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -180,10 +181,27 @@ make_table(const struct list *l, struct control_reply *a)
     json_object_fini(&document);
 }
 
-static enum ctl_exit
-run_list(const struct options *o, const struct list *l)
+/* Returns the columns for a command. */
+static const struct list *
+find_list(const struct command_def *c)
 {
+    static const struct list *const lists[] = {&QUEUES, &MEMBERS,       &SESSIONS,
+                                               &LOGINS, &KEYS,          &TASKS,
+                                               &TOPICS, &SUBSCRIPTIONS, &REPLAYS};
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
+        if (strcmp(lists[i]->words[0], c->noun) == 0 &&
+            strcmp(lists[i]->words[1], c->verb) == 0)
+            return lists[i];
+    abort(); /* commands.def names ctl_print_table() for a command without columns. */
+}
+
+enum ctl_exit
+ctl_print_table(const struct options *o, int argc, char **argv)
+{
+    const struct list *l = find_list(o->state->command);
     struct control_reply reply;
+    (void)argc;
+    (void)argv;
     enum ctl_exit code = control_request(o, 2, l->words, &reply);
     if (code != CTL_DONE)
         return code;
@@ -192,78 +210,6 @@ run_list(const struct options *o, const struct list *l)
     code = control_print(o, &reply);
     control_reply_fini(&reply);
     return code;
-}
-
-enum ctl_exit
-ctl_queue_list(const struct options *o, int argc, char **argv)
-{
-    (void)argc;
-    (void)argv;
-    return run_list(o, &QUEUES);
-}
-
-enum ctl_exit
-ctl_cluster_members(const struct options *o, int argc, char **argv)
-{
-    (void)argc;
-    (void)argv;
-    return run_list(o, &MEMBERS);
-}
-
-enum ctl_exit
-ctl_session_list(const struct options *o, int argc, char **argv)
-{
-    (void)argc;
-    (void)argv;
-    return run_list(o, &SESSIONS);
-}
-
-enum ctl_exit
-ctl_login_list(const struct options *o, int argc, char **argv)
-{
-    (void)argc;
-    (void)argv;
-    return run_list(o, &LOGINS);
-}
-
-enum ctl_exit
-ctl_key_list(const struct options *o, int argc, char **argv)
-{
-    (void)argc;
-    (void)argv;
-    return run_list(o, &KEYS);
-}
-
-enum ctl_exit
-ctl_task_list(const struct options *o, int argc, char **argv)
-{
-    (void)argc;
-    (void)argv;
-    return run_list(o, &TASKS);
-}
-
-enum ctl_exit
-ctl_topic_list(const struct options *o, int argc, char **argv)
-{
-    (void)argc;
-    (void)argv;
-    return run_list(o, &TOPICS);
-}
-
-enum ctl_exit
-ctl_subscription_list(const struct options *o, int argc, char **argv)
-{
-    (void)argc;
-    (void)argv;
-    return run_list(o, &SUBSCRIPTIONS);
-}
-
-enum ctl_exit
-ctl_replay_list(const struct options *o, int argc, char **argv)
-{
-    (void)argc;
-    (void)argv;
-    return run_list(o, &REPLAYS);
 }
 
 enum ctl_exit

@@ -25,7 +25,7 @@ publication_of(const struct options *o, struct slice body)
         .body = body.data, .size = body.size, .is_binary = o->is_binary};
     if (o->is_copy)
         return m;
-    if ((o->given & OPT(DURABILITY)) != 0)
+    if (o->given[OPTION_DURABILITY])
         m.durability = o->durability == 0 ? HOLDFAST_ZERO : (int)o->durability;
     m.delay_secs = (uint32_t)o->delay_secs;
     m.priority = (uint32_t)o->priority;

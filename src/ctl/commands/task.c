@@ -54,7 +54,7 @@ poll_task(const struct options *o, const char *id, struct control_reply *a)
     struct options plain = *o;
     enum ctl_exit code;
     /* The options applied only to the command that started the task. */
-    plain.given = 0;
+    memset(plain.given, 0, sizeof plain.given);
     do {
         control_reply_fini(a);
         ctl_silence(o, true);
@@ -101,10 +101,9 @@ watch(const struct options *o, struct control_reply *a)
 }
 
 static enum ctl_exit
-request_and_watch(
-    const struct options *o, const char *noun, const char *verb, int argc, char **argv)
+request_and_watch(const struct options *o, const char *verb, int argc, char **argv)
 {
-    const char *words[] = {noun, verb, argc > 0 ? argv[0] : NULL};
+    const char *words[] = {o->state->command->noun, verb, argc > 0 ? argv[0] : NULL};
     struct control_reply reply;
     enum ctl_exit code = control_request(o, argc > 0 ? 3 : 2, words, &reply);
     if (code != CTL_DONE)
@@ -118,31 +117,13 @@ request_and_watch(
 }
 
 enum ctl_exit
-ctl_task_redrive(const struct options *o, int argc, char **argv)
+ctl_start_task(const struct options *o, int argc, char **argv)
 {
-    return request_and_watch(o, "dlq", "redrive", argc, argv);
+    return request_and_watch(o, o->state->command->verb, argc, argv);
 }
 
 enum ctl_exit
-ctl_task_move(const struct options *o, int argc, char **argv)
+ctl_watch_task(const struct options *o, int argc, char **argv)
 {
-    return request_and_watch(o, "msg", "move", argc, argv);
-}
-
-enum ctl_exit
-ctl_task_watch(const struct options *o, int argc, char **argv)
-{
-    return request_and_watch(o, "task", "show", argc, argv);
-}
-
-enum ctl_exit
-ctl_replay_start(const struct options *o, int argc, char **argv)
-{
-    return request_and_watch(o, "replay", "start", argc, argv);
-}
-
-enum ctl_exit
-ctl_replay_watch(const struct options *o, int argc, char **argv)
-{
-    return request_and_watch(o, "replay", "show", argc, argv);
+    return request_and_watch(o, "show", argc, argv);
 }

@@ -72,7 +72,7 @@ poll_cluster(struct top *t)
     static const char *const members[] = {"cluster", "members"};
     static const char *const queues[] = {"queue", "list"};
     struct options plain = *t->o; /* Do not pass --count to the node. */
-    plain.given = 0;
+    memset(plain.given, 0, sizeof plain.given);
     forget(t);
     enum ctl_exit code = control_request(&plain, 2, status, &t->status);
     if (code == CTL_DONE)

@@ -7,6 +7,7 @@
 #include "client/connect.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
+#include "ctl/cli/handlers.h"
 #include "ctl/cli/terminal.h"
 #include "ctl/transport/login_file.h"
 

@@ -35,19 +35,4 @@ enum ctl_exit context_check_urls(const struct options *o, const char *urls) MUST
  * --key-file with other URLs. urls may be NULL. */
 enum ctl_exit context_check_secret(const struct options *o, const char *urls) MUST_USE;
 
-/* Lists all contexts. */
-enum ctl_exit ctl_context_list(const struct options *o, int argc, char **argv);
-
-/* Prints the named or current context without its secrets. */
-enum ctl_exit ctl_context_show(const struct options *o, int argc, char **argv);
-
-/* Selects the current context. */
-enum ctl_exit ctl_context_use(const struct options *o, int argc, char **argv);
-
-/* Creates a context, or updates the fields given as options. */
-enum ctl_exit ctl_context_set(const struct options *o, int argc, char **argv);
-
-/* Deletes a context, and deselects it if it is the current one. */
-enum ctl_exit ctl_context_delete(const struct options *o, int argc, char **argv);
-
 #endif

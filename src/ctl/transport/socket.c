@@ -160,19 +160,18 @@ static void
 put_options(const struct options *o, struct json_writer *w)
 {
     char text[64];
-    for (int i = 0; i < OPTION_IDS; i++) {
-        const struct option_info *info = option_info((enum option_id)i);
-        const void *field = (const char *)o + info->offset;
-        if (info->scope != OPTION_REACH_NODE || (o->given & UINT64_C(1) << i) == 0)
+    for (enum option_id i = 0; i < OPTION_IDS; i++) {
+        const struct parameter *info = option_info(i);
+        if (info->scope == SCOPE_CLI || !o->given[i])
             continue;
         (void)snprintf(text, sizeof text, "--%s", info->name);
         json_put_string(w, NULL, text);
-        if (info->type == OPTION_TYPE_NUMBER) {
+        if (info->type == TYPE_NUMBER) {
             (void)snprintf(text, sizeof text, "%llu",
-                           (unsigned long long)*(const uint64_t *)field);
+                           (unsigned long long)option_number(o, i));
             json_put_string(w, NULL, text);
-        } else if (info->type != OPTION_TYPE_FLAG) {
-            json_put_string(w, NULL, *(const char *const *)field);
+        } else if (info->type != TYPE_FLAG) {
+            json_put_string(w, NULL, option_text(o, i));
         }
     }
 }
@@ -187,9 +186,14 @@ put_request(const struct options *o,
     json_write_begin(&w, out);
     json_object_begin(&w, NULL);
     json_array_begin(&w, "argv");
-    for (int i = 0; i < argc; i++)
+    int i = 0;
+    for (; i < argc && strncmp(argv[i], "--", 2) != 0; i++)
         json_put_string(&w, NULL, argv[i]);
     put_options(o, &w);
+    if (i < argc) /* The node must not parse the remaining arguments as options. */
+        json_put_string(&w, NULL, "--");
+    for (; i < argc; i++)
+        json_put_string(&w, NULL, argv[i]);
     json_array_end(&w);
     json_object_end(&w);
     bytes_put_u8(out, '\n');

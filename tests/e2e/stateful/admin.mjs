@@ -95,7 +95,7 @@ function fromSchema(context) {
   if (schema.type === "array") return random.list(0, 3, () => fromSchema({ ...context, schema: schema.items }));
   // Most commands that take a queue fail without one, although the field is optional.
   const properties = Object.entries(schema.properties ?? {});
-  const isWanted = ([name]) => schema.required?.includes(name) || random.chance(name === "queue" ? 0.9 : properties.length > 3 ? 0.3 : 0.5);
+  const isWanted = ([name]) => schema.required?.includes(name) || random.chance(name === "queue" || name === "subscription" ? 0.9 : properties.length > 3 ? 0.3 : 0.5);
   return Object.fromEntries(properties.filter(isWanted).map(([name, property]) => [name, (ARGUMENTS[name] ?? fromSchema)({ ...context, schema: property })]));
 }
 
@@ -160,7 +160,7 @@ export class Admin {
       if (post && path !== CONTROL_PATH) actions.push(this.#action(name, path, resolved(post), usages.get(name)));
     }
     const missing = [...usages.keys()].filter((name) => !actions.some((action) => action.name === name));
-    if (missing.length > 0) throw new Failure(`The fuzzer does not cover these commands: ${missing.join(", ")}. Describe them in openapi.json.`);
+    if (missing.length > 0) throw new Failure(`The fuzzer does not cover these commands: ${missing.join(", ")}. Add them to STREAM_COMMANDS in admin.mjs.`);
     return actions;
   }
 

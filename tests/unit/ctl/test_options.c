@@ -46,7 +46,9 @@ START_TEST(options_can_be_anywhere_and_arguments_keep_their_order)
     ck_assert_str_eq(l.o.socket, "/s");
     ck_assert_str_eq(l.o.tier, "dev");
     ck_assert(l.o.is_json);
-    ck_assert(l.o.given == (OPT(SOCKET) | OPT(JSON) | OPT(TIER)));
+    for (enum option_id id = 0; id < OPTION_IDS; id++)
+        ck_assert(l.o.given[id] ==
+                  (id == OPTION_SOCKET || id == OPTION_JSON || id == OPTION_TIER));
 }
 END_TEST
 
@@ -138,7 +140,7 @@ END_TEST
 
 START_TEST(help_of_an_option_fits_a_line)
 {
-    const struct option_info *info = option_info((enum option_id)_i);
+    const struct parameter *info = option_info((enum option_id)_i);
     size_t named = strlen("  --") + strlen(info->name);
     if (info->value != NULL)
         named += 1 + strlen(info->value);

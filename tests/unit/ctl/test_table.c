@@ -1,131 +1,166 @@
-/* Tests the invariants that every row of the command table must satisfy. */
+/* Checks the definitions in command/commands.def, and the validation that uses them. */
 #include "ctl/table.h"
 
 #include "suites.h"
 
 #include <ctype.h>
+#include <stdio.h>
 #include <string.h>
 
-#define HELP_BYTES 44 /* Help starts at column 36 of an 80-column line. */
+#define SUMMARY_BYTES 44 /* The summary starts at column 36 of an 80-column line. */
+#define WORDS_MAX     16
 
-#define FOR_EACH(c)                                                                    \
-    for (const struct ctl_command *c = table_commands(); c->noun != NULL; c++)
-
-START_TEST(every_command_has_a_handler_for_its_transports)
+START_TEST(definitions_are_consistent)
 {
-    FOR_EACH(c)
-    {
-        ck_assert_msg(c->transports != 0, "%s: no transport", c->noun);
-        ck_assert_msg(((c->transports & ON_WSS) != 0) ==
-                          (c->wss_cb != NULL || c->permission == PERMISSION_BY_NAME),
-                      "%s %s: wss_cb does not match ON_WSS", c->noun, c->verb);
-        ck_assert_msg((c->transports & ON_MACHINE) == 0 || c->run_cb != NULL,
-                      "%s %s: ON_MACHINE requires run_cb", c->noun, c->verb);
-        ck_assert_msg(c->transports != ON_WSS || c->run_cb == NULL,
-                      "%s %s: run_cb is never called", c->noun, c->verb);
-        ck_assert(c->max_args < 0 || c->min_args <= c->max_args);
-        ck_assert_msg((c->max_args == 0) == (c->arguments[0] == '\0'),
-                      "%s %s: arguments does not match max_args", c->noun, c->verb);
+    for (const struct command_def *c = COMMANDS; c->noun != NULL; c++) {
+        bool has_server = (c->handlers & HAS_SERVER) != 0;
+        bool is_optional = false;
+        const struct parameter *p;
+        ck_assert_msg(c->handlers != 0, "%s has no handler", c->noun);
+        ck_assert((c->handlers & HAS_LOCAL) == 0 || c->handlers == HAS_LOCAL);
+        ck_assert(!has_server || command_def_find(c->noun, c->verb) == c);
+        ck_assert(has_server || (!c->is_api_only && c->reply == NULL));
+        ck_assert(c->reply == NULL || c->reply_schema == NULL);
+        ck_assert(c->is_api_only || !c->is_argv_only);
+        ck_assert((c->permission.any_of != 0) ==
+                  (c->permission.scope == PERMISSION_ON_ALL ||
+                   c->permission.scope == PERMISSION_ON_QUEUE));
+        for (size_t i = 0; (p = command_argument(c, i)) != NULL; i++) {
+            ck_assert_msg(!is_optional || !p->is_required, "%s %s: %s", c->noun,
+                          c->verb, p->value);
+            is_optional = !p->is_required;
+        }
     }
 }
 END_TEST
 
-START_TEST(permission_matches_the_transport)
+START_TEST(every_prompt_can_be_skipped)
 {
-    FOR_EACH(c)
-    {
-        bool is_client = c->permission == PERMISSION_LOGIN ||
-                         c->permission == PERMISSION_ADMIN ||
-                         c->permission == PERMISSION_BY_NAME;
-        ck_assert_msg(is_client == ((c->transports & ON_WSS) != 0), "%s %s", c->noun,
-                      c->verb);
-        ck_assert_msg((c->permission == PERMISSION_ANY) ==
-                          (c->transports == ON_MACHINE),
-                      "%s %s", c->noun, c->verb);
+    FOR_EACH_COMMAND (c) {
+        if (c->question == NULL)
+            continue;
+        ck_assert_msg(command_option(c, OPTION_YES, SCOPE_CLI, NULL), "%s %s: no --yes",
+                      c->noun, c->verb);
+        ck_assert(strstr(c->question, "%s") == NULL ||
+                  command_argument(c, 0)->is_required);
     }
 }
 END_TEST
 
-START_TEST(every_prompt_can_be_skipped_with_yes)
+START_TEST(help_texts_have_one_form)
 {
-    FOR_EACH(c)
-    if (c->question != NULL) {
-        ck_assert_msg((table_options(c) & OPT(YES)) != 0, "%s %s: no --yes", c->noun,
-                      c->verb);
-        ck_assert(strstr(c->question, "%s") == NULL || c->min_args > 0);
+    FOR_EACH_COMMAND (c) {
+        size_t size = strlen(c->summary);
+        ck_assert_msg(size > 0 && size <= SUMMARY_BYTES, "%s: %s", c->noun, c->summary);
+        ck_assert_msg(!isupper((unsigned char)c->summary[0]) ||
+                          isupper((unsigned char)c->summary[1]),
+                      "%s", c->summary);
+        ck_assert_msg(c->summary[size - 1] != '.', "%s", c->summary);
     }
-}
-END_TEST
-
-START_TEST(help_is_one_line_in_a_uniform_style)
-{
-    FOR_EACH(c)
-    {
-        size_t size = strlen(c->help);
-        ck_assert_msg(size > 0 && size <= HELP_BYTES, "%s: %s", c->noun, c->help);
-        ck_assert_msg(!isupper((unsigned char)c->help[0]) ||
-                          isupper((unsigned char)c->help[1]),
-                      "%s", c->help);
-        ck_assert_msg(c->help[size - 1] != '.', "%s", c->help);
-    }
-    for (int i = 0; i < OPTION_IDS; i++) {
-        const struct option_info *info = option_info((enum option_id)i);
+    for (enum option_id i = 0; i < OPTION_IDS; i++) {
+        const struct parameter *info = option_info(i);
         ck_assert(info->name != NULL && info->help != NULL);
-        ck_assert((info->type == OPTION_TYPE_FLAG) == (info->value == NULL));
-        for (int j = 0; j < i; j++)
-            ck_assert_str_ne(info->name, option_info((enum option_id)j)->name);
+        ck_assert((info->type == TYPE_FLAG) == (info->value == NULL));
+        ck_assert(info->type != TYPE_NUMBER || info->max > 0);
+        for (enum option_id j = 0; j < i; j++)
+            ck_assert_str_ne(info->name, option_info(j)->name);
     }
 }
 END_TEST
 
 START_TEST(commands_of_a_noun_are_adjacent_and_found)
 {
-    char *args[2];
     const char *last = "";
-    FOR_EACH(c)
-    {
+    FOR_EACH_COMMAND (c) {
+        char *words[] = {(char *)(uintptr_t)c->noun,
+                         (char *)(uintptr_t)(c->verb != NULL ? c->verb : "anything")};
         int used = 0;
-        ck_assert(table_has_noun(c->noun));
-        for (const struct ctl_command *d = table_commands(); d != c; d++) {
+        ck_assert_ptr_nonnull(table_find_noun(c->noun));
+        for (const struct command_def *d = COMMANDS; d != c; d++)
             ck_assert(strcmp(c->noun, last) == 0 || strcmp(c->noun, d->noun) != 0);
-            ck_assert(strcmp(c->noun, d->noun) != 0 || c->verb == NULL ||
-                      d->verb == NULL || strcmp(c->verb, d->verb) != 0);
-        }
         last = c->noun;
-        args[0] = (char *)(uintptr_t)c->noun;
-        args[1] = (char *)(uintptr_t)(c->verb != NULL ? c->verb : "anything");
-        ck_assert_ptr_eq(table_find(2, args, &used), c);
+        ck_assert_ptr_eq(table_find(2, words, &used), c);
         ck_assert_int_eq(used, c->verb != NULL ? 2 : 1);
     }
     for (const struct ctl_noun *n = table_nouns(); n->noun != NULL; n++) {
-        bool is_there = false;
-        FOR_EACH(c)
-        is_there |= strcmp(c->noun, n->noun) == 0;
-        ck_assert_msg(is_there, "%s has no command", n->noun);
+        bool has_command = false;
+        FOR_EACH_COMMAND (c)
+            has_command |= strcmp(c->noun, n->noun) == 0;
+        ck_assert_msg(has_command, "%s has no command", n->noun);
     }
 }
 END_TEST
 
-START_TEST(unknown_command_is_not_found)
+START_TEST(unknown_and_api_only_commands_are_not_found)
 {
-    char *args[] = {(char[]){"queue"}, (char[]){"lists"}};
+    char *words[] = {(char[]){"queue"}, (char[]){"lists"}};
+    char *api_only[] = {(char[]){"queue"}, (char[]){"inspect"}};
     int used = 7;
-    ck_assert_ptr_null(table_find(2, args, &used));
+    ck_assert_ptr_null(table_find(2, words, &used));
     ck_assert_int_eq(used, 0);
-    ck_assert_ptr_null(table_find(1, args, &used));
-    ck_assert_ptr_null(table_find(0, args, &used));
+    ck_assert_ptr_null(table_find(1, words, &used));
+    ck_assert_ptr_null(table_find(0, words, &used));
+    ck_assert_ptr_null(table_find(2, api_only, &used));
+    ck_assert_ptr_null(command_def_find("cert", "ca"));
 }
 END_TEST
 
-START_TEST(options_combine_command_transport_and_global_options)
+START_TEST(a_command_accepts_its_own_options_and_those_of_its_transports)
 {
-    char *args[] = {(char[]){"queue"}, (char[]){"create"}};
-    int used = 0;
-    const struct ctl_command *c = table_find(2, args, &used);
-    ck_assert_ptr_nonnull(c);
-    ck_assert(table_options(c) ==
-              (OPT(JSON) | OPT(HELP) | OPT(SOCKET) | OPT(TIMEOUT) | OPT(URL) | OPT(CA) |
-               OPT(HOST) | OPT(CONTEXT) | OPT(KEY_FILE) | OPT(TIER)));
+    char names[256] = "";
+    for (enum option_id id = 0; id < OPTION_IDS; id++)
+        if (command_option(command_def_find("queue", "create"), id, SCOPE_CLI, NULL))
+            (void)snprintf(names + strlen(names), sizeof names - strlen(names), " %s",
+                           option_info(id)->name);
+    ck_assert_str_eq(names,
+                     " json socket timeout url key-file ca host context tier help");
+}
+END_TEST
+
+static const struct {
+    enum option_scope program;
+    const char *line;
+    const char *error; /* The start of the message, or "" if the line is valid. */
+} LINES[] = {
+    {SCOPE_SERVER, "queue create -a max-messages=1 lease-secs=2 --tier dev", ""},
+    {SCOPE_SERVER, "queue show -- --odd-name", ""},
+    {SCOPE_SERVER, "queue show", "usage: queue show NAME"},
+    {SCOPE_SERVER, "queue set a", "usage: queue set NAME SETTING=VALUE..."},
+    {SCOPE_SERVER, "session end 1 2", "usage: session end NUMBER [--queue NAME]"},
+    {SCOPE_SERVER, "session end 0", "NUMBER takes an integer from 1 to"},
+    {SCOPE_SERVER, "login rotate owner", "ROLE takes publisher|subscriber|admin"},
+    {SCOPE_SERVER, "queue list --all", "queue list does not take --all"},
+    {SCOPE_SERVER, "queue delete a --yes", "there is no option --yes"},
+    {SCOPE_SERVER, "subscription create a", "this command requires --topic"},
+    {SCOPE_SERVER, "archive find a --count 5000", ""},
+    {SCOPE_SERVER, "archive find a --count 5001",
+     "--count takes an integer from 1 to 5000"},
+    {SCOPE_SERVER, "archive find a --key=", "--key takes a text of 1 to 128 bytes"},
+    {SCOPE_SERVER, "cluster step-down --to x", "--to takes an integer from 1 to"},
+    {SCOPE_SERVER, "cluster add 4 host:1 --stand-by", ""},
+    {SCOPE_CLI, "cluster add 4 host:1 --stand-by", "there is no option --stand-by"},
+    {SCOPE_CLI, "queue delete a --yes", ""},
+    {SCOPE_CLI, "queue show", "usage: holdfastctl queue show NAME"},
+};
+
+START_TEST(command_lines_are_validated)
+{
+    char line[128];
+    char error[OPTIONS_ERROR_BYTES] = "";
+    char *words[WORDS_MAX];
+    char *rest = NULL;
+    size_t count = 0;
+    struct options o = {.state = NULL};
+    (void)snprintf(line, sizeof line, "%s", LINES[_i].line);
+    for (char *p = line; (words[count] = strtok_r(p, " ", &rest)) != NULL; p = NULL)
+        count++;
+    bool is_valid =
+        options_read(&o, LINES[_i].program, count, words, words, &count, error) &&
+        command_check(command_def_find(words[0], words[1]), LINES[_i].program, &o,
+                      count - 2, words + 2, error);
+    ck_assert_msg(is_valid == (LINES[_i].error[0] == '\0') &&
+                      strncmp(error, LINES[_i].error, strlen(LINES[_i].error)) == 0,
+                  "%s: %s", LINES[_i].line, error);
 }
 END_TEST
 
@@ -134,13 +169,14 @@ table_suite(void)
 {
     Suite *s = suite_create("table");
     TCase *c = tcase_create("table");
-    tcase_add_test(c, every_command_has_a_handler_for_its_transports);
-    tcase_add_test(c, permission_matches_the_transport);
-    tcase_add_test(c, every_prompt_can_be_skipped_with_yes);
-    tcase_add_test(c, help_is_one_line_in_a_uniform_style);
+    tcase_add_test(c, definitions_are_consistent);
+    tcase_add_test(c, every_prompt_can_be_skipped);
+    tcase_add_test(c, help_texts_have_one_form);
     tcase_add_test(c, commands_of_a_noun_are_adjacent_and_found);
-    tcase_add_test(c, unknown_command_is_not_found);
-    tcase_add_test(c, options_combine_command_transport_and_global_options);
+    tcase_add_test(c, unknown_and_api_only_commands_are_not_found);
+    tcase_add_test(c, a_command_accepts_its_own_options_and_those_of_its_transports);
+    tcase_add_loop_test(c, command_lines_are_validated, 0,
+                        sizeof LINES / sizeof LINES[0]);
     suite_add_tcase(s, c);
     return s;
 }

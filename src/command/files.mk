@@ -1,0 +1,6 @@
+# The definitions of all admin commands, and the option parser. holdfastd and holdfastctl both link this library.
+noinst_LIBRARIES += src/command/libcommand.a
+src_command_libcommand_a_SOURCES = \
+	src/command/commands.def \
+	src/command/options.c src/command/options.h \
+	src/command/table.c src/command/table.h

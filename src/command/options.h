@@ -1,0 +1,122 @@
+/* Parses the options of admin commands, for holdfastctl and for the server. The options
+ * are defined in commands.def. Any thread may call these functions. */
+#ifndef HF_COMMAND_OPTIONS_H
+#define HF_COMMAND_OPTIONS_H
+
+#include "base/bytes.h"
+
+#define OPTIONS_ERROR_BYTES 512
+
+/* The transports over which holdfastctl can run a command. */
+#define ON_MACHINE (1u << 0) /* Runs locally. */
+#define ON_SOCKET  (1u << 1) /* Uses a node's control socket or admin port. */
+#define ON_WSS     (1u << 2) /* Uses a WebSocket connection to a queue. */
+
+enum option_id {
+#define OPTION(id, ...) OPTION_##id,
+#include "command/commands.def"
+    OPTION_IDS, /* The number of options. */
+};
+
+enum parameter_kind {
+    PARAMETER_END, /* Ends a list of parameters. */
+    PARAMETER_OPTION,
+    PARAMETER_ARGUMENT, /* A positional argument. */
+    PARAMETER_SETTINGS, /* Any number of NAME=VALUE arguments. */
+};
+
+enum parameter_type {
+    TYPE_TEXT,
+    TYPE_FILE, /* Text that shells complete as a file name. */
+    TYPE_NUMBER,
+    TYPE_FLAG,
+};
+
+/* The programs that know an option. */
+enum option_scope {
+    SCOPE_CLI,    /* holdfastctl handles the option itself. */
+    SCOPE_SHARED, /* holdfastctl passes the option to the server. */
+    SCOPE_SERVER, /* holdfastctl does not accept the option from a user. */
+};
+
+/* Describes an option or a positional argument. */
+struct parameter {
+    enum parameter_kind kind;
+    enum option_id id; /* Only for PARAMETER_OPTION. */
+    /* The field in a JSON request. For an option, this is also its name without
+     * "--". */
+    const char *name;
+    /* The placeholder in help, or NULL for a flag. "A,..." and "A ..." define lists,
+     * and repeating the option appends to the list. */
+    const char *value;
+    const char *choices; /* The valid values, such as "a|b", or NULL. */
+    enum parameter_type type;
+    /* The range of a number, or of the length of a text in bytes. If max is 0, there is
+     * no upper limit. */
+    uint64_t min;
+    uint64_t max;
+    bool is_required;
+    const char *help;
+    const char *api_help; /* Replaces help in the OpenAPI document, if it is set. */
+    const char *schema;   /* The OpenAPI schema that replaces the type, or NULL. */
+    enum option_scope scope;
+    /* Every command with one of these transports accepts the option. */
+    unsigned transports;
+    size_t offset; /* The offset of the option's field in struct options. */
+};
+
+#define OPTION_VALUE_FLAG   bool
+#define OPTION_VALUE_TEXT   const char *
+#define OPTION_VALUE_FILE   const char *
+#define OPTION_VALUE_NUMBER uint64_t
+
+/* The options of one command line. The field of an absent option keeps its initial
+ * value. Texts point into the command line or into lists. */
+struct options {
+    bool given[OPTION_IDS];
+#define OPTION(id, type, field, ...) OPTION_VALUE_##type field;
+#include "command/commands.def"
+    char lists[2048]; /* Storage for the joined values of repeated options. */
+    size_t lists_used;
+    struct ctl_state *state; /* The state of holdfastctl. It is NULL in the server. */
+};
+
+/* Returns the static definition of an option. */
+const struct parameter *option_info(enum option_id id);
+
+/* Returns the value of a TYPE_NUMBER option. */
+uint64_t option_number(const struct options *o, enum option_id id);
+
+/* Returns the value of a TYPE_TEXT or TYPE_FILE option, or NULL if it is absent. */
+const char *option_text(const struct options *o, enum option_id id);
+
+/* Returns the option with this name, or NULL if the given program does not know it.
+ * program is SCOPE_CLI or SCOPE_SERVER. */
+const struct parameter *option_find(struct slice name, enum option_scope program);
+
+/* Parses a decimal integer without a sign. Returns false if text is not one. */
+bool option_read_number(const char *text, uint64_t *ret_number) MUST_USE;
+
+/* Checks text against the type, range and choices of p. If it is invalid, writes a
+ * message to ret_error and returns false. */
+bool parameter_check(const struct parameter *p,
+                     const char *text,
+                     char ret_error[OPTIONS_ERROR_BYTES]) MUST_USE;
+
+/* Stores the options that appear anywhere in argv before "--" in o, which the caller
+ * has initialized. Copies the other arguments to ret_args, which needs room for argc
+ * pointers and may be argv itself. program is SCOPE_CLI or SCOPE_SERVER. On failure,
+ * writes a message to ret_error and returns false. */
+bool options_read(struct options *o,
+                  enum option_scope program,
+                  size_t argc,
+                  char *const *argv,
+                  char **ret_args,
+                  size_t *ret_count,
+                  char ret_error[OPTIONS_ERROR_BYTES]) MUST_USE;
+
+/* Writes a message to ret_error. Always returns false. */
+bool options_fail(char ret_error[OPTIONS_ERROR_BYTES], const char *format, ...)
+    PRINTF_LIKE(2, 3);
+
+#endif

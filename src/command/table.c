@@ -1,0 +1,199 @@
+/* Builds the command table from commands.def, and validates command lines with it. */
+#include "command/table.h"
+
+#include "base/limits.h"
+#include "rpc/access.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+/* commands.def explains these macros. */
+/* clang-format off */
+#define PARAMETERS(...)           (const struct parameter[]){__VA_ARGS__, {.kind = PARAMETER_END}}
+#define OPT(...)                  {.kind = PARAMETER_OPTION, .id = OPTION_##__VA_ARGS__}
+#define ARG(field, ...)           {.kind = PARAMETER_ARGUMENT, .is_required = true, .name = field, .value = __VA_ARGS__}
+#define OPTIONAL_ARG(field, ...)  {.kind = PARAMETER_ARGUMENT, .name = field, .value = __VA_ARGS__}
+#define SETTINGS(...)             {.kind = PARAMETER_SETTINGS, .name = "settings", .schema = "Settings", .value = __VA_ARGS__}
+#define INTEGER(low, high)        .type = TYPE_NUMBER, .min = low, .max = high
+#define EXAMPLE(...)              #__VA_ARGS__
+#define FIELDS(...)               (const struct reply_field[]){__VA_ARGS__, {.name = NULL}}
+#define FIELD(field, ...)         {.name = field, .type = __VA_ARGS__}
+#define CLUSTER_ADMIN             {.scope = PERMISSION_CLUSTER_ADMIN}
+#define ON_ALL(...)               {.scope = PERMISSION_ON_ALL, .any_of = __VA_ARGS__}
+#define ON_QUEUE(...)             {.scope = PERMISSION_ON_QUEUE, .any_of = __VA_ARGS__}
+#define IN_HANDLER(description)   {.scope = PERMISSION_IN_HANDLER, .text = description}
+#define ANY_KEY                   IN_HANDLER("Any access key may call this. The reply includes only data that the key has permission to see.")
+
+const struct command_def COMMANDS[] = {
+#define SERVER(f) | HAS_SERVER
+#define CLIENT(f) | HAS_CLIENT
+#define WSS(f)    | HAS_WSS
+#define LOCAL(f)  | HAS_LOCAL
+#define COMMAND(noun_, verb_, handlers_, ...) {.noun = noun_, .verb = verb_, .handlers = 0 handlers_, __VA_ARGS__},
+#include "command/commands.def"
+    {.noun = NULL},
+};
+/* clang-format on */
+
+const struct command_def *
+command_def_find(const char *noun, const char *verb)
+{
+    for (const struct command_def *c = COMMANDS; c->noun != NULL; c++)
+        if ((c->handlers & HAS_SERVER) != 0 && strcmp(c->noun, noun) == 0 &&
+            strcmp(c->verb, verb) == 0)
+            return c;
+    return NULL;
+}
+
+unsigned
+command_transports(const struct command_def *c)
+{
+    return ((c->handlers & HAS_LOCAL) != 0 ? ON_MACHINE : 0) |
+           ((c->handlers & (HAS_SERVER | HAS_CLIENT)) != 0 ? ON_SOCKET : 0) |
+           ((c->handlers & HAS_WSS) != 0 || c->allows_websocket ? ON_WSS : 0);
+}
+
+const struct parameter *
+command_argument(const struct command_def *c, size_t index)
+{
+    for (const struct parameter *p = c->parameters;
+         p != NULL && p->kind != PARAMETER_END; p++)
+        if (p->kind != PARAMETER_OPTION && index-- == 0)
+            return p;
+    return NULL;
+}
+
+/* Copies the fields that a command sets in OPT() to the option's definition. */
+static void
+override(struct parameter *p, const struct parameter *own)
+{
+    p->is_required = own->is_required;
+    if (own->max != 0) {
+        p->min = own->min;
+        p->max = own->max;
+    }
+    if (own->type == TYPE_NUMBER)
+        p->type = TYPE_NUMBER;
+    if (own->value != NULL)
+        p->value = own->value;
+    if (own->schema != NULL)
+        p->schema = own->schema;
+    if (own->help != NULL)
+        p->help = own->help;
+    if (own->help != NULL || own->api_help != NULL)
+        p->api_help = own->api_help;
+}
+
+bool
+command_option(const struct command_def *c,
+               enum option_id id,
+               enum option_scope program,
+               struct parameter *ret_option)
+{
+    struct parameter option = *option_info(id);
+    bool is_accepted = (option.transports & command_transports(c)) != 0;
+    for (const struct parameter *p = c->parameters;
+         p != NULL && p->kind != PARAMETER_END; p++)
+        if (p->kind == PARAMETER_OPTION && p->id == id) {
+            override(&option, p);
+            is_accepted = true;
+        }
+    if (ret_option != NULL)
+        *ret_option = option;
+    return is_accepted && (option.scope == SCOPE_SHARED || option.scope == program);
+}
+
+void
+command_put_arguments(const struct command_def *c, struct bytes *out)
+{
+    const struct parameter *p;
+    for (size_t i = 0; (p = command_argument(c, i)) != NULL; i++)
+        bytes_printf(out, p->is_required ? " %s" : " [%s]", p->value);
+}
+
+void
+command_put_usage(const struct command_def *c,
+                  enum option_scope program,
+                  struct bytes *out)
+{
+    struct parameter p;
+    bytes_put_text(out, c->noun);
+    if (c->verb != NULL)
+        bytes_printf(out, " %s", c->verb);
+    command_put_arguments(c, out);
+    for (enum option_id id = 0; program == SCOPE_SERVER && id < OPTION_IDS; id++)
+        if (command_option(c, id, program, &p))
+            bytes_printf(out, p.is_required ? " --%s%s%s" : " [--%s%s%s]", p.name,
+                         p.value != NULL ? " " : "", p.value != NULL ? p.value : "");
+}
+
+/* Checks the presence and the value of an option that c accepts. */
+static bool
+check_option(const struct command_def *c,
+             enum option_scope program,
+             const struct options *o,
+             enum option_id id,
+             char *error)
+{
+    char number[24];
+    struct parameter p;
+    if (!command_option(c, id, program, &p))
+        return true;
+    if (!o->given[id])
+        return !p.is_required ||
+               options_fail(error, "this command requires --%s %s (%s)", p.name,
+                            p.value, p.help);
+    if (p.type == TYPE_FLAG)
+        return true;
+    if (option_info(id)->type != TYPE_NUMBER)
+        return parameter_check(&p, option_text(o, id), error);
+    (void)snprintf(number, sizeof number, "%" PRIu64, option_number(o, id));
+    return parameter_check(&p, number, error);
+}
+
+static bool
+is_count_valid(const struct command_def *c, size_t count)
+{
+    const struct parameter *p = command_argument(c, count);
+    if (p != NULL)
+        return !p->is_required;
+    for (size_t i = 0; i < count; i++) {
+        p = command_argument(c, i);
+        if (p == NULL || p->kind == PARAMETER_SETTINGS)
+            return p != NULL;
+    }
+    return true;
+}
+
+bool
+command_check(const struct command_def *c,
+              enum option_scope program,
+              const struct options *o,
+              size_t count,
+              char *const *args,
+              char ret_error[OPTIONS_ERROR_BYTES])
+{
+    const struct parameter *p;
+    for (enum option_id id = 0; id < OPTION_IDS; id++)
+        if (o->given[id] && !command_option(c, id, program, NULL))
+            return options_fail(ret_error, "%s%s%s does not take --%s", c->noun,
+                                c->verb != NULL ? " " : "",
+                                c->verb != NULL ? c->verb : "", option_info(id)->name);
+    if (!is_count_valid(c, count)) {
+        struct bytes usage = {0};
+        command_put_usage(c, program, &usage);
+        (void)options_fail(ret_error, "usage: %s%.*s",
+                           program == SCOPE_CLI ? "holdfastctl " : "", (int)usage.size,
+                           (const char *)usage.data);
+        bytes_fini(&usage);
+        return false;
+    }
+    for (enum option_id id = 0; id < OPTION_IDS; id++)
+        if (!check_option(c, program, o, id, ret_error))
+            return false;
+    for (size_t i = 0; i < count && (p = command_argument(c, i)) != NULL; i++)
+        if (!parameter_check(p, args[i], ret_error))
+            return false;
+    return true;
+}
