@@ -45,7 +45,8 @@ make_topic(struct world *w, unsigned subscriptions)
     assert(code == 0);
 }
 
-/* Returns the number of log bytes. */
+/* Publishes one batch of messages and returns the number of bytes that it added to the
+ * log. */
 static size_t
 publish_batch(struct world *w, unsigned first, struct slice body)
 {

@@ -72,7 +72,9 @@ struct bench {
     char publish[BODY + 64];
     struct uuid ids[GROUP]; /* The ids of the delivered messages. */
     size_t id_count;
-    uint64_t sum; /* Stops the compiler from removing the work. */
+    /* Accumulates results, so that the compiler cannot optimize the measured work
+     * away. */
+    uint64_t sum;
     uint64_t ns[STAGE_COUNT];
 };
 

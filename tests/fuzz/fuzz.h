@@ -29,8 +29,8 @@ require_at(bool holds, const char *file, int line)
 #endif
 
 #ifdef FUZZ_COUNTS_MEMORY
-/* Starts in the middle of the range, because blocks from before the counting began may
- * be freed. */
+/* The counter starts in the middle of its range, because blocks from before the
+ * counting began may be freed. */
 static _Thread_local size_t thread_heap_bytes = SIZE_MAX / 2;
 
 static inline void

@@ -255,7 +255,7 @@ check_body(uint8_t kind, struct blob *body)
 }
 
 struct outcome {
-    uint32_t crc; /* Covers all frames. */
+    uint32_t crc; /* A checksum of all frames that were read. */
     uint32_t frames;
     enum status status;
 };

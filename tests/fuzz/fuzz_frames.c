@@ -16,7 +16,7 @@
 static struct ws_codec *codec;
 
 struct outcome {
-    uint32_t crc; /* Covers all events. */
+    uint32_t crc; /* A checksum of all decoded events. */
     uint32_t events;
     bool is_within;
 };

@@ -14,7 +14,8 @@
 #include "tests/unit/gateway/round_trip.h"
 
 #define LEADER  2
-#define CLIENTS 4 /* Numbered from 1. Each has one pending request. */
+/* The number of clients. Their ids start at 1, and each has one pending request. */
+#define CLIENTS 4
 
 static void
 check_up(struct slice items)

@@ -16,7 +16,7 @@
 #include <string.h>
 #include <zlib.h>
 
-#define STREAM_BYTES (48u << 10) /* zlib's state and window */
+#define STREAM_BYTES (48u << 10) /* The memory for zlib's state and window. */
 #define AT_BLOCK_END 128
 #define PACK_MAX     4096 /* Compressing larger messages is too slow. */
 #define FINAL        0x80

@@ -28,14 +28,14 @@
 #define RECORDS_MAX          256
 
 struct replicas {
-    struct fit leader; /* Has the undo log. */
+    struct fit leader; /* The leader's state, which uses the undo log. */
     struct fit follower;
     struct undo_log *undo_log;
     struct bytes entry;
     uint64_t index;
     uint64_t timestamp_ms;
     uint64_t digest; /* The digest of both states before the entry. */
-    /* The entry has an EPOCH record that makes the follower the leader. */
+    /* True if the entry has an EPOCH record that makes the follower the leader. */
     bool is_successor;
 };
 
@@ -175,7 +175,8 @@ check_volatile(struct replicas *pair)
     struct state *s = pair->follower.state;
     require(pair->is_successor || s->has_transferred || !has_volatile(s));
     if (!s->has_transferred)
-        state_drop_volatile(s); /* As a deposed leader does. */
+        /* A deposed leader also drops its durability-0 messages. */
+        state_drop_volatile(s);
     check_state(s, pair->digest);
     pair->is_successor = false;
 }

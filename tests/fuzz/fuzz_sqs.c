@@ -201,7 +201,8 @@ receive_with(struct core *core, struct slice attributes, uint8_t how)
         return;
     for (size_t i = 0; (how & 16) == 0 && i < attributes.size; i++)
         if (attributes.data[i] >= 0x80)
-            /* A size could split a character, which the SQS handler never stores. */
+            /* Skip non-ASCII input, because a size field could then split a UTF-8
+             * character. The SQS handler never stores such attributes. */
             return;
     m.send.publish.body = blob_copy(attributes);
     m.send.publish.fields.type = 1;

@@ -33,9 +33,10 @@ struct logmaker {
     uint32_t segment_count;
     /* The extra slot is for a sync marker. */
     struct made_record records[MAKER_RECORDS + 1];
-    uint32_t count;         /* Excludes the sync marker. */
-    bool has_mark;          /* records[count] is a sync marker. */
-    bool is_header_damaged; /* The header of segments[damaged] was hit. */
+    uint32_t count; /* The number of records, excluding the sync marker. */
+    bool has_mark;  /* True if records[count] is a sync marker. */
+    /* True if the damage hit the header of segments[damaged]. */
+    bool is_header_damaged;
     uint32_t damaged;
     uint64_t synced;
 };

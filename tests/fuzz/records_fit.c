@@ -25,8 +25,8 @@ fit_id(struct uuid *id)
     id->b[UUID_SIZE - 1] = last;
 }
 
-/* Raises the order above all orders in use. Returns false if the result does not fit in
- * a record. */
+/* Raises *order, the number that orders a message in q, above all numbers in use.
+ * Returns false if the result does not fit in a record. */
 static bool
 fit_order(const struct queue *q, uint64_t *order)
 {
@@ -129,7 +129,8 @@ fit_subscription(const struct state *s,
     return true;
 }
 
-/* Uses the last message that was published to a topic. */
+/* Makes the record copy the last message that was published to a topic into the
+ * subscription q. */
 static bool
 fit_feed(const struct fit *fit, const struct queue *q, struct record_feed *feed)
 {
@@ -163,8 +164,8 @@ state_fits(enum record_type type, enum message_state state)
     return state == MESSAGE_UNACKED; /* NACK and RELEASE. */
 }
 
-/* Adjusts the first order in q's dead-letter queue, or sets it to 0 if there is
- * none. */
+/* Adjusts *order like fit_order(), but for the queue that receives q's dead letters.
+ * Sets it to 0 if there is no such queue. */
 static bool
 fit_dead_order(const struct state *s, const struct queue *q, uint64_t *order)
 {
@@ -185,7 +186,9 @@ fit_message(const struct state *s,
     if (m == NULL || !state_fits(type, m->state))
         return false;
     if (m->fields.durability == 0 && type != RECORD_ASSIGN)
-        return false; /* A forwarded message is gone before any other record applies. */
+        /* A follower has a durability-0 message only during a leadership transfer, and
+         * drops it before any other record applies. */
+        return false;
     if (type == RECORD_RELEASE || type == RECORD_REDRIVE)
         return fit_order(q, &fields->order);
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
@@ -313,7 +316,8 @@ fit_step(struct fit *fit, const struct queue *q, struct record_task_step *step)
     return true;
 }
 
-/* Uses the first dead letter, if it has a message history. */
+/* Makes the record refer to the first dead letter. Returns false if there is none or it
+ * has no message history. */
 static bool
 fit_reason(const struct queue *q, struct record_reason *fields)
 {

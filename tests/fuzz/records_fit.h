@@ -1,9 +1,9 @@
 /* Turns an arbitrary decoded record into one that a leader could have written.
  *
  * A leader guarantees preconditions before it writes a record. For example, the queue
- * exists, the message is waiting, and orders increase. Where possible, this module
- * establishes them by mapping references to existing objects. Unconstrained values stay
- * unchanged. */
+ * exists, the message is waiting, and the numbers that order a queue's messages
+ * increase. Where possible, this module establishes the preconditions by mapping
+ * references to existing objects. Unconstrained values stay unchanged. */
 #ifndef HF_TESTS_RECORDS_FIT_H
 #define HF_TESTS_RECORDS_FIT_H
 
@@ -22,8 +22,8 @@ struct fit {
 
 /* Maps an id to one of 16 values, so that records refer to the same messages. */
 void fit_id(struct uuid *id);
-/* Adjusts the record. Returns false if no leader could write it in this state. The
- * record does not own its slices. */
+/* Adjusts the record so that it can be applied to fit->state. Returns false if no
+ * leader could write it in this state. The record does not own its slices. */
 bool fit_record(struct fit *fit, struct record *record);
 
 #endif

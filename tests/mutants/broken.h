@@ -3,8 +3,8 @@
  *
  * One mutant at a time is active in the entire process. The production code contains
  * none of them. The rules of the log and the replica are broken in copies of their
- * sources, as the file edits describes. Wrappers in the simulator (tests/sim) inject
- * the other faults. */
+ * sources, to which the build applies tests/mutants/edits. Wrappers in the simulator
+ * (tests/sim) inject the other faults. */
 #ifndef HF_TESTS_MUTANTS_BROKEN_H
 #define HF_TESTS_MUTANTS_BROKEN_H
 
@@ -60,9 +60,11 @@ enum broken {
     BROKEN_TWICE,  /* Queue: one record of an entry is applied twice. */
     BROKEN_HOLD,   /* Queue: a session loses an in-flight message at failover. */
     BROKEN_FLOOR,  /* Queue: the leader epoch's lower bound for ids is ignored. */
-    BROKEN_SAVE,   /* Queue: a new leader epoch saves no sessions. */
-    BROKEN_DELAY,  /* Queue: a delay ends 300 ms early. */
-    /* Queue: messages are delivered by arrival, regardless of their order value. */
+    /* Queue: a new leader does not keep sessions for their consumers to resume. */
+    BROKEN_SAVE,
+    BROKEN_DELAY, /* Queue: a delay ends 300 ms early. */
+    /* Queue: messages are delivered by arrival instead of in the queue's delivery
+     * order. */
     BROKEN_ORDER,
     BROKEN_NACK,     /* Queue: a rejected message is not dead-lettered. */
     BROKEN_END,      /* Queue: a session that ends loses in-flight messages. */
@@ -92,7 +94,7 @@ enum broken {
     BROKEN_TAKE,   /* A presettled delivery is sent before the commit. */
     BROKEN_TTL,    /* A time to live is doubled. */
     BROKEN_REASON, /* Only the leader stores the reason text of a message. */
-    BROKEN_DELETE, /* A delete with a rejected handle is confirmed. */
+    BROKEN_DELETE, /* A delete is confirmed although its receipt handle was rejected. */
 
     BROKEN_CLOCK, /* The cluster clock mutants, which tests/sim/mutant.c describes. */
     BROKEN_CLOCK_START,

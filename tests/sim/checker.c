@@ -79,7 +79,7 @@ checker_known(struct checker *k, uint64_t key)
     return k->all[key - 1];
 }
 
-/* --- Bodies, which are derived from the key alone --- */
+/* --- Bodies, which are derived from the message's serial number alone --- */
 
 static uint64_t
 mix(uint64_t key)
@@ -221,8 +221,9 @@ duplicate_of(struct checker *k,
     uint8_t durability = m->fields.durability;
     if (duplicate != NULL && duplicate->body_key == m->key)
         return duplicate;
-    /* The replies that a leader buffers for a leadership transfer are dropped when
-     * their client disconnects. */
+    /* A second copy of a durability-0 message is allowed if its publisher had
+     * disconnected. The leader then drops the reply that it kept for a leadership
+     * transfer. */
     bool is_left =
         has_message(leader, &m->id) && (durability > 0 || !m->has_no_publisher);
     if (++m->duplicates >= m->publish_requests || durability == 2 || is_left ||
@@ -436,8 +437,9 @@ check_delivery(struct checker *k,
     m->last_epoch = conn->epoch;
 }
 
-/* A revocation normally needs an admin operation. A new leader also revokes messages
- * that a reattached client has but its session lacks. */
+/* Checks that the broker had a reason to take an in-flight message from its consumer.
+ * That normally needs an admin operation. After a failover, the new leader also revokes
+ * messages that the client has but that its session in the state lacks. */
 static void
 check_revocation(struct checker *k,
                  struct sim *s,

@@ -30,13 +30,17 @@ enum gone {
     GONE_MOVED,
 };
 
-/* A message that a client has published or has tried to publish. */
+/* A message that a client has published or has tried to publish. The checker identifies
+ * it by `key`, which is a serial number and is unrelated to the message key. */
 struct known {
-    struct map_node in_ids; /* Linked if has_id is true. */
-    /* The sessions whose clients believe that they have it in flight. */
+    /* The node in the checker's map by message id, used if has_id is true. */
+    struct map_node in_ids;
+    /* One struct holding for each session whose client believes that it has this
+     * message in flight. */
     struct list holdings;
     uint64_t key;
-    /* Equals key, except that a duplicate has the key of the original. */
+    /* The serial number from which the body is derived. It equals `key`, except that a
+     * duplicate has the number of the original. */
     uint64_t body_key;
     struct uuid id;
     /* The highest id that was confirmed before this message was sent. */
@@ -44,7 +48,8 @@ struct known {
     uint64_t sent_us;
     uint64_t reported_us; /* When the publish was confirmed, or 0. */
     uint64_t epoch;       /* The leader epoch of that confirmation. */
-    uint64_t gone_us;     /* When a settlement was confirmed. */
+    /* When an ack, nack, delete or move of the message was confirmed. */
+    uint64_t gone_us;
     uint64_t dlq_deleted_us;
     /* The session, time, connection and leader epoch of the last delivery. */
     uint64_t last_session;
@@ -57,20 +62,21 @@ struct known {
     uint32_t
         publish_requests; /* The number of publish requests that reached a broker. */
     uint32_t duplicates;  /* The number of duplicates that those requests created. */
-    /* At the last publish request, a leader knew that the publisher had
-     * disconnected. */
+    /* True if a leader already considered the publisher disconnected when the last
+     * publish request arrived. */
     bool has_no_publisher;
-    struct message_fields fields; /* As published. */
-    uint32_t tries;               /* Settlements that were sent and not rejected. */
-    uint32_t dead_tries;          /* The tries that dead-letter the message. */
-    uint32_t admin_tries;         /* The tries by administrators. */
-    uint32_t dlq_tries; /* Attempts to delete it from the dead-letter queue. */
+    struct message_fields fields; /* The fields with which the message was published. */
+    /* The number of acks, nacks, deletes and moves that were sent and not rejected. */
+    uint32_t tries;
+    uint32_t dead_tries;  /* How many of `tries` would dead-letter the message. */
+    uint32_t admin_tries; /* How many of `tries` came from administrators. */
+    uint32_t dlq_tries;   /* Attempts to delete it from the dead-letter queue. */
     enum gone gone : 8;
     bool has_id;
-    bool is_uncertain;    /* A redrive of the message has an unknown outcome. */
+    bool is_uncertain;    /* True if a redrive of the message has an unknown outcome. */
     uint64_t redriven_us; /* When the checker learned of its redrive, or 0. */
-    bool is_seen;         /* Found in the scan of the final state. */
-    bool is_refused;      /* The publish was rejected for lack of disk space. */
+    bool is_seen;    /* True if the scan of the final state has found the message. */
+    bool is_refused; /* True if the publish was rejected for lack of disk space. */
 };
 
 /* A consumer session as its client sees it, across all resumes. */
@@ -80,14 +86,15 @@ struct known_session {
     uint32_t bound;    /* The current limit on in-flight messages. */
     uint64_t bound_us; /* When that limit was requested. */
     uint32_t max;      /* The highest capacity that it has had. */
-    uint32_t doubts;   /* Resumes without a reply since the last one with a reply. */
+    uint32_t doubts; /* The number of consecutive resume attempts that got no reply. */
     uint64_t number;
     struct uuid id;
-    struct uuid next_id; /* Sent to the client, but not received yet. */
+    /* The newest session id, which may still be on its way to the client. */
+    struct uuid next_id;
     uint64_t doubt_epoch;
     uint64_t conn;     /* The connection of the last login. */
-    bool is_known;     /* The client has received the session id. */
-    bool has_received; /* It was sent a durable message. */
+    bool is_known;     /* True if the client has received the session id. */
+    bool has_received; /* True if the session was sent a durable message. */
 };
 
 struct holding {
@@ -96,8 +103,9 @@ struct holding {
     struct known *message;
     struct known_session *session;
     uint64_t epoch;
-    uint64_t stolen_us;   /* When the message went to another session, or 0. */
-    uint64_t replay_conn; /* The connection on which it must be redelivered, or 0. */
+    uint64_t stolen_us; /* When the message went to another session, or 0. */
+    /* The connection on which a resume must redeliver the message, or 0. */
+    uint64_t replay_conn;
 };
 
 struct checker *checker_new(void);
@@ -113,7 +121,7 @@ checker_publish(struct checker *k, struct sim *s, const struct message_fields *f
 /* Fills in a publish request with the fields and the body of m. */
 void checker_fill(const struct known *m, struct publish_fields *publish);
 
-/* Returns the message with this key, which must exist. */
+/* Returns the message with this serial number, which must exist. */
 struct known *checker_known(struct checker *k, uint64_t key);
 /* Returns a random recent message for an admin operation, or NULL. */
 struct known *checker_pick(struct checker *k, struct sim *s, bool is_dead);
@@ -136,10 +144,12 @@ void checker_emitted(struct checker *k,
 /* --- Sessions and their in-flight messages: checker_sessions.c --- */
 struct known_session *
 checker_new_session(struct checker *k, const struct uuid *id, uint32_t capacity);
-void checker_end_session(struct checker *k,
-                         struct sim_client *c); /* Does nothing if c has no session. */
-void checker_logged_in(
-    struct known_session *session); /* Call it when the login reply arrives. */
+
+/* Forgets the client's session, if it has one. */
+void checker_end_session(struct checker *k, struct sim_client *c);
+
+/* Records that the login reply, with the session id, has reached the client. */
+void checker_logged_in(struct known_session *session);
 
 /* Records a confirmed capacity change. */
 void checker_set_capacity(const struct sim *s,
@@ -165,11 +175,13 @@ struct known *checker_got(struct checker *k,
                           struct sim_client *c,
                           const struct delivery *d);
 
-/* Records that a revocation has reached the client. */
+/* Records that a revocation, which takes an in-flight message away from its consumer,
+ * has reached the client. */
 void
 checker_revoked(struct checker *k, struct sim_client *c, const struct revocation *n);
-/* Checks one-consumer after a request that the session sent at sent_us has succeeded. The
- * success proves that the session still existed at that time. */
+/* Checks that no message of the session had gone to another consumer by sent_us
+ * (one-consumer). Call it when a request that the session sent at sent_us has
+ * succeeded, which proves that the session still existed then. */
 void
 checker_prove(struct sim *s, const struct known_session *session, uint64_t sent_us);
 
@@ -201,9 +213,10 @@ void checker_reported(struct checker *k,
 
 /* Returns true if the cluster must keep its promises about m in this mode. */
 bool checker_is_sure(const struct sim *s, const struct known *m);
-/* Binds m to id permanently and returns m. If m already has another id, returns the
- * duplicate with this id instead. A duplicate is allowed only if the leader has no
- * record of the first publish. */
+/* Records permanently that m has the given message id, and returns m. If m already has
+ * another id, the message was stored twice, and the function returns the duplicate with
+ * the given id. A duplicate is allowed only if the leader has no record of the first
+ * publish. */
 struct known *checker_bind(struct checker *k,
                            struct sim *s,
                            struct sim_node *leader,
@@ -232,8 +245,10 @@ void checker_publish_reported(struct checker *k,
                               const struct sim_conn *conn,
                               const struct uuid *id);
 struct checker_config {
-    uint32_t value; /* The last confirmed value of the setting, or 0. */
-    uint32_t open;  /* The number of changes that have no reply so far. */
+    /* The last confirmed value of the queue setting that administrators change, or
+     * 0. */
+    uint32_t value;
+    uint32_t open; /* The number of changes that have no reply so far. */
 };
 struct checker_config *checker_config(struct checker *k);
 uint64_t checker_next_session(struct checker *k); /* Returns a new session number. */
@@ -275,7 +290,8 @@ struct histories *checker_histories(struct checker *k);
 
 /* Checks one node's invariants, and compares its history with that of the others. */
 void checker_node(struct checker *k, struct sim *s, struct sim_node *n);
-/* Checks that a leader that sends output need not be fenced (checker_failover.c). */
+/* Checks that a leader may send output. It must not have just been paused or have lost
+ * contact with its quorum (checker_failover.c). */
 void checker_fencing(struct sim *s, struct sim_node *n);
 /* Runs checker_node() on all running nodes and schedules the next check. */
 void checker_all_nodes(struct checker *k, struct sim *s);
@@ -289,8 +305,8 @@ bool checker_is_quiet(struct sim *s);
 
 /* Checks the final state against all promises made to clients. */
 void checker_finish(struct checker *k, struct sim *s);
-/* Returns the number of messages that clients tried to publish. Their keys start at
- * 1. */
+/* Returns the number of messages that clients tried to publish. Their serial numbers
+ * start at 1. */
 uint64_t checker_count(const struct checker *k);
 
 #endif

@@ -11,9 +11,11 @@
 #include "sim.h"
 
 #define START_MS    UINT64_C(1790000000000)
-#define ROUNDING_MS 20 /* each leader epoch may add 1 ms */
+/* The tolerance for rounding, because each leader epoch may add 1 ms. */
+#define ROUNDING_MS 20
 #define LATE_MS     (LATE_FRAME_US / 1000)
-/* The leader needs a frame from each voter, and then confirms the difference. */
+/* The time that the leader may need to react to a clock change. It needs a clock report
+ * from each voter, and then waits to see that the difference lasts. */
 #define REACT_MS    (CLUSTER_CLOCK_CONFIRM_MS + 2 * CLUSTER_CLOCK_EVERY_MS)
 
 uint64_t

@@ -21,7 +21,8 @@ commits_may_be_undone(const struct sim *s)
     return s->options.mode != MODE_KILLS && s->machine_crashes > 0;
 }
 
-/* Checks rule P3 with the simulator's own time measurements. */
+/* Checks rule FENCED (P3 in replica/replica.h) with the simulator's own time
+ * measurements. */
 void
 checker_fencing(struct sim *s, struct sim_node *n)
 {
@@ -104,8 +105,8 @@ failover_on_event(struct sim *s,
         n->has_skipped_entries = true;
 }
 
-/* Returns true if the session may have expired. The first leader from which the client
- * received nothing may have saved it. */
+/* Returns true if the client's session may have expired. Its timeout may have started
+ * with the first leader from which the client received nothing. */
 static bool
 is_late(const struct sim *s, const struct sim_conn *c, uint64_t limit_us)
 {
@@ -150,7 +151,8 @@ has_long_reading(struct sim_client *client)
     return false;
 }
 
-/* Checks that the node had a documented reason to close the connection (W4). */
+/* Checks that the node closed the connection for a reason that rule W4 in
+ * gateway/gateway.h lists. */
 void
 failover_closed_by_node(struct sim *s, const struct sim_conn *c)
 {

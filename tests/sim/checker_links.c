@@ -40,7 +40,9 @@ links_message(struct sim *s, uint64_t number)
     return &s->linked[number - 1];
 }
 
-/* Wrong clocks can make a full outage appear longer than the deduplication window. */
+/* Returns true if the timestamps of the two ids differ by at least the deduplication
+ * window, which permits a duplicate. Wrong clocks can make an outage of all nodes
+ * appear that long. */
 static bool
 are_a_window_apart(const struct uuid *a, const struct uuid *b)
 {
@@ -100,7 +102,8 @@ links_passed(struct sim *s, const struct sim_conn *conn, const struct delivery *
     m->has_passed = m->has_passed || m->consumer == conn->number;
 }
 
-/* A link from an earlier leader waits for its node. Other links end immediately. */
+/* Returns the time until which the session of an AMQP link may remain. A link from an
+ * earlier leader waits for its node to reattach it. Other links end immediately. */
 static uint64_t
 kept_until_ms(const struct session *x, uint64_t began_ms)
 {
@@ -108,8 +111,8 @@ kept_until_ms(const struct session *x, uint64_t began_ms)
     return (is_awaited ? began_ms + LIMIT_FAILOVER_WAIT_MS : x->saved_ms) + 1000;
 }
 
-/* began_ms is the start of the leader epoch. It is 0 at the end of the simulation, when
- * no link may remain. */
+/* Checks that no AMQP link remains longer than it may. began_ms is the start of the
+ * leader epoch. It is 0 at the end of the simulation, when no link may remain. */
 static void
 check_link_released(struct sim *s, const struct state *state, uint64_t began_ms)
 {

@@ -20,13 +20,15 @@
 
 struct tracked_output {
     struct list_node in_conn;
-    /* In the order of decision, until the output is checked. */
+    /* The node in sim.unchecked, which lists the unchecked outputs in the order in
+     * which brokers produced them. */
     struct list_node in_unchecked;
     struct sim_conn *conn;
     enum rpc_kind kind;
     uint32_t number;         /* The seq of the RPC message. */
     struct rpc_msg *request; /* A copy of the request, or NULL. */
-    /* The encoding with bodies. Empty until the output is decided. */
+    /* The encoded output, including message bodies. Empty until the broker has produced
+     * the output. */
     struct bytes item;
     struct uuid id; /* The id of the delivered or received message. */
     uint32_t lease; /* The lease of that message. */
@@ -117,8 +119,8 @@ node_of(struct sim *s, const struct broker *b)
     return n;
 }
 
-/* Returns the connection of rpc, or NULL if its node now follows another leader and
- * ignores this one. */
+/* Returns the connection that `rpc` belongs to. Returns NULL if the connection's node
+ * now follows another leader and ignores the broker `b`. */
 static struct sim_conn *
 conn_at(struct sim *s, const struct broker *b, const struct rpc_msg *rpc)
 {

@@ -32,13 +32,13 @@ struct pulled {
     uint32_t delay_secs;
     uint32_t given;      /* The number of deliveries to clients. */
     uint32_t deliveries; /* The delivery count in the last reply. */
-    uint32_t lives;      /* How often that count was reset. */
+    uint32_t lives;      /* How often the delivery count was reset. */
     /* The lease of the last checked delivery, or 0 if it was revoked. */
     uint32_t lease;
-    uint64_t passed_leases;   /* bit n: a client was sent lease n */
-    uint64_t released_leases; /* bit n: lease n was released as undelivered */
-    bool is_tried;            /* A delete was sent. */
-    bool is_gone;             /* A delete was confirmed. */
+    uint64_t passed_leases;   /* Bit n is set if a client was sent lease n. */
+    uint64_t released_leases; /* Bit n is set if lease n was released as undelivered. */
+    bool is_tried;            /* True if a delete was sent. */
+    bool is_gone;             /* True if a delete was confirmed. */
     /* When a delete was confirmed to a client that may not have had the latest lease, or
      * 0. Replies that were decided before that delete can still be in transit. */
     uint64_t late_delete_us;
@@ -209,7 +209,7 @@ check_given(struct sim *s,
                       key, m->given + 1);
 }
 
-/* A redriven message is queued behind later messages. */
+/* Returns true if the message was redriven, which places it behind later messages. */
 static bool
 was_redriven(const struct message *m)
 {
@@ -239,9 +239,10 @@ check_key(struct sim *s,
     const struct state *state = replica_state(s->nodes[conn->leader].replica);
     const struct queue *q = state_queue_by_name(state, slice_from_text(PULL_QUEUE));
     bool is_ordered = pull_world(s).key_mode == KEY_MODE_ORDERED;
+    /* With retention, a lease can end early because its message expires. */
     bool is_limited = pull_world(s).key_mode == KEY_MODE_LIMIT &&
                       s->options.mode == MODE_KILLS &&
-                      pull_world(s).retention_secs == 0; /* Expiry ends leases. */
+                      pull_world(s).retention_secs == 0;
     unsigned long long key = key_of(s, m);
     for (uint64_t i = 2 - key % 2; q != NULL && i <= s->pulls->count; i += 2) {
         const struct pulled *other = &s->pulls->all[i - 1];
@@ -351,7 +352,7 @@ pull_reported(struct sim *s,
         tasks_reported(s, c, &api_request->tasks[i]);
 }
 
-/* Leases from 64 on are not tracked. */
+/* Returns the bit that represents a lease number. Leases from 64 on are not tracked. */
 static uint64_t
 lease_bit(uint32_t lease)
 {

@@ -13,7 +13,8 @@ key_of(const struct known *m)
 }
 
 /* Returns true if m must be in the queue (waiting, delayed or in flight), regardless of
- * requests in transit. own is the number of m's tries that belong to op. */
+ * requests in transit. `own` is the number of attempts in m->tries that the operation
+ * `op` itself made. */
 static bool
 is_certainly_there(const struct sim *s,
                    const struct known *m,

@@ -47,8 +47,8 @@ checker_logged_in(struct known_session *session)
     session->doubts = 0;
 }
 
-/* When the reply arrives, all earlier deliveries have arrived too, unless the output is
- * paced. */
+/* When the reply arrives, all earlier deliveries have arrived too, so the new capacity
+ * applies. The exception is a run with small write queues (is_paced). */
 void
 checker_set_capacity(const struct sim *s,
                      struct known_session *session,
@@ -102,8 +102,8 @@ check_capacity(struct sim *s, const struct sim_client *c)
     uint32_t count = 0;
     LIST_FOREACH (node, &c->session->held) {
         const struct holding *h = CONTAINER_OF(node, struct holding, in_session);
-        /* The list still contains messages that an administrator removed while the
-         * session was saved. */
+        /* The session's in-flight list still contains messages that an administrator
+         * removed while the consumer was disconnected. */
         if (checker_is_held(h, c->conn) && h->message->admin_tries == 0)
             count++;
     }
@@ -216,7 +216,8 @@ has_expired(const struct sim *s, const struct sim_conn *old)
     /* A new leader saves the session, even if the old leader still serves it. */
     if (old->epoch < s->epoch_count && s->epochs[old->epoch + 1].began_us < saved_us)
         saved_us = s->epochs[old->epoch + 1].began_us;
-    /* A later reattach may not have reached the log. */
+    /* The timeout may have run since a broker first considered the connection closed,
+     * because a later reattach may not have reached the log. */
     if (old->doubt_us != 0 && old->doubt_us < saved_us)
         saved_us = old->doubt_us;
     if (old->heard_epoch < s->epoch_count &&

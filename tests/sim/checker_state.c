@@ -46,7 +46,8 @@ reach(struct histories *h, uint64_t index)
     h->capacity = capacity;
 }
 
-/* A machine crash in MODE_CHAOS may undo history. */
+/* Returns true if all nodes must have the same history. That is not required after a
+ * machine crash in MODE_CHAOS, which may undo entries. */
 static bool
 is_one_history(const struct sim *s)
 {

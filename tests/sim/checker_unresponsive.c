@@ -1,13 +1,17 @@
-/* Checker: followers that are stopped or cut off, and the mutants that break these rules.
+/* Checks how the cluster treats followers that are suspended or cut off, and implements
+ * the mutants that break these rules.
  *
- *  paused    A leader sends no new message to a node if no gateway frame has arrived in one of the
- *            two directions for an election timeout, unless the leader itself was stopped.
- *  resumed   After the faults have ended, a node whose frames arrive does not stay paused.
- *  ready     A follower accepts no clients if none of its gateway frames has reached its leader
- *            for two election timeouts.
+ *   paused   A leader sends no new message to a node if no gateway frame has arrived in
+ *            one of the two directions for an election timeout. Time for which the leader
+ *            itself was suspended does not count.
+ *   resumed  After the faults have ended, deliveries to a node whose frames arrive do not
+ *            stay paused.
+ *   ready    A follower accepts no clients if none of its gateway frames has reached its
+ *            leader for two election timeouts.
  *
- * The times are the simulator's own record of arrivals, not the heartbeat fields of the frames.
- * The rule for released messages (undelivered) is in checker_pull.c. */
+ * The checks use the simulator's own record of arrival times, and not the heartbeat
+ * fields of the frames. checker_pull.c checks messages that are released as
+ * undelivered. */
 #include "broker/internal.h"
 #include "checker.h"
 #include "gateway/internal.h"
@@ -16,22 +20,27 @@
 #include "pull.h"
 
 #define ELECTION_US (UINT64_C(1000) * SIM_ELECTION_MS)
-#define ROUNDING_US 2000 /* nodes count whole milliseconds */
+#define ROUNDING_US 2000 /* A tolerance, because nodes count whole milliseconds. */
 #define RESUME_US   1500000
 
 /* The checker's view of one leader at its last gateway_leader_tick(). */
 struct leader_view {
     uint64_t epoch;
     uint64_t checked_us;
-    uint64_t stopped_us;                      /* the end of the leader's last own gap */
-    uint16_t unresponsive[SIM_NODES_MAX + 1]; /* the origin of such a peer, or 0 */
-    uint64_t
-        excused_us[SIM_NODES_MAX + 1]; /* when the peer last was, or could be, active */
+    uint64_t stopped_us; /* When the leader itself last resumed after a suspension. */
+    /* For each unresponsive peer, the number (origin) by which the broker knows its
+     * gateway. 0 for other peers. */
+    uint16_t unresponsive[SIM_NODES_MAX + 1];
+    /* For each peer, the last time at which deliveries to it were not paused or were
+     * allowed to be. */
+    uint64_t excused_us[SIM_NODES_MAX + 1];
 };
 
 /* A process runs one simulation. */
 static struct leader_view views[SIM_NODES_MAX + 1];
-static uint64_t arrived_us[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1]; /* from, to */
+
+/* When the last gateway frame arrived, indexed by sender and then receiver. */
+static uint64_t arrived_us[SIM_NODES_MAX + 1][SIM_NODES_MAX + 1];
 
 void
 unresponsive_record_frame(const struct sim *s, uint32_t from, uint32_t to)

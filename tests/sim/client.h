@@ -36,14 +36,14 @@ enum op_kind {
 struct op {
     uint64_t number;
     enum op_kind kind;
-    bool is_reported; /* The checker has seen the broker send the reply. */
+    bool is_reported; /* True if the checker has seen the broker send the reply. */
     bool is_ack;      /* For OP_SETTLE. */
-    bool was_held;    /* For OP_SETTLE: the session had the message in flight. */
-    bool is_resume;   /* For OP_LOGIN. */
+    bool was_held;  /* For OP_SETTLE: true if the session had the message in flight. */
+    bool is_resume; /* For OP_LOGIN. */
     bool is_replay;
     enum admin_command command;
     uint32_t capacity;
-    uint32_t value; /* For setcfg. */
+    uint32_t value; /* The new value of the setting, for a setcfg request. */
     struct known *message;
     uint64_t sent_us;
 };
@@ -66,9 +66,9 @@ struct redrive {
 struct sim_client {
     uint32_t id;
     enum client_kind kind;
-    bool is_open; /* The client is logged in. */
-    bool is_gone; /* The client has left permanently. */
-    /* The subscriber has started a new session since publishing stopped. */
+    bool is_open; /* True if the client is logged in. */
+    bool is_gone; /* True if the client has left permanently. */
+    /* True if the subscriber has started a new session since publishing stopped. */
     bool is_fresh;
     uint32_t window;
     struct sim_conn *conn; /* NULL while disconnected. */
@@ -87,9 +87,10 @@ struct sim_client {
     struct topic_client topic;
     /* The number of copy messages published on this connection. */
     uint64_t copy_number;
-    uint64_t copies_conn; /* The connection that copies refers to. */
-    /* The leader epoch that copies refers to. A failover can lose or repeat copy
-     * messages. */
+    /* The connection on which the messages in `copies` were received. */
+    uint64_t copies_conn;
+    /* The leader epoch in which the messages in `copies` were received. A failover can
+     * lose or repeat copy messages. */
     uint64_t copies_epoch;
     /* The last copy message delivered from each publisher. */
     struct copy_mark copies[SIM_CLIENTS_MAX];
@@ -97,7 +98,7 @@ struct sim_client {
 
 /* client.c */
 
-/* NULL unless it is pending. */
+/* Returns the operation with this number, or NULL if it is not pending. */
 struct op *client_op(struct sim_client *c, uint64_t number);
 
 /* Returns true if the client can start another operation. */
@@ -159,12 +160,14 @@ void subscriber_reply(struct sim *s,
 /* Handles a delivery that has reached a subscriber. */
 void subscriber_got(struct sim *s, struct sim_client *c, const struct delivery *d);
 
-/* Settles the message with this key when its timer fires. */
+/* Acks or nacks a message when its timer fires. `key` is the checker's serial number of
+ * the message. */
 void subscriber_settle_time(struct sim *s, struct sim_client *c, uint64_t key);
 /* Handles the loss of the subscriber's connection. */
 void subscriber_away(struct sim *s, struct sim_client *c);
 
 /* A flag in the number of an EVENT_CLIENT, which makes the client settle a message. */
-#define CLIENT_SETTLES (UINT64_C(1) << 62) /* The low bits are the message's key. */
+/* The low bits are the checker's serial number of the message. */
+#define CLIENT_SETTLES (UINT64_C(1) << 62)
 
 #endif

@@ -115,7 +115,8 @@ links_got(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
     if (rpc->kind != RPC_DELIVERY)
         return;
     const struct delivery *d = CONTAINER_OF(rpc, struct delivery, rpc);
-    /* Imitates the AMQP listener after the client has withdrawn its credit. */
+    /* Returns the message without counting a delivery, as the AMQP protocol code does
+     * if the client has withdrawn its credit. */
     if (!l->is_presettled && sim_chance(s, 100)) {
         settle(s, c, get_u64(d->body->data), OUTCOME_UNSEEN);
         return;

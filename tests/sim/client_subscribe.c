@@ -72,7 +72,8 @@ settle(struct sim *s, struct sim_client *c, struct holding *h, bool is_ack)
     client_send(s, c, r);
 }
 
-/* Reserves a few operations for capacity changes and the logout. */
+/* Returns true if the client may send another ack or nack. A few of its operation slots
+ * are reserved for capacity changes and the logout. */
 static bool
 may_settle(const struct sim_client *c)
 {
@@ -117,7 +118,8 @@ plan(struct sim *s, struct sim_client *c, const struct known *m)
                       : sim_range(s, 300, s->is_stopping ? 2000 : 30000));
 }
 
-/* Detects an ack that is in transit while its message is redelivered. */
+/* Returns true if an ack or nack for this message is still pending, which can happen
+ * while the message is redelivered. */
 static bool
 is_being_settled(struct sim_client *c, const struct uuid *id)
 {

@@ -28,7 +28,7 @@ create_topics(struct broker *b)
     settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
     spec.settings[SETTING_DEDUP_WINDOW_SECS] =
         setting_info(SETTING_DEDUP_WINDOW_SECS)->max;
-    /* Just large enough. */
+    /* The archive is just large enough for all messages of the run. */
     spec.settings[SETTING_ARCHIVE_MAX_BYTES] = 128 * NEWS_MESSAGES;
     (void)!broker_create_topic(b, &spec);
     spec.name = slice_from_text("noise");

@@ -72,7 +72,7 @@ sim_conn_learned(struct sim *s, struct sim_conn *c)
         c->doubt_us = s->now_us;
 }
 
-/* Returns a random one-latency latency between a client and its node. */
+/* Returns a random one-way latency between a client and its node. */
 static uint64_t
 latency_us(struct sim *s)
 {
@@ -140,7 +140,7 @@ push_closed(struct sim *s, struct sim_conn *c)
     push_signal(s, c, RPC_CLOSED, s->now_us + wait);
 }
 
-/* Blocks the connection. Each end detects that independently. */
+/* Makes the connection stop passing data. Each end detects that independently. */
 static void
 get_stuck(struct sim *s, struct sim_conn *c)
 {
@@ -179,8 +179,8 @@ sim_conn_drop(struct sim *s, struct sim_conn *c)
     c->is_stuck = true;
 }
 
-/* Requests in transit are lost with their connection, but those in the mailbox are
- * not. */
+/* Requests in transit are lost with their connection, but requests that already reached
+ * the core thread's mailbox are not. */
 bool
 sim_conns_admit(struct sim *s, const struct sim_node *n, const struct rpc_msg *p)
 {
@@ -273,8 +273,9 @@ deliver(struct sim *s, struct sim_node *n, struct rpc_msg *rpc)
         sim_violation(s, "node %u sends on connection %llu, which it does not serve",
                       n->id, (unsigned long long)rpc->conn);
     if (!c->is_server_open || c->is_ending) {
-        struct api_request *release =
-            api_new_release(rpc); /* as deliver_discard() does */
+        /* Releases the leases of a reply that cannot be delivered, as the server's
+         * deliver_discard() does. */
+        struct api_request *release = api_new_release(rpc);
         if (release != NULL) {
             list_push_back(&n->rpcs, &release->rpc.in_queue);
             sim_node_wake(s, n);

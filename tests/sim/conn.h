@@ -12,10 +12,11 @@ struct sim_conn {
     uint32_t node;       /* The node that serves the connection. */
     uint32_t leader;     /* The node against whose state the last output was checked. */
     uint64_t epoch;      /* The last leader epoch that handled the connection. */
-    bool is_client_open; /* The client considers the connection open. */
-    bool is_server_open; /* The node considers the connection open. */
-    bool is_stuck;       /* No more data passes in either direction. */
-    bool has_login;      /* A login was sent, so the broker must get an RPC_CLOSED. */
+    bool is_client_open; /* True if the client considers the connection open. */
+    bool is_server_open; /* True if the node considers the connection open. */
+    bool is_stuck;       /* If set, no more data passes in either direction. */
+    /* True if a login was sent. The broker must then get an RPC_CLOSED at the end. */
+    bool has_login;
     uint64_t up_free_us;
     uint64_t down_free_us;
     uint64_t signal_free_us;
@@ -28,28 +29,39 @@ struct sim_conn {
     uint64_t learned_us; /* When the broker learned of the disconnect, or 0. */
     uint64_t ended_us;   /* When the node closed the connection, or 0. */
     /* The remaining fields are for checker_outputs.c and checker_failover.c. */
-    struct list replies; /* Outputs in transit that can be logged replies. */
-    struct list pushes;  /* All other outputs in transit. */
+    /* The outputs in transit that a leader may also write to the log as logged
+     * replies. */
+    struct list replies;
+    struct list pushes; /* All other outputs in transit. */
     enum login_role role;
     uint64_t opened_us;
-    uint64_t epoch_us;       /* When the connection joined its leader epoch. */
-    uint64_t doubt_us;       /* When any broker first considered it closed, or 0. */
-    uint64_t heard_epoch;    /* The last epoch with an output that left the node. */
-    uint64_t attached_epoch; /* The last epoch in which it was reattached. */
-    uint64_t closed_epoch;   /* The last epoch whose broker closed it. */
-    struct known *owed;  /* The last message whose delivery was lost in a failover. */
-    uint64_t owed_epoch; /* The epoch of that delivery. */
-    uint64_t first_copy; /* The number of its first copy publish in copy_epoch. */
-    uint64_t copy_epoch; /* The last epoch that received a copy publish from it. */
-    bool is_ending;      /* The broker has asked the node to close it. */
-    bool was_dropped;    /* A leader has dropped the gateway of its node. */
-    bool is_from_log;    /* The output being checked was recovered from the log. */
+    uint64_t epoch_us; /* When the leader of `epoch` first handled the connection. */
+    /* When any broker first considered the connection closed, or 0. */
+    uint64_t doubt_us;
+    /* The last leader epoch from which the node passed an output to the client. */
+    uint64_t heard_epoch;
+    /* The last epoch in which the gateway reattached the client to a new leader. */
+    uint64_t attached_epoch;
+    uint64_t closed_epoch; /* The last epoch whose broker closed the connection. */
+    struct known *owed;    /* The last message whose delivery was lost in a failover. */
+    uint64_t owed_epoch;   /* The epoch of that delivery. */
+    /* The sequence number of the connection's first copy publish in copy_epoch. */
+    uint64_t first_copy;
+    /* The last epoch whose leader received a copy publish from the connection. */
+    uint64_t copy_epoch;
+    bool is_ending; /* True if the broker has asked the node to close the connection. */
+    /* True if a leader has dropped the gateway of the connection's node. */
+    bool was_dropped;
+    bool is_from_log; /* True if the output being checked was recovered from the log. */
 };
 
 /* Connects the client to a random node. Returns NULL if the node refuses. */
 struct sim_conn *sim_conn_open(struct sim *s, uint32_t client);
-struct sim_conn *sim_conn_find(const struct sim *s, uint64_t number); /* or NULL */
-/* Returns true if both ends are open and data passes. It never becomes true again. */
+
+/* Returns NULL if no connection has this number. */
+struct sim_conn *sim_conn_find(const struct sim *s, uint64_t number);
+/* Returns true if both ends are open and data passes. Once the result is false, it
+ * stays false. */
 bool sim_conn_is_open(const struct sim_conn *c);
 /* Records that the current broker considers the connection closed. */
 void sim_conn_learned(struct sim *s, struct sim_conn *c);

@@ -1,9 +1,10 @@
 /* The simulated disk, which is one append-only stream of records.
  *
- * Written records survive a process crash. A machine crash can lose any suffix that was
- * not fsynced, and it tears the record at that point. The term, the vote and finished
- * snapshots are durable immediately. A full disk accepts either a reserve of records or
- * one snapshot, and further appends wait. */
+ * Written records survive a process crash. A machine crash can lose any number of the
+ * newest records that were not fsynced, and it leaves the first lost record incomplete.
+ * The term, the vote and finished snapshots are durable immediately. A full disk has a
+ * reserve that is enough for either a fixed number of records or one snapshot. Further
+ * appends wait. */
 #include "disk.h"
 
 #include "base/crc32c.h"
@@ -33,7 +34,7 @@ view_set(struct sim_disk *d, uint64_t index, uint64_t record)
         d->view = mem_realloc(d->view, d->view_capacity * sizeof *d->view);
     }
     d->view[at] = record;
-    d->view_count = at + 1; /* Drops all later entries. */
+    d->view_count = at + 1; /* Drops all entries after this index. */
 }
 
 uint64_t

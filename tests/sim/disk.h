@@ -7,11 +7,11 @@
 #define SIM_SNAPSHOTS 8
 
 struct sim_record {
-    struct rlog_entry entry; /* holds a reference */
+    struct rlog_entry entry; /* Holds a reference to the entry's payload. */
 };
 
 struct sim_snapshot {
-    struct rlog_snapshot_meta meta; /* The index is 0 if there is no snapshot. */
+    struct rlog_snapshot_meta meta; /* meta.index is 0 if there is no snapshot. */
     struct bytes data;
     uint32_t holds;
 };
@@ -20,41 +20,49 @@ struct sim_disk {
     struct sim *sim;
     uint32_t node;
     struct rlog_disk rlog_disk;
-    uint64_t term, vote;           /* durable */
-    uint64_t late_term, late_vote; /* BROKEN_VOTE: not yet durable */
-    struct sim_record *records;    /* The append-only record stream. */
-    uint64_t count;                /* records in the stream */
+    uint64_t term, vote; /* The durable term and vote. */
+    /* With BROKEN_VOTE, the term and vote that are not durable yet. */
+    uint64_t late_term, late_vote;
+    struct sim_record *records; /* The append-only record stream. */
+    uint64_t count;             /* The number of records in the stream. */
     uint64_t capacity;
-    uint64_t base;       /* The record count at open, which is position 0. */
+    /* The number of records when the disk was opened. The positions that are reported
+     * to the Raft log count from there. */
+    uint64_t base;
     uint64_t written;    /* The number of written records. */
     uint64_t synced;     /* The number of fsynced records. */
     uint64_t lost_from;  /* BROKEN_R10: the first record that a failed fsync lost. */
     uint64_t keep_first; /* Entries below this index were trimmed. */
     uint64_t min_first;  /* Entries below this index cannot reappear at a restart. */
-    uint64_t *view;      /* index - view_first -> record number */
+    /* Maps each log index to its record. view[index - view_first] is the record
+     * number. */
+    uint64_t *view;
     uint64_t view_first, view_count, view_capacity;
     /* The current snapshot, followed by older ones that are still in use. */
     struct sim_snapshot snapshots[SIM_SNAPSHOTS];
     uint32_t snapshot_count;
-    struct sim_snapshot local; /* being written */
+    struct sim_snapshot local; /* The node's own snapshot while it is being written. */
     struct sim_snapshot incoming;
     uint64_t local_generation, incoming_generation;
-    /* The local snapshot is complete, so it may survive a crash. */
+    /* True if the local snapshot is complete, so it may survive a crash. */
     bool is_local_finished;
-    /* The incoming snapshot may survive a crash, with or without the old log. */
+    /* True while the incoming snapshot is being installed. It may then survive a crash,
+     * with or without the old log. */
     bool is_installing;
     uint64_t busy_until_us;
-    uint64_t written_us; /* when the last append is written */
+    uint64_t written_us; /* When the write of the last append completes. */
     uint64_t stall_until_us;
     uint64_t slow_until_us, slow_ms; /* Until slow_until_us, an fsync takes slow_ms. */
-    /* Writes wait for a slow fsync instead of running beside it. */
+    /* If set, writes wait for a slow fsync instead of running concurrently with it. */
     bool has_writes_waiting;
     uint64_t slow_sync_ends_us;
     uint64_t full_until_us;
     uint64_t reserve_left; /* The number of records that a full disk still accepts. */
     uint64_t sync_began_us;
-    uint64_t claimed;          /* The last index that sim_disk_claim() has verified. */
-    uint64_t install_position; /* Records before this position were discarded. */
+    uint64_t claimed; /* The last index that sim_disk_claim() has verified. */
+    /* The end of the record stream at the last snapshot install, which discarded all
+     * earlier records. */
+    uint64_t install_position;
     bool is_syncing;
     bool wants_sync;
 };
@@ -68,9 +76,10 @@ void sim_disk_push(struct sim_disk *d,
 /* Returns the completion time of an operation that takes min_us to max_us and starts
  * after all earlier ones. */
 uint64_t sim_disk_done_at(struct sim_disk *d, uint64_t min_us, uint64_t max_us);
-/* Returns the number of the record that contains index, which must be in the view. */
+/* Returns the number of the record that contains the entry at `index`, which must be in
+ * the current log. */
 uint64_t sim_disk_record(const struct sim_disk *d, uint64_t index);
-/* Discards the log. The next entry has the index first. */
+/* Discards the log. `first` is the index of the next entry. */
 void sim_disk_discard(struct sim_disk *d, uint64_t first);
 
 /* disk_snapshot.c: operations of struct rlog_disk_ops. */

@@ -6,7 +6,8 @@
 /* A node that was paused can consider its disk full for this long after space is
  * available again. */
 #define FULL_BELIEVED_US 6000000
-#define RESERVE          120 /* records */
+/* The number of records that a disk still accepts after it has become full. */
+#define RESERVE          120
 
 void
 sim_disk_stall(struct sim_disk *d, uint64_t until_us)
@@ -96,6 +97,6 @@ sim_disk_members(const struct sim_disk *d, struct rlog_members *ret_members)
             rlog_members_decode(rlog_payload(e), ret_members) == ST_OK)
             return i;
     }
-    *ret_members = d->snapshots[0].meta.members; /* all zero without a snapshot */
+    *ret_members = d->snapshots[0].meta.members; /* All zero if there is no snapshot. */
     return d->snapshots[0].meta.members_index;
 }

@@ -17,7 +17,9 @@ struct link_client {
     bool is_producer;
     bool is_presettled;
     uint64_t unsure; /* The message whose publish has no reply yet, or 0. */
-    uint64_t limit;  /* The credit limit, which never decreases. */
+    /* The total number of deliveries that the client has allowed so far. It never
+     * decreases. */
+    uint64_t limit;
     uint64_t heard_us;
     uint64_t held[LINKS_HELD];
     uint32_t held_count;
@@ -29,12 +31,16 @@ struct linked {
     struct uuid id;
     uint64_t consumer;       /* The connection that has the message in flight, or 0. */
     uint64_t consumer_epoch; /* The leader epoch of that delivery. */
-    bool has_passed;         /* The delivery has left the consumer's node. */
+    /* True if the consumer's node has passed the delivery to the client. */
+    bool has_passed;
     uint32_t counts_seen; /* One bit for each delivery count that a client has seen. */
     bool is_confirmed;
-    bool may_be_gone; /* A client tried to remove it, or it has a time to live. */
+    /* True if the message may be missing, because a client tried to remove it or it has
+     * a time to live. */
+    bool may_be_gone;
     bool is_gone;
-    /* It was legitimately stored twice, so a delivery may be of either copy. */
+    /* True if the message was legitimately stored twice, so a delivery may be of either
+     * copy. */
     bool has_duplicate;
 };
 

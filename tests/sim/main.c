@@ -9,7 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* The number of worlds in which the real code must pass a mutant's plan. */
+/* The number of world seeds with which the real code must pass a mutant's plan. */
 #define CONTROL_WORLDS 8
 
 static void

@@ -153,7 +153,8 @@ static const struct mutant mutants[] = {
     {.name = "early-reply",
      .what = "replies leave before the commit",
      .broken = BROKEN_EARLY},
-    /* Deliveries of durability 0 wait for a commit while they are deleted. */
+    /* In this plan, deliveries of durability 0 wait for a commit while their messages
+     * are deleted. */
     {.name = "stale-read",
      .what = "an admin read does not wait for a commit",
      .broken = BROKEN_READ,
@@ -167,9 +168,9 @@ static const struct mutant mutants[] = {
     {.name = "failover-requeues",
      .what = "an in-flight message is requeued at failover",
      .broken = BROKEN_HOLD},
-    /* The ids of durability-0 messages run ahead of the log. All nodes then restart
-     * with their clocks set back, so cluster time resumes from the log's last
-     * timestamp. */
+    /* In this plan, messages of durability 0 get ids with later timestamps than the
+     * last log entry. All nodes then restart with their clocks set back, so cluster
+     * time resumes from the log's last timestamp. */
     {.name = "no-id-floor",
      .what = "a new leader's ids start at the current time",
      .broken = BROKEN_FLOOR,
@@ -244,7 +245,7 @@ static const struct mutant mutants[] = {
     {.name = "task-not-resumed",
      .what = "a new leader does not resume tasks",
      .broken = BROKEN_RESUME},
-    /* Links. */
+    /* AMQP links. */
     {.name = "extra-credit",
      .what = "a link has one extra credit",
      .broken = BROKEN_CREDIT},

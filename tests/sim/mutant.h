@@ -13,16 +13,20 @@ struct mutant {
     const char *what;
     enum broken broken;
     /* A targeted fault plan for a bug that random faults rarely expose, or NULL. The
-     * plan is tried in successive worlds. It should succeed in at least one world in
-     * ten, because any code change alters the events of each world. */
+     * plan is run with successive world seeds (sim.h). It should expose the bug with at
+     * least one seed in ten, because any code change alters the events that a seed
+     * produces. */
     const char *plan;
-    bool needs_members; /* Only seeds with membership changes can detect it. */
-    bool needs_chaos;   /* Only MODE_CHAOS can detect it. */
+    /* True if only runs with membership changes can detect the mutant. */
+    bool needs_members;
+    bool needs_chaos; /* True if only MODE_CHAOS can detect the mutant. */
 };
 
 size_t mutant_count(void);
 const struct mutant *mutant_at(size_t i);
-const struct mutant *mutant_find(const char *name); /* or NULL */
+
+/* Returns NULL if no mutant has this name. */
+const struct mutant *mutant_find(const char *name);
 
 /* Declares the __real_ and __wrap_ versions of a function that the linker wraps
  * (files.mk). */

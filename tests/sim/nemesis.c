@@ -12,7 +12,9 @@
 
 #include <string.h>
 
-#define RATE_FAULTS 4 /* LOSS, SLOW, TWICE, SHUFFLE */
+/* FAULT_LOSS, FAULT_SLOW, FAULT_TWICE and FAULT_SHUFFLE, which affect a share of all
+ * frames. */
+#define RATE_FAULTS 4
 
 struct sim_nemesis {
     struct plan plan;

@@ -117,7 +117,8 @@ event_cb(void *ctx, const char *event, const char *fields)
         s->counts.snapshots++;
     if (strcmp(event, "leader.fenced") == 0)
         s->counts.fencings++;
-    /* replica is NULL during startup, when the snapshot is loaded and not installed. */
+    /* Counts only snapshots from a leader. While the node loads its own snapshot at
+     * startup, n->replica is still NULL. */
     if (strcmp(event, "snapshot.restored") == 0 && n->replica != NULL) {
         s->counts.installs++;
         s->has_restarted = true;
@@ -140,8 +141,8 @@ random_cb(void *ctx, void *out, size_t size)
 static uint64_t
 grace_ms(const struct sim *s)
 {
-    /* Some seeds use a short grace period, so that permitted data loss really
-     * happens. */
+    /* Some runs use a short recovery grace period, so that a crashed node votes before
+     * it has caught up. The data loss that MODE_CHAOS permits then really happens. */
     return s->options.mode == MODE_CHAOS ? s->grace_ms : 0;
 }
 
@@ -247,9 +248,10 @@ another_is_empty(const struct sim *s, const struct sim_node *n)
     return false;
 }
 
-/* Acts as an operator would. After the first two fatal errors, it restarts the node.
- * After the third, it quarantines the data and keeps the term and the vote, unless
- * another node is empty. A failed fsync loses all data that was not fsynced. */
+/* Handles a fatal error as an operator would. The first two errors only cause a
+ * restart. After the third, the node's data is quarantined, except for the term and the
+ * vote, unless another node has already lost its data. A failed fsync loses all data
+ * that was not fsynced. */
 void
 sim_node_die(struct sim *s, struct sim_node *n)
 {

@@ -22,7 +22,8 @@ struct target {
 };
 
 struct sim_operator {
-    struct target changes[CHANGES_MAX]; /* The first change is in progress. */
+    /* The requested changes, of which the first is in progress. */
+    struct target changes[CHANGES_MAX];
     uint32_t count;
     /* When a removed node's process ends, or 0. */
     uint64_t leave_us[SIM_NODES_MAX + 1];
@@ -106,8 +107,9 @@ sim_operator_is_idle(const struct sim *s)
 
 /* --- Steps --- */
 
-/* The steps of raft/change.h wait for the previous change, so they rarely reach the
- * log's own check (G9). This function checks that a second change is rejected. */
+/* Requests a second membership change directly after the first, and checks that the log
+ * rejects it (G9). The steps of raft/change.h wait for the previous change, so they
+ * rarely reach that check. */
 static void
 propose_again(struct sim *s, struct sim_node *leader, const struct rlog_members *m)
 {

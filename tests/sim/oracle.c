@@ -20,19 +20,19 @@
 #include <string.h>
 
 struct committed {
-    uint64_t term; /* 0 if unknown. */
-    uint64_t in;   /* the term in which it was committed, or a later one */
+    uint64_t term; /* The entry's term, or 0 if unknown. */
+    uint64_t in;   /* The term in which the entry was committed, or a later one. */
     uint32_t crc;
 };
 
 struct oracle {
-    uint32_t *leaders; /* by term, 0 = none yet */
+    uint32_t *leaders; /* The leader of each term, or 0 if there is none yet. */
     uint64_t leader_capacity;
     uint64_t vote_term[SIM_NODES_MAX + 1];
     uint64_t vote_for[SIM_NODES_MAX + 1];
-    struct committed *entries; /* by index */
+    struct committed *entries; /* Indexed by log index. */
     uint64_t entry_capacity;
-    uint64_t last; /* highest index that was applied */
+    uint64_t last; /* The highest index that any node has applied. */
     uint64_t safe; /* A quorum has fsynced the entries up to this index. */
 };
 
@@ -355,7 +355,7 @@ oracle_members(struct sim *s, const struct sim_node *n)
     struct rlog_members used;
     struct rlog_members logged;
     if (rlog_applied(log) < sim_disk_snapshot(n->disk))
-        return; /* a received snapshot is still being loaded */
+        return; /* A received snapshot is still being loaded. */
     uint64_t used_index = rlog_newest_members(log, &used);
     uint64_t logged_index = sim_disk_members(n->disk, &logged);
     if (used_index != logged_index || !rlog_members_equal(&used, &logged))

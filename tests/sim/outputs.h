@@ -1,10 +1,10 @@
-/* Tracks outputs, which are the replies and pushes on their way from a broker to a
- * client.
+/* Tracks outputs on their way from a broker to a client. An output is a reply or a
+ * push, which is a message that the server sends without a request, such as a delivery.
  *
- * checker_emitted() checks an output when it becomes binding. That happens when the
- * broker sends it, or when the next leader epoch finds it as a logged reply after a
- * failover. The output is tracked until it leaves the client's node, which may be
- * seconds later or never. */
+ * checker_emitted() checks an output when it becomes a promise that the cluster must
+ * keep. That happens when the broker sends it, or when its copy in the log (a logged
+ * reply) is found after a failover. The output is tracked until it leaves the client's
+ * node, which may be seconds later or never. */
 #ifndef HF_SIM_OUTPUTS_H
 #define HF_SIM_OUTPUTS_H
 
@@ -15,15 +15,16 @@
 /* Records that a request, a signal or a reattach is about to reach a broker. */
 void
 outputs_on_request(struct sim *s, const struct broker *b, const struct rpc_msg *rpc);
-/* Records that a broker has decided a reply or a presettled delivery. */
+/* Records that a broker has produced a reply or a presettled delivery, which it may not
+ * have sent yet. */
 void outputs_decided(struct sim *s, const struct broker *b, struct rpc_msg *rpc);
 
 /* Checks the outputs that a broker sends. */
 void outputs_sent(struct sim *s, const struct broker *b, const struct mail_list *out);
 /* Records the logged replies of an entry that is applied for the first time. */
 void outputs_logged(struct sim *s, const struct rlog_entry *entry);
-/* Checks all earlier logged replies when the node is about to follow the EPOCH record
- * at floor_ms. */
+/* Checks the logged replies of earlier leader epochs when the node is about to switch
+ * to a new epoch. floor_ms is the time in that epoch's EPOCH record. */
 void outputs_check_logged(struct sim *s, struct sim_node *n, uint64_t floor_ms);
 /* Checks an RPC message when it leaves the node of a connected client. */
 void outputs_passed(struct sim *s, struct sim_conn *c, struct rpc_msg *rpc);
@@ -33,15 +34,16 @@ void outputs_end_epoch(struct sim *s, struct sim_conn *c);
 
 /* Frees all tracked outputs of a connection. */
 void outputs_forget(struct sim_conn *c);
-/* Records that the messages of this reply are about to be released, so the client may
- * get an empty reply. */
+/* Records that the leases in this SQS or SMQ reply are about to be released, so the
+ * client may get the reply without its messages. */
 void outputs_revoked(struct sim *s, const struct rpc_msg *reply);
 
 /* checker_unresponsive.c */
 
 /* Records that a gateway frame has arrived. */
 void unresponsive_record_frame(const struct sim *s, uint32_t from, uint32_t to);
-/* Checks a new delivery to that origin, by the leader that owns state. */
+/* Checks that the leader does not send a new delivery to an unresponsive node. `state`
+ * is the leader's state, and `origin` is the number of the receiving node's gateway. */
 void
 unresponsive_check_delivery(struct sim *s, const struct state *state, uint16_t origin);
 /* Checks the node's readiness at the end of an iteration of its loop. */
@@ -67,7 +69,8 @@ void failover_passed(struct sim *s, struct sim_conn *c, const struct rpc_msg *rp
 
 /* Records a delivery that was lost in a failover. */
 void failover_lost(struct sim *s, struct sim_conn *c, const struct uuid *id);
-/* Checks that a lost delivery was resent before the reply to a request from sent_us. */
+/* Checks that a delivery that was lost in a failover has been resent before the reply
+ * to a request that the client sent at sent_us. */
 void failover_check_resent(struct sim *s, const struct sim_conn *c, uint64_t sent_us);
 
 #endif

@@ -430,7 +430,8 @@ weight(const struct plan_options *o, uint32_t kind)
         return 0;
     if (kind == FAULT_UNCUT)
         return 5;
-    /* Most seeds keep their clocks, because a step weakens the checks of real time. */
+    /* Most seeds have no clock steps, because a step makes the checks of delays and
+     * timeouts less strict. */
     if (kind == FAULT_KIND_COUNT + SCRIPT_CLOCKS)
         return x < 6 ? 0 : x;
     if (kind == FAULT_TRANSFER)

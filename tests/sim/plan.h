@@ -29,29 +29,29 @@
 #define PLAN_FAULTS_MAX 400
 
 enum fault_kind {
-    FAULT_KILL,     /* Kills the target's process and restarts it after length. */
-    FAULT_CRASH,    /* Crashes its machine, which can lose or tear unsynced data. */
-    FAULT_FLIP,     /* Stops it and corrupts its data, so it restarts empty. */
-    FAULT_EIO,      /* Fails its next fsync, after which it is down for length. */
-    FAULT_PAUSE,    /* Pauses its process for length. */
+    FAULT_KILL,  /* Kills the target's process and restarts it after length_ms. */
+    FAULT_CRASH, /* Crashes the target's machine, which can lose unsynced data. */
+    FAULT_FLIP,  /* Kills the target and corrupts its data, so it restarts empty. */
+    FAULT_EIO, /* Fails the target's next fsync. The node is then down for length_ms. */
+    FAULT_PAUSE,    /* Pauses the target's process for length_ms. */
     FAULT_ISOLATE,  /* Drops all frames to and from the target. */
     FAULT_MUTE,     /* Drops all frames from the target. */
     FAULT_DEAF,     /* Drops all frames to the target. */
     FAULT_CUT,      /* Drops all frames from the target to the peer. */
-    FAULT_FLAP,     /* Isolates and reconnects the target every value ms. */
+    FAULT_FLAP,     /* Isolates and reconnects the target every `value` ms. */
     FAULT_UNCUT,    /* Ends all network partitions. */
-    FAULT_LOSS,     /* Drops value per mille of all frames. */
-    FAULT_SLOW,     /* Delays value per mille of all frames by up to 200 ms. */
-    FAULT_TWICE,    /* Duplicates value per mille of all frames. */
-    FAULT_SHUFFLE,  /* Reorders value per mille of all frames. */
-    FAULT_DURABLE,  /* Forces all publishers to use durability value. */
-    FAULT_STALL,    /* Stalls the target's disk for length. */
-    FAULT_SLUGGISH, /* Makes each of its fsyncs take value ms. */
-    FAULT_FULL,     /* Makes its disk full for length. */
-    FAULT_JUMP,     /* Sets the offset of its wall clock to value ms. */
+    FAULT_LOSS,     /* Drops `value` out of 1,000 frames. */
+    FAULT_SLOW,     /* Delays `value` out of 1,000 frames by up to 200 ms. */
+    FAULT_TWICE,    /* Duplicates `value` out of 1,000 frames. */
+    FAULT_SHUFFLE,  /* Reorders `value` out of 1,000 frames. */
+    FAULT_DURABLE,  /* Forces all publishers to use the durability `value`. */
+    FAULT_STALL,    /* Stalls the target's disk for length_ms. */
+    FAULT_SLUGGISH, /* Makes each fsync of the target take `value` ms. */
+    FAULT_FULL,     /* Makes the target's disk full for length_ms. */
+    FAULT_JUMP,     /* Sets the target's wall clock to the true time plus `value` ms. */
     FAULT_TRANSFER, /* Transfers the leadership to the target. */
-    FAULT_CLIENTS,  /* Blocks value client connections. */
-    FAULT_MARK,     /* Records the target as m0. */
+    FAULT_CLIENTS,  /* Makes `value` client connections stop passing data. */
+    FAULT_MARK,     /* Remembers the target, so that later faults can name it as m0. */
     FAULT_GROW,     /* Adds a node as a standby and then promotes it. */
     FAULT_SHRINK,   /* Removes the target from the cluster. */
     FAULT_REPLACE,  /* Adds a node and then removes the target. */
@@ -78,10 +78,10 @@ enum trigger {
 
 enum who_kind {
     WHO_NOBODY,
-    WHO_NODE, /* number is the node id. */
+    WHO_NODE, /* The node whose id is who.number. */
     WHO_LEADER,
-    WHO_FOLLOWER, /* number starts at 1. */
-    WHO_MARKED,   /* number starts at 0. */
+    WHO_FOLLOWER, /* A member after the leader. who.number starts at 1. */
+    WHO_MARKED,   /* The marked node if who.number is 0, or a member after it. */
     WHO_IT,
     WHO_PEER,
     WHO_ALL,
@@ -114,7 +114,7 @@ struct plan_options {
     uint64_t seed;
     uint64_t duration_ms;
     uint64_t nodes;
-    bool has_members; /* The plan includes membership changes. */
+    bool has_members; /* If set, the plan includes membership changes. */
     bool is_chaos;
 };
 

@@ -14,10 +14,11 @@
 
 struct sim_client;
 
-/* The queue settings, which depend on the world. */
+/* The settings of the queue, which depend on the run's world seed. */
 struct pull_world {
-    enum key_mode key_mode; /* The messages use two keys. */
-    uint32_t deliveries;    /* The delivery limit. */
+    /* The key mode. Each message has one of two message keys. */
+    enum key_mode key_mode;
+    uint32_t deliveries; /* The delivery limit. */
     uint32_t retention_secs;
     bool has_tasks;
     enum task_kind kind; /* With TASK_MOVE, dead letters go to PULL_DEAD_QUEUE. */
@@ -27,12 +28,14 @@ struct pull_world {
 struct pull_client {
     uint64_t conn; /* The connection with a pending request, or 0. */
     uint64_t asked_us;
-    uint64_t sent;          /* The checker's key of the last message sent. */
-    uint64_t busy_until_us; /* When it finishes processing its message. */
+    uint64_t sent; /* The checker's serial number of the last message sent. */
+    /* When the client finishes processing its current message. */
+    uint64_t busy_until_us;
     bool has_handle;
     struct api_receipt_handle handle; /* The last receipt handle that it received. */
-    uint32_t given;         /* The message's delivery number for that handle. */
-    bool is_unsure;         /* The last send has no reply yet. */
+    /* How often the message had been delivered when that handle was issued. */
+    uint32_t given;
+    bool is_unsure;         /* True if the last send has no reply yet. */
     struct queue_task task; /* The task as it was last reported. */
 };
 
@@ -48,7 +51,8 @@ pull_got(struct sim *s, struct sim_client *c, const struct api_request *api_requ
 struct pull_world pull_world(const struct sim *s);
 /* Returns the queue that contains the dead letters of q. */
 const struct queue *pull_source(const struct state *state, const struct queue *q);
-/* Registers a new message and returns its key. */
+/* Registers a new message and returns its serial number, which other functions take as
+ * `key`. */
 uint64_t pull_publish(struct sim *s, uint32_t delay_secs);
 /* Fills in a send request. A retry gets the same body and deduplication id. */
 void pull_fill(const struct sim *s, uint64_t key, struct api_send *send);
@@ -84,7 +88,8 @@ void tasks_reported(struct sim *s,
                     const struct sim_client *c,
                     const struct queue_task *task);
 
-/* Accepts any node's state at any time. */
+/* Checks that no message is in both queues and that a finished task has skipped none.
+ * It can be called with any node's state at any time. */
 void tasks_check_state(struct sim *s, const struct state *state);
 
 /* Checks that no task is running at the end. */

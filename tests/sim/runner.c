@@ -21,7 +21,8 @@ struct job {
     pid_t pid; /* 0 if the slot is free. */
     int fd;
     uint64_t number;
-    bool is_again; /* This is a repetition, which must give the same trace. */
+    /* True if this run repeats an earlier one and must produce the same events. */
+    bool is_again;
     uint64_t trace;
     size_t size;
     struct run_outcome outcome;
@@ -164,7 +165,8 @@ finish(struct job *job)
     o->text[job->size] = '\0';
 }
 
-/* Reads output and keeps its tail. Returns true when the child has exited. */
+/* Reads the child's output and keeps only the end of it. Returns true when the child
+ * has exited. */
 static bool
 take_output(struct job *job)
 {

@@ -11,15 +11,18 @@
  * seed. */
 struct run_settings {
     const char *program;
-    struct sim_options options; /* If nodes is 0, the seed determines it. */
+    /* If options.nodes is 0, the seed determines the number of nodes. */
+    struct sim_options options;
     uint64_t from;
     uint64_t seeds;
     uint64_t minutes; /* The time limit, or 0. */
     uint64_t jobs;
-    bool is_both;        /* Alternates between the two modes. */
-    bool is_mixed;       /* The seed determines has_members. */
-    bool is_world_fixed; /* Uses options.world for every run. */
-    bool is_seed_fixed;  /* Uses options.seed for every run, and varies the world. */
+    bool is_both; /* If set, runs alternate between MODE_KILLS and MODE_CHAOS. */
+    /* If set, the seed determines whether a run has membership changes. */
+    bool is_mixed;
+    bool is_world_fixed; /* If set, every run uses options.world. */
+    /* If set, every run uses options.seed, and only the world seed varies. */
+    bool is_seed_fixed;
     bool wants_shrink;
 };
 
@@ -30,7 +33,8 @@ struct run_outcome {
     char text[RUN_TEXT_BYTES]; /* The end of the process's output. */
 };
 
-/* Derives the options for one number of the range. */
+/* Derives the options of one run. `number` becomes its seed and its world seed, unless
+ * these are fixed. */
 void run_options(const struct run_settings *t,
                  uint64_t number,
                  struct sim_options *ret_options);
@@ -47,8 +51,9 @@ void run_command(const struct run_settings *t, const struct sim_options *options
 struct run_total {
     uint64_t passed;
     uint64_t failed;
-    uint64_t repeated;     /* The runs that were repeated and gave the same trace. */
-    uint64_t first_failed; /* The seed, or the world if the plan is fixed. */
+    uint64_t repeated; /* The runs that were repeated and gave the same trace. */
+    /* The seed of the first failed run, or its world seed if the plan is fixed. */
+    uint64_t first_failed;
     char first_reason[200];
     struct sim_counts counts;
 };

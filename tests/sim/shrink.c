@@ -10,8 +10,9 @@
 #include <string.h>
 #include <sys/wait.h>
 
-#define WORLDS   4   /* The number of worlds per candidate. */
-#define RUNS_MAX 600 /* The limit for all candidates together. */
+/* The number of world seeds with which each candidate plan is tried. */
+#define WORLDS   4
+#define RUNS_MAX 600 /* The maximum number of runs for all candidate plans together. */
 
 struct shrinker {
     const struct run_settings *settings;

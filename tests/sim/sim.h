@@ -1,14 +1,18 @@
 /* The simulator runs an entire cluster in one process with virtual time.
  *
- * The same seed always produces the same events in the same order, which the trace
- * digest verifies. The nodes run the real code of raft/, src/queue, src/broker,
- * src/replica and src/gateway. The simulator models the disks (disk.c), the peer links
- * (link.c), the clients (client.c) and an operator that adds and removes nodes
- * (operator.c). nemesis.c injects the faults of the seed's plan (plan.h). checker.c
- * checks the promises made to clients, and oracle.c checks the rules of Raft.
+ * The nodes run the real code of raft/, src/queue, src/broker, src/replica and
+ * src/gateway. The simulator models the disks (disk.c), the peer links (link.c), the
+ * clients (client.c) and an operator that adds and removes nodes (operator.c).
+ * checker.c checks the promises made to clients, and oracle.c checks the rules of Raft.
  *
- * A world is the seed of all random choices other than the plan. Time is in
- * microseconds since the start of the simulation. */
+ * A run starts with the fault phase, in which nemesis.c injects the faults that the
+ * run's plan lists (plan.h). The cluster then heals, the clients finish, and the final
+ * state is checked.
+ *
+ * Two random seeds determine a run. The "seed" generates the plan, and the "world"
+ * determines all other random choices. The same pair always produces the same events in
+ * the same order, which a digest of all events verifies. Time is in microseconds since
+ * the start of the simulation. */
 #ifndef HF_SIM_H
 #define HF_SIM_H
 
@@ -23,7 +27,7 @@
 #define SIM_NODES_MAX   5
 #define SIM_CLIENTS_MAX 31
 #define SIM_ELECTION_MS 300
-#define SIM_SAVED_SECS  2 /* saved-session-timeout-secs */
+#define SIM_SAVED_SECS  2 /* The queue's setting saved-session-timeout-secs. */
 /* The maximum delay on a slow peer link (link.c), and so the maximum age of a node's
  * knowledge of another node's time. */
 #define LATE_FRAME_US   250000
@@ -54,9 +58,9 @@ struct sim_options {
     uint64_t nodes;       /* The initial number of members. */
     uint64_t duration_ms; /* The length of the fault phase. */
     enum sim_mode mode;
-    bool has_members;            /* Enables membership changes. */
+    bool has_members;            /* If set, the run includes membership changes. */
     const struct plan *plan;     /* NULL to generate the plan from the seed. */
-    const struct mutant *mutant; /* or NULL */
+    const struct mutant *mutant; /* The deliberate bug to activate, or NULL. */
     enum sim_detail detail;
 };
 
@@ -84,12 +88,13 @@ struct sim_event {
     uint64_t at_us;
     uint64_t order;
     enum sim_event_type type;
-    uint32_t target; /* node or client */
-    /* Events for an earlier incarnation of the node are dropped. */
+    uint32_t target; /* The id of the node or client that receives the event. */
+    /* Identifies the run of the target node's process for which the event is meant. The
+     * event is dropped if the node has restarted since. */
     uint32_t incarnation;
     uint64_t number;
-    bool is_late; /* The event was deferred because its node was paused. */
-    void *object; /* owned by the event */
+    bool is_late; /* True if the event was deferred because its node was paused. */
+    void *object; /* The event's payload, which the event owns. */
 };
 
 struct sim_frame {
@@ -110,8 +115,8 @@ struct sim_snapshot_event {
  * as an array. */
 struct sim_counts {
     uint64_t faults[FAULT_KIND_COUNT]; /* The faults that were injected. */
-    uint64_t triggered;                /* Those that a trigger started. */
-    uint64_t skipped;                  /* Faults that were impossible or not allowed. */
+    uint64_t triggered; /* The injected faults that waited for a trigger. */
+    uint64_t skipped;   /* Faults that were impossible or not allowed. */
     uint64_t virtual_ms, entries, events;
     uint64_t elections, epochs, fencings, snapshots, snapshots_refused, installs;
     uint64_t recoveries, torn, fatals, rejoins, members;
@@ -132,70 +137,96 @@ struct sim_operator; /* operator.c */
 /* A leader epoch, which starts when the leader begins to serve. */
 struct sim_epoch {
     uint64_t began_us;
-    uint64_t ended_us; /* 0 while the epoch continues. */
+    uint64_t ended_us; /* When the epoch ended, or 0 while it continues. */
     uint64_t term;
-    uint64_t began_ms; /* In cluster time. */
-    uint64_t last_ms;  /* cluster time at its last tick */
-    bool has_copied;   /* The leader received a publish to the copy queue. */
+    uint64_t began_ms; /* The start of the epoch in cluster time. */
+    uint64_t last_ms;  /* The cluster time at the leader's last tick. */
+    /* True if the leader received a publish to the copy queue in this epoch. */
+    bool has_copied;
 };
 
 struct sim_node {
     struct sim *sim;
     uint32_t id;
     bool is_alive;
-    bool is_member;  /* Also true while the node is being added or removed. */
-    bool is_crashed; /* down, or not yet recovered, after a machine crash */
-    /* Its data was quarantined, so it recovers without a grace period. */
+    /* True if the node is a cluster member, or is being added or removed. */
+    bool is_member;
+    /* True from a crash of the node's machine until the node has recovered. */
+    bool is_crashed;
+    /* True from a quarantine of the node's data until the node has caught up. It may
+     * not vote in that time, however long it takes. */
     bool is_empty;
-    /* It is new and has not caught up, and it has no grace period either. */
+    /* True if the node is new and has not caught up. It may not vote in that time,
+     * however long it takes. */
     bool is_joining;
-    bool is_failing; /* its next sync fails */
-    bool is_dying;   /* It had a fatal error and ignores events until it is killed. */
+    bool is_failing; /* If set, the node's next fsync fails. */
+    /* True if the node had a fatal error. It ignores events until it is killed. */
+    bool is_dying;
     bool is_serving;
     uint32_t incarnation;
-    uint32_t fatal_count; /* Fatal errors since it last ran for 3 seconds. */
+    /* The number of fatal errors since the node last ran for 3 seconds without one. */
+    uint32_t fatal_count;
     uint64_t restart_us; /* The downtime after a fatal error, or 0 for a random time. */
     uint64_t started_us;
     uint64_t paused_until_us;
-    /* When it has processed the events that arrived during a pause. */
+    /* The time by which the node will have processed the events that arrived while it
+     * was paused. */
     uint64_t backlog_us;
-    int64_t clock_skew_ms; /* The offset of its wall clock. */
-    int64_t max_skew_ms;   /* The largest offset so far. */
-    /* The last membership entry that it is known to have applied. */
+    int64_t clock_skew_ms; /* The node's wall clock minus the true time. */
+    int64_t max_skew_ms;   /* The largest clock_skew_ms so far. */
+    /* The index of the last membership entry that the node is known to have applied. */
     uint64_t members_index;
-    uint64_t seen_applied;     /* The last index that oracle.c has checked. */
-    uint64_t epoch;            /* Its current leader epoch, or 0. */
-    uint64_t iteration_number; /* The number of the only valid EVENT_ITERATION. */
-    uint64_t iteration_at_us;  /* When that event is due. */
+    uint64_t seen_applied; /* The last index that oracle.c has checked. */
+    /* The number of the leader epoch in which the node is serving as the leader, or
+     * 0. */
+    uint64_t epoch;
+    /* The number of the node's latest EVENT_ITERATION. Events with another number are
+     * outdated. */
+    uint64_t iteration_number;
+    uint64_t iteration_at_us; /* When that event is due. */
     struct sim_disk *disk;
     struct sim_archive *archive;
     struct replica *replica;
-    struct list rpcs; /* requests that have arrived (struct rpc_msg.in_queue) */
-    bool is_linked[SIM_NODES_MAX + 1]; /* The outgoing link to that node is up. */
-    /* When the node sees the link's latest change. */
+    /* The requests that have arrived and wait for the replica, linked by
+     * rpc_msg.in_queue. */
+    struct list rpcs;
+    /* For each peer, true if the outgoing link to it is up. */
+    bool is_linked[SIM_NODES_MAX + 1];
+    /* For each peer, when the node learns of the latest change of that link. */
     uint64_t link_reported_us[SIM_NODES_MAX + 1];
-    bool sees[SIM_NODES_MAX + 1]; /* The node believes that the link is up. */
+    /* For each peer, true if the node believes that the link is up. */
+    bool sees[SIM_NODES_MAX + 1];
     uint64_t iterations;
     uint64_t last_iteration_us;
-    /* The remaining fields describe its gateway, for checker_failover.c. */
+    /* The remaining fields describe the node's gateway, which forwards client requests
+     * to the leader. checker_failover.c uses them. */
     struct gateway *gateway;
-    uint64_t epoch_floor_ms; /* Identifies the EPOCH record that it follows. */
+    /* Identifies the leader epoch to which the gateway sends requests, by the time in
+     * its EPOCH record. */
+    uint64_t epoch_floor_ms;
     uint64_t epoch_leader;
-    uint64_t accepted_us;     /* When it last accepted clients. */
-    bool is_recovering;       /* Its current outputs may come from the log. */
-    bool has_skipped_entries; /* It has installed a snapshot since that EPOCH record. */
-    bool was_dropped;         /* A leader has dropped its gateway at some time. */
-    bool is_reported_gone;    /* It has learned of that since its last iteration. */
+    uint64_t accepted_us; /* When the gateway last accepted clients. */
+    /* True while the gateway handles a failover, when its replies may come from the
+     * log. */
+    bool is_recovering;
+    /* True if the node has installed a snapshot since that epoch began. */
+    bool has_skipped_entries;
+    bool was_dropped; /* True if any leader has ever dropped this gateway. */
+    /* True if the node has learned since its last event loop iteration that its gateway
+     * was dropped. */
+    bool is_reported_gone;
 };
 
 /* The state of checker_clock.c. An offset is a clock's time minus the true time. */
 struct sim_clock_check {
-    int64_t min_skew_ms;   /* the smallest offset that any wall clock has had */
-    int64_t max_offset_ms; /* the largest that a majority of the clocks has justified */
-    uint64_t stable_us;    /* since when the leader and the voters are undisturbed */
-    uint64_t stable_epoch; /* that leader's epoch */
-    uint64_t stable_members;  /* and its rlog_members_generation() */
-    int64_t stable_offset_ms; /* the offset of cluster time at stable_us */
+    int64_t min_skew_ms; /* The smallest offset that any wall clock has had. */
+    /* The largest offset that a majority of the clocks has reached. */
+    int64_t max_offset_ms;
+    /* Since when the leader and the voters have been undisturbed. */
+    uint64_t stable_us;
+    uint64_t stable_epoch;    /* The leader epoch at stable_us. */
+    uint64_t stable_members;  /* The leader's rlog_members_generation() at stable_us. */
+    int64_t stable_offset_ms; /* The offset of cluster time at stable_us. */
 };
 
 struct sim {
@@ -203,12 +234,13 @@ struct sim {
     uint64_t now_us;
     uint64_t random;
     uint64_t order;
-    uint64_t trace; /* digest of all events */
+    uint64_t trace; /* A digest of all events so far, for checking determinism. */
     uint64_t event_count;
     struct sim_event *heap;
     size_t heap_count;
     size_t heap_capacity;
-    uint32_t node_count; /* Includes spare nodes. */
+    /* The number of nodes, including spare nodes that are not members. */
+    uint32_t node_count;
     struct sim_node nodes[SIM_NODES_MAX + 1];
     struct sim_nemesis *nemesis;
     struct sim_operator *operator;
@@ -218,31 +250,38 @@ struct sim {
     uint64_t queue_batch;
     uint64_t queue_lead;
     uint32_t queue_node;
-    uint64_t machine_crashes; /* Includes failed fsyncs. */
-    uint64_t grace_ms;        /* The recovery grace period in MODE_CHAOS. */
+    /* The number of machine crashes and failed fsyncs so far. */
+    uint64_t machine_crashes;
+    uint64_t grace_ms; /* The recovery grace period in MODE_CHAOS. */
     struct sim_clock_check clock;
-    uint64_t served_us; /* When a leader last served, or could not be expected to. */
-    bool has_restarted; /* A node has restarted or installed a snapshot. */
-    bool is_busy;       /* This world has a high publish rate. */
-    bool is_lazy;       /* This world rarely uses durability 2. */
-    bool is_paced;      /* This world has small write queues. */
-    bool is_stopping;   /* Publishers and administrators have finished. */
+    /* The last time at which a leader was serving, or at which faults excused the lack
+     * of one. */
+    uint64_t served_us;
+    bool has_restarted; /* True if any node has restarted or installed a snapshot. */
+    bool is_busy;       /* If set, clients publish at a high rate. */
+    bool is_lazy;       /* If set, publishers rarely use durability 2. */
+    /* If set, connections have small write queues, so deliveries often wait in the
+     * broker. */
+    bool is_paced;
+    bool is_stopping; /* True once publishers and administrators have finished. */
     struct sim_client *clients;
     uint32_t client_count;
-    struct sim_conn **conns; /* by number, from 1 */
+    struct sim_conn **conns; /* Indexed by connection number, which starts at 1. */
     uint64_t conn_count;
     uint64_t conn_capacity;
-    struct sim_epoch *epochs; /* by number, from 1 */
+    struct sim_epoch *epochs; /* Indexed by epoch number, which starts at 1. */
     uint64_t epoch_count;
     uint64_t epoch_capacity;
-    struct list unchecked; /* checker_outputs.c */
+    /* The tracked outputs that checker_outputs.c has not checked yet. */
+    struct list unchecked;
     /* When each role's credentials last changed, or 0. */
     uint64_t rotated_us[ROLE_COUNT];
     struct checker *checker;
-    struct pulls *pulls;   /* checker_pull.c */
-    struct linked *linked; /* links.h */
+    struct pulls *pulls; /* The messages of the SQS and SMQ clients (checker_pull.c). */
+    struct linked *linked; /* The messages of the AMQP clients (links.h). */
     uint64_t linked_count;
-    struct news *news; /* NULL if this world has no topics (topics.h). */
+    /* The state of the topic checks (topics.h), or NULL if this run has no topics. */
+    struct news *news;
     struct oracle *oracle;
     struct sim_counts counts;
 };
@@ -291,7 +330,9 @@ struct sim_disk *sim_disk_new(struct sim *s, uint32_t node);
 
 /* Writes the initial membership entry. */
 void sim_disk_format(struct sim_disk *d, const struct rlog_members *members);
-struct rlog_disk *sim_disk_open(struct sim_disk *d); /* Call it before each start. */
+
+/* Opens the disk. Call it before each start of the node. */
+struct rlog_disk *sim_disk_open(struct sim_disk *d);
 /* Decides which data survives a crash of the process or the machine. */
 void sim_disk_stop(struct sim_disk *d, bool is_machine);
 /* Deletes the log and snapshots. Also resets the term and the vote if is_new is
@@ -313,7 +354,9 @@ void sim_disk_slow(struct sim_disk *d, uint64_t until_us, uint64_t sync_ms);
 
 /* Makes the disk full until until_us. */
 void sim_disk_fill(struct sim_disk *d, uint64_t until_us);
-bool sim_disk_was_full(const struct sim_disk *d); /* Covers the last few seconds. */
+
+/* Returns true if the disk is full or was full in the last few seconds. */
+bool sim_disk_was_full(const struct sim_disk *d);
 
 /* Returns true if the disk is stalled, slow, full or busy. */
 bool sim_disk_is_disturbed(const struct sim_disk *d);
@@ -334,7 +377,7 @@ uint64_t sim_disk_members(const struct sim_disk *d, struct rlog_members *ret_mem
 
 /* archive.c */
 
-/* Call it before each start. */
+/* Opens the node's archive. Call it before each start of the node. */
 struct archive_worker sim_archive_open(struct sim_node *n);
 /* Processes archive jobs after an iteration. Returns the node time at which it must be
  * called again. */
@@ -342,9 +385,12 @@ uint64_t sim_archive_work(struct sim *s, struct sim_node *n);
 
 /* Drops pending archive jobs. A machine crash also loses unsynced data. */
 void sim_archive_stop(struct sim *s, struct sim_node *n, bool is_machine);
-void sim_archive_wipe(struct sim_node *n); /* The node must be down. */
-/* Describes how the node's archive files differ from its manifest, or returns NULL. A
- * difference at the end is a violation. */
+
+/* Deletes the node's archive files. The node must be down. */
+void sim_archive_wipe(struct sim_node *n);
+/* Describes how the node's archive files differ from the list of files in its state
+ * (the manifest), or returns NULL if they match. A difference at the end of the run is
+ * a violation. */
 const char *sim_archive_difference(struct sim_node *n);
 
 /* Checks that every member's archive files match its manifest. */
@@ -375,8 +421,8 @@ void sim_node_event(struct sim *s, struct sim_node *n, struct sim_event *event);
 void sim_node_die(struct sim *s, struct sim_node *n);
 /* Quarantines the node's data. The node is then empty and recovering. */
 void sim_node_quarantine(struct sim *s, struct sim_node *n);
-/* Returns when the epoch ended or the next one began, whichever was first. The next
- * epoch must exist. */
+/* Returns the time at which the given leader epoch ended or the next one began,
+ * whichever was first. The next epoch must exist. */
 uint64_t sim_epoch_over_us(const struct sim *s, uint64_t epoch);
 struct sim_node *sim_leader(struct sim *s);  /* Returns a serving leader, or NULL. */
 struct queue *sim_queue(struct sim_node *n); /* Returns the main queue, or NULL. */
@@ -391,7 +437,8 @@ void sim_client_event(struct sim *s, struct sim_event *event);
 /* conn.c */
 /* Closes all connections of a node that has crashed. */
 void sim_conns_hang_up(struct sim *s, const struct sim_node *n);
-/* Blocks a random connection. Its ends notice that later. */
+/* Makes a random client connection stop passing data. The client and the node notice
+ * that later. */
 void sim_conns_cut_one(struct sim *s);
 /* Sends a node's RPC messages to their clients, and takes ownership of them. */
 void sim_conns_deliver(struct sim *s, struct sim_node *n, struct mail_list *mails);
@@ -405,7 +452,8 @@ void sim_nemesis_close(struct sim *s);
 
 /* Injects the fault of an EVENT_FAULT. */
 void sim_fault(struct sim *s, const struct sim_event *event);
-/* Fires a trigger that faults may wait for. peer may be 0. It is safe to call from a
+/* Reports that a trigger has occurred on the node `it`, which starts the faults that
+ * wait for it. `peer` is the other node involved, or 0. It is safe to call from a
  * node's callback, because each fault runs as a separate event. */
 void sim_trigger(struct sim *s, enum trigger trigger, uint32_t it, uint32_t peer);
 
@@ -414,8 +462,8 @@ bool sim_is_cut(const struct sim *s, uint32_t from, uint32_t to);
 /* Returns the current rate of FAULT_LOSS, FAULT_SLOW, FAULT_TWICE or FAULT_SHUFFLE, in
  * per mille. */
 uint32_t sim_fault_rate(const struct sim *s, enum fault_kind kind);
-/* Returns the durability for a publish, which is chosen unless the plan overrides
- * it. */
+/* Returns the durability to use for a publish. That is `chosen`, unless the plan
+ * currently forces another value. */
 uint8_t sim_durability(const struct sim *s, uint8_t chosen);
 
 /* Ends the fault phase. A second call ends publishing. */

@@ -38,27 +38,30 @@ struct topic_client {
     uint64_t conn; /* The connection with a pending request, or 0. */
     uint64_t asked_us;
     struct api_receipt_handle handle;
-    /* The stream whose last message handle refers to, or NULL. */
+    /* The stream whose last message the receipt handle in `handle` belongs to, or
+     * NULL. */
     struct news_stream *held;
 };
 
 struct news {
     uint64_t confirmed;
-    bool has_lost;    /* The archive has dropped messages. */
+    bool has_lost;    /* True if the archive has dropped messages. */
     uint64_t from_ms; /* The start of the replay's range, or 0 until it is chosen. */
     uint64_t before_ms;
     struct news_stream streams[NEWS_SUBSCRIPTIONS][2][NEWS_KEYS];
     struct {
         struct uuid id;
         uint64_t received_ms; /* 0 until a consumer receives the message. */
-        bool may_be_deleted;  /* The consumer of NEWS_LATE has sent a delete. */
+        /* True if the consumer of NEWS_LATE has sent a delete for the message. */
+        bool may_be_deleted;
     } messages[NEWS_MESSAGES + 1];
 };
 
 /* client_topics.c */
 const char *news_name(enum news_role role);
-const struct queue *news_queue(const struct state *state,
-                               enum news_role role); /* or NULL */
+
+/* Returns NULL if the queue does not exist. */
+const struct queue *news_queue(const struct state *state, enum news_role role);
 void topics_wake(struct sim *s, struct sim_client *c);
 
 /* Handles a reply that has reached a topic client. */

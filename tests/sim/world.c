@@ -281,9 +281,9 @@ close_world(struct sim *s)
     mem_free(s->heap);
 }
 
-/* A busy world can leave a backlog that takes longer than SIM_QUIET_US to consume,
- * so the simulation is extended. Clients that never finish are still detected, but
- * later. */
+/* Returns true if the simulation should be extended so that clients can finish. A run
+ * with a high publish rate can leave a backlog that takes longer than SIM_QUIET_US to
+ * consume. Clients that never finish are still detected, but later. */
 static bool
 is_draining(const struct sim *s)
 {

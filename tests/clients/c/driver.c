@@ -129,8 +129,9 @@ publish_one(const struct holdfast_publication *m, uintptr_t n)
 {
     struct holdfast_error error;
     struct event e;
-    /* A scenario's timeout starts when the message is accepted, but the library's
-     * timeout starts with the call. So wait until the library can accept it. */
+    /* A scenario's timeout starts when the library accepts the message, but the
+     * library's own timeout starts with the call. The driver therefore waits until the
+     * library can accept the message. */
     while (m->timeout_ms != 0 && pending > 0 && pending == number("max-pending"))
         (void)usleep(POLL_US);
     pending++;

@@ -32,7 +32,8 @@ setup(void)
     stores_init(&t, 3 * BODY_BYTES);
     publish(10);
     stores_publish(&t, 2, 10);
-    stores_run(&t, 1000); /* The first scrub finishes in this time. */
+    /* The first background verification of the files finishes in this time. */
+    stores_run(&t, 1000);
 }
 
 static void
@@ -376,8 +377,8 @@ START_TEST(two_copies_are_merged_while_the_third_node_is_down)
 }
 END_TEST
 
-/* This happens if a slow peer answers an earlier request for any copy while a request
- * for an intact copy is pending. */
+/* A corrupt copy can arrive unrequested if a slow peer answers an earlier request for
+ * any copy while a request for an intact copy is pending. */
 START_TEST(an_unrequested_corrupt_copy_overwrites_nothing)
 {
     store_node_stop(c);

@@ -1,6 +1,6 @@
-/* Tests the queue of login attempts. Source addresses are served round-robin, sources
- * without recent failures do not wait for noisy sources, and a full queue evicts an
- * attempt of the noisy source that has the most attempts. */
+/* Tests the queue of login attempts. A source address is called noisy if it has recent
+ * failures. Sources are served round-robin, other sources do not wait for noisy ones,
+ * and a full queue evicts an attempt of the noisy source that has the most attempts. */
 #include "auth/attempts.h"
 
 #include "suites.h"
@@ -147,7 +147,8 @@ END_TEST
 START_TEST(full_queue_evicts_newest_attempt_of_largest_noisy_source)
 {
     for (uint64_t i = 1; i <= 6; i++)
-        put('a', i, false); /* The largest source, but not noisy. */
+        /* This source has the most attempts, but it is not noisy. */
+        put('a', i, false);
     for (uint64_t i = 11; i <= 13; i++)
         put('b', i, true);
     put('c', 21, true);

@@ -31,7 +31,7 @@ model_init(struct model *m, uint64_t seed)
     spec.settings[SETTING_MAX_TASKS] = 12;
     spec.settings[SETTING_MAX_MESSAGES] = 150;
     spec.settings[SETTING_MAX_MESSAGES_MEMORY] = 200000;
-    /* Enough for a few messages. */
+    /* The write queue of a connection holds only a few messages. */
     spec.settings[SETTING_MAX_WRITE_QUEUE_BYTES] = 1500;
     world_create(&m->world, &spec);
 }

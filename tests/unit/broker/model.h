@@ -21,19 +21,19 @@ struct model_message {
     struct map_node in_by_id;
     struct uuid id;
     uint8_t durability;
-    bool is_confirmed;   /* The publish was confirmed. */
-    bool may_be_removed; /* An ack or a delete was requested. */
-    bool is_acked;       /* An ack was confirmed. */
+    bool is_confirmed;   /* True if the publish was confirmed. */
+    bool may_be_removed; /* True if an ack or a delete was requested. */
+    bool is_acked;       /* True if an ack was confirmed. */
 };
 
 struct model_client {
-    uint64_t conn; /* 0 if not connected. */
+    uint64_t conn; /* The connection id, or 0 if the client is not connected. */
     enum login_role role;
     enum queue_type type;
     uint64_t request_count;
     uint64_t reply_count;
-    bool is_open; /* The login was confirmed. */
-    bool is_done; /* The client sends no further requests. */
+    bool is_open; /* True if the login was confirmed. */
+    bool is_done; /* If set, the client sends no further requests. */
     struct uuid received[MODEL_RECEIVED];
     size_t received_count;
 };

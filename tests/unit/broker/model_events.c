@@ -76,7 +76,8 @@ log_in(struct model *m)
     r->login->type = client->type;
     fill_login(m, r);
     if (model_random(m, 4) == 0)
-        world_send(&m->world, r); /* It is verified together with the next login. */
+        /* This login stays pending until the next login is verified. */
+        world_send(&m->world, r);
     else
         world_log_in(&m->world, r, model_random(m, 20) != 0);
 }

@@ -11,8 +11,10 @@
 struct news {
     struct world w;
     uint64_t read_bytes; /* The bytes read from the archive so far. */
-    unsigned suspects;   /* The number of reads with is_suspect set. */
-    bool is_lost;        /* If true, all archive reads fail. */
+    /* The number of archive reads that asked for the file to be verified after a
+     * corrupt read. */
+    unsigned suspects;
+    bool is_lost; /* If true, all archive reads fail. */
 };
 
 /* Starts a leader that has the topic and the subscription. */

@@ -289,7 +289,8 @@ START_TEST(a_slow_copy_consumer_is_closed)
     }
     ck_assert_uint_eq(deliveries[0], 20);
     ck_assert_uint_eq(closes[0], 0);
-    ck_assert_uint_eq(deliveries[1], 13); /* That exceeds 1600 bytes. */
+    /* The 13th delivery exceeds the limit of 1600 bytes. */
+    ck_assert_uint_eq(deliveries[1], 13);
     ck_assert_uint_eq(closes[1], 1);
     *max = before;
 }

@@ -233,7 +233,8 @@ START_TEST(the_mode_changes_only_while_the_queue_is_empty)
     send_letters("a", "one", 0);
     ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch),
                      ST_EXISTS);
-    set.items[0].value = KEY_MODE_NONE; /* The current value. */
+    /* Setting the mode that the queue already has is allowed. */
+    set.items[0].value = KEY_MODE_NONE;
     ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch),
                      ST_OK);
 }

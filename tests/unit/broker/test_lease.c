@@ -204,7 +204,8 @@ START_TEST(deleting_a_queue_fails_its_pending_purge)
 }
 END_TEST
 
-/* A renewed handle would equal the handle of the message's next receiver. */
+/* If a released lease could be renewed, its new receipt handle would equal the handle
+ * of the message's next receiver. */
 START_TEST(a_released_lease_is_not_renewed)
 {
     send_text(&w, "one", 0);

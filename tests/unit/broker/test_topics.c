@@ -158,7 +158,8 @@ START_TEST(a_resumed_subscription_becomes_live_under_constant_publishing)
     ck_assert_str_eq(news_consume(&n), "");
     set_paused(false);
     for (int i = 0; i < 4; i++) {
-        /* This is uncommitted when the backfill checks. */
+        /* This publish is still uncommitted when the subscription checks whether it has
+         * caught up with the archive. */
         news_publish(&n, "", "", 10);
         news_advance(&n, 1);
     }

@@ -19,7 +19,8 @@ struct rig {
     struct bytes reported[NODES + 1];
     struct uuid replied;   /* The last id in a reply or result. */
     struct uuid delivered; /* The id of the last delivered message. */
-    uint32_t lease;        /* Its lease number, if an API request received it. */
+    /* The lease number of that message, if an API request received it. */
+    uint32_t lease;
 };
 
 /* Starts the replicas, elects OLD and creates the queue. */

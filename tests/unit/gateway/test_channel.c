@@ -229,8 +229,9 @@ START_TEST(the_receiver_buffers_at_most_one_window)
 }
 END_TEST
 
-/* Otherwise the gateway would retain all logged replies and the bodies of presettled
- * deliveries. In this test, message n waits for the commit of entry n + 1. */
+/* If the delivered index did not advance, the gateway would retain all logged replies
+ * and the bodies of presettled deliveries. In this test, message n waits for the commit
+ * of entry n + 1. */
 START_TEST(a_backlogged_sender_still_advances_the_delivered_index)
 {
     for (int round = 0; round < 8; round++) {

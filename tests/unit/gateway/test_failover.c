@@ -1,6 +1,6 @@
-/* Tests transparent failover. Each test runs twice: once the clients' own node becomes
- * the leader, and once the other follower does. Client 9 publishes on the other
- * follower. */
+/* Tests transparent failover. Each test runs twice. In one run, the clients' own node
+ * becomes the leader, and in the other run, the other follower does. Client 9 publishes
+ * on the other follower. */
 #include "broker/events.h"
 #include "suites.h"
 #include "tests/unit/gateway/rig.h"

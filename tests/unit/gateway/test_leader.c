@@ -350,8 +350,8 @@ START_TEST(a_lagging_node_is_awaited_once_and_accepts_no_new_clients)
 }
 END_TEST
 
-/* This happens with a full disk. The node still reaches the leader, but it would keep
- * accepting a revoked access key. */
+/* A node with a full disk cannot apply changes. It still reaches the leader, but it
+ * would keep accepting a revoked access key. */
 START_TEST(a_node_that_lacks_a_change_for_too_long_closes_its_clients)
 {
     struct gateway *g = rig_replica(HOME)->gateway;
@@ -387,7 +387,7 @@ START_TEST(a_partitioned_node_serves_no_client_until_it_has_caught_up)
 }
 END_TEST
 
-/* This happens when an AMQP connection has used all link ids and reuses one. */
+/* An id is reused when an AMQP connection has used all of its link ids. */
 START_TEST(a_login_that_reuses_a_closing_connection_id_is_closed)
 {
     rig_log_in(HOME, 1, ROLE_PUBLISHER);

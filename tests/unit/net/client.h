@@ -13,8 +13,8 @@ struct client {
     SSL *ssl;
     struct bytes in; /* Received bytes. Parsing continues at in_at. */
     size_t in_at;
-    bool has_end;   /* The server has ended the stream. */
-    bool was_clean; /* The stream ended with a TLS close_notify. */
+    bool has_end;   /* True if the server has ended the stream. */
+    bool was_clean; /* True if the stream ended with a TLS close_notify. */
     bool was_reset;
 };
 

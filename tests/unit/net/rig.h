@@ -22,7 +22,7 @@ struct rig_closed {
 
 struct rig_options {
     unsigned threads; /* The number of network threads. 0 selects 1. */
-    bool is_waiting;  /* Start without a leader. */
+    bool is_waiting;  /* If set, the node starts without a leader. */
     bool without_queue;
     struct net_queue queue; /* Fields that are 0 get default values. */
     const char *allowed_origins;
@@ -44,7 +44,7 @@ struct rig {
     pthread_mutex_t lock;
     pthread_cond_t changed;
     bool is_stopping;
-    bool is_holding; /* Requests other than logins are held without a reply. */
+    bool is_holding; /* If set, requests other than logins are held without a reply. */
     bool holds_logins;
     struct mail_list held;
     uint64_t held_count;

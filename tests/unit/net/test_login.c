@@ -246,7 +246,8 @@ END_TEST
 START_TEST(a_close_frame_is_answered_with_its_code)
 {
     client_login(&client, rig.port, "publisher");
-    ck_assert(client_send_frame(&client, FRAME_CLOSE, "\x0f\xa1", 2)); /* 4001 */
+    /* The payload is the close code 4001. */
+    ck_assert(client_send_frame(&client, FRAME_CLOSE, "\x0f\xa1", 2));
     client_expect_close(&client, 4001);
     client_expect_end(&client);
     rig_await_closed(&rig, 1);
@@ -259,7 +260,8 @@ START_TEST(close_frame_is_echoed_after_the_pending_replies)
     rig_hold(&rig);
     for (int i = 0; i < 3; i++)
         ck_assert(client_send_text(&client, PUBLISH));
-    ck_assert(client_send_frame(&client, FRAME_CLOSE, "\x0f\xa1", 2)); /* 4001 */
+    /* The payload is the close code 4001. */
+    ck_assert(client_send_frame(&client, FRAME_CLOSE, "\x0f\xa1", 2));
     ck_assert(client_send_text(&client, PUBLISH)); /* This request must be ignored. */
     rig_await_held(&rig, 3);
     ck_assert_uint_eq(rig_read(&rig, &rig.closed_count), 0);

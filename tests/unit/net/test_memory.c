@@ -169,8 +169,8 @@ START_TEST(large_messages_to_many_consumers_arrive_intact_and_in_order)
 }
 END_TEST
 
-/* This happens if a consumer's machine fails and the consumer resumes its session
- * elsewhere. */
+/* The server probes a connection when a consumer's machine has failed and the consumer
+ * resumes its session elsewhere. */
 START_TEST(probe_closes_a_stalled_consumer)
 {
     struct client silent;

@@ -202,8 +202,8 @@ START_TEST(progress_is_reported_once_a_second)
 }
 END_TEST
 
-/* A removed node is in this situation: it has applied some entries and waits for a
- * leader to commit the rest. */
+/* The node has applied some entries and waits for a leader to commit the rest, as a
+ * node that was removed from the cluster does. */
 START_TEST(log_recovery_that_waits_for_a_leader_does_not_repeat_progress)
 {
     struct three t;

@@ -1,4 +1,5 @@
-/* Runs the unit tests of src/protocol. */
+/* Runs the unit tests of src/protocol/output.c. Each protocol has its own test program
+ * in a subdirectory. */
 #include "suites.h"
 
 #include <stdlib.h>

@@ -90,7 +90,9 @@ sockets_feed(struct sockets *s, struct slice data)
     size_t used = 1;
     while (used > 0 && s->rest.size > 0 && stream_may_request(&s->stream)) {
         used = s->protocol->parse(&s->stream, s->rest.data, s->rest.size);
-        if (s->stream.large_request != NULL) /* The output budget is never used up. */
+        /* Forward the request immediately, because this fixture has no output budget to
+         * wait for. */
+        if (s->stream.large_request != NULL)
             mail_list_add(&s->tick.to_core, &s->stream.large_request->mail);
         s->stream.large_request = NULL;
         memmove(s->rest.data, s->rest.data + used, s->rest.size - used);

@@ -14,7 +14,7 @@ struct sockets {
     _Atomic uint32_t max_message_bytes;
     struct login login; /* Shared by all clients of the connection. */
     uint32_t logins;
-    bool is_full; /* Simulates that there is no memory for copies of messages. */
+    bool is_full; /* If set, the protocol gets no memory for copies of messages. */
     struct slice peer_name; /* The name in the client's certificate. */
 };
 

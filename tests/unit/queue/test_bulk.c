@@ -185,10 +185,13 @@ START_TEST(an_invalid_bulk_record_is_rejected)
         ST_CORRUPT);
     ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 40, BULK_STATE_WAITING), ST_CORRUPT);
     ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 41, 1u << DEAD_REASONS), ST_CORRUPT);
-    ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 36, 0), ST_CORRUPT); /* count */
+    /* An invalid count. */
+    ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 36, 0), ST_CORRUPT);
     ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 39, 1), ST_CORRUPT);
-    ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 20, 0), ST_CORRUPT); /* last */
-    ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 49, 1), ST_CORRUPT); /* time */
+    /* An invalid last id. */
+    ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 20, 0), ST_CORRUPT);
+    /* An invalid time. */
+    ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 49, 1), ST_CORRUPT);
     ck_assert_int_eq(read_bulk_with(RECORD_REDRIVE_SOME, 58, 0x40), ST_CORRUPT);
     ck_assert_int_eq(read_bulk_with(RECORD_REDRIVE_SOME, 40, BULK_STATE_IN_FLIGHT),
                      ST_CORRUPT);

@@ -81,7 +81,7 @@ START_TEST(a_snapshot_is_loaded_only_if_its_version_is_supported)
     put_u16(version, 0);
     ck_assert_int_eq(load(&snapshot, &loaded), ST_CORRUPT);
     put_u16(version, 1);
-    /* The pre-release magic. */
+    /* The magic number of the snapshots of pre-release builds. */
     memcpy(snapshot.data, "HFIMAGE1", SNAPSHOT_MAGIC_BYTES);
     ck_assert_int_eq(load(&snapshot, &loaded), ST_CORRUPT);
     bytes_fini(&snapshot);

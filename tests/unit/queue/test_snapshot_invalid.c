@@ -90,13 +90,13 @@ START_TEST(bytes_after_the_trailer_are_corrupt)
 }
 END_TEST
 
-/* Returns true if the digest does not cover this byte, as for applied in the header and
- * next_order in a queue. The loader may accept a flip there, but the snapshot file's
- * checksum detects it. */
+/* Returns true if the state digest does not cover this byte, as for the fields
+ * `applied` in the header and `next_order` in a queue. The loader may accept a flipped
+ * bit there, but the snapshot file's checksum detects it. */
 static bool
 may_load(size_t at)
 {
-    /* The header fields applied and behind. */
+    /* The header fields `applied` and `behind`. */
     if ((at >= 16 && at < 24) || at == 10 || at == 11)
         return true;
     size_t frame = SNAPSHOT_HEADER_BYTES;

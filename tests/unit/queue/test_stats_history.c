@@ -153,8 +153,8 @@ START_TEST(a_day_may_take_several_blocks)
 }
 END_TEST
 
-/* The two blocks belong to one day and overlap. The second ends after the first, but it
- * must also start after it. */
+/* Two blocks of statistics rows belong to one day and overlap. The second ends after
+ * the first, but it is valid only if it also starts after the first has ended. */
 START_TEST(a_block_that_begins_before_the_last_row_is_refused)
 {
     struct bytes out = {0};

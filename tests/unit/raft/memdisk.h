@@ -1,5 +1,5 @@
 /* An in-memory struct rlog_disk for unit tests. The test controls when completions are
- * delivered, and a simulated crash loses the unsynced tail. */
+ * delivered, and a simulated machine crash loses the records that were not synced. */
 #ifndef HF_TESTS_MEMDISK_H
 #define HF_TESTS_MEMDISK_H
 
@@ -26,7 +26,7 @@ struct memdisk {
     struct mem_record *records;
     size_t count;
     size_t capacity;
-    uint64_t base; /* The position before records[0]. */
+    uint64_t base; /* The stream position (see rlog_disk.h) that precedes records[0]. */
     uint64_t keep_first;
     uint64_t written;
     uint64_t synced;

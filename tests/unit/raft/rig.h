@@ -26,9 +26,11 @@ struct rig_node {
     unsigned elections; /* The number of times it became the leader. */
     enum status fatal;
     char fatal_text[128];
-    bool is_disk_stopped;   /* The disk delivers no completions. */
-    bool is_rejoining;      /* Applies at the next start. */
-    bool is_slow_restore;   /* A restore lasts until rlog_restored(). */
+    bool is_disk_stopped; /* If set, the disk delivers no completions. */
+    /* If set, the node's next start is in strict recovery, as after a quarantine. */
+    bool is_rejoining;
+    /* If set, restoring a snapshot lasts until the test calls rlog_restored(). */
+    bool is_slow_restore;
     size_t snapshot_bytes;  /* The padding in its snapshots. */
     unsigned apply_submits; /* The number of entries that apply_cb will still submit. */
     uint64_t applied_terms[RIG_APPLIED];

@@ -78,9 +78,10 @@ START_TEST(a_mismatch_below_the_commit_index_is_a_conflict)
 }
 END_TEST
 
-/* Elects node 3 with a log that ends at index last. Its probe contains no entry of its
- * own term and is rejected. Returns the fatal status of the node with the snapshot
- * after it receives the leader's position. */
+/* Simulates node 3 as a new leader whose log ends at index `last`. Its first
+ * AppendEntries contains no entry of its own term and is rejected. The leader then
+ * reports its last entry. Returns the resulting fatal status of the node with the
+ * snapshot. */
 static enum status
 after_a_refused_probe(uint64_t last)
 {

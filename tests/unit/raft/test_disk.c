@@ -153,7 +153,7 @@ START_TEST(a_machine_crash_is_remembered_until_recovery_ends)
     diskrig_close(&g, false); /* Killed before recovery finished. */
     ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
     ck_assert(disk_is_crashed(g.disk));
-    diskrig_close(&g, true); /* A clean stop does not clear the flag either. */
+    diskrig_close(&g, true); /* A clean stop does not clear the crashed flag either. */
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert(!disk_is_crashed(g.disk)); /* The node's own commit ended recovery. */
     diskrig_close(&g, false);

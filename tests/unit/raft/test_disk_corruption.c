@@ -1,5 +1,5 @@
-/* Tests opening a real data directory that has torn tails, flipped bits or missing
- * files. */
+/* Tests opening a real data directory that has incomplete last records (torn tails),
+ * flipped bits or missing files. */
 #include "tests/unit/raft/diskrig.h"
 #include "tests/unit/raft/suites.h"
 

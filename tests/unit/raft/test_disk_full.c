@@ -21,17 +21,19 @@
 
 static struct diskrig g;
 static _Atomic bool is_full;
-static _Atomic bool is_segment_full; /* Writes fail even in allocated segment space. */
 
-/* Space returns after the next failed segment write. */
+/* If set, writes fail even in allocated segment space. */
+static _Atomic bool is_segment_full;
+
+/* If set, space returns after the next failed segment write. */
 static _Atomic bool is_last_refusal;
 
-/* Snapshot writes fail until reserve files are released. */
+/* If set, snapshot writes fail until reserve files are released. */
 static _Atomic bool is_snapshot_full;
 static _Atomic bool are_markers_full;
 static _Atomic int markers_refused;
 static _Atomic int reserve_files_kept;
-static _Atomic bool is_sync_blocked; /* Syncs of the log block. */
+static _Atomic bool is_sync_blocked; /* If set, an fsync of the log does not return. */
 static _Atomic int syncs_blocked;
 
 static bool
@@ -192,7 +194,8 @@ START_TEST(a_full_disk_continues_with_the_reserve)
 {
     ck_assert(!status().is_full);
     is_full = true;
-    wait_until(true); /* This is detected even if another process used the space. */
+    /* The node detects the full disk even if another process used the space. */
+    wait_until(true);
     uint64_t last = 0;
     for (int i = 0; i < 100; i++)
         last = diskrig_submit(&g, 2000, i % 10 == 0); /* Three segments in total. */
@@ -275,8 +278,8 @@ START_TEST(a_start_on_a_full_disk_uses_the_reserve)
 }
 END_TEST
 
-/* This can happen if a record is larger than its segment, or if the file system cannot
- * preallocate. */
+/* A write can stop partway if a record is larger than its segment, or if the file
+ * system cannot preallocate. */
 START_TEST(a_partial_write_resumes_when_space_returns)
 {
     diskrig_submit(&g, 100, false);

@@ -59,7 +59,8 @@ START_TEST(the_cluster_has_space_while_a_quorum_has_space)
 }
 END_TEST
 
-/* Without the absent node, every commit would use the reserve of the full node. */
+/* While one member is absent, the quorum needs the full node, so every commit would use
+ * that node's disk reserve. */
 START_TEST(an_absent_member_counts_as_full_if_another_is_full)
 {
     rig_stop(rig, others[0]->id, false, true);

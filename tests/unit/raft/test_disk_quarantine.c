@@ -235,7 +235,9 @@ END_TEST
 /* --- Process exit at any step --- */
 
 static int calls_left;
-static bool is_after; /* Exit after the system call instead of before it. */
+
+/* If set, the process exits after the system call instead of before it. */
+static bool is_after;
 
 static void
 count_call(bool is_done)

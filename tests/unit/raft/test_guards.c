@@ -128,7 +128,8 @@ g4_low_rejection(void)
     /* A stale reply, or the peer's log starts later. */
     lone_result(&l, 2, term, 10, 5);
     bool ok = raft_match_index(&l.n->r->raft, 2, &match) == 0 && match == 10;
-    lone_result(&l, 2, term, 12, 5); /* The hint is raised to the match index. */
+    /* The last index in this rejection is raised to the match index. */
+    lone_result(&l, 2, term, 12, 5);
     lone_result(&l, 2, term, 0, 15);
     ok = ok && raft_match_index(&l.n->r->raft, 2, &match) == 0 && match == 15;
     lone_end(&l);
@@ -336,7 +337,8 @@ g13_second_change_replaced(void)
     struct rlog_members members;
     lone_start(&l);
     lone_append(&l, 2, 2, 1, 1, 1, 1, 2); /* Entry 2 changes to four members. */
-    lone_append(&l, 2, 2, 2, 2, 1, 2, 3); /* Its commit arrives with the next change. */
+    /* The commit of entry 2 arrives together with the next change. */
+    lone_append(&l, 2, 2, 2, 2, 1, 2, 3);
     lone_append(&l, 3, 3, 2, 2, 1, 2, 0); /* Another leader replaces that change. */
     bool ok = rlog_newest_members(l.n->r, &members) == 2 && members.count == 4;
     lone_end(&l);

@@ -1,5 +1,6 @@
 /* Tests the recovering state after a machine crash. A scenario must pass with its rule
- * and fail without it. */
+ * and fail without it. A node's position is the term and index of its last log entry,
+ * which it reports to its peers. */
 #include "tests/unit/raft/scenario.h"
 #include "tests/unit/raft/suites.h"
 
@@ -92,7 +93,8 @@ recovery_needs_own_term(void)
 {
     struct lone l;
     crashed_start(&l);
-    send_position(&l, 2, 5, 2); /* Node 2's position before its election. */
+    /* Node 2 reports its last entry before it is elected. */
+    send_position(&l, 2, 5, 2);
     /* The new leader has not yet committed an entry of its own term. */
     lone_append(&l, 2, 7, 5, 2, 0, 3, 0);
     memdisk_deliver(&l.n->disk, l.n->r, l.rig->now_ms);
@@ -155,7 +157,7 @@ START_TEST(a_new_leader_must_report_its_own_position)
     lone_append(&l, 3, 4, 6, 2, 1, 5, 0);
     memdisk_deliver(&l.n->disk, l.n->r, l.rig->now_ms);
     rig_run(l.rig, 200);
-    /* The new leader is asked. */
+    /* The node asks the new leader for its last entry. */
     ck_assert_uint_gt(l.sent_count[RLOG_FRAME_POSITION], reported);
     ck_assert(rig_status(l.n).is_recovering);
     send_position(&l, 3, 7, 4);
@@ -172,14 +174,15 @@ votes_for_best_log(void)
     crashed_start(&l);
     send_position(&l, 2, 9, 2);
     request_vote(&l, 9, 50, 8);
-    bool ok = !granted(&l); /* Node 3's position is unknown. */
+    bool ok = !granted(&l); /* Node 3 has not reported its last entry yet. */
     send_position(&l, 3, 7, 2);
     request_vote(&l, 10, 8, 2);
-    ok = ok && !granted(&l); /* The candidate lacks the best log. */
+    ok = ok && !granted(&l); /* The candidate does not have the most recent log. */
     request_vote(&l, 11, 9, 2);
     ok = ok && granted(&l);
     rig_run(l.rig, 5000);
-    ok = ok && rig_status(l.n).role == RLOG_FOLLOWER; /* Its own log is not the best. */
+    /* The node does not campaign, because its own log is not the most recent. */
+    ok = ok && rig_status(l.n).role == RLOG_FOLLOWER;
     lone_end(&l);
     return ok;
 }
@@ -195,7 +198,8 @@ START_TEST(a_silent_leader_does_not_keep_a_recovering_node_from_voting)
 {
     struct lone l;
     crashed_start(&l);
-    send_position(&l, 2, 9, 2); /* Node 2's better log keeps node 1 from campaigning. */
+    /* Node 2's more recent log keeps node 1 from campaigning. */
+    send_position(&l, 2, 9, 2);
     send_position(&l, 3, 5, 2);
     lone_append(&l, 2, 7, 5, 2, 0, 3, 0);
     request_vote(&l, 8, 9, 2);
@@ -204,7 +208,7 @@ START_TEST(a_silent_leader_does_not_keep_a_recovering_node_from_voting)
     rig_run(l.rig, 2500);
     ck_assert(rig_status(l.n).is_recovering);
     request_vote(&l, 9, 4, 2);
-    ck_assert(!granted(&l)); /* The candidate lacks the best log. */
+    ck_assert(!granted(&l)); /* The candidate does not have the most recent log. */
     request_vote(&l, 10, 9, 2);
     ck_assert(granted(&l));
     lone_end(&l);
@@ -323,7 +327,8 @@ START_TEST(a_follower_recovers_under_load_without_an_election)
 }
 END_TEST
 
-/* Drops the position frames of node 2. */
+/* Drops the frames in which node 2 reports its last entry and whether it is
+ * recovering. */
 static bool
 drop_positions(struct rig *rig, struct rig_frame *frame)
 {
@@ -357,10 +362,11 @@ START_TEST(a_crashed_standby_votes_for_the_node_that_promoted_it)
     ck_assert_int_eq(rig_start(rig, 2, false), ST_OK);
     rig_run(rig, 2000);
     ck_assert(rig_status(leader).peers[0].is_connected);
-    /* Recovering is assumed until a position arrives. */
+    /* The leader assumes that the peer is recovering until the peer's report
+     * arrives. */
     ck_assert(rig_status(leader).peers[0].is_recovering);
     rig->watch = NULL;
-    rig_run(rig, 2000); /* The position is sent again. */
+    rig_run(rig, 2000); /* The peer sends its report again. */
     ck_assert(!rig_status(leader).peers[0].is_recovering);
     rig_cut(rig, 2, true);
     members.members[1].is_voter = true;

@@ -108,8 +108,9 @@ strict_recovery(void)
     partial_start(&l);
     send_position(&l, 2, 4, 3);
     send_position(&l, 3, 4, 3);
-    bool ok = !votes_for(&l, 5, 9, 3); /* All positions are known. */
-    rig_run(l.rig, 70000);             /* The grace period is long over. */
+    /* The node knows the last entry of every voter. */
+    bool ok = !votes_for(&l, 5, 9, 3);
+    rig_run(l.rig, 70000); /* The grace period is long over. */
     ok = ok && rig_status(l.n).is_recovering && rig_status(l.n).role == RLOG_FOLLOWER;
     ok = ok && !votes_for(&l, 9, 9, 3);
     lone_end(&l);
@@ -345,8 +346,8 @@ START_TEST(the_leader_resets_the_match_index_of_a_peer_that_lost_entries)
 }
 END_TEST
 
-/* The lost entries may have replaced older entries, so the peer's log can be as long as
- * before. */
+/* A peer that lost entries does not always have a shorter log. If the lost entries had
+ * replaced older ones, those older entries reappear. */
 START_TEST(the_match_index_of_a_recovering_peer_is_reset_once_per_link)
 {
     struct lone l;

@@ -391,7 +391,7 @@ START_TEST(a_single_node_always_has_a_quorum)
     struct rig *rig = rig_new(1);
     ck_assert_int_eq(rig_start(rig, 1, false), ST_OK);
     struct rig_node *leader = rig_leader(rig, 5000);
-    /* This holds even long after the last tick. */
+    /* The leader counts as in contact with its quorum even long after the last tick. */
     ck_assert_uint_ge(rig_status(leader).majority_heard_ms, rig->now_ms + 100000);
     rig_free(rig);
 }

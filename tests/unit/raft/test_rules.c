@@ -82,7 +82,8 @@ START_TEST(r2_a_follower_acks_stored_entries_and_a_leader_sends_before_storing)
     lone_result(&l, 3, term, 0, 6);
     ck_assert_uint_eq(rig_status(l.n).commit_index, 6);
     ck_assert_uint_eq(l.n->applied, 6);
-    ck_assert_int_eq(rlog_snapshot_begin(l.n->r, &term), ST_AGAIN); /* R8 */
+    /* R8: a snapshot may cover only stored entries. */
+    ck_assert_int_eq(rlog_snapshot_begin(l.n->r, &term), ST_AGAIN);
     lone_end(&l);
 }
 END_TEST
@@ -112,8 +113,9 @@ r4_stale_completion(void)
 {
     struct lone l;
     lone_start(&l);
-    lone_append(&l, 2, 2, 1, 1, 2, 0, 0); /* Entries 2 and 3 get positions 1 and 2. */
-    lone_append(&l, 3, 3, 1, 1, 1, 0, 0); /* A new entry 2 gets position 3. */
+    /* Entries 2 and 3 are records 1 and 2 on the disk. */
+    lone_append(&l, 2, 2, 1, 1, 2, 0, 0);
+    lone_append(&l, 3, 3, 1, 1, 1, 0, 0); /* A new entry 2 is record 3. */
     rlog_on_written(l.n->r, 2, l.rig->now_ms);
     bool ok = rig_status(l.n).stored_index == 1 && acked(&l) < 2;
     rlog_on_written(l.n->r, 3, l.rig->now_ms);

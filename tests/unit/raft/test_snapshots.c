@@ -160,7 +160,8 @@ START_TEST(small_entries_count_with_their_disk_overhead)
 }
 END_TEST
 
-/* Otherwise millions of small entries could stay in memory. */
+/* If the cache counted only payload bytes, millions of small entries could stay in
+ * memory. */
 START_TEST(small_entries_are_evicted_according_to_their_memory_overhead)
 {
     struct rlog_entries e;

@@ -211,7 +211,7 @@ START_TEST(the_leader_trims_segments_that_no_quorum_has_space_for)
 {
     publish(7);
     for (int i = 0; i < 2; i++) {
-        /* A third of the disk is the margin. */
+        /* The archive must leave a third of the disk free. */
         workers[i].files.total_bytes = 6 * BODY_BYTES;
         three_run(&t, 4000);
         ck_assert_uint_eq(topic()->topic->count, i == 0 ? 7 : 3);
@@ -334,8 +334,8 @@ START_TEST(a_follower_whose_archive_hangs_continues_and_fetches_later)
 }
 END_TEST
 
-/* This happens if the archive's file system is not mounted and the underlying file
- * system is small. */
+/* The archive sees little free space if its file system is not mounted and the
+ * underlying file system is small. */
 START_TEST(an_unmounted_archive_causes_no_trimming_while_the_disks_have_space)
 {
     const uint64_t capacity_bytes = 2 * ARCHIVE_SEGMENT_BYTES;

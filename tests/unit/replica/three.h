@@ -18,11 +18,14 @@ struct three_node {
     uint64_t id;
     struct memdisk disk;
     struct replica *replica;
-    struct archive_worker archive; /* Used from the node's next start. */
-    int64_t skew_ms;               /* The error of its wall clock. */
+    /* The archive that the node uses from its next start on. */
+    struct archive_worker archive;
+    int64_t skew_ms; /* The node's wall clock minus the true time. */
     bool is_serving;
-    bool may_fail;   /* A fatal error stops the node instead of failing the test. */
-    bool has_failed; /* The node no longer runs, sends or receives. */
+    /* If set, a fatal error stops the node instead of failing the test. */
+    bool may_fail;
+    /* True after a fatal error. The node no longer runs, sends or receives. */
+    bool has_failed;
     enum status reason;
     unsigned hash_mismatches; /* The number of state.hash_mismatch events. */
     char dropped_fields[64];  /* The fields of leader.transfer_dropped_messages. */
@@ -39,7 +42,7 @@ struct sent {
 struct three {
     uint64_t now_ms;
     uint64_t only_candidate; /* The only node that can be elected, or 0 for any node. */
-    bool drops_timeout_now;  /* Leadership transfers never reach their target. */
+    bool drops_timeout_now; /* If set, leadership transfers never reach their target. */
     struct three_node nodes[NODES];
     struct sent *first;
     struct sent **last;

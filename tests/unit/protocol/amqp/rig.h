@@ -17,9 +17,9 @@ struct rig {
     struct access_keys *keys;
     /* The bytes that the client has received. The test clears this buffer. */
     struct bytes received;
-    bool is_stalled; /* The client does not read. */
-    /* The test injects allocation failures, so the fixture skips its serialization
-     * check, which allocates. */
+    bool is_stalled; /* If set, the client does not read. */
+    /* Set this if the test injects allocation failures. The fixture then skips its
+     * serialization check, which allocates. */
     bool injects_failures;
 };
 

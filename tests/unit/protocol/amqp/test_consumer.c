@@ -281,8 +281,8 @@ START_TEST(large_range_is_settled_in_steps_and_excludes_later_deliveries)
 }
 END_TEST
 
-/* This happens if threads share a connection and each creates a link for a single
- * message. */
+/* Short-lived links occur if client threads share a connection and each creates a link
+ * for a single message. */
 START_TEST(short_lived_links_do_not_starve_a_long_lived_link)
 {
     publish("VALUE'a'", 0);

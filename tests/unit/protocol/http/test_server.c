@@ -85,8 +85,8 @@ START_TEST(client_disconnect_cancels_the_api_request)
 }
 END_TEST
 
-/* This happens when the node stops. A long poll that is not cancelled would lease
- * messages to a closed connection. */
+/* The server closes connections when the node stops. A long poll that is not cancelled
+ * would lease messages to a closed connection. */
 START_TEST(server_side_close_cancels_the_api_request)
 {
     struct rig r;

@@ -26,8 +26,8 @@ struct rig {
      * "id1". */
     const char *key;
     const char *secret;
-    /* The test injects allocation failures, so the fixture skips its serialization
-     * check, which allocates. */
+    /* Set this if the test injects allocation failures. The fixture then skips its
+     * serialization check, which allocates. */
     bool injects_failures;
 };
 

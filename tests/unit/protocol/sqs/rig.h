@@ -24,8 +24,8 @@ struct rig {
     const char *region;
     struct api_request *waiting; /* A long poll that is waiting for messages. */
     struct bytes text;           /* The buffer for returned strings. */
-    /* The test injects allocation failures, so the fixture skips its serialization
-     * check, which allocates. */
+    /* Set this if the test injects allocation failures. The fixture then skips its
+     * serialization check, which allocates. */
     bool injects_failures;
 };
 

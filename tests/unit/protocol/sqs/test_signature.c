@@ -186,8 +186,8 @@ START_TEST(target_header_must_be_signed)
 }
 END_TEST
 
-/* Otherwise an attacker who knows an access key id could expand an 8 KiB header into
- * megabytes of data to hash. */
+/* If a header could be signed repeatedly, an attacker who knows an access key id could
+ * expand an 8 KiB header into megabytes of data to hash. */
 START_TEST(repeated_signed_header_is_refused)
 {
     static char value[3000];
