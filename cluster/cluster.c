@@ -27,7 +27,7 @@ struct cluster {
     uv_loop_t *loop;
     struct cluster_callbacks callbacks;
     struct frame_hello own;
-    struct bytes hello; /* The encoded form of own. */
+    struct bytes hello; /* The field `own`, encoded as a hello body. */
     struct cluster_tls *tls;
     struct listener *listener;
     struct inbound inbound;
@@ -193,7 +193,8 @@ cluster_set_members(struct cluster *c, const struct rlog_members *members)
     if (c->is_closing)
         return;
     c->members = *members;
-    /* Provisional peers keep only the slots that the members do not need. */
+    /* The peers array has LIMIT_PEERS slots. A provisional peer (a non-member with a
+     * newer configuration) stays only if the members leave a slot free. */
     uint32_t spare_slots = LIMIT_PEERS - members->count +
                            (rlog_members_find(members, c->own.node) != NULL);
     for (uint32_t i = c->peer_count; i-- > 0;) {
@@ -344,8 +345,8 @@ cluster_close(struct cluster *c, void (*closed_cb)(void *ctx), void *ctx)
     c->closed_cb = closed_cb;
     c->closed_ctx = ctx;
     cluster_flush(c);
-    /* Close the listener first, so that the immediate redial of each peer is
-     * refused. */
+    /* Close the listener before the links. Each peer redials as soon as its link ends,
+     * and the refused dial shows it at once that this node is gone. */
     listener_close(c->listener);
     for (uint32_t i = 0; i < c->peer_count; i++)
         peer_close(c->peers[i]);

@@ -65,16 +65,18 @@ struct cluster_callbacks {
     /* Receives a frame of kind 1 to 31, or CLUSTER_FRAME_USER and above. body is
      * borrowed and never NULL. Any result other than ST_OK closes the connection. */
     enum status (*frame_cb)(void *ctx, uint64_t peer, uint8_t kind, struct blob *body);
-    /* Reports an accepted hello, before any frame from that peer. cluster_peer()
-     * returns its contents. May be NULL. */
+    /* Reports that a peer's hello was accepted, before any frame from that peer
+     * arrives. cluster_peer() returns the contents of the hello. This callback may be
+     * NULL. */
     void (*hello_cb)(void *ctx, uint64_t peer);
     /* Reports that frames can now be sent to the peer. */
     void (*up_cb)(void *ctx, uint64_t peer);
-    /* Reports a lost connection, once for each up_cb, except for a peer that
-     * cluster_set_members() removed. was_refused is true if an immediate redial was
-     * refused, which means that the peer's process is gone. That report arrives about 1
-     * ms after the process ended. Otherwise the report arrives at most 50 ms after the
-     * loss. */
+    /* Reports a lost connection. It is called once for each up_cb, except for a peer
+     * that cluster_set_members() removed.
+     *
+     * was_refused is true if an immediate redial was refused, which means that the
+     * peer's process is gone. Such a report arrives about 1 ms after the process ended.
+     * Any other report arrives at most 50 ms after the connection was lost. */
     void (*down_cb)(void *ctx, uint64_t peer, bool was_refused);
     void *ctx;
 };
@@ -104,13 +106,17 @@ enum status cluster_open(uv_loop_t *loop,
  * all links and frees c. closed_cb, which may be NULL, is called when all libuv handles
  * are closed. No other callback follows. */
 void cluster_close(struct cluster *c, void (*closed_cb)(void *ctx), void *ctx);
-/* Replaces the set of members, which includes standbys and may include this node.
- * Removed members are disconnected in both directions, and new members are dialled.
+/* Replaces the set of members, which includes standbys (members without a vote) and may
+ * include this node. Removed members are disconnected in both directions, and new
+ * members are dialled.
  *
  * A voter that announces CLUSTER_FEATURE_EMPTY is rejected, because it has forgotten
- * its votes and entries. A non-member with a newer configuration is accepted as a
- * provisional peer, because it may be the leader that will send that configuration. It
- * is dialled and remains a peer until this node's configuration is equally new. */
+ * its votes and log entries.
+ *
+ * A non-member whose hello shows a newer configuration (member list) than this node's
+ * is accepted as a provisional peer, because it may be the leader that will send that
+ * configuration. This node dials it and keeps it as a peer until its own configuration
+ * is equally new. */
 void cluster_set_members(struct cluster *c, const struct rlog_members *members);
 /* Sets the feature bits that this node announces on new connections. */
 void cluster_set_features(struct cluster *c, uint64_t features);

@@ -90,7 +90,8 @@ struct frame_hello {
     char cluster_address[FRAME_ADDRESS_MAX];
 };
 
-/* Returns true if frames of this kind are passed to the frame callback. */
+/* Returns true if frames of this kind are passed to the owner's frame_cb, and false if
+ * the peer link handles them itself. */
 bool frame_is_forwarded(uint8_t kind);
 
 /* Writes the first eight bytes of a frame header and returns their checksum. The

@@ -1,7 +1,8 @@
 /* Reassembles frames from a byte stream.
  *
- * body is set if and only if the header is complete. filled never exceeds body->size,
- * and body->size was at most max_bytes when the body was allocated. */
+ * Invariants of struct frame_reader: `body` is set if and only if the header is
+ * complete. `filled` never exceeds body->size, and body->size was at most max_bytes
+ * when the body was allocated. */
 #include "cluster/frame_reader.h"
 
 #include <assert.h>

@@ -1,5 +1,7 @@
-/* Manages inbound connections. The pending counter always equals the number of links
- * whose peer is 0. */
+/* Manages inbound connections.
+ *
+ * Invariant: the count of pending connections equals the number of links whose `peer`
+ * field is 0, which are the links whose hello has not been accepted yet. */
 #include "cluster/inbound.h"
 
 #include "base/log.h"
@@ -28,7 +30,8 @@ inbound_init(struct inbound *in, const struct inbound_options *options)
     list_init(&in->links);
 }
 
-/* Unlinks and frees il. Its link must already be closed or closing. */
+/* Removes `il` from the list of inbound connections and frees it. Its link must already
+ * be closed or closing. */
 static void
 forget(struct inbound_link *il)
 {
@@ -122,7 +125,8 @@ on_open(void *ctx)
     il->in->o.callbacks->open_cb(il->in->o.ctx, il->peer);
 }
 
-/* il may have been freed when frame_cb returns. */
+/* Passes a received frame to frame_cb. The callback may close the connection, so the
+ * struct inbound_link must not be used afterwards. */
 static enum status
 on_frame(void *ctx, uint8_t kind, struct blob *body)
 {
@@ -142,7 +146,8 @@ on_closed(void *ctx, const struct link_end *end)
                     "peer=%" PRIu64 " from=%s cause=%s", peer, il->from,
                     log_quote(end->text));
     } else if (end->was_reset) {
-        /* A peer's probe or a port scan needs no warning. */
+        /* This is a port scan, or a peer that only tests whether this node is running.
+         * Neither needs a warning. */
         log_event(LOG_DEBUG, "peer.closed_before_handshake", "from=%s", il->from);
     } else {
         log_limited(LOG_WARN, "cluster.refused", "from=%s cause=%s consequence=closed",

@@ -55,7 +55,7 @@ static const bool transitions[LINK_STATES][LINK_STATES] = {
 struct peer_link {
     uv_poll_t poll;
     uv_timer_t timer;
-    uv_idle_t more; /* Active while OpenSSL may have buffered input. */
+    uv_idle_t more; /* Continues reading while OpenSSL may have buffered input. */
     struct link_options o;
     enum link_state state;
     int handles; /* The number of libuv handles that are not yet closed. */
@@ -335,7 +335,8 @@ step_handshake(struct peer_link *l)
         finish_tls(l, status);
         return;
     }
-    /* The hello is sent only to the node that was dialled. */
+    /* Verify the certificate first, so that the hello is sent only to the node that
+     * this link was meant to reach. */
     if (l->is_dialled && cluster_tls_check_peer(l->ssl, l->o.peer) != ST_OK) {
         finish(l, ST_DENIED, "the peer's certificate does not name the dialled node");
         return;

@@ -23,8 +23,9 @@ struct listener {
     int count; /* The number of sockets. */
     uv_timer_t pause;
     int handles;
-    /* The token bucket as a time. The bucket is full when this time is one second in
-     * the past. */
+    /* The token bucket of the accept rate limit, stored as a time. Each accept moves it
+     * forward. The bucket is empty when this time reaches the present, and full when it
+     * is one second in the past. */
     uint64_t bucket_ms;
 };
 
@@ -161,8 +162,8 @@ listener_open(const struct listener_options *options, struct listener **ret_list
     l->o = *options;
     enum status status = bind_all(l);
     for (int i = 0; status == ST_OK && i < l->count; i++) {
-        /* This fails only if epoll rejects the first descriptor. No handle needs to be
-         * closed in that case. */
+        /* The listener fails only if epoll rejects the first socket. No libuv handle
+         * exists yet in that case, so none has to be closed. */
         if (uv_poll_init(options->loop, &l->polls[i], l->fds[i]) != 0 && i == 0)
             status = ST_IO;
     }

@@ -13,7 +13,7 @@ struct lookup {
     void *ctx;
     struct address asked;  /* The address of the running request. */
     struct address wanted; /* The most recently requested address. */
-    bool is_running;       /* True while libuv owns request. */
+    bool is_running;       /* True while libuv is using the field `request`. */
     bool is_freed;
 };
 

@@ -31,7 +31,8 @@ struct outq {
     size_t count;
     size_t bytes; /* The unconsumed bytes, including those in the gather buffer. */
     size_t limit_bytes;
-    /* The buffer for copied data, which is free from chunk_used on. */
+    /* The buffer into which headers and small payloads are copied. Its bytes from
+     * offset chunk_used onwards are free. */
     struct blob *chunk;
     uint32_t chunk_used;
     uint8_t *gather; /* A buffer of OUTQ_GATHER_BYTES, allocated on first use. */

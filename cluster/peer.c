@@ -1,8 +1,10 @@
 /* Implements the state machine of an outbound peer, which peer.h shows.
  *
- * link is set only in DIALLING and UP. is_down_pending means that the loss of an UP
- * link has not been reported, and the verdict timer is then running. last is the most
- * recent address that led to an open link. */
+ * Invariants of struct peer:
+ * - `link` is set only in DIALLING and UP.
+ * - is_down_pending is true if an UP link was lost and down_cb has not reported that
+ *   yet. The timer `verdict` is then running.
+ * - `last` is the most recent address that led to an open link. */
 #include "cluster/peer.h"
 
 #include "base/log.h"
@@ -45,7 +47,7 @@ static const bool transitions[PEER_STATES][PEER_STATES] = {
 
 struct peer {
     uv_timer_t retry;
-    uv_timer_t verdict; /* Reports a pending loss when it fires. */
+    uv_timer_t verdict; /* Calls down_cb for a lost link when it fires. */
     struct lookup *lookup;
     struct peer_options o;
     /* The parsed address. Its port is "" if the text is malformed. */
@@ -66,9 +68,12 @@ struct peer {
         extra_polls; /* The number of times that the verdict timer has been extended. */
     /* True while the send queue is full, so that the warning is logged once. */
     bool is_dropping;
-    /* The remaining redials after a loss that may end in a reset. */
+    /* How many more times to redial immediately after a lost link if the new connection
+     * is reset. */
     uint32_t reset_retries;
-    uint32_t immediate_dials; /* The remaining immediate dials of this period. */
+    /* The number of dials without a backoff that the current rate limit period still
+     * allows. */
+    uint32_t immediate_dials;
     uint64_t period_start_ms; /* The start of the rate limit period. */
     uint32_t wait_ms;
     uint64_t up_ms;
@@ -108,9 +113,10 @@ report_down(struct peer *p)
     p->o.callbacks->down_cb(p->o.ctx, p->info.id, p->was_refused);
 }
 
-/* Reports a pending loss. If this process was suspended, the result of the dial may
- * still be unread. The report therefore waits for two more iterations: one polls the
- * socket, and the link reports the result in the next. */
+/* Calls down_cb for a lost link when the wait for the redial's result has ended. If
+ * this process was suspended, that result may be ready but unread. The report therefore
+ * waits for two more event loop iterations: the first polls the socket, and the link
+ * reports the result in the second. */
 static void
 on_verdict(uv_timer_t *timer)
 {

@@ -52,8 +52,9 @@ enum status cluster_tls_reload(struct cluster_tls *t,
 /* Returns the expiry time of this node's certificate, in seconds since 1970. */
 int64_t cluster_tls_expires_s(const struct cluster_tls *t);
 
-/* Creates a TLS session on fd, which is borrowed. pace limits the handshake. The caller
- * frees the session with SSL_free(). Returns ST_NOMEM on failure. */
+/* Creates a TLS session on fd, which is borrowed. `pace` limits the rate of the peer's
+ * handshake and other non-data records (base/tls_pace.h). The caller frees the session
+ * with SSL_free(). Returns ST_NOMEM on failure. */
 enum status cluster_tls_session(const struct cluster_tls *t,
                                 int fd,
                                 bool is_client,

@@ -6,7 +6,9 @@
 #include <string.h>
 
 #define SCRATCH_BYTES (16u << 10) /* The size of one TLS record. */
-#define LITTLE_BYTES  (8u << 10) /* This is far less than one socket read can return. */
+/* A read that returns less than this has probably emptied the socket, because one read
+ * can return far more. */
+#define LITTLE_BYTES  (8u << 10)
 
 enum status
 tls_io_out(struct tls_io *p, SSL *ssl, struct outq *out, bool *ret_is_blocked)
@@ -40,8 +42,8 @@ tls_io_out(struct tls_io *p, SSL *ssl, struct outq *out, bool *ret_is_blocked)
     return ST_OK;
 }
 
-/* Feeds rest to the reader and passes all completed frames to cb. Returns ST_CLOSED if
- * cb returned false. */
+/* Feeds the bytes in `rest` to the frame reader and passes all completed frames to cb.
+ * Returns ST_CLOSED if cb returned false. */
 static enum status
 deliver_frames(struct frame_reader *in,
                struct slice rest,

@@ -25,8 +25,9 @@ is_up_to_date(const struct rlog_status *leader, uint64_t now_index, uint64_t id)
     return p != NULL && p->is_connected && p->match_index >= now_index;
 }
 
-/* SETTLED: returns true if a majority of the voters in next is connected and has the
- * current configuration. The node absent_id counts as disconnected (0 for none). */
+/* SETTLED: returns true if a majority of the voters in the configuration `next` is
+ * connected and has the current configuration. The node absent_id counts as
+ * disconnected. Pass 0 to exclude no node. */
 static bool
 can_continue(const struct rlog_status *leader,
              uint64_t now_index,
@@ -119,9 +120,10 @@ promote(const struct rlog_status *leader,
                                                     : RLOG_CHANGE_TOO_FEW;
 }
 
-/* The other nodes drop their connections to the member, and the new address may be
- * wrong. They must therefore be a quorum without it, or they could never commit the
- * correction. A sole voter needs no connection to commit. */
+/* Computes the step that changes a member's address. The other nodes will drop their
+ * connections to the member, and the new address may be wrong. They must therefore form
+ * a quorum without the member, or they could never commit a corrected address. A sole
+ * voter needs no connection to commit. */
 static enum rlog_change_state
 change_address(const struct rlog_status *leader,
                uint64_t now_index,
@@ -171,7 +173,8 @@ next_removal_step(const struct rlog_status *leader,
     if (is_up && change->is_needed)
         return RLOG_CHANGE_NEEDED;
     if (is_up && member->is_voter)
-        /* Demote it first, so that it learns that it has no vote. */
+        /* Demote the voter before removing it, so that it learns that it has no
+         * vote. */
         member->is_voter = false;
     else
         drop(next, change->id);

@@ -16,7 +16,8 @@
 #define RLOG_CHANGE_NEAR 256
 
 enum rlog_target_role {
-    /* The node must be a member. An existing voter is not demoted. */
+    /* Adds the node as a standby (a member without a vote). If it is already a voter,
+     * it stays a voter. */
     RLOG_TARGET_STANDBY,
     RLOG_TARGET_VOTER,
     RLOG_TARGET_REMOVED,
@@ -25,12 +26,14 @@ enum rlog_target_role {
 enum rlog_change_state {
     RLOG_CHANGE_DONE,
     RLOG_CHANGE_STEP, /* The caller must propose *ret_next. */
-    /* The previous change is not yet committed and on all connected voters. */
+    /* The previous change is not committed yet, or a connected voter does not have it
+     * yet. */
     RLOG_CHANGE_BUSY,
     RLOG_CHANGE_DISCONNECTED, /* The node is not connected. */
     RLOG_CHANGE_CATCHING_UP,  /* The node has not caught up yet. */
     RLOG_CHANGE_TOO_FEW,      /* Too few of the resulting voters are connected. */
-    RLOG_CHANGE_NEEDED,       /* The node is running and is_needed is set. */
+    /* The node cannot be removed, because it is running and is_needed is set. */
+    RLOG_CHANGE_NEEDED,
     RLOG_CHANGE_LEADS, /* The node is the leader and must transfer leadership first. */
     /* The cluster is full, the address is invalid or in use, or the node is the last
      * voter. */
@@ -48,9 +51,9 @@ struct rlog_change {
     bool is_needed;
 };
 
-/* Returns the state of a change. If it is RLOG_CHANGE_STEP, ret_next is the
- * configuration to propose. leader is the leader's status, now is its newest
- * configuration, and now_index is the index of that configuration. */
+/* Returns the state of a membership change. If the result is RLOG_CHANGE_STEP, ret_next
+ * receives the configuration to propose. `leader` is the leader's status, `now` is its
+ * newest configuration, and now_index is the log index of that configuration. */
 enum rlog_change_state rlog_change_next(const struct rlog_status *leader,
                                         const struct rlog_members *now,
                                         uint64_t now_index,

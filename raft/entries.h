@@ -18,7 +18,8 @@ struct rlog_row {
     uint64_t term;
     /* The cumulative size of all entries up to this one, including overhead. */
     uint64_t end_bytes;
-    /* The position in the record stream, which disk completions refer to. */
+    /* The entry's position in the disk's record stream (raft/rlog_disk.h). The disk
+     * reports completed writes and fsyncs by this position. */
     uint64_t position;
     uint32_t size;
     uint8_t type;
@@ -34,7 +35,7 @@ struct rlog_cached {
 struct rlog_entries {
     uint64_t first; /* The index of the first row, or last + 1 if the log is empty. */
     uint64_t last;
-    uint64_t base_bytes;   /* The end_bytes value of the entry before first. */
+    uint64_t base_bytes;   /* The end_bytes value of the entry at index `first` - 1. */
     struct rlog_row *rows; /* A ring, accessed as rows[index & mask]. */
     uint64_t mask;
     uint64_t cached_first;
@@ -49,8 +50,9 @@ void rlog_entries_init(struct rlog_entries *e, uint64_t first);
 /* Releases all rows and cached payloads. */
 void rlog_entries_fini(struct rlog_entries *e);
 
-/* Appends a row at position 0, without a payload, for an entry that was found at
- * startup. The cache must be empty. */
+/* Appends a row for an entry that was found on disk at startup. The row has no cached
+ * payload, and its stream position is 0, which marks it as already synced. The cache
+ * must be empty. */
 void rlog_entries_load(struct rlog_entries *e,
                        uint64_t term,
                        enum rlog_type type,
@@ -61,7 +63,8 @@ void rlog_entries_load(struct rlog_entries *e,
 void rlog_entries_append(struct rlog_entries *e,
                          const struct rlog_entry *entry,
                          uint64_t position);
-/* Removes the entry at index and all later entries. index is from first to last + 1. */
+/* Removes the entry at `index` and all later entries. `index` must be from e->first to
+ * e->last + 1. */
 void rlog_entries_truncate(struct rlog_entries *e, uint64_t index);
 /* Removes all entries below keep_first, which is at most last + 1. */
 void rlog_entries_trim(struct rlog_entries *e, uint64_t keep_first);
@@ -88,8 +91,8 @@ rlog_entries_row(const struct rlog_entries *e, uint64_t index)
 
 /* Returns the term of an entry, or 0 if it is not in the log. */
 uint64_t rlog_entries_term(const struct rlog_entries *e, uint64_t index);
-/* Returns the cumulative size of the entries up to and including index, with overhead.
- * An index below first is treated as first - 1. */
+/* Returns the cumulative size of the entries up to and including `index`, with their
+ * overhead. An index below e->first is treated as e->first - 1. */
 uint64_t rlog_entries_bytes(const struct rlog_entries *e, uint64_t index);
 /* Returns true and fills ret_entry if the payload is cached. The blob is borrowed. */
 bool rlog_entries_cached(const struct rlog_entries *e,

@@ -42,7 +42,7 @@ heap_realloc(void *data, void *p, size_t size)
     return mem_realloc(p, size);
 }
 
-/* The library's core never requests aligned memory. */
+/* The Raft library's core never requests aligned memory. */
 static void *
 heap_aligned_alloc(void *data, size_t alignment, size_t size)
 {

@@ -12,8 +12,11 @@
  *   rlog_snapshot.c       local and incoming snapshots
  *   rlog_snapshot_send.c  outgoing snapshots
  *
- * A public function updates the time, generates events and ends with rlog_settle(),
- * which calls apply_cb and role_cb. */
+ * A public function updates the time, passes events to the Raft library and ends with
+ * rlog_settle(), which calls apply_cb and role_cb. For each event, the library returns
+ * an update, which lists the data to store and the messages to send.
+ *
+ * Labels such as R1, G4 and GATE name the rules in docs/internals/raft.md. */
 #ifndef HF_RAFT_INTERNAL_H
 #define HF_RAFT_INTERNAL_H
 
@@ -29,27 +32,31 @@ _Static_assert(RAFT_VERSION_NUMBER == 2201,
                "review the workarounds in docs/internals/raft.md");
 
 #ifndef RLOG_INFLIGHT_ENTRIES /* The simulator defines smaller limits. */
-/* The library's limit on unacknowledged entries per peer. */
+/* The Raft library's limit on unacknowledged entries per peer. */
 #define RLOG_INFLIGHT_ENTRIES    128
 /* The limit on unacknowledged bytes per peer. */
 #define RLOG_PEER_WINDOW_BYTES   (8u << 20)
-/* The library frequently scans all uncommitted entries. */
+/* The limits on uncommitted entries, at which submits are rejected. The count is
+ * limited because the Raft library frequently scans all these entries. */
 #define RLOG_UNCOMMITTED_ENTRIES 4096
 #define RLOG_UNCOMMITTED_BYTES   (64u << 20)
 /* The maximum number of entries applied at a time. */
 #define RLOG_APPLY_ENTRIES       4096
-/* This limit keeps an event loop iteration far below the election timeout. */
+/* The maximum number of bytes applied at a time. It keeps an event loop iteration far
+ * shorter than the election timeout. */
 #define RLOG_APPLY_BYTES         (1u << 20)
 #endif
-/* The minimum number of entries that are retained before a snapshot. It exceeds
- * RLOG_INFLIGHT_ENTRIES, so that a peer's match index is never below the first entry
- * (G4). */
+/* The minimum number of entries that stay in the log although a snapshot covers them.
+ * It exceeds RLOG_INFLIGHT_ENTRIES, so that a peer's match index is never below the
+ * first entry of the log (G4). */
 #define RLOG_TRAILING_ENTRIES (2 * RLOG_INFLIGHT_ENTRIES)
-/* The maximum number of retained entries, if they fit in LIMIT_TRAILING_BYTES. */
+/* The maximum number of entries that stay in the log although a snapshot covers them.
+ * They must also fit in LIMIT_TRAILING_BYTES. */
 #define RLOG_TRAILING_MAX     32768
 #define RLOG_SNAPSHOT_WINDOW  (4u * LIMIT_SNAPSHOT_CHUNK)
 #define RLOG_PEERS_MAX        16
-#define RLOG_TIMEOUT_PAUSE_MS 5 /* The minimum interval between timeouts (G8). */
+/* The minimum interval between two RAFT_TIMEOUT events (G8). */
+#define RLOG_TIMEOUT_PAUSE_MS 5
 
 /* A snapshot that is being sent to a peer. */
 struct rlog_outgoing {
@@ -66,18 +73,20 @@ struct rlog_outgoing {
 struct rlog_peer {
     uint64_t id; /* The node id, or 0 for a free slot. */
     bool is_connected;
-    /* The leader's send cursor. Entries up to sent were passed to the transport, the
-     * library considers entries up to want as sent, and the peer has acknowledged
-     * entries up to acked. */
+    /* The leader's send cursor for this peer, which consists of three log indexes:
+     * - `sent`: the entries up to here were passed to the transport.
+     * - `want`: the Raft library considers the entries up to here as sent.
+     * - `acked`: the peer has acknowledged the entries up to here. */
     uint64_t sent;
     uint64_t want;
     uint64_t acked;
-    /* True if the peer has reported is_full and is_slow in this term. */
+    /* True if the peer has reported its disk health (is_full and is_slow) in this
+     * term. */
     bool has_reported;
     bool is_full;
     bool is_slow;
-    /* True if sent entries may be lost, so that sending restarts at the library's
-     * index. */
+    /* True if sent entries may have been lost. Sending then restarts at the index that
+     * the Raft library gives in its next message. */
     bool must_rewind;
     uint64_t sent_ms; /* The time of the last AppendEntries frame. */
     uint64_t progress_ms;
@@ -85,11 +94,13 @@ struct rlog_peer {
     /* The send time of the newest AppendEntries to which the peer has replied. */
     uint64_t heard_ms;
     /* The peer's recovery state. */
-    /* True if the peer has sent its position since this node started. */
+    /* True if the peer has reported its position (its last term and index) since this
+     * node started. */
     bool has_position;
     /* True if the peer has reported on this link that it is not recovering. */
     bool has_recovered;
-    /* True if the next report of recovery on this link must reset the match index. */
+    /* If true, the leader resets the peer's match index the next time that the peer
+     * reports on this link that it is recovering. */
     bool must_reset_match;
     struct rlog_position position;
     struct rlog_outgoing out;
@@ -108,10 +119,12 @@ struct rlog_incoming {
 struct rlog_recovery {
     bool is_active;
     bool is_strict; /* True if only catching up can end the recovery (GATE_STRICT). */
-    /* Recovery ends when this index is committed and synced. 0 means unknown. */
+    /* Recovery ends when the entry at this index is committed and synced. It is 0 until
+     * a leader has reported its last index. */
     uint64_t target;
-    uint64_t target_term; /* The term of the leader that supplied target. */
-    /* The end of the grace period, or UINT64_MAX if there is none. */
+    uint64_t target_term; /* The term of the leader that reported `target`. */
+    /* The end of the grace period: the time at which recovery ends if no leader makes
+     * contact. UINT64_MAX if there is no such time. */
     uint64_t deadline_ms;
     uint64_t heard_ms; /* The time of the last contact with a leader. */
     uint64_t reported_ms;
@@ -129,8 +142,10 @@ struct rlog_fast_election {
 
 enum rlog_transfer {
     RLOG_TRANSFER_NONE,
-    RLOG_TRANSFER_DRAINING, /* Submits are rejected while the target catches up. */
-    RLOG_TRANSFER_SENT,     /* TimeoutNow has been sent. */
+    /* Submits are rejected while the future leader catches up. */
+    RLOG_TRANSFER_DRAINING,
+    /* The future leader has been sent TimeoutNow, which makes it start an election. */
+    RLOG_TRANSFER_SENT,
 };
 
 struct rlog {
@@ -139,10 +154,10 @@ struct rlog {
     struct rlog_disk *disk;
     struct raft raft;
     uint64_t now_ms;
-    uint64_t clock_offset_ms; /* The library's time is now_ms plus this offset. */
+    uint64_t clock_offset_ms; /* The Raft library's time is now_ms plus this offset. */
     uint64_t random;
     bool is_opening;
-    bool is_started; /* True if the raft field is initialized. */
+    bool is_started; /* True if the field `raft` is initialized. */
     bool is_stopped;
     bool is_settling;
     enum status open_status;
@@ -152,12 +167,14 @@ struct rlog {
     uint64_t position; /* The number of records appended since the log was opened. */
     uint64_t written_position;
     uint64_t synced_position;
-    /* The position up to which an fsync was requested. */
+    /* The stream position up to which an fsync was requested. */
     uint64_t sync_requested_position;
     uint64_t sync_at_ms; /* The time of the next background fsync, or UINT64_MAX. */
-    uint64_t stored;     /* The stored index that was reported to the library. */
+    /* The last index that was reported to the Raft library as stored locally. */
+    uint64_t stored;
     uint64_t synced;
-    /* The commit index. Unlike the library's, it never decreases (G5). */
+    /* The commit index. Unlike the Raft library's commit index, it never decreases
+     * (G5). */
     uint64_t commit;
     uint64_t applied;
     uint64_t applied_hash;
@@ -179,7 +196,8 @@ struct rlog {
     uint64_t leader_timestamp_ms;
     uint64_t leader_heard_ms;
     uint64_t fired_ms; /* The time of the last RAFT_TIMEOUT event. */
-    /* After a suspension, no timeout fires before this time (LISTEN). */
+    /* After this process was suspended, no timeout fires before this time, so that the
+     * peers can be heard first (LISTEN). */
     uint64_t listen_until_ms;
     /* The result of the last disk health check. */
     uint64_t health_checked_ms;
@@ -205,8 +223,8 @@ struct rlog {
     bool is_restoring;
     struct raft_configuration install_configuration;
     struct rlog_incoming incoming;
-    /* The rate limit's remaining bytes for outgoing snapshots, which can be
-     * negative. */
+    /* The bytes of outgoing snapshots that the rate limit currently allows. The value
+     * can be negative. */
     int64_t credit_bytes;
     uint64_t credit_ms; /* The time at which credit_bytes was updated. */
 
@@ -217,14 +235,18 @@ struct rlog {
     struct bytes header;
 };
 
-/* The context of an event, which is needed to execute its update. */
+/* The context of an event for the Raft library, which is needed to execute the update
+ * that the library returns. */
 struct rlog_source {
     const struct raft_entry *raft_entries; /* The entry array of the event. */
     const struct rlog_entry *entries; /* The corresponding entries with their blobs. */
     bool is_stale; /* True if the message was from an older term (G1). */
     bool is_submit;
-    bool is_synthetic; /* True if no peer sent the message, so that no reply is sent. */
-    uint64_t rejecting; /* The peer that sent this rejection, or 0. */
+    /* True if this node generated the message itself. No reply is then sent. */
+    bool is_synthetic;
+    /* If the event is a rejected AppendEntries, the id of the peer that rejected it.
+     * Otherwise 0. */
+    uint64_t rejecting;
 };
 
 /* ---- rlog.c ---- */
@@ -243,9 +265,9 @@ uint64_t rlog_term_of(const struct rlog *r, uint64_t index);
 /* Returns the term of the last entry, or 0 if there is none. */
 uint64_t rlog_last_term(const struct rlog *r);
 
-/* Returns true if the library is in the leader state. */
+/* Returns true if the Raft library is in the leader state. */
 bool rlog_is_leader(const struct rlog *r);
-/* Returns a server from the library's newest configuration, or NULL. */
+/* Returns a server from the Raft library's newest configuration, or NULL. */
 struct raft_server *rlog_server(const struct rlog *r, uint64_t id);
 
 /* Returns the id of the current leader, or 0 if it is unknown. */
@@ -259,21 +281,23 @@ struct rlog_peer *rlog_peer_find(struct rlog *r, uint64_t id);
 /* Returns the read-only state of a peer, or NULL. */
 const struct rlog_peer *rlog_peer_find_const(const struct rlog *r, uint64_t id);
 
-/* The size of the placeholder that the library receives for an absent payload. */
+/* The size of the placeholder that the Raft library receives for an absent payload. */
 #define RLOG_NO_PAYLOAD_BYTES 8u
 
-/* Installs the allocator of heap.c in the library. Repeated calls have no effect. */
+/* Installs the allocator of heap.c in the Raft library. Repeated calls have no
+ * effect. */
 void rlog_heap_install(void);
 
-/* Returns a pointer to RLOG_NO_PAYLOAD_BYTES zeros that the library can free without
- * effect. */
+/* Returns a pointer to RLOG_NO_PAYLOAD_BYTES zeros that the Raft library can free
+ * without effect. */
 void *rlog_heap_batch(void);
 
-/* Passes an event to the library and executes its update. An error of the library is
- * fatal. src may be NULL. */
+/* Passes an event to the Raft library and executes the resulting update: stores its
+ * data and sends its messages. An error from the library is fatal. src may be NULL. */
 void rlog_step(struct rlog *r, struct raft_event *event, const struct rlog_source *src);
 
-/* Works like rlog_step(), but returns the library's error code instead of stopping. */
+/* Works like rlog_step(), but returns the Raft library's error code instead of
+ * stopping. */
 int
 rlog_try_step(struct rlog *r, struct raft_event *event, const struct rlog_source *src);
 
@@ -281,14 +305,15 @@ rlog_try_step(struct rlog *r, struct raft_event *event, const struct rlog_source
  * advances a recovery or leadership transfer, and requests fsyncs. Nested calls have no
  * effect. */
 void rlog_settle(struct rlog *r);
-/* Reports to the library that the configuration at index is committed. A repeated
+/* Reports to the Raft library that the configuration at index is committed. A repeated
  * report is ignored. */
 void
 rlog_report_change(struct rlog *r, uint64_t index, const struct rlog_members *members);
 /* Returns an entry from the cache or the disk. The caller owns a reference to its blob.
  * On failure, calls rlog_fatal() and returns false. */
 bool rlog_load_entry(struct rlog *r, uint64_t index, struct rlog_entry *ret_entry);
-/* Restarts the applied hash from the value in the snapshot at index. */
+/* Restarts the applied hash, the running checksum of the applied entries, from the
+ * value that the snapshot at `index` contains. */
 void rlog_applied_hash_reset(struct rlog *r, uint64_t index, uint64_t applied_hash);
 
 /* Appends entries to the log and the disk, replacing any existing entries from index
@@ -298,7 +323,8 @@ void rlog_store_entries(struct rlog *r,
                         const struct rlog_entry *entries,
                         uint32_t count);
 
-/* Advances the stored index after a disk completion and reports it to the library. */
+/* Advances the index up to which entries are stored locally, and reports it to the Raft
+ * library. Call it when the disk has completed a write or fsync. */
 void rlog_report_stored(struct rlog *r);
 
 /* Requests an fsync if a new entry needs one or the node is recovering. */
@@ -306,11 +332,12 @@ void rlog_request_sync(struct rlog *r);
 
 /* Requests the background fsync if it is due. */
 void rlog_tick_sync(struct rlog *r);
-/* Asserts that synced <= written <= appended, and that no peer has acknowledged more
- * than was sent to it. */
+/* Asserts that the stream positions satisfy synced <= written <= appended, and that no
+ * peer has acknowledged more than was sent to it. */
 void rlog_check_positions(const struct rlog *r);
 
-/* Sends a message of the library, with the corrections of the workarounds. */
+/* Sends a message that the Raft library emitted, after correcting the fields that the
+ * library gets wrong (G1, G10). */
 void rlog_send_message(struct rlog *r,
                        const struct raft_message *m,
                        const struct rlog_source *src);
@@ -322,16 +349,18 @@ void rlog_send_frame(struct rlog *r,
                      const struct rlog_entry *entries,
                      uint32_t count);
 
-/* Sends a peer its waiting entries, as far as its window allows (R6). */
+/* Sends a peer the entries that wait for it, as far as its limit on unacknowledged
+ * bytes allows (R6). */
 void rlog_send_pending(struct rlog *r, struct rlog_peer *p);
 
-/* Resets the send cursors and disk reports of all peers (R5). */
+/* Resets the send cursor and the reported disk health of every peer (R5). */
 void rlog_reset_cursors(struct rlog *r);
 
 /* Sends an empty AppendEntries after the last entry that was actually sent. */
 void rlog_send_heartbeat(struct rlog *r, struct rlog_peer *p);
 
-/* Sends an acknowledgement of last_log_index without involving the library. */
+/* Sends an AppendEntries result that acknowledges last_log_index, without involving the
+ * Raft library. */
 void rlog_send_result(struct rlog *r, uint64_t peer, uint64_t last_log_index);
 
 /* Sends a heartbeat to all other members if this node is the leader. */
@@ -342,9 +371,9 @@ void rlog_submit_barrier(struct rlog *r);
 
 /* Advances a leadership transfer, or ends it after its timeout. */
 void rlog_tick_transfer(struct rlog *r);
-/* Returns the connected voter that is best suited to lead, or 0 if there is none. A
- * healthy disk counts first, then the match index. If wanted is not 0, only that node
- * is considered. */
+/* Returns the connected voter that is best suited to lead, or 0 if there is none. It
+ * prefers a voter with a healthy disk, and then the highest match index. If `wanted` is
+ * not 0, only the node with that id is considered. */
 uint64_t rlog_choose_target(const struct rlog *r, uint64_t wanted);
 
 /* Polls the health of the local disk, at most once per millisecond. */
@@ -357,16 +386,17 @@ bool rlog_is_slow(const struct rlog *r);
  * (LISTEN). */
 void rlog_update_time(struct rlog *r, uint64_t now_ms);
 
-/* Passes a RAFT_TIMEOUT event to the library. */
+/* Passes a RAFT_TIMEOUT event to the Raft library. */
 void rlog_fire_timeout(struct rlog *r);
 
-/* Fires the fast election or the library's timer if it is due. */
+/* Fires the fast election or the Raft library's timer if it is due. */
 void rlog_tick_election(struct rlog *r);
 
 /* Returns the time at which rlog_tick_election() must next run. */
 uint64_t rlog_election_deadline(const struct rlog *r);
 
-/* Schedules a fast election after wait_ms, with at most tries attempts. */
+/* Schedules a fast election, which does not wait for the election timeout
+ * (rlog_elect.c). It starts after wait_ms and makes at most `tries` attempts. */
 void rlog_fast_start(struct rlog *r, uint64_t wait_ms, uint32_t tries);
 
 /* Cancels the fast election. */
@@ -390,7 +420,8 @@ void rlog_fast_boot(struct rlog *r);
  * failure, calls rlog_fatal() and returns false. */
 bool rlog_raise_term(struct rlog *r, uint64_t *term, uint64_t *vote);
 
-/* Enters the recovering state (GATE). */
+/* Enters the recovering state, in which the node neither votes nor campaigns because it
+ * may have lost entries (GATE). */
 void rlog_recovery_begin(struct rlog *r);
 
 /* Returns true if the recovery rules let this node become a candidate. */
@@ -402,19 +433,21 @@ bool rlog_recovery_may_vote(struct rlog *r, uint64_t last_term, uint64_t last_in
 /* Returns true if this node is recovering and has had no contact with a leader for an
  * election timeout. */
 bool rlog_recovery_misses_leader(const struct rlog *r);
-/* Handles an AppendEntries from the current leader. Extends the grace period and sets
- * the recovery target. */
+/* Records, during recovery, that an AppendEntries arrived from the current leader.
+ * Restarts the grace period and sets the index up to which this node must catch up. */
 void rlog_recovery_heard(struct rlog *r, uint64_t peer, uint64_t term);
 
-/* Ends the recovery if its target is committed and synced. */
+/* Ends the recovery if the entries up to r->recovery.target are committed and
+ * synced. */
 void rlog_recovery_check(struct rlog *r);
 
-/* Ends the recovery after the grace period, and periodically sends this node's
- * position. */
+/* Ends the recovery if no leader has made contact for the grace period. Until then,
+ * periodically sends this node's last term and index to its peers. */
 void rlog_tick_recovery(struct rlog *r);
 
-/* Records a position from a peer, resets its match index if necessary (LOST_TAIL), and
- * replies to a recovering peer. */
+/* Records the position (last term and index) that a peer reported. Resets the peer's
+ * match index if it may have lost entries (LOST_TAIL), and replies if the peer is
+ * recovering. */
 void rlog_recovery_position(struct rlog *r,
                             struct rlog_peer *p,
                             const struct rlog_position *position);
@@ -422,7 +455,7 @@ void rlog_recovery_position(struct rlog *r,
 /* Sends this node's last term, last index and recovery state to a peer. */
 void rlog_send_position(struct rlog *r, uint64_t peer, bool is_reply);
 
-/* Starts to install the complete incoming snapshot, as the library's update
+/* Starts to install the complete incoming snapshot, as the Raft library's update
  * requests. */
 void rlog_install_begin(struct rlog *r, struct raft_update *u);
 

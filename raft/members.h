@@ -36,8 +36,8 @@ bool rlog_members_can_spare(const struct rlog_members *m, uint64_t id);
 /* Returns true if a and b have the same ids, roles and addresses in the same order. */
 bool rlog_members_equal(const struct rlog_members *a, const struct rlog_members *b);
 
-/* Converts m to the library's structure. The caller must close it with
- * raft_configuration_close() or pass its ownership to the library. */
+/* Converts m to the Raft library's struct raft_configuration. The caller must close the
+ * result with raft_configuration_close() or pass its ownership to the library. */
 void rlog_members_to_raft(const struct rlog_members *m,
                           struct raft_configuration *ret_configuration);
 

@@ -128,8 +128,8 @@ start_library(struct rlog *r)
     raft_set_max_inflight_entries(&r->raft, RLOG_INFLIGHT_ENTRIES);
 }
 
-/* Builds the library's entry array. Only configuration changes are loaded, because the
- * library reads no other payloads. */
+/* Builds the Raft library's entry array. Only configuration changes are loaded, because
+ * the library reads no other payloads. */
 static bool
 load_changes(struct rlog *r, struct raft_entry *entries, struct blob **blobs)
 {
@@ -209,8 +209,9 @@ load_found(struct rlog *r)
     r->disk->ops->snapshot_hold(r->disk->ctx, r->snapshot.index);
 }
 
-/* Checks the library's assumptions about the initial log. A log can be empty despite a
- * nonzero term if it was quarantined, or if a new member has learned only a term. */
+/* Checks the Raft library's assumptions about the initial log. A log can be empty
+ * despite a nonzero term if it was quarantined, or if a new member has learned only a
+ * term. */
 static bool
 found_is_sane(const struct rlog_found *f, bool is_rejoining)
 {

@@ -1,9 +1,13 @@
 /* Provides one node's copy of the replicated log.
  *
  * The leader submits entries, which are opaque bytes. Every node receives each
- * committed entry exactly once and in order. An entry counts as stored when it is
- * written, or after an fsync if is_sync is set. A library implements Raft itself, and
- * docs/internals/raft.md lists the rules for using it correctly.
+ * committed entry exactly once and in order. An entry counts as stored once it is
+ * written to the log file. If its is_sync flag is set, it counts as stored only after
+ * an fsync.
+ *
+ * The Raft library (cowsql/raft) implements elections and commitment.
+ * docs/internals/raft.md lists the rules for using it correctly, and comments refer to
+ * those rules by labels such as R1, G4 and GATE.
  *
  * The log uses no clock, socket, file or thread directly. The caller passes the
  * monotonic time in milliseconds and sends frames through a callback. Storage is a
@@ -77,10 +81,10 @@ struct rlog_callbacks {
     /* Reports a change of the role, the term or the leader, which is 0 if unknown. A
      * new leader can accept entries from this point. It may call rlog_submit(). */
     void (*role_cb)(void *ctx, enum rlog_role role, uint64_t term, uint64_t leader);
-    /* Replaces the caller's state with a snapshot, which it reads with
-     * rlog_snapshot_read(). It is also called at startup. For a received snapshot, it
-     * may return ST_AGAIN to finish later, and nothing is then applied until
-     * rlog_restored(). */
+    /* Replaces the caller's state with a snapshot, which the callback reads with
+     * rlog_snapshot_read(). It is called at startup and after a snapshot was received
+     * from the leader. In the second case, it may return ST_AGAIN to finish later. No
+     * entry is then applied until the caller calls rlog_restored(). */
     enum status (*restore_cb)(void *ctx, uint64_t index, uint64_t term);
     /* Reports a fatal error, after which the caller must stop the node. ST_CONFLICT
      * means that locally committed entries contradict the leader's log. ST_CORRUPT
@@ -95,13 +99,17 @@ struct rlog_options {
     uint64_t heartbeat_ms; /* The heartbeat interval, 100 by default. */
     /* The delay of the background fsync for entries without is_sync, 50 by default. */
     uint64_t sync_ms;
-    uint64_t grace_ms; /* The grace period of the recovering state, 30000 by default. */
-    uint64_t seed;     /* The random seed for election timeouts. */
-    /* True if the machine has crashed since the last clean stop, so the node starts in
-     * the recovering state. */
+    /* A recovering node resumes voting after this long without contact with a leader.
+     * The default is 30000. */
+    uint64_t grace_ms;
+    uint64_t seed; /* The random seed for election timeouts. */
+    /* True if the machine has crashed since the last clean stop. The node may have lost
+     * acknowledged entries, so it starts in the recovering state, in which it neither
+     * votes nor campaigns. */
     bool is_crashed;
-    /* True if the log was quarantined, so that only catching up ends the recovery
-     * (GATE_STRICT). The log may then be empty although there is a term. */
+    /* True if the node's corrupt log was moved to a quarantine directory. The node then
+     * does not vote until it has caught up with a leader (GATE_STRICT). Its log may be
+     * empty although its stored term is not 0. */
     bool is_rejoining;
 };
 
@@ -142,7 +150,8 @@ enum status rlog_receive(struct rlog *r,
                          uint8_t kind,
                          struct blob *frame,
                          uint64_t now_ms) MUST_USE;
-/* A leader's commit index that arrived outside the log's own frames. */
+/* A leader's commit index that this node learned from something other than a Raft
+ * frame. */
 struct rlog_commit {
     uint64_t leader;
     uint64_t term;
@@ -227,9 +236,10 @@ enum status rlog_change_members(struct rlog *r,
 /* Returns true if the node has only the initial data from `holdfastctl data init`,
  * which is entry 1 in term 1. */
 bool rlog_is_new(const struct rlog *r);
-/* Puts a new node into strict recovery (GATE_STRICT). Call it if the cluster already
- * has more data, because the node may be a voter that lost its disk. Returns false and
- * does nothing if the node is no longer new. */
+/* Prevents a new node (rlog_is_new()) from voting until it has caught up with a leader
+ * (GATE_STRICT). Call it if the cluster already has more than the initial data, because
+ * the node may be a voter that lost its disk. Returns false and does nothing if the
+ * node is no longer new. */
 bool rlog_mark_empty(struct rlog *r);
 
 /* ---- Snapshots ---- */
@@ -326,7 +336,9 @@ struct rlog_status {
     uint64_t snapshot_index;
     uint64_t applied_hash; /* The hash of the entries up to applied_index. */
     bool is_recovering;
-    bool is_rejoining; /* True if the node is in strict recovery (GATE_STRICT). */
+    /* True if the node will not vote until it has caught up with a leader
+     * (GATE_STRICT). */
+    bool is_rejoining;
     bool is_transferring;
     bool is_full;      /* True if this node's disk is full. */
     bool is_slow;      /* True if this node's disk is slow or was slow recently. */
@@ -349,11 +361,13 @@ uint64_t rlog_peer_lag(const struct rlog_status *s, const struct rlog_peer_statu
 /* Returns the index of the last applied entry. */
 uint64_t rlog_applied(const struct rlog *r);
 
-/* The applied hash is a running checksum of the index, term, type and payload of every
- * applied entry. If two nodes have the same hash at an index, they have applied the
- * same entries up to it. If their hashes differ, they also differ at every later index.
- * This many recent hashes are retained, so that nodes at different indexes can compare
- * them. */
+/* The number of recent applied hashes that are retained, so that nodes at different
+ * indexes can compare them.
+ *
+ * The applied hash is a running checksum of the index, term, type and payload of
+ * every applied entry. If two nodes have the same hash at an index, they have
+ * applied the same entries up to it. If their hashes differ, they also differ at
+ * every later index. */
 #define RLOG_APPLIED_HASHES 4096
 
 /* Returns the applied hash at index in ret_applied_hash. Returns false if that entry is

@@ -38,7 +38,8 @@ struct rlog_snapshot_meta {
 
 /* The result of a disk health check. */
 struct rlog_disk_health {
-    /* True if writes use the reserve, soon will, or are waiting for space. */
+    /* True if writes use the space that is reserved for a full disk, soon will, or are
+     * waiting for space. */
     bool is_full;
     /* The duration of the longest write or fsync that is still running or has ended
      * since the last check. */
@@ -134,9 +135,10 @@ struct rlog_disk_ops {
 
     /* Reports that the log no longer needs found.entries. */
     void (*found_done)(void *ctx);
-    /* Reports that recovery has ended. Until then, the disk must make every start a
-     * recovering one (rlog_options.is_crashed and is_rejoining). Afterwards, only a new
-     * machine crash does so. May be NULL. */
+    /* Reports that the node has left the recovering state. Until this call, the disk
+     * must make the node enter that state again at every start (rlog_options.is_crashed
+     * and is_rejoining). After this call, only a new machine crash does so. May be
+     * NULL. */
     void (*recovery_done)(void *ctx);
     /* Returns the disk's health, and is called frequently. If it is NULL, the disk
      * always counts as healthy. */

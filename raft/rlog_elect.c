@@ -1,21 +1,21 @@
-/* Fires election timeouts and implements the fast election. E denotes the election
- * timeout.
+/* Fires election timeouts and implements the fast election, which starts without
+ * waiting for the timeout. E denotes the election timeout. The Raft library's timer
+ * normally fires E to 2E after the last message from the leader.
  *
- * The library's timer fires E to 2E after the last message from the leader. If refused
- * connections show that the leader's process is gone, a follower does not wait. After a
- * random 0 to 20 ms, it advances its Raft clock to raft_timeout() and fires the timer.
- * The first candidate is rejected by the nodes that still know a leader. The second
- * candidate gets the vote of the first and wins. A rejected candidate retries a few
- * times at intervals of 15 to 40 ms. The pre-vote ensures that a node that has only
- * lost its own link does not disrupt a live leader.
+ * If the leader's process dies, connections to it are refused, and a follower does not
+ * wait. After a random 0 to 20 ms, it advances its Raft clock to raft_timeout() and
+ * fires the timer. The first candidate is rejected by the nodes that still know a
+ * leader. The second candidate gets the vote of the first and wins. A rejected
+ * candidate retries a few times at intervals of 15 to 40 ms. The pre-vote ensures that
+ * a node that has only lost its own link does not disrupt a live leader.
  *
- * When an entire cluster starts, there is no leader to wait for. The node with the best
- * log campaigns as soon as a majority is connected.
+ * If the leader's machine fails, no connection is reset, so the first follower waits
+ * for the library's timer. Another follower that receives its pre-vote request and has
+ * had no contact with the leader for E/3 then also fires its timer. One round of
+ * elections is thus enough, and the failover takes at most 2E instead of 4E.
  *
- * A failed machine resets no connections, so the first timeout is then the library's. A
- * follower that receives a pre-vote request and has had no contact with the leader for
- * E/3 also fires its timer. One round is thus enough, and the failover takes at most 2E
- * instead of 4E.
+ * When an entire cluster starts, there is no leader to wait for. The node with the most
+ * up-to-date log campaigns as soon as a majority is connected.
  *
  * LISTEN: silence counts only while this process is running. After the process or its
  * virtual machine was suspended, its timer has expired although the leader may be
@@ -37,8 +37,8 @@ raft_clock(const struct rlog *r)
     return r->now_ms + r->clock_offset_ms;
 }
 
-/* Returns the time at which the library's timer is due, in milliseconds of this node's
- * clock. */
+/* Returns the time at which the Raft library's timer is due, in milliseconds of this
+ * node's clock. */
 static uint64_t
 timer_due(const struct rlog *r)
 {
@@ -70,7 +70,7 @@ listen_first(struct rlog *r)
 void
 rlog_update_time(struct rlog *r, uint64_t now_ms)
 {
-    /* The library asserts that time never goes backwards. */
+    /* The Raft library asserts that time never goes backwards. */
     if (now_ms <= r->now_ms)
         return;
     /* A tick is due at least once per heartbeat interval, so a longer gap means a
@@ -143,10 +143,10 @@ rlog_fast_refused(struct rlog *r)
         rlog_fast_start(r, 2 * RETRY_MIN_MS + rlog_random(r, RETRY_SPREAD_MS), 3);
 }
 
-/* When a majority of the voters has reported its last position, the node with the best
- * log campaigns immediately. The lowest id breaks a tie. This also applies to a node
- * that became a candidate while it was alone. If a leader already exists, the pre-vote
- * fails. */
+/* Starts an election at cluster startup. When a majority of the voters has reported its
+ * last term and index, the node with the most up-to-date log campaigns immediately. The
+ * lowest id breaks a tie. This also applies to a node that became a candidate while it
+ * was alone. If a leader already exists, the pre-vote fails. */
 void
 rlog_fast_boot(struct rlog *r)
 {
@@ -205,7 +205,8 @@ tick_fast(struct rlog *r)
     }
     if (r->now_ms < r->fast.next_ms)
         return;
-    /* While entries are not yet stored, the library would only restart its timer. */
+    /* Try again later. While this node has entries that are not stored yet, the Raft
+     * library would only restart its timer and not campaign. */
     if (r->is_installing || r->stored < r->log.last) {
         r->fast.next_ms = r->now_ms + RLOG_TIMEOUT_PAUSE_MS;
         return;
@@ -225,11 +226,13 @@ rlog_tick_election(struct rlog *r)
     if (r->is_stopped || raft_clock(r) < raft_timeout(&r->raft) ||
         r->now_ms < r->listen_until_ms)
         return;
-    /* G8: on a node that takes no part in elections, the deadline stays in the past. */
+    /* G8: on a node that takes no part in elections, the Raft library's deadline stays
+     * in the past. Pause between timeouts, so that the timer does not fire
+     * continuously. */
     if (r->fired_ms != 0 && r->now_ms < r->fired_ms + RLOG_TIMEOUT_PAUSE_MS)
         return;
     if (!rlog_is_leader(r) && !rlog_recovery_may_campaign(r)) {
-        r->fired_ms = r->now_ms; /* Check again after the pause. */
+        r->fired_ms = r->now_ms; /* Check again after RLOG_TIMEOUT_PAUSE_MS. */
         return;
     }
     rlog_fire_timeout(r);
@@ -261,7 +264,8 @@ rlog_peer_up(struct rlog *r, uint64_t peer, uint64_t now_ms)
         p->must_rewind = true;
         rlog_offer_resume(r, p);
     }
-    /* The peer's position may have arrived before this link was up. */
+    /* The peer may have reported its last term and index before this link was up, so
+     * check now whether this node should campaign. */
     rlog_fast_boot(r);
     rlog_settle(r);
 }

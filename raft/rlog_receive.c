@@ -35,10 +35,13 @@ feed(struct rlog *r,
     rlog_step(r, &event, src);
 }
 
-/* G13: the library retains only one uncommitted change and forgets it when the next
- * arrives. A leader proposes a change only after the previous change is committed. A
- * message that starts with a change and continues this log after the previous change
- * therefore proves that commit. */
+/* G13: reports the previous configuration change as committed before the Raft library
+ * receives the next change. The library retains only one uncommitted change and forgets
+ * it when the next arrives.
+ *
+ * A leader proposes a change only after the previous change is committed. A message
+ * that starts with a change, and that continues this node's log after the previous
+ * change, therefore proves that commit. */
 static void
 commit_earlier_change(struct rlog *r, const struct raft_append_entries *ae)
 {
@@ -51,7 +54,7 @@ commit_earlier_change(struct rlog *r, const struct raft_append_entries *ae)
     rlog_report_change(r, index, &members);
 }
 
-/* Passes one AppendEntries with in_entries[from, from + count) to the library. */
+/* Passes one AppendEntries with in_entries[from, from + count) to the Raft library. */
 static void
 feed_append(struct rlog *r,
             uint64_t peer,
@@ -89,9 +92,9 @@ feed_append(struct rlog *r,
 }
 
 /* G6: returns true if the message has entries from before the start of the log, which
- * the library would append as new entries. The trimmed entries are committed, so the
- * leader has them too. This function acknowledges an index that both nodes know to be
- * committed, and the leader continues from there. */
+ * the Raft library would append as new entries. The trimmed entries are committed, so
+ * the leader has them too. This function acknowledges an index that both nodes know to
+ * be committed, and the leader continues from there. */
 static bool
 is_below_log(struct rlog *r, uint64_t peer, const struct raft_append_entries *ae)
 {
@@ -106,10 +109,11 @@ is_below_log(struct rlog *r, uint64_t peer, const struct raft_append_entries *ae
     return true;
 }
 
-/* AHEAD: terms never decrease along a log. If the leader has a newer term than the
- * snapshot's at or below the snapshot's index, it lacks an entry that was committed
- * here. Without this check, G6 would drop its messages for as long as its log is
- * shorter. */
+/* AHEAD: returns true if the leader's entry with the given index and term conflicts
+ * with this node's snapshot. Terms never decrease along a log. If the snapshot covers
+ * the index but ends in an older term, the leader therefore lacks an entry that was
+ * committed here. Without this check, rule G6 would silently drop the leader's messages
+ * for as long as its log is shorter than the snapshot. */
 static bool
 contradicts_snapshot(const struct rlog *r, uint64_t index, uint64_t term)
 {
@@ -119,8 +123,8 @@ contradicts_snapshot(const struct rlog *r, uint64_t index, uint64_t term)
     return term > s->term || (index == s->index && term != s->term);
 }
 
-/* Applies contradicts_snapshot() to the last entry of the message that the snapshot
- * covers. */
+/* Returns true if an AppendEntries conflicts with this node's snapshot. It passes the
+ * message's last entry at or below the snapshot's index to contradicts_snapshot(). */
 static bool
 is_behind_snapshot(const struct rlog *r, const struct raft_append_entries *ae)
 {
@@ -157,8 +161,8 @@ receive_append(struct rlog *r, uint64_t peer, struct blob *frame)
     }
     if (is_below_log(r, peer, &ae))
         return ST_OK;
-    /* G3: the library records a change under the index of the first new entry in the
-     * message, so each change must start its own message. */
+    /* G3: the Raft library records a change under the index of the first new entry in
+     * the message, so each change must start its own message. */
     uint32_t from = 0;
     do {
         uint32_t end = from + 1;
@@ -174,10 +178,11 @@ receive_append(struct rlog *r, uint64_t peer, struct blob *frame)
     return ST_OK;
 }
 
-/* G4: a rejection can report less than the peer's match index if it is late or
- * duplicated, or if the peer has trimmed its log. The library would then move the next
- * index below the match index and abort. Raises the reported index, or returns false if
- * the rejection must be dropped. */
+/* G4: corrects a peer's rejection of an AppendEntries. A rejection can report a last
+ * index below the peer's match index if it is late or duplicated, or if the peer has
+ * trimmed its log. The Raft library would then move the next index below the match
+ * index and abort. This function raises the reported index to the match index, or
+ * returns false if the rejection must be dropped. */
 static bool
 bound_rejection(struct rlog *r, uint64_t peer, struct raft_append_entries_result *m)
 {
@@ -239,9 +244,9 @@ receive_append_result(struct rlog *r, uint64_t peer, struct slice body)
     }
     feed(r, peer, &m, &src);
     rlog_send_pending(r, p);
-    /* AHEAD: probes move backwards through the log and may never show the peer an entry
-     * of this term. Until such an entry is committed, the leader therefore also sends
-     * its last position. */
+    /* AHEAD: to find where the logs match, the leader sends ever older entries, so the
+     * peer may never see an entry of this term. Until such an entry is committed, the
+     * leader therefore also sends its own last term and index. */
     if (rlog_is_leader(r) && !r->is_stopped &&
         rlog_term_of(r, r->commit) != raft_current_term(&r->raft))
         rlog_send_position(r, peer, true);
@@ -249,9 +254,10 @@ receive_append_result(struct rlog *r, uint64_t peer, struct slice body)
 }
 
 /* STAND_BY: the candidate's configuration determines the voters, and it may be newer
- * than this node's. The library refuses to vote if the local configuration lists this
- * node as a standby, which could block all elections after a promotion. It also never
- * lets a standby forget a silent leader. This function overrides both behaviours. */
+ * than this node's. The Raft library refuses to vote if the local configuration
+ * lists this node as a standby, which could block all elections after a promotion.
+ * It also never lets a standby forget a silent leader. This function overrides both
+ * behaviours. */
 static void
 feed_vote(struct rlog *r, uint64_t peer, struct raft_message *m)
 {
@@ -264,7 +270,8 @@ feed_vote(struct rlog *r, uint64_t peer, struct raft_message *m)
     if (r->now_ms - r->leader_heard_ms >= r->options.election_ms)
         m->request_vote.disrupt_leader = true;
     self->role = RAFT_VOTER;
-    /* A vote request never changes the configuration, so self stays valid. */
+    /* A vote request never changes the configuration, so the pointer `self` stays
+     * valid. */
     feed(r, peer, m, NULL);
     self->role = role;
 }
@@ -298,11 +305,11 @@ receive_vote_result(struct rlog *r, uint64_t peer, struct slice body)
     if (rlog_wire_get_vote_result(body, &m.request_vote_result) != ST_OK ||
         !term_is_sane(r, m.request_vote_result.term))
         return ST_INVALID;
-    /* G11: in other states, the library would read candidate fields that are not
-     * valid. */
+    /* G11: only a candidate handles a vote result. In any other state, the Raft library
+     * would read fields that are valid only for a candidate. */
     if (r->raft.state != RAFT_CANDIDATE)
         return ST_OK;
-    /* The library asserts if a pre-vote is granted for a term that this node never
+    /* The Raft library asserts if a pre-vote is granted for a term that this node never
      * requested. */
     if (m.request_vote_result.vote_granted &&
         m.request_vote_result.term > raft_current_term(&r->raft) + 1)

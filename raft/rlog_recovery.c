@@ -1,6 +1,8 @@
-/* Implements the recovering state (GATE). After a machine crash, a node may have lost
- * entries that it acknowledged without an fsync. It neither votes nor campaigns until
- * one of these conditions holds:
+/* Implements the recovering state (GATE). A node's position here means the term and
+ * index of its last entry.
+ *
+ * After a machine crash, a node may have lost entries that it acknowledged without an
+ * fsync. It neither votes nor campaigns until one of these conditions holds:
  * - It has committed and synced the leader's log up to the position that the leader
  *   reported. That range includes every relevant entry that the node ever acknowledged.
  * - It has learned the last position of every voter since its start. It may then vote
@@ -11,8 +13,8 @@
  * A node whose log was quarantined has also lost synced entries, so only the first
  * condition applies to it (GATE_STRICT). A recovering node fsyncs all entries.
  *
- * The leader remains in office. It resets the peer's match index and resumes
- * replication from the position that the peer reports. */
+ * A leader stays the leader while a peer recovers. It resets the peer's match index and
+ * resumes replication from the position that the peer reports. */
 #include "raft/internal.h"
 
 #include <assert.h>
@@ -65,10 +67,13 @@ is_at_least(uint64_t term, uint64_t index, uint64_t than_term, uint64_t than_ind
     return term > than_term || (term == than_term && index >= than_index);
 }
 
-/* GATE_RELAX: finds the most recent last position among this node and all voters.
- * Returns false while a position is unknown, and in strict recovery. A node that is a
- * standby in its own log has lost no entry that counted towards a quorum, because the
- * configuration entry was synced. */
+/* GATE_RELAX: finds the last term and index of the most up-to-date log among this
+ * node and all voters. Returns false if a voter has not reported yet, or if only
+ * catching up can end this recovery (GATE_STRICT).
+ *
+ * A node that is a standby according to its own log has lost no entry that counted
+ * towards a quorum. A configuration entry that made it a voter would have been
+ * synced. */
 static bool
 best_of_all(struct rlog *r, uint64_t *ret_term, uint64_t *ret_index)
 {
@@ -108,9 +113,9 @@ rlog_recovery_may_vote(struct rlog *r, uint64_t last_term, uint64_t last_index)
            is_at_least(last_term, last_index, term, index);
 }
 
-/* The library forgets a silent leader only when its timer fires, and the timer does not
- * fire during recovery. Without this check, a dead leader would prevent the node from
- * voting until the grace period ends. */
+/* The Raft library forgets a silent leader only when its timer fires, and the timer
+ * does not fire during recovery. Without this check, a dead leader would prevent the
+ * node from voting until the grace period ends. */
 bool
 rlog_recovery_misses_leader(const struct rlog *r)
 {
@@ -121,14 +126,16 @@ rlog_recovery_misses_leader(const struct rlog *r)
 bool
 rlog_recovery_may_campaign(struct rlog *r)
 {
-    /* A candidate advertises its last stored entry. */
+    /* Use the last stored entry, because a candidate's vote request names that
+     * entry. */
     return rlog_recovery_may_vote(r, rlog_term_of(r, r->stored), r->stored);
 }
 
-/* GATE_TERM, GATE_END: the target is the last index that the leader has reported since
- * this node started. A leader only appends within its term, so this node cannot have
- * acknowledged a later entry to it. The report counts only if that entry is from the
- * leader's term, because all earlier commits are then below it.
+/* GATE_TERM, GATE_END: sets the recovery target, the index up to which this node must
+ * catch up. The target is the last index that the leader has reported since this node
+ * started. A leader only appends within its term, so this node cannot have acknowledged
+ * a later entry to it. The report counts only if that entry is from the leader's term,
+ * because all earlier commits are then below it.
  *
  * The leader's commit index is not sufficient. It is low until an entry of the new term
  * commits, and even then it can be below the lost entries. */
@@ -162,8 +169,8 @@ rlog_recovery_check(struct rlog *r)
 {
     if (!r->recovery.is_active || r->is_installing)
         return;
-    /* A leader that was elected under GATE_RELAX recovers at the first commit of its
-     * term. */
+    /* A node that was elected while it was recovering (GATE_RELAX) ends its recovery at
+     * the first commit of its term. */
     if (rlog_is_leader(r) && rlog_term_of(r, r->commit) == raft_current_term(&r->raft))
         r->recovery.target = r->commit;
     if (r->recovery.target == 0 || r->commit < r->recovery.target ||
@@ -219,7 +226,8 @@ rlog_tick_recovery(struct rlog *r)
         return;
     bool is_changed = r->recovery.reported_index != r->log.last ||
                       r->recovery.reported_term != rlog_last_term(r);
-    /* The node needs the leader's reply for its target. */
+    /* Always report to the leader, because its reply supplies the index up to which
+     * this node must catch up. */
     uint64_t leader = rlog_known_leader(r);
     r->recovery.reported_ms = r->now_ms;
     for (int i = 0; i < RLOG_PEERS_MAX; i++) {
@@ -260,9 +268,9 @@ is_sole_voter(struct rlog *r)
     return st == ST_OK && rlog_members_is_sole_voter(&members, r->options.id);
 }
 
-/* ALONE: a sole voter increments its term at every start. Otherwise the library would
- * make it leader again in its old term, and entries that it had sent but not written
- * would be reused with different contents. */
+/* ALONE: a sole voter increments its term at every start. Otherwise the Raft library
+ * would make it leader again in its old term, and entries that it had sent but not
+ * written would be reused with different contents. */
 bool
 rlog_raise_term(struct rlog *r, uint64_t *term, uint64_t *vote)
 {
@@ -278,17 +286,18 @@ rlog_raise_term(struct rlog *r, uint64_t *term, uint64_t *vote)
 
 /* ---- Position reports from peers ----
  *
- * LOST_TAIL: the library never lowers a match index within a term, because Raft assumes
- * that disks lose nothing. A peer can lose unsynced entries in a machine crash, and
- * loses all entries in a quarantine. The leader would continue to count those entries
- * and never resend them. A new term would fix that, but an election delays all clients.
- * The leader therefore resets the peer's progress and treats it as a new follower.
+ * LOST_TAIL: the Raft library never lowers a match index within a term, because Raft
+ * assumes that disks lose nothing. A peer can lose unsynced entries in a machine crash,
+ * and loses all entries in a quarantine. The leader would continue to count those
+ * entries and never resend them. A new term would fix that, but an election delays all
+ * clients. The leader therefore resets the peer's progress and treats it as a new
+ * follower.
  *
  * This cannot endanger committed entries. The peer does not vote until it has caught
  * up, and a match index that is too low only delays commits. */
 
-/* The library's replication state for a peer, which raft.h only declares. This is a
- * copy from src/progress.h of version 0.22.1, which deploy/build-raft pins by
+/* The Raft library's replication state for a peer, which raft.h only declares. This is
+ * a copy from src/progress.h of version 0.22.1, which deploy/build-raft pins by
  * checksum. */
 struct raft_progress {
     unsigned short state;
@@ -304,7 +313,8 @@ struct raft_progress {
         raft_time last_send;
     } snapshot;
 };
-/* The library sends one message at a time until the peer acknowledges one. */
+/* The Raft library's state for a peer to which it sends one message at a time, until
+ * the peer acknowledges one. */
 #define PROGRESS_PROBE 0
 
 static void

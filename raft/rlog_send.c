@@ -1,17 +1,19 @@
 /* Converts the messages of the Raft library to frames.
  *
  * Votes and results are sent unchanged, except for the fields that G1 and G10 correct.
- * AppendEntries messages pass through a cursor for each peer. The library considers
- * entries as sent when it emits the message (want). This file passes them to the
- * transport in frames of bounded size while the peer's window of unacknowledged bytes
- * allows it (sent). The rest follows as acknowledgements arrive.
+ * AppendEntries messages pass through a cursor for each peer, which has two indexes:
+ * - `want` advances when the library emits a message, because the library then
+ *   considers its entries as sent.
+ * - `sent` advances when this file passes the entries to the transport. It does so in
+ *   frames of bounded size, while the peer's window of unacknowledged bytes allows it.
+ *   The rest follows as acknowledgements arrive.
  *
- * R6: a message is never truncated. want is preserved, and no frame, including a
- * heartbeat, claims that an entry after sent has been sent.
+ * R6: a message is never truncated. `want` is preserved, and no frame, including a
+ * heartbeat, claims that an entry after `sent` has been sent.
  *
- * R5: the pending entries between sent and want are stored only as an index range. This
- * is safe because a leader never replaces its own entries, and the range is reset when
- * the role or term changes. */
+ * R5: the pending entries between `sent` and `want` are stored only as an index range.
+ * This is safe because a leader never replaces its own entries, and the range is reset
+ * when the role or term changes. */
 #include "raft/internal.h"
 
 #include "base/mem.h"
@@ -57,8 +59,8 @@ send_append(struct rlog *r,
             const struct rlog_entry *entries,
             uint32_t count)
 {
-    /* Limit the commit index to the end of this message, so that an old library on the
-     * receiver never lowers its own (G5). */
+    /* Limit the commit index to the last entry of this message, so that an old version
+     * of the Raft library on the receiver never lowers its own commit index (G5). */
     uint64_t end = prev + count;
     struct raft_append_entries m = {
         .term = raft_current_term(&r->raft),
@@ -137,7 +139,7 @@ rlog_send_pending(struct rlog *r, struct rlog_peer *p)
         if (p->sent == 0 || prev_term != 0)
             count = collect(r, p, limit);
         if (count == 0) {
-            /* The entries were trimmed in the meantime, so the library will send a
+            /* The entries were trimmed in the meantime, so the Raft library will send a
              * snapshot. */
             p->sent = p->want;
             return;
@@ -170,9 +172,9 @@ send_entries(struct rlog *r,
     uint64_t sent_before = p->sent;
     bool is_stuck =
         p->sent > p->acked && r->now_ms - p->progress_ms >= r->options.election_ms;
-    /* The library probes by resending the same range at every heartbeat. On an ordered
-     * link, that is necessary only after a rejection, a reconnect or a long time
-     * without progress. */
+    /* While the Raft library searches for the end of a peer's log, it resends the same
+     * entries at every heartbeat. A link delivers frames in order, so resending is
+     * necessary only after a rejection, a reconnect or a long time without progress. */
     if (p->must_rewind || src->rejecting == p->id || m->prev_log_index > p->want ||
         is_stuck) {
         p->must_rewind = false;
@@ -187,7 +189,8 @@ send_entries(struct rlog *r,
     rlog_send_pending(r, p);
     if (p->sent != sent_before || r->is_stopped)
         return;
-    /* When its window is full, the library emits an empty message for every submit. */
+    /* When a peer has too many unacknowledged entries, the Raft library emits an empty
+     * message for every submit. Send at most one per half heartbeat interval. */
     if (src->is_submit && r->now_ms - p->sent_ms < r->options.heartbeat_ms / 2)
         return;
     if (m->prev_log_index <= p->sent)
@@ -222,8 +225,9 @@ send_append_result(struct rlog *r,
                    const struct rlog_source *src)
 {
     struct raft_append_entries_result m = message->append_entries_result;
-    /* G1: the library's reply to a message from an older term contains an uninitialized
-     * index. Nothing was accepted, and the sender needs only the new term. */
+    /* G1: the Raft library's reply to a message from an older term contains an
+     * uninitialized index. Nothing was accepted, and the sender needs only the new
+     * term. */
     if (src->is_stale)
         m.rejected = m.last_log_index = 0;
     bytes_clear(&r->header);
@@ -236,8 +240,8 @@ static void
 send_vote_result(struct rlog *r, const struct raft_message *message)
 {
     struct raft_request_vote_result m = message->request_vote_result;
-    /* G10: the library's pre-vote rejection echoes the candidate's term. Send the newer
-     * term, so that the candidate can adopt it. */
+    /* G10: the Raft library's pre-vote rejection echoes the candidate's term. Send the
+     * newer term, so that the candidate can adopt it. */
     if (m.pre_vote && !m.vote_granted && m.term < raft_current_term(&r->raft))
         m.term = raft_current_term(&r->raft);
     rlog_wire_put_vote_result(&r->header, &m);

@@ -1,7 +1,7 @@
 /* Creates local snapshots and receives snapshots from the leader.
  *
  * An incoming snapshot is written in chunks while the log continues to run. When it is
- * complete, verified and durable, the library receives it as one INSTALL_SNAPSHOT
+ * complete, verified and durable, the Raft library receives it as one INSTALL_SNAPSHOT
  * message of the leader's term. It is activated only if the library requests that.
  *
  *   offer -> chunks -> COMPLETE -> library -> install -> INSTALLED -> restore
@@ -106,9 +106,9 @@ set_snapshot(struct rlog *r, const struct rlog_snapshot_meta *meta)
         r->disk->ops->snapshot_release(r->disk->ctx, old);
 }
 
-/* Returns the number of entries to retain before a snapshot. The minimum covers every
- * peer to which the library may still send entries. Unless the disk is full, more are
- * retained up to LIMIT_TRAILING_BYTES. */
+/* Returns how many of the entries that the snapshot at `index` covers stay in the log.
+ * The minimum is enough for every peer to which the Raft library may still send
+ * entries. Unless the disk is full, more entries stay, up to LIMIT_TRAILING_BYTES. */
 static unsigned
 trailing(const struct rlog *r, uint64_t index)
 {
@@ -121,7 +121,7 @@ trailing(const struct rlog *r, uint64_t index)
     return (unsigned)count;
 }
 
-/* Reports a durable local snapshot to the library and trims the log. */
+/* Reports a durable local snapshot to the Raft library and trims the log. */
 static void
 snapshot_stored(struct rlog *r, const struct rlog_snapshot_meta *meta)
 {
@@ -147,7 +147,7 @@ local_ended(struct rlog *r,
             enum rlog_snapshot_event event,
             const struct rlog_snapshot_meta *meta)
 {
-    /* R8: a snapshot that an installation has cancelled is not reported to the
+    /* R8: a snapshot that an installation has cancelled is not reported to the Raft
      * library. */
     if (!r->is_snapshotting)
         return;
@@ -180,7 +180,7 @@ drop_incoming(struct rlog *r)
     r->incoming.is_active = false;
 }
 
-/* Passes a snapshot to the library, which either replies that it already has those
+/* Passes a snapshot to the Raft library, which either replies that it already has those
  * entries or requests the installation. G12: this must not happen during another
  * installation, because the library would leak the configuration. */
 static void
@@ -238,7 +238,8 @@ rlog_receive_offer(struct rlog *r,
                    const struct rlog_snapshot_meta *meta)
 {
     if (term < raft_current_term(&r->raft) || r->is_installing)
-        /* A deposed leader learns the new term from the replies to its heartbeats. */
+        /* Ignore the offer. A deposed leader needs no reply here, because it learns the
+         * new term from the replies to its heartbeats. */
         return;
     if (has_all_of(r, meta)) {
         drop_incoming(r);
@@ -317,12 +318,13 @@ incoming_complete(struct rlog *r)
     reply(r, in->peer, &in->meta, in->meta.size_bytes, RLOG_SNAPSHOT_DONE);
     feed_install(r, in->peer, in->term, &in->meta);
     if (!r->is_installing && !r->is_stopped)
-        /* The library does not need the snapshot and has replied to the leader. */
+        /* The Raft library does not need the snapshot and has replied to the leader. */
         drop_incoming(r);
 }
 
-/* Runs inside a step. Outstanding disk completions belong to the discarded log (R4),
- * applying stops (R7), and a local snapshot is cancelled (R8). */
+/* Starts to install the incoming snapshot. It runs inside rlog_step(). From here on,
+ * outstanding disk completions belong to the discarded log (R4), no entries are applied
+ * (R7), and any local snapshot is cancelled (R8). */
 void
 rlog_install_begin(struct rlog *r, struct raft_update *u)
 {
@@ -335,8 +337,8 @@ rlog_install_begin(struct rlog *r, struct raft_update *u)
     r->disk->ops->incoming_install(r->disk->ctx);
 }
 
-/* Reports to the library that the snapshot is installed, after the caller has restored
- * its state. */
+/* Reports to the Raft library that the snapshot is installed, after the caller has
+ * restored its state. */
 static void
 restored(struct rlog *r, enum status st)
 {

@@ -30,7 +30,7 @@ void
 rlog_offer_start(struct rlog *r, struct rlog_peer *p, uint64_t index)
 {
     struct rlog_outgoing *out = &p->out;
-    /* G12: the library repeats INSTALL_SNAPSHOT throughout a transfer. */
+    /* G12: the Raft library repeats INSTALL_SNAPSHOT throughout a transfer. */
     if (out->is_active && out->term == raft_current_term(&r->raft) &&
         r->now_ms - out->progress_ms < 3 * r->options.election_ms)
         return;
@@ -136,7 +136,8 @@ rlog_offer_replied(struct rlog *r,
     switch (ack->reply) {
     case RLOG_SNAPSHOT_ABORT:
     case RLOG_SNAPSHOT_DONE:
-        /* The library learns of a completed transfer from an AppendEntries result. */
+        /* The Raft library learns of a completed transfer from an AppendEntries
+         * result. */
         rlog_offer_stop(r, p);
         return;
     case RLOG_SNAPSHOT_CONTINUE:

@@ -33,15 +33,15 @@ store_term(struct rlog *r, const struct raft_update *u)
 }
 
 /* Stores the entries of an update. They are either a range of the event's array or the
- * barrier that the library creates for a new leader. */
+ * barrier that the Raft library creates for a new leader. */
 static bool
 store_update_entries(struct rlog *r,
                      const struct raft_update *u,
                      const struct rlog_source *src)
 {
     uint64_t index = u->entries.index;
-    /* G5: the library's commit index can decrease, and it then does not notice that the
-     * leader replaces committed entries. */
+    /* G5: check here that the leader does not replace committed entries. The Raft
+     * library can miss that, because its own commit index can decrease. */
     if (index <= r->commit) {
         rlog_fatal(r, ST_CONFLICT,
                    "the leader replaces entries that were committed here");
@@ -84,18 +84,19 @@ execute_update(struct rlog *r, struct raft_update *u, const struct rlog_source *
         rlog_install_begin(r, u);
     if ((u->flags & RAFT_UPDATE_ENTRIES) != 0 && !store_update_entries(r, u, src))
         return;
-    /* G5: retain the highest commit index, even if the library's decreases. */
+    /* G5: retain the highest commit index, even if the Raft library's decreases. */
     if (raft_commit_index(&r->raft) > r->commit)
         r->commit = raft_commit_index(&r->raft);
     if ((u->flags & RAFT_UPDATE_STATE) != 0)
         change_state(r);
-    /* R2: a leader may send entries before it has written them. The library creates a
-     * follower's acknowledgements only for entries that were reported as stored. */
+    /* R2: a leader may send entries before it has written them. The Raft library
+     * creates a follower's acknowledgements only for entries that were reported as
+     * stored. */
     if ((u->flags & RAFT_UPDATE_MESSAGES) != 0)
         for (unsigned i = 0; i < u->messages.n && !r->is_stopped; i++)
             rlog_send_message(r, &u->messages.batch[i], src);
-    /* G2: every term must start with its own entry, but the library creates a barrier
-     * only if uncommitted entries exist. */
+    /* G2: every term must start with its own entry, but the Raft library creates a
+     * barrier only if uncommitted entries exist. */
     if ((u->flags & RAFT_UPDATE_STATE) != 0 && rlog_is_leader(r) &&
         (u->flags & RAFT_UPDATE_ENTRIES) == 0)
         rlog_submit_barrier(r);
@@ -199,8 +200,8 @@ rlog_report_change(struct rlog *r, uint64_t index, const struct rlog_members *me
     rlog_step(r, &event, NULL);
 }
 
-/* Reports a committed change to the library before later entries are applied. Only then
- * can the next change follow, and a removed leader step down. */
+/* Reports a committed change to the Raft library before later entries are applied. Only
+ * then can the next change follow, and a removed leader step down. */
 static void
 apply_change(struct rlog *r, const struct rlog_entry *e)
 {
@@ -211,7 +212,8 @@ apply_change(struct rlog *r, const struct rlog_entry *e)
     r->members_index = e->index;
     rlog_report_change(r, e->index, &r->members);
     for (int i = 0; i < RLOG_PEERS_MAX && rlog_is_leader(r); i++)
-        /* Send the change to a peer that it demotes (DEMOTED). */
+        /* If the change removes a peer's vote, it was withheld from that peer until
+         * this commit, so send it now (DEMOTED). */
         rlog_send_pending(r, &r->peers[i]);
 }
 

@@ -31,13 +31,14 @@ rlog_store_entries(struct rlog *r,
         rlog_entries_append(&r->log, &entries[i], r->position);
     }
     uint64_t position = r->disk->ops->append(r->disk->ctx, entries, count);
-    /* Otherwise completions would refer to the wrong records. */
+    /* The disk and the log must count records identically. Otherwise the disk's
+     * completions would refer to the wrong records. */
     assert(position == r->position);
     if (r->sync_at_ms == UINT64_MAX)
         r->sync_at_ms = r->now_ms + r->options.sync_ms;
 }
 
-/* R2: the library acknowledges entries only after this event.
+/* R2: the Raft library acknowledges entries only after this event.
  *
  * R3: entries are reported in index order, with one event for all newly stored
  * entries. */
@@ -143,7 +144,7 @@ rlog_on_synced(struct rlog *r, uint64_t position, uint64_t now_ms)
 void
 rlog_on_failed(struct rlog *r, enum status reason, const char *what)
 {
-    /* R10: the library has no event for a disk failure, and the operation is not
+    /* R10: the Raft library has no event for a disk failure, and the operation is not
      * retried. */
     rlog_fatal(r, reason, what);
 }

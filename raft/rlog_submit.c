@@ -6,8 +6,8 @@
 #include <assert.h>
 #include <string.h>
 
-/* G9: each event submits exactly one entry, so a change that the library rejects leaves
- * no other entries behind. */
+/* G9: each event submits exactly one entry, so a change that the Raft library rejects
+ * leaves no other entries behind. */
 static enum status
 submit(struct rlog *r, struct rlog_entry *e)
 {
@@ -208,8 +208,9 @@ rlog_transfer(struct rlog *r, uint64_t target, uint64_t now_ms)
     return ST_OK;
 }
 
-/* DRAIN: the transfer waits until the target has all entries. Otherwise the library
- * would signal the target too early, and it does not repeat an ignored signal. */
+/* DRAIN: a leadership transfer waits until the future leader has all entries. Otherwise
+ * the Raft library would send it TimeoutNow too early, and the library does not repeat
+ * a TimeoutNow that was ignored. */
 void
 rlog_tick_transfer(struct rlog *r)
 {
@@ -218,8 +219,8 @@ rlog_tick_transfer(struct rlog *r)
     raft_index match = 0;
     bool is_over = r->now_ms >= r->transfer_until_ms || !rlog_is_leader(r) ||
                    raft_match_index(&r->raft, r->transfer_target, &match) != 0;
-    /* After TimeoutNow is sent, the library rejects submits until its own timeout ends
-     * the transfer. */
+    /* After TimeoutNow is sent, the Raft library rejects submits until its own timeout
+     * ends the transfer. */
     if (is_over && r->transfer == RLOG_TRANSFER_SENT && rlog_is_leader(r) &&
         raft_transferee(&r->raft) != 0) {
         r->transfer_until_ms = r->now_ms + r->options.heartbeat_ms;

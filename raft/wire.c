@@ -16,7 +16,7 @@
 #define FLAG_RECOVERING 1u
 #define FLAG_REPLY      2u
 
-/* The message versions that version 0.22.1 of the library sends. */
+/* The message versions that version 0.22.1 of the Raft library sends. */
 #define VERSION_VOTE          2
 #define VERSION_VOTE_RESULT   2
 #define VERSION_APPEND        0

@@ -1,11 +1,11 @@
 /* Encodes and decodes the bodies of Raft frames, without side effects.
  *
- * A body consists of a header and, for some kinds, payload bytes.
- * man/holdfast-files.5 has the byte tables. Encoders append to out and ignore the
- * pointers in a message. Decoders treat all input as untrusted and return ST_INVALID
- * unless it is exactly one well-formed body. A decoded message satisfies all of the
- * library's assertions about a single message. raft/rlog_receive.c makes the checks
- * that depend on the node's state. */
+ * A body consists of a header and, for some kinds, payload bytes. man/holdfast-files.5
+ * has the byte tables. Encoders append to out and ignore the pointers in a message.
+ * Decoders treat all input as untrusted and return ST_INVALID unless it is exactly one
+ * well-formed body. A decoded message satisfies all of the Raft library's assertions
+ * about a single message. raft/rlog_receive.c makes the checks that depend on the
+ * node's state. */
 #ifndef HF_RAFT_WIRE_H
 #define HF_RAFT_WIRE_H
 
@@ -55,7 +55,8 @@ struct rlog_chunk {
 };
 
 enum rlog_snapshot_reply {
-    RLOG_SNAPSHOT_CONTINUE = 0, /* The leader should continue at the offset next. */
+    /* The leader should continue at the offset in `next`. */
+    RLOG_SNAPSHOT_CONTINUE = 0,
     RLOG_SNAPSHOT_ABORT = 1,
     RLOG_SNAPSHOT_DONE = 2,
 };
@@ -75,8 +76,8 @@ void rlog_wire_put_append(struct bytes *out,
                           const struct rlog_entry *entries,
                           uint32_t count);
 
-/* Encodes an AppendEntries result. timestamp_ms echoes the request, and disk has the
- * RLOG_WIRE_FULL and RLOG_WIRE_SLOW flags. */
+/* Encodes an AppendEntries result. timestamp_ms is the timestamp from the request, and
+ * `disk` contains the flags RLOG_WIRE_FULL and RLOG_WIRE_SLOW. */
 void rlog_wire_put_append_result(struct bytes *out,
                                  const struct raft_append_entries_result *m,
                                  uint64_t timestamp_ms,

@@ -233,7 +233,8 @@ open_disk(struct disk *d, const struct disk_options *o, struct disk_error *e)
     memcpy(d->boot.boot_id, o->boot_id, strlen(o->boot_id));
     d->boot.is_clean = false;
     d->boot.number = 0;
-    st = disk_write_meta(d); /* This also repairs a corrupt copy. */
+    /* Rewriting both meta files also repairs a corrupt copy. */
+    st = disk_write_meta(d);
     if (st == ST_OK)
         st = disk_write_boot(d);
     if (st != ST_OK) {
@@ -395,7 +396,8 @@ disk_deliver(struct disk *d, struct rlog *r, uint64_t now_ms)
     for (struct mail *m = mailbox_take(&d->done); m != NULL; m = next) {
         struct disk_done *done = (struct disk_done *)m;
         next = m->next;
-        /* Of two consecutive write completions, the later one covers both. */
+        /* Skip a write completion that is directly followed by another, because the
+         * later completion includes the earlier records. */
         bool is_stale = done->kind == DONE_WRITTEN && next != NULL &&
                         ((struct disk_done *)next)->kind == DONE_WRITTEN;
         if (!d->is_failed && !is_stale)

@@ -76,17 +76,19 @@ struct disk_options {
     void (*wakeup)(void *ctx);
     void *wakeup_ctx;
     const struct disk_sys *sys; /* Replacement system calls, or NULL. */
-    /* Examines a payload whose checksum differs from crc. Returns true if only message
-     * bodies are corrupt, and the record is then accepted. If this callback is NULL, no
-     * such record is accepted. */
+    /* Examines a record's payload that does not match its stored checksum `crc`.
+     * Returns true if only message bodies are corrupt. The record is then salvaged,
+     * which means that it is accepted despite the mismatch. If this callback is NULL,
+     * no record is salvaged. */
     bool (*salvage_cb)(struct slice payload, uint32_t crc);
     /* Reports the number of log segments read during disk_open(). May be NULL. */
     void (*progress_cb)(void *ctx, uint64_t done, uint64_t total);
     void *progress_ctx;
 };
 
-/* Opens and verifies a data directory, truncates a torn tail and fsyncs the log. The
- * caller closes it with disk_close(). On failure, ret_error has the details.
+/* Opens and verifies a data directory, truncates a torn tail (an incomplete write at
+ * the end of the log) and fsyncs the log. The caller closes the result with
+ * disk_close(). On failure, ret_error receives the details.
  *
  *   ST_NOTFOUND  The directory has no data (run holdfastctl data init).
  *   ST_DENIED    It belongs to another node or cluster.
@@ -107,8 +109,9 @@ enum status disk_close(struct disk *d, bool is_clean);
 
 /* Returns the interface to pass to rlog_open(). It is valid until d is closed. */
 struct rlog_disk *disk_rlog(struct disk *d);
-/* Returns true if the node must start in the recovering state, for example because the
- * machine has crashed. Pass the result in rlog_options.is_crashed. */
+/* Returns true if the node may have lost acknowledged entries, for example because the
+ * machine has crashed. It must then start in the recovering state, in which it does not
+ * vote. Pass the result in rlog_options.is_crashed. */
 bool disk_is_crashed(const struct disk *d);
 /* Returns true if the log was quarantined or started empty, and the node has not caught
  * up since. */
@@ -151,7 +154,8 @@ struct disk_status {
     uint64_t free_bytes;    /* The free disk space at the last check. */
     uint64_t reserve_bytes;
     uint64_t capacity_bytes; /* The size of the file system, or 0 if it is unknown. */
-    bool is_full;            /* True if writes use the reserve or soon will. */
+    /* True if writes use the space that is reserved for a full disk, or soon will. */
+    bool is_full;
 };
 
 /* Copies the current disk statistics to ret_status. Core thread only. */

@@ -50,9 +50,10 @@ struct record_header {
     uint64_t synced;
 };
 
-/* The progress of a node that was quarantined or is new. It is stored in the meta files
- * and not in the boot file, because meta has two copies. Losing this value would end
- * recovery too early. */
+/* How far a node has got in catching up with the cluster, if it is new or its corrupt
+ * log was quarantined. The value is stored in the meta files, which have two copies,
+ * and not in the boot file. If it were lost, the node would leave the recovering state
+ * and vote too early. */
 enum disk_rejoin {
     DISK_REJOIN_NONE = 0,
     /* The log and snapshots are being moved to the quarantine. */

@@ -78,12 +78,15 @@ struct disk_job {
     enum disk_job_kind kind;
     uint64_t segment;
     uint64_t salt;
-    uint64_t offset;   /* The offset of the first record in the segment. */
-    uint64_t position; /* The stream position after this job. */
-    uint64_t number;   /* The number of the last record. */
+    uint64_t offset; /* The offset of the first record in the segment. */
+    /* The stream position (the number of records appended since the disk was opened)
+     * after this job. */
+    uint64_t position;
+    uint64_t number; /* The number of the last record. */
     uint64_t bytes;
     uint64_t micros; /* For JOB_SYNCED: the duration of the fsync. */
-    /* For JOB_APPEND: true if an entry counts as stored without an fsync. */
+    /* For JOB_APPEND: true if at least one of the entries counts as stored without an
+     * fsync. */
     bool has_unsynced;
     int fd;
     /* For snapshot jobs: true for the incoming snapshot and false for the local
@@ -93,8 +96,8 @@ struct disk_job {
     struct rlog_snapshot_meta *meta; /* Owned by the job. */
     struct disk_record one; /* For JOB_SNAPSHOT_WRITE: the blob range to write. */
     uint32_t count;
-    /* For JOB_APPEND: the records. For JOB_INSTALL: each header contains a segment
-     * number. */
+    /* For JOB_APPEND: the records to write. For JOB_INSTALL: one element for each old
+     * segment, with the segment number in its header. */
     struct disk_record records[];
 };
 
@@ -102,7 +105,7 @@ enum disk_done_kind {
     DONE_WRITTEN,
     DONE_SYNCED,
     DONE_FAILED,
-    DONE_SNAPSHOT, /* Uses the event and meta fields. */
+    DONE_SNAPSHOT, /* A snapshot event, which the fields `event` and `meta` describe. */
     DONE_INSTALLED,
 };
 
@@ -197,7 +200,9 @@ struct disk {
     uint64_t next_segment; /* The number of the preallocated segment. */
     uint64_t offset;       /* The append offset in the last segment. */
     uint64_t position;
-    uint64_t number_base; /* A record's number is this base plus its stream position. */
+    /* The number that a record has on disk is this base plus its stream position, which
+     * restarts at 0 whenever the disk is opened. */
+    uint64_t number_base;
     uint64_t synced_position;
     int read_fd;
     uint64_t read_segment;
@@ -225,7 +230,8 @@ struct disk {
     _Atomic bool is_full;
     /* True while a write of the writer thread waits for disk space. */
     _Atomic bool is_starved;
-    /* The start of each running write or fsync, or 0. */
+    /* For each disk thread, the start time of its running write or fsync, or 0 if there
+     * is none. */
     _Atomic uint64_t busy_since_us[DISK_BUSY_COUNT];
     /* The longest write or fsync since the last health check. */
     _Atomic uint64_t busy_max_us;
@@ -387,8 +393,9 @@ enum status disk_write_boot(struct disk *d) MUST_USE;
 
 /* ---- quarantine.c ---- */
 
-/* Performs the remaining steps of a quarantine that has begun. ret_name receives its
- * name, or "" if it was named earlier. Returns ST_FULL or ST_IO on failure. */
+/* Performs the remaining steps of a quarantine that has begun. ret_name receives the
+ * name of the quarantine directory, or "" if the directory already got its final name
+ * before the interruption. Returns ST_FULL or ST_IO on failure. */
 enum status disk_finish_quarantine(struct disk *d,
                                    char ret_name[DISK_QUARANTINE_NAME_BYTES],
                                    struct disk_error *e) MUST_USE;
@@ -397,8 +404,9 @@ enum status disk_finish_quarantine(struct disk *d,
  * any other name. */
 bool disk_quarantine_parse(const char *name, int64_t *ret_time);
 
-/* Returns ST_RANGE if DISK_QUARANTINES_MAX quarantines exist. If is_hourly is set, also
- * returns ST_AGAIN at the hourly limit. */
+/* Checks whether another quarantine directory may be created. Returns ST_RANGE if
+ * DISK_QUARANTINES_MAX exist. If is_hourly is set, returns ST_AGAIN if
+ * DISK_QUARANTINES_PER_HOUR were created in the last hour. */
 enum status
 disk_check_quarantines(struct disk *d, bool is_hourly, struct disk_error *e) MUST_USE;
 /* Creates the directory "quarantine" with the reason and copies of the boot and meta
@@ -439,8 +447,8 @@ enum status disk_check_segment(struct disk *d,
                                struct disk_segment *segment,
                                const uint8_t *bytes,
                                struct disk_error *e) MUST_USE;
-/* Decodes the record header at offset. Returns true if the record is intact or was
- * salvaged. */
+/* Decodes the record header at `offset`. Returns true if the record is intact, or if it
+ * was accepted despite corrupt message bodies (disk_is_salvaged()). */
 bool disk_get_record(const struct disk *d,
                      const struct disk_segment *segment,
                      const uint8_t *bytes,
@@ -453,8 +461,9 @@ bool disk_is_salvaged(const struct disk *d, uint64_t segment, uint64_t offset);
 
 /* ---- reserve.c ---- */
 
-/* Finds the existing reserve files and deletes unsuitable ones. If is_size_free is set,
- * it reduces the segment size on a small file system. */
+/* Finds the existing reserve files and deletes unsuitable ones. Pass is_size_free as
+ * true if no segment size was configured. The function then reduces the segment size if
+ * the file system is small. */
 void disk_reserve_open(struct disk *d, bool is_size_free);
 
 /* Converts a reserve file into a segment. Returns a descriptor that the caller owns, or
@@ -487,8 +496,9 @@ enum status disk_verify_snapshot(struct disk *d,
 unsigned disk_list_snapshots(struct disk *d,
                              char names[DISK_SNAPSHOTS_MAX][DISK_NAME_MAX]);
 /* Checks that the snapshot, the log and the meta files are consistent (R9), and returns
- * ST_CORRUPT if they are not. Sets *ret_discard if the log is left over from a snapshot
- * installation. */
+ * ST_CORRUPT if they are not. Sets *ret_discard to true if the log must be discarded,
+ * because a snapshot from the leader replaced it and the node stopped before deleting
+ * it. */
 enum status disk_check_continuity(struct disk *d,
                                   const struct disk_scan *s,
                                   bool *ret_discard,
@@ -543,7 +553,9 @@ void disk_snapshot_writer_write(struct disk_snapshot_writer *w, struct disk_job 
  * thread. */
 void disk_snapshot_writer_finish(struct disk_snapshot_writer *w, struct disk_job *job);
 
-/* Deletes the temporary file if it belongs to this generation. */
+/* Cancels a snapshot by deleting its temporary file. `generation` is the number that
+ * identifies the snapshot's jobs. Does nothing if the file belongs to another
+ * snapshot. */
 void disk_snapshot_writer_cancel(struct disk_snapshot_writer *w, uint64_t generation);
 
 /* ---- plan.c (core thread) ---- */
@@ -556,8 +568,8 @@ void disk_add_segment(struct disk *d, uint64_t number, uint64_t salt, uint64_t b
 /* Requests the creation of segment d->next_segment from the background thread. */
 void disk_prepare_next(struct disk *d);
 
-/* Records the location of an entry and makes that entry the last. index is from
- * d->first to d->last + 1. */
+/* Records the disk location of an entry and makes it the last entry of the log. `index`
+ * must be from d->first to d->last + 1. */
 void
 disk_set_location(struct disk *d, uint64_t index, const struct disk_location *place);
 

@@ -157,7 +157,8 @@ disk_read_boot(struct disk *d, const char *boot_id, struct disk_error *e)
     else if (!d->boot.is_clean && strcmp(d->boot.boot_id, boot_id) != 0)
         d->boot.is_crashed = true;
     if (d->meta.rejoin != DISK_REJOIN_NONE)
-        /* This makes an older version start in the recovering state, too. */
+        /* Set the crash flag too, so that an older version of Holdfast also starts in
+         * the recovering state. */
         d->boot.is_crashed = true;
     return ST_OK;
 }

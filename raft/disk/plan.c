@@ -292,8 +292,8 @@ op_incoming_install(void *ctx)
     }
     job->meta = copy_meta(&d->incoming);
     disk_post(&d->writer, job);
-    /* Post this after JOB_INSTALL, when the writer no longer waits for any of these
-     * segments. */
+    /* Cancel the creation of the discarded log's segments. This must follow
+     * JOB_INSTALL, after which the writer no longer waits for any of them. */
     job = disk_job_new(JOB_FORGET, 0);
     job->segment = d->next_segment;
     disk_post(&d->background, job);

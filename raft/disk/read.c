@@ -91,7 +91,8 @@ disk_read_entry(void *ctx, uint64_t index, struct rlog_entry *ret_entry)
         .term = h.term,
         .type = (enum rlog_type)h.type,
         .is_sync = h.is_sync,
-        /* For a salvaged record, this is the checksum of the corrupt payload. */
+        /* If the record was accepted despite corrupt message bodies, this is the
+         * checksum of the corrupt payload. */
         .crc = crc,
         .blob = blob,
         .size = h.size,

@@ -26,7 +26,9 @@ disk_end_busy(struct disk *d, enum disk_busy who)
     uint64_t took = disk_micros_now() - atomic_load(&d->busy_since_us[who]);
     uint64_t max = atomic_load(&d->busy_max_us);
     while (took > max && !atomic_compare_exchange_weak(&d->busy_max_us, &max, took))
-        ; /* Only the other disk thread and the health check can cause a retry. */
+        /* The loop ends quickly, because only one other disk thread and the health
+         * check change busy_max_us. */
+        ;
     atomic_store(&d->busy_since_us[who], 0);
     return took;
 }

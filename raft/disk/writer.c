@@ -26,9 +26,11 @@
 #define GATHER_BYTES    (4u << 20)
 #define STUCK_RETRY_MS  100
 #define MARKER_AFTER_MS 20 /* The idle time after which a sync marker is written. */
-/* The writer calls fsync itself only if the last fsync took at most OWN_SYNC_US. In
- * addition, all entries of the last ALL_SYNCED_US must have needed an fsync, because
- * other entries would wait behind it. */
+/* The writer calls fsync itself, instead of passing it to the sync thread, only if both
+ * conditions hold:
+ * - The last fsync took at most OWN_SYNC_US.
+ * - All entries of the last ALL_SYNCED_US needed an fsync. An entry that needs none
+ *   would otherwise have to wait for the writer's fsync. */
 #define OWN_SYNC_US     2000
 #define ALL_SYNCED_US   100000
 
@@ -53,12 +55,13 @@ struct writer {
     uint64_t number;
     uint64_t written;
     uint64_t synced;
-    uint64_t wanted;  /* The position up to which an fsync was requested. */
+    uint64_t wanted;  /* The stream position up to which an fsync was requested. */
     uint64_t sync_us; /* The duration of the last fsync. */
     /* The arrival time of the last entry that needed no fsync. */
     uint64_t unsynced_at_us;
     uint32_t appends; /* The number of append jobs since the last fsync started. */
-    /* True if a gathered entry needs no fsync, so that its write must be reported. */
+    /* True if a gathered entry counts as stored without an fsync. The core thread then
+     * waits for the completion of the write itself. */
     bool is_awaited;
     bool is_syncing; /* True while the sync thread has a job. */
     bool is_marker_due;
@@ -250,8 +253,8 @@ write_sync_marker(struct writer *w)
         fail(w, "writing the log");
 }
 
-/* Deletes the preallocated segments below this number, which belong to a discarded
- * log. */
+/* Deletes the preallocated segments whose numbers are less than `below`. They belong to
+ * a log that a snapshot has replaced. */
 static void
 drop_ready(struct writer *w, uint64_t below)
 {
@@ -314,7 +317,8 @@ forget_gathered(struct writer *w)
 }
 
 /* Activates the incoming snapshot and then deletes the old segments, newest first. A
- * crash therefore leaves a prefix of the old log, which R9 recognizes. */
+ * crash therefore leaves a prefix of the old log, which the next start recognizes as
+ * obsolete and discards (R9). */
 static void
 install(struct writer *w, struct disk_job *job)
 {
@@ -457,8 +461,8 @@ run_waiting(struct writer *w, bool is_idle)
         if (next == NULL)
             w->last = &w->first;
     }
-    /* Do not retry the flush while a job is blocked. If the retry succeeded, nothing
-     * would wake the thread for that job. */
+    /* Do not retry the flush while a job waits for disk space. If the retry succeeded,
+     * nothing would wake this thread to run the waiting job. */
     if ((w->first != NULL && w->is_stuck) || !flush(w))
         return;
     if (w->wanted > w->synced && (w->is_quitting || is_own_sync_best(w)))

@@ -1,6 +1,6 @@
-/* Checks a data directory. The verdict comes from the same scan that a start runs. Each
- * file is then checked individually, so that corruption after the first fault is also
- * reported. */
+/* Checks a data directory. The verdict, which states whether the node would start,
+ * comes from the same scan that a real start runs. That scan stops at the first fault,
+ * so each file is then also checked individually. */
 #include "raft/offline/check.h"
 
 #include "base/crc32c.h"
@@ -196,8 +196,9 @@ disk_walk_segment(const struct disk *d,
     return last;
 }
 
-/* Marks the file as corrupt if the verdict names it or a record in it was salvaged,
- * even if the file alone appears valid. */
+/* Marks a file as corrupt if the startup scan failed in that file, or accepted one of
+ * its records despite corrupt message bodies. This applies even if the file appears
+ * valid when it is checked alone. */
 static void
 apply_verdict(const struct check *c, struct disk_finding *f)
 {
@@ -240,7 +241,8 @@ check_segments(struct check *c, struct disk_error *e)
         if (st == ST_OK)
             (void)disk_walk_segment(c->d, &s.segments[i], bytes, &f);
         if (c->v->status == ST_OK)
-            /* A tail that a start truncates was never acknowledged. */
+            /* The incomplete records that a start truncates from the end of the log
+             * were never acknowledged. */
             f.is_damaged = false;
         else if (bytes != NULL &&
                  is_all_zeros(bytes + SEGMENT_HEADER_BYTES,

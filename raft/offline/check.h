@@ -80,7 +80,8 @@ struct disk_repair {
     uint64_t term;
     /* True if the corrupt snapshots above keep_snapshot will be deleted. */
     bool drops_snapshots;
-    /* The index of the snapshot to use, or 0 if the log alone is used. */
+    /* The index of the snapshot from which the node will start, or 0 if it will start
+     * from the log alone. */
     uint64_t keep_snapshot;
     uint64_t drop_below; /* Segments below this number will be deleted. 0 means none. */
     /* The segment to truncate at truncate_offset, or 0 for none. An offset of 0 deletes
@@ -93,9 +94,9 @@ struct disk_repair {
     char reason[320];    /* The fault, or the reason why a repair is impossible. */
 };
 
-/* Computes a repair plan without changing any file. Uses dir, boot_id and salvage_cb
- * from options, and also node_id and cluster_id to recreate the meta files. Returns the
- * same errors as disk_check(). */
+/* Computes a repair plan without changing any file. It uses the fields dir, boot_id and
+ * salvage_cb of `options`. If the meta files must be recreated, it also uses node_id
+ * and cluster_id. Returns the same errors as disk_check(). */
 enum status disk_repair_plan(const struct disk_options *options,
                              struct disk_repair *ret_repair,
                              struct disk_error *ret_error) MUST_USE;

@@ -154,7 +154,8 @@ plan_truncation(struct disk *d, const struct disk_error *reason, struct disk_rep
     uint64_t term = 0;
     bool is_discarded;
     find_highest(d, &seen, &term);
-    /* Scan with the boot state that the repair will write. */
+    /* Scan as if the boot file recorded a machine crash, as it will after the
+     * repair. */
     d->boot = (struct disk_boot){.is_crashed = true};
     m->is_boot = reason->file[0] == 0 &&
                  try_scan(d, &last, &is_discarded, &e) == ST_OK && !is_discarded;
@@ -283,8 +284,9 @@ copy_file(int from_fd, const char *name, int to_fd)
     return (int)n;
 }
 
-/* Hard-links all files of a directory into path. Copies the file named written, which
- * will be modified, and any file that cannot be linked. */
+/* Hard-links all files of the directory from_fd into the directory `path`. The file
+ * whose name is in `written` is copied instead, because the repair will modify it. A
+ * file that cannot be linked is also copied. */
 static int
 preserve_dir(struct disk *d, int from_fd, const char *path, const char *written)
 {

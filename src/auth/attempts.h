@@ -27,7 +27,7 @@ struct attempt {
     uint8_t password_size;
     char username[LIMIT_USERNAME_BYTES];
     char password[LIMIT_PASSWORD_BYTES];
-    uint64_t source_key; /* The throttle key of the source. */
+    uint64_t source_key; /* The source address's key in auth/throttle.h. */
     uint64_t name_key;
     uint64_t since_ms; /* The arrival time. */
     uint64_t *conns;
@@ -38,7 +38,8 @@ struct attempt {
     enum status verdict;
 };
 
-/* Creates an attempt for verify->conn and copies the credentials from verify. */
+/* Creates an attempt on which the connection verify->conn waits. Copies the credentials
+ * from `verify`. */
 struct attempt *attempt_new(const struct verify *verify,
                             const struct login_attempt_key *attempt_key) MUST_USE;
 
@@ -53,9 +54,11 @@ struct attempts {
     struct list noisy;
     /* The calm sources that have not been served yet, oldest first. */
     struct list newcomers;
-    bool is_newest; /* True if the last calm pop preferred the newest source. */
-    size_t count;   /* The number of waiting connections. */
-    size_t max;     /* The limit on count. */
+    /* True if the last pop of a calm source preferred the newest source to the next in
+     * round-robin order. */
+    bool is_newest;
+    size_t count; /* The number of waiting connections. */
+    size_t max;   /* The maximum number of waiting connections. */
 };
 
 /* Initializes an empty queue for at most max waiting connections. */
@@ -72,14 +75,14 @@ void attempts_join(struct attempts *a, struct attempt *t, uint64_t conn);
 /* Appends t to the attempts of its source, and marks the source as noisy or calm. Takes
  * ownership of t. */
 void attempts_put(struct attempts *a, struct attempt *t, bool is_noisy);
-/* Removes and returns the next attempt of a noisy or a calm source, or NULL if there is
- * none. The caller owns the attempt. */
+/* Removes and returns the next attempt of a noisy source if is_noisy is true, and of a
+ * calm source otherwise. Returns NULL if there is none. The caller owns the attempt. */
 struct attempt *attempts_pop(struct attempts *a, bool is_noisy) MUST_USE;
 /* Marks a source as noisy after a failed login. Does nothing if the source has no
  * queued attempts. */
 void attempts_mark_noisy(struct attempts *a, const uint8_t source[LOGIN_SOURCE_BYTES]);
-/* Removes and returns an attempt if more than max connections are waiting. Returns NULL
- * otherwise. The caller owns the attempt. */
+/* If more than a->max connections are waiting, removes and returns an attempt to evict.
+ * Returns NULL otherwise. The caller owns the attempt. */
 struct attempt *attempts_evict(struct attempts *a) MUST_USE;
 
 #endif

@@ -48,7 +48,9 @@ struct auth {
     struct throttle *names;
     struct attempt *handed_out[WORKERS + AHEAD];
     size_t handed_count;
-    size_t noisy_count; /* The attempts in handed_out that have noisy sources. */
+    /* The number of attempts in handed_out whose source has recently failed to log
+     * in. */
+    size_t noisy_count;
     struct list results;
     struct heap late;
     struct verified *verified;
@@ -60,7 +62,8 @@ static void
 compute(struct attempt *t)
 {
     uint8_t hash[LOGIN_HASH_BYTES] = {0};
-    /* The queue has no credentials for this role yet. */
+    /* The message queue has no credentials for this role yet, so no login can
+     * succeed. */
     if (t->secret.username_size == 0) {
         t->verdict = ST_DENIED;
         return;
@@ -264,8 +267,9 @@ hand_out(struct auth *a, struct attempt *t)
     pthread_mutex_unlock(&a->mutex);
 }
 
-/* Pops the next attempt for the workers. One worker is available to noisy sources in
- * any case. They get further workers only if no calm source is waiting. */
+/* Pops the next attempt for the workers. Noisy sources, which have recently failed to
+ * log in, can always use one worker. They get further workers only if no other source
+ * is waiting. */
 static struct attempt *
 next_attempt(struct auth *a)
 {

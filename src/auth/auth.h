@@ -24,7 +24,8 @@
 
 #include "broker/broker.h"
 
-/* Further attempts cause AUTH_BUSY results. */
+/* The maximum number of logins that wait for verification. Further attempts cause
+ * AUTH_BUSY results. */
 #define AUTH_WAITING_MAX LIMIT_PENDING_LOGINS
 
 struct auth;
@@ -53,9 +54,10 @@ enum auth_outcome {
     AUTH_WAIT, /* auth_pop_result() returns the result later. */
 };
 
-/* Starts the verification of a login. Returns AUTH_OK if the credentials are in the
- * cache, and AUTH_WAIT otherwise. Copies the data that it needs from verify. now_ms is
- * monotonic and greater than 0. */
+/* Starts the verification of a login. Returns AUTH_OK if the credentials are already
+ * cached as correct. Otherwise returns AUTH_WAIT, and auth_pop_result() returns the
+ * result later. Copies the data that it needs from `verify`. now_ms is monotonic and
+ * greater than 0. */
 enum auth_outcome
 auth_check(struct auth *a, const struct verify *verify, uint64_t now_ms);
 
@@ -71,11 +73,12 @@ bool auth_pop_result(struct auth *a, uint64_t now_ms, struct auth_result *ret_re
  * result is scheduled. */
 uint64_t auth_deadline(const struct auth *a);
 
-/* Appends a known-logins frame with the logins that were verified since the last call.
- * Returns false if there are none. */
+/* Appends a frame for the other nodes (auth/known_logins.h) to `out`, with the logins
+ * that were verified since the last call. Returns false if there are none. */
 bool auth_put_updates(struct auth *a, struct bytes *out);
 
-/* Appends a known-logins frame with up to KNOWN_LOGINS_MAX verified logins. */
+/* Appends a frame for the other nodes (auth/known_logins.h) to `out`, with up to
+ * KNOWN_LOGINS_MAX verified logins. */
 void auth_put_known(const struct auth *a, struct bytes *out);
 
 /* Stores a peer's known-logins frame. Returns ST_INVALID if the frame is malformed. */

@@ -8,9 +8,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* These costs need the same time and memory (32 MiB) as N = 32768 and r = 8, which
- * salts without a fingerprint use. The value of r therefore identifies the kind of
- * salt. */
+/* The scrypt costs for a salt that ends with a password fingerprint (auth/auth.h).
+ * Salts without a fingerprint use N = 32768 and r = 8, which need the same time and
+ * memory (32 MiB). The stored value of r therefore shows whether a salt has a
+ * fingerprint. */
 #define SCRYPT_N               16384
 #define SCRYPT_R_FINGERPRINTED 16
 #define SCRYPT_P               1
@@ -45,7 +46,7 @@ auth_matches_fingerprint(const struct login_secret *secret, struct slice passwor
     uint8_t fingerprint[FINGERPRINT_BYTES];
     return secret->r != SCRYPT_R_FINGERPRINTED ||
            make_fingerprint(secret->salt, password, fingerprint) !=
-               ST_OK || /* On failure, scrypt decides. */
+               ST_OK || /* On failure, leave the check to scrypt. */
            CRYPTO_memcmp(fingerprint, secret->salt + FINGERPRINT_AT,
                          FINGERPRINT_BYTES) == 0;
 }
@@ -82,7 +83,7 @@ auth_make_secret(struct slice username,
 void
 auth_make_password(char out[33])
 {
-    /* 32 characters. */
+    /* The alphabet has 32 characters, so each carries five random bits. */
     static const char alphabet[] = "abcdefghijkmnpqrstuvwxyz23456789";
     uint8_t random[32];
     if (RAND_bytes(random, sizeof random) != 1)

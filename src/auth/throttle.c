@@ -24,7 +24,8 @@ throttle_failed(struct throttle *t, uint64_t key, uint64_t now_ms)
     uint64_t *empty = &t->empty_ms[key & (THROTTLE_SLOTS - 1)];
     uint64_t max = now_ms + FREE_MS + THROTTLE_MAX_MS;
     *empty = (*empty > now_ms ? *empty : now_ms) + THROTTLE_LEAK_MS;
-    if (*empty > max) /* The cap lets the bucket drain quickly. */
+    /* Cap the bucket, so that it drains soon after a flood of failures ends. */
+    if (*empty > max)
         *empty = max;
     t->last_ms[key & (THROTTLE_SLOTS - 1)] = now_ms;
     return *empty > now_ms + FREE_MS ? *empty - now_ms - FREE_MS : 0;

@@ -31,7 +31,9 @@ void throttle_free(struct throttle *t); /* Frees the throttle. Accepts NULL. */
  * arrival of the request. key is a keyed hash of the address or username. now_ms is
  * monotonic and greater than 0. */
 uint64_t throttle_failed(struct throttle *t, uint64_t key, uint64_t now_ms);
-/* Returns true if key had a failure within the last THROTTLE_NOISY_MS. */
+/* Returns true if `key` had a failed login within the last THROTTLE_NOISY_MS. Keys that
+ * share a slot of the table are counted together, so the failure may have been another
+ * key's. */
 bool throttle_is_noisy(const struct throttle *t, uint64_t key, uint64_t now_ms);
 
 #endif

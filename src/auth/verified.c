@@ -14,9 +14,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define SLOTS        4096 /* Both sizes must be powers of two. */
+#define SLOTS        4096 /* SLOTS and LOGINS must be powers of two. */
 #define LOGINS       1024
-#define UPDATES_MAX  64 /* Per event loop iteration. */
+/* The maximum number of new entries that are sent to the other nodes per event loop
+ * iteration. */
+#define UPDATES_MAX  64
 #define DIGEST_BYTES VERIFIED_DIGEST_BYTES
 
 struct verified {

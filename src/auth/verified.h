@@ -42,11 +42,12 @@ enum verified_result verified_lookup_local(const struct verified *v,
 /* Records that the credentials of an attempt are correct. */
 void verified_add(struct verified *v, const struct login_attempt_key *attempt_key);
 
-/* Appends a known-logins frame with the entries that were added since the last call.
- * Returns false if there are none. */
+/* Appends a frame for the other nodes (auth/known_logins.h) to `out`, with the cache
+ * entries that were added since the last call. Returns false if there are none. */
 bool verified_put_updates(struct verified *v, struct bytes *out);
 
-/* Appends a known-logins frame with up to KNOWN_LOGINS_MAX entries. */
+/* Appends a frame for the other nodes (auth/known_logins.h) to `out`, with up to
+ * KNOWN_LOGINS_MAX cache entries. */
 void verified_put_all(const struct verified *v, struct bytes *out);
 
 /* Stores a peer's known-logins frame. Returns ST_INVALID if the frame is malformed. */

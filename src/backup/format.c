@@ -11,7 +11,8 @@
 #include <string.h>
 
 #define HEADER_MAGIC       "HFBACKUP"
-/* The queue name's bytes that precede the version. The rest follow it. */
+/* The file header stores the queue name in two parts: this many bytes before the
+ * program version, and the rest after it. */
 #define NAME_BEGIN         64
 #define END_MAGIC          "HFBACKND"
 #define MAGIC_BYTES        8

@@ -56,13 +56,14 @@ void backup_unload(struct loaded_backup *l);
  * nothing if o->queue is NULL. Returns EXIT_NOT_FOUND if the backup has no such
  * queue. */
 int backup_keep_queue(const struct backup_options *o, struct loaded_backup *l);
-/* Serializes the state and passes each snapshot chunk to put. Stops at the first
- * nonzero result of put and returns it. Returns 0 otherwise. */
+/* Serializes the state and passes each snapshot chunk to the callback `put`. If the
+ * callback returns a nonzero value, stops and returns that value. Returns 0
+ * otherwise. */
 int backup_each_chunk(struct state *s,
                       int (*put)(void *ctx, struct slice chunk),
                       void *ctx);
-/* Prints a summary of the backup to stdout as JSON. origin is the backup id that a
- * restore reports, or NULL. */
+/* Prints a summary of the backup to stdout as JSON. For a restore, `origin` is the
+ * backup id to include in the summary. Otherwise it is NULL. */
 void backup_print_json(const struct backup_options *o,
                        const struct loaded_backup *l,
                        const char *origin);
@@ -80,8 +81,8 @@ int backup_read_segments(const struct backup_options *o, struct loaded_backup *l
 /* Returns the number of bytes of topic q's archive that a restore would recover. */
 uint64_t backup_archive_bytes(const struct loaded_backup *l, const struct queue *q);
 /* Copies the backup's archive segments into the data directory. Trims each topic's
- * manifest to the segments that were copied. Returns EXIT_FAILED if reading or writing
- * fails. */
+ * manifest (its list of archive segments) to the segments that were copied. Returns
+ * EXIT_FAILED if reading or writing fails. */
 int backup_restore_segments(const struct backup_options *o, struct loaded_backup *l);
 
 #endif

@@ -99,8 +99,8 @@ int
 backup_read_segments(const struct backup_options *o, struct loaded_backup *l)
 {
     struct reading r = {.loaded = l, .file = l->file};
-    /* The section is optional for an extraction, because holdfastctl extracts before it
-     * appends the archives. */
+    /* The archive section may be missing if a new backup is being extracted from this
+     * one (o->to). holdfastctl runs the extraction before it appends that section. */
     const char *reason = read_all(&r, l->info.has_archives && o->to == NULL);
     bytes_fini(&r.bytes);
     return reason == NULL
@@ -127,8 +127,9 @@ find(const struct loaded_backup *l, const struct queue *q, uint32_t index)
                                 sizeof(struct carried), compare_cb);
 }
 
-/* Returns the index of the first segment to restore. An archive cannot have gaps, so it
- * starts after the newest segment that the backup lacks. */
+/* Returns the index, in the topic's manifest, of the first segment to restore. An
+ * archive cannot have gaps, so the restored archive starts after the newest segment
+ * that the backup lacks. */
 static uint32_t
 first_carried(const struct loaded_backup *l, const struct queue *q)
 {

@@ -9,7 +9,7 @@
 #define HOUR_MS    (60 * MINUTE_MS)
 #define DAY_MS     (24 * HOUR_MS)
 #define DIGITS     "0123456789"
-#define DIGITS_MAX 9 /* The digits of one number. */
+#define DIGITS_MAX 9 /* The maximum digits of one number. */
 
 static bool
 is_leap(uint32_t year)

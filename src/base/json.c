@@ -24,7 +24,8 @@
 #include <string.h>
 #include <yajl/yajl_parse.h>
 
-/* A larger key buffer is freed before the next parse. */
+/* If the buffer for unescaped keys has grown beyond this size, it is freed before the
+ * next parse. */
 #define KEYS_KEPT_BYTES 4096
 
 _Static_assert(JSON_MEMBERS_MAX <= 64, "escaped_keys needs one bit per member");
@@ -136,9 +137,9 @@ parse_value(struct scan *s, struct json_value *ret)
     return json_parse_scalar(&s->in, ret);
 }
 
-/* Adds a member to the table unless the table is full. A key with escapes is decoded
- * into o->keys. That buffer can still move, so point_escaped_keys() sets key.data
- * later. */
+/* Adds a member to the parsed object unless it already has JSON_MEMBERS_MAX. A key with
+ * escapes is decoded into o->keys. That buffer can still move, so point_escaped_keys()
+ * sets key.data later. */
 static void
 add_member(struct scan *s, const struct json_value *key, const struct json_value *value)
 {
@@ -221,7 +222,7 @@ has_duplicate(const struct json_object *o)
     return false;
 }
 
-/* Parses the entire text. The table is complete only if the result is
+/* Parses the entire text. The object's members are complete only if the result is
  * JSON_IS_OBJECT. */
 static enum json_outcome
 parse(struct scan *s)

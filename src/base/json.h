@@ -19,8 +19,9 @@ enum json_type {
     JSON_ARRAY,
 };
 
-#define JSON_MEMBERS_MAX 64 /* The members of the top-level object. */
-#define JSON_DEPTH_MAX   32 /* Nesting levels. The top-level object is level 1. */
+#define JSON_MEMBERS_MAX 64 /* The maximum members of the top-level object. */
+/* The maximum nesting depth. The top-level object is level 1. */
+#define JSON_DEPTH_MAX   32
 
 struct json_member {
     /* The unescaped key, borrowed from the text or from json_object.keys. A lone
@@ -42,21 +43,23 @@ struct json_object {
  * apply, the precedence is JSON_NOT_JSON, JSON_IS_OTHER, JSON_TOO_DEEP, JSON_DUPLICATE,
  * JSON_IS_OBJECT. */
 enum json_outcome {
-    JSON_IS_OBJECT, /* Success. The table is empty for all other outcomes. */
+    /* Success. After any other outcome, the struct json_object has no members. */
+    JSON_IS_OBJECT,
     JSON_IS_OTHER,  /* Valid JSON of any depth that is not an object. */
     JSON_NOT_JSON,  /* Not valid according to RFC 8259. */
     JSON_DUPLICATE, /* The top-level object has a duplicate key. */
     JSON_TOO_DEEP,  /* The object exceeds JSON_DEPTH_MAX or JSON_MEMBERS_MAX. */
 };
 
-/* Initializes an empty table. */
+/* Initializes o as an object without members. */
 void json_object_init(struct json_object *o);
 
-/* Frees the key storage of the table. */
+/* Frees the memory in which o stores unescaped keys. */
 void json_object_fini(struct json_object *o);
-/* Parses text into o. text must be valid UTF-8 and must outlive the table. Only white
- * space may surround the value. A lone surrogate escape is accepted here and rejected
- * later by json_unescape(). Keys are compared after unescaping. */
+/* Parses `text` and stores its members in o. The members point into the text, which
+ * must be valid UTF-8 and stay valid while o is used. Only white space may surround the
+ * JSON value. A lone surrogate escape is accepted here and rejected later by
+ * json_unescape(). Keys are compared after unescaping. */
 enum json_outcome json_parse(struct json_object *o, struct slice text);
 /* Returns the member with this key, or NULL. */
 const struct json_member *json_find(const struct json_object *o, const char *key);

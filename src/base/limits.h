@@ -4,10 +4,12 @@
 #ifndef HF_BASE_LIMITS_H
 #define HF_BASE_LIMITS_H
 
-/* Limits that the base protocol defines. */
+/* Limits that the base protocol defines. The base protocol is the WebSocket protocol
+ * without Holdfast's extensions (holdfast-protocol(7)). */
 #define LIMIT_USERNAME_BYTES 128
 #define LIMIT_PASSWORD_BYTES 128
-/* After unescaping. For a number, the length of its text. */
+/* The maximum size of a request's "context" field: a string after unescaping, or the
+ * text of a number. */
 #define LIMIT_CONTEXT_BYTES  256
 #define LIMIT_KEY_BYTES      128 /* A message key (publisherkey). */
 #define LIMIT_DELAY_SECS     172800
@@ -16,7 +18,7 @@
 #define LIMIT_MESSAGES       1000000
 
 /* Limits of the SQS and SMQ APIs. */
-#define LIMIT_RETRY_DELAY_SECS 604800 /* Applies to delays and retries. */
+#define LIMIT_RETRY_DELAY_SECS 604800 /* The longest delivery delay or retry delay. */
 #define LIMIT_LEASE_SECS       43200
 #define LIMIT_WAIT_SECS        30 /* The longest long poll. */
 /* No further messages are added to a receive reply of this size. */
@@ -27,11 +29,12 @@
 #define LIMIT_REASON_BYTES      256         /* A consumer's failure reason. */
 /* Deliveries to a link pause at this amount of unsent output. */
 #define LIMIT_LINK_UNSENT_BYTES (1u << 20)
-#define LIMIT_LINK_SHARE_BYTES                                                         \
-    8192                         /* One link is allowed per this much message memory. */
-#define LIMIT_LINKS       250000 /* For all connections together. */
+/* One link is allowed per this many bytes of the message memory budget. */
+#define LIMIT_LINK_SHARE_BYTES  8192
+/* The maximum number of links of all connections together. */
+#define LIMIT_LINKS             250000
 /* With this many queues, no more are created automatically. */
-#define LIMIT_AUTO_QUEUES (LIMIT_QUEUES / 10 * 9)
+#define LIMIT_AUTO_QUEUES       (LIMIT_QUEUES / 10 * 9)
 
 /* Access keys (rpc/access.h). */
 #define LIMIT_ACCESS_KEYS         1000
@@ -42,7 +45,8 @@
 /* Limits per connection. */
 #define LIMIT_HTTP_HEADER_BYTES   8192
 #define LIMIT_HTTP_HEADERS        64
-#define LIMIT_PENDING_REQUESTS    2048 /* Reading pauses at this number. */
+/* A connection is not read while this many of its requests await a reply. */
+#define LIMIT_PENDING_REQUESTS    2048
 #define LIMIT_PENDING_BYTES       (4u << 20)
 #define LIMIT_CONTROL_FRAME_BYTES 125
 #define LIMIT_MESSAGE_FRAGMENTS   65536
@@ -51,37 +55,41 @@
 #define LIMIT_STUCK_WRITE_MS      30000
 /* How long a client has to respond to a liveness probe. */
 #define LIMIT_PROBE_MS            1000
-/* How long a timely login may wait for its reply. */
+/* How long a login that arrived before the login timeout may wait for its reply. */
 #define LIMIT_LOGIN_REPLY_MS      30000
 
 /* Limits per SQS or SMQ connection. A request is authenticated only when it is
  * complete, so these limits also apply to unauthenticated clients. */
-/* 1 MiB of messages, escaped to six bytes per byte. */
+/* The maximum request body. It fits 1 MiB of messages even if escaping turns every byte
+ * into six. */
 #define LIMIT_HTTP_BODY_BYTES       (7u << 20)
 /* No new request starts at this amount of unsent output. */
 #define LIMIT_HTTP_UNSENT_BYTES     (64u << 10)
-/* From the first byte to the end of the header. */
+/* The time allowed from the first byte of a request to the end of its header. */
 #define LIMIT_HTTP_HEADER_MS        10000
-/* From the first byte to the end of the body. */
+/* The time allowed from the first byte of a request to the end of its body. */
 #define LIMIT_HTTP_REQUEST_MS       60000
 #define LIMIT_HTTP_IDLE_MS          120000
-#define LIMIT_HTTP_PREAUTH_REQUESTS 100 /* Before the first authenticated request. */
+/* The number of requests that a connection may make before its first authenticated
+ * request. */
+#define LIMIT_HTTP_PREAUTH_REQUESTS 100
 /* The bytes of large API requests that one network thread may have pending in the core.
  * At this limit, only bodies of up to LIMIT_HTTP_SMALL_BYTES are accepted. */
 #define LIMIT_HTTP_PENDING_BYTES    (64u << 20)
 #define LIMIT_HTTP_SMALL_BYTES      (16u << 10)
 
 /* Limits per AMQP connection. */
-/* The frame size until the connection is open. */
+/* The maximum frame size until the connection is open. */
 #define LIMIT_AMQP_FIRST_FRAME_BYTES 8192
 #define LIMIT_AMQP_FRAME_BYTES       65536
 /* The highest value of max-message-bytes. */
 #define LIMIT_AMQP_MESSAGE_BYTES     (1u << 20)
-/* All partially received messages together. */
+/* The maximum total size of all partially received messages. */
 #define LIMIT_AMQP_PARTS_BYTES       (32u << 20)
 #define LIMIT_AMQP_SESSIONS          1024
 #define LIMIT_AMQP_LINKS             4096
-#define LIMIT_AMQP_CREDIT            1024 /* A producer's credit plus its unsettled messages. */
+/* The limit on a producer's credit plus its unsettled messages. */
+#define LIMIT_AMQP_CREDIT            1024
 /* Transfers pause at this amount of unsent output. */
 #define LIMIT_AMQP_UNSENT_BYTES      (128u << 10)
 /* The shortest interval between the server's heartbeats. */
@@ -91,17 +99,18 @@
  * operators and health checks. */
 #define LIMIT_RESERVED_DESCRIPTORS 320
 
-/* Unauthenticated connections per node and per source address. */
+/* The maximum number of unauthenticated connections per node and per source address. */
 #define LIMIT_PENDING_LOGINS      20000
 #define LIMIT_PENDING_PER_ADDRESS 12000
 
 /* Limits of the core thread. */
-/* The messages that one bulk operation record scans. */
+/* The maximum number of messages that one step of a bulk operation, such as a purge or
+ * redrive, scans. */
 #define LIMIT_BULK_MESSAGES     10000
 /* No more records are added to a log entry of this size. RLOG_TRAILING_ENTRIES entries
  * are retained after each snapshot, so this limit also bounds disk usage. */
 #define LIMIT_ENTRY_CLOSE_BYTES (256u << 10)
-/* A hard limit. One message needs at most 6 MiB. */
+/* The maximum size of a log entry. One message needs at most 6 MiB. */
 #define LIMIT_ENTRY_BYTES       (8u << 20)
 #define LIMIT_QUEUES            10000
 #define LIMIT_SUBSCRIPTIONS     2000 /* Per topic. */
@@ -111,29 +120,35 @@
 #define LIMIT_KINDS_BYTES       255 /* All kinds in a filter, including the commas. */
 #define LIMIT_QUEUE_NAME_BYTES  120
 #define LIMIT_HOST_LABEL_BYTES  63 /* A queue name that is part of a host name. */
-/* The durability 0 messages that a leadership transfer forwards. */
+/* The maximum size of the unreplicated (durability 0) messages that a leader forwards
+ * when it transfers leadership. */
 #define LIMIT_TRANSFER_BYTES    (64u << 20)
 /* How far the time in a message id may be ahead of the last committed timestamp. */
 #define LIMIT_ID_AHEAD_MS       2000
 
 /* Limits of the cluster. The Raft log's window sizes are in raft/internal.h. */
-#define LIMIT_FAILOVER_WAIT_MS                                                         \
-    10000 /* How long clients wait for a leader, and a leader waits for their node. */
+/* How long clients wait for a new leader, and how long a leader waits for the node
+ * to which they are connected. */
+#define LIMIT_FAILOVER_WAIT_MS 10000
 #ifndef LIMIT_BODY_REF_BYTES /* The simulator uses smaller values. */
-#define LIMIT_BODY_REF_BYTES                                                           \
-    128 /* A body of at least this size is not replicated back to the node that supplied it. */
-#define LIMIT_CHANNEL_BYTES       (1u << 20) /* The bytes in flight on a gateway channel. */
+/* If a follower forwarded a message body of at least this size to the leader, the
+ * leader does not replicate the body back to that follower. */
+#define LIMIT_BODY_REF_BYTES      128
+/* The maximum bytes in flight on a gateway channel, which carries a follower's client
+ * traffic to and from the leader. */
+#define LIMIT_CHANNEL_BYTES       (1u << 20)
 #define LIMIT_CHANNEL_FRAME_BYTES (128u << 10)
 #endif
-/* The bytes of pending requests whose connections have closed. At this limit, a
- * follower makes new connections wait. */
+/* The limit on the bytes of pending requests whose connections have closed. At this
+ * limit, a follower makes new connections wait. */
 #define LIMIT_ORPHANED_BYTES   (16u << 20)
 #define LIMIT_PEERS            9
 #define LIMIT_FRAME_BYTES      (LIMIT_ENTRY_BYTES + (64u << 10))
 #define LIMIT_PEER_QUEUE_BYTES (64u << 20)
 /* The simulator uses smaller values, because its logs and snapshots are small. */
 #ifndef LIMIT_AE_BYTES
-#define LIMIT_AE_BYTES        (1u << 20) /* The entries in one AppendEntries message. */
+/* The maximum size of the entries in one AppendEntries message. */
+#define LIMIT_AE_BYTES        (1u << 20)
 #define LIMIT_SNAPSHOT_CHUNK  (256u << 10)
 #define LIMIT_LOG_CACHE_BYTES (32u << 20)
 #define LIMIT_TRAILING_BYTES  (16u << 20)

@@ -10,7 +10,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* More than the number of events that use log_limited(). */
+/* The number of event names that can be tracked. It exceeds the number of events that
+ * use log_limited(). */
 #define LOG_LIMIT_EVENTS   32
 #define LOG_LIMIT_LINES    16
 #define LOG_LIMIT_QUIET_MS 10000

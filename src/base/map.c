@@ -174,7 +174,8 @@ keep_growing(struct map *m)
             break;
         }
     }
-    m->any = 0; /* The moved nodes may be in any new bucket. */
+    /* Restart map_any()'s search, because the moved nodes may be in any bucket. */
+    m->any = 0;
 }
 
 void

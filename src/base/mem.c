@@ -34,7 +34,7 @@ static _Thread_local uint64_t fail_at; /* The call that fails, or 0 for none. */
 
 static void __attribute__((noreturn, cold)) die(size_t size_bytes)
 {
-    /* Logging does not allocate. */
+    /* It is safe to log here, because logging allocates no memory. */
     log_event(LOG_ERROR, "memory.exhausted", "bytes=%zu consequence=aborting",
               size_bytes);
     abort();
@@ -191,8 +191,9 @@ mem_load_begin(void)
     (void)mallopt(M_TRIM_THRESHOLD, KEEP_BYTES);
     (void)mallopt(M_TOP_PAD, LOAD_STEP_BYTES);
     heap_seen = (uintptr_t)sbrk(0);
-    /* Allocate more than an idle heap has free. The heap then grows before any of the
-     * new step is touched. */
+    /* Force the heap to grow now, by allocating more than an idle heap has free.
+     * mem_load_step() can then request huge pages before any of the new memory is
+     * touched. */
     void *volatile more = mem_alloc(2 * STEP_BYTES);
     mem_free(more);
     mem_load_step();

@@ -34,8 +34,8 @@ struct search {
 enum browse_state browse_find_state(const char *name);
 
 /* Writes one page of search results as members of the open JSON object. If more
- * messages remain, the member "next" gives the id to continue after. The broker must be
- * leading. */
+ * messages remain, the member "next" gives the id to continue after. Call it only on
+ * the leader. */
 void browse_put_page(struct json_writer *w,
                      const struct state *s,
                      const struct broker *b,

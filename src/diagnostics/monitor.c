@@ -6,7 +6,8 @@
 
 #include <string.h>
 
-/* The sessions checked per scan, plus one for each queue. */
+/* The number of sessions that one scan checks for a slow consumer. It is divided evenly
+ * among the queues, and each queue gets one more. */
 #define ROUND_SESSIONS 2000
 
 static struct monitored_queue *
@@ -37,8 +38,8 @@ monitor_init(struct monitor *v)
     tree_init(&v->queues, compare_cb);
 }
 
-/* Frees the entries from sq onwards whose queue number is below number. Returns the
- * first remaining entry. */
+/* Frees the entries from sq onwards whose queue number is less than the given number.
+ * Returns the first remaining entry. */
 static struct monitored_queue *
 drop_below(struct monitor *v, struct monitored_queue *sq, uint64_t number)
 {
@@ -92,10 +93,13 @@ reading_of(const struct queue *q, uint64_t now_ms)
 
 /* Starts monitoring a queue.
  *
- * In the first scan, the queue's totals can include an earlier term, so they become the
- * baseline. A queue that appears later was created since the previous scan, so its
- * baseline is zero. The time of the last dead letter under an earlier leader comes from
- * the queue's notification state. */
+ * In the monitor's first scan, the queue's message totals can include traffic from an
+ * earlier leader term, so rates are measured from those totals. A queue that appears in
+ * a later scan was created since the previous scan, so its rates are measured from
+ * zero.
+ *
+ * The time of the last dead letter is taken from q->notified, because an earlier leader
+ * may have dead-lettered it. */
 static struct monitored_queue *
 add_queue(struct monitor *v, const struct queue *q, uint64_t now_ms)
 {

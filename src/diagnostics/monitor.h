@@ -23,13 +23,15 @@ struct monitored_queue {
     struct problems problems;
     uint64_t delivered;    /* The queue's delivery total at the last scan. */
     uint64_t last_session; /* The number of the session that was checked last. */
-    /* A checkpoint that is renewed every minute. The previous checkpoint becomes
-     * sample.earlier_ms and sample.earlier_waiting. */
+    /* The time and the number of waiting messages, recorded once a minute to detect a
+     * growing backlog. The previous pair becomes sample.earlier_ms and
+     * sample.earlier_waiting. */
     uint64_t checkpoint_ms;
     uint64_t checkpoint_waiting;
 };
 
-/* Other modules may modify only the cache. */
+/* The results of the health monitor's scans. Other modules may read all fields but may
+ * modify only `cache`. */
 struct monitor {
     struct cluster_sample cluster;
     struct problems cluster_problems;
@@ -61,8 +63,8 @@ void monitor_queues(struct monitor *v,
 /* Returns the monitor's entry for q, or NULL if q was created after the last scan. */
 const struct monitored_queue *monitor_find(const struct monitor *v,
                                            const struct queue *q);
-/* Returns the entry that follows after, or the first entry if after is NULL. Returns
- * NULL at the end. */
+/* Returns the monitored queue that follows the entry `after`, or the first one if
+ * `after` is NULL. Returns NULL at the end. */
 const struct monitored_queue *monitor_next(const struct monitor *v,
                                            const struct monitored_queue *after);
 /* Adds the number of current problems of each kind and severity to counts. */

@@ -33,9 +33,9 @@ void problem_text_init(struct problem_text *s,
 
 /* Frees the buffers of a problem text. */
 void problem_text_fini(struct problem_text *s);
-/* Appends the terminal form of a problem to out, which already ends with the label.
- * Prints the problem's age, followed by one line each for the symptom, the cause and
- * the action. */
+/* Appends a problem to `out` as text for a terminal. `out` must already end with the
+ * label that names the affected queue or node. The text is the problem's age, followed
+ * by one line each for the symptom, the cause and the action. */
 void
 problem_text_print(const struct problem_text *s, uint64_t age_ms, struct bytes *out);
 

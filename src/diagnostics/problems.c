@@ -12,7 +12,8 @@
 #define CERTIFICATE_WRONG_MS (3 * DAY_MS)
 #define NEARLY_FULL_PERCENT  80
 #define FULL_PERCENT         98
-#define WAIT_MS              MINUTE_MS /* A shorter wait is never a problem. */
+/* A message that has waited for less than this time is never a problem. */
+#define WAIT_MS              MINUTE_MS
 #define BACKLOG_MS           (5 * MINUTE_MS)
 #define GROWTH_MESSAGES      10
 #define STUCK_MS             (15 * MINUTE_MS)
@@ -120,11 +121,11 @@ is_recent(uint64_t then_ms, uint64_t now_ms)
     return then_ms != 0 && sample_age_ms(then_ms, now_ms) < RECENT_MS;
 }
 
-/* Sets at most one of the problems no-consumer, growing and backlog.
+/* Sets at most one of the problems "no-consumer", "growing" and "backlog".
  *
  * Dead letters from other queues are expected to wait, so they raise none of these
- * problems. A consumer that uses short polling is visible only through its recent
- * deliveries. */
+ * problems. A consumer that uses short polling has no session or waiting poll, so a
+ * recent delivery also counts as proof of a consumer. */
 static void
 check_waiting(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
 {

@@ -21,7 +21,8 @@ struct ranking {
     struct ranked top[RANKING_MAX];
 };
 
-/* Counts the entry in offered, and inserts it if it is among the max highest so far. */
+/* Increments r->offered, and inserts the entry if its score is among the r->max highest
+ * so far. */
 void ranking_offer(struct ranking *r, struct ranked entry);
 
 #endif

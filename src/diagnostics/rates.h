@@ -29,11 +29,11 @@ struct rates {
     uint64_t since_ms;
     struct rates_reading last;
     struct rates_reading base;      /* The start of the window for the current rates. */
-    struct rates_reading next_base; /* The reading that will replace base. */
+    struct rates_reading next_base; /* The reading that will replace `base`. */
     struct rates_minute *minutes;   /* A ring indexed by minutes since 1970, or NULL. */
 };
 
-/* Starts measuring from the reading first. */
+/* Initializes t. Rates are measured from the given reading. */
 void rates_init(struct rates *t, const struct rates_reading *first);
 
 /* Frees the per-minute history. */

@@ -25,26 +25,26 @@ struct report {
 const struct queue *report_visible_queue(const struct report *r,
                                          const struct monitored_queue *sq);
 
-/* Writes up to RANKING_MAX problems, most severe first, and the total count. If only is
- * not NULL, writes only that queue's problems. If text is not NULL, also appends the
- * problems to it in terminal form. */
+/* Writes up to RANKING_MAX problems, most severe first, and their total count. If the
+ * parameter `only` is not NULL, writes just the problems of that queue. If `text` is
+ * not NULL, also appends the problems to it as text for a terminal. */
 void report_problems(struct report *r, const struct queue *only, struct bytes *text);
 
 /* Writes the role, lag and disk status of each node. Writes nothing if r->can_see_nodes is
  * false. */
 void report_nodes(struct report *r);
-/* Writes the queues whose names contain match, starting with the least healthy, up to
- * RANKING_MAX. Also writes the totals of all matching queues and of the unlisted
- * remainder. */
+/* Writes up to RANKING_MAX queues whose names contain the string `match`, starting with
+ * the least healthy. Also writes the totals of all matching queues, and the totals of
+ * the matching queues that are not listed. */
 void report_queues(struct report *r, const char *match);
 
 /* Writes the details of one queue: counts, rates, problems and consumers. Includes
- * message keys and dead-letter reasons if the caller may read messages. The broker must
- * be leading. */
+ * message keys and dead-letter reasons if the caller may read messages. Call it only on
+ * the leader. */
 void report_queue(struct report *r, const struct queue *q);
 
 /* Writes the details of one topic: its rate, hourly message counts and subscriptions.
- * The broker must be leading. */
+ * Call it only on the leader. */
 void report_topic(struct report *r, const struct queue *q);
 
 #endif

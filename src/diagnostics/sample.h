@@ -12,23 +12,28 @@ struct queue_sample {
     uint64_t delayed;
     uint64_t in_flight;
     uint64_t dead;
-    /* The messages in the ordinary queue that receives this queue's dead letters. */
+    /* The number of messages in the separate queue that receives this queue's dead
+     * letters. */
     uint64_t dead_elsewhere;
     uint64_t oldest_age_ms; /* How long the longest-waiting message has been ready. */
     uint64_t consumers;
     uint64_t consumers_ready;
     uint64_t polls;
-    uint64_t messages_percent; /* The usage of max-messages. */
-    uint64_t memory_percent;   /* The usage of max-messages-memory. */
+    uint64_t messages_percent; /* The percentage of max-messages in use. */
+    uint64_t memory_percent;   /* The percentage of max-messages-memory in use. */
     /* True if the next waiting message is a dead letter from another queue. */
     bool has_foreign_dead_letter;
-    bool has_key_limit;      /* True if the key-mode can block messages. */
-    uint64_t task_ms;        /* When a task last ran, or 0 if never. */
+    /* True if the queue's key-mode can make a message wait for other messages with the
+     * same key. */
+    bool has_key_limit;
+    /* When a background task (a redrive, move or replay) last ran on this queue, or 0
+     * if never. */
+    uint64_t task_ms;
     uint64_t task_failed_ms; /* When the newest task failed, or 0 if it did not. */
-    uint64_t task_moved;     /* The messages that the failed task had moved. */
+    uint64_t task_moved; /* The number of messages that the failed task had moved. */
     unsigned task_failure;
 
-    /* These four fields apply only to subscriptions. */
+    /* The next four fields apply only to a topic's subscriptions. */
     bool is_paused;
     uint64_t lag;
     uint64_t missed;
@@ -40,7 +45,7 @@ struct queue_sample {
     uint64_t delivered_ms;     /* No message has been delivered since this time. */
     uint64_t caught_up_ms;     /* The last time at which the lag was 0. */
     uint64_t earlier_ms;       /* A time between one and two minutes ago. */
-    uint64_t earlier_waiting;  /* The waiting count at earlier_ms. */
+    uint64_t earlier_waiting;  /* The value of `waiting` at earlier_ms. */
     uint64_t slowest_session;  /* The session with the oldest in-flight message. */
     uint64_t slowest_age_ms;   /* How long that message has been in flight. */
 };
@@ -49,12 +54,12 @@ struct queue_sample {
 enum health {
     HEALTH_DISK_BYTES, /* If 0, both the disk size and the free space are unknown. */
     HEALTH_DISK_FREE_BYTES,
-    HEALTH_DISK_FULL, /* 0 or 1. */
-    HEALTH_DISK_SLOW, /* 0 or 1. */
+    HEALTH_DISK_FULL, /* 1 if the disk is full, otherwise 0. */
+    HEALTH_DISK_SLOW, /* 1 if the disk is slow, otherwise 0. */
     HEALTH_SYNC_US,   /* The mean duration of recent fsyncs, or 0 if there were none. */
     HEALTH_MEMORY_BYTES,
-    HEALTH_MEMORY_PRESSURE,       /* 0 or 1. */
-    HEALTH_MEMORY_PERCENT,        /* The usage of the memory budget for messages. */
+    HEALTH_MEMORY_PRESSURE, /* 1 if memory is short, otherwise 0. */
+    HEALTH_MEMORY_PERCENT,  /* The percentage of the message memory budget in use. */
     HEALTH_CLIENT_CERTIFICATE_MS, /* The expiry time, or 0 if unknown. */
     HEALTH_CLUSTER_CERTIFICATE_MS,
     HEALTH_SEGMENTS_MISSING,
@@ -79,7 +84,7 @@ struct node_sample {
 /* One node's view of the cluster. */
 struct cluster_sample {
     uint64_t node;        /* The id of the observing node. */
-    bool is_serving;      /* True if that node is serving as the leader. */
+    bool is_serving;      /* True if the observing node is serving as the leader. */
     bool has_disk_space;  /* True if a quorum has free disk space. */
     int64_t time_skew_ms; /* Cluster time minus the time of a majority of the clocks. */
     uint32_t voters;

@@ -14,11 +14,12 @@ struct walk {
 };
 
 /* Returns an iterator over the messages that are not dead letters, oldest first. It
- * starts after the id after, or at the beginning if after is NULL. */
+ * starts with the first id greater than *after, or at the beginning if `after` is
+ * NULL. */
 struct walk walk_live(const struct queue *q, const struct uuid *after);
 
-/* Returns an iterator over the dead letters, oldest first. It starts after the id
- * after, or at the beginning if after is NULL. */
+/* Returns an iterator over the dead letters, oldest first. It starts with the first id
+ * greater than *after, or at the beginning if `after` is NULL. */
 struct walk
 walk_dead(const struct state *s, const struct queue *q, const struct uuid *after);
 /* Returns an iterator over the dead letters, newest first. */

@@ -39,7 +39,9 @@ struct admission_entry {
     uint64_t since_ms;
     uint8_t key[KEY_BYTES];
     /* Only the owner accesses the following fields. */
-    bool is_gone; /* Records an eviction that may precede admission_own(). */
+    /* True if the connection was evicted, which can happen before admission_own() has
+     * set the callback. */
+    bool is_gone;
     admission_evict_cb *evict_cb;
     void *ctx;
 };

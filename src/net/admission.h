@@ -2,10 +2,11 @@
  * admit new ones.
  *
  * A connection is tracked from accept until it logs in or closes. At the limit, a new
- * connection evicts the oldest unauthenticated connection of the address (for IPv6, the
- * /64) that has the most. A flood therefore evicts only its own connections. Each
- * handshake phase of an address is counted separately, so stalled connections do not
- * evict a client at the same address that makes progress.
+ * connection evicts the oldest connection of the source address (for IPv6, the /64)
+ * that has the most unauthenticated connections. A flood therefore evicts only its own
+ * connections. The connections of an address are counted separately for each handshake
+ * phase (enum admission_phase), so stalled connections do not evict a client at the
+ * same address that makes progress.
  *
  * A connection has ADMISSION_GRACE_MS to log in before it is evicted, and new
  * connections wait in the listen backlog until then. Otherwise, clients that reconnect
@@ -37,8 +38,9 @@ typedef void admission_evict_cb(void *ctx);
 
 enum admission_phase {
     ADMISSION_SILENT,
-    ADMISSION_RECEIVED,       /* The client has sent data. */
-    ADMISSION_VALIDATED,      /* The data was valid. */
+    ADMISSION_RECEIVED, /* The client has begun a TLS handshake. */
+    /* The server has answered the TLS handshake, or has accepted plaintext. */
+    ADMISSION_VALIDATED,
     ADMISSION_AWAITING_LOGIN, /* The next step is the login. */
     ADMISSION_PHASES
 };
@@ -50,7 +52,7 @@ struct admission {
     struct list *evictions; /* For each thread, the entries that it must close. */
     admission_notify_cb *notify_cb;
     void *ctx;
-    _Atomic uint64_t count; /* The number of entries. */
+    _Atomic uint64_t count; /* The number of tracked connections. */
     /* The descriptors of all clients, including authenticated clients. */
     _Atomic uint64_t sockets;
     _Atomic uint64_t evicted_total;
@@ -71,7 +73,8 @@ struct admission_entry;
 /* Initializes admission control with no connections. */
 void admission_init(struct admission *a, const struct admission_options *options);
 
-/* Frees the resources of a. All entries must have left. */
+/* Frees the resources of `a`. admission_leave() must have been called for every
+ * entry. */
 void admission_fini(struct admission *a);
 
 /* Counts the socket of a new connection that is assigned to `thread`, and evicts

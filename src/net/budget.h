@@ -24,7 +24,8 @@ struct thread_budget {
     uint64_t next_ms;
     /* The memory used by output that clients have not read (conn_output_limit.c). */
     uint64_t pending_output_bytes;
-    /* Above this limit, the largest connections are evicted. */
+    /* If pending_output_bytes exceeds this limit, the connections with the most pending
+     * output are evicted. */
     uint64_t pending_output_max;
     /* Reservations for large replies (conn_reserve.c), which pending_output_bytes includes. */
     uint64_t reserved_reply_bytes;
@@ -37,21 +38,23 @@ struct thread_budget {
     /* The bytes of pending requests and of reservations for long incomplete messages
      * (conn_input_limit.c). */
     uint64_t pending_bytes;
-    /* Above this limit, each client may have only one pending request. */
+    /* If pending_bytes exceeds this limit, each client may have only one pending
+     * request. */
     uint64_t pending_request_max;
     struct list wait_list;
     struct list long_messages; /* Connections with a reservation for a long message. */
     struct timer wait_timer;
-    /* The thread's byte counters at the start of this iteration. */
+    /* The thread's totals of sent and received bytes at the start of this event loop
+     * iteration. */
     uint64_t sent_before;
     uint64_t received_before;
     /* The bytes of API replies and protocol conversions in this iteration. */
     uint64_t converted_bytes;
 };
 
-/* Returns true if the budget allows `more` additional request bytes. A message counts
- * as at most half of the budget. Otherwise, with a small budget, a long message would
- * have to wait until nothing else is pending. */
+/* Returns true if the request budget has space for the number of bytes in `more`. That
+ * number counts as at most half of the budget. Otherwise, with a small budget, a long
+ * message would have to wait until nothing else is pending. */
 static inline bool
 budget_has_capacity(const struct thread_budget *s, size_t more)
 {

@@ -37,11 +37,12 @@ enum conn_state {
 /* The reason why a connection's timer expired. */
 enum conn_due {
     CONN_DUE_NOTHING,
-    CONN_DUE_CLOSE,   /* The FLUSH or LINGER state has timed out. */
-    CONN_DUE_LOGIN,   /* no-reply-timeout-secs */
-    CONN_DUE_MESSAGE, /* message-timeout-secs */
-    /* The output is half full, and the socket accepted nothing for
-     * LIMIT_STUCK_WRITE_MS. */
+    CONN_DUE_CLOSE, /* The FLUSH or LINGER state has timed out. */
+    CONN_DUE_LOGIN, /* The client did not log in within no-reply-timeout-secs. */
+    /* The client did not complete a message within message-timeout-secs. */
+    CONN_DUE_MESSAGE,
+    /* The pending output has reached half of its limit, and the socket has accepted
+     * nothing for LIMIT_STUCK_WRITE_MS. */
     CONN_DUE_STUCK,
     CONN_DUE_PROBE,    /* The time to respond to conn_probe() has ended. */
     CONN_DUE_PROTOCOL, /* The protocol's stream.due_ms has arrived. */
@@ -68,14 +69,14 @@ struct conn {
     struct timer timer;
     int fd;
     enum conn_state state : 8;
-    bool wants_read : 1;  /* read_event is registered. */
-    bool wants_write : 1; /* write_event is registered. */
-    bool is_stalled : 1;  /* Reading is paused for back-pressure. */
-    bool is_blocked : 1;  /* The socket did not accept all output. */
-    /* A write has failed. Input is still processed until ends_ms. */
+    bool wants_read : 1;  /* True if read_event is registered. */
+    bool wants_write : 1; /* True if write_event is registered. */
+    bool is_stalled : 1;  /* True while reading is paused for back-pressure. */
+    bool is_blocked : 1;  /* True if the socket did not accept all output. */
+    /* True if a write has failed. Input is still processed until ends_ms. */
     bool is_broken : 1;
-    bool is_counted : 1; /* The close is counted in closes_total. */
-    bool has_slot : 1;   /* The connection is counted in queue->connections. */
+    bool is_counted : 1; /* True if the close was counted in closes_total. */
+    bool has_slot : 1;   /* True if the connection is counted in queue->connections. */
     bool write_wants_read : 1;
     bool read_wants_write : 1;
     /* The source address key, set at the first login request. */
@@ -83,12 +84,13 @@ struct conn {
     uint64_t accepted_ms;
     /* The last time that the socket accepted output or none was pending. */
     uint64_t last_write_ms;
-    uint64_t stalled_ms; /* The start of the current stall. */
+    uint64_t stalled_ms; /* The time at which is_stalled was set. */
     uint64_t login_ms;   /* The arrival of the first login request, or 0. */
     /* The deadline in CONN_FLUSH, in CONN_LINGER or if is_broken is set. */
     uint64_t ends_ms;
     uint64_t probed_ms; /* The time of the pending liveness probe, or 0. */
-    struct admission_entry *admission; /* NULL from CONN_OPEN onwards. */
+    /* The entry in admission control, or NULL from CONN_OPEN onwards. */
+    struct admission_entry *admission;
     /* The first queue that the protocol looked up, or NULL. */
     struct cached_queue *queue;
     struct list logins;
@@ -96,16 +98,19 @@ struct conn {
     /* Input that the protocol has not consumed yet. In CONN_SNIFF, the header that
      * requests TLS. */
     struct bytes rest;
-    /* The value of stream.pending_bytes that the thread budget includes. */
+    /* The value of stream.pending_bytes that was last added to the thread's request
+     * budget. */
     size_t budgeted_bytes;
-    size_t preauth_bytes;  /* The bytes counted by preauth_charge(). */
-    size_t reserved_bytes; /* The reservation for a long incomplete message. */
-    size_t wanted_bytes;   /* The reservation that the connection is waiting for. */
+    size_t preauth_bytes; /* The bytes counted by preauth_charge(). */
+    /* The request budget reserved for a long incomplete message. */
+    size_t reserved_bytes;
+    /* The request budget that the connection is waiting to reserve. */
+    size_t wanted_bytes;
 
     size_t reserved_reply_bytes; /* The output budget reserved for a pending reply. */
     struct backlog backlog;
-    /* The amount by which the last delivery exceeded the size that the broker
-     * charged. */
+    /* The amount by which the last delivery, once encoded, exceeded the size that the
+     * broker counted against the client's output limit. */
     size_t grown_bytes;
     size_t output_bytes; /* The connection's share of budget.pending_output_bytes. */
 
@@ -116,8 +121,8 @@ struct conn {
     struct event write_event;
 };
 
-/* Creates a connection for an accepted socket and starts reading. Takes ownership of a.
- * Closes the socket if memory runs out. */
+/* Creates a connection for an accepted socket and starts reading. Takes ownership of
+ * the arrival. Closes the socket if memory runs out. */
 void conn_start(struct arrival *a);
 /* Recomputes the deadlines of all connections after a timeout setting has changed. */
 void conn_set_all_deadlines(struct worker *w);

@@ -29,7 +29,7 @@ conn_may_copy(struct conn *c)
     bool is_first = list_is_empty(&s->copies);
     conn_update_output_bytes(c);
     if (has_capacity(s) && (is_first || s->copier == c)) {
-        s->copier = NULL; /* Each wait allows one copy. */
+        s->copier = NULL; /* The permission is for one copy only. */
         return true;
     }
     if (is_first) {

@@ -179,6 +179,8 @@ conn_handshake(struct conn *c)
     shake_hands(c);
     if (c->state == CONN_DEAD || c->socket_written == written)
         return;
-    c->worker->handshakes++; /* Only a step that produces output is expensive. */
+    /* Count only a handshake step that produced output, because the other steps are
+     * cheap. */
+    c->worker->handshakes++;
     conn_advance(c, ADMISSION_VALIDATED);
 }

@@ -14,11 +14,14 @@
  * slow is closed. */
 #include "net/conn_steps.h"
 
-/* A message is long if more than this is buffered. */
+/* An incomplete message counts as long if more than this many bytes of it are
+ * buffered. */
 #define LONG_BYTES       OUTPUT_RECORD_BYTES
 #define WAKES_PER_TICK   16
 #define SILENT_MAX_MS    2000
-#define SLOWEST_RATE     64 /* The minimum average bytes per ms after SILENT_MAX_MS. */
+/* A client with a reservation is too slow if its message takes longer than
+ * SILENT_MAX_MS plus 1 ms for each SLOWEST_RATE bytes. */
+#define SLOWEST_RATE     64
 #define POLL_INTERVAL_MS 250
 
 /* Returns the memory used by the incomplete message. */
@@ -82,7 +85,8 @@ static bool
 is_too_slow(const struct conn *c, uint64_t now_ms)
 {
     uint64_t enough_ms = SILENT_MAX_MS + buffered_bytes(c) / SLOWEST_RATE;
-    /* A stall is the client's fault only if it does not read its output. */
+    /* While the server has paused reading, the client is at fault only if it caused the
+     * pause by not reading its output. */
     if (c->is_stalled)
         return c->is_blocked && c->stream.pending_requests == 0 &&
                !conn_is_drained(c) && now_ms >= c->stalled_ms + SILENT_MAX_MS;

@@ -14,7 +14,8 @@ bool
 conn_check_preauth(struct conn *c)
 {
     if (c->state != CONN_PREAUTH || c->login_ms != 0)
-        return true; /* conn_check_login() has taken over the accounting. */
+        /* After a login request, conn_check_login() accounts for the memory. */
+        return true;
     return conn_charge_preauth(c, c->rest.capacity + c->stream.partial.held_bytes);
 }
 
@@ -27,6 +28,7 @@ conn_check_login(struct conn *c, struct request *r)
         return;
     blob_put(publish->body);
     publish->body = NULL;
-    /* The code was 0, because a request with an invalid body has no blob. */
+    /* This overwrites no earlier failure, because a request with an invalid body has no
+     * blob. */
     r->code = FAILURE_NO_MEMORY;
 }

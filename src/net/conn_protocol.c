@@ -10,7 +10,7 @@
 
 #include <string.h>
 
-#define LOGIN_REPLY_BYTES 128 /* An estimate. */
+#define LOGIN_REPLY_BYTES 128 /* The estimated size of a login reply. */
 
 /* --- Calls into the protocol --- */
 
@@ -23,8 +23,8 @@ stream_of(struct conn *c)
     return &c->stream;
 }
 
-/* Acts on the changes that a protocol call made to the stream. start is the end of the
- * output before the call. */
+/* Acts on the changes that a protocol call made to the stream. `start` is the position
+ * at which the output ended before the call. */
 static void
 act_on(struct conn *c, uint64_t start)
 {
@@ -200,7 +200,8 @@ log_in(struct stream *s, struct request *r)
     memcpy(r->login->source, c->source, sizeof(c->source));
     if (c->login_ms == 0)
         c->login_ms = worker_now_ms(c->worker);
-    /* Before authentication, the memory is charged to the source address instead. */
+    /* Before authentication, the login's memory is charged to the source address
+     * (net/preauth.h) and not to the request budget. */
     stream_send_request(s, r, s->is_authenticated ? sizeof(*r->login) : 0,
                         LOGIN_REPLY_BYTES);
     return login;

@@ -15,10 +15,17 @@
 #include <openssl/err.h>
 #include <string.h>
 
-#define READS_A_TICK    4    /* Each read has at most WORKER_BUFFER_BYTES. */
-#define RECORDS_A_READ  256  /* Even a tiny record must be decrypted. */
-#define LITTLE_BYTES    8192 /* Much less than one socket read can return. */
-/* After this total per iteration, each connection reads only one record. */
+/* The maximum reads per connection and event loop iteration. Each read has at most
+ * WORKER_BUFFER_BYTES. */
+#define READS_A_TICK    4
+/* The maximum TLS records per read. They are limited because even a tiny record takes
+ * time to decrypt. */
+#define RECORDS_A_READ  256
+/* A read that returns less than this has probably emptied the socket, because one read
+ * can return far more. */
+#define LITTLE_BYTES    8192
+/* Once the thread has read this many bytes in an iteration, each connection reads only
+ * one TLS record. */
 #define TICK_MAX_BYTES  (4u << 20)
 #define DISCARDS_A_TICK 8
 #define END_OF_STREAM   "end of stream"
@@ -77,7 +84,9 @@ static void
 parse_input(struct conn *c, uint8_t *data, size_t size)
 {
     bool has_rest = c->rest.size > 0;
-    if (!has_rest) /* A non-empty buffer may still contain a password. */
+    /* Update is_secret only while the buffer is empty, because buffered input from
+     * before the login may contain a password. */
+    if (!has_rest)
         c->rest.is_secret = c->state < CONN_OPEN;
     if (has_rest) {
         bytes_put(&c->rest, data, size);
@@ -192,12 +201,13 @@ fill(struct conn *c, bool *ret_is_empty, const char **ret_end)
     return size;
 }
 
-/* Handles the end of the input, after the preceding data has been parsed.
- *
- * A connection that is sending or will send its final output stays open, because the
- * client may have closed only its own direction. A busy, stalled connection also stays
- * open, so that its requests remain counted. It detects the end again when it resumes
- * reading. */
+/* Handles the end of the input, after the preceding data has been parsed. The
+ * connection is normally dropped, with two exceptions:
+ * - It stays open if it is sending or will send its final output, because the client
+ *   may have closed only its own direction.
+ * - It stays open if reading is paused while a request is in progress, so that the
+ *   request's memory remains counted. It detects the end again when it resumes
+ *   reading. */
 static void
 end_of_input(struct conn *c, const char *cause)
 {
@@ -232,7 +242,7 @@ conn_read(struct conn *c)
         conn_account(c);
         if (size > 0) {
             c->stream.active_ms = worker_now_ms(c->worker);
-            /* Later input contains no password. */
+            /* Only input before the login can contain a password. */
             bool is_secret = c->state < CONN_OPEN;
             parse_input(c, c->worker->buffer, size);
             if (is_secret)
@@ -249,8 +259,9 @@ conn_read(struct conn *c)
     }
     if (!is_empty && conn_is_reading(c) && !c->is_stalled)
         conn_mark_ready(c); /* Continue after the other connections. */
-    /* A protocol may allocate many times the size of its input. Tolerate a small excess
-     * here, because eviction scans all connections. */
+    /* Check the thread's output budget now, because a protocol may allocate many times
+     * the size of its input. Tolerate a small excess, because eviction scans all
+     * connections. */
     const struct thread_budget *budget = &c->worker->budget;
     if (budget->pending_output_bytes - budget->pending_output_bytes / 8 >
         budget->pending_output_max)

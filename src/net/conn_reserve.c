@@ -1,10 +1,10 @@
 /* Reserves output budget for large replies.
  *
  * A request of a few bytes can cause a reply of a megabyte. That reply passes through
- * the broker's outbox, a gateway channel and a mailbox, none of which can reject it.
- * Its size is therefore reserved in the thread's output budget (conn_output_limit.c)
- * before the request is sent. When the reply arrives, the reservation ends and the
- * reply counts as pending output.
+ * the broker's outbox, the channel from the leader to this node and a mailbox, none of
+ * which can reject it. Its size is therefore reserved in the thread's output budget
+ * (conn_output_limit.c) before the request is sent. When the reply arrives, the
+ * reservation ends and the reply counts as pending output.
  *
  * A connection has at most one such request. Its socket is not read meanwhile, so a
  * client cannot free the reservation by disconnecting. A connection whose socket is
@@ -42,7 +42,7 @@ conn_grant_reservations(struct worker *w)
             return;
         list_remove(node);
         if (conn_is_congested(c))
-            continue; /* conn_flush() adds it again. */
+            continue; /* conn_flush() puts it back on the wait list. */
         c->reserved_reply_bytes = c->stream.large_reply_bytes;
         s->reserved_reply_bytes += c->reserved_reply_bytes;
         s->pending_output_bytes += c->reserved_reply_bytes;

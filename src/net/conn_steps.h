@@ -55,7 +55,8 @@ void conn_send_close(struct conn *c, enum close_reason reason);
 /* Sends a liveness probe if the protocol has one. The connection is dropped if no data
  * arrives within LIMIT_PROBE_MS. */
 void conn_probe(struct conn *c);
-/* Ticks and flushes all connections in the dirty list. */
+/* For each connection that has new output (worker.dirty), runs the protocol's tick() if
+ * it is due and then writes the output. */
 void conn_flush_all(struct worker *w);
 
 /* --- conn_input_limit.c --- */
@@ -77,14 +78,15 @@ void conn_wake_wait_list(struct worker *w);
  * budget.copies. */
 bool conn_may_copy(struct conn *c);
 /* Returns the next waiting connection that may convert a message, or NULL. The callback
- * of budget.copy_timer calls this until it returns NULL. has_time is false if the
- * iteration has reached its copy limit. */
+ * of budget.copy_timer calls this until it returns NULL. Pass has_time as false if this
+ * event loop iteration has already converted as many bytes as it may. */
 struct conn *conn_next_copier(struct worker *w, bool has_time);
 
 /* --- conn_write.c --- */
 
-/* Handles output that was appended from offset start. Sends it now or at the end of the
- * iteration. Drops the connection if it exceeds max-write-queue-bytes. */
+/* Handles the output that was appended from position `start` onwards. Sends it now or
+ * at the end of the iteration. Drops the connection if its output exceeds
+ * max-write-queue-bytes. */
 void conn_after_append(struct conn *c, uint64_t start);
 /* Writes as much output as the socket accepts. Moves from CONN_FLUSH to CONN_LINGER
  * when all output is sent. */
@@ -111,7 +113,8 @@ void conn_drop_slow(struct conn *c, const char *reason);
 
 /* --- conn_reserve.c --- */
 
-/* Adds c to the wait list if it has a large request and its socket accepts output. */
+/* Adds c to budget.reply_waiters if it has a request that expects a large reply and its
+ * socket accepts output. */
 void conn_request_reservation(struct conn *c);
 /* Sends the waiting requests whose replies fit in the output budget to the core. */
 void conn_grant_reservations(struct worker *w);
@@ -154,7 +157,8 @@ void conn_mark_ready(struct conn *c);
 /* Schedules conn_flush() for the end of the iteration. */
 void conn_mark_dirty(struct conn *c);
 
-/* Schedules the delivery of the connection's backlog. */
+/* Schedules the delivery of the connection's backlog, which holds the RPC messages that
+ * have not been encoded yet (net/budget.h). */
 void conn_mark_drained(struct conn *c);
 /* Sets the timer to the earliest deadline, unless the timer already expires sooner. */
 void conn_set_deadline(struct conn *c);
@@ -188,8 +192,9 @@ conn_unsent_bytes(const struct conn *c)
     return output_unsent_bytes(&c->stream.out);
 }
 
-/* Returns the unsent bytes as the broker counts them. The broker keeps this amount
- * within the client's limit. */
+/* Returns the unsent bytes, minus any growth through encoding that the broker did not
+ * count (c->grown_bytes). The broker keeps this amount within the client's output
+ * limit. */
 static inline size_t
 conn_charged_bytes(const struct conn *c)
 {
@@ -204,7 +209,8 @@ conn_pending_output_bytes(const struct conn *c)
     return conn_charged_bytes(c) + c->backlog.output_bytes;
 }
 
-/* Returns true if the socket is blocked and at least one full record is waiting. */
+/* Returns true if the socket accepts no more output and at least one full TLS record is
+ * waiting. */
 static inline bool
 conn_is_congested(const struct conn *c)
 {

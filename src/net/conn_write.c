@@ -18,8 +18,10 @@
 #include <openssl/err.h>
 #include <string.h>
 
-#define FLUSH_AT_BYTES  (64u << 10) /* This much output is flushed immediately. */
-/* Allows for a client that finishes writing before it reads. */
+/* Output of this size is written immediately instead of at the end of the iteration. */
+#define FLUSH_AT_BYTES  (64u << 10)
+/* The maximum time in CONN_LINGER. It is long enough for a client that finishes writing
+ * before it reads. */
 #define LINGER_MS       10000
 /* The time to process the remaining input after a write has failed. */
 #define BROKEN_MS       10000
@@ -34,7 +36,7 @@ report_progress(struct conn *c, struct login *login)
         return;
     struct signal *s = mem_try_calloc(1, sizeof(*s));
     if (s == NULL)
-        return; /* The next write reports this progress too. */
+        return; /* The report after the next write will include this progress. */
     s->rpc.kind = RPC_PROGRESS;
     s->rpc.conn = login->account.rpc.conn;
     s->frames_sent = login->account.frames_sent;
@@ -206,7 +208,8 @@ conn_after_append(struct conn *c, uint64_t start)
 {
     if (c->is_blocked) {
         conn_update_output_bytes(c);
-        conn_set_deadline(c); /* The output may now be half full. */
+        /* CONN_DUE_STUCK applies if the output is now half full. */
+        conn_set_deadline(c);
     } else {
         conn_mark_dirty(c);
     }

@@ -61,8 +61,9 @@ bytes_to_convert(const struct conn *c, const struct rpc_msg *rpc)
     return delivery_foreign_bytes(CONTAINER_OF(rpc, const struct delivery, rpc));
 }
 
-/* Returns true if a delivery must wait for conversion budget. API replies never wait
- * here, because their leases are already running. */
+/* Returns true if a delivery must wait for memory to convert its message to this
+ * protocol. SQS and SMQ replies never wait here, because the visibility timeouts of
+ * their messages are already running. */
 static bool
 waits_for_copy(struct conn *c, const struct rpc_msg *rpc)
 {
@@ -131,7 +132,9 @@ static bool
 must_wait(struct conn *c, const struct rpc_msg *rpc)
 {
     if (rpc->kind == RPC_PROBE || rpc->kind == RPC_CLOSE)
-        return false; /* These messages are intended for clients that do not read. */
+        /* Probes and closes never wait, because they must also take effect for a client
+         * that does not read. */
+        return false;
     if (c->listener->protocol->keeps_deliveries)
         return false;
     return c->backlog.rpcs.first != NULL || (conn_is_congested(c) && has_body(rpc)) ||
@@ -145,7 +148,8 @@ memory_of(const struct rpc_msg *rpc)
     if (rpc->kind == RPC_API_REQUEST)
         return sizeof(struct api_request) + MALLOC_BYTES;
     if (rpc->kind > RPC_REFUSED)
-        /* The largest of the remaining types. */
+        /* Use the size of a delivery, which is the largest of the remaining RPC
+         * types. */
         return sizeof(struct delivery) + MALLOC_BYTES;
     const struct request *r = CONTAINER_OF(rpc, const struct request, rpc);
     size_t size = sizeof(*r) + MALLOC_BYTES + r->context_size;
@@ -214,7 +218,8 @@ forget_bytes(struct conn *c, struct request *r)
     r->charged_bytes = 0;
     conn_account_pending(c);
     if (r->expected_bytes >= STREAM_LARGE_REPLY_BYTES)
-        conn_end_reservation(c); /* The backlog counts the reply from here on. */
+        /* From here on, the reply's memory is counted in the connection's backlog. */
+        conn_end_reservation(c);
 }
 
 /* Appends rpc to the backlog, and drops the connection if it exceeds its output limit.
@@ -235,7 +240,8 @@ push_backlog(struct conn *c, struct rpc_msg *rpc)
     if (is_too_much(c))
         conn_drop_slow(c, "\"over max-write-queue-bytes, closing\"");
     else if (c->state != CONN_DEAD)
-        conn_set_deadline(c); /* The output may now be half full. */
+        /* CONN_DUE_STUCK applies if the output is now half full. */
+        conn_set_deadline(c);
 }
 
 static void

@@ -19,8 +19,8 @@ struct net;
 struct net_queue {
     uint32_t number;
     char name[LIMIT_QUEUE_NAME_BYTES + 1];
-    uint32_t max_message_bytes;  /* max-ws-msg-len */
-    uint32_t login_timeout_secs; /* no-reply-timeout-secs */
+    uint32_t max_message_bytes;  /* The setting max-ws-msg-len. */
+    uint32_t login_timeout_secs; /* The setting no-reply-timeout-secs. */
     uint32_t max_write_queue_bytes;
     uint32_t message_timeout_secs;
     /* max-tasks: the limit on authenticated connections, or 0 for none. */
@@ -41,7 +41,8 @@ struct net_listener {
     const void *options; /* Passed to the protocol's thread_new(). */
     bool is_plain;       /* True if TLS is not required. */
     bool is_local;       /* True if connections are served even without a leader. */
-    /* Requests an optional client certificate if client_ca_file is set. */
+    /* If true and client_ca_file is set, the server asks clients for an optional
+     * certificate. */
     bool asks_certificate;
     /* For example "127.0.0.1:9443" or "[::1]:9443". */
     const char *const *listen_addresses;
@@ -54,7 +55,7 @@ struct net_options {
     const char *cert_file;
     const char *key_file;
     const char *client_ca_file; /* The CA for client certificates, or NULL. */
-    uint32_t threads;           /* 1 to 256. */
+    uint32_t threads;           /* The number of network threads, 1 to 256. */
     uint64_t max_sockets;       /* The descriptor limit for clients. */
     struct net_memory memory;
     struct mailbox *core_box; /* Receives the RPC messages for the core. */
@@ -106,7 +107,8 @@ void net_drain(struct net *n, uint64_t drain_ms);
 
 /* Counters summed over all threads, as of each thread's last iteration. */
 struct net_counts {
-    uint64_t open_clients;   /* Started connections in any state. */
+    /* The connections in any state, except those that still wait for a leader. */
+    uint64_t open_clients;
     uint64_t pending_logins; /* Unauthenticated connections. */
     uint64_t accepted_total;
     uint64_t received_bytes_total; /* Socket bytes, including TLS overhead. */

@@ -13,7 +13,7 @@
 #include <assert.h>
 #include <string.h>
 
-#define LOGIN_SECS_DEFAULT 10 /* Applies if there are no queues. */
+#define LOGIN_SECS_DEFAULT 10 /* The login timeout if there are no queues. */
 
 void
 queue_cache_init(struct queue_cache *d)

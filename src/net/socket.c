@@ -25,8 +25,9 @@
 #define KEEPALIVE_EVERY_SECS 10
 #define KEEPALIVE_COUNT      6
 #define USER_TIMEOUT_MS      60000
-/* Further output waits in the process. The kernel would otherwise buffer megabytes for
- * a client that does not read. */
+/* The limit on unsent data in a socket's kernel buffer. Further output waits in the
+ * process. The kernel would otherwise buffer megabytes for a client that does not
+ * read. */
 #define UNSENT_MAX_BYTES     (256 << 10)
 
 static void
@@ -152,7 +153,8 @@ socket_last_received_ms(int fd)
     socklen_t size = sizeof(info);
     if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0)
         info.tcpi_last_data_recv = 0;
-    /* Read the clock last, so that a delay errs in the client's favour. */
+    /* Read the clock after getsockopt(). A delay between the two then makes the client
+     * appear more recently active, never less. */
     return now_monotonic_ms() - info.tcpi_last_data_recv;
 }
 

@@ -144,7 +144,8 @@ end_tick(struct worker *w)
     if (atomic_load_explicit(&w->shared->has_memory_pressure, memory_order_relaxed))
         conn_evict(w, w->budget.pending_output_max / PRESSURE_DIVISOR);
     else
-        /* Reading can also increase a protocol's memory. */
+        /* Check the budget even without new output, because reading can also increase a
+         * protocol's memory. */
         conn_evict(w, w->budget.pending_output_max);
     conn_wake_wait_list(w);
     conn_grant_reservations(w);

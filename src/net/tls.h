@@ -39,7 +39,8 @@ enum status tls_reload(struct tls *t) MUST_USE;
 /* The reason why a certificate, private key or CA cannot be used. */
 struct tls_fault {
     const char *file; /* The file that failed, or NULL if memory ran out. */
-    const char *step; /* "certificate", "key", "pair" or "authority". */
+    /* The check that failed: "certificate", "key", "pair" or "authority". */
+    const char *step;
     const char *reason;
     bool is_mismatch; /* True if the certificate and key are valid but do not match. */
 };

@@ -37,7 +37,7 @@ struct net_shared {
     struct queue_cache queue_cache;
     struct admission admission;
     struct preauth preauth;
-    uint64_t pending_output_max; /* The limits per thread. */
+    uint64_t pending_output_max; /* Each thread's share of the memory limits. */
     uint64_t pending_request_max;
     _Atomic bool has_memory_pressure;
     struct worker *workers;
@@ -85,7 +85,7 @@ struct worker {
     uint64_t next_conn;
     struct acceptor *acceptor; /* NULL unless this thread accepts connections. */
     unsigned handshakes;       /* The TLS handshake steps in this iteration. */
-    bool is_serving;           /* See net_set_serving(). */
+    bool is_serving; /* True if the node can reach a leader (net_set_serving()). */
     bool is_stopping;
     bool is_draining;
     uint64_t drain_end_ms;

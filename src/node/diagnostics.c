@@ -80,7 +80,8 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
         cluster_end_s > 0 ? 1000 * (uint64_t)cluster_end_s : 0;
     health[HEALTH_SEGMENTS_MISSING] = archive->missing;
     health[HEALTH_SEGMENTS_LOST] = archive->lost;
-    /* If cluster time itself is skewed, that is not a fault of this node's clock. */
+    /* Measure this node's clock against the majority of the clocks and not against
+     * cluster time, which can itself be skewed. */
     struct replica_status status;
     replica_get_status(n->replica, &status);
     int64_t skew_ms = status.node_skew_ms + status.cluster_skew_ms;

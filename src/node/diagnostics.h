@@ -9,22 +9,24 @@
 #include "base/histogram.h"
 #include "diagnostics/monitor.h"
 
-/* One per scan, so lag is measurable up to five minutes. */
+/* The number of recent scans for which the leader's last log index is stored. A
+ * follower's lag can therefore be measured up to five minutes. */
 #define DIAGNOSTICS_SAMPLES 300
 
 struct node;
 
 struct diagnostics {
     struct monitor monitor;
-    /* The replica_lead_count() that the monitor's data belongs to, or 0 if not
-     * leading. */
+    /* Identifies the period of leadership in which the monitor's data was collected. It
+     * is the value of replica_lead_count(), or 0 if this node is not the leader. */
     uint64_t leadership;
     uint64_t due_ms; /* The time of the next scan. All times here are monotonic. */
     uint64_t count;  /* The number of scans since the monitor was cleared. */
     struct {
         uint64_t at_ms;
         uint64_t last_index;
-    } log_ends[DIAGNOSTICS_SAMPLES]; /* A ring indexed by count. */
+        /* A ring that is indexed by the scan counter `count`. */
+    } log_ends[DIAGNOSTICS_SAMPLES];
     struct reported_health {
         uint64_t node;
         uint64_t at_ms;

@@ -45,8 +45,8 @@ node_watch_disk(struct node *n)
     log_latency_change(n, rlog_slow_ms(rlog));
 }
 
-/* The cap prevents the log from filling a small file system before the first
- * snapshot. */
+/* The snapshot threshold is capped by the size of the file system. Otherwise the log
+ * could fill a small file system before the first snapshot. */
 uint64_t
 node_snapshot_bytes(const struct node *n)
 {

@@ -10,7 +10,8 @@ struct keyring {
     /* Protects keys. No other lock is acquired while holding it. */
     pthread_mutex_t lock;
     struct access_keys *keys;
-    uint64_t version; /* The access_version that keys reflects. Core thread only. */
+    /* The state's access_version when `keys` was built. Core thread only. */
+    uint64_t version;
 };
 
 /* Initializes a keyring with an empty set that is marked as possibly stale. */
@@ -18,8 +19,9 @@ void keyring_init(struct keyring *k);
 
 /* Releases the keyring. References from keyring_get() remain valid. */
 void keyring_fini(struct keyring *k);
-/* Publishes a new set if the state's access keys or may_be_old have changed. may_be_old
- * marks the set as possibly stale.
+/* Publishes a new set of access keys if the keys in the replicated state or the value
+ * of may_be_old have changed. If may_be_old is true, the set is marked as possibly out
+ * of date.
  *
  * Call it on the core thread in every iteration, before sending RPC messages. A change
  * to an access key then takes effect before the reply that confirms it. */

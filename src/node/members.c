@@ -141,7 +141,8 @@ node_watch_members(struct node *n, uint64_t now_ms)
     if (now_ms < n->members_at_ms)
         return;
     n->members_at_ms = now_ms + CHECK_INTERVAL_MS;
-    /* CLUSTER_FEATURE_NEW may have been cleared. */
+    /* Update the feature bits for new peer connections, because CLUSTER_FEATURE_NEW may
+     * no longer apply. */
     cluster_set_features(n->cluster, node_features(n));
     watch_removal(n);
 }

@@ -11,7 +11,9 @@
 #include <inttypes.h>
 
 #define CHECK_INTERVAL_MS 100
-#define TRIM_EVERY_MS     5000 /* Trimming blocks allocating threads for milliseconds. */
+/* The minimum interval between calls of mem_trim(), which can make other allocating
+ * threads wait for milliseconds. */
+#define TRIM_EVERY_MS     5000
 /* Below this memory limit, all threads share POOLS_LIMITED allocator arenas. */
 #define POOLS_FROM_BYTES  ((uint64_t)4 << 30)
 #define POOLS_LIMITED     3

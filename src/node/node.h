@@ -45,7 +45,8 @@ struct node {
     uv_loop_t loop;
     uv_prepare_t prepare;
     uv_timer_t timer;
-    uv_async_t wakeup; /* Signals mail, disk completions and password results. */
+    /* Wakes the core thread for RPC messages, disk completions and password results. */
+    uv_async_t wakeup;
     uv_signal_t signals[3];
     struct disk *disk;
     struct archive_thread *archive;
@@ -64,7 +65,8 @@ struct node {
     struct commit_watch watch;
     struct diagnostics diagnostics;
     struct mailbox box;
-    struct mail *mail;     /* Mail that was removed from box but not yet handled. */
+    /* The items that were removed from the mailbox `box` but are not handled yet. */
+    struct mail *mail;
     uint64_t known_leader; /* The leader's node id, or 0 if it is unknown. */
     bool accepts_clients;  /* False while new connections wait for a leader. */
     /* The version of the member list that the peer links use. */

@@ -35,8 +35,8 @@ set_queue(struct node *n, const struct queue *q)
     net_set_queue(n->net, &out);
 }
 
-/* The rows and the queues are both sorted by number, so one pass finds all
- * differences. */
+/* The rows of n->queue_cache and the queues of the replicated state are both sorted by
+ * queue number, so one pass finds all differences. */
 void
 node_sync_queue_cache(struct node *n)
 {

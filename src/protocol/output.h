@@ -17,7 +17,8 @@
 
 #define OUTPUT_RECORD_BYTES 16384 /* The maximum payload of a TLS record. */
 
-/* A broker client on a connection, with counters of the deliveries sent to it. */
+/* One logged-in client of the broker, with counters of the deliveries sent to it. A
+ * connection can have several, for example one for each AMQP link. */
 struct login {
     /* Must be first, because the broker receives and frees the login through this RPC
      * message. */
@@ -25,7 +26,9 @@ struct login {
     struct list_node in_conn;
     /* The value of account.bytes_sent at the last report to the broker. */
     uint64_t reported_bytes;
-    bool reports_all; /* Report all progress to the broker, not only large amounts. */
+    /* If true, every sent delivery is reported to the broker. Otherwise only large
+     * amounts are. */
+    bool reports_all;
 };
 
 /* The end of a delivery that has not been completely written. */
@@ -36,12 +39,13 @@ struct output_mark {
 };
 
 struct output {
-    struct bytes data; /* The bytes from offset at onwards are unsent. */
+    /* The buffered output. The bytes from offset `at` onwards are unsent. */
+    struct bytes data;
     size_t at;
     uint64_t base;       /* The position of data.data[0]. */
     uint64_t record_end; /* A TLS record must end at this position. */
-    /* A range of a message body that is sent without copying. It precedes the byte at
-     * the position in the field place. */
+    /* A range of a message body that is sent without copying. It is sent directly
+     * before the buffered byte at position `place`. */
     struct {
         struct blob *blob; /* NULL if nothing is borrowed. */
         size_t at;
@@ -105,9 +109,10 @@ void output_end_delivery(struct output *o, struct login *login, uint32_t charge_
 /* Makes the next appended byte start a new TLS record. This is for clients that must
  * process the preceding output separately. */
 void output_end_record(struct output *o);
-/* Inserts size bytes of blob, starting at offset at, before the last tail bytes that
- * were appended. Takes a reference to blob instead of copying it. o->borrowed.blob must
- * be NULL, and size and tail must not be 0. */
+/* Inserts a range of `blob` into the output without copying it, and takes a reference
+ * to the blob. The range starts at offset `at` and has `size` bytes. It is inserted
+ * before the last `tail` bytes that were appended. o->borrowed.blob must be NULL, and
+ * `size` and `tail` must not be 0. */
 void
 output_borrow(struct output *o, struct blob *blob, size_t at, size_t size, size_t tail);
 

@@ -38,8 +38,8 @@ enum ending {
 
 struct stream;
 
-/* The services that src/net provides to a protocol. None is needed for ordinary
- * messages. */
+/* The services that src/net provides to a protocol. Ordinary requests and deliveries
+ * need none of them. */
 struct stream_ops {
     /* Looks up the id of the named queue. Returns ST_NOTFOUND if the queue does not
      * exist, and ST_AGAIN if it is at its connection limit. The first queue that is
@@ -75,13 +75,15 @@ struct stream {
     enum ending ending;
     /* A static text for the log that explains the ending, or NULL. */
     const char *close_detail;
-    /* A login has succeeded, so the limits for unauthenticated connections no longer
-     * apply. */
+    /* True once a login has succeeded. The limits for unauthenticated connections then
+     * no longer apply. */
     bool is_authenticated;
-    bool is_busy; /* The protocol accepts no input until its current work is done. */
-    /* Further input is ignored, because a pending reply will end the connection. */
+    /* If true, the protocol accepts no input until its current work is done. */
+    bool is_busy;
+    /* If true, further input is ignored, because a pending reply will end the
+     * connection. */
     bool is_input_closed;
-    /* Requests a tick() when the socket has accepted the output. */
+    /* If true, src/net calls tick() when the socket has accepted the output. */
     bool wants_output_space;
     /* The time of the next tick(), or UINT64_MAX for none. tick() runs at the end of
      * the event loop iteration in which this time is reached. */
@@ -93,7 +95,8 @@ struct stream {
         uint64_t since_ms;
         size_t max_bytes;  /* The maximum size that the message can reach. */
         size_t held_bytes; /* The buffer memory in use, also between messages. */
-        /* The requests of this parse() call arrived between parts of the message. */
+        /* True if the same message is still incomplete after this parse() call. Any
+         * requests that the call sent arrived between the parts of that message. */
         bool continues;
     } partial;
     /* Other memory that the protocol holds. If memory is short, the connection that
@@ -104,7 +107,7 @@ struct stream {
     const struct stream_ops *ops;
     struct stream_tick *tick;
     void *thread_context; /* The result of protocol.thread_new(). */
-    bool is_plaintext;    /* The connection does not use TLS. */
+    bool is_plaintext;    /* True if the connection does not use TLS. */
     /* The id of the connection and of its first client. See rpc_client_id(). */
     uint64_t number;
     uint64_t active_ms; /* The time of the last byte sent or received. */
@@ -158,11 +161,11 @@ stream_count_reply(struct stream *s, size_t size, size_t expected)
 }
 
 /* Sends a request to the broker as soon as reply_bytes can be reserved in the output
- * budget (net/conn_reserve.c). Takes ownership of request.
+ * budget (net/conn_reserve.c). Takes ownership of `request`.
  *
- * stream_may_request() is false until large_reply_bytes is reset. stream_count_reply()
- * does that for a struct request. For a struct api_request, the protocol does it in
- * deliver(). */
+ * stream_may_request() is false until s->large_reply_bytes is reset to 0. For a struct
+ * request, stream_count_reply() resets it when the reply arrives. For a struct
+ * api_request, the protocol must reset it in deliver(). */
 static inline void
 stream_send_large_request(struct stream *s, struct rpc_msg *request, size_t reply_bytes)
 {
@@ -171,9 +174,9 @@ stream_send_large_request(struct stream *s, struct rpc_msg *request, size_t repl
     s->large_reply_bytes = reply_bytes;
 }
 
-/* Sends a request other than a login to the broker, and takes ownership of r. size is
- * the number of input bytes that the request was built from. expected is the estimated
- * size of the reply in bytes. */
+/* Sends a request other than a login to the broker, and takes ownership of r. `size` is
+ * the number of input bytes that the request was built from, and `expected` is the
+ * estimated size of the reply in bytes. */
 static inline void
 stream_send_request(struct stream *s, struct request *r, size_t size, uint32_t expected)
 {

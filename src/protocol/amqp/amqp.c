@@ -64,8 +64,9 @@ keep_alive(struct amqp *a)
     struct stream *s = a->stream;
     uint64_t now_ms = s->tick->now_ms;
     if (!stream_may_request(s) || s->partial.max_bytes > 0)
-        /* The client may be waiting for the server. src/net has its own timeouts for
-         * this case. */
+        /* Do not count the client as idle while the server may have paused reading,
+         * because the client may be waiting for the server. src/net has its own
+         * timeouts for this case. */
         a->received_ms = now_ms;
     if (now_ms >= idle_deadline_ms(a)) {
         amqp_close(

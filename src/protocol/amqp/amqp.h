@@ -9,7 +9,7 @@
 
 struct amqp_options {
     bool needs_login; /* If false, anonymous clients may use every queue. */
-    bool may_create;  /* Attaching to a missing queue creates it. */
+    bool may_create;  /* If true, attaching to a missing queue creates it. */
     uint32_t idle_ms; /* The idle-time-out that is sent to clients. Must not be 0. */
     /* All network threads call these callbacks. */
     uint64_t (*wall_ms_cb)(void *context);

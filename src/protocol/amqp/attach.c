@@ -178,8 +178,9 @@ read_our_end(const struct attach *attach, struct amqp_link *link)
     return read_address(address.data, link);
 }
 
-/* The protocol never learns which of the two verdict flags the broker applied, so the
- * link fails when either flag becomes stricter. */
+/* A permission check has one result for an ordinary queue and one for a subscription's
+ * dead-letter queue (struct access_verdict). Only the broker knows which of them
+ * applies, so the link fails when either becomes stricter. */
 struct amqp_error
 amqp_check_permission(const struct amqp *a, struct amqp_link *link)
 {
@@ -218,8 +219,9 @@ send_broker_login(struct amqp *a, struct amqp_link *link, struct slice performat
     fields->is_topic = link->is_topic;
     fields->may_create = a->context->options.may_create;
     fields->is_presettled = link->is_presettled;
-    /* A presettled message counts against its queue's limits until it is reported as
-     * sent. */
+    /* A presettled message, which needs no acknowledgement, counts against its queue's
+     * limits until it is reported as sent. Such a link must therefore report every sent
+     * delivery. */
     link->login->reports_all = link->is_presettled;
     link->attach = blob_copy(performative);
     a->accounted_bytes += performative.size;

@@ -32,9 +32,12 @@ count_as_sent(struct amqp *a, struct amqp_link *link, const struct delivery *d)
     link->sent_end = output_end(&a->stream->out);
 }
 
-/* Discards a waiting delivery and counts it as sent. If the output still has a mark for
- * this link, that mark triggers the report to the broker and no new mark is added.
- * Otherwise a client that does not read could accumulate marks without limit. */
+/* Discards a waiting delivery and counts it as sent.
+ *
+ * The broker is informed when the socket's output passes a delivery mark (struct
+ * output_mark). If the output still has a mark for this link, that mark also serves for
+ * this delivery. Adding a new mark each time would let a client that does not read
+ * accumulate marks without limit. */
 static void
 skip_delivery(struct amqp *a, struct amqp_link *link, struct delivery *d)
 {
@@ -122,13 +125,13 @@ amqp_deliver(struct amqp *a, struct amqp_link *link, struct delivery *d)
 void
 amqp_drained(struct amqp *a, struct amqp_link *link, uint64_t drain)
 {
-    /* Ignore a drain that a later flow has superseded. */
+    /* Ignore the report if a later flow frame has superseded its drain request. */
     link->is_drained = drain == link->reported.drain;
     update(a, link);
 }
 
-/* Dropping the link's record of the message ensures that the link never stores more
- * deliveries than the broker allows it to have in flight. */
+/* Forgets the delivery of a message that the broker has revoked. The link thereby never
+ * stores more deliveries than the broker allows it to have in flight. */
 void
 amqp_revoke(struct amqp *a, struct amqp_link *link, const struct uuid *message)
 {
@@ -219,7 +222,8 @@ begin_delivery(struct amqp *a, struct amqp_link *link)
     struct slice rest = amqp_message_split(d, &header);
     if (link->max_message_bytes != 0 &&
         AMQP_HEADER_BYTES + rest.size > link->max_message_bytes) {
-        /* Count it as delivered. Otherwise it would block the queue. */
+        /* The message is too large for this client. Count it as delivered, because it
+         * would otherwise block the queue. */
         skip_delivery(a, link, d);
         amqp_link_fail(
             a, link,

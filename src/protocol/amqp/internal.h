@@ -58,7 +58,7 @@ struct amqp_unsettled {
 /* A producer's delivery, from its first frame to its outcome. */
 struct amqp_transfer {
     uint32_t id;
-    bool is_settled; /* The client does not want an outcome. */
+    bool is_settled; /* True if the client does not want an outcome. */
     bool is_resumed;
 };
 
@@ -73,13 +73,15 @@ struct amqp_link {
     struct amqp_entry in_connection; /* Keyed by the link's client id at the broker. */
     struct amqp_session *session;
     struct login *login; /* NULL if the link is not logged in at the broker. */
-    struct blob *attach; /* The client's performative, while the link is attaching. */
+    /* The client's attach performative, which is stored while the link is attaching. */
+    struct blob *attach;
     struct amqp_error error; /* Set if the link is failing or detached. */
     bool is_detached;
-    bool is_topic; /* The address begins with "topics/". */
+    bool is_topic; /* True if the address begins with "topics/". */
     bool is_producer;
     bool is_presettled;
-    bool owes_echo; /* The client requested a flow while the link was attaching. */
+    /* True if the client requested a flow frame while the link was attaching. */
+    bool owes_echo;
     /* The number of requests that await the broker's reply. */
     uint32_t pending_requests;
     uint32_t delivery_count;
@@ -90,20 +92,23 @@ struct amqp_link {
     struct access_verdict verdict;
 
     /* Producers only. */
-    bool is_in_transfer; /* More frames of the current transfer will follow. */
+    bool is_in_transfer; /* True if more frames of the current transfer will follow. */
     struct amqp_transfer transfer;
     struct bytes parts;
 
     /* Consumers only. */
     struct list waiting; /* Deliveries from the broker whose transfer has not begun. */
     struct list unsettled;
-    /* Linked if a delivery is waiting and there is credit. */
+    /* In the session's list of consumers that can send, if a delivery is waiting and
+     * the link has credit. */
     struct list_node in_ready;
     uint64_t handled;  /* The number of deliveries removed from the waiting list. */
     uint64_t sent_end; /* The output position at which the last delivery ends. */
     struct credit_fields reported; /* The credit that was last sent to the broker. */
     bool is_draining;
-    bool is_drained; /* The broker has no more messages for the current drain. */
+    /* True if the broker has no more messages for the client's current drain
+     * request. */
+    bool is_drained;
 };
 
 /* The delivery whose frames a session is currently writing. */
@@ -143,7 +148,9 @@ struct amqp_identity {
     /* The length of the access key id, or 0 for an anonymous client. */
     uint8_t id_size;
     char id[ACCESS_ID_BYTES];
-    bool has_secret; /* False if the client authenticated with a certificate. */
+    /* True if the client authenticated with a secret, and false if it used a
+     * certificate. */
+    bool has_secret;
     uint8_t secret_hash[32];
     /* The version of the access keys at the last verification. */
     uint64_t keys_version;
@@ -165,8 +172,10 @@ struct amqp {
     struct tree sessions;
     struct tree links;
     struct list due; /* Sessions that may have frames to send. */
-    bool is_due;     /* tick() must run at the end of this event loop iteration. */
-    bool is_detach_waiting; /* A detach, end or close is waiting for pending replies. */
+    bool is_due; /* True if tick() must run at the end of this event loop iteration. */
+    /* True if a detach, end or close frame is waiting for the broker's pending
+     * replies. */
+    bool is_detach_waiting;
     /* The number of consecutive parse calls that ended with is_detach_waiting set. */
     uint32_t detach_wait_count;
     /* Nonzero while a disposition is partly processed and will be parsed again. The
@@ -326,10 +335,12 @@ void amqp_link_unqueue(struct amqp_link *link, struct delivery *d);
 
 /* Removes an unsettled delivery from its session and link, and frees it. */
 void amqp_unsettled_free(struct amqp_unsettled *u);
-/* Sets stream.stored_bytes to the connection's memory that no broker limit covers. */
+/* Reports the connection's memory to src/net in stream.stored_bytes. Memory that the
+ * broker's link limit already covers is left out. */
 void amqp_account(struct amqp *a);
-/* Charges the message's body to this connection if the link is currently sending that
- * message. Call it when the queue no longer shares the body. */
+/* Adds the size of the message's body to this connection's memory if the link is
+ * currently sending that message. Call it when the queue has released the body, so that
+ * only this connection keeps it in memory. */
 void amqp_account_sending(struct amqp *a,
                           const struct amqp_link *link,
                           const struct uuid *message);

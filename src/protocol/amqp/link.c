@@ -139,9 +139,10 @@ amqp_unsettled_free(struct amqp_unsettled *u)
     mem_free(u);
 }
 
-/* The broker's link limit covers the memory of each logged-in link and of one session
- * per link. If that memory were reported, an idle connection with many links could be
- * evicted because other clients do not read their output. */
+/* The broker's link limit already covers the memory of each logged-in link and of one
+ * session per link, so that memory is not reported to src/net. Otherwise an idle
+ * connection with many links could be evicted because other clients do not read their
+ * output. */
 void
 amqp_account(struct amqp *a)
 {

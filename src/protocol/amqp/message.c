@@ -12,7 +12,9 @@
 #include <string.h>
 
 #define DEFAULT_PRIORITY 4
-/* The sum of an AMQP priority (higher first) and its queue priority (lower first). */
+/* A queue priority is this number minus the AMQP priority. The scales run in opposite
+ * directions: the highest AMQP priority and the lowest queue priority are delivered
+ * first. */
 #define PRIORITY_SUM     12
 #define SUBJECT_FIELD    3 /* Field indexes in the properties section. */
 #define GROUP_ID_FIELD   10
@@ -31,8 +33,9 @@ read_header(const struct amqp_value *section, struct amqp_header *ret_header)
 
 /* --- Incoming messages --- */
 
-/* Raises *delay_ms to time minus from_ms, so that the longest of several delays
- * applies. Returns false if time is not an integer or the delay is too long. */
+/* Raises *delay_ms to the value of `time` minus from_ms, so that the longest of
+ * several delays applies. Returns false if `time` is not an integer or the delay is
+ * too long. */
 static bool
 read_delay(const struct amqp_value *time, uint64_t from_ms, uint64_t *delay_ms)
 {

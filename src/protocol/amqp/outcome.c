@@ -8,7 +8,8 @@
 
 #include <string.h>
 
-/* The context of a settle request whose client waits for the server to settle. */
+/* Identifies the delivery in a settle request to the broker. It is used if the client
+ * waits for the server to confirm the settlement. */
 struct awaited {
     uint32_t id;
     uint8_t outcome;
@@ -95,8 +96,8 @@ amqp_on_disposition(struct amqp *a, struct amqp_session *session, struct amqp_fi
         return;
     if (!is_settled && (state.type == AMQP_NULL || state.descriptor == AMQP_RECEIVED))
         return; /* The client has no outcome yet. */
-    /* Delivery ids wrap around, so first refers to the most recent delivery with that
-     * id. */
+    /* Delivery ids wrap around, so the id in `first` refers to the most recent delivery
+     * that had this id. */
     uint32_t age = (uint32_t)session->next_delivery - first;
     bool is_backwards = last < first && last - first > INT32_MAX;
     if (age > session->next_delivery || is_backwards)

@@ -108,8 +108,9 @@ need_link(struct amqp *a,
     return NULL;
 }
 
-/* Returns the remainder of a window or credit that was granted when the counter had the
- * value seen. */
+/* Returns how much is left of a window or credit. The client granted the amount
+ * `granted` when the transfer or delivery counter was at `seen`, and the counter is now
+ * at `count`. */
 static uint32_t
 left_of(uint32_t granted, uint32_t seen, uint32_t count)
 {
@@ -128,7 +129,8 @@ on_link_flow(struct amqp *a, struct amqp_link *link, struct amqp_fields *f)
     if (!amqp_check_fields(a, f))
         return;
     if (link->is_producer && count - link->delivery_count <= link->credit) {
-        /* The sender discards this much credit. */
+        /* The producer has advanced its delivery count without sending, which gives up
+         * that much credit. */
         link->credit -= count - link->delivery_count;
         link->delivery_count = count;
         amqp_grant_credit(a, link);

@@ -279,7 +279,7 @@ content_fini(struct content *c)
 {
     if (c->attributes == NULL && c->body_buffer.data == NULL &&
         c->text_buffer.data == NULL)
-        return; /* This saves three calls for most messages. */
+        return; /* Most messages have nothing to free. */
     mem_free(c->attributes);
     bytes_fini(&c->body_buffer);
     bytes_fini(&c->text_buffer);

@@ -24,8 +24,8 @@ struct attribute {
     enum attribute_type type;
 };
 
-/* A message in neutral form. The slices point into the message or into the two
- * buffers. */
+/* A message in a protocol-neutral form. The slices point into the stored message,
+ * body_buffer or text_buffer. */
 struct content {
     struct slice body;
     uint8_t type; /* BODY_TEXT or BODY_BINARY */
@@ -39,17 +39,17 @@ struct content {
     struct bytes text_buffer;
 };
 
-/* Initializes c from a message's blob and fields, as stored in struct message. own is
- * the attribute encoding that the caller can use without conversion. Never fails: a
- * body that cannot be parsed is passed on as bytes. Allocates memory only if a
- * conversion is needed. */
+/* Initializes c from a message's blob and fields, as stored in struct message. The
+ * parameter `own` is the attribute encoding that the caller can use without conversion.
+ * The function never fails: a body that cannot be parsed is passed on as bytes. It
+ * allocates memory only if a conversion is needed. */
 void content_init(struct content *c,
                   const struct blob *message,
                   const struct message_fields *fields,
                   enum attributes_kind own);
-/* Adds the labels to the converted attributes under the names "kind" and "topic",
- * unless an attribute already has that name. Used by protocols whose publishers set
- * labels through these attributes. */
+/* Adds a topic message's labels (its kind and subject) to the converted attributes
+ * under the names "kind" and "topic", unless an attribute already has that name. Used
+ * by protocols whose publishers set labels through these attributes. */
 void content_add_labels(struct content *c, const struct labels *labels);
 
 /* Frees the memory that the conversion allocated. */

@@ -34,7 +34,7 @@ struct http_request {
     struct http_header headers[LIMIT_HTTP_HEADERS];
     size_t header_count;
     struct slice body; /* The complete body, with any chunked coding removed. */
-    bool is_tls;       /* The client uses TLS, either to this server or to a proxy. */
+    bool is_tls; /* True if the client uses TLS, either to this server or to a proxy. */
 };
 
 /* Returns the value of a header. name must be in lower case and matches any case.
@@ -63,14 +63,15 @@ struct http_exchange {
     /* The remaining fields are set by http_handler.step(). */
     bool is_delayed;
     uint32_t delay_ms;
-    bool is_chunked; /* Use chunked coding even if the response is already complete. */
-    bool closes;     /* Close the connection after this response. */
+    /* If true, chunked coding is used even if the response is already complete. */
+    bool is_chunked;
+    bool closes; /* If true, the connection closes after this response. */
 };
 
 struct http_handler {
     const char *name;
-    /* 0 selects LIMIT_HTTP_BODY_BYTES. The first handler's value applies to all
-     * handlers. */
+    /* The maximum size of a request body, or 0 for LIMIT_HTTP_BODY_BYTES. The first
+     * handler's value applies to all handlers. */
     size_t max_body_bytes;
     /* Create and free the handler's per-thread state, such as hash contexts, cached
      * keys and scratch buffers. Both are NULL if the handler has no such state. */
@@ -98,8 +99,10 @@ struct http_handler {
                                   struct admin_request *admin_request);
     /* Builds this API's error response for a request that the server has rejected with
      * x->response.status. The function may change the status. If the core thread could
-     * not reply, the status is 503 and x->request is NULL. If this pointer is NULL, the
-     * server sends a plain-text error. */
+     * not reply, the status is 503 and x->request is NULL.
+     *
+     * A handler may leave this callback NULL, and the server then sends a plain-text
+     * error. */
     void (*refuse)(struct http_exchange *x);
 };
 

@@ -90,8 +90,8 @@ finish(struct stream *s, struct access_keys *keys, bool has_rest)
     bool is_waiting = http_conn_is_waiting(c);
     access_keys_put(keys);
     put_rpcs(s->thread_context);
-    /* A handler sends a request to the core thread only if the request is correctly
-     * signed. */
+    /* The connection counts as authenticated once a request has gone to the core
+     * thread, because a handler sends only correctly signed requests there. */
     s->is_authenticated = http_conn_has_requested(c);
     s->wants_output_space = http_conn_wants_output_space(c);
     s->pending_requests = !is_waiting ? 0 : has_rest ? LIMIT_PENDING_REQUESTS : 1;
@@ -120,10 +120,12 @@ close_state(struct stream *s)
     put_rpcs(s->thread_context);
 }
 
-/* Estimates the size of a large reply in bytes, or returns 0 for any other reply.
+/* Returns the estimated size in bytes of the reply to `rpc` if that reply is large
+ * enough to need a reservation in the output budget. Returns 0 otherwise.
  *
- * A receive reserves nothing, because thousands of long polls may wait at once. Its reply
- * only refers to the bodies, until the connection converts them to output. */
+ * A request that receives messages reserves nothing, because thousands of long polls
+ * may wait at once. Its reply holds only references to the message bodies until the
+ * connection converts them to output. */
 static size_t
 large_reply_bytes(const struct rpc_msg *rpc)
 {

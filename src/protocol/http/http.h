@@ -17,8 +17,8 @@ struct http_options {
     /* Returns a reference to the current access keys. */
     struct access_keys *(*keys_cb)(void *context);
     void *context;
-    /* Takes ownership of the RPC messages for the core thread. If NULL, they go to the
-     * broker. */
+    /* Receives the RPC messages for the core thread and takes ownership of them. If
+     * this callback is NULL, the messages go to the broker. */
     void (*put_cb)(void *put_context, struct mail_list *rpcs);
     void *put_context;
 };

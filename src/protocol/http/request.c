@@ -12,7 +12,8 @@ struct seen {
     unsigned hosts;
     unsigned lengths;
     unsigned codings;
-    bool is_chunked; /* The transfer coding is "chunked", the only supported coding. */
+    /* True if the transfer coding is "chunked", the only supported coding. */
+    bool is_chunked;
     bool has_close;
     bool has_keep_alive;
     bool has_other_expect;

@@ -5,10 +5,12 @@
 #include "protocol/http/exchange.h"
 
 struct http_response_style {
-    bool is_http_1_0; /* The client uses HTTP/1.0, so keep-alive must be announced. */
+    /* True if the client uses HTTP/1.0, for which keep-alive must be announced. */
+    bool is_http_1_0;
     bool keeps_alive;
-    bool is_head_request;    /* The request was HEAD, so the body is omitted. */
-    bool is_streamed;        /* The body follows through http_response_write_chunk(). */
+    bool is_head_request; /* True if the request was HEAD. The body is then omitted. */
+    /* True if the body follows through http_response_write_chunk(). */
+    bool is_streamed;
     const char *cors_origin; /* NULL if CORS is disabled. */
     struct slice date;       /* In the format of http_date_format(). */
 };

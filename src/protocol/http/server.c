@@ -23,7 +23,8 @@
 #include <string.h>
 
 #define SAVED_STATE_RETAINED_BYTES 256
-/* Each such amount of response body counts as one more unauthenticated request. */
+/* A response counts as one more request against LIMIT_HTTP_PREAUTH_REQUESTS for each
+ * such amount of its body. */
 #define PREAUTH_UNIT_BYTES         1024
 #define NO_HANDLER                 HTTP_HANDLERS
 
@@ -43,21 +44,24 @@ struct http_conn {
     size_t handler; /* The index of the current exchange's handler, or NO_HANDLER. */
     enum conn_state state;
     bool is_tls;
-    bool has_begun; /* The first byte of a request has arrived. */
+    bool has_begun; /* True once the first byte of a request has arrived. */
     bool has_requested;
-    bool is_head; /* The current request has the method HEAD. */
-    bool
-        needs_close_signal; /* The core thread may still have state for this connection. */
-    bool is_open;           /* A streamed response has begun. */
-    /* LIMIT_STREAM_STUCK_MS means: wait only until the client reads its output. */
+    bool is_head; /* True if the current request has the method HEAD. */
+    /* True if the core thread may still have state for this connection. */
+    bool needs_close_signal;
+    bool is_open; /* True once a streamed response has begun. */
+    /* The delay before the handler's next step. The special value LIMIT_STREAM_STUCK_MS
+     * means that the step runs as soon as the client has read its output, and the
+     * connection times out if it does not. */
     uint32_t delay_ms;
     struct admin_request *delayed;
     struct http_framing framing;
     struct http_chunks chunks;
-    size_t header_size; /* The size of the header section in partial. */
+    size_t header_size; /* The size of the header section in the buffer `partial`. */
     /* The size of the pending request if it is large, otherwise 0. */
     size_t pending_bytes;
-    /* The responses sent so far. Limited until has_requested is set. */
+    /* The number of responses sent so far. LIMIT_HTTP_PREAUTH_REQUESTS limits it until
+     * has_requested is set. */
     unsigned preauth_requests;
     uint64_t begun_ms;    /* The time at which the current request or state began. */
     struct bytes partial; /* The header section and the body received so far. */
@@ -254,8 +258,9 @@ step_handler(struct http_conn *c,
 static void
 dispatch(struct http_conn *c, const struct http_request *request, struct http_io *io)
 {
-    /* src/net applies backpressure to authenticated clients long before this limit is
-     * reached. It cannot do so for the first request of a connection. */
+    /* Reject a large request if too many bytes are pending. src/net pauses
+     * authenticated clients long before this limit is reached, but it cannot do so for
+     * the first request of a connection. */
     if (c->context->pending_bytes >= LIMIT_HTTP_PENDING_BYTES &&
         request->body.size > LIMIT_HTTP_SMALL_BYTES) {
         refuse(c, request, 503, io);

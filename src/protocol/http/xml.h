@@ -13,7 +13,8 @@
 
 #define XML_LEVELS     16
 #define XML_ELEMENTS   1024
-#define XML_ATTRIBUTES 1024 /* The limit for all elements together. */
+/* The maximum number of attributes of all elements together. */
+#define XML_ATTRIBUTES 1024
 
 /* Returns true if XML can represent the text. XML cannot represent U+FFFE, U+FFFF, or
  * control characters other than tab, LF and CR. */
@@ -30,7 +31,8 @@ void xml_put_number(struct bytes *out, const char *name, uint64_t value);
 
 struct xml_element {
     uint8_t depth; /* The root has depth 0. */
-    /* The element has both child elements and text, so text may be incomplete. */
+    /* True if the element has both child elements and text. The field `text` may then
+     * be incomplete. */
     bool is_mixed;
     struct slice name; /* Without the namespace prefix. */
     /* Unescaped and untrimmed. Not meaningful if the element has children. */

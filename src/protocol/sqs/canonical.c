@@ -155,8 +155,8 @@ put_header(const struct http_request *r, struct slice name, struct bytes *out)
     return is_present;
 }
 
-/* Returns true if the named header is present. Used for a header that an attacker could
- * change to alter the meaning of the request. */
+/* Returns true if the request has the named header, which must then be signed. Call it
+ * for a header that an attacker could change to alter the meaning of the request. */
 static bool
 must_be_signed(const char *name, const struct http_request *r)
 {

@@ -12,10 +12,11 @@
 #include "protocol/http/exchange.h"
 #include "protocol/sqs/fault.h"
 
-#define SQS_ENTRIES            10 /* Per batch. */
-#define SQS_MESSAGE_ATTRIBUTES 10 /* Per message. */
+#define SQS_ENTRIES            10 /* The maximum entries per batch. */
+#define SQS_MESSAGE_ATTRIBUTES 10 /* The maximum attributes per message. */
 #define SQS_QUEUE_ATTRIBUTES   32
-#define SQS_NAMES              64 /* Per list of requested attribute names. */
+/* The maximum names in a list of requested attributes. */
+#define SQS_NAMES              64
 
 enum sqs_action {
     SQS_CREATE_QUEUE,
@@ -49,7 +50,9 @@ struct sqs_number {
 };
 
 struct sqs_attribute {
-    uint64_t number; /* The index N that the attribute's form parameters share. */
+    /* The index N in the attribute's form parameters, such as
+     * MessageAttribute.N.Name. */
+    uint64_t number;
     struct slice name;
     struct slice type;   /* The DataType of a message attribute. */
     struct slice text;   /* The StringValue, or the value of a queue attribute. */
@@ -58,7 +61,7 @@ struct sqs_attribute {
 
 struct sqs_attributes {
     uint8_t count;
-    bool has_more; /* The request had more attributes than items can hold. */
+    bool has_more; /* True if the request had more attributes than `items` can hold. */
     struct sqs_attribute items[SQS_MESSAGE_ATTRIBUTES];
 };
 
@@ -100,7 +103,7 @@ struct sqs_input {
     uint8_t attribute_count;
     struct sqs_attribute attributes[SQS_QUEUE_ATTRIBUTES]; /* The queue attributes. */
     uint8_t entry_count;
-    bool has_more_entries; /* The request had more than SQS_ENTRIES entries. */
+    bool has_more_entries; /* True if the request had more than SQS_ENTRIES entries. */
     struct sqs_entry *entries[SQS_ENTRIES];
     /* The storage for entries. The last slot holds the top-level parameters. */
     struct sqs_entry pool[SQS_ENTRIES + 1];

@@ -65,9 +65,10 @@ struct request_state {
     struct signer signer;
     struct access_verdict verdict;
     struct slice queue; /* The name of the queue, or empty for ListQueues. */
-    bool is_fifo;       /* The queue's name ends in ".fifo". */
-    uint32_t wanted;    /* Copied to sqs_saved.wanted. */
-    struct bytes more;  /* Action-specific data to save. sqs.c frees the buffer. */
+    bool is_fifo;       /* True if the queue's name ends in ".fifo". */
+    /* Selects what the response includes. It is copied to sqs_saved.wanted. */
+    uint32_t wanted;
+    struct bytes more; /* Action-specific data to save. sqs.c frees the buffer. */
 };
 
 struct response_state {

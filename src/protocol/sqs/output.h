@@ -15,8 +15,9 @@ struct sqs_output {
     struct bytes *out; /* Borrowed. */
     bool is_xml;
     bool need_comma;
-    /* For the open map: the previous need_comma, and the offsets of the map and of its
-     * first item. */
+    /* The state that is needed to remove the open map again if it stays empty:
+     * need_comma before the map, and the output offsets of the map and of its first
+     * item. */
     bool map_needs_comma;
     size_t map_begin;
     size_t map_inside;

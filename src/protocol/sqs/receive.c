@@ -27,7 +27,9 @@ enum sqs_system_attribute {
     WANT_ORIGIN = 1 << 7,
     WANT_TRACE = 1 << 8,
     WANT_ENCODING = 1 << 9, /* A Holdfast extension that marks a base64-encoded body. */
-    WANT_TOPIC_BASE = 1 << 10, /* Shifted left by an enum system_attribute_id. */
+    /* The bit for a topic message's system attribute is this value shifted left by its
+     * enum system_attribute_id. */
+    WANT_TOPIC_BASE = 1 << 10,
     WANT_ALL = (WANT_TOPIC_BASE << SYSTEM_ATTRIBUTE_COUNT) - 1,
     /* Selects all message attributes. */
     WANT_EVERY_MESSAGE_ATTRIBUTE = WANT_ALL + 1,

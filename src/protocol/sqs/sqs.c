@@ -37,7 +37,7 @@ static const struct {
                                 struct api_request *api_request);
     enum queue_parameter parameter;
     uint8_t permissions; /* Any one of these permissions is sufficient. */
-    bool omits_result;   /* The XML response has no ...Result element. */
+    bool omits_result;   /* True if the XML response has no ...Result element. */
 } actions[SQS_ACTION_COUNT] = {
     [SQS_CREATE_QUEUE] = {create_queue_request, url_respond, IN_NAME, ACCESS_ADMIN,
                           false},
@@ -342,7 +342,8 @@ write_saved(struct request_state *a, bool is_xml)
     saved.is_tls = r->is_tls;
     saved.wanted = a->wanted;
     saved.region_size = (uint8_t)a->signer.region.size;
-    saved.host_size = (uint16_t)host.size; /* The header section is at most 8 KiB. */
+    /* The size fits, because the header section is at most 8 KiB. */
+    saved.host_size = (uint16_t)host.size;
     memcpy(saved.region, a->signer.region.data, a->signer.region.size);
     bytes_clear(&a->x->saved_state);
     bytes_reserve(&a->x->saved_state, sizeof(saved) + saved.host_size + a->more.size);

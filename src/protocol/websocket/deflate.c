@@ -201,8 +201,8 @@ ws_compress(struct ws_codec *c,
     assert(window_bits >= WINDOW_BITS_MIN && window_bits <= WINDOW_BITS_MAX);
     if (message.size == 0 || message.size > UINT_MAX / 2)
         return false;
-    /* The result without its tail must be shorter than the message, so a larger buffer
-     * is not needed. */
+    /* Compression is used only if the result, without the final 00 00 ff ff that is not
+     * sent, is shorter than the message. A larger buffer is therefore not needed. */
     size_t capacity = message.size - 1 + TAIL_BYTES;
     z_stream *z = begin_pack(c, window_bits);
     if (z == NULL || !bytes_try_reserve(&c->packed, capacity))

@@ -7,7 +7,7 @@
 
 struct deflate_offer {
     bool is_accepted;
-    bool has_server_bits; /* The offer included server_max_window_bits. */
+    bool has_server_bits; /* True if the offer included server_max_window_bits. */
     uint8_t server_bits;  /* 9 to 15. */
 };
 

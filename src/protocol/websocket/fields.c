@@ -44,7 +44,8 @@ field_text(struct request_parser *p,
     if (m == NULL || m->type != JSON_STRING ||
         json_unescaped_size(m->value, &size) != ST_OK || size > max_bytes)
         return false;
-    /* Every escape is longer than its character, so the text has no escapes. */
+    /* Unescaping shortens every escape. If the size is unchanged, the text therefore
+     * has no escapes and needs no copy. */
     if (size == m->value.size) {
         *ret_text = m->value;
         return true;

@@ -44,7 +44,7 @@ struct header {
     uint8_t opcode;
     bool is_final;
     bool is_packed; /* RSV1 */
-    /* The entire header was available. The other fields are valid only then. */
+    /* True if the entire header was available. The other fields are valid only then. */
     bool is_complete;
     uint8_t size;
     uint64_t length;

@@ -52,12 +52,13 @@ struct ws_decoder {
     struct bytes pending; /* An incomplete frame. */
     struct bytes message; /* The fragments of the current message. */
     uint8_t opcode; /* The opcode of the fragmented message, or 0 if there is none. */
-    bool is_compressed; /* The fragmented message is compressed. */
-    bool may_compress;  /* The handshake negotiated permessage-deflate. */
-    /* The last event borrowed pending, so the next call clears it. */
+    bool is_compressed; /* True if the fragmented message is compressed. */
+    bool may_compress;  /* True if the handshake negotiated permessage-deflate. */
+    /* True if the last event points into the buffer `pending`. The next ws_decode()
+     * call then clears that buffer. */
     bool drop_pending;
     bool drop_message;
-    /* A close frame or an error occurred, so further input is discarded. */
+    /* True after a close frame or an error. Further input is discarded. */
     bool is_over;
     uint32_t fragments;
     uint32_t utf8_state;
@@ -66,12 +67,15 @@ struct ws_decoder {
 struct ws_event {
     enum {
         WS_EVENT_NONE, /* More input is needed. */
-        /* Sets payload, and opcode to WS_TEXT (valid UTF-8) or WS_BINARY. */
+        /* A complete message. The event has `payload`, and `opcode` is WS_TEXT (valid
+         * UTF-8) or WS_BINARY. */
         WS_EVENT_MESSAGE,
-        WS_EVENT_PING, /* Sets payload. */
+        WS_EVENT_PING, /* A ping, whose data is in `payload`. */
         WS_EVENT_PONG,
-        WS_EVENT_CLOSE, /* Sets close_code, to WS_CODE_NONE if the frame had no code. */
-        WS_EVENT_ERROR, /* Sets close_code to the code to send. */
+        /* A close frame. close_code is its code, or WS_CODE_NONE if it had none. */
+        WS_EVENT_CLOSE,
+        /* Decoding failed. close_code is the code to send to the client. */
+        WS_EVENT_ERROR,
     } kind;
     enum ws_opcode opcode;
     /* Valid until the input changes or the thread calls ws_decode() again for any

@@ -16,10 +16,12 @@ struct http_upgrade {
     struct slice path; /* The undecoded path after its first slash. Usually empty. */
     struct slice key;  /* Sec-WebSocket-Key */
     struct slice origin; /* Empty if there is no Origin header. */
-    bool has_deflate;    /* The client made an acceptable permessage-deflate offer. */
+    /* True if the client made an acceptable permessage-deflate offer. */
+    bool has_deflate;
     /* The largest window that the client allows, 9 to 15. */
     uint8_t server_max_window_bits;
-    bool reply_window_bits; /* The response must include server_max_window_bits. */
+    /* True if the response must include server_max_window_bits. */
+    bool reply_window_bits;
 };
 
 /* Parses the input received so far. For HTTP_UPGRADE, fills in ret_upgrade and sets

@@ -7,8 +7,8 @@
 #include "protocol/websocket/request.h"
 #include "protocol/websocket/websocket.h"
 
-/* The most recently compressed long message. It is cached so that all subscribers of a
- * copy queue can receive the same bytes. */
+/* The most recently compressed long message. It is cached for queues of the type
+ * "copy", in which every subscriber receives the same bytes. */
 struct packed_body {
     struct blob *body; /* A reference to the uncompressed body, or NULL. */
     /* The compressed payload, or NULL if compression did not make it smaller. */

@@ -18,13 +18,14 @@ void reply_format(const struct request *request,
 
 /* Appends a delivery, converting the message if another protocol published it. */
 void delivery_format(const struct delivery *delivery, struct bytes *out);
-/* A range of a delivery's body that the caller sends directly from the message. */
+/* A range of a delivery's body that is left out of the formatted JSON, because the
+ * caller sends it directly from the stored message without copying. */
 struct body_gap {
     size_t from;
     size_t size;
 };
-/* Appends a delivery like delivery_format(), but omits the gap. Returns the number of
- * appended bytes that follow the gap. */
+/* Appends a delivery like delivery_format(), but leaves out the range of the body in
+ * `gap`. Returns the number of appended bytes that follow the omitted range. */
 size_t delivery_format_around(const struct delivery *delivery,
                               struct body_gap gap,
                               struct bytes *out);

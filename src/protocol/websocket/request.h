@@ -27,9 +27,9 @@ struct request_parser *request_parser_new(void);
 void request_parser_free(struct request_parser *p);
 
 /* Parses the first message of a connection. The result always has the kind RPC_LOGIN,
- * and its code holds any failure found so far. A binary message gives
- * FAILURE_LOGIN_BINARY. With a code up to FAILURE_QUEUE_TYPE, the broker rejects the
- * login without checking the password. */
+ * and its field `code` holds any failure found so far. A binary message gives
+ * FAILURE_LOGIN_BINARY. If the failure code is at most FAILURE_QUEUE_TYPE, the broker
+ * rejects the login without checking the password. */
 struct request *request_parse_login(struct request_parser *p,
                                     uint64_t conn,
                                     uint32_t queue,

@@ -206,8 +206,8 @@ read_events(struct request_parser *p, struct request *r, uint16_t *code)
     if (!read_event_filter(p, query) || !read_optional(p, "after", &query->after) ||
         (count != NULL && !field_integer(count, 1, EVENTS_PAGE_COUNT, &query->count)))
         code_add(code, FAILURE_EVENT_QUERY);
-    /* A subscription cannot be combined with filters, because pushes are not
-     * filtered. */
+    /* Subscribing to events cannot be combined with filters, because pushed events are
+     * not filtered. */
     bool is_filtered = (query->name_size | query->from_ms | query->to_ms) != 0;
     if (f->has_subscribe &&
         (f->command == ADMIN_AUDIT || is_filtered || !field_bool(subscribe, &f->flag)))

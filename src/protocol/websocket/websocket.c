@@ -16,8 +16,10 @@
 /* Pings prevent proxies and NAT devices from dropping an idle connection. */
 #define PING_IDLE_MS 30000
 #define REPLY_SMALL  128
-#define REPLY_PAGE   4096  /* Fits the settings or the history of one message. */
-#define REPLY_DAY    65536 /* Fits the statistics of one day. */
+/* The estimated size of a reply with the settings or with one message's history. */
+#define REPLY_PAGE   4096
+/* The estimated size of a reply with the statistics of one day. */
+#define REPLY_DAY    65536
 
 /* --- Requests --- */
 
@@ -35,8 +37,8 @@ expected_reply(const struct stream *s, const struct request *r)
                                   (r->admin->is_detailed ? LIMIT_REASON_BYTES : 0u));
     case ADMIN_GETMSG:
     case ADMIN_GETDLQMSG:
-        /* The message may have been published with another protocol or under an earlier
-         * limit. */
+        /* The message can exceed the current size limit if it was published with
+         * another protocol or under an earlier limit. */
         return LIMIT_RECEIVE_BYTES + stream_max_message_bytes(s);
     case ADMIN_REMOTE:
         return r->expected_bytes != 0 ? r->expected_bytes : REPLY_SMALL;
@@ -98,8 +100,9 @@ on_request(struct stream *s, const struct ws_event *e)
     /* The reply will close the connection, so later input is ignored. */
     if (r->ends || (r->rpc.kind == RPC_LOGOUT && r->code == 0))
         s->is_input_closed = true;
-    /* The broker orders only its own replies. A remote command's reply comes from
-     * elsewhere, so input pauses until it arrives. */
+    /* Replies must arrive in request order, but the broker orders only its own replies.
+     * It does not produce the reply to an ADMIN_REMOTE command, so input pauses until
+     * that reply arrives. */
     s->is_busy = request_is_remote(r);
     size_t fields_bytes = r->rpc.kind == RPC_ADMIN ? sizeof(*r->admin) : 0;
     stream_send_request(s, r, e->payload.size + fields_bytes, expected_reply(s, r));
