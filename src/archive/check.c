@@ -7,7 +7,8 @@
 #include "base/crc32c.h"
 
 #define SCRUB_BYTES_PER_MS 4096
-#define SCRUB_FILE_MS      10 /* The minimum time per file. */
+/* The scrub waits at least this long between two files. */
+#define SCRUB_FILE_MS      10
 #define SCRUB_PAUSE_MS     86400000
 #define WANTED_MS          10000
 
@@ -33,7 +34,9 @@ check_segment(struct archive_store *k,
               const struct listed_segment *listed)
 {
     if (s->verified_from > listed->size_bytes)
-        return false; /* The next listing will cover the suspect bytes. */
+        /* The suspect bytes extend beyond this manifest entry, so verification must
+         * wait for a newer one. */
+        return false;
     segment_measure(k, s);
     bool is_short = s->file_bytes < s->end;
     if (!is_short && check_file(k, listed)) {

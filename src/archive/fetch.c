@@ -21,8 +21,8 @@
 #define ROUND_MS      1000  /* The pause between passes over the missing segments. */
 /* The pause between passes if all those segments are lost. */
 #define LOST_ROUND_MS 10000
-/* The delay before a segment counts as lost, because one of the nodes may only be
- * lagging. */
+/* A segment counts as lost only after all peers have lacked it for this long, because a
+ * peer may only be lagging. */
 #define LOST_MS       2000
 #define MERGE_MAX_MS  3600000 /* The pause between merges doubles up to this limit. */
 
@@ -105,8 +105,8 @@ fetch_later(struct archive_store *k, struct stored_segment *s)
     fetch_stop(k, s);
 }
 
-/* Ends a fetch after all peers have been tried. A segment with is_owed set is not lost,
- * because the log still has its bytes. */
+/* Ends a fetch after all peers have been tried. A segment with has_failed_write set is
+ * not declared lost, because the Raft log still has its bytes. */
 static void
 abort_fetch(struct archive_store *k)
 {
@@ -170,7 +170,8 @@ store_chunk(struct archive_store *k, struct slice chunk)
     if (f->is_merging)
         return merge_copy(k, f->segment, &f->copy);
     if (crc32c(0, f->copy.data, f->copy.size) != f->listed.crc)
-        /* The file is unchanged, so its check fails and the next peer is tried. */
+        /* The peer's copy is corrupt and is not written. The caller's verification of
+         * the local file then fails, and it tries the next peer. */
         return ST_OK;
     return write_bytes(k, f->segment, 0, slice_of(f->copy.data, f->copy.size),
                        total_bytes);

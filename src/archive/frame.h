@@ -5,7 +5,8 @@
 
 #include "archive/job.h"
 
-/* The cluster frame kind, which is above CLUSTER_FRAME_USER. */
+/* The kind that identifies archive frames on a peer link. It is above
+ * CLUSTER_FRAME_USER. */
 #define ARCHIVE_FRAME       69
 #define ARCHIVE_CHUNK_BYTES LIMIT_SNAPSHOT_CHUNK
 
@@ -21,8 +22,10 @@ enum archive_frame_type {
 
 struct archive_frame {
     enum archive_frame_type type;
-    struct archive_report report;  /* The only field of ARCHIVE_FRAME_REPORT. */
-    struct listed_segment segment; /* The segment. Its last_ms is not transmitted. */
+    struct archive_report report; /* The only field of ARCHIVE_FRAME_REPORT. */
+    /* The manifest entry of the segment that is requested or sent. Its last_ms is not
+     * transmitted. */
+    struct listed_segment segment;
     uint32_t offset; /* The chunk's offset, which is below the segment's size. */
     /* For ARCHIVE_FRAME_CHUNK: the borrowed data, which is nonempty and within the
      * segment. */

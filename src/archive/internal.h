@@ -24,23 +24,34 @@ enum segment_state {
 
 struct stored_segment {
     struct tree_node in_segments;
-    /* The node in suspects, to_fetch or tried. An intact segment is in none of them. */
+    /* Links the segment into the store's `suspects`, `to_fetch` or `tried` list. An
+     * intact segment is in none of them. */
     struct list_node in_work;
-    /* The node in unsynced or syncing, if the segment needs an fsync. */
+    /* Links the segment into the store's `unsynced` or `syncing` list while it needs an
+     * fsync. */
     struct list_node in_sync;
-    /* The manifest entry. Its size is 0 until a listing includes the segment. */
+    /* The segment's manifest entry. Its size is 0 until the core thread sends a copy of
+     * the manifest (struct archive_listing) that includes the segment. */
     struct listed_segment listed;
-    struct gather *gather; /* The pending write during one job (write.c). */
+    /* The bytes that the current write job has collected for this segment (write.c), or
+     * NULL. */
+    struct gather *gather;
     uint64_t file_bytes;
-    /* The segment has priority until this time, because the broker has requested it. */
+    /* The broker recently tried to read the segment. Until this time, the segment is
+     * fetched without pauses and evicted last. */
     uint64_t wanted_until_ms;
-    /* The time since which all peers have reported that they lack it, or 0. */
+    /* The time since which all peers have reported that they lack the segment, or 0. */
     uint64_t refused_ms;
-    uint64_t merged_ms;      /* The start of the last merge. */
+    /* When the last attempt to rebuild the segment from partial copies (merge.c)
+     * began. */
+    uint64_t merged_ms;
     uint64_t merge_pause_ms; /* The backoff until the next merge. */
-    /* The size according to listings and log entries, or 0 if only a file was found. */
+    /* The size that the segment should have according to the manifest and the log
+     * entries, or 0 if neither mentions its file. */
     uint32_t end;
-    uint32_t verified_from; /* The bytes from this offset to end may be read (K1). */
+    /* The bytes from this offset up to `end` are trusted and may be read (K1 in
+     * store.h). */
+    uint32_t verified_from;
     enum segment_state state;
     bool has_failed_write; /* True if bytes from the log could not be stored (K2). */
 };
@@ -69,7 +80,8 @@ struct archive_store {
     struct archive_files files;
     struct archive_store_callbacks callbacks;
     struct archive_view view;
-    /* Only the totals and file_bytes are maintained here. */
+    /* The store's status. Only the cumulative counters and file_bytes are kept up to
+     * date here. */
     struct archive_status status;
     uint64_t now_ms;
     struct tree segments; /* The segments, ordered by name. */
@@ -79,11 +91,12 @@ struct archive_store {
     struct bytes gathered;
     struct list unsynced;
     struct list syncing;
-    /* The sync job that waits for the syncing list, or NULL. */
+    /* The sync job that completes once all segments in `syncing` are fsynced, or
+     * NULL. */
     struct archive_job *sync;
     uint64_t failed_write_count;
     struct list retries; /* The failed writes. */
-    size_t retry_bytes;  /* The memory that retries uses. */
+    size_t retry_bytes;  /* The memory that the `retries` list uses. */
     uint64_t retry_at_ms;
     /* The state of check.c. */
     struct list suspects;
@@ -95,12 +108,13 @@ struct archive_store {
     struct fetch fetch;
     struct list to_fetch; /* The segments to fetch in this pass. */
     struct list tried;    /* The segments to fetch in the next pass. */
-    uint64_t tried_ms;    /* The time of the last addition to tried. */
+    uint64_t tried_ms;    /* When a segment was last added to the `tried` list. */
     /* An unresponsive peer, which is tried last until silent_until_ms. */
     uint64_t silent_peer;
     uint64_t silent_until_ms;
     /* The state of space.c. */
-    /* The last measurement, adjusted for the store's later changes. */
+    /* The disk's size and free space as last measured, adjusted for the store's later
+     * writes and deletions. */
     struct archive_space space;
     uint64_t space_at_ms; /* The time of the next measurement. */
     /* True if a file was deleted or truncated since the last measurement. */
@@ -159,14 +173,16 @@ void segment_event(struct archive_store *k,
  * segments that differ from it (K4). */
 void segments_list(struct archive_store *k, const struct archive_listing *listing);
 
-/* Deletes the files and file tails that no listing or log entry accounts for. */
+/* Deletes or truncates files so that they contain only bytes that the manifest or a log
+ * entry accounts for. */
 void segments_prune(struct archive_store *k);
 
 /* Writes the topic messages in committed entries to their segments. */
 void write_entries(struct archive_store *k,
                    const struct archive_entry *entries,
                    size_t count);
-/* Writes the part of bytes that the file lacks (K3), and adds its size to *total_bytes.
+/* Writes `bytes` to the segment's file at offset, skipping a prefix that the file
+ * already contains (K3 in store.h). Adds the number of bytes written to *total_bytes.
  * Returns ST_FULL or ST_IO on failure. */
 enum status write_bytes(struct archive_store *k,
                         struct stored_segment *s,
@@ -177,7 +193,8 @@ enum status write_bytes(struct archive_store *k,
 /* Queues a segment for an fsync without waiting for a sync job. */
 void write_sync_soon(struct archive_store *k, struct stored_segment *s);
 
-/* Sets s->is_owed and updates the store's count of such segments. */
+/* Sets s->has_failed_write and updates the store's count of segments with a failed
+ * write. */
 void write_set_failed(struct archive_store *k, struct stored_segment *s, bool is_owed);
 
 /* Starts to fsync all modified segments. Takes ownership of job and frees any sync job
@@ -205,11 +222,13 @@ bool check_segment(struct archive_store *k,
                    struct stored_segment *s,
                    const struct listed_segment *listed);
 
-/* Reads a range for the broker, subject to K1. Returns a blob that the caller owns, or
- * NULL if the range is unavailable. */
+/* Reads a byte range of a segment for the broker, and verifies the segment first if
+ * necessary (K1 in store.h). Returns a blob that the caller owns, or NULL if the range
+ * is unavailable. */
 struct blob *check_and_read(struct archive_store *k, const struct archive_read *read);
 
-/* Verifies one suspect segment, or otherwise advances the scrub. */
+/* Verifies one suspect segment. If there is none, advances the scrub, which is the slow
+ * periodic verification of all files. */
 uint64_t check_step(struct archive_store *k);
 
 /* Handles a request or reply from a peer, and ignores a malformed frame. */
@@ -231,8 +250,8 @@ void merge_read(struct archive_store *k,
                 uint32_t offset,
                 uint32_t size_bytes,
                 uint8_t *out);
-/* Writes the intact messages of a peer's copy that the file lacks. Modifies copy.
- * Returns ST_FULL or ST_IO on failure. */
+/* Finds the intact messages in `copy`, a peer's copy of the segment, and writes those
+ * that the local file lacks. Modifies `copy`. Returns ST_FULL or ST_IO on failure. */
 enum status merge_copy(struct archive_store *k,
                        struct stored_segment *s,
                        struct bytes *copy) MUST_USE;
@@ -247,8 +266,9 @@ bool space_is_available(const struct archive_store *k, uint64_t size_bytes);
 /* Returns the total bytes that the archives may use, or UINT64_MAX if that is
  * unknown. */
 uint64_t space_for_archives(const struct archive_store *k);
-/* Deletes the oldest file other than that of spared, which may be NULL. Returns its
- * size, or 0 if no file was deleted. */
+/* Deletes the oldest segment file to free disk space, but never the file of the segment
+ * `spared`, which may be NULL. Returns the size of the deleted file, or 0 if none was
+ * deleted. */
 uint64_t space_evict(struct archive_store *k, const struct stored_segment *spared);
 
 /* Evicts one file if the disk is nearly full. */

@@ -10,10 +10,10 @@
 #include "base/mailbox.h"
 #include "broker/archive.h"
 
-/* A committed entry. */
+/* A committed log entry that may contain topic messages. */
 struct archive_entry {
     struct blob *blob;    /* An owned reference. */
-    struct slice payload; /* A range of blob. */
+    struct slice payload; /* The entry's contents, which point into `blob`. */
 };
 
 /* The manifest entry of a segment. When the segment grows, the entry remains valid for
@@ -38,7 +38,8 @@ struct archive_listing {
     size_t topic_count;
     struct listed_segment *segments; /* The segments that are new or have grown. */
     size_t segment_count;
-    /* Topics with this number or above are newer than the listing. */
+    /* Topics with this queue number or above were created after this copy of the
+     * manifest was made. */
     uint32_t next_queue;
     /* True if the listing is from the snapshot with which the node started. */
     bool is_from_startup;
@@ -52,8 +53,8 @@ struct archive_view {
     uint64_t peers[LIMIT_PEERS]; /* The connected peers. */
     uint32_t peer_count;
     bool has_all_peers;
-    /* True after log recovery. Until then, a file may be ahead of the manifest, and a
-     * missing segment may have been dropped. */
+    /* True once the node has replayed its Raft log after startup. Until then, a file
+     * may be ahead of the manifest, and a missing segment may have been dropped. */
     bool is_current;
 };
 
@@ -87,13 +88,18 @@ enum archive_job_kind {
     ARCHIVE_LIST,
     /* Makes all earlier writes durable. It replaces a pending sync job. */
     ARCHIVE_SYNC,
-    /* Reads a range into bytes, which is NULL if the range is unavailable. */
+    /* Reads a range of a segment into the job's `bytes`, which is NULL if the range is
+     * unavailable. */
     ARCHIVE_READ,
     /* Reports that another component has found this file to be corrupt. */
     ARCHIVE_SUSPECT,
-    ARCHIVE_STATUS,  /* Supplies a cluster view and returns the status. */
-    ARCHIVE_RECEIVE, /* Delivers a frame from a peer in bytes. */
-    ARCHIVE_SEND,    /* Created by the store to send the frame in bytes to a peer. */
+    /* Gives the store the current struct archive_view and returns the store's
+     * status. */
+    ARCHIVE_STATUS,
+    ARCHIVE_RECEIVE, /* Gives the store a frame from a peer, in the job's `bytes`. */
+    /* Created by the store. Asks the core thread to send the job's `bytes` to a
+     * peer. */
+    ARCHIVE_SEND,
 };
 
 struct archive_job {

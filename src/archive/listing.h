@@ -7,9 +7,10 @@
 #include "archive/job.h"
 #include "queue/topic.h"
 
-/* Builds a listing, which the caller releases with archive_listing_fini(). previous
- * contains the topics of the last listing, whose segments are omitted unless they have
- * grown. Returns false if nothing has changed since then. */
+/* Builds a listing (a copy of the archive manifests of all topics) in ret_listing,
+ * which the caller releases with archive_listing_fini(). `previous` contains the topics
+ * of the last listing. Segments that have not grown since that listing are omitted.
+ * Returns false if nothing has changed since then. */
 bool archive_listing_make(const struct state *s,
                           const struct listed_topic *previous,
                           size_t previous_count,

@@ -198,7 +198,8 @@ segments_list(struct archive_store *k, const struct archive_listing *listing)
     drop_between(k, from, (struct segment_name){listing->next_queue, 0});
     for (size_t i = 0; i < listing->segment_count; i++) {
         const struct listed_segment *s = &listing->segments[i];
-        /* If the node stopped during a fetch, the open segment may have a gap. */
+        /* A topic's newest segment is never trusted, because it may have a gap if the
+         * node exited during a fetch. */
         bool is_open =
             i + 1 == listing->segment_count || s[1].name.topic != s->name.topic;
         list_one(k, s, listing->is_from_startup && !is_open);
@@ -207,8 +208,8 @@ segments_list(struct archive_store *k, const struct archive_listing *listing)
         segments_prune(k);
 }
 
-/* Bytes that are not accounted for come from entries that the cluster has lost in a
- * power failure, a repair or a recovery. */
+/* Bytes that neither the manifest nor the log accounts for come from entries that the
+ * cluster has lost in a power failure, a repair or a recovery. */
 void
 segments_prune(struct archive_store *k)
 {

@@ -8,7 +8,8 @@
 #include "archive/internal.h"
 
 #define MARGIN_BYTES   (UINT64_C(1) << 30)
-/* The margin is a third of a small file system. raft/disk/reserve.c needs a quarter. */
+/* On a small file system, the margin that archives leave free is a third of its size,
+ * because raft/disk/reserve.c needs a quarter. */
 #define MARGIN_DIVISOR 3
 #define REFRESH_MS     100
 
@@ -33,8 +34,9 @@ space_refresh(struct archive_store *k)
     k->space = k->files.space(k->files.ctx);
 }
 
-/* Growing requires an additional eighth of the margin. Without that hysteresis, every
- * snapshot would cause a file to be evicted and fetched again. */
+/* The archives may keep their size while 6/8 of the margin is free, but may grow only
+ * while 7/8 is free. Without that gap, every snapshot would cause a file to be evicted
+ * and fetched again. */
 bool
 space_is_available(const struct archive_store *k, uint64_t size_bytes)
 {

@@ -65,9 +65,9 @@ write_set_failed(struct archive_store *k, struct stored_segment *s, bool is_owed
     s->has_failed_write = is_owed;
 }
 
-/* K3: returns the length of the prefix of bytes that the file already contains. The
- * contents must be compared, because a power failure can leave arbitrary data within
- * the file's size. */
+/* Returns how many leading bytes of `bytes` the file already contains at offset (K3).
+ * The contents must be compared, because a power failure can leave arbitrary data
+ * within the file's size. */
 static uint32_t
 count_present(struct archive_store *k,
               const struct stored_segment *s,
@@ -140,7 +140,8 @@ retry_later(struct archive_store *k,
     k->retry_bytes += size;
 }
 
-/* is_owed stays set until the next verification finds the segment intact. */
+/* A successful retry does not clear has_failed_write. The flag stays set until the next
+ * verification finds the segment intact. */
 uint64_t
 write_retry_step(struct archive_store *k)
 {

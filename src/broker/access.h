@@ -8,8 +8,8 @@
 
 struct broker;
 
-/* Fills a zeroed key from its stored fields. If the rules cannot be parsed, the key
- * gets no permissions. */
+/* Fills in `key`, which must be zeroed, from the access key's replicated fields. If its
+ * permission rules cannot be parsed, the key gets no permissions. */
 void access_fill_key(struct access_key *key, const struct record_access *fields);
 /* Returns a new set with all access keys of the state. The caller owns one reference.
  * Works on any node. */
@@ -24,14 +24,14 @@ struct access_keys *access_keys_of(const struct state *s)
 enum status broker_set_access(struct broker *b,
                               const struct record_access *access,
                               uint64_t *ret_batch) MUST_USE;
-/* Deletes an access key and sets ret_batch to the batch of that change. Returns
- * ST_NOTLEADER, or ST_NOTFOUND if no key has that id. */
+/* Deletes an access key. The change is committed when broker_committed_batch() reaches
+ * *ret_batch. Returns ST_NOTLEADER, or ST_NOTFOUND if no key has that id. */
 enum status
 broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch) MUST_USE;
 
-/* Returns true if the permission check of a network thread denies access to q. The
- * verdict has separate results for a subscription's dead-letter queue and for other
- * queues. q may be NULL. */
+/* Returns true if `verdict`, the result of a network thread's permission check, denies
+ * access to q. The verdict has one result for a subscription's dead-letter queue and
+ * one for other queues, and this function picks the one that applies. q may be NULL. */
 bool access_denies(const struct state *s,
                    const struct queue *q,
                    const struct access_verdict *verdict);

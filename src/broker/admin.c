@@ -151,7 +151,8 @@ handle_removal(struct broker *b, struct client *c, struct request *r)
     }
     lq = leader_queue_of(m->queue);
     if (command == ADMIN_DELDLQMSG && m->state != MESSAGE_DEAD)
-        /* The dead letter is an ordinary message of NAME.dlq. */
+        /* A subscription's dead letter is an ordinary message in the queue NAME.dlq, so
+         * it is deleted as such. */
         command = ADMIN_DELMSG;
     uint64_t required_batch = admin_revoke(b, lq, m, command);
     reply_ok(b, c, r, REPLY_STATUS,
@@ -301,9 +302,9 @@ read_command(struct broker *b, struct client *c, struct request *r)
                                    : admin_read_list(b, lq, r);
 }
 
-/* Passes a command to the node, which runs it outside the broker. The command goes
- * through the outbox like a reply, so it runs after the client's earlier replies are
- * released. */
+/* Passes a remote holdfastctl command to the server, which runs it outside the broker.
+ * The command goes through the outbox like a reply, so it runs only after the client's
+ * earlier replies are released. */
 static void
 pass_to_node(struct broker *b, struct client *c, struct request *r)
 {
@@ -417,7 +418,9 @@ bulk_of(const struct broker *b, const struct admin_fields *fields)
         .key = slice_of(from->key, from->key_size),
         .max = fields->count,
     };
-    if (older_ms > 0) /* No message has a dead-letter time before 1. */
+    /* If the age exceeds the current time, use 1, which matches nothing. 0 would
+     * disable the filter. */
+    if (older_ms > 0)
         bulk.before_ms = older_ms < b->clock.time_ms ? b->clock.time_ms - older_ms : 1;
     return bulk;
 }
@@ -443,7 +446,9 @@ run_bulk(struct broker *b,
     }
     struct bulk bulk = bulk_of(b, r->admin);
     st = bulk_execute(b, lq, &bulk, r->admin->bulk.is_dry, &result);
-    if (st != ST_OK) /* ST_CORRUPT is an invalid record here, not a damaged message. */
+    /* Here ST_CORRUPT means an invalid log record, so it must not be reported as a
+     * corrupt message. */
+    if (st != ST_OK)
         return st == ST_CORRUPT ? ST_INVALID : st;
     r->reply.number = result.count;
     r->reply.has_more = result.has_more;

@@ -27,8 +27,8 @@ uint64_t admin_revoke(struct broker *b,
                       struct leader_queue *lq,
                       struct message *m,
                       enum admin_command command);
-/* Returns the open client to which an unacked message was sent, including before a
- * session resume. Returns NULL if there is none. */
+/* Returns the connected client that has been sent the unacked message m, on its current
+ * connection or before it resumed its session. Returns NULL if there is none. */
 struct client *admin_find_receiver(const struct message *m);
 /* Sends a revocation, which informs the client that its unacked message was deleted or,
  * if is_moved is true, dead-lettered. */

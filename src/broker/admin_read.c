@@ -75,8 +75,9 @@ admin_read_message_history(const struct broker *b,
     return 0;
 }
 
-/* The id trees from which a list is read. Only the dead letters of a subscription need
- * two. */
+/* The trees of messages, ordered by id, from which a message listing is read. A
+ * subscription's dead letters need two trees, because they are in the subscription and
+ * in its NAME.dlq. */
 struct listed {
     const struct tree *trees[2];
     size_t count;
@@ -128,7 +129,8 @@ is_in_page(const struct message *m, const struct admin_fields *fields)
                          uuid_compare(&m->id, &fields->id) < 0);
 }
 
-/* Returns the filter that selects the dead letters of a detailed list. */
+/* Converts the request's filters on dead-letter reason, age and message key into a rule
+ * for bulk_matches(). */
 static struct record_bulk
 filter_of(const struct admin_bulk *bulk, uint64_t now_ms)
 {
@@ -138,7 +140,9 @@ filter_of(const struct admin_bulk *bulk, uint64_t now_ms)
         .reasons = bulk->reasons,
         .key = slice_of(bulk->key, bulk->key_size),
     };
-    if (older_ms > 0) /* No message has a dead-letter time before 1. */
+    /* If the age exceeds the current time, use 1, which matches nothing. 0 would
+     * disable the filter. */
+    if (older_ms > 0)
         filter.before_ms = older_ms < now_ms ? now_ms - older_ms : 1;
     return filter;
 }

@@ -24,8 +24,9 @@ api_refuse(struct broker *b, struct api_request *request, unsigned code)
     api_reply(b, request, batch_barrier(b));
 }
 
-/* Zero-length leases end here. An expired lease from an earlier millisecond exists only
- * if the limit per iteration was reached, so it is left to the timer. */
+/* Only leases that end in this very millisecond, such as zero-length leases, are
+ * expired here. An older expired lease remains only if TICK_LEASES_MAX was reached, so
+ * it is left to the timer. */
 void
 api_catch_up(struct broker *b, struct leader_queue *lq)
 {

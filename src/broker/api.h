@@ -65,14 +65,17 @@ void poll_end(struct broker *b, struct poll *poll);
 /* Frees the long polls of a connection that has closed, without replying. */
 void poll_forget(struct broker *b, const struct rpc_msg *closed);
 
-/* Frees the queue's long polls that came from an origin, without replying. */
+/* Frees the queue's long polls that came through the gateway with this origin number,
+ * without replying. */
 void polls_forget_origin(struct broker *b, struct leader_queue *lq, uint16_t origin);
-/* Excludes the origin's polls from deliveries, or includes them again. Their timers keep
- * running. The caller dispatches. */
+/* Stops or resumes deliveries to the long polls that came through the gateway with this
+ * origin number. Their timeouts keep running. The caller must dispatch the queue after
+ * resuming. */
 void polls_pause_origin(struct leader_queue *lq, uint16_t origin, bool is_paused);
 /* Rejects all long polls of a queue with an error code, before the queue is deleted. */
 void polls_refuse(struct broker *b, struct leader_queue *lq, unsigned code);
-/* Frees all long polls of a queue without replying, when the leader epoch ends. */
+/* Frees all long polls of a queue without replying. Call it when this node stops
+ * leading. */
 void polls_drop(struct broker *b, struct leader_queue *lq);
 
 /* --- Purges in progress --- */

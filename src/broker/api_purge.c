@@ -20,8 +20,9 @@
 
 struct purge {
     struct api_request *request;
-    struct uuid last; /* The newest id at the time of the request. */
-    struct uuid seen; /* The last id that was processed. */
+    /* The newest message id when the request arrived. Later messages are not purged. */
+    struct uuid last;
+    struct uuid seen; /* The last message id that the purge has processed. */
     bool has_seen;
 };
 
@@ -70,7 +71,8 @@ bulk(struct broker *b, struct leader_queue *lq)
     broker_set_actor(b, &purge->request->actor);
     enum status status = bulk_execute(b, lq, &bulk, false, &result);
     broker_set_actor(b, NULL);
-    assert(status == ST_OK); /* A purge needs no disk space. */
+    /* A purge cannot fail, because it is allowed even on a full disk. */
+    assert(status == ST_OK);
     (void)status;
     purge->has_seen = true;
     purge->seen = result.seen;

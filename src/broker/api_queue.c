@@ -72,7 +72,9 @@ add_target(const struct broker *b, struct api_request *request)
         return false;
     for (unsigned i = 0; i < request->setting_count; i++)
         if (request->settings[i].id == SETTING_DEAD_LETTER_QUEUE)
-            return false; /* The setting is a queue id, which clients cannot know. */
+            /* Clients may not set it directly, because its value is an internal queue
+             * id. */
+            return false;
     request->settings[request->setting_count++] = (struct api_setting){
         .id = SETTING_DEAD_LETTER_QUEUE, .value = target == NULL ? 0 : target->number};
     return true;

@@ -1,8 +1,9 @@
 /* Handles RECEIVE requests, which lease messages, and PEEK requests, which do not.
  *
  * A request that finds no message may become a long poll. The poll stays in its queue's
- * list until a message is ready, the poll times out, or its connection closes. While a
- * poll's origin is paused, the poll waits in a second list that dispatch ignores. */
+ * list until a message is ready, the poll times out, or its connection closes. While
+ * deliveries to the client's node are paused (broker_pause_origin()), the poll waits in
+ * a second list that dispatch ignores. */
 #include "broker/api.h"
 
 #include "base/mem.h"
@@ -16,12 +17,15 @@
 #include <assert.h>
 #include <string.h>
 
-/* The first requests of a node that has just come back arrive while it is still paused. A short
- * poll waits this long for the pause to end, instead of reporting an empty queue. */
+/* When an unresponsive node comes back, its first requests arrive while deliveries to
+ * it are still paused. A receive request without a wait time waits this long for the
+ * pause to end, instead of reporting an empty queue. */
 #define PAUSED_WAIT_SECS 1
 
 struct poll {
-    struct map_node in_polls; /* Keyed by origin and connection. */
+    /* The node in broker.polls, which is keyed by the client's gateway and
+     * connection. */
+    struct map_node in_polls;
     struct list_node in_leader_queue;
     struct leader_queue *lq;
     struct api_request *request;
@@ -217,7 +221,8 @@ poll_forget(struct broker *b, const struct rpc_msg *closed)
         rpc_free(&poll_take(b, poll_of(node))->rpc);
 }
 
-/* Resumed polls go to the front, because they were skipped while they were paused. */
+/* Resumed polls go to the front of the queue's poll list, because they were skipped
+ * while they were paused. */
 void
 polls_pause_origin(struct leader_queue *lq, uint16_t origin, bool is_paused)
 {

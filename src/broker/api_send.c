@@ -20,7 +20,9 @@ apply_defaults(const struct queue *q, struct api_send *send)
     f->attributes_size = send->attributes_size;
     f->attributes_kind = send->attributes_size > 0 ? send->attributes_kind : 0;
     if (f->durability == 0 && q->topic == NULL)
-        send->dedup_size = 0; /* A new leader would not know this deduplication id. */
+        /* Durability-0 messages are not deduplicated, because a new leader would not
+         * know their ids. */
+        send->dedup_size = 0;
 }
 
 /* Validates one message, regardless of the queue's capacity. Returns 0 or an error

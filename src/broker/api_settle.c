@@ -23,7 +23,8 @@
 #include "queue/message_history.h"
 #include "queue/waiting.h"
 
-/* Returns true if other contains the message that left q after handle was issued. */
+/* Returns true if the queue `other` contains the message that `handle` refers to, which
+ * left q after the handle was issued. */
 static bool
 has_moved_message(const struct queue *other,
                   const struct queue *q,
@@ -70,7 +71,8 @@ is_earlier_handle(const struct message *m, const struct api_receipt_handle *hand
                m->deliveries - m->delivery.deliveries_before;
 }
 
-/* Returns true if m is in flight and prevents the delivery of others with its key. */
+/* Returns true if m is in flight and prevents the delivery of other messages with the
+ * same message key. */
 static bool
 blocks_its_key(const struct message *m, uint64_t now_ms)
 {
@@ -170,7 +172,9 @@ api_settle(struct broker *b, struct leader_queue *lq, struct api_request *reques
         unsigned code = find(b, lq->queue, request, i, &m);
         request->results[i].code = (uint16_t)code;
         if (code != 0)
-            batch = batch_barrier(b); /* The barrier prevents a stale error. */
+            /* Wait for a new commit, so that a deposed leader cannot report a stale
+             * error. */
+            batch = batch_barrier(b);
         else if (request->operation == API_EXTEND)
             batch = extend(b, m, request, i);
         else

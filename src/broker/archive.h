@@ -6,8 +6,9 @@
 
 #include "base/blob.h"
 
-#define ARCHIVE_READS      8            /* The maximum number of concurrent reads. */
-#define ARCHIVE_READ_BYTES (256u << 10) /* Exceeded only for a single larger message. */
+#define ARCHIVE_READS      8 /* The maximum number of concurrent reads. */
+/* The maximum size of one read, unless a single message is larger. */
+#define ARCHIVE_READ_BYTES (256u << 10)
 
 struct broker;
 
@@ -19,11 +20,14 @@ struct archive_read {
     uint64_t segment; /* The archive position at which the segment starts. */
     uint32_t offset;
     uint32_t size_bytes;
-    bool is_suspect; /* The previous read was corrupt, so the file must be verified. */
+    /* If set, the previous read returned corrupt data, so the file must be verified
+     * first. */
+    bool is_suspect;
 };
 
-/* Returns the next read to perform, or false if there is none. Call it at the end of an
- * iteration, and complete each read once with broker_archive_was_read(). */
+/* Stores the next archive read that the broker needs in ret_read, or returns false if
+ * there is none. Call it at the end of an iteration, and complete each read once with
+ * broker_archive_was_read(). */
 bool broker_take_archive_read(struct broker *b, struct archive_read *ret_read);
 /* Completes a read and takes ownership of bytes, which must have the requested size.
  * NULL means that this node does not have the data now, and the broker retries later.

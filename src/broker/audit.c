@@ -71,7 +71,8 @@ finish(struct broker *b, struct draft *d)
     record.event = d->fields;
     record.event.details = slice_of(d->details.data, d->details.size);
     assert(batch_slot(&b->batches, batch_open_number(b))->is_sync);
-    /* Encode first. The record may point into an event that events_add() evicts. */
+    /* Encode the record before events_add(), which may evict an old event that the
+     * record's fields point into. */
     batch_add(b, NULL, &record);
     b->event_totals.dropped += events_add(b->state, &record.event);
     b->event_totals.added[d->fields.action]++;
@@ -256,9 +257,10 @@ audit_bulk(struct broker *b,
     finish(b, &d);
 }
 
-/* Sets the event's actor to the actor of the task's start event. The details contain
- * only the task id at this point, so they are a prefix of the start event's details. If
- * the start event no longer exists, the actor remains the cluster. */
+/* Attributes a task's end event to the actor that started the task. At this point
+ * the draft's details contain only the task id, so the start event is the one whose
+ * details begin with them. If the start event no longer exists, the actor remains
+ * the cluster. */
 static void
 use_start_actor(const struct state *s, struct draft *d, uint64_t started_ms)
 {
@@ -363,8 +365,8 @@ notifications_schedule(struct broker *b, struct leader_queue *lq)
     uint64_t missed_ms = due_ms(q, missed_since(q), q->notified.missed_ms);
     uint64_t at_ms = dead_ms < missed_ms ? dead_ms : missed_ms;
     struct timer *timer = &lq->timers[TIMER_NOTIFICATION];
-    /* Setting a timer that is already due would postpone it by 1 ms for each dead
-     * letter. */
+    /* Leave a timer that is already due alone. Setting it again would postpone it by 1
+     * ms for each new dead letter. */
     bool is_due = heap_is_linked(&timer->node) && timer->node.at <= b->clock.time_ms;
     if (at_ms != UINT64_MAX && !is_due)
         timer_set(b, timer, at_ms);

@@ -20,8 +20,9 @@ void broker_set_actor(struct broker *b, const struct actor *actor);
  * batch. The caller must have begun that batch as a synced one, because an event that a
  * client has read must never be lost. */
 
-/* Adds the event for a record that changes or deletes something. Call it before
- * applying the record. Most record types have no event. */
+/* Adds the audit event for a log record that deletes a queue or changes settings,
+ * credentials or an access key. Does nothing for other records. Call it before applying
+ * the record. */
 void audit_record(struct broker *b, const struct record *record);
 
 /* Adds the event for a raised format version, after the change is applied. */
@@ -31,9 +32,9 @@ void audit_creation(struct broker *b, const struct queue *q);
 /* Adds EVENT_FILTER, EVENT_PAUSE or EVENT_RESUME, after the change is applied. */
 void
 audit_subscription(struct broker *b, const struct queue *q, enum event_action action);
-/* Adds the event for a purge or redrive of count messages. is_by_text is true if they
- * were selected by a consumer's reason text. The text is omitted, because not every
- * reader of the audit log may see it. */
+/* Adds the audit event for a purge or redrive of count messages. is_by_text is true if
+ * they were selected by the failure reason that a consumer gave. The event omits that
+ * text, because not every reader of the audit log may see it. */
 void audit_bulk(struct broker *b,
                 const struct queue *q,
                 const struct record_bulk *bulk,

@@ -18,8 +18,9 @@ struct login_secret;
 bool authz_check_key(const struct broker *b,
                      struct client *c,
                      const struct login_fields *login);
-/* Returns the client's current permissions as an access key without secrets. For queue
- * credentials, the key has no id. */
+/* Stores the client's current permissions in ret_key, in the form of an access key
+ * without secrets. If the client logged in with queue credentials, that key has no
+ * id. */
 void authz_permissions_of(const struct broker *b,
                           const struct client *c,
                           struct access_key *ret_key);

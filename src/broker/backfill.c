@@ -20,10 +20,14 @@
 
 #include <assert.h>
 
-#define READING_BYTES  (1u << 20) /* The maximum size of a read including its tail. */
+/* The maximum size of an archive read plus the messages that are appended to it while
+ * it is pending. */
+#define READING_BYTES  (1u << 20)
 #define DRY_READINGS   2
 #define AGAIN_MAX_MS   200
-#define CALLER_SKEW_MS 1000 /* The caller's clock may be this far ahead. */
+/* A requested start time may be this far in the future, because the client's clock may
+ * be ahead. */
+#define CALLER_SKEW_MS 1000
 #define STALLED_MS     1000
 #define CROWDED_BYTES  (1u << 20)
 
@@ -48,10 +52,10 @@ left_of(uint64_t max, uint64_t used)
     return max - min(max, used);
 }
 
-/* Returns the capacity that remains below the given number of quarters of the
- * subscription's limits. If half of the node's message memory is in use, a subscription
- * gets only a small part of the rest, because the archive can store its backlog
- * instead. */
+/* Returns how much the subscription can accept before it reaches quarters/4 of its
+ * limits. If more than half of the node's message memory is in use, the
+ * subscription's byte limit drops to CROWDED_BYTES, because the archive can store
+ * its backlog instead. */
 static struct capacity
 capacity_of(const struct broker *b, const struct queue *q, unsigned quarters)
 {
@@ -157,7 +161,8 @@ share_of(bool is_dry, bool is_ahead)
     return (struct share){first, first + (is_ahead ? count / 2 : count)};
 }
 
-/* Requests a read at position if a slot is free. */
+/* Requests a read of the topic's archive at this byte position, if a read slot is
+ * free. */
 static void
 request_read(struct broker *b,
              struct backfill *f,
@@ -238,15 +243,18 @@ backfills_on_publish(struct broker *b,
 
 /* The parameters and results of one step. */
 struct step {
-    const struct queue_task *task; /* NULL for a catch-up. */
+    /* The replay task, or NULL if the subscription is catching up with its topic. */
+    const struct queue_task *task;
     bool is_dry;
-    bool may_read; /* There is enough capacity to justify a read. */
+    /* True if the subscription has enough free capacity to justify an archive read. */
+    bool may_read;
     uint64_t from_ms;
     struct capacity capacity;
     struct cursor cursor;
     struct bytes messages;
     uint32_t count;
-    bool is_past; /* The step reached a message after the task's time range. */
+    /* True if the step reached a message after the replay's time range. */
+    bool is_past;
 };
 
 /* Returns true if q contains a live message with this id. Ids are unique within a
@@ -365,7 +373,9 @@ use_reading(struct broker *b, struct backfill *f, struct step *step)
     if (step->cursor.position != position)
         decide(b, f, step);
     else if (status == ST_AGAIN && had_asked_complete)
-        status = ST_CORRUPT; /* The stored size of the message is wrong. */
+        /* The read should have contained the whole message, so the size in its header
+         * is corrupt. */
+        status = ST_CORRUPT;
     bytes_fini(&step->messages);
     backfill_fini(f);
     return status;
@@ -456,13 +466,15 @@ backfill_replay(struct broker *b,
         .task = task,
         .is_dry = task->kind == TASK_DRY_REPLAY,
         .from_ms = task->from_ms,
-        .capacity =
-            capacity_of(b, q, 2), /* The other half is reserved for new messages. */
+        /* A replay fills at most half of the subscription. The rest is for new
+         * messages. */
+        .capacity = capacity_of(b, q, 2),
         .cursor = task->cursor,
     };
     step.capacity.messages =
         min(min(step.capacity.messages, max), left_of(REPLAY_WAITING_MESSAGES, ready));
-    /* In-flight and delayed messages alone must not block the replay forever. */
+    /* The backlog's byte limit applies only if some messages are ready. Otherwise
+     * in-flight and delayed messages could stall the replay forever. */
     if (ready > 0)
         step.capacity.bytes = min(
             step.capacity.bytes, left_of(REPLAY_WAITING_BYTES, q->counts.memory_bytes));
@@ -483,8 +495,8 @@ backfill_catch_up(struct broker *b, struct leader_queue *lq)
         return;
     }
     struct step step = {
-        /* With less free capacity, the subscription would fall behind again
-         * immediately. */
+        /* Read only when the subscription is less than three quarters full. Otherwise
+         * it would fall behind again immediately. */
         .may_read = has_capacity(capacity_of(b, q, 3)),
         .from_ms = fields.from_ms,
         .capacity = capacity_of(b, q, 4),

@@ -7,35 +7,48 @@
 #include "broker/timer.h"
 #include "queue/state.h"
 
-/* A replay pauses while the subscription has a backlog of this size. */
+/* A replay pauses while the subscription has this many ready messages, or
+ * REPLAY_WAITING_BYTES of messages. */
 #define REPLAY_WAITING_MESSAGES 10000
 #define REPLAY_WAITING_BYTES    (8u << 20)
 
 struct leader_queue;
 
-/* The state of one backfill. The owner embeds it and sets lq and timer. */
+/* The state of one backfill, which copies archived messages into a subscription. Its
+ * owner (a replay's task runner or the subscription's leader queue) embeds it and sets
+ * lq and timer. */
 struct backfill {
     struct leader_queue *lq; /* The subscription. */
     struct timer *timer;     /* The owner's timer, which runs the next step. */
     struct backfill_read_slot *reading;
-    uint64_t batch;       /* The batch of the last step. */
-    uint64_t progress_ms; /* The time of the last progress. */
+    /* The batch that contains the previous step's record. The next step waits for its
+     * commit. */
+    uint64_t batch;
+    uint64_t progress_ms; /* When the backfill last advanced in the archive. */
     uint64_t failing_ms;  /* The time since which reads have failed, or 0. */
-    uint32_t need_bytes;  /* The size of a partly read next message, or 0. */
+    /* If the last read ended inside a message, the full size of that message. Otherwise
+     * 0. */
+    uint32_t need_bytes;
     bool is_suspect;
-    bool is_full;        /* The subscription was full at the last step. */
-    struct uuid awaited; /* The next message, if the subscription still contains it. */
+    bool is_full; /* True if the subscription was full at the last step. */
+    /* The id of the next message to copy, while the backfill waits for an earlier copy
+     * of it to leave the subscription. */
+    struct uuid awaited;
 };
 
-/* One of the broker's ARCHIVE_READS read slots. */
+/* Tracks one archive read in progress. The broker has ARCHIVE_READS such slots. */
 struct backfill_read_slot {
     struct backfill *backfill; /* NULL if the slot is free. */
     struct archive_read read;
-    uint64_t batch; /* The data is in a file only after this batch commits. */
+    /* The read may start only after this batch commits, because the data is not in the
+     * archive file until then. */
+    uint64_t batch;
     bool is_taken;
     bool is_replied;
     struct blob *bytes; /* The data that was read. */
-    struct bytes tail;  /* The messages published directly after that data meanwhile. */
+    /* Messages that were published while the read was pending and directly follow its
+     * data. */
+    struct bytes tail;
 };
 
 struct backfill_result {
@@ -52,21 +65,22 @@ struct backfill_result backfill_replay(struct broker *b,
                                        const struct queue_task *task,
                                        uint32_t max);
 
-/* Releases the backfill's read slot and data, if it has any. The backfill remains
- * usable. */
+/* Releases the backfill's archive read and its data, if it has one. The backfill
+ * remains usable. */
 void backfill_fini(struct backfill *f);
 /* Returns a static description of why the backfill has been stalled for a second, or
  * NULL. */
 const char *backfill_waits_for(const struct broker *b, const struct backfill *f);
 /* Runs one catch-up step for a subscription when TIMER_CATCH_UP fires. */
 void backfill_catch_up(struct broker *b, struct leader_queue *lq);
-/* Appends a newly published message to the pending reads that end at the end of the
- * topic's archive. */
+/* Adds a newly published message to each pending archive read that reaches the end of
+ * the topic, so that the subscription can catch up completely. */
 void backfills_on_publish(struct broker *b,
                           const struct queue *topic,
                           const struct record_publish *publish);
 
-/* Returns true if a replay or a new subscription may start at from_ms. */
+/* Returns true if the topic's archive reaches back far enough for a replay or a new
+ * subscription to start at from_ms, and from_ms is not in the future. */
 bool
 topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t from_ms);
 /* Returns true if the subscription can accept one more message of any size. */

@@ -10,9 +10,12 @@
 #include <string.h>
 
 #define RING_FIRST   16
-#define COPY_BYTES   512 /* Limits an iteration to about 16,000 topic copies. */
+/* The size charged for each copy of a message to a subscription. It limits an iteration
+ * to about 16,000 copies. */
+#define COPY_BYTES   512
 #define UNDO_LOG_KEY ((uint64_t)1 << 63)
-/* Keeps a batch's ids close to its timestamp (LIMIT_ID_AHEAD_MS). */
+/* The maximum age of the open batch. It keeps the times in the batch's message ids
+ * close to its timestamp (LIMIT_ID_AHEAD_MS). */
 #define OPEN_MAX_MS  1000
 
 void
@@ -74,8 +77,9 @@ grow(struct batches *s)
     s->capacity = capacity;
 }
 
-/* Marks the end of a batch in the undo log. undo_log_mark() also sets applied, which
- * must be restored because the log index is not known yet. */
+/* Marks the end of a batch in the undo log. undo_log_mark() also overwrites
+ * s->applied with its key, so the old value is restored, because the batch has no
+ * log index yet. */
 static void
 mark_undo_log(struct state *s, uint64_t number, uint64_t timestamp_ms)
 {
@@ -319,7 +323,8 @@ broker_submitted(struct broker *b, uint64_t number, uint64_t index)
 {
     struct batches *s = &b->batches;
     if (!b->is_leading || number < s->to_submit)
-        return; /* The batch belongs to an earlier leader epoch. */
+        /* Ignore a batch that was discarded when this node last stopped leading. */
+        return;
     assert(number == s->to_submit && number < s->to_take);
     assert(s->first == s->to_submit || index > batch_slot(s, number - 1)->index);
     batch_slot(s, number)->index = index;

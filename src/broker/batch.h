@@ -50,8 +50,10 @@
  * about messages, sessions, subscriptions, archives and events. */
 #define BATCH_RECORD_FIXED_BYTES 80
 
-/* Checks a loop that adds up to count records, each with text_bytes of variable data, to one
- * atomic group. No group combines more than four such loops. */
+/* Asserts at compile time that a loop cannot overflow a log entry if it adds up to
+ * `count` records, each with text_bytes of variable data, to one atomic group. The loop
+ * may use a quarter of the group's limit, because no group combines more than four such
+ * loops. */
 #define BATCH_ASSERT_BOUNDED(count, text_bytes)                                        \
     _Static_assert((count) * (BATCH_RECORD_FIXED_BYTES + (text_bytes)) <=              \
                        BATCH_GROUP_MAX_BYTES / 4,                                      \
@@ -61,35 +63,49 @@ struct broker;
 struct leader_queue;
 struct batch;
 
-/* Returns the slot of a batch whose number is between first and open. */
+/* The state of one uncommitted batch. */
 struct batch_slot {
     struct mail_list outbox; /* Output that is released when the batch commits. */
-    struct blob *entry;      /* Set while the batch is closed but not yet taken. */
-    struct bytes body_refs;  /* See struct batch. */
+    /* The encoded log entry, from when the batch closes until broker_take_batch()
+     * returns it. */
+    struct blob *entry;
+    /* An array of struct body_ref for the message bodies in the entry that a gateway
+     * also has. */
+    struct bytes body_refs;
     uint64_t timestamp_ms;
     uint64_t index; /* The log index, once submitted. */
     bool is_sync;
-    bool is_urgent; /* The batch contains more than acks and nacks. */
-    bool is_config; /* The batch changes queues, credentials or settings. */
+    /* True if the batch contains more than acks and nacks, so it must not be held
+     * open. */
+    bool is_urgent;
+    bool is_config; /* True if the batch changes queues, credentials or settings. */
 };
 
 struct batches {
-    struct batch_slot *ring; /* The batches from first to open, indexed by number. */
-    size_t capacity;         /* A power of two. */
+    /* A ring buffer of the batches numbered `first` to `open`. */
+    struct batch_slot *ring;
+    size_t capacity; /* A power of two. */
     uint64_t first;
     uint64_t to_submit;
     uint64_t to_take;
     uint64_t open;
-    struct bytes bytes;  /* The open batch's entry. Empty if it has no record. */
-    size_t closed_bytes; /* The size of the closed entries not yet taken. */
-    size_t copies;       /* Topic copies made since a batch was last taken. */
-    uint32_t pins;       /* The nesting depth of batch_pin(). */
+    struct bytes bytes; /* The open batch's entry. Empty if it has no record. */
+    /* The size of the closed entries that broker_take_batch() has not returned yet. */
+    size_t closed_bytes;
+    /* The number of messages copied to subscriptions since broker_take_batch() last
+     * returned a batch. */
+    size_t copies;
+    uint32_t pins; /* The nesting depth of batch_pin(). */
     struct current_request current_request;
-    size_t logged_reply_bytes; /* Added to the open batch when it closes. */
-    uint64_t committed_ms;     /* The timestamp of the last committed batch. */
+    /* The size of the logged replies (broker/reply_log.h) that are added to the open
+     * batch when it closes. */
+    size_t logged_reply_bytes;
+    uint64_t committed_ms; /* The timestamp of the last committed batch. */
     /* These two are monotonic times. */
-    uint64_t hold_until_ms;  /* The deadline of a non-urgent open batch. */
-    uint64_t last_urgent_ms; /* When the last urgent synced record was added. */
+    /* Until when the open batch may stay open if it has only acks and nacks. */
+    uint64_t hold_until_ms;
+    /* When a record other than an ack or nack was last added to a synced batch. */
+    uint64_t last_urgent_ms;
 };
 
 /* Initializes the batches with an empty open batch of number 1. */
@@ -149,6 +165,8 @@ uint64_t batch_deferred_until(const struct broker *b);
 bool batch_is_overdue(const struct broker *b);
 /* Returns true if every record is committed. */
 bool batch_is_idle(const struct broker *b);
+
+/* Returns the slot of a batch whose number is between s->first and s->open. */
 struct batch_slot *batch_slot(const struct batches *s, uint64_t number);
 
 #endif

@@ -32,7 +32,8 @@
 #include <assert.h>
 #include <string.h>
 
-#define LARGE_STEP_MS 100 /* Smaller steps of cluster time are measurement noise. */
+/* A smaller forward jump of cluster time is treated as measurement noise. */
+#define LARGE_STEP_MS 100
 
 struct broker *
 broker_new(struct state *state, const struct broker_options *options)
@@ -206,8 +207,8 @@ fire(struct broker *b, struct timer *timer)
     }
 }
 
-/* Clients had no chance to use a queue in the time that a step skips, so that time does
- * not count towards delete-unused-secs. */
+/* When cluster time jumps forward by step_ms, clients had no chance to use a queue in
+ * the skipped time. That time therefore does not count towards delete-unused-secs. */
 static void
 skip_unused_time(struct broker *b, uint64_t step_ms)
 {
@@ -295,7 +296,8 @@ broker_config_version(const struct broker *b)
     return b->config_version;
 }
 
-/* c is NULL if the connection is unknown or has sent only API requests. */
+/* Handles the end of a connection. c is NULL if the connection is unknown or has sent
+ * only API requests. */
 static void
 handle_closed(struct broker *b, struct client *c, struct signal *signal)
 {
@@ -335,7 +337,9 @@ parser_code(const struct client *c, const struct request *r)
     if (!is_for_role(c, kind))
         return FAILURE_INTERNAL;
     if (kind == RPC_SETTLE || kind == RPC_ADMIN)
-        return 0; /* These handlers compare the parser's code with their own. */
+        /* The handlers of these requests compare the parser's error code with their own
+         * and report the lower one. */
+        return 0;
     if (r->code != 0)
         return r->code;
     if (kind == RPC_REFUSED)

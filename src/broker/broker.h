@@ -28,7 +28,9 @@ struct broker;
 struct broker_options {
     uint64_t seed;           /* Seeds the random bits of ids if random_cb is NULL. */
     uint64_t messages_bytes; /* The memory limit for all queues, or 0 for none. */
-    uint8_t has_ipv4;        /* For usage rows: 1 if the queues have an IPv4 address. */
+    /* 1 if the queues have an IPv4 address, otherwise 0. Usage rows report this
+     * value. */
+    uint8_t has_ipv4;
     /* Supplies the random bytes for ids, on the core thread. If it is NULL, a
      * repeatable sequence is derived from seed, for tests and the simulator. */
     void (*random_cb)(void *ctx, void *out, size_t size);
@@ -179,7 +181,8 @@ struct batch {
     uint64_t number;    /* Increases by one for each batch. */
     struct blob *entry; /* The encoded entry. The caller owns the reference. */
     bool is_sync;
-    /* An array of struct body_ref, valid until the batch is submitted. */
+    /* An array of struct body_ref (broker/gateways.h), which locates the entry's
+     * message bodies that a gateway also has. Valid until the batch is submitted. */
     struct slice body_refs;
 };
 
@@ -202,12 +205,13 @@ void broker_committed(struct broker *b, uint64_t index);
 /* Returns true if all decisions are submitted. The state then corresponds to the entry
  * at state->applied, and a snapshot may begin. */
 bool broker_is_settled(const struct broker *b);
-/* Returns the highest committed batch number. Compare it only with batches of the
- * current leader epoch, because it also passes the batches that an earlier epoch
- * discarded. */
+/* Returns the highest committed batch number. Compare it only with batches created
+ * since this node last became the leader, because earlier batches that were discarded
+ * also appear committed. */
 uint64_t broker_committed_batch(const struct broker *b);
-/* Returns the size of the batches not yet taken, plus an allowance for each topic copy
- * in them. The caller stops passing requests to the broker at LIMIT_ENTRY_BYTES. */
+/* Returns the size of the batches that broker_take_batch() has not returned yet, plus
+ * an allowance for each message that they copy to a subscription. The caller stops
+ * passing requests to the broker when this reaches LIMIT_ENTRY_BYTES. */
 size_t broker_open_bytes(const struct broker *b);
 
 /* --- Output --- */
@@ -221,7 +225,8 @@ void broker_take_rpcs(struct broker *b, struct mail_list *out);
  * valid until broker_verified(), or until broker_handle() receives the close of that
  * connection. */
 struct verify {
-    uint64_t conn; /* Identifies the client, including its origin. */
+    /* Identifies the client and its gateway. Pass it to broker_verified(). */
+    uint64_t conn;
     uint32_t queue;
     enum login_role role;
     const struct login_secret *secret; /* The role's current credentials. Never NULL. */
@@ -232,7 +237,8 @@ struct verify {
     struct slice password;
 };
 
-/* Returns the next password to verify, or false if there is none. */
+/* Stores the next password to verify in ret_verify, or returns false if there is
+ * none. */
 bool broker_take_verify(struct broker *b, struct verify *ret_verify);
 /* Returns true if the connection still waits for broker_verified(). Otherwise its
  * password check can be skipped. */

@@ -27,8 +27,10 @@
 
 /* The result of the first pass. */
 struct found {
-    struct record_bulk fields; /* Its count includes only durable messages. */
-    const struct slice *text;  /* See struct bulk. */
+    /* The rule for the log record. Its count includes only durable messages. */
+    struct record_bulk fields;
+    /* The filter on the consumer's failure reason, as in struct bulk. */
+    const struct slice *text;
     bool is_sync;
 };
 
@@ -48,7 +50,8 @@ add_match(const struct message *m, struct found *found, struct bulk_result *resu
     found->is_sync = found->is_sync || m->fields.durability == 2;
 }
 
-/* Finds the matching messages and fills in all fields of the record except order. */
+/* Finds the matching messages, and fills in found->fields except for its `order`
+ * field. */
 static void
 find_matches(const struct queue *q,
              const struct bulk *bulk,
@@ -166,7 +169,8 @@ decide_bulk(struct broker *b,
         batch_add(b, lq, &record);
 }
 
-/* At most every second message starts a new record. */
+/* With a filter on the failure reason, each run of matching messages needs a record. At
+ * most every second message starts a run. */
 BATCH_ASSERT_BOUNDED(LIMIT_BULK_MESSAGES / 2, LIMIT_KEY_BYTES);
 
 static void
@@ -220,8 +224,8 @@ bulk_execute(struct broker *b,
     assert(!bulk->is_redrive || bulk->states == BULK_STATE_DEAD);
     if (bulk->is_redrive && b->is_full && !is_dry)
         return ST_FULL;
-    /* A subscription's dead letters are in NAME.dlq. Expiry skips that queue, which has
-     * its own retention. */
+    /* A subscription's dead letters are in NAME.dlq, so operate on that queue.
+     * Automatic expiry is the exception, because NAME.dlq has its own retention. */
     const struct queue *dlq = dead_letters_queue(b->state, lq->queue);
     struct bulk there = *bulk;
     if (dlq != NULL && bulk->states == BULK_STATE_DEAD && !bulk->is_expiry &&

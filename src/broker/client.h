@@ -8,18 +8,18 @@ struct broker;
 struct client;
 struct leader_queue;
 
-/* Returns the client with this origin and id, or NULL. */
+/* Returns the client with this id at the gateway with this origin number, or NULL. */
 struct client *client_find(struct broker *b, uint16_t origin, uint64_t id);
-/* Returns one number that combines the client's id and origin, for a password check.
- * Such a client is the first of its connection, so the client bits of its id are free
- * for the origin. */
+/* Returns a number that identifies the client during its password check, made of its id
+ * and its gateway's origin number. A client with a password is always the first of its
+ * connection, so the id's bits for the client index are free to hold the origin. */
 uint64_t client_verify_number(const struct client *c);
 
 /* Returns the client with this client_verify_number() if it still waits for its
  * password check, or NULL. */
 struct client *client_find_verifying(struct broker *b, uint64_t number);
-/* Creates a client in phase CLIENT_VERIFYING for the sender of from, with the role and
- * counters in reattach_state. */
+/* Creates a client in phase CLIENT_VERIFYING for the sender of the RPC message `from`.
+ * Copies its role and counters from reattach_state. */
 struct client *client_new(struct broker *b,
                           struct leader_queue *lq,
                           const struct rpc_msg *from,

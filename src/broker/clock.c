@@ -1,7 +1,8 @@
 /* The broker's view of cluster time, and the ids that are made from it. */
 #include "broker/clock.h"
 
-#define COUNT_MAX 0xfffu /* rand_a has 12 bits */
+/* The counter is in the UUID's rand_a field, which has 12 bits. */
+#define COUNT_MAX 0xfffu
 
 void
 clock_init(struct clock *c,
@@ -22,7 +23,8 @@ clock_start(struct clock *c, uint64_t now_ms, uint64_t time_ms, uint64_t floor_m
     c->mono_ms = now_ms;
     c->time_ms = c->before_ms = time_ms;
     c->floor_ms = floor_ms;
-    /* Ids of an earlier epoch that no client received may be far above the floor. */
+    /* Forget the last id from this node's earlier leadership. If no client received it,
+     * it may be far above floor_ms. */
     c->last_ms = 0;
     c->last_count = 0;
 }
@@ -69,7 +71,7 @@ random_word(struct clock *c)
     }
     uint64_t *word = &c->random[--c->random_left];
     uint64_t value = *word;
-    *word = 0; /* used random bits do not stay in memory */
+    *word = 0; /* Erase the random bits once they are used. */
     return value;
 }
 

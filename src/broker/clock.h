@@ -1,11 +1,12 @@
-/* The broker's view of cluster time, and the ids that are made from it.
+/* Keeps the broker's view of cluster time, and generates ids from it.
  *
  * The cluster clock (replica/clock.h) computes cluster time. The broker receives it
  * once per tick, so that all decisions of one tick see the same time.
  *
- * A message id is a version 7 UUID. Its timestamp is cluster time, raised if necessary so
- * that it is above the floor of this leader epoch and not below the previous id. Ids with
- * the same timestamp count up in rand_a, and an overflow moves to the next millisecond.
+ * A message id is a version 7 UUID. Its timestamp is cluster time, raised if necessary
+ * so that it is above the ids that earlier leaders issued (floor_ms) and not below the
+ * previous id. Ids with the same timestamp count up in the UUID's rand_a field, and an
+ * overflow moves to the next millisecond.
  *
  * The caller supplies time and random bytes. Core thread only. */
 #ifndef HF_BROKER_CLOCK_H
@@ -16,16 +17,18 @@
 #define CLOCK_RANDOM_WORDS 64
 
 struct clock {
-    uint64_t mono_ms;   /* monotonic time of the last tick */
-    uint64_t time_ms;   /* cluster time of the last tick */
-    uint64_t before_ms; /* cluster time of the tick before that */
-    bool is_slowed;     /* cluster time runs at half speed */
-    uint64_t floor_ms;  /* the timestamps of message ids are above this */
-    uint64_t last_ms;   /* the timestamp of the last message id */
+    uint64_t mono_ms;   /* The monotonic time of the last tick. */
+    uint64_t time_ms;   /* The cluster time of the last tick. */
+    uint64_t before_ms; /* The cluster time of the tick before the last one. */
+    bool is_slowed;     /* True while cluster time runs at half speed. */
+    /* New message ids have timestamps above this, so that they follow those of earlier
+     * leaders. */
+    uint64_t floor_ms;
+    uint64_t last_ms; /* The timestamp of the last message id. */
     uint16_t last_count;
     void (*random_cb)(void *ctx, void *out, size_t size);
     void *random_ctx;
-    uint64_t seed; /* used if random_cb is NULL */
+    uint64_t seed; /* The source of pseudo-random bits if random_cb is NULL. */
     uint64_t random[CLOCK_RANDOM_WORDS];
     unsigned random_left;
 };
@@ -36,7 +39,8 @@ void clock_init(struct clock *c,
                 uint64_t seed,
                 void (*random_cb)(void *ctx, void *out, size_t size),
                 void *random_ctx);
-/* Starts a leader epoch in which cluster time is time_ms at monotonic time now_ms. */
+/* Starts the clock when this node becomes the leader. Cluster time is time_ms at
+ * monotonic time now_ms. New message ids get timestamps above floor_ms. */
 void clock_start(struct clock *c, uint64_t now_ms, uint64_t time_ms, uint64_t floor_ms);
 /* Advances to monotonic time now_ms and cluster time time_ms. Ignores either if it is less
  * than before. Returns how many ms cluster time gained on monotonic time. */

@@ -12,7 +12,9 @@
 
 #include <assert.h>
 
-#define BEHIND_MAX 16 /* A multiple of max-write-queue-bytes. */
+/* A subscriber is closed when its unsent output exceeds this multiple of
+ * max-write-queue-bytes. */
+#define BEHIND_MAX 16
 
 static bool
 is_far_behind(const struct client *c)

@@ -1,6 +1,6 @@
-/* Tracks delayed messages. Every marked message that is due has a ready time after the
- * previous tick, or after the position where an unfinished scan stopped. Each message
- * is therefore visited once. */
+/* Tracks delayed messages. The scan for delays that have ended starts at the time of
+ * the previous tick, or where an unfinished scan stopped. No message with an earlier
+ * ready time is still marked as delayed, so each message is visited once. */
 #include "broker/delay.h"
 
 #include "broker/internal.h"
@@ -46,8 +46,8 @@ delay_message_leaves(struct leader_queue *lq, struct message *m)
     lq->delayed--;
 }
 
-/* The end of a scan is fixed when the scan starts. Messages that become due later
- * belong to the next scan. */
+/* A scan covers the ready times up to the moment at which it started. Messages that
+ * become due later belong to the next scan. */
 void
 delays_expire(struct broker *b, struct leader_queue *lq)
 {
@@ -80,7 +80,8 @@ delays_begin(struct broker *b, struct leader_queue *lq)
     }
 }
 
-/* The messages outlive the leader epoch, but their marks must not. */
+/* The messages remain after this node stops leading, so their delay marks must be
+ * cleared. */
 void
 delays_end(struct broker *b, struct leader_queue *lq)
 {

@@ -61,9 +61,9 @@ may_emit(const struct client *c)
     return c->phase == CLIENT_OPEN && (unsent == 0 || unsent < max);
 }
 
-/* Returns true if the delivery should include the delivery count. In the base protocol,
- * only the end of a session requeues a message. A message with no other history gets
- * exactly the fields of the base protocol. */
+/* Returns true if a redelivery should include the delivery count, which is an extension
+ * to the base protocol. A message that was requeued only because sessions ended, as in
+ * the base protocol, is delivered without it. */
 static bool
 counts_deliveries(const struct message *m)
 {
@@ -210,7 +210,8 @@ assign(struct broker *b,
     m->is_unseen = true;
     lq->queue->totals.delivered++;
     lq->queue->totals.redelivered += m->deliveries > 1;
-    assert(consumer->next_emit == NULL); /* The consumer was ready. */
+    /* A consumer is ready only when it has no unsent messages. */
+    assert(consumer->next_emit == NULL);
     consumer->next_emit = m;
     consumer_update(b, consumer);
 }
@@ -251,8 +252,8 @@ deliver_next(struct broker *b, struct leader_queue *lq, struct message *m)
     lq->prefers_polls = true;
     struct consumer *consumer = CONTAINER_OF(first, struct consumer, in_ready);
     if (consumer->session->is_link && lq->ready_consumers.count > 1) {
-        tree_remove(&lq->ready_consumers,
-                    first); /* consumer_update() reinserts it at the end. */
+        /* consumer_update() reinserts the link behind the other ready consumers. */
+        tree_remove(&lq->ready_consumers, first);
         consumer->round_robin_seq = ++lq->round_robin_seq;
     }
     if (consumer->is_presettled)

@@ -23,9 +23,9 @@ void dispatch(struct broker *b, struct leader_queue *lq);
 void dispatch_soon(struct broker *b, struct leader_queue *lq);
 /* Dispatches the queues that dispatch_soon() has scheduled. */
 void dispatch_dirty(struct broker *b);
-/* Emits the consumer's assigned messages as far as possible, and updates its membership
- * in ready_consumers. Call it after a change to its capacity, unacked messages, unsent
- * bytes or connection. */
+/* Sends the consumer's assigned messages as far as its write queue allows, and adds it
+ * to or removes it from the queue's ready_consumers. Call it after a change to its
+ * capacity, unacked messages, unsent bytes or connection. */
 void consumer_update(struct broker *b, struct consumer *consumer);
 /* Returns true if the consumer can accept a message now. */
 bool consumer_is_ready(const struct consumer *consumer);
@@ -41,8 +41,9 @@ void client_deliver(struct broker *b,
                     struct client *c,
                     struct delivery *d,
                     uint64_t required_batch);
-/* Creates a delivery without a message id, which has its own reference to body. body
- * must also contain the key and attributes that fields describes. */
+/* Creates a delivery for c, without a message id. The delivery gets its own reference
+ * to `body`, which must also contain the message key and attributes that `fields`
+ * describes. */
 struct delivery *delivery_new(const struct client *c,
                               struct blob *body,
                               const struct message_fields *fields);

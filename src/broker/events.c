@@ -1,6 +1,6 @@
-/* Reads and pushes events. A subscription starts in the same request as the page that
- * reaches the newest event, so no notification is lost between the pages and the
- * pushes. */
+/* Reads pages of events and pushes notifications. A client's subscription to pushes
+ * starts in the request whose page reaches the newest event, so no notification is lost
+ * between the pages and the pushes. */
 #include "broker/events.h"
 
 #include "base/mem.h"
@@ -24,7 +24,9 @@ may_inspect(const struct viewer *viewer, uint32_t queue, struct slice name)
 {
     if (viewer->key == NULL)
         return queue != 0 && viewer->queue == queue;
-    if (queue == 0) /* Only the pattern * matches the empty name. */
+    /* An event without a queue needs the admin permission on *, the only pattern that
+     * matches the empty name. */
+    if (queue == 0)
         return (access_permissions(viewer->key, slice_of(NULL, 0)) & ACCESS_ADMIN) != 0;
     return (access_permissions(viewer->key, name) & ACCESS_TO_SEE) != 0;
 }
@@ -55,7 +57,7 @@ put_event(struct json_writer *w, const struct stored_event *e, enum sight sight)
     static const char *const vias[VIA_COUNT] = {"",    "control", "wss",
                                                 "sqs", "smq",     "amqp"};
     const struct record_event *f = &e->fields;
-    /* An access key can send admin commands only over HTTPS. */
+    /* A control command with an access key can only have arrived over HTTPS. */
     bool is_https = f->via == VIA_CONTROL && f->actor_kind == ACTOR_KEY;
     json_object_begin(w, NULL);
     json_put_u64(w, "number", e->number);
@@ -218,8 +220,8 @@ events_push(struct broker *b, const struct stored_event *e)
         push_to(b, CONTAINER_OF(node, struct client, in_listeners), e);
 }
 
-/* Scans only the newest PAGE_SCANNED events, because older ones predate any
- * failover. */
+/* Scans only the newest PAGE_SCANNED events, because the client cannot have missed
+ * older ones during a failover. */
 void
 events_listen_again(struct broker *b, struct client *c, uint64_t last_event)
 {

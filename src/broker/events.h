@@ -14,18 +14,21 @@
 
 /* The limit on subscribed clients, since each costs work per notification. */
 #define EVENTS_LISTENERS       256
-/* Prevents one queue's clients from using all slots. */
+/* The limit on subscribed clients per queue, so that one queue cannot use up
+ * EVENTS_LISTENERS. */
 #define EVENTS_QUEUE_LISTENERS 16
 
 struct broker;
 struct client;
 struct stored_event;
 
-/* The reader of events. A zeroed viewer sees nothing. */
+/* Identifies who reads events, which determines the events that are visible. A zeroed
+ * viewer sees nothing. */
 struct viewer {
-    bool is_operator;             /* An operator sees all events. */
-    uint32_t queue;               /* The id of the queue that the viewer administers. */
-    const struct access_key *key; /* If not NULL, these permissions apply instead. */
+    bool is_operator; /* If set, the viewer is an operator and sees all events. */
+    uint32_t queue;   /* The id of the queue that the viewer administers. */
+    /* If not NULL, this access key's permissions apply instead of `queue`. */
+    const struct access_key *key;
 };
 
 /* Writes the JSON members "events", "last" and "more", and returns the value of "more".
@@ -59,8 +62,8 @@ const struct event_totals *broker_event_totals(const struct broker *b);
 unsigned events_reply(struct broker *b, struct client *c, struct request *r) MUST_USE;
 /* Returns true if the limits allow this client to subscribe to notifications. */
 bool events_may_listen(const struct broker *b, const struct client *c);
-/* Subscribes a reattached client again, and pushes the notifications after
- * last_event. */
+/* Renews a client's subscription to notifications after a failover, and pushes the
+ * notifications numbered above last_event. */
 void events_listen_again(struct broker *b, struct client *c, uint64_t last_event);
 /* Pushes a new event of the open batch to the subscribed clients, if it is a
  * notification. */

@@ -54,10 +54,10 @@ before_ms(const struct broker *b, const struct queue *q, enum setting_id retenti
     return keep_ms == 0 || keep_ms >= b->clock.time_ms ? 0 : b->clock.time_ms - keep_ms;
 }
 
-/* Returns true if the message at n, which may be NULL, can be expired in bulk. Ids
- * follow the order of acceptance, so the expired messages come first and one record can
- * remove them. A message whose retention a redrive has renewed ends that range. It and
- * the later messages expire individually. */
+/* Returns true if the message at n, which may be NULL, has expired and can be removed
+ * by a bulk record. Ids follow the order of acceptance, so the expired messages come
+ * first and one record can remove them. That range ends at a message whose retention
+ * was restarted by a redrive. That message and the later ones expire individually. */
 static bool
 is_for_bulk(const struct tree_node *n, uint64_t accepted_before_ms)
 {
@@ -89,7 +89,8 @@ expire(struct broker *b, struct leader_queue *lq, struct bulk *bulk)
     struct bulk_result result;
     bulk->is_expiry = true;
     enum status status = bulk_execute(b, lq, bulk, false, &result);
-    assert(status == ST_OK); /* A purge needs no disk space. */
+    /* Expiry cannot fail, because it is allowed even on a full disk. */
+    assert(status == ST_OK);
     (void)status;
     return !result.has_more;
 }
@@ -158,7 +159,9 @@ expiry_remove(struct broker *b, struct leader_queue *lq, struct message *m)
 {
     b->expired++;
     admin_revoke(b, lq, m, ADMIN_DELMSG);
-    dispatch_soon(b, lq); /* Its message key or its consumer may be unblocked now. */
+    /* The removal may let the next message with its key, or another message for its
+     * consumer, be delivered. */
+    dispatch_soon(b, lq);
 }
 
 /* A receive request can remove this many expired messages before its reply. */
@@ -209,7 +212,9 @@ expiry_delete_unused(struct broker *b, struct leader_queue *lq)
     const struct queue *q = lq->queue;
     uint64_t batch;
     if (q->topic != NULL || q->subscription != NULL)
-        return false; /* They may have inherited the setting from holdfast.conf. */
+        /* Topics and subscriptions are never deleted for being unused, even if they
+         * inherited the setting from holdfast.conf. */
+        return false;
     if (q->counts.messages > 0 || q->session_order.count > 0 ||
         !list_is_empty(&lq->clients) || lq->poll_count > 0)
         lq->used_ms = b->clock.time_ms;
@@ -237,8 +242,8 @@ expiry_step(struct broker *b, struct leader_queue *lq)
         fanout_trim(b, lq);
     bool is_done = expire_dedups(b, lq);
     is_done = expire_alive(b, lq) && is_done;
-    /* The two scans run one after the other, because concurrent scans might never
-     * finish in the same step. */
+    /* The scan of dead letters and the scan for TTLs run one after the other. If they
+     * overlapped, they might never finish in the same step. */
     if (uuid_is_zero(&lq->ttl_seen))
         is_done = expire_dead(b, lq) && is_done;
     if (uuid_is_zero(&lq->dead_seen))

@@ -33,7 +33,7 @@ struct message *expiry_next_ready(struct broker *b,
 /* Deletes the queue if it has been unused for delete-unused-secs. Returns true if it
  * did, in which case lq is freed. */
 bool expiry_delete_unused(struct broker *b, struct leader_queue *lq);
-/* Removes a bounded number of deduplication ids, up to that of the message last.
+/* Removes a bounded number of deduplication ids whose message id is at most *last.
  * Returns false if more may remain. */
 bool expiry_forget(struct broker *b, struct leader_queue *lq, const struct uuid *last);
 

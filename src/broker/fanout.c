@@ -102,9 +102,12 @@ fanout_publish(struct broker *b,
     record.type = RECORD_PUBLISH;
     record.queue = q->number;
     *p = *publish;
-    if (p->fields.durability == 0) /* The archive is built from the log. */
+    /* Topic messages are always logged, because the archive is built from the log. */
+    if (p->fields.durability == 0)
         p->fields.durability = 1;
-    if (p->fields.received_ms < t->last_ms) /* The previous leader's clock was ahead. */
+    /* Keep acceptance times from decreasing if the previous leader's clock was
+     * ahead. */
+    if (p->fields.received_ms < t->last_ms)
         p->fields.received_ms = t->last_ms;
     p->order = leave_full_ones_behind(b, t, labels);
     p->envelope = write_envelope(envelope, t->end.sequence, labels);

@@ -17,9 +17,10 @@ uint64_t fanout_max_bytes(const struct queue *topic);
 unsigned fanout_check(const struct broker *b,
                       const struct leader_queue *lq,
                       const struct publish_fields *publish);
-/* Publishes a message to a topic and assigns its order, envelope and archive location.
- * Full subscriptions are first marked as behind. The caller must call dispatch_dirty()
- * to deliver the copies. */
+/* Publishes a message to a topic, and assigns its delivery order, envelope
+ * (queue/envelope.h) and archive location. Full subscriptions are first marked as
+ * behind, so that they catch up from the archive later. The caller must call
+ * dispatch_dirty() to deliver the copies. */
 void fanout_publish(struct broker *b,
                     struct leader_queue *lq,
                     const struct publish_fields *asked,

@@ -9,16 +9,17 @@
 
 #include "rpc/reattach.h"
 
-#define BROKER_ORIGINS (LIMIT_PEERS + 1) /* The maximum number of open origins. */
+/* The maximum number of gateways that the broker serves at once. */
+#define BROKER_ORIGINS (LIMIT_PEERS + 1)
 
 struct broker;
 
-/* Opens an origin and returns a number that was not used recently. gateway is the id
- * with which its logged replies are tagged. */
+/* Registers a gateway and returns its origin number, which was not used recently.
+ * `gateway` is the gateway's id, with which its logged replies are tagged. */
 uint16_t broker_open_origin(struct broker *b, uint64_t gateway);
-/* Closes an origin and ends all of its clients, without final counts of what was sent
- * to them. Output for them may still be released afterwards. The end of a leader epoch
- * closes all origins. */
+/* Unregisters the gateway with this origin number and ends all of its clients, without
+ * final counts of what was sent to them. Output for them may still be released
+ * afterwards. All gateways are unregistered when this node stops leading. */
 void broker_close_origin(struct broker *b, uint16_t origin);
 /* Stops or resumes new deliveries to the consumers and long polls of an open origin.
  *
@@ -26,8 +27,9 @@ void broker_close_origin(struct broker *b, uint16_t origin);
  * handled. Copy subscribers are not paused, because a copy cannot go to another consumer
  * instead. Takes time proportional to the number of clients and polls. */
 void broker_pause_origin(struct broker *b, uint16_t origin, bool is_paused);
-/* Reports a delivery that never left this node, just before its origin is closed. If it was for
- * an AMQP link, the message is requeued without counting as delivered. d is borrowed. */
+/* Reports a delivery that never left this node, just before broker_close_origin() for
+ * its gateway. If it was for an AMQP link, the message is requeued without counting as
+ * delivered. d is borrowed. */
 void broker_mark_undelivered(struct broker *b, const struct delivery *d);
 
 /* Restores a client of the previous leader epoch and takes ownership of attach. The
@@ -38,11 +40,13 @@ void broker_reattach(struct broker *b, struct reattach *attach);
  * broker retains sessions of the previous epoch that would otherwise end without their
  * connection. These are AMQP links and sessions that never received a message. */
 void broker_await_gateways(struct broker *b, bool is_awaiting);
-/* Moves all committed but unsent output to out, even if output is paused. Call it just
- * before the leader epoch ends. The output must not be sent to clients. */
+/* Moves all committed but unsent output to `out`, even if output is paused. Call it
+ * just before this node stops leading, to recover presettled deliveries
+ * (gateway_save_unsent()). The output must not be sent to clients directly. */
 void broker_take_unsent(struct broker *b, struct mail_list *out);
 
-/* Describes a body in a log entry that a gateway also has in a pending request. */
+/* Locates a message body in a log entry. The gateway that published it still has the
+ * body in a pending request, so the entry can be sent to that node without it. */
 struct body_ref {
     uint64_t conn;
     uint32_t number; /* The request's sequence number. */

@@ -33,9 +33,11 @@
 #include "queue/waiting.h"
 
 #define QUEUE_TYPE_COUNT 2
-#define BATCH_NONE       0 /* The output waits for no batch. */
+/* The required batch of output that need not wait for any commit. */
+#define BATCH_NONE       0
 /* Limits on the work of each kind in one event loop iteration. */
-#define TICK_ASSIGNS_MAX 4096 /* Assignments. Each event adds one. */
+/* Messages assigned to consumers. Each request or signal allows one more. */
+#define TICK_ASSIGNS_MAX 4096
 #define TICK_DUE_MAX     4096 /* Delayed messages that become due, per queue. */
 #define TICK_RELEASES_MAX                                                              \
     4096                      /* Messages requeued by ending sessions, in all queues. */
@@ -48,56 +50,86 @@
 
 #define DAY_MS UINT64_C(86400000)
 
-#define MARK_DELAYED UINT64_MAX /* The sent_seq of a delayed message. */
+/* The value of message.sent_seq that marks a waiting message as delayed. */
+#define MARK_DELAYED UINT64_MAX
 
 struct leader_queue {
     struct queue *queue;
     struct list clients;          /* All clients of this queue, in any phase. */
     struct list copy_subscribers; /* Logged-in copy subscribers. */
-    struct tree ready_consumers;  /* Ordered by (round_robin_seq, session number). */
-    struct list draining;         /* AMQP links with a drain in progress. */
-    uint64_t round_robin_seq;     /* The last value assigned to a link. */
-    uint64_t used_ms;             /* When it last had a client, request or message. */
-    struct tree saved;            /* Saved consumers, ordered by deadline. */
-    struct list polls;            /* Long polls, in order of arrival. */
-    struct list paused_polls;     /* Polls whose origin is paused, in the same order. */
-    uint64_t poll_count;          /* The total of both lists. */
-    bool prefers_polls;           /* The next message goes to a poll if there is one. */
-    bool has_copied;              /* A copy-mode message was published in this epoch. */
-    struct purge *purge;          /* The purge in progress, or NULL. */
-    uint64_t purged_ms;           /* When the last purge began, or 0. */
-    struct uuid dead_seen;        /* The position of the dead-letter expiry scan. */
-    struct uuid ttl_seen;         /* The position of the TTL expiry scan. */
-    struct uuid browsed;          /* The last message that API_BROWSES returned. */
-    struct list_node in_dirty;    /* Linked while a dispatch is scheduled. */
+    /* The consumers that can accept a message, ordered by (round_robin_seq, session
+     * number). */
+    struct tree ready_consumers;
+    struct list draining; /* AMQP links with a drain in progress. */
+    /* The last consumer.round_robin_seq given to an AMQP link. */
+    uint64_t round_robin_seq;
+    uint64_t used_ms; /* When the queue last had a client, request or message. */
+    /* The consumers whose disconnected sessions are saved for a resume, ordered by
+     * expiry. */
+    struct tree saved;
+    struct list polls; /* Long polls, in order of arrival. */
+    /* Long polls whose gateway is paused, in order of arrival. */
+    struct list paused_polls;
+    uint64_t poll_count; /* The number of long polls in `polls` and `paused_polls`. */
+    /* If set, the next message goes to a long poll, if there is one, and not to a
+     * consumer. */
+    bool prefers_polls;
+    /* True if a copy-mode message was published since this node became the leader. */
+    bool has_copied;
+    struct purge *purge; /* The purge in progress, or NULL. */
+    uint64_t purged_ms;  /* When the last purge began, or 0. */
+    /* The last message id that the scan for expired dead letters has examined. */
+    struct uuid dead_seen;
+    /* The last message id that the scan for expired TTLs has examined. */
+    struct uuid ttl_seen;
+    struct uuid browsed; /* The last message that API_BROWSES returned. */
+    /* The node in broker.dirty while a dispatch is scheduled. */
+    struct list_node in_dirty;
     struct timer timers[LEADER_QUEUE_TIMERS];
-    struct task_runner *task_runners[TASK_KINDS]; /* NULL if none is running. */
+    /* The runner of each kind of task, or NULL if no task of that kind is running. */
+    struct task_runner *task_runners[TASK_KINDS];
     struct backfill backfill; /* The catch-up state of a subscription. */
     uint64_t logged_in[QUEUE_TYPE_COUNT][ROLE_COUNT];
-    uint64_t tasks;            /* The sum of logged_in. */
-    uint64_t presettled_bytes; /* The total of its clients. */
+    uint64_t tasks; /* The number of logged-in clients, which max-tasks limits. */
+    /* The sum of client.presettled_bytes over the queue's clients. */
+    uint64_t presettled_bytes;
     uint64_t delayed;
-    bool is_scanning_due; /* The scan for due messages is unfinished. */
+    /* True while the scan for delays that have ended is unfinished. */
+    bool is_scanning_due;
     struct waiting_walk due;
-    uint64_t net_sent; /* Byte counts since the last usage row. */
+    /* This and the next two fields count bytes since the last usage row. */
+    uint64_t net_sent;
     uint64_t net_received;
     uint64_t written;
-    uint64_t trim_bytes;     /* Trimmed archive bytes not yet audited. */
-    uint64_t trimmed_day[2]; /* The days of the last stats and usage trims. */
+    /* The bytes trimmed from the topic's archive that no event has reported yet. */
+    uint64_t trim_bytes;
+    /* The days on which old statistics rows [0] and usage rows [1] were last
+     * deleted. */
+    uint64_t trimmed_day[2];
 };
 
 struct consumer {
     struct session *session;
     struct leader_queue *lq;
-    struct client *client; /* NULL if the session is saved. */
+    /* The connected client, or NULL while the session is saved for a resume. */
+    struct client *client;
     struct tree_node in_ready;
     struct tree_node in_saved;
-    struct message *next_emit; /* The next message to emit, or NULL. */
-    uint64_t assign_batch;     /* The batch of the last ASSIGN record. */
-    bool is_replay;            /* Messages that were already sent are sent again. */
-    bool is_resumed_here;      /* The previous session id is invalid in this epoch. */
-    bool expires_at_once; /* Saved but not resumable, so it ends as soon as possible. */
-    bool is_awaited;      /* Kept for broker_await_gateways(), and in no tree. */
+    /* The next unacked message to send to the connection, or NULL. */
+    struct message *next_emit;
+    /* Deliveries of durable messages wait for this batch, which has the session's last
+     * ASSIGN record. */
+    uint64_t assign_batch;
+    /* If set, messages that were sent before the session's resume are sent again. */
+    bool is_replay;
+    /* True if the session was resumed under this leader, which then rejects its
+     * previous id. */
+    bool is_resumed_here;
+    /* True if the saved session cannot be resumed, so it ends as soon as possible. */
+    bool expires_at_once;
+    /* True while the session is retained for its gateway to reattach it
+     * (broker_await_gateways()). It is then not in lq->saved. */
+    bool is_awaited;
     /* These fields are zero except for AMQP links (broker/link.h). */
     bool is_presettled;
     uint64_t round_robin_seq;
@@ -108,8 +140,8 @@ struct consumer {
 /* The phase of a client, which exists from its login request on. */
 enum client_phase {
     CLIENT_VERIFYING, /* The password is being checked. */
-    CLIENT_OPEN,      /* Logged in. The reply may still be pending. */
-    CLIENT_ENDING,    /* The last reply is posted, and RPC_CLOSED is expected. */
+    CLIENT_OPEN,   /* Logged in. The login reply may still be waiting for a commit. */
+    CLIENT_ENDING, /* The last reply is posted, and RPC_CLOSED is expected. */
 };
 
 /* A client moves from VERIFYING to OPEN when its login succeeds, and to ENDING with a
@@ -117,7 +149,9 @@ enum client_phase {
 struct client {
     struct map_node in_clients;
     struct list_node in_leader_queue;
-    struct list_node in_verify; /* Linked until broker_take_verify() returns it. */
+    /* The node in broker.verify, until broker_take_verify() returns the client's
+     * password. */
+    struct list_node in_verify;
     struct list_node in_copy;
     struct list_node in_listeners;
     uint64_t id;
@@ -127,24 +161,32 @@ struct client {
     struct bytes
         buffered_replies; /* Replies that are not logged yet (broker/reply_log.h). */
     struct leader_queue *lq;
-    struct consumer *consumer;    /* Set for a distribute subscriber. */
-    struct request *login;        /* Set during CLIENT_VERIFYING. */
-    uint64_t last_required_batch; /* Never decreases, which keeps output in order. */
-    uint64_t delivered;           /* The number of deliveries so far. */
-    uint64_t charged;             /* The total bytes of those deliveries. */
-    uint64_t sent;                /* The charged bytes that were passed to TLS. */
+    /* The consumer of a subscriber in distribute mode, otherwise NULL. */
+    struct consumer *consumer;
+    /* The login request during CLIENT_VERIFYING, otherwise NULL. */
+    struct request *login;
+    /* The batch that the client's latest output waits for. It never decreases, which
+     * keeps output in order. */
+    uint64_t last_required_batch;
+    uint64_t delivered; /* The number of deliveries so far. */
+    /* The total size of all deliveries to this client (delivery.charge_bytes). */
+    uint64_t charged;
+    /* The part of `charged` that the network thread has passed to TLS. */
+    uint64_t sent;
     uint64_t frames_sent;
-    uint64_t
-        presettled_bytes; /* Unsent bytes of messages already removed from the queue. */
+    /* The unsent bytes of presettled deliveries, whose messages have already left the
+     * queue. */
+    uint64_t presettled_bytes;
     struct timer push;
     uint64_t push_ms;
-    /* Set after an access key login (broker/authz.h). */
+    /* A copy of the login if the client used an access key (broker/authz.h), otherwise
+     * NULL. */
     struct login_fields *key_login;
     enum client_phase phase;
     enum queue_type type;
     enum login_role role;
     bool is_link;
-    bool is_paused; /* A copy of its origin's flag. */
+    bool is_paused; /* True while deliveries to the client's gateway are paused. */
 };
 
 struct broker {
@@ -153,18 +195,24 @@ struct broker {
     struct batches batches;
     struct mail_list out; /* Released output, sent unless output is paused. */
     struct map clients;
-    struct client *last_client; /* The result of the last lookup, or NULL. */
+    /* Caches the result of the last client_find(). May be NULL. */
+    struct client *last_client;
     struct map polls;
     struct origin origins[BROKER_ORIGINS];
-    uint16_t last_origin; /* Not reset between leader epochs. */
-    struct list verify;   /* Clients whose password check has not started. */
-    struct list dirty;    /* Leader queues with a scheduled dispatch. */
+    /* The last origin number given to a gateway. It is not reset when leadership
+     * changes. */
+    uint16_t last_origin;
+    struct list verify; /* Clients whose password check has not started. */
+    struct list dirty;  /* Leader queues with a scheduled dispatch. */
     struct heap timers;
     struct list listeners; /* Clients that are subscribed to notifications. */
-    struct actor actor;    /* The current actor (broker/audit.h). */
+    /* The actor to which audit events are currently attributed (broker/audit.h). */
+    struct actor actor;
     struct event_totals event_totals;
     uint64_t committed_index;
-    uint64_t volatile_batch; /* The batch that durability-0 output waits for. */
+    /* Replies and deliveries for durability-0 messages wait for this batch to
+     * commit. */
+    uint64_t volatile_batch;
     uint64_t config_version;
     uint64_t refusals[FAILURE_END - FAILURE_FIRST];
     uint32_t assigns_left; /* Assignments remaining in this iteration. */
@@ -172,17 +220,22 @@ struct broker {
     uint8_t has_ipv4;
     bool is_leading;
     bool is_output_paused;
-    bool is_quiet;            /* See broker_set_quiet(). */
-    bool is_full;             /* See broker_set_disk_space(). */
-    bool has_memory_pressure; /* See broker_set_memory(). */
-    uint64_t messages_max;    /* The limit in bytes for all queues together. */
+    /* If set, tasks and subscription catch-up are suspended (broker_set_quiet()). */
+    bool is_quiet;
+    /* True if the disks have no space for the log to grow (broker_set_disk_space()). */
+    bool is_full;
+    /* True if the node has no free memory (broker_set_memory()). */
+    bool has_memory_pressure;
+    /* The limit in bytes on the message memory of all queues together. */
+    uint64_t messages_max;
     uint64_t queue_settings[SETTING_COUNT];
     uint32_t rows;          /* Statistics rows due in this iteration. */
     uint32_t notifications; /* Notifications due in this iteration. */
     uint32_t leases_ended;  /* Leases expired in this iteration. */
     uint64_t released;      /* Sessions ended in this iteration, plus their messages. */
     uint64_t links;
-    uint64_t presettled_bytes; /* The total of all queues. */
+    /* The sum of client.presettled_bytes over all clients. */
+    uint64_t presettled_bytes;
     struct backfill_read_slot read_slots[ARCHIVE_READS];
     uint64_t reads; /* The id of the last archive read. */
 };

@@ -38,7 +38,8 @@ compare_saved(const struct tree_node *a, const struct tree_node *b)
     return (x->number > y->number) - (x->number < y->number);
 }
 
-/* Clears the delivery marks of an earlier leader epoch, which are no longer valid. */
+/* Clears the record of which unacked messages were sent. It dates from this node's
+ * earlier leadership and is no longer valid. */
 static void
 clear_in_flight_marks(struct session *x)
 {

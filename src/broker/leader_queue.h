@@ -10,7 +10,7 @@ struct broker;
 struct leader_queue;
 
 /* Creates the leader state of a queue and starts its timers and tasks. Also creates a
- * consumer for each session. All sessions must be saved. */
+ * consumer for each session. All sessions must be in the saved (disconnected) state. */
 struct leader_queue *leader_queue_new(struct broker *b, struct queue *q);
 /* Frees the leader state and its consumers, and clears the leader pointers. The queue
  * must have no clients. */

@@ -27,10 +27,11 @@ void leases_schedule(struct broker *b, struct leader_queue *lq);
  * count delayed messages, and schedule dispatches and dead-letter notifications. */
 struct requeue
 requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms);
-/* Adds the messages that reached the delivery limit to the queue's totals. */
+/* Completes a requeue from requeue_begin() by counting the messages that reached
+ * max-deliveries in the queue's metrics. */
 void requeue_end(struct queue *q, const struct requeue *how);
-/* Requeues an in-flight message that was never sent, with the given order number. The
- * delivery is not counted. */
+/* Requeues an in-flight message that was never sent. `order` is its new place in the
+ * delivery order. The delivery is not counted. */
 void requeue_unseen(struct broker *b, struct message *m, uint64_t order);
 /* Requeues an in-flight message at its old position, without counting the delivery.
  * Returns the batch that the reply must wait for. */

@@ -126,8 +126,9 @@ open_client(struct broker *b, struct client *c, struct request *r)
     if (c->role == ROLE_SUBSCRIBER && c->type == QUEUE_DISTRIBUTE) {
         open_subscriber(b, c, r);
     } else if (c->role == ROLE_PUBLISHER && r->login->publish.body != NULL) {
-        c->last_required_batch =
-            batch_required_for_read(b); /* The login also depends on the state. */
+        /* The login's success depends on state that may be uncommitted, so the reply
+         * waits for that too. */
+        c->last_required_batch = batch_required_for_read(b);
         publish_accept(b, c, r, &r->login->publish);
     } else {
         reply_ok(b, c, r, REPLY_STATUS, batch_required_for_read(b));

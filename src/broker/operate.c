@@ -135,7 +135,8 @@ operate_create_queue(struct broker *b, const struct queue_spec *spec)
     struct state *s = b->state;
     struct record record;
     init_create_record(s, spec, &record);
-    batch_begin_now(b, true); /* The timestamp becomes created_ms. */
+    /* The batch's timestamp becomes the queue's created_ms, so it must be current. */
+    batch_begin_now(b, true);
     operate_apply(b, &record);
     return leader_queue_new(b, state_queue(s, record.queue))->queue;
 }
@@ -153,7 +154,8 @@ broker_create_queue(struct broker *b,
     return ST_OK;
 }
 
-/* The caller must have pinned the batch. */
+/* Deletes a queue and closes its clients. The caller must have called batch_pin(), so
+ * that all records go into one entry. */
 static void
 delete_queue(struct broker *b, struct queue *q)
 {
@@ -305,7 +307,9 @@ broker_admin_request(struct broker *b, struct slice name, struct request *r)
     }
     r->admin->has_subscribe = false;
     if (request_is_remote(r))
-        r->code = FAILURE_COMMAND; /* An operator runs such commands directly. */
+        /* holdfastctl commands are rejected here, because an operator runs them
+         * directly. */
+        r->code = FAILURE_COMMAND;
     admin_handle(b, &temporary, r);
     return ST_OK;
 }

@@ -10,30 +10,35 @@ struct broker;
 struct leader_queue;
 struct queue_spec;
 
-/* Selects the messages that match the filters and have ids above after and up to last.
- * If only states is set, all messages in those states are selected. */
+/* Selects the messages for a bulk redrive or purge. They must match the filters and
+ * have ids above `after` and at most `last`. If only `states` is set, all messages in
+ * those states are selected. */
 struct bulk {
     bool is_redrive; /* False for a purge. A redrive requires BULK_STATE_DEAD. */
     uint8_t states;  /* A mask of BULK_STATE values (queue/bulk.h). */
     uint8_t reasons;
-    bool is_expiry; /* Automatic expiry, which is not audited. */
+    bool is_expiry; /* True for automatic expiry, which is not audited. */
     bool has_after;
     bool has_last;
     struct uuid after;
     struct uuid last;
     uint64_t before_ms; /* Selects messages dead-lettered before this time. */
     struct slice key;
-    const struct slice
-        *text; /* The last reason from a consumer (empty for none), or NULL for any. */
+    /* If not NULL, selects messages whose last failure reason from a consumer equals
+     * this text. An empty text selects those without a reason. */
+    const struct slice *text;
     uint32_t max; /* The maximum number of messages, or 0 for no limit. */
 };
 
 struct bulk_result {
-    uint32_t count;   /* The messages affected, or matched in a dry run. */
-    bool has_more;    /* The step stopped early. Continue after seen. */
+    uint32_t count; /* The messages affected, or matched in a dry run. */
+    /* True if the step ended early. To continue, pass `seen` as bulk.after. */
+    bool has_more;
     struct uuid seen; /* The last id that was examined. */
-    struct uuid last; /* bulk.last if it was set, or else the greatest current id. */
-    uint64_t batch;   /* The batch that the reply must wait for. */
+    /* The end of the id range: bulk.last if it was set, or else the greatest current
+     * id. */
+    struct uuid last;
+    uint64_t batch; /* The batch that the reply must wait for. */
 };
 
 /* Runs one atomic step of a bulk operation, which examines at most LIMIT_BULK_MESSAGES
@@ -54,11 +59,12 @@ enum status bulk_execute(struct broker *b,
                          bool is_dry,
                          struct bulk_result *ret_result) MUST_USE;
 
-/* Runs a queue admin request without a connection, and takes ownership of r. The
- * request may be one that the parser rejected. r->rpc.conn must not be the id of a
- * client. Subscriptions to pushes are ignored.
+/* Runs an admin request on the named queue for a caller that has no client connection,
+ * and takes ownership of r. The request may be one that the parser rejected.
+ * r->rpc.conn must not be the id of a client. A request to subscribe to pushes is
+ * ignored.
  *
- * broker_take_rpcs() returns r with its reply, unless the leader epoch ends first.
+ * broker_take_rpcs() returns r with its reply, unless this node stops leading first.
  * Returns ST_NOTLEADER or ST_NOTFOUND after freeing r. */
 enum status
 broker_admin_request(struct broker *b, struct slice name, struct request *r) MUST_USE;

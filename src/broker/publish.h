@@ -21,10 +21,10 @@ unsigned publish_check(const struct broker *b,
                        const struct leader_queue *lq,
                        enum queue_type type,
                        const struct publish_fields *publish);
-/* Publishes a checked message to a queue or topic and returns its id. Takes ownership
- * of publish->body. dedup is the deduplication id, which must be empty for durability 0
- * in a queue. Sets the batch that the reply must wait for. The caller must call
- * publish_dispatch(). */
+/* Publishes a message that has passed publish_check() to a queue or topic, and returns
+ * its id. Takes ownership of publish->body. dedup is the deduplication id, which must
+ * be empty for a durability-0 message to a queue. Stores the batch that the reply must
+ * wait for in ret_required_batch. The caller must call publish_dispatch(). */
 struct uuid publish_message(struct broker *b,
                             struct leader_queue *lq,
                             struct publish_fields *publish,

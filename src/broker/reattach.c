@@ -1,10 +1,11 @@
-/* Restores the clients of the previous leader epoch, and pauses or ends the clients of
- * a gateway.
+/* Restores the clients of the previous leader after a failover, and pauses or ends the
+ * clients of a gateway.
  *
  * A gateway delivers all logged replies to a client before it reattaches that client.
- * Its list of sent and unsettled messages is therefore accurate. A listed message that
- * the session does not have was revoked. An unacked message that is not listed never
- * reached the client. */
+ * The gateway's list of the client's received but unsettled messages is therefore
+ * accurate. If a listed message is no longer in the session, it was deleted or
+ * dead-lettered, and the client is notified. If an unacked message is not listed, it
+ * never reached the client. */
 #include "broker/gateways.h"
 
 #include "base/mem.h"
@@ -61,8 +62,9 @@ find_consumer(const struct queue *q, const struct reattach_state *s)
     return is_there ? consumer_of(x) : NULL;
 }
 
-/* Sends a revocation. If the message still exists, it was dead-lettered rather than
- * deleted, and may have been redriven since. */
+/* Notifies the client that a message that it has received is no longer assigned to it.
+ * If the message still exists, it was dead-lettered rather than deleted, and may have
+ * been redriven since. */
 static void
 send_revocation(struct broker *b, struct client *c, const struct uuid *id)
 {
@@ -128,7 +130,8 @@ attach_session(struct broker *b,
     mark_sent(b, c, a);
     continue_emitting(b, consumer);
     consumer_update(b, consumer);
-    /* Consumers with a higher priority may still be reattaching. */
+    /* Dispatch later, because consumers that come earlier in the delivery order may
+     * still be reattaching. */
     dispatch_soon(b, c->lq);
 }
 
@@ -178,8 +181,8 @@ broker_await_gateways(struct broker *b, bool is_awaiting)
                        is_awaiting);
 }
 
-/* Dispatch is deferred until all of the origin's clients are removed. The unacked
- * messages of a link count as delivered. */
+/* Dispatch is deferred until all of the gateway's clients are removed. The unacked
+ * messages of an AMQP link count as delivered. */
 void
 broker_close_origin(struct broker *b, uint16_t origin)
 {
@@ -219,8 +222,8 @@ broker_pause_origin(struct broker *b, uint16_t origin, bool is_paused)
     }
 }
 
-/* A WebSocket session is left alone, because it may have received the same message on an earlier
- * connection. */
+/* Only an AMQP link's message is marked as never sent. A WebSocket session may have
+ * received the same message on an earlier connection. */
 void
 broker_mark_undelivered(struct broker *b, const struct delivery *d)
 {

@@ -1,4 +1,5 @@
-/* Collects logged replies by origin, and manages the origins. */
+/* Collects the replies to log for each gateway, and assigns origin numbers to the
+ * gateways. */
 #include "broker/reply_log.h"
 
 #include "broker/internal.h"
@@ -9,11 +10,12 @@
 #include <string.h>
 
 #define SPARE_BUFFER_BYTES                                                             \
-    256 /* A larger client buffer is freed when it becomes empty. */
+    256 /* A client's buffer of unlogged replies is freed when it becomes empty if it is larger than this. */
 
-/* A client's deferred replies are logged as soon as they reach this size, because a later
- * request would add all of them to its own entry. One group logs those of at most two clients:
- * the one that sent the request, and the consumer of a presettled delivery. */
+/* A client's buffered replies are logged as soon as they reach this size, because a
+ * later request would add all of them to its own log entry. One atomic group
+ * (broker/batch.h) logs the buffered replies of at most two clients: the one that sent
+ * the request, and the consumer of a presettled delivery. */
 #define DEFERRED_MAX_BYTES (BATCH_REPLIES_MAX_BYTES / 8 * 3)
 
 /* --- Origins --- */
@@ -27,7 +29,8 @@ find_origin(struct broker *b, uint16_t number)
     return NULL;
 }
 
-/* Returns the origin of rpc, or NULL if its replies are not logged. */
+/* Returns the broker's record of the gateway that rpc belongs to, or NULL if its
+ * replies are not logged. */
 static struct origin *
 origin_of(struct broker *b, const struct rpc_msg *rpc)
 {
@@ -95,8 +98,8 @@ free_origin(struct origin *o)
     o->number = 0;
 }
 
-/* The replies are still logged, because the gateway may learn of the next leader before
- * it learns that its origin was closed. */
+/* The collected replies are still logged, because the gateway may learn of the next
+ * leader before it learns that this leader has dropped it. */
 void
 reply_log_close_origin(struct broker *b, uint16_t origin)
 {
@@ -175,8 +178,8 @@ is_long(const struct request *r)
            r->reply.shape == REPLY_MEMBERS || request_is_remote(r);
 }
 
-/* Adds the client's buffered replies and then reply to the open batch. Either c or
- * reply may be NULL. */
+/* Logs the client's buffered replies, followed by `reply`, in the open batch. Either c
+ * or `reply` may be NULL. */
 static void
 add_logged_replies(struct broker *b,
                    struct origin *o,
@@ -236,7 +239,8 @@ reply_log_add_presettled(struct broker *b, struct client *c, struct delivery *d)
     b->batches.current_request.is_tied = true;
     if (c->buffered_replies.size > 0)
         add_logged_replies(b, o, c, NULL);
-    /* The client's login reply may be among these and must come first. */
+    /* Write the gateway's collected replies before the delivery, because the client's
+     * login reply may be among them. */
     write_origin(b, o);
     encode_client(&items, &last_conn, d->rpc.conn);
     put_logged_reply(&items, &d->rpc);

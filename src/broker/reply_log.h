@@ -26,9 +26,11 @@ struct client;
 
 /* The request that the broker is handling. */
 struct current_request {
-    /* NULL if there is none, or if its reply is not logged. */
+    /* The request, or NULL if there is none or its reply is not logged. */
     const struct rpc_msg *rpc;
-    bool needs_now; /* One of its records may take its time from the batch timestamp. */
+    /* True if the request's records may take their time from the batch timestamp, which
+     * must then be current. */
+    bool needs_now;
     bool is_tied;
 };
 
@@ -36,14 +38,16 @@ struct origin {
     uint16_t number; /* 0 if this slot is free. */
     uint64_t gateway;
     struct bytes logged_replies; /* The encoded replies for the open batch. */
-    uint64_t last_conn;          /* The last client in logged_replies. */
-    bool is_paused;              /* See broker_pause_origin(). */
+    /* The id of the client whose reply was last added to logged_replies. */
+    uint64_t last_conn;
+    /* True while deliveries to this gateway are paused (broker_pause_origin()). */
+    bool is_paused;
 };
 
-/* Returns true if the origin is open and deliveries to it are paused. */
+/* Returns true if a gateway has this origin number and deliveries to it are paused. */
 bool origin_is_paused(struct broker *b, uint16_t origin);
-/* Sets the paused flag of an open origin. The caller must update its clients and
- * polls. */
+/* Sets the paused flag of the gateway with this origin number. The caller must update
+ * that gateway's clients and long polls. */
 void origin_set_paused(struct broker *b, uint16_t origin, bool is_paused);
 
 /* Makes rpc the current request, and returns the previous one for reply_log_end().
@@ -51,7 +55,7 @@ void origin_set_paused(struct broker *b, uint16_t origin, bool is_paused);
 struct current_request
 reply_log_begin(struct broker *b, const struct rpc_msg *rpc, bool needs_now);
 
-/* Restores the current request that reply_log_begin() returned. */
+/* Makes `outer`, the result of reply_log_begin(), the current request again. */
 void reply_log_end(struct broker *b, struct current_request outer);
 /* Logs or buffers a reply that is about to be posted. reply is borrowed, and c may be
  * NULL. */
@@ -60,9 +64,9 @@ void reply_log_add(struct broker *b, struct client *c, struct rpc_msg *reply);
  * that removes the message, so that the gateway can still find the message when it
  * applies the logged delivery. */
 void reply_log_add_presettled(struct broker *b, struct client *c, struct delivery *d);
-/* Records the position of the current publish's body in the open batch, if the body is
- * large enough for a body reference. record is the encoded record, which ends with the
- * body. */
+/* Records where the current publish's body is in the open batch, so that the body need
+ * not be sent back to the publisher's node (gateway/body_ref.h). Does nothing for a
+ * small body. `record` is the encoded record, which ends with the body. */
 void reply_log_add_body_ref(struct broker *b,
                             const struct publish_fields *publish,
                             struct slice record,
@@ -73,9 +77,11 @@ void reply_log_write(struct broker *b);
  * it also transfers the durability-0 messages. */
 void reply_log_write_buffered(struct broker *b);
 
-/* Writes the origin's collected replies into the open batch and frees its slot. */
+/* Writes the replies collected for the gateway with this origin number into the open
+ * batch, and unregisters that gateway. */
 void reply_log_close_origin(struct broker *b, uint16_t origin);
-/* Discards all collected replies and closes all origins, when the leader epoch ends. */
+/* Discards all collected replies and unregisters all gateways, when this node stops
+ * leading. */
 void reply_log_drop(struct broker *b);
 
 #endif

@@ -25,7 +25,8 @@ consumer_new(struct leader_queue *lq, struct session *x)
 void
 consumer_new_saved(struct leader_queue *lq, struct session *x)
 {
-    assert(x->is_saved); /* The EPOCH record saved or ended every session. */
+    /* A new leader's EPOCH record marks every remaining session as saved. */
+    assert(x->is_saved);
     struct consumer *consumer = consumer_new(lq, x);
     consumer->expires_at_once =
         x->is_link || (x->unacked_count == 0 && !x->has_received);
@@ -219,9 +220,10 @@ return_all_unseen(struct broker *b, const struct session *x)
 
 /* Ends a session and requeues its messages as of the batch timestamp.
  *
- * Durability-0 deliveries normally wait for no commit. Here, an earlier delivery to
- * this session may still be pending, and no other consumer may ack the message before
- * that. Their redeliveries therefore wait for this record. */
+ * If the session has durability-0 messages, their redelivery waits for this record to
+ * commit, although such deliveries normally wait for nothing. The reason is that a
+ * delivery to the ending session may still be pending, and no other consumer may ack
+ * the message before that delivery is released. */
 static void
 consumer_end(struct broker *b, struct consumer *consumer, enum record_type type)
 {

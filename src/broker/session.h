@@ -20,7 +20,8 @@ struct consumer;
 
 /* Creates the consumer for a saved session at the start of a leader epoch. */
 void consumer_new_saved(struct leader_queue *lq, struct session *x);
-/* Returns the highest capacity that a subscriber may request. */
+/* Returns the highest capacity (limit on unacked messages) that a subscriber may
+ * request. */
 uint64_t session_max_capacity(const struct queue *q);
 /* Opens a session for the client, last in the consumer order. Does not dispatch,
  * because the login reply must be posted first. */
@@ -47,16 +48,16 @@ void session_reattach(struct broker *b, struct client *c, struct consumer *consu
 void sessions_await(struct broker *b, struct leader_queue *lq, bool is_awaiting);
 /* Ends the client's session and requeues its unacked messages. */
 void session_logout(struct broker *b, struct client *c);
-/* Ends a link's session. One connection can end thousands of links, so after
- * TICK_RELEASES_MAX the session is saved with no time left, and sessions_expire() ends
- * it later. */
+/* Ends an AMQP link's session. One connection can end thousands of links at once. Once
+ * an iteration has reached TICK_RELEASES_MAX, the session is therefore saved as already
+ * expired, and sessions_expire() ends it later. */
 void session_end_link(struct broker *b, struct client *c);
 /* Ends a connected or saved session at an operator's request, and requeues its unacked
  * messages. The caller must close the connection and call dispatch(). */
 void session_finish(struct broker *b, struct consumer *consumer);
-/* Saves or ends the session of a client that has disconnected. The session is saved if
- * it has unacked messages, or if it has received a message and fewer than max-tasks
- * sessions are saved. */
+/* Handles the session of a client that has disconnected. The session is saved for a
+ * resume if it has unacked messages, or if it has received a message and fewer than
+ * max-tasks sessions are saved. Otherwise it ends. */
 void session_drop(struct broker *b, struct client *c);
 /* Ends expired saved sessions, up to TICK_RELEASES_MAX per iteration. The caller must
  * call dispatch(). */

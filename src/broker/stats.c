@@ -11,10 +11,12 @@
 #include <assert.h>
 #include <string.h>
 
-#define USAGE_STORED_BYTES 4   /* The stored-bytes column, which is averaged. */
+/* The index of the usage column for stored bytes, which is averaged and not summed. */
+#define USAGE_STORED_BYTES 4
 #define DAYS_OF_YEAR       366 /* Rounded up, so that rows are never trimmed early. */
 #define ROWS_FIRST         64
-#define MISSED_MS          10000 /* A missed row is still written within this time. */
+/* A new leader still writes a missed row if it was due less than this long ago. */
+#define MISSED_MS          10000
 
 void
 leader_queue_live(const struct broker *b,
@@ -84,7 +86,8 @@ stats_begin(struct broker *b, struct leader_queue *lq)
         timer_set(b, &lq->timers[TIMER_USAGE], b->clock.time_ms);
 }
 
-/* Returns the latest multiple of the period, in seconds. */
+/* Returns the time of the current row in seconds, which is cluster time rounded down to
+ * a multiple of the row interval. */
 static uint64_t
 row_time(struct broker *b, const struct leader_queue *lq, enum setting_id id)
 {
@@ -97,7 +100,8 @@ add(struct broker *b, const struct record *record)
 {
     uint64_t timestamp_ms = batch_begin_now(b, false);
     state_apply_record(b->state, record, timestamp_ms);
-    /* Not counted as usage, or the queue would never be idle. */
+    /* The record's size does not count as usage of the queue. Otherwise the queue would
+     * never appear idle. */
     batch_add(b, NULL, record);
 }
 

@@ -19,8 +19,8 @@ void leader_queue_live(const struct broker *b,
                        uint64_t columns[STATS_COLUMNS]);
 /* Sets the timers for the next statistics and usage rows from the current settings. */
 void stats_schedule(struct broker *b, struct leader_queue *lq);
-/* Sets the row timers at the start of a leader epoch. A recently missed row is due
- * immediately. */
+/* Sets the timers for statistics and usage rows when this node becomes the leader. A
+ * row that was missed recently is due immediately. */
 void stats_begin(struct broker *b, struct leader_queue *lq);
 /* Writes the statistics row that is due, trims old rows and schedules the next row. */
 void stats_row(struct broker *b, struct leader_queue *lq);

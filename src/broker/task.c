@@ -19,7 +19,8 @@
 #include <assert.h>
 #include <string.h>
 
-#define STEPS_A_SECOND    10 /* For rate-limited tasks. */
+/* The number of steps per second that a rate-limited task runs. */
+#define STEPS_A_SECOND    10
 #define COMMIT_RETRY_MS   2
 #define CAPACITY_RETRY_MS 100
 
@@ -27,10 +28,14 @@ struct task_runner {
     struct timer timer;
     struct leader_queue *lq;
     enum task_kind kind;
-    struct uuid seen;     /* The last id that was examined. */
-    uint64_t batch;       /* The batch of the last step. */
+    struct uuid seen; /* The last id that was examined. */
+    /* The batch that contains the previous step's record. The next step waits for its
+     * commit. */
+    uint64_t batch;
     uint64_t progress_ms; /* The time of the last progress. */
-    bool has_strays;      /* Messages without a destination were skipped. */
+    /* True if a message was skipped because its destination queue is unknown or
+     * deleted. */
+    bool has_strays;
     struct backfill backfill;
 };
 
@@ -42,7 +47,9 @@ struct step {
     struct message *only;     /* See struct task_spec. */
     const struct slice *text; /* See struct task_spec. */
     uint64_t timestamp_ms;
-    unsigned capacity_error; /* The error code that stopped the step, or 0. */
+    /* The error code if the step ended because the disk or the target queue is full,
+     * otherwise 0. */
+    unsigned capacity_error;
 };
 
 static uint32_t
@@ -115,7 +122,8 @@ decide(struct broker *b, struct leader_queue *lq, const struct queue_task *task)
     record.type = RECORD_TASK_SET;
     record.queue = lq->queue->number;
     record.task = *task;
-    /* Later dead letters must not get an earlier timestamp. */
+    /* Use the current time, so that messages dead-lettered after this record do not get
+     * a timestamp from before it. */
     batch_begin_now(b, true);
     task_set(b->state, lq->queue, task);
     batch_add(b, lq, &record);
@@ -239,7 +247,7 @@ add_step(struct broker *b,
     batch_add(b, task_runner->lq, &record);
     task_runner->batch = batch_open_number(b);
     q->totals.redriven += step->moved;
-    /* A moved message may have blocked its message key. */
+    /* Moving a message away may let the next message with its key be delivered. */
     dispatch_soon(b, task_runner->lq);
 }
 
@@ -259,9 +267,11 @@ replay_step(struct broker *b,
             struct task_runner *task_runner,
             const struct queue_task *running)
 {
-    /* A copy, because the step replaces the task list. */
+    /* Work on a copy, because the step reallocates the queue's task list. */
     struct queue_task task = *running;
-    if (task.kind == TASK_DRY_REPLAY) /* Its rate is used only for the estimate. */
+    /* A dry replay runs at full speed. Its rate is used only to estimate the
+     * duration. */
+    if (task.kind == TASK_DRY_REPLAY)
         task.rate = 0;
     struct backfill_result result =
         backfill_replay(b, &task_runner->backfill, &task,
@@ -313,7 +323,7 @@ task_runner_step(struct broker *b, struct task_runner *task_runner)
 
 /* --- Starting tasks --- */
 
-/* Runs a single-step task to completion. */
+/* Runs a redrive with task_spec.max to completion in a single step. */
 static void
 move_some(struct broker *b,
           struct task_runner *task_runner,

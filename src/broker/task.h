@@ -6,7 +6,7 @@
 #include "queue/task.h"
 
 #define TASK_STALL_TIMEOUT_MS 300000 /* A task that is stalled for this long fails. */
-/* The dead letters that a single-step task examines. */
+/* The maximum number of dead letters that a redrive with task_spec.max examines. */
 #define TASK_SCAN_MAX         50000
 
 struct broker;
@@ -18,17 +18,23 @@ struct task_runner;
 struct task_spec {
     enum task_kind kind;
     uint32_t rate; /* The maximum number of messages per second. */
-    /* TASK_MOVE: the target queue, or empty for each source queue. */
+    /* For TASK_MOVE, the name of the target queue. If it is empty, each message returns
+     * to the queue that it came from. */
     struct slice target;
-    struct slice key;   /* A message key filter of at most LIMIT_KEY_BYTES. */
-    uint8_t reasons;    /* TASK_REDRIVE: see struct record_bulk. */
+    struct slice key; /* A message key filter of at most LIMIT_KEY_BYTES. */
+    /* For TASK_REDRIVE, a bit mask of enum dead_reason. 0 matches any reason. */
+    uint8_t reasons;
     uint64_t before_ms; /* The end of the time range, or 0 for now. */
     uint64_t from_ms;   /* Replays: the earliest acceptance time. */
-    /* TASK_REDRIVE: if not 0, redrives only the oldest max messages, at most
-     * TASK_STEP_MESSAGES. Such a task has ended when broker_start_task() returns. */
+    /* For TASK_REDRIVE. If not 0, only this many of the oldest dead letters are
+     * redriven, at most TASK_STEP_MESSAGES. Such a task has ended when
+     * broker_start_task() returns. */
     uint32_t max;
-    struct message *only;     /* With max: the only dead letter to redrive, or NULL. */
-    const struct slice *text; /* With max: see struct bulk. Not stored in any record. */
+    /* If `max` is set, the only dead letter to redrive, or NULL. */
+    struct message *only;
+    /* If `max` is set, a filter on the consumer's failure reason as in struct bulk. It
+     * is not stored in any record. */
+    const struct slice *text;
 };
 
 /* The next two functions are for the leader only. They return 0, or an error code

@@ -20,7 +20,7 @@ enum timer_kind {
     TIMER_POLL,         /* Long poll: the wait times out. */
     TIMER_TASK,         /* Task runner: the next step is due. */
 };
-/* The number of kinds that a leader queue owns. */
+/* The timer kinds below this value belong to a queue and index leader_queue.timers. */
 #define LEADER_QUEUE_TIMERS TIMER_PUSH
 
 struct timer {

@@ -56,7 +56,8 @@ forward_message(struct forwarding *p, struct leader_queue *lq, const struct mess
     if (m->fields.durability > 0)
         return;
     if (cost > p->remaining_bytes) {
-        p->remaining_bytes = 0; /* Do not forward later messages in its place. */
+        /* Drop all later messages too, so that none overtakes this one. */
+        p->remaining_bytes = 0;
         p->dropped++;
         return;
     }
@@ -105,8 +106,8 @@ broker_begin_transfer(struct broker *b)
     return forwarding.dropped;
 }
 
-/* batch_barrier() is not sufficient. The NOOP must follow the forwarded messages even
- * if they are in the same batch. */
+/* Always adds a NOOP, which makes the followers discard the forwarded messages.
+ * batch_barrier() would add none if those messages are still in the open batch. */
 void
 broker_abort_transfer(struct broker *b)
 {

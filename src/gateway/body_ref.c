@@ -1,5 +1,6 @@
-/* Encodes and resolves body references. An entry is identified by its blob, because the
- * log sends the entry before it reports the index. */
+/* Replaces message bodies in Raft frames with references, and restores them on the
+ * follower. A log entry is identified by the address of its blob, because Raft sends
+ * the entry to the peers before it reports the entry's log index. */
 #include "gateway/body_ref.h"
 
 #include "base/mem.h"

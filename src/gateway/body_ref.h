@@ -19,7 +19,8 @@
 
 #include "gateway/leader.h"
 
-/* The leader's body references for uncommitted entries. */
+/* The leader's record of which message bodies in its uncommitted log entries came from
+ * which gateway. */
 struct body_refs {
     struct list entries; /* The entries that have references, oldest first. */
     struct bytes holes;  /* This and the next two fields are scratch buffers. */
@@ -34,8 +35,8 @@ void body_refs_init(struct body_refs *l);
 void body_refs_fini(struct body_refs *l);
 /* Copies the body references of a batch that is about to be submitted. */
 void body_refs_add(struct body_refs *l, const struct batch *batch);
-/* Discards the references of an entry that was committed. If entry is NULL, discards
- * all references because the leader epoch ends. */
+/* Discards the body references of a log entry that was committed. If entry is NULL,
+ * discards all references, as is needed when this node stops leading. */
 void body_refs_end(struct body_refs *l, const struct blob *entry);
 /* Sends a Raft frame to a peer, omitting the bodies that the peer's gateway supplied.
  * Each reference is used only once, so a resent entry is complete. */
@@ -45,9 +46,10 @@ void body_refs_send(struct body_refs *l,
                     uint64_t peer,
                     const struct rlog_frame *frame);
 
-/* Restores the original frame and its kind on a follower. The caller owns ret_frame.
- * Returns ST_NOTFOUND if this node lacks a body, or ST_INVALID if the frame is
- * malformed. */
+/* On a follower, rebuilds the original Raft frame by inserting the message bodies that
+ * the local gateway retains. Stores the frame, which the caller owns, in ret_frame and
+ * its kind in ret_kind. Returns ST_NOTFOUND if this node lacks a body, or ST_INVALID if
+ * the frame is malformed. */
 enum status body_refs_fill(struct gateway *g,
                            struct slice frame,
                            uint8_t *ret_kind,

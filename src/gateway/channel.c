@@ -10,7 +10,7 @@
 /* A larger frame is sent in fragments. */
 #define PART_BYTES (4 * LIMIT_CHANNEL_FRAME_BYTES)
 #define BODIES_HEARTBEATS                                                              \
-    5 /* A follower whose log lagged will probably lag for a while. */
+    5 /* After a follower has asked for full message bodies, it gets them for this many heartbeats, because its log will probably keep lagging. */
 /* If SMALL_FRAMES frames are unacknowledged, the link is slow and another small frame
  * would only queue behind them. The sender then waits until it has SMALL_ITEMS
  * messages, because each frame costs the leader an iteration and a log entry. */
@@ -108,7 +108,8 @@ static void
 on_acknowledged(struct channel *ch, uint64_t taken)
 {
     size_t done = 0;
-    if (taken > ch->sent) /* The receiver consumed frames of the previous round. */
+    /* The receiver consumed messages that were sent before the last rewind. */
+    if (taken > ch->sent)
         forget_last_body(ch);
     while (ch->acked < taken)
         rpc_free(channel_pop(ch));
@@ -178,10 +179,10 @@ send_fragments(struct channel *ch, struct gateway_header *header)
     release(&ch->frame);
 }
 
-/* Returns a delivered index that may be reported while messages are still queued, or 0.
- * An earlier index becomes valid once all messages that were queued at its time are
- * sent. A gateway can therefore discard logged replies even if the sender never catches
- * up. */
+/* Returns the gateway_header.delivered_index to report while messages are still queued,
+ * or 0 for none. The current value is not true yet, so it is saved and reported once
+ * all messages that are queued now have been sent. A gateway can therefore discard its
+ * stored logged replies even if the sender never catches up. */
 static uint64_t
 delivered_so_far(struct channel *ch, uint64_t delivered_index)
 {

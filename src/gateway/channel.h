@@ -32,7 +32,8 @@ struct received_frame {
     struct list_node in_arrivals;
     struct blob *blob;
     struct encoded_reader reader; /* Positioned at the next message. */
-    struct gateway_header header; /* Its count is the number of remaining messages. */
+    /* The frame's header. header.count is decremented as messages are consumed. */
+    struct gateway_header header;
 };
 
 struct channel {
@@ -40,11 +41,16 @@ struct channel {
     uint64_t peer;
     uint64_t heartbeat_ms;
     uint64_t sent_ms;
-    bool is_due;            /* A frame must be sent, even if it is empty. */
-    uint64_t peer_clock_ms; /* The highest clock_ms received, which is echoed. */
-    uint64_t confirmed_ms;  /* When this end sent the newest frame that was echoed. */
+    bool is_due; /* True if the next flush must send a frame, even an empty one. */
+    /* The highest clock_ms received from the other end. Outgoing frames echo it. */
+    uint64_t peer_clock_ms;
+    /* The send time of the newest frame that the other end has echoed. The link worked
+     * in both directions at that time. */
+    uint64_t confirmed_ms;
 
-    struct list rpcs;         /* The messages from acked to put, linked by in_queue. */
+    /* The unacknowledged messages, numbered from `acked` up to `put` and linked by
+     * in_queue. */
+    struct list rpcs;
     struct list_node *unsent; /* The next message to send, or the list head. */
     uint64_t acked, sent, put;
     uint64_t sent_max; /* Messages from this number on were never sent in any round. */
@@ -54,9 +60,12 @@ struct channel {
         size_t size_bytes;
     } marks[CHANNEL_MARKS]; /* The unacknowledged frames, oldest first. */
     size_t mark_count;
-    size_t in_flight_bytes;   /* The total size of those frames. */
-    uint64_t bodies_until_ms; /* Bodies are sent inline until this time. */
-    /* May be reported once all messages before late_put are sent. */
+    size_t in_flight_bytes; /* The total size of those frames. */
+    /* Until this time, deliveries include their message bodies instead of referring to
+     * the receiver's replicated state. */
+    uint64_t bodies_until_ms;
+    /* An earlier value of gateway_header.delivered_index, which may be reported once
+     * all messages numbered below late_put are sent. */
     uint64_t late_delivered_index;
     uint64_t late_put;
     struct codec writer;
@@ -66,10 +75,14 @@ struct channel {
     /* Positioned after the message from channel_peek(). */
     struct encoded_reader past_peek;
     uint64_t taken, received;
-    size_t unreported_bytes; /* Consumed but not yet acknowledged to the sender. */
+    /* The size of the frames that were consumed but not yet acknowledged to the
+     * sender. */
+    size_t unreported_bytes;
     size_t unreported_frames;
-    uint64_t delivered_index; /* From the last completely consumed frame. */
-    uint64_t again; /* For this and the next field, see struct gateway_header. */
+    /* The gateway_header.delivered_index of the last completely consumed frame. */
+    uint64_t delivered_index;
+    /* The values to send as resend_round and wants_bodies in struct gateway_header. */
+    uint64_t again;
     bool wants_bodies;
     struct bytes parts; /* The fragments of a large frame received so far. */
     uint64_t parts_round;
@@ -97,9 +110,9 @@ void channel_put(struct channel *ch, struct rpc_msg *rpc);
 /* Removes and returns the oldest queued message, or NULL. The caller owns it. A channel
  * within one node uses this instead of frames. */
 struct rpc_msg *channel_pop(struct channel *ch);
-/* Sends the queued messages that the window allows, or a heartbeat if one is due.
- * header is a template of type UP or DOWN, in which the channel fills its own
- * fields. */
+/* Sends as many queued messages as the limit on unacknowledged data allows, or a
+ * heartbeat if one is due. `header` is a template of type UP or DOWN, in which the
+ * channel fills its own fields. */
 void
 channel_flush(struct channel *ch, const struct gateway_header *header, uint64_t now_ms);
 
@@ -128,8 +141,8 @@ enum status channel_peek(struct channel *ch,
                          const struct gateway_header **ret_header) MUST_USE;
 /* Consumes the message that channel_peek() returned. */
 void channel_consume(struct channel *ch);
-/* Discards all unconsumed messages and requests a resend with the bodies inline. At
- * least one message must be unconsumed. */
+/* Discards all unconsumed messages and asks the sender to resend them with full message
+ * bodies instead of references. At least one message must be unconsumed. */
 void channel_request_bodies(struct channel *ch);
 
 #endif

@@ -11,7 +11,8 @@
 static uint64_t
 hash_conn(uint64_t conn)
 {
-    /* This node generated the id, so no secret key is needed. */
+    /* This node generated the id, so a client cannot provoke collisions and the hash
+     * needs no secret key. */
     uint64_t x = conn * UINT64_C(0x9e3779b97f4a7c15);
     return x ^ (x >> 32);
 }
@@ -135,8 +136,9 @@ memory_of(const struct rpc_msg *pending)
     return size_bytes;
 }
 
-/* Counts the pending requests of a closed client as orphaned. The network threads no
- * longer count them, and they may remain pending for a long time. */
+/* Adds the memory of a closed client's pending requests to orphaned_bytes. The network
+ * threads no longer count that memory, and the requests may remain pending for a long
+ * time. */
 static void
 count_orphaned(struct gateway *g, struct gateway_client *client)
 {
@@ -156,7 +158,9 @@ record_signal(struct gateway_client *client, const struct signal *signal)
 void
 gateway_handle(struct gateway *g, struct rpc_msg *rpc)
 {
-    if (api_is_release(rpc)) { /* A release has no client and gets no reply. */
+    /* A request that returns undelivered leased messages has no client and gets no
+     * reply. */
+    if (api_is_release(rpc)) {
         channel_put(&g->channel, rpc);
         return;
     }
@@ -170,8 +174,9 @@ gateway_handle(struct gateway *g, struct rpc_msg *rpc)
         close_connection(g, rpc->conn);
     else if (is_first)
         client = client_new(g, rpc->conn);
-    if (client == NULL ||
-        client->is_closed) { /* The client was disconnected but does not know it yet. */
+    /* The gateway has already dropped this client, but the network thread does not know
+     * that yet. */
+    if (client == NULL || client->is_closed) {
         rpc_free(rpc);
         return;
     }
@@ -254,7 +259,8 @@ static void
 add_sent(struct gateway_client *client, const struct uuid *id)
 {
     uint32_t count = client->sent_end - client->sent_from;
-    if (count == REATTACH_SENT_MAX) { /* No session has this many unacked messages. */
+    /* No session can have this many unacked messages, so the oldest entry is stale. */
+    if (count == REATTACH_SENT_MAX) {
         client->sent_from++;
         count--;
     }

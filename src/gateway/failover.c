@@ -15,8 +15,9 @@
 struct logged_reply {
     struct list_node in_logged_replies;
     uint64_t index;
-    struct rpc_msg *
-        presettled; /* Its presettled delivery, decoded while the message still existed. */
+    /* The record's presettled delivery, or NULL. It is decoded early, before the next
+     * record removes the message from the state. */
+    struct rpc_msg *presettled;
     size_t size_bytes;
     uint8_t items[];
 };
@@ -62,7 +63,8 @@ gateway_read_entry(struct gateway *g, uint64_t index, struct slice entry)
         store_record(g, index, &logged_replies);
 }
 
-/* Deliveries and their logged copies are in the same order. */
+/* Attaches d to the first logged delivery for its client that still lacks its message.
+ * Deliveries and their logged copies are in the same order. */
 void
 gateway_save_unsent(struct gateway *g, struct delivery *d)
 {
@@ -190,8 +192,9 @@ disconnect_unresolved(struct gateway *g)
     g->missed_replies_index = 0;
 }
 
-/* Reattaches the open clients. A client that has closed meanwhile is also ended in this
- * phase, because it may have reconnected to another node. */
+/* Asks the new leader to restore each logged-in client. If a client has closed
+ * meanwhile, its close is also sent now, ahead of the retried requests, because it may
+ * have reconnected to another node. */
 static void
 attach_all(struct gateway *g)
 {

@@ -16,10 +16,12 @@
 
 #include "raft/rlog.h"
 
-#define GATEWAY_FRAME          70 /* Two of the cluster's user frame kinds. */
+/* The kinds that identify gateway frames on a peer link. */
+#define GATEWAY_FRAME          70
 #define GATEWAY_BODY_REF_FRAME 71 /* See gateway/body_ref.h. */
 
-/* The limit after reassembly. No encoded message is this large. */
+/* The maximum size of a payload after its fragments are reassembled. No encoded message
+ * is this large. */
 #define GATEWAY_PAYLOAD_BYTES (64u << 20)
 
 enum gateway_frame_type {
@@ -47,26 +49,34 @@ struct gateway_header {
     uint64_t echo_ms;  /* The highest clock_ms that the sender has received. */
 
     /* The channel state in UP and DOWN (gateway/channel.h). */
-    uint64_t round; /* How many times the sender has rewound. */
-    uint64_t first; /* The number of the first message. */
+    uint64_t round; /* How many times the sender has gone back to resend messages. */
+    uint64_t first; /* The sequence number of the first message in this frame. */
     uint64_t count;
-    uint64_t total_bytes;  /* The size of the messages, across all fragments. */
-    uint64_t offset;       /* The offset of this fragment. */
-    uint64_t taken;        /* How many of the other end's messages were consumed. */
-    uint64_t resend_round; /* If not 0, requests a resend of round again - 1. */
-    uint64_t resend_from;  /* The first message to resend. */
-    bool wants_bodies;     /* The resend must have the bodies inline. */
+    uint64_t total_bytes; /* The size of the messages, across all fragments. */
+    uint64_t offset;      /* The offset of this fragment. */
+    uint64_t taken;       /* How many of the other end's messages were consumed. */
+    /* If not 0, asks the other end to resend. The value is 1 plus the `round` in which
+     * the gap was detected. */
+    uint64_t resend_round;
+    uint64_t resend_from; /* The first message to resend. */
+    /* If set, the resent deliveries must include their message bodies. */
+    bool wants_bodies;
 
     /* UP only. */
-    uint64_t reattaches; /* The number of initial messages that reattach clients. */
-    uint64_t applied;    /* The gateway's last applied log index. */
+    /* How many of the channel's first messages restore existing clients after a
+     * failover. */
+    uint64_t reattaches;
+    uint64_t applied; /* The gateway's last applied log index. */
 
     /* The leader's term and log indexes. */
     uint64_t term;
     uint64_t commit;
-    /* These messages complete the output for entries up to this index. */
+    /* Once it has consumed this frame, the gateway has all replies and deliveries for
+     * log entries up to this index. */
     uint64_t delivered_index;
-    uint64_t awaited; /* Covers the last change to queues, credentials or settings. */
+    /* The log index that a node must have applied to know the latest change to queues,
+     * credentials or settings. */
+    uint64_t awaited;
 
     struct slice payload; /* Set by gateway_frame_read(). Points into the frame. */
 };
@@ -79,8 +89,8 @@ struct gateway_sender {
     void *ctx;
 };
 
-/* Sends a frame to a peer. The header is appended to payload, which is NULL if the
- * frame has no payload. */
+/* Sends a frame to a peer. Appends the encoded header to the buffer `payload`. Pass
+ * NULL for a frame without a payload. */
 void gateway_frame_send(const struct gateway_sender *sender,
                         uint64_t peer,
                         const struct gateway_header *header,

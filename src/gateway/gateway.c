@@ -8,10 +8,14 @@
 
 #include <stdio.h>
 
-/* Divisors of the election timeout. */
+/* The following time limits are given as divisors of the election timeout. HELLO_PART
+ * sets the interval between HELLO frames. */
 #define HELLO_PART   10
-#define LACKING_PART 20 /* How long a delivery waits for this node's log. */
-/* How long a missing queue change is tolerated for new clients. */
+/* How long a delivery waits for this node to apply the log entry that contains its
+ * message. */
+#define LACKING_PART 20
+/* How long this node still accepts new clients while it has not applied the latest
+ * configuration change. */
 #define BEHIND_PART  2
 
 /* The node takes no new clients if no heartbeat that it sent within this time was echoed. A healthy
@@ -221,7 +225,8 @@ gateway_add_usage(struct gateway *g, uint32_t queue, uint64_t sent, uint64_t rec
     bytes_put_varint(&g->usage, received);
 }
 
-/* The leader is 0 until this node has applied the first epoch of a new cluster. */
+/* Returns true if the gateway still needs a channel to a remote leader. g->leader is 0
+ * until this node has applied the first EPOCH record of a new cluster. */
 static bool
 wants_welcome(const struct gateway *g)
 {
@@ -290,7 +295,8 @@ gateway_receive(struct gateway *g,
                 struct blob *frame,
                 uint64_t now_ms)
 {
-    if (peer != g->leader || header->epoch != g->epoch) /* Invariant W3. */
+    /* Ignore frames from any leader other than the current one (invariant W3). */
+    if (peer != g->leader || header->epoch != g->epoch)
         return ST_OK;
     if (header->type == GATEWAY_WELCOME && g->serial == 0 &&
         header->nonce == g->nonce) {
@@ -317,7 +323,9 @@ gateway_peer_up(struct gateway *g, uint64_t peer)
     if (peer != g->leader)
         return;
     g->hello_ms = 0;
-    g->channel.is_due = true; /* The next frame reveals any gap. */
+    /* Send a frame now, so that the leader detects any frames lost while the link was
+     * down. */
+    g->channel.is_due = true;
 }
 
 bool

@@ -40,14 +40,16 @@
 struct gateway;
 
 struct gateway_options {
-    uint64_t id; /* Unique per process. Logged replies are tagged with it. */
+    /* The gateway id, which is unique per process. The leader tags the replies that it
+     * logs for this gateway with it. */
+    uint64_t id;
     uint64_t node;
     uint64_t election_ms;
     struct gateway_sender sender;
 };
 
-/* Creates a gateway. state is borrowed, and reports logged replies to the gateway from
- * now on. */
+/* Creates a gateway. Borrows `state`, and registers a callback in it to receive the
+ * replies that applied log entries carry for this gateway. */
 struct gateway *gateway_new(const struct gateway_options *options, struct state *state);
 
 /* Frees the gateway and its pending requests. g may be NULL. */
@@ -62,12 +64,12 @@ uint64_t gateway_id(const struct gateway *g);
 /* The leadership as this node's Raft log reports it. */
 struct gateway_view {
     uint64_t leader; /* 0 if no leader is known. */
-    bool is_leading; /* This node's own broker is leading. */
+    bool is_leading; /* True if this node's own broker is leading. */
 };
 
-/* Processes the received replies, follows a new EPOCH, and closes the clients that
- * cannot be served. Call it at the start of each iteration and when this node starts
- * leading. */
+/* Processes the received replies, switches to a new leader if this node has applied its
+ * EPOCH record, and closes the clients that cannot be served. Call it at the start of
+ * each iteration and when this node starts leading. */
 void gateway_tick(struct gateway *g, struct gateway_view view, uint64_t now_ms);
 /* Forwards a request or signal from a network thread, and takes ownership of it. */
 void gateway_handle(struct gateway *g, struct rpc_msg *rpc);
@@ -92,8 +94,9 @@ enum status gateway_receive(struct gateway *g,
 
 /* Schedules an immediate frame if the peer that has connected is the leader. */
 void gateway_peer_up(struct gateway *g, uint64_t peer);
-/* Returns the body of message part of a pending request, or an empty slice
- * (gateway/body_ref.h). The body is borrowed. */
+/* Returns the body of a message in a pending request, or an empty slice if there is
+ * none (gateway/body_ref.h). `number` is the request's sequence number, and `part` is
+ * the message's index within the request. The body is borrowed. */
 struct slice
 gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint8_t part);
 
@@ -120,18 +123,26 @@ void gateway_set_delivered_index(struct gateway *g, uint64_t index);
 
 /* --- Inspection --- */
 
-/* Returns the current status, which the gateway owns. */
+/* The gateway's status and counters, as gateway_status() returns them. */
 struct gateway_status {
-    /* A leader responds, and the node's queues and access keys are current. */
+    /* True if the node may accept new clients: a leader responds, and the node's queues
+     * and access keys are current. */
     bool accepts_clients;
-    bool is_pending;  /* No leader has echoed a recent heartbeat of this follower. */
+    /* True if this node is a follower and no leader has echoed one of its recent
+     * heartbeats. */
+    bool is_pending;
     uint64_t clients; /* Clients that are logged in or have a pending API request. */
-    uint64_t pending_requests; /* Includes API requests. */
+    /* The number of requests, including API requests, that have no reply yet. */
+    uint64_t pending_requests;
     uint64_t reattached_total; /* Clients reattached to a new leader. */
     uint64_t recovered_total;  /* Replies recovered from the log. */
     uint64_t retried_total;    /* Requests retried on a new leader. */
-    uint64_t closed_total;     /* Clients closed under W4. */
+    /* Clients that the gateway closed because it could not serve them correctly
+     * (invariant W4). */
+    uint64_t closed_total;
 };
+
+/* Returns the current status, which the gateway owns. */
 const struct gateway_status *gateway_status(const struct gateway *g);
 
 #endif

@@ -13,7 +13,8 @@
 enum gateway_client_phase {
     GATEWAY_CLIENT_API, /* Sends only API requests, and is freed between them. */
     GATEWAY_CLIENT_LOGGING_IN,
-    GATEWAY_CLIENT_OPEN, /* Logged in, and reattached after a failover. */
+    /* Logged in. Only such clients are restored on the new leader after a failover. */
+    GATEWAY_CLIENT_OPEN,
     GATEWAY_CLIENT_ENDED,
 };
 
@@ -24,12 +25,15 @@ struct gateway_client {
     uint64_t conn;
     struct list pending; /* Requests without a reply, oldest first. */
     enum gateway_client_phase phase;
-    bool is_closed;          /* The network thread has reported the close. */
+    /* True if the network thread has reported that the client's connection ended. */
+    bool is_closed;
     uint64_t orphaned_bytes; /* The memory of the requests pending at the close. */
     struct reattach_state reattach_state;
-    struct access_login *key; /* The access key for reattaching, or NULL. */
-    /* The unacked deliveries from sent_from to sent_end, oldest first. Most acks remove
-     * the first element. */
+    /* The access key that the client logged in with, or NULL. It is presented again to
+     * a new leader. */
+    struct access_login *key;
+    /* The client's unacked deliveries are sent[sent_from] to sent[sent_end - 1], oldest
+     * first. Most acks remove the first of them. */
     struct sent_message *sent;
     uint32_t sent_from, sent_end, sent_capacity;
 };
@@ -41,7 +45,8 @@ struct gateway {
     struct mail_list out; /* Output for the network threads. */
     struct map by_conn;
     struct list clients;
-    struct gateway_client *last_client; /* The result of the last lookup, or NULL. */
+    /* Caches the result of the last gateway_client_find(). May be NULL. */
+    struct gateway_client *last_client;
     uint32_t last_number;
     uint64_t now_ms; /* The monotonic time of this iteration. */
     /* The current leader epoch and its channel. */
@@ -49,19 +54,28 @@ struct gateway {
     uint64_t leader;
     struct channel channel;
     uint64_t reattaches;
-    uint64_t nonce;  /* The nonce of this channel's HELLO. */
-    uint64_t serial; /* 0 until the WELCOME arrives. */
+    uint64_t nonce; /* The nonce of this channel's HELLO. */
+    /* The channel's serial number, or 0 until the leader's WELCOME frame arrives. */
+    uint64_t serial;
     uint64_t hello_ms;
-    uint64_t served_ms;  /* When a leader last responded. */
-    bool is_unavailable; /* The node has had no usable leader for too long (W4). */
-    uint64_t awaited;    /* See struct gateway_header. */
-    uint64_t current_ms; /* When awaited was last seen applied on this channel, or 0. */
-    uint64_t missed;     /* An earlier value of awaited that is not applied yet. */
-    uint64_t missed_ms;  /* The time since which missed has been waiting. */
-    uint64_t orphaned_bytes; /* The total of all clients. */
+    uint64_t served_ms; /* When a leader last responded. */
+    /* True if the node has had no usable leader for too long, so that all clients are
+     * closed (W4). */
+    bool is_unavailable;
+    /* The log index of the latest configuration change, as the leader reported it. */
+    uint64_t awaited;
+    /* The last time at which the leader was responsive and this node had applied the
+     * index `awaited`, or 0. */
+    uint64_t current_ms;
+    /* An earlier value of `awaited` that this node has not applied yet. */
+    uint64_t missed;
+    uint64_t missed_ms; /* When this node began to wait for the log index `missed`. */
+    /* The memory of the pending requests of all closed clients. */
+    uint64_t orphaned_bytes;
     uint64_t reported_applied;
-    uint64_t
-        body_wait_since_ms; /* Since when the next message has waited for a body, or 0. */
+    /* When the next received delivery began to wait for its message to reach this
+     * node's state, or 0. */
+    uint64_t body_wait_since_ms;
     struct bytes usage;
     /* The state for decoding messages. */
     struct codec reader;
@@ -72,8 +86,9 @@ struct gateway {
     /* Used by failover.c. */
     struct list logged_replies;
     uint64_t delivered_index;
-    uint64_t
-        missed_replies_index; /* Logged replies up to this index may have been missed. */
+    /* A snapshot replaced the log entries up to this index, so the replies logged in
+     * them may have been missed. */
+    uint64_t missed_replies_index;
 };
 
 static inline struct gateway_client *

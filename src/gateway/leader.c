@@ -10,7 +10,8 @@
 
 #include <stdio.h>
 
-/* Requests wait for reattaches for this fraction of the election timeout. */
+/* A new leader holds back requests for at most the election timeout divided by this,
+ * while gateways reattach their clients. */
 #define GATHER_PART 4
 
 struct gateway_leader *
@@ -143,7 +144,9 @@ gateway_leader_peer_up(struct gateway_leader *h, uint64_t peer)
         return;
     s->is_up = true;
     s->lost_ms = 0;
-    s->channel.is_due = true; /* The next frame reveals any gap. */
+    /* Send a frame now, so that the peer detects any frames lost while the link was
+     * down. */
+    s->channel.is_due = true;
     if (h->own_origin != 0)
         send_bare(h, peer, (struct gateway_header){.type = GATEWAY_CLAIM});
 }
@@ -177,9 +180,10 @@ log_peer(const struct gateway_leader *h,
     h->options.sender.event_cb(h->options.sender.ctx, event, fields);
 }
 
-/* Revokes the messages in output that never left this node. A frame that was sent is
- * never revoked, because a stopped node still delivers it when it continues. A delivery
- * to a consumer is numbered, and can only be revoked if the channel is closing. */
+/* Requeues the messages in replies and deliveries that were queued for this peer but
+ * never left this node. Output that was sent is never revoked, because a suspended peer
+ * still delivers it when it continues. Deliveries to a consumer are numbered, so they
+ * can be revoked only if the channel is closing. */
 static void
 revoke_unsent(struct gateway_leader *h, struct gateway_peer *s, bool is_closing)
 {
@@ -255,8 +259,9 @@ gateway_leader_receive(struct gateway_leader *h,
         return ST_OK;
     }
     if (header->serial > s->serial && s->origin != 0) {
-        s->is_over =
-            true; /* The new channel later detects the gap and resends this frame. */
+        /* The peer has started a new channel, so drop the old one first. This frame is
+         * resent when the new channel detects the gap. */
+        s->is_over = true;
         return ST_OK;
     }
     if (header->serial > s->serial)
@@ -269,7 +274,9 @@ gateway_leader_receive(struct gateway_leader *h,
     }
     s->heard_ms = now_ms;
     s->doubt_ms = 0;
-    bytes_clear(&s->probed); /* The node is alive and probes its clients itself. */
+    /* The peer is alive, so it runs the pending keepalive checks of its clients
+     * itself. */
+    bytes_clear(&s->probed);
     if (header->applied > s->applied)
         s->applied = header->applied;
     s->keeps_up = s->keeps_up || s->applied >= h->awaited;
@@ -317,8 +324,9 @@ update_pause(struct gateway_leader *h, struct gateway_peer *s, uint64_t now_ms)
     }
 }
 
-/* Ends the probed clients of an unresponsive node, because they are trying to resume
- * their sessions elsewhere. The node's other clients remain. */
+/* Ends those clients of an unresponsive node that have a keepalive check pending,
+ * because they are trying to resume their sessions elsewhere. The node's other clients
+ * remain. */
 static void
 end_probed(struct gateway_leader *h, struct gateway_peer *s)
 {
@@ -333,8 +341,9 @@ end_probed(struct gateway_leader *h, struct gateway_peer *s)
     bytes_fini(&s->probed);
 }
 
-/* Ends the waits for reattaching gateways. Neither wait ends before this node's own
- * clients are reattached. */
+/* Stops holding back requests (is_gathering) and retaining sessions (is_awaiting) once
+ * the gateways have reattached their clients or timed out. Neither wait ends before
+ * this node's own clients are reattached. */
 static void
 end_waits(struct gateway_leader *h, uint64_t now_ms)
 {
@@ -448,7 +457,9 @@ gateway_leader_has_requests(const struct gateway_leader *h)
 
 /* --- Output to the gateways --- */
 
-#define SPREAD_PART 2 /* Output waits at most this fraction of the election timeout. */
+/* Output waits for peers to apply a configuration change for at most the election
+ * timeout divided by this. */
+#define SPREAD_PART 2
 
 static void
 record_probe(const struct gateway_leader *h, struct gateway_peer *s, uint64_t conn)
@@ -480,7 +491,9 @@ gateway_leader_deliver(struct gateway_leader *h, struct rpc_msg *rpc)
             continue;
         if (rpc->kind == RPC_PROBE)
             record_probe(h, s, rpc->conn);
-        if (s->is_paused) /* The reply was created before the pause. */
+        /* The reply was created before the gateway was paused, so take back any
+         * messages that it leases. */
+        if (s->is_paused)
             gateway_leader_revoke_reply(h, rpc);
         channel_put(&s->channel, rpc);
         return;
@@ -513,7 +526,8 @@ is_spread(struct gateway_leader *h, uint64_t now_ms)
     return true;
 }
 
-/* Routes the collected output. Returns false if it must still wait. */
+/* Sends the broker's collected output to the gateways. Returns false if the output must
+ * still wait for peers to apply a configuration change. */
 static bool
 send_output(struct gateway_leader *h, uint64_t now_ms, struct mail_list *out)
 {
@@ -574,7 +588,8 @@ gateway_leader_flush(struct gateway_leader *h,
     }
 }
 
-/* The waits need no deadline, because the leader's event loop runs often enough. */
+/* The timeouts for gateways are not included, because a leader's event loop runs often
+ * enough to check them. */
 uint64_t
 gateway_leader_deadline(const struct gateway_leader *h)
 {

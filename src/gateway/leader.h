@@ -32,7 +32,8 @@
 struct gateway_leader;
 
 struct gateway_leader_options {
-    struct broker *broker; /* broker and own are borrowed. */
+    /* The broker and `own`, this node's own gateway, are borrowed. */
+    struct broker *broker;
     struct gateway *own;
     uint64_t election_ms;
     struct gateway_sender sender;
@@ -74,15 +75,16 @@ enum status gateway_leader_receive(struct gateway_leader *h,
 /* The following functions are used during a leader epoch. The first three send events
  * to the broker, so they must not be called while the broker accepts no events. */
 
-/* Drops, pauses or resumes gateways, and ends the waits that are over. Call it at the
- * start of each iteration. */
+/* Drops, pauses or resumes gateways according to their heartbeats, and stops waiting
+ * for gateways that have reattached their clients or timed out. Call it at the start of
+ * each iteration. */
 void gateway_leader_tick(struct gateway_leader *h, uint64_t now_ms);
 /* Passes one message from this node's clients to the broker. Returns false if there is
  * none. */
 bool gateway_leader_forward_local(struct gateway_leader *h);
 
-/* Passes one lease release or one message from another node to the broker. Returns
- * false if there is none. */
+/* Passes one request to the broker: either one that returns undelivered leased
+ * messages, or one from another node's gateway. Returns false if there is none. */
 bool gateway_leader_forward_remote(struct gateway_leader *h);
 
 /* Returns true if a message is ready for the broker or a gateway must be dropped. */
@@ -94,8 +96,9 @@ void gateway_leader_flush(struct gateway_leader *h,
                           uint64_t committed,
                           uint64_t now_ms,
                           struct mail_list *out);
-/* Sends an RPC message to the gateway of its origin, for example the node's reply to
- * such a command. Takes ownership of rpc. May be called at any time. */
+/* Sends an RPC message to the gateway that rpc->origin identifies, for example the
+ * reply to an admin command that the node ran outside the broker. Takes ownership of
+ * rpc. May be called at any time. */
 void gateway_leader_deliver(struct gateway_leader *h, struct rpc_msg *rpc);
 
 /* Returns the monotonic time at which a channel next needs a flush, or UINT64_MAX. */
@@ -103,8 +106,8 @@ uint64_t gateway_leader_deadline(const struct gateway_leader *h);
 /* Returns true if the result of a committed batch must not be reported yet, because
  * other nodes have still to apply a configuration change. */
 bool gateway_leader_is_holding(const struct gateway_leader *h, uint64_t batch);
-/* Returns the origin and id of a peer's gateway, or false if that peer has no open
- * channel. */
+/* Stores the origin number (broker/gateways.h) of a peer's gateway in ret_origin and
+ * its id in ret_gateway. Returns false if that peer has no open channel. */
 bool gateway_leader_origin(const struct gateway_leader *h,
                            uint64_t peer,
                            uint16_t *ret_origin,

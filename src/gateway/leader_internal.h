@@ -7,27 +7,41 @@
 
 /* The leader's record of another node's gateway. */
 struct gateway_peer {
-    uint64_t peer;    /* 0 if this slot is free. */
-    uint64_t lost_ms; /* When its link went down, if its process may be alive, or 0. */
+    uint64_t peer; /* 0 if this slot is free. */
+    /* When the link to the peer went down. 0 if the link is up or the peer's process is
+     * known to have exited. */
+    uint64_t lost_ms;
     bool is_up;
-    /* Valid during a leader epoch. */
-    bool is_near;    /* Requests wait until it has reattached its clients. */
-    bool is_awaited; /* Sessions wait until it has reattached its clients. */
-    uint64_t serial; /* The serial number of its latest channel. */
-    /* Valid while the channel is open. */
-    uint16_t origin;   /* 0 if the channel is closed. */
-    bool is_over;      /* It is dropped as soon as the broker accepts events. */
-    bool is_paused;    /* It has missed its heartbeats and gets no new deliveries. */
+    /* The following fields are valid only while this node leads. */
+    /* If set, the new leader holds back requests until this gateway has reattached its
+     * clients. */
+    bool is_near;
+    /* If set, the new leader retains disconnected sessions until this gateway has
+     * reattached its clients. */
+    bool is_awaited;
+    uint64_t serial; /* The serial number of this gateway's latest channel. */
+    /* The following fields are valid only while the gateway's channel is open. */
+    /* The number by which the broker knows this gateway, or 0 if the channel is
+     * closed. */
+    uint16_t origin;
+    /* If set, the gateway is dropped as soon as the broker accepts events. */
+    bool is_over;
+    /* True if the gateway has missed its heartbeats and gets no new deliveries. */
+    bool is_paused;
     uint64_t grace_ms; /* Heartbeats before this time do not count as missed. */
-    bool keeps_up;     /* It applies configuration changes in time. */
+    /* True if the peer applies configuration changes in time. Output waits only for
+     * such peers. */
+    bool keeps_up;
     uint64_t gateway;
     uint64_t reattaches;
     uint64_t applied;
     uint64_t heard_ms;
-    struct bytes
-        probed;         /* The ids of its clients with a pending probe, 8 bytes each. */
-    uint64_t probed_ms; /* The time of the first pending probe. */
-    uint64_t doubt_ms;  /* When its link went down, or 0 if a frame arrived since. */
+    /* The ids of this gateway's clients with a pending keepalive check (RPC_PROBE), 8
+     * bytes each. */
+    struct bytes probed;
+    uint64_t probed_ms; /* When the oldest pending keepalive check began. */
+    /* When the link to the peer went down, or 0 if a frame has arrived since. */
+    uint64_t doubt_ms;
     struct channel channel;
 };
 
@@ -40,8 +54,11 @@ struct output_position {
 struct gateway_leader {
     struct gateway_leader_options options;
     struct gateway_peer peers[LIMIT_PEERS];
-    size_t next_peer;    /* The index of the peer whose requests are next. */
-    uint16_t own_origin; /* 0 outside a leader epoch. */
+    /* The index in `peers` of the gateway whose requests go to the broker next. */
+    size_t next_peer;
+    /* The number by which the broker knows this node's own gateway, or 0 if this node
+     * does not lead. */
+    uint16_t own_origin;
     uint64_t epoch;
     uint64_t term;
     uint64_t last_serial;
@@ -50,14 +67,19 @@ struct gateway_leader {
     bool is_gathering;
     bool is_awaiting;
     uint64_t config_version;
-    uint64_t awaited; /* See struct gateway_header. */
-    /* 0 unless output waits for a configuration change to spread. */
+    /* The log index that a node must have applied to know the latest configuration
+     * change. */
+    uint64_t awaited;
+    /* The time until which output may wait for peers to apply a configuration change,
+     * or 0 if it is not waiting. */
     uint64_t held_until_ms;
     struct mail_list held;
     struct output_position held_to;
     struct output_position delivered_index;
     uint64_t committed;
-    struct list releases; /* api_new_release() requests that wait for the broker. */
+    /* Requests that return undelivered leased messages (api_new_release()), not yet
+     * passed to the broker. */
+    struct list releases;
 };
 
 /* If rpc is a reply with leased messages, makes it an empty reply and queues their

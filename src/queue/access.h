@@ -23,13 +23,14 @@ const struct stored_access *access_find(const struct state *s, struct slice id);
 
 /* --- Internal to src/queue --- */
 
-/* Creates an access key, or replaces the key that has the same id. Copies fields. */
+/* Creates an access key from a copy of `fields`, or replaces the key that has the same
+ * id. */
 void access_set(struct state *s, const struct record_access *fields);
 
 /* Deletes the access key with this id, which must exist. */
 void access_delete(struct state *s, struct slice id);
-/* Removes old from the tree and inserts now. Either may be NULL. Frees nothing and adds
- * no undo record. */
+/* Removes the key `old` from the state's access keys and inserts the key `now`. Either
+ * may be NULL. Frees nothing and adds no undo record. */
 void
 access_replace(struct state *s, struct stored_access *old, struct stored_access *now);
 

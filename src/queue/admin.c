@@ -1,10 +1,11 @@
 /* Implements the state operations for queues, credentials, settings, stats history and
- * leader epochs.
+ * leader changes (EPOCH records).
  *
- * When a leader epoch starts, every session is saved, and the timeout of an already
- * saved session restarts. This depends only on replicated state, so all nodes get the
- * same result. Only the new leader can end a session that does not reattach, because
- * only a leader can assign new orders to its messages. */
+ * When a new leader starts, every session is marked as saved (disconnected but
+ * resumable), and the timeout of an already saved session restarts. This depends only
+ * on replicated state, so all nodes get the same result. Only the new leader can end a
+ * session whose client does not reattach, because only a leader can decide where its
+ * messages go in the delivery order. */
 #include "queue/admin.h"
 
 #include "base/limits.h"
@@ -50,7 +51,8 @@ queue_delete(struct state *s, struct queue *q)
     struct undo_record *undo = undo_log_add(s, UNDO_QUEUE_GONE);
     index_remove_queue(s, q);
     if (undo != NULL)
-        undo->queue.queue = q; /* The undo record takes over the pin. */
+        /* The undo record now owns the state's reference to the queue. */
+        undo->queue.queue = q;
     else
         queue_unpin(s, q);
 }

@@ -40,8 +40,9 @@ queue_add_usage(struct state *s, struct queue *q, const struct record_usage_row 
 void queue_trim(struct state *s, struct queue *q, bool is_usage, uint64_t before_day);
 /* Raises the format version. Does nothing if version is not above the current one. */
 void state_raise_format_version(struct state *s, uint32_t version);
-/* Starts a leader epoch and saves every session. s->timestamp_ms must still be the
- * timestamp of the previous log entry. */
+/* Applies a new leader's EPOCH record. Marks every session as saved, which means
+ * disconnected but resumable. s->timestamp_ms must still be the timestamp of the
+ * previous log entry. */
 void state_epoch(struct state *s, uint64_t leader, uint64_t now_ms);
 
 #endif

@@ -31,8 +31,8 @@ void bulk_begin(struct bulk_iterator *bulk,
  * fields->last. The caller may move or remove the returned message. */
 struct message *bulk_next(struct bulk_iterator *bulk);
 
-/* Returns true if the message matches the rule in fields. Does not check the id
- * range. */
+/* Returns true if the message matches the selection rule in `fields`. Does not check
+ * the id range. */
 bool bulk_matches(const struct record_bulk *fields, const struct message *m);
 
 /* Applies a REDRIVE_SOME record, which requeues the matching dead letters in id order.

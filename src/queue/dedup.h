@@ -9,15 +9,18 @@
 
 #include "queue/state.h"
 
-#define DEDUPS_MAX       1000000 /* Per queue. */
-#define DEDUP_COST_BYTES 256     /* The maximum memory use of one id. */
+/* The maximum number of deduplication ids per queue. */
+#define DEDUPS_MAX       1000000
+#define DEDUP_COST_BYTES 256 /* The maximum memory use of one id. */
 
 struct dedup {
     struct map_node in_dedups;
-    struct tree_node in_order; /* Ordered by message id, oldest first. */
+    /* The node in q->dedup_order, which is ordered by message id, oldest first. */
+    struct tree_node in_order;
     struct uuid id;
     uint64_t received_ms;
-    uint32_t snapshot_generation; /* See struct message. */
+    /* The last snapshot that has written or must skip this entry. */
+    uint32_t snapshot_generation;
     uint8_t size;
     uint8_t bytes[];
 };
@@ -42,9 +45,10 @@ const struct dedup *dedup_find(const struct queue *q, struct slice id, uint64_t 
 /* Counts the expired ids, starting at the oldest and stopping at max or at the first
  * unexpired id. */
 uint32_t dedups_count_expired(const struct queue *q, uint64_t now_ms, uint32_t max);
-/* Counts the entries whose message id is at most id, stopping at max. */
+/* Counts the deduplication entries whose message id is at most *id, stopping at
+ * `max`. */
 uint32_t dedups_until(const struct queue *q, const struct uuid *id, uint32_t max);
-/* Returns the newest entry, or NULL if there is none. */
+/* Returns the queue's newest deduplication entry, or NULL if there is none. */
 const struct dedup *dedup_last(const struct queue *q);
 
 /* --- State operations --- */
@@ -58,8 +62,8 @@ void dedups_forget(struct state *s, struct queue *q, uint32_t count);
 /* --- Internal to src/queue. These do not update the undo log or a snapshot in progress
  * --- */
 
-/* Allocates an entry with a copy of dedup (1 to DEDUP_BYTES bytes). id is the message
- * id. */
+/* Allocates a deduplication entry with a copy of the deduplication id `dedup` (1 to
+ * DEDUP_BYTES bytes). `id` is the id of its message. */
 struct dedup *
 dedup_new(struct slice dedup, const struct uuid *id, uint64_t received_ms);
 
@@ -68,8 +72,8 @@ void dedup_insert(struct state *s, struct queue *q, struct dedup *d);
 
 /* Removes an entry from the queue and passes its ownership to the caller. */
 void dedup_remove(struct state *s, struct queue *q, struct dedup *d);
-/* Returns the first entry whose message id is above after, or NULL if there is none. If
- * after is NULL, returns the oldest entry. */
+/* Returns the first deduplication entry whose message id is above *after, or NULL if
+ * there is none. If `after` is NULL, returns the oldest entry. */
 struct dedup *dedup_next(const struct queue *q, const struct uuid *after);
 
 /* Returns the entry's contribution to the state digest. */

@@ -19,13 +19,15 @@
 
 /* The message labels that subscription filters match. Both may be empty. */
 struct labels {
-    struct slice kind; /* For example "article". */
+    /* The publisher's category for the message, such as "article". */
+    struct slice kind;
     struct slice
         subject; /* The subject, such as "news/sport". Clients call it `topic`. */
 };
 
 struct envelope {
-    /* Counts from 1 in each topic. 0 if this is not a topic message. */
+    /* The message's sequence number in its topic, from 1. 0 if this is not a topic
+     * message. */
     uint64_t sequence;
     struct labels labels;
 };
@@ -65,7 +67,8 @@ envelope_read(struct slice bytes)
     return (struct envelope){get_u64(bytes.data), {kind, path}};
 }
 
-/* Returns the envelope in a blob that has the layout of message.body. */
+/* Decodes the envelope at the end of `body`, which holds a message's body, key,
+ * attributes and envelope. */
 static inline struct envelope
 envelope_of(const struct blob *body, const struct message_fields *f)
 {

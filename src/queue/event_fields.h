@@ -50,7 +50,7 @@ actor_set(struct actor *actor,
         actor->name[i] = name.data[i] > ' ' && name.data[i] <= '~' ? name.data[i] : '?';
 }
 
-/* The lists in which an event can appear. */
+/* The lists in which an event can appear: the audit log, the notifications, or both. */
 enum events_list {
     EVENTS_AUDIT = 1,
     EVENTS_NOTIFICATIONS = 2,
@@ -112,19 +112,22 @@ struct record_event {
 };
 
 #define EVENTS_PAGE_COUNT 1000
-#define EVENTS_PAGE_BYTES (64u << 10) /* The last event of a page may exceed this. */
+/* A page of events ends once it reaches this size, so its last event may exceed it. */
+#define EVENTS_PAGE_BYTES (64u << 10)
 
 /* Selects the events that a query returns. */
 struct event_query {
     enum events_list list;
     uint32_t count; /* The maximum number of events, 1 to EVENTS_PAGE_COUNT. */
-    /* Selects events with a higher number. UINT64_MAX stands for the number of the
+    /* Selects events numbered above this. UINT64_MAX stands for the number of the
      * newest event. */
     uint64_t after;
-    uint64_t from_ms;  /* The start of the time range, inclusive. */
-    uint64_t to_ms;    /* The end of the time range, exclusive. 0 means no limit. */
-    uint8_t name_size; /* 0 selects all names. */
-    /* A topic's name also selects its subscriptions. */
+    uint64_t from_ms; /* The start of the time range, inclusive. */
+    uint64_t to_ms;   /* The end of the time range, exclusive. 0 means no limit. */
+    /* The size of `name`. If it is 0, events are not filtered by name. */
+    uint8_t name_size;
+    /* Selects the events about the queue or access key with this name. A topic's name
+     * also selects its subscriptions. */
     char name[LIMIT_QUEUE_NAME_BYTES];
 };
 

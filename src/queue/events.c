@@ -1,6 +1,6 @@
-/* Stores events in one tree ordered by number, and groups them into series. The series
- * are derived from the events and are not stored in snapshots. A series exists only
- * while it has at least one event. */
+/* Stores events in one tree ordered by number, and groups those with the same actor and
+ * action into a series. The series are derived from the events and are not stored in
+ * snapshots. A series exists only while it has at least one event. */
 #include "queue/events.h"
 
 #include "base/mem.h"
@@ -14,7 +14,8 @@
 
 /* Every node must evict the same events. Changing these constants or the limits in
  * events.h therefore requires a new format version. */
-#define OVERHEAD_BYTES 192 /* Added to an event's size for the budget. */
+/* Each event counts this much more than its size towards EVENTS_CAPACITY_BYTES. */
+#define OVERHEAD_BYTES 192
 #define AGED_AT_ONCE   64
 
 struct series {

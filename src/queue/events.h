@@ -24,7 +24,8 @@ struct stored_event {
     struct list_node in_series;
     struct series *series;
     uint64_t number;
-    /* The number of earlier events in this series, including evicted events. */
+    /* The number of earlier events with the same actor and action, including evicted
+     * events. */
     uint64_t ordinal;
     struct record_event fields; /* The slices point into bytes[]. */
     uint32_t size_bytes;
@@ -34,11 +35,12 @@ struct stored_event {
 /* Returns the static name of an action, such as "queue.create". */
 const char *events_action_name(enum event_action action);
 
-/* Returns true if events with this action appear in the list. */
+/* Returns true if events with this action appear in the given list (the audit log or
+ * the notifications). */
 bool events_action_is_in(enum event_action action, enum events_list list);
 
-/* Returns the first event with a higher number, or NULL. The events that this and the
- * next three functions return are valid until the next events_add(). */
+/* Returns the first event numbered above `number`, or NULL. The events that this and
+ * the next three functions return are valid until the next events_add(). */
 const struct stored_event *events_after(const struct state *s, uint64_t number);
 
 /* Returns the newest event, or NULL if there is none. */
@@ -49,8 +51,8 @@ const struct stored_event *events_next(const struct stored_event *e);
 
 /* Returns the next older event, or NULL. */
 const struct stored_event *events_prev(const struct stored_event *e);
-/* If e is the oldest remaining event of its series, returns the number of events that
- * the series has lost. Otherwise returns 0. */
+/* If e is the oldest remaining event with its actor and action, returns how many
+ * earlier such events were evicted. Otherwise returns 0. */
 uint64_t events_dropped_before(const struct stored_event *e);
 
 /* --- State operations --- */

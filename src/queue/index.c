@@ -32,7 +32,8 @@ message_position(const struct message *m)
         .queue = m->queue,
         .order = m->order,
         .ready_ms = m->ready_ms,
-        .since = m->unacked_order, /* Shares a union with dead_ms and until_ms. */
+        /* This also copies dead_ms or until_ms, which share a union with it. */
+        .since = m->unacked_order,
         .consumer = m->consumer,
         .delivery = m->delivery,
         .deliveries = m->deliveries,
@@ -102,8 +103,8 @@ unlink_from_state(struct queue *q, struct message *m)
     }
 }
 
-/* Searches from the end of the list. The search normally stops immediately, but not
- * when a rollback restores an acknowledged message. */
+/* Searches the session's unacked list from its end. The search normally stops
+ * immediately, but not when a rollback restores an acknowledged message. */
 struct list_node *
 unacked_last_until(const struct session *x, uint64_t unacked_order)
 {

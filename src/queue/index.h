@@ -10,8 +10,9 @@
 
 #include "queue/state.h"
 
-/* All fields of a message that a state change modifies. Moving a message back to a
- * saved position restores its earlier state exactly. */
+/* A message's position: its queue, state, delivery order and all other fields that a
+ * state change modifies. Moving a message back to a saved position restores its earlier
+ * state exactly. */
 struct message_position {
     struct queue *queue;
     uint64_t order;
@@ -35,7 +36,7 @@ struct session_fields {
     bool has_received;
 };
 
-/* Allocates a zeroed message from the pool. */
+/* Allocates a zeroed message from the state's message pool. */
 struct message *message_new(struct state *s) __attribute__((returns_nonnull));
 
 /* Returns a message to the pool and releases its body and history. The message must be
@@ -45,10 +46,10 @@ void message_free(struct state *s, struct message *m);
 /* Frees all chunks of the pool. */
 void message_pool_fini(struct message_pool *pool);
 
-/* Returns the current position of a message. */
+/* Returns a copy of the message's queue, state and other mutable fields. */
 struct message_position message_position(const struct message *m);
-/* Returns the position that the message would have as a waiting message with this order
- * and ready time. */
+/* Returns the mutable fields that the message would have as a waiting message with this
+ * order number and ready time. */
 struct message_position
 message_waiting_position(const struct message *m, uint64_t order, uint64_t ready_ms);
 /* Invalidates the receipt handle of the message's last lease, if it had a lease. */
@@ -79,8 +80,8 @@ raise_max_id(struct uuid *max, const struct uuid *id)
  * unacked_order, which is at the end except during a rollback or a snapshot load. */
 void index_move_message(struct message *m, const struct message_position *to);
 
-/* Returns the list node of the session's last unacknowledged message whose order is at
- * most unacked_order, or the list head if there is none. */
+/* Returns the list node of the session's last unacknowledged message whose
+ * unacked_order is at most the given value, or the list head if there is none. */
 struct list_node *unacked_last_until(const struct session *x, uint64_t unacked_order);
 
 /* Returns a copy of the session's mutable fields. */
@@ -97,25 +98,26 @@ void session_set_fields(struct session *x, const struct session_fields *fields);
 /* Indexes the session under its previous id, so that a resume may use that id. */
 void session_link_prev(struct session *x);
 
-/* Removes the session's previous id from the index, so that a resume can no longer use
- * it. */
+/* Removes the session from q->by_prev, so that a resume can no longer use its previous
+ * id. */
 void session_unlink_prev(struct session *x);
 
-/* Allocates a queue that has no pins and does not belong to a state. */
+/* Allocates a queue that has no references (pins) and does not belong to a state. */
 struct queue *queue_new(uint32_t number) __attribute__((returns_nonnull));
 /* Compares two queues by name, for state->names. */
 int queue_compare_names(const struct tree_node *a, const struct tree_node *b);
-/* Adds a queue to the state, which takes a pin on it. */
+/* Adds a queue to the state, which takes a reference (pin) to it. */
 void index_add_queue(struct state *s, struct queue *q);
 
-/* Removes a queue from the state and passes the state's pin to the caller. A topic must
- * have no subscriptions. */
+/* Removes a queue from the state and passes the state's reference (pin) to the caller.
+ * A topic must have no subscriptions. */
 void index_remove_queue(struct state *s, struct queue *q);
 /* Adds a subscription to its topic's list. */
 void index_add_subscription(struct subscription *sub);
 /* Changes a setting and updates the indexes that depend on it. */
 void index_set_setting(struct queue *q, enum setting_id id, uint64_t value);
-/* Releases a pin. Releasing the last pin frees the queue and its contents. */
+/* Releases a reference to a queue. Releasing the last one frees the queue and its
+ * contents. */
 void queue_unpin(struct state *s, struct queue *q);
 
 #endif

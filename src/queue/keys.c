@@ -23,7 +23,8 @@ struct keys {
 };
 
 struct sort_key {
-    /* The key's in-flight count (`fair` mode only), then the priority. */
+    /* The first sort criterion. It combines the message key's in-flight count (`fair`
+     * mode only) and the priority. */
     uint64_t rank;
     /* ready_ms, order and id are copied from the sub-queue's first message. */
     uint64_t ready_ms;
@@ -35,14 +36,16 @@ struct subqueue {
     struct subqueue *next; /* The next sub-queue of the same key. */
     struct tree_node in_eligible;
     struct sort_key sort_key; /* Valid while the sub-queue is eligible. */
-    struct tree members;      /* Never empty. */
+    struct tree members; /* The sub-queue's messages. There is always at least one. */
 };
 
 struct message_key_group {
     struct map_node in_keys;
     struct subqueue *subqueues;
     uint64_t unacked;
-    bool is_own; /* True for a message without a key. The name is then its id. */
+    /* True if this group is for a single message without a key. `name` is then the
+     * message's id. */
+    bool is_own;
     uint8_t size;
     uint8_t name[];
 };

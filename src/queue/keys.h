@@ -26,31 +26,35 @@ keys_are_used(const struct queue *q)
     return q->settings[SETTING_KEY_MODE] != KEY_MODE_NONE;
 }
 
-/* Returns true if a requeued message keeps its original order. */
+/* Returns true if a requeued message keeps its original place in the queue's delivery
+ * order. */
 static inline bool
 keys_keep_order(const struct queue *q)
 {
     return q->settings[SETTING_KEY_MODE] == KEY_MODE_ORDERED;
 }
 
-/* Updates the index before m changes to the state `to`, which is MESSAGE_NONE if m
- * leaves the queue. The queue must use keys. The index must not be queried until the
- * move is complete. */
+/* Updates the queue's message key index before m changes to the state `to`, which is
+ * MESSAGE_NONE if m leaves the queue. The queue must use keys. The key index must not
+ * be queried until keys_enter() has completed the move. */
 void keys_leave(struct queue *q, struct message *m, enum message_state to);
 
-/* Updates the index after m has entered its new state. The queue must use keys. */
+/* Updates the queue's message key index after m has entered its new state. The queue
+ * must use keys. */
 void keys_enter(struct queue *q, struct message *m);
-/* Updates the index after key-limit has changed. O(in-flight messages). */
+/* Updates the queue's message key index after key-limit has changed. O(in-flight
+ * messages). */
 void keys_limit_changed(struct queue *q);
 
-/* Frees the index without accessing its messages. keys may be NULL. */
+/* Frees a message key index without accessing its messages. `keys` may be NULL. */
 void keys_free(struct keys *keys);
 
 /* Returns the next message to deliver at now_ms, or NULL if no message is
  * deliverable. */
 struct message *keys_ready(const struct queue *q, uint64_t now_ms);
-/* Returns the ready message that follows m in its ordered key, or NULL. That message
- * may be delivered only in the same reply as m, which has just been delivered. */
+/* In `ordered` mode, returns the next message with the same key as m if it is ready, or
+ * NULL. That message may be delivered only in the same reply as m, which has just been
+ * delivered. */
 struct message *
 keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now_ms);
 
@@ -58,8 +62,8 @@ keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now
  * in flight. */
 bool keys_have_capacity(const struct message *m);
 
-/* Verifies the entire index. Returns a static description of the first fault, or
- * NULL. */
+/* Verifies the queue's entire message key index. Returns a static description of the
+ * first fault, or NULL. */
 const char *keys_check(const struct queue *q);
 
 #endif

@@ -15,7 +15,8 @@ void leased_add(struct queue *q, struct message *m);
 
 /* Removes a message from the queue's lease tree. */
 void leased_remove(struct queue *q, struct message *m);
-/* Returns true if a leased message already has this lease end and order. */
+/* Returns true if a leased message already has this lease end and order number, which
+ * together must be unique in the queue. */
 bool leased_is_taken(const struct queue *q, uint64_t until_ms, uint64_t order);
 
 /* Returns the message whose lease ends first, or NULL if there is none. */

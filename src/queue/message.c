@@ -47,7 +47,8 @@ queue_publish(struct state *s,
         .ready_ms = message_fields_ready_ms(&m->fields),
     };
     message_move(s, m, &position, NULL);
-    /* A topic stores the deduplication ids of its own messages. */
+    /* A subscription's copy stores no deduplication id, because the topic already has
+     * it. */
     if (publish->dedup.size > 0 && m->fields.envelope_size == 0)
         dedup_add(s, q, publish);
     return m;
@@ -74,8 +75,8 @@ queue_replay(struct state *s,
     return m;
 }
 
-/* Increments the delivery count in position, and records the time of the first
- * delivery. */
+/* Increments position->deliveries, and records the time of the first delivery in
+ * *position. */
 static void
 count_delivery(const struct message *m,
                uint64_t now_ms,

@@ -14,19 +14,22 @@
 #include <assert.h>
 #include <string.h>
 
-/* Optional blocks follow the LATE_FIELDS and are encoded only if they are not empty.
- * The value of a block is the number of bytes that follow it. */
+/* Optional fields numbered from here on are byte strings. They follow the LATE_FIELDS
+ * and are encoded only if they are not empty. The value of such a field is the number
+ * of bytes that follow it. */
 #define LATE_BLOCKS     128
 #define LATE_ATTRIBUTES 128
-/* Records only. Snapshots have separate frames for deduplication ids. */
+/* The deduplication id, which only log records contain. Snapshots have separate frames
+ * for these ids. */
 #define LATE_DEDUP      129
 #define LATE_ENVELOPE   130
-#define LATE_LOCATION   131 /* The archive location. Records only. */
+#define LATE_LOCATION   131 /* The archive location, which only log records contain. */
 
 #define LOCATION_BYTES 12
 /* The size of a publish record from the message id to the CRC of the body. */
 #define FIXED_BYTES    48
-/* This and LATE_AT are offsets from a record's queue number. */
+/* The offsets of the number of optional fields and (LATE_AT) of the first one, from a
+ * record's queue number. */
 #define LATE_COUNT_AT  43
 #define LATE_AT        56
 
@@ -371,7 +374,8 @@ snapshot_message_get(struct reader *r,
     ret_rest->body_and_key = read_slice(r, reader_left(r));
     m->is_damaged = ret_position->dead_reason == DEAD_DAMAGED;
     if (m->is_damaged && ret_rest->state != MESSAGE_DEAD)
-        ret_position->dead_reason = 0; /* The next leader dead-letters the message. */
+        /* The message is corrupt but not dead yet. The next leader dead-letters it. */
+        ret_position->dead_reason = 0;
     if (r->bad || zero != 0 || blocks.dedup.size > 0 || blocks.location.size > 0 ||
         f->key_size > ret_rest->body_and_key.size)
         return ST_CORRUPT;

@@ -33,18 +33,21 @@ enum attributes_kind {
 struct message_fields {
     uint64_t received_ms; /* The cluster time at which the message was accepted. */
     uint32_t delay_secs;  /* The publish delay in seconds, counted from received_ms. */
-    uint32_t delay_rest_ms; /* The remainder of the delay, 0 to 999. */
-    uint32_t ttl_ms;        /* The time to live from received_ms, or 0 for no limit. */
+    /* The milliseconds of the delay in addition to delay_secs, 0 to 999. */
+    uint32_t delay_rest_ms;
+    uint32_t ttl_ms; /* The time to live from received_ms, or 0 for no limit. */
     uint32_t body_size;
     uint32_t body_crc; /* The CRC-32C of the body. */
     uint32_t attributes_size;
-    uint8_t key_size;        /* The size of the message key, or 0 if there is none. */
-    uint8_t type;            /* An enum body_type. */
-    uint8_t durability;      /* 0 to 2. */
+    uint8_t key_size; /* The size of the message key, or 0 if there is none. */
+    uint8_t type;     /* An enum body_type. */
+    /* 0 (only in the leader's memory), 1 (replicated) or 2 (replicated and fsynced). */
+    uint8_t durability;
     uint8_t priority;        /* 1 (highest) to 16 (lowest). */
     uint8_t attributes_kind; /* An enum attributes_kind. */
     uint8_t is_replayed;     /* 1 if a replay read the message from the archive. */
-    /* See queue/envelope.h. 0 if this is not a topic message. */
+    /* The size of the topic envelope (queue/envelope.h), or 0 if this is not a topic
+     * message. */
     uint16_t envelope_size;
 };
 
@@ -98,7 +101,8 @@ struct record_publish {
     struct uuid id;
     uint64_t order; /* A unique number that orders messages with the same ready time. */
     struct message_fields fields;
-    struct slice key; /* The sizes of key, body and attributes must match fields. */
+    /* The sizes of `key`, `body` and `attributes` must match those in `fields`. */
+    struct slice key;
     struct slice body;
     struct slice attributes;
     struct slice dedup;    /* The deduplication id, or empty. */
@@ -127,14 +131,15 @@ bool record_publish_is_intact(const struct record_publish *publish);
 struct message;
 struct message_position;
 
-/* Appends the fields of a PUBLISH record. fields_at is the offset in out of the
- * record's queue number, which the checksum also covers. */
+/* Appends the fields of a PUBLISH record to `out`. The record's queue number is already
+ * in `out` at the offset fields_at, and the checksum covers it too. */
 void record_publish_put(struct bytes *out,
                         size_t fields_at,
                         const struct record_publish *publish);
-/* Decodes the fields of a PUBLISH record. fields points to the record's queue number.
- * ret_publish borrows from the input. Returns ST_VERSION for an unknown optional field,
- * and ST_CORRUPT for an invalid value or header checksum. */
+/* Decodes the fields of a PUBLISH record into ret_publish, which borrows from the
+ * input. `fields` points to the record's queue number, where the checksummed bytes
+ * begin. Returns ST_VERSION for an unknown optional field, and ST_CORRUPT for an
+ * invalid value or header checksum. */
 enum status record_publish_get(struct reader *r,
                                const uint8_t *fields,
                                struct record_publish *ret_publish) MUST_USE;
@@ -158,8 +163,9 @@ struct snapshot_message {
     struct slice attributes;
 };
 
-/* Decodes a message's snapshot frame. Sets the id and fields of m, and ret_position
- * except for its queue, consumer and state. ret_rest borrows from the input. Does not
+/* Decodes a message's snapshot frame. Stores the id and immutable fields in m, and the
+ * mutable fields in ret_position, except for the queue, consumer and state. Those three
+ * and the message's contents go into ret_rest, which borrows from the input. Does not
  * check the message against its queue.
  *
  * Returns ST_CORRUPT for an invalid value, and ST_VERSION for an unknown optional
@@ -180,7 +186,8 @@ void snapshot_delivery_put(struct bytes *out, const struct message *m);
  * invalid. */
 void snapshot_delivery_get(struct reader *r, struct message *m);
 
-/* Returns the digest of a durable message, including its position and history. */
+/* Returns the digest of a durable message, including its state, other mutable fields
+ * and history. */
 uint64_t digest_message(const struct message *m);
 
 #endif

@@ -17,11 +17,13 @@
 #define MSG_HISTORY_FIRST 4 /* The number of initial events that are never evicted. */
 
 enum msg_history_kind {
-    MSG_HISTORY_DELIVERED = 1,  /* Delivered to a session, or leased. */
-    MSG_HISTORY_ENDED = 2,      /* Requeued because its session ended. */
-    MSG_HISTORY_EXPIRED = 3,    /* Requeued because its saved session expired. */
-    MSG_HISTORY_CLOSED = 4,     /* Requeued because an operator ended its session. */
-    MSG_HISTORY_RELEASED = 5,   /* Requeued individually. */
+    MSG_HISTORY_DELIVERED = 1, /* Delivered to a session, or leased. */
+    MSG_HISTORY_ENDED = 2,     /* Requeued because its session ended. */
+    MSG_HISTORY_EXPIRED = 3,   /* Requeued because its saved session expired. */
+    MSG_HISTORY_CLOSED = 4,    /* Requeued because an operator ended its session. */
+    /* Requeued on its own, for example after a nack with a retry, and not because its
+     * session or lease ended. */
+    MSG_HISTORY_RELEASED = 5,
     MSG_HISTORY_NACKED = 6,     /* Dead-lettered because it was rejected. */
     MSG_HISTORY_MOVED = 7,      /* Dead-lettered by an administrator. */
     MSG_HISTORY_DAMAGED = 8,    /* Dead-lettered because its body is corrupt. */
@@ -71,7 +73,8 @@ const char *msg_history_dead_reason_name(uint8_t reason);
 struct blob *msg_history_get_text(const struct message *m);
 /* Returns the last failure reason, borrowed from the message, or an empty slice. */
 struct slice msg_history_text(const struct message *m);
-/* Returns true if text is NULL or equals the last failure reason. */
+/* Returns true if the message's last failure reason equals *text, or if `text` is
+ * NULL. */
 bool msg_history_has_text(const struct message *m, const struct slice *text);
 /* Returns true if text is a valid failure reason, which is 1 to LIMIT_REASON_BYTES of
  * UTF-8. */
@@ -87,9 +90,11 @@ void msg_history_set_text(struct state *s, struct message *m, struct slice text)
 void msg_history_add(struct state *s,
                      struct message *m,
                      const struct msg_history_event *event);
-/* Removes the newest event. lost is the event that its addition evicted, or NULL. */
+/* Removes the message's newest history event, for a rollback. `lost` is the event that
+ * was evicted to make space for it, which is restored, or NULL. */
 void msg_history_undo(struct message *m, const struct msg_history_event *lost);
-/* Restores the previous failure reason. Takes ownership of the reference old. */
+/* Restores the message's previous failure reason, for a rollback. Takes ownership of
+ * the reference `old`. */
 void msg_history_undo_text(struct state *s, struct message *m, struct blob *old);
 
 /* Appends the contents of a SNAPSHOT_MSG_HISTORY frame. */

@@ -41,8 +41,9 @@ struct delivery_info {
     uint32_t source_queue;
     /* The delivery count when the message left source_queue. */
     uint32_t deliveries_before;
-    /* The time, rounded up, from acceptance to the last event that restarted retention:
-     * a redrive, a replay, or dead-lettering by a subscription. */
+    /* The seconds, rounded up, from the message's acceptance to the last restart of its
+     * retention period, or 0. A redrive, a replay and dead-lettering by a subscription
+     * restart it. */
     uint32_t renewed_secs;
 };
 
@@ -80,42 +81,51 @@ struct message {
     uint32_t snapshot_generation;
     enum message_state state : 8;
     uint8_t dead_reason;
-    bool is_damaged : 1; /* The body is corrupt and must not be delivered. */
-    /* Leader only. The complete frame for the current consumer was passed to TLS. */
+    /* True if the body is corrupt, so that the message must not be delivered. */
+    bool is_damaged : 1;
+    /* Leader only. True if the message's complete frame was passed to TLS for its
+     * current consumer. */
     bool was_sent : 1;
-    /* Leader only. Neither this leader nor an earlier one has sent any part of the
-     * message to its current consumer. */
+    /* Leader only. True if neither this leader nor an earlier one has sent any part of
+     * the message to its current consumer. */
     bool is_unseen : 1;
-    /* Leader only. The consumer returned the message for a retry. */
+    /* Leader only. True if a consumer has returned the message for a retry. */
     bool was_retried : 1;
 };
 
 struct session {
-    struct map_node in_by_session; /* Keyed by id. */
-    /* Keyed by prev_id, if has_prev and not is_prev_forgotten. */
+    struct map_node in_by_session; /* The node in q->by_session, keyed by `id`. */
+    /* The node in q->by_prev, keyed by prev_id. Linked only if has_prev is set and
+     * is_prev_forgotten is not. */
     struct map_node in_by_prev;
     struct tree_node in_session_order; /* The node in q->session_order. */
     struct list unacked; /* The unacknowledged messages in delivery order. */
     struct queue *queue;
     struct uuid id;
-    struct uuid prev_id;   /* The id before the last resume. */
-    uint64_t number;       /* The session's position in the consumer order. */
-    uint64_t saved_ms;     /* The time at which the session was saved, if is_saved. */
+    struct uuid prev_id; /* The id before the last resume. */
+    /* The session's number in its queue. Sessions with lower numbers are offered
+     * messages first. */
+    uint64_t number;
+    /* If is_saved is set, the time at which the session lost its connection and its
+     * resume timeout began. */
+    uint64_t saved_ms;
     uint64_t next_unacked; /* The unacked_order of the next durable message. */
     uint32_t capacity;
     uint32_t unacked_count;
     bool has_prev;
     bool is_saved;
-    /* An AMQP link, which ends with its connection and cannot be resumed. */
+    /* True for an AMQP link, which ends with its connection and cannot be resumed. */
     bool is_link;
-    bool has_received;      /* The session has received at least one message. */
-    bool is_prev_forgotten; /* Leader only. A resume may no longer use prev_id. */
-    void *leader;           /* The broker's consumer state. NULL on followers. */
+    bool has_received; /* True if the session has received at least one message. */
+    /* Leader only. If set, a resume may no longer use prev_id. */
+    bool is_prev_forgotten;
+    void *leader; /* The broker's consumer state. NULL on followers. */
 };
 
 struct queue_counts {
     uint64_t messages; /* All messages, including dead letters. */
-    /* Messages that are leased or delivered to a connected or saved session. */
+    /* Messages that are leased or unacknowledged, including those of disconnected
+     * (saved) sessions. */
     uint64_t in_flight;
     uint64_t leased;
     uint64_t dead;
@@ -153,7 +163,9 @@ struct notified {
     uint64_t dead_ms;    /* The time of the last notification about dead letters. */
     uint64_t dead_since; /* The number of new dead letters since dead_ms. */
     uint64_t missed_ms;  /* The time of the last notification about missed messages. */
-    uint64_t missed;     /* The subscription's missed count at missed_ms. */
+    /* The value of subscription_fields.missed at the last notification about missed
+     * messages. */
+    uint64_t missed;
 };
 
 struct queue {
@@ -162,7 +174,9 @@ struct queue {
     struct map_node in_by_number;
     struct tree_node in_names;
     uint32_t number; /* The queue id, which is above 0 and never reused. */
-    uint32_t pins; /* The reference count of the state, the undo log and a snapshot. */
+    /* The reference count. The state, the undo log and a snapshot in progress can each
+     * hold a reference. */
+    uint32_t pins;
     enum queue_tier tier;
     char name[LIMIT_QUEUE_NAME_BYTES + 1];
     uint64_t created_ms;
@@ -171,20 +185,25 @@ struct queue {
     struct login_secret logins[ROLE_COUNT];
     struct previous_login previous_logins[ROLE_COUNT];
     struct map by_id;
-    struct map by_session;     /* Sessions by id. */
-    struct map by_prev;        /* Sessions by previous id. */
-    struct tree messages;      /* Waiting and in-flight messages by id. */
-    struct tree dead;          /* Dead letters by id. */
-    struct tree waiting;       /* See queue/waiting.h. */
-    struct tree leased;        /* See queue/leased.h. */
-    struct keys *keys;         /* See queue/keys.h. May be NULL. */
+    struct map by_session; /* Sessions by id. */
+    struct map by_prev;    /* Sessions by previous id. */
+    struct tree messages;  /* Waiting and in-flight messages by id. */
+    struct tree dead;      /* Dead letters by id. */
+    struct tree waiting;   /* Waiting messages in delivery order (queue/waiting.h). */
+    /* Leased messages by the end of their lease (queue/leased.h). */
+    struct tree leased;
+    struct keys *keys; /* The index of message keys (queue/keys.h). May be NULL. */
     struct tree session_order; /* Sessions by number. */
-    struct map dedups;         /* See queue/dedup.h. */
+    struct map dedups; /* The deduplication ids of recent publishes (queue/dedup.h). */
     struct tree dedup_order;
-    struct task_list *tasks;           /* See queue/task.h. May be NULL. */
+    /* The running and recent redrives, moves and replays (queue/task.h). May be
+     * NULL. */
+    struct task_list *tasks;
     struct topic *topic;               /* NULL unless this is a topic. */
     struct subscription *subscription; /* NULL unless this is a subscription. */
-    uint64_t next_order; /* Greater than every order that this queue has used. */
+    /* The next value for message.order, which breaks ties in the delivery order. It
+     * exceeds every value that this queue has used. */
+    uint64_t next_order;
     uint64_t next_session;
     struct uuid max_moved_id; /* See queue_may_have_moved(). Not replicated. */
     struct queue_counts counts;
@@ -194,7 +213,8 @@ struct queue {
     struct stats_history *stats;
     struct stats_history *usage;
     uint32_t snapshot_generation; /* The last snapshot that includes this queue. */
-    bool is_deleted;              /* Removed from the state, but still pinned. */
+    /* True if the queue was removed from the state but is still referenced (`pins`). */
+    bool is_deleted;
     uint64_t changed; /* state->queue_cache_version at the queue's last change. */
     void *leader;     /* The leader queue state of the broker. NULL on followers. */
 };

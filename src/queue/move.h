@@ -1,13 +1,15 @@
-/* Changes the position of a message and updates the snapshot in progress, the history
- * and the undo log. All message operations build on this. Internal to src/queue. */
+/* Changes a message's state, queue or other mutable fields (struct message_position),
+ * and updates the snapshot in progress, the message's history and the undo log. All
+ * message operations build on this. Internal to src/queue. */
 #ifndef HF_QUEUE_MOVE_H
 #define HF_QUEUE_MOVE_H
 
 #include "queue/index.h"
 #include "queue/message_history.h"
 
-/* Moves a message to a new position. event is added to its history and may be NULL.
- * After a move to MESSAGE_NONE, the caller must not access m. */
+/* Sets the message's state and other mutable fields to those in `to`. Adds `event` to
+ * its history unless it is NULL. After a move to MESSAGE_NONE, the caller must not
+ * access m. */
 void message_move(struct state *s,
                   struct message *m,
                   const struct message_position *to,

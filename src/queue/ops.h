@@ -12,9 +12,9 @@
 
 struct state;
 
-/* Creates a waiting message and returns it. Takes ownership of the reference body,
- * which must have the layout of message.body and the sizes in publish->fields. Does not
- * read publish->key, publish->body or publish->attributes. */
+/* Creates a waiting message and returns it. Takes ownership of the reference `body`,
+ * which must hold the body, key, attributes and envelope with the sizes in
+ * publish->fields. Does not read publish->key, publish->body or publish->attributes. */
 struct message *queue_publish(struct state *s,
                               struct queue *q,
                               const struct record_publish *publish,
@@ -27,9 +27,9 @@ struct message *queue_replay(struct state *s,
                              const struct record_publish *publish,
                              struct blob *body,
                              uint64_t now_ms);
-/* Appends a waiting message to a session's unacknowledged messages. A durable message
- * also sets has_received. For a durability-0 message, the leader calls
- * session_received() and logs that record. */
+/* Assigns a waiting message to a session, as its newest unacknowledged message. A
+ * durable message also sets the session's has_received. For a durability-0 message, the
+ * leader calls session_received() instead and logs a record for it. */
 void
 message_assign(struct state *s, struct message *m, struct session *to, uint64_t now_ms);
 /* Leases a waiting message. No other consumer receives it until the lease ends or the
@@ -42,8 +42,8 @@ void message_lease(struct state *s,
  * waiting again, reinstates the lease without counting a delivery. */
 void
 message_extend(struct state *s, struct message *m, const struct record_lease *lease);
-/* Requeues an unacknowledged message or a dead letter with a new order. The message is
- * ready at now_ms. */
+/* Requeues an unacknowledged message or a dead letter. It is ready at now_ms, and
+ * `order` is its new number in the delivery order. */
 void
 message_release(struct state *s, struct message *m, uint64_t order, uint64_t now_ms);
 /* Moves a dead letter or a waiting message to the queue `to`, where it waits like a new
@@ -71,13 +71,16 @@ struct requeue {
     uint64_t now_ms;
     /* The earliest time of redelivery, or 0 to use the queue's retry delay. */
     uint64_t ready_ms;
-    uint64_t order; /* The order for the next requeued message. Incremented on use. */
-    /* The order for the next message that moves to queue_dead_target(). Incremented on
-     * use. */
+    /* The order number for the next requeued message. Incremented on use. */
+    uint64_t order;
+    /* The order number for the next message that moves to the dead-letter queue.
+     * Incremented on use. */
     uint64_t dead_order;
-    uint8_t kind;       /* An enum msg_history_kind. */
-    uint32_t exhausted; /* Counts the messages that reached max-deliveries. */
-    bool is_unseen; /* The message was never sent, so the delivery does not count. */
+    uint8_t kind; /* An enum msg_history_kind. */
+    /* Output: incremented for each message that has reached max-deliveries. */
+    uint32_t exhausted;
+    /* If set, the message was never sent, so the delivery does not count. */
+    bool is_unseen;
     /* Leader only, may be NULL. Called for each message that becomes waiting, possibly
      * in another queue. */
     void (*waits_cb)(void *ctx, struct message *m);
@@ -124,12 +127,13 @@ void session_forget_prev(struct session *x);
 /* Sets the maximum number of unacknowledged messages, 1 to LIMIT_CAPACITY. */
 void session_set_capacity(struct state *s, struct session *x, uint32_t capacity);
 
-/* Marks a session as saved, and starts or restarts its timeout at now_ms. */
+/* Marks a session as saved (disconnected but resumable), and starts or restarts its
+ * timeout at now_ms. */
 void session_save(struct state *s, struct session *x, uint64_t now_ms);
 /* Requeues the session's unacknowledged messages and deletes the session. Durable
- * messages get their orders first, in delivery order, so that all nodes assign the
- * same orders. Durability-0 messages, which only the leader has, get the following
- * orders. */
+ * messages get their new order numbers first, in delivery order, so that all nodes
+ * assign the same numbers. Durability-0 messages, which only the leader has, get the
+ * following numbers. */
 void session_end(struct state *s, struct session *x, struct requeue *how);
 /* Works like session_end(), but the message histories record that an operator ended the
  * session. */

@@ -131,7 +131,7 @@ put_settings(struct bytes *out, const struct record_settings_set *set)
     }
 }
 
-/* Appends the optional last field of a record. The field is omitted if no dead letter
+/* Appends a record's optional last field, dead_order. It is omitted if no dead letter
  * moves to another queue. */
 static void
 put_dead_order(struct bytes *out, uint64_t order)
@@ -469,7 +469,8 @@ get_create(struct reader *r, struct record_queue_create *create)
     uint8_t tier = read_u8(r);
     uint8_t name_size = read_u8(r);
     create->name = read_slice(r, name_size);
-    if (r->bad || tier > TIER_DEV) /* The tier selects the default settings. */
+    /* Check the tier now, because it selects the defaults for decoding the settings. */
+    if (r->bad || tier > TIER_DEV)
         return ST_CORRUPT;
     create->tier = (enum queue_tier)tier;
     enum status status = settings_get(r, create->tier, create->settings);
@@ -512,7 +513,7 @@ get_settings(struct reader *r, struct record_settings_set *set)
     return ST_OK;
 }
 
-/* Reads the optional last field of a record. Returns 0 if it is absent. */
+/* Reads a record's optional last field, dead_order. Returns 0 if it is absent. */
 static uint64_t
 get_dead_order(struct reader *r)
 {

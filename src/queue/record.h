@@ -36,7 +36,8 @@ struct record {
     union {
         uint64_t leader;         /* For EPOCH, the leader's node id. */
         uint32_t format_version; /* For FORMAT_VERSION. */
-        uint32_t count;          /* For DEDUPS_FORGET and TOPIC_TRIM. */
+        /* For DEDUPS_FORGET and TOPIC_TRIM, the number of ids or segments to remove. */
+        uint32_t count;
         struct record_access access;
         struct record_event event;
         struct record_logged_replies logged_replies;
@@ -58,8 +59,9 @@ struct record {
         struct record_stats_row stats;
         struct record_usage_row usage;
         struct {
-            uint64_t before_day; /* For HISTORY_TRIM, in days since 1970. */
-            uint8_t trim_usage;  /* 1 trims usage rows, and 0 trims statistics rows. */
+            /* For HISTORY_TRIM, the first day to keep, in days since 1970. */
+            uint64_t before_day;
+            uint8_t trim_usage; /* 1 trims usage rows, and 0 trims statistics rows. */
         };
     };
 };
@@ -77,8 +79,8 @@ record_has_queue(enum record_type type)
 /* Returns the type's name as holdfast-files(5) lists it, or "unknown". */
 const char *record_type_name(enum record_type type);
 
-/* Exclusive upper limits for times, and for orders and session numbers. Decoders reject
- * larger values, so arithmetic on them cannot overflow. */
+/* Exclusive upper limits for times, and for message order numbers and session numbers.
+ * Decoders reject larger values, so arithmetic on them cannot overflow. */
 #define RECORD_TIME_LIMIT   ((uint64_t)1 << 48)
 #define RECORD_NUMBER_LIMIT ((uint64_t)1 << 62)
 

@@ -221,7 +221,7 @@ fields_are_valid(const struct record *record)
         return record_access_is_valid(&record->access);
     case RECORD_ACCESS_DELETE:
         return is_access_id(record->access.id);
-    case RECORD_QUEUE_CREATE: /* The state stores the following queue id as well. */
+    case RECORD_QUEUE_CREATE: /* The queue id plus 1 must fit in state.next_queue. */
         return record->queue != UINT32_MAX && create_is_valid(&record->create);
     case RECORD_LOGIN_SET:
         return login_is_valid(&record->login);

@@ -12,8 +12,10 @@
 #include "queue/topic_fields.h"
 
 enum record_type {
-    RECORD_NOOP = 1,  /* Only advances cluster time. */
-    RECORD_EPOCH = 2, /* Starts a leader epoch and saves all sessions. */
+    RECORD_NOOP = 1, /* Only advances cluster time. */
+    /* Starts a new leader's tenure (epoch) and marks all sessions as disconnected but
+     * resumable. */
+    RECORD_EPOCH = 2,
     RECORD_QUEUE_CREATE = 3,
     RECORD_QUEUE_DELETE = 4,
     RECORD_LOGIN_SET = 5,
@@ -29,13 +31,16 @@ enum record_type {
     RECORD_SESSION_RESUME = 15,
     RECORD_SESSION_CAPACITY = 16,
     RECORD_SESSION_SAVE = 17,
-    RECORD_SESSION_END = 18,      /* Ends a session and requeues its messages. */
-    RECORD_SESSION_RECEIVED = 19, /* A session's first delivery had durability 0. */
+    RECORD_SESSION_END = 18, /* Ends a session and requeues its messages. */
+    /* Records that a session has received a message, when its first one had durability
+     * 0 and so no ASSIGN record. */
+    RECORD_SESSION_RECEIVED = 19,
     RECORD_STATS_ROW = 20,
     RECORD_USAGE_ROW = 21,
-    RECORD_RELEASE = 22,        /* Requeues one unacknowledged message. */
-    RECORD_REDRIVE = 23,        /* Requeues one dead letter with the same id. */
-    RECORD_HISTORY_TRIM = 24,   /* Deletes the rows before a given day. */
+    RECORD_RELEASE = 22, /* Requeues one unacknowledged message. */
+    RECORD_REDRIVE = 23, /* Requeues one dead letter with the same id. */
+    /* Deletes the statistics or usage rows before a given day. */
+    RECORD_HISTORY_TRIM = 24,
     RECORD_FORMAT_VERSION = 25, /* Raises the cluster's format version. */
     RECORD_REDRIVE_SOME = 26,   /* Requeues the dead letters that match a rule. */
     RECORD_PURGE = 27,          /* Removes the messages that match a rule. */
@@ -49,11 +54,13 @@ enum record_type {
     RECORD_DEDUPS_FORGET = 37,  /* Removes the oldest deduplication ids. */
     RECORD_ACCESS_SET = 40,     /* Creates or replaces an access key. */
     RECORD_ACCESS_DELETE = 41,
-    RECORD_TASK_SET = 43,     /* Starts or ends a task. */
-    RECORD_TASK_STEP = 44,    /* Moves some of a task's messages. */
-    RECORD_TOPIC_CREATE = 45, /* Makes a queue created in this entry a topic. */
-    RECORD_TOPIC_TRIM = 46,   /* Drops the oldest archive segments. */
-    /* Makes a queue created in this entry a subscription, or changes a subscription. */
+    RECORD_TASK_SET = 43,  /* Starts or ends a task. */
+    RECORD_TASK_STEP = 44, /* Moves some of a task's messages. */
+    /* Turns a queue that the same log entry created into a topic. */
+    RECORD_TOPIC_CREATE = 45,
+    RECORD_TOPIC_TRIM = 46, /* Drops the oldest archive segments. */
+    /* Turns a queue that the same log entry created into a subscription, or changes a
+     * subscription. */
     RECORD_SUBSCRIPTION_SET = 47,
     RECORD_FEED = 48,  /* Adds archived messages to a subscription. */
     RECORD_EVENT = 50, /* Adds an audit event or a notification. */
@@ -86,7 +93,8 @@ enum dead_reason {
     DEAD_DAMAGED = 3,
     DEAD_ATTEMPTS = 4, /* The message reached max-deliveries. */
 };
-#define DEAD_REASONS 5 /* Includes the unused value 0. */
+/* The size of an array indexed by enum dead_reason, including the unused value 0. */
+#define DEAD_REASONS 5
 
 struct record_settings_set {
     uint32_t count;
@@ -102,21 +110,23 @@ struct record_session {
     uint64_t session;
     struct uuid id;    /* For OPEN and RESUME, the new session id. */
     uint32_t capacity; /* For OPEN, RESUME and CAPACITY. */
-    /* For END and CLOSE, the order of the first requeued message. Further messages get
-     * consecutive orders in delivery order. */
+    /* For END and CLOSE, the order number (message.order) of the first requeued
+     * message. Further messages get consecutive numbers in delivery order. */
     uint64_t order;
-    /* Like order, for the messages that move to the dead-letter queue. 0 if dead
-     * letters stay in their own queue. */
+    /* The first order number for the messages that move to the dead-letter queue. 0 if
+     * dead letters stay in their own queue. */
     uint64_t dead_order;
 };
 
 struct record_message {
     struct uuid id;
     uint64_t session; /* For ASSIGN, the number of the receiving session. */
-    /* For RELEASE and REDRIVE, the new order. The ready time is the entry's
-     * timestamp. */
+    /* For RELEASE and REDRIVE, the message's new order number. Its ready time is the
+     * entry's timestamp. */
     uint64_t order;
-    uint64_t dead_order; /* For NACK and MOVE_TO_DLQ. See struct record_session. */
+    /* For NACK and MOVE_TO_DLQ, the message's order number in the dead-letter queue, or
+     * 0 if dead letters stay in their own queue. */
+    uint64_t dead_order;
 };
 
 struct record_lease {
@@ -125,7 +135,8 @@ struct record_lease {
     uint64_t until_ms; /* The end of the lease. */
 };
 
-/* order and dead_order have the same meaning as in struct record_session. */
+/* The fields of a LEASES_OVER record, which requeues the `count` durable messages whose
+ * leases end first. `order` and dead_order are as in struct record_session. */
 struct record_leases_over {
     uint32_t count;
     uint64_t order;
@@ -154,11 +165,12 @@ struct record_logged_replies {
 
 /* An access key. */
 struct record_access {
-    struct slice id; /* The only field that ACCESS_DELETE uses. */
+    struct slice id; /* The key's id. ACCESS_DELETE uses no other field. */
     /* The current secret, and the previous secret or an empty slice. */
     struct slice secrets[2];
-    uint64_t until_ms;  /* The expiry of the previous secret, or 0 if there is none. */
-    struct slice rules; /* The text for access_rules_parse(). */
+    uint64_t until_ms; /* The expiry of the previous secret, or 0 if there is none. */
+    /* The key's permission rules as text, for access_rules_parse(). */
+    struct slice rules;
 };
 
 /* The selection rule of a bulk operation (queue/bulk.h). */
@@ -174,7 +186,9 @@ struct record_bulk {
     /* Matches messages dead-lettered before this time. 0 matches any time. */
     uint64_t before_ms;
     struct slice key; /* The message key. An empty slice matches any key. */
-    uint64_t order;   /* For REDRIVE_SOME, the first of the consecutive new orders. */
+    /* For REDRIVE_SOME, the order number of the first requeued message. The others get
+     * consecutive numbers. */
+    uint64_t order;
 };
 
 enum task_kind {
@@ -213,7 +227,9 @@ struct queue_task {
     uint64_t before_ms;
     uint64_t from_ms;     /* For a replay, the earliest acceptance time. */
     struct cursor cursor; /* For a replay, the progress in the archive. */
-    uint8_t reasons; /* reasons and key filter messages as in struct record_bulk. */
+    /* `reasons` and `key` select messages by dead-letter reason and message key, as in
+     * struct record_bulk. */
+    uint8_t reasons;
     uint8_t key_size;
     uint8_t key[LIMIT_KEY_BYTES];
     /* For TASK_MOVE, the target queue's number. 0 moves each message to its source
@@ -225,7 +241,7 @@ struct queue_task {
 
 struct record_task_step {
     struct uuid id;     /* The task id. */
-    struct slice moves; /* The id and new order of each message. */
+    struct slice moves; /* The encoded id and new order number of each moved message. */
 };
 
 enum stats_column {
@@ -246,7 +262,8 @@ struct record_stats_row {
     uint64_t columns[STATS_COLUMNS];
 };
 
-/* Network sent and received, and storage written, read and in use. */
+/* The columns of a usage row count bytes: sent and received on the network, and
+ * written, read and in use in storage. */
 #define USAGE_COLUMNS 5
 struct record_usage_row {
     uint64_t at_secs;

@@ -12,8 +12,9 @@
 #include "base/blob.h"
 #include "queue/state.h"
 
-/* Returns the bytes of a record, from its type byte on. The first record has position 1.
- * Returns an empty slice if the entry has no complete record at that position. */
+/* Returns the bytes of the record at the given position in a log entry, from its type
+ * byte on. The first record has position 1. Returns an empty slice if the entry has no
+ * complete record there. */
 struct slice entry_record_at(struct slice entry, uint32_t position);
 /* Returns true if any record of the entry is marked as skipped or is a placeholder. */
 bool entry_has_skipped(struct slice entry);

@@ -114,7 +114,8 @@ message_dead_letter(struct state *s,
     position.queue = to;
     position.delivery.source_queue = q->number;
     position.delivery.deliveries_before = m->deliveries;
-    /* In other queues the retention period continues, as in SQS. */
+    /* Only a subscription's dead letter starts a new retention period. For other queues
+     * the period continues, as in SQS. */
     if (q->subscription != NULL)
         position_renew(&position, &m->fields, how->now_ms);
     struct msg_history_event event = {how->now_ms, message_consumer(m),
@@ -124,8 +125,8 @@ message_dead_letter(struct state *s,
 }
 
 /* Requeues either the durable or the durability-0 messages of a session in delivery
- * order. The durable messages must go first, so that their orders do not depend on
- * messages that only the leader has. */
+ * order. The durable messages must go first, so that their new order numbers do not
+ * depend on messages that only the leader has. */
 static void
 return_unacked(struct state *s, struct session *x, bool is_durable, struct requeue *how)
 {

@@ -91,8 +91,9 @@ setting_info(enum setting_id id)
     return &table[id];
 }
 
-/* Values below 2^32 cannot overflow when they are converted to milliseconds. A WebSocket message
- * can grow sixfold by escaping, and must still fit in a gateway frame. */
+/* Two reasons set the maxima. A number of seconds below 2^32 cannot overflow when it is
+ * converted to milliseconds. A WebSocket message can grow sixfold by escaping, and must
+ * still fit in a frame between nodes. */
 uint64_t
 setting_hard_max(enum setting_id id)
 {

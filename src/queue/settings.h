@@ -30,7 +30,8 @@ enum setting_id {
     SETTING_MAX_DELIVERIES = SETTING_BASE_COUNT, /* 0 means no limit. */
     SETTING_ON_EXHAUSTED,                        /* An enum dead_letter_policy. */
     SETTING_ON_REJECT,                           /* An enum dead_letter_policy. */
-    /* A queue number. With 0, dead letters stay in their own queue. */
+    /* The number of the queue that receives dead letters. With 0, they stay in their
+     * own queue. */
     SETTING_DEAD_LETTER_QUEUE,
     /* The first retry delay, which doubles with each retry. */
     SETTING_RETRY_DELAY_SECS,
@@ -77,7 +78,7 @@ enum queue_tier {
     TIER_DEV = 1, /* The base protocol's Dev/test tier. */
 };
 
-/* Returns the static definition of a setting. id must be below SETTING_COUNT. */
+/* The name, range and defaults of a setting. */
 struct setting_info {
     const char *name; /* The name in getcfg and setcfg. */
     bool is_writable;
@@ -92,6 +93,7 @@ struct setting_info {
     uint64_t dev;
 };
 
+/* Returns the static definition of a setting. id must be below SETTING_COUNT. */
 const struct setting_info *setting_info(enum setting_id id);
 /* Returns the name of a value, such as "ordered" for key-mode. Returns an empty slice
  * for a numeric setting or an unknown value. */
@@ -102,16 +104,16 @@ enum status
 setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value) MUST_USE;
 #define SETTING_RANGE_BYTES 96
 
-/* Writes the reason why setting_parse() rejects a value, as a phrase that follows
- * "VALUE is". */
+/* Writes to ret_text why setting_parse() rejects a value of this setting, as a phrase
+ * that completes the sentence "VALUE is ...". */
 void setting_describe(enum setting_id id, char ret_text[SETTING_RANGE_BYTES]);
 /* Returns the largest value that a queue can have for the setting. A configuration file may
  * exceed the usual range of a base protocol setting up to this value. */
 uint64_t setting_hard_max(enum setting_id id);
 /* Returns the id of the setting with this name, or SETTING_COUNT if there is none. */
 enum setting_id setting_find(struct slice name);
-/* Stores the SETTING_COUNT defaults for a new queue on a machine with memory_bytes of
- * memory. Three defaults depend on the memory:
+/* Stores in ret_values the SETTING_COUNT defaults for a new queue on a machine with
+ * memory_bytes of memory. Three defaults depend on the memory:
  *
  * - max-messages-memory is a quarter of the memory, and at least 64 MiB.
  * - max-messages is max-messages-memory divided by 1 KiB, and at most LIMIT_MESSAGES.

@@ -17,7 +17,8 @@ struct shared_body {
      * log retains. */
     uint32_t message_count;
     uint32_t snapshot_generation; /* The last snapshot that wrote the blob. */
-    /* The queue with whose message that snapshot wrote the blob. */
+    /* The queue whose copy of the message carries the blob in that snapshot. Later
+     * copies refer to that queue. */
     uint32_t snapshot_queue;
 };
 

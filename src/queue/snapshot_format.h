@@ -30,13 +30,16 @@ enum snapshot_frame {
     SNAPSHOT_ACCESS = 10,
     SNAPSHOT_DEDUP = 11,
     SNAPSHOT_TASK = 12,
-    SNAPSHOT_TOPIC = 13, /* This and the next two frames directly follow their queue. */
+    /* This and the next two frame types directly follow the frame of their queue. */
+    SNAPSHOT_TOPIC = 13,
     SNAPSHOT_SEGMENT = 14,
     SNAPSHOT_SUBSCRIPTION = 15,
-    /* A message that shares its fields and blob with an earlier message. */
+    /* A subscription's copy of a topic message, which shares its fields and blob with a
+     * copy earlier in the snapshot. */
     SNAPSHOT_COPY = 16,
-    SNAPSHOT_EVENT = 18,    /* Follows the access keys. */
-    SNAPSHOT_NOTIFIED = 19, /* Follows the queue's previous logins. */
+    SNAPSHOT_EVENT = 18, /* Events follow the access keys. */
+    /* A queue's struct notified, which follows its previous logins. */
+    SNAPSHOT_NOTIFIED = 19,
 };
 
 struct snapshot_counts {

@@ -32,8 +32,8 @@
 #include <assert.h>
 #include <string.h>
 
-/* Returns true if the session can accept another unacknowledged message at the position
- * position->since. */
+/* Returns true if the session can accept another unacknowledged message whose
+ * unacked_order is position->since. */
 
 static bool
 unacked_is_free(const struct session *x, const struct message_position *position)
@@ -47,7 +47,8 @@ unacked_is_free(const struct session *x, const struct message_position *position
                position->since;
 }
 
-/* Validates the position of a loaded message, and sets its state and consumer. */
+/* Validates the mutable fields of a loaded message, and fills in the state and consumer
+ * in *position. */
 static bool
 position_is_valid(const struct queue *q,
                   const struct message *m,
@@ -144,8 +145,9 @@ struct snapshot_loader {
     enum status status;     /* The first error, which is permanent. */
     bool has_header;
     bool has_trailer;
-    struct bytes pending; /* An incomplete unit, which is the header or a frame. */
-    struct queue *queue;  /* The most recently loaded queue. */
+    /* The bytes of a snapshot header or frame that is not completely received yet. */
+    struct bytes pending;
+    struct queue *queue; /* The most recently loaded queue. */
     struct snapshot_counts counts;
     uint64_t messages_digest;
     struct message *last; /* The most recently loaded message, or NULL. */
@@ -466,8 +468,9 @@ load_frame(struct snapshot_loader *l, struct slice unit)
     return ST_CORRUPT;
 }
 
-/* Returns the size of the unit that starts with the bytes in `have`, or the size of a
- * frame header if that is still incomplete. Returns 0 if the frame is too large. */
+/* Returns the full size of the snapshot header or frame that starts with the bytes in
+ * `have`, or the size of a frame header if that is still incomplete. Returns 0 if the
+ * frame is too large. */
 static size_t
 unit_size(const struct snapshot_loader *l, struct slice have)
 {
@@ -486,8 +489,8 @@ load_unit(struct snapshot_loader *l, struct slice unit)
     return l->has_header ? load_frame(l, unit) : load_header(l, unit);
 }
 
-/* Moves the missing bytes from chunk to l->pending, and decodes the unit once it is
- * complete. */
+/* Completes the partial header or frame in l->pending with bytes from *chunk, and
+ * decodes it once it is whole. */
 static enum status
 complete_pending(struct snapshot_loader *l, struct slice *chunk)
 {

@@ -50,12 +50,14 @@ struct snapshot {
     uint64_t index;
     uint64_t frame_digest;
     uint64_t messages_digest;
-    struct queue **queues; /* The pinned queues, ordered by number. */
+    /* The queues in the snapshot, ordered by number. The snapshot holds a reference to
+     * each. */
+    struct queue **queues;
     uint32_t queue_count;
     uint32_t at_queue;
     enum walk at;     /* The tree of queues[at_queue] that the cursor is in. */
-    bool has_last;    /* last_id is valid for that tree. */
-    bool is_complete; /* The trailer has been written. */
+    bool has_last;    /* True if last_id is valid for the tree that the cursor is in. */
+    bool is_complete; /* True once the trailer has been written. */
     struct uuid last_id;
     struct snapshot_counts counts;
     struct list ready; /* The chunks that are ready for snapshot_next(). */
@@ -93,7 +95,8 @@ write_bytes(struct snapshot *snapshot, const void *data, size_t size)
     }
 }
 
-/* Writes one frame that consists of snapshot->scratch followed by tail. */
+/* Writes one frame that consists of snapshot->scratch followed by the bytes in
+ * `tail`. */
 static void
 write_frame(struct snapshot *snapshot, enum snapshot_frame type, struct slice tail)
 {
@@ -352,8 +355,8 @@ next_tree(struct snapshot *snapshot)
     snapshot->at_queue++;
 }
 
-/* Visits messages and returns the unused portion of `objects`, as does
- * step_dedups(). */
+/* Visits at most `objects` messages and returns how much of that budget is left.
+ * step_dedups() does the same for deduplication ids. */
 static uint32_t
 step_messages(struct snapshot *snapshot, uint32_t objects)
 {

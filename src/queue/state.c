@@ -36,7 +36,8 @@ state_free(struct state *s)
         state_drop_volatile(s);
         undo_log_rollback(s);
     }
-    /* Newest first, so that subscriptions precede their topics. */
+    /* Free the newest queues first, so that subscriptions are freed before their
+     * topics. */
     while (!list_is_empty(&s->queues)) {
         struct queue *q = CONTAINER_OF(s->queues.head.prev, struct queue, in_state);
         index_remove_queue(s, q);

@@ -50,7 +50,8 @@ struct undo_log;
 struct snapshot;
 struct message_chunk;
 
-/* A free list of messages over chunks that are freed with the state. See pool.c. */
+/* The allocator for struct message, which keeps a free list over large chunks. The
+ * chunks are freed with the state. See pool.c. */
 struct message_pool {
     struct message_chunk *chunks;
     struct map_node *free; /* The free messages, linked through in_by_id.next. */
@@ -59,7 +60,8 @@ struct message_pool {
 /* The record that state_apply() is working on, for reporting a failed assertion. */
 struct apply_position {
     uint64_t index; /* The log index, or 0 outside state_apply(). */
-    /* The record's position from 1, or 0 while the entry header is checked. */
+    /* The record's number within the entry, from 1, or 0 while the entry header is
+     * checked. */
     uint32_t record;
 };
 
@@ -84,11 +86,14 @@ struct state {
     /* The index of the last applied entry. On the leader, it may be uncommitted. */
     uint64_t applied;
     uint64_t timestamp_ms; /* The timestamp of the last applied entry. */
-    uint64_t epoch_leader; /* The node id in the last EPOCH, or 0 if there was none. */
-    uint64_t epoch_floor_ms;   /* The timestamp of the entry before the last EPOCH. */
+    /* The id of the leader that wrote the last EPOCH record, or 0 if there was none. */
+    uint64_t epoch_leader;
+    /* The timestamp of the log entry before the last EPOCH record. It identifies the
+     * current leader's tenure. */
+    uint64_t epoch_floor_ms;
     struct undo_log *undo_log; /* NULL except on the leader. */
     struct snapshot *snapshot; /* The snapshot in progress, or NULL. */
-    struct events *events;     /* See queue/events.h. */
+    struct events *events; /* The audit events and notifications (queue/events.h). */
     /* Called for each RECORD_LOGGED_REPLIES after all earlier records have been
      * applied. May be NULL. */
     void (*logged_replies_cb)(void *ctx,
@@ -99,13 +104,16 @@ struct state {
      * queue: before the snapshot was loaded, or out of a deleted queue. Not replicated. */
     struct uuid max_untracked_id;
     uint32_t snapshot_generation;
-    /* This follower has durability-0 messages from a leadership transfer. */
+    /* True if this follower has durability-0 messages from a leadership transfer. */
     bool has_transferred;
-    bool is_transfer_target; /* The next EPOCH is this node's own. */
-    /* A topic exists or once existed, so entries may contain archive data. */
+    /* True if the next EPOCH record is this node's own, so that it keeps the
+     * transferred messages. */
+    bool is_transfer_target;
+    /* True if a topic exists or once existed, so that entries may contain archive
+     * data. */
     bool has_had_topic;
-    /* A message with a corrupt body was added, so a leader must scan for such
-     * messages. */
+    /* True if a message with a corrupt body was added, so that a new leader must scan
+     * for such messages. */
     bool has_damaged;
 };
 
@@ -143,8 +151,8 @@ bool state_is_readable(const struct state *s);
  * history and EPOCH. timestamp_ms is the timestamp of the record's entry. */
 void
 state_apply_record(struct state *s, const struct record *record, uint64_t timestamp_ms);
-/* Declares that the next EPOCH is this node's own, so that the node retains the
- * transferred durability-0 messages. */
+/* Declares that this node wrote the next EPOCH record, so that it keeps the
+ * durability-0 messages from a leadership transfer. */
 void state_accept_transfer(struct state *s);
 /* Advances s->applied past a log entry that contains no records for this state. Does
  * nothing if index is not above s->applied. */
@@ -162,8 +170,8 @@ struct queue *queue_dead_target(const struct state *s, const struct queue *q);
 uint64_t queue_dead_letters(const struct state *s, const struct queue *q);
 /* Returns true if any queue names q as its dead-letter queue. O(queues). */
 bool queue_is_dead_target(const struct state *s, const struct queue *q);
-/* Returns the first queue whose name sorts at or after name, or NULL. If strictly is
- * true, skips an exact match. */
+/* Returns the first queue whose name sorts at or after `name`, or NULL. If `strictly`
+ * is true, skips an exact match. */
 struct queue *state_queue_from(const struct state *s, struct slice name, bool strictly);
 
 /* Returns the next queue in name order, or NULL. */
@@ -180,8 +188,8 @@ bool queue_may_have_moved(const struct state *s,
 /* Returns true if no message in q has this id. If the id is above all others, as new
  * ids are, this avoids the cache misses of a hash lookup. */
 bool queue_id_is_free(const struct queue *q, const struct uuid *id);
-/* Returns the first node of ids (q->messages or q->dead) whose id is at least id, or
- * NULL. If strictly is true, skips an exact match. */
+/* Returns the first node of the tree `ids` (q->messages or q->dead) whose message id is
+ * at least *id, or NULL. If `strictly` is true, skips an exact match. */
 struct tree_node *
 message_ids_lower(const struct tree *ids, const struct uuid *id, bool strictly);
 

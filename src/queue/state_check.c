@@ -124,8 +124,8 @@ check_messages(struct walk *walk, const struct tree *ids, bool is_dead)
     return true;
 }
 
-/* Checks a session's unacknowledged messages. The positions of durable messages must be
- * strictly ascending. Durability-0 messages may share a position. */
+/* Checks a session's unacknowledged messages. The unacked_order values of durable
+ * messages must be strictly ascending. Durability-0 messages may share a value. */
 static bool
 check_unacked(const struct walk *walk, const struct session *x, uint64_t *unacked)
 {

@@ -248,7 +248,8 @@ stats_history_uncut(struct stats_history *h, struct stats_history *cut)
         h->rows = cut->rows;
         h->bytes = cut->bytes;
         find_last(h);
-        cut->blocks = blocks; /* h now owns the bytes of these blocks. */
+        /* h now owns the bytes of the blocks, so `cut` must not free them. */
+        cut->blocks = blocks;
         cut->count = 0;
     }
     stats_history_free(cut);

@@ -104,7 +104,8 @@ subscription_set(struct state *s,
                  const struct subscription_fields *fields)
 {
     assert(fits(s, q, fields) && "the record has an invalid topic or cursor");
-    /* Needs no undo record, because a rollback removes the entire queue. */
+    /* Creating the subscription needs no undo record, because a rollback removes its
+     * entire queue. */
     if (q->subscription == NULL) {
         q->subscription = mem_calloc(1, sizeof *q->subscription);
         q->subscription->queue = q;

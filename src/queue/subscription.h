@@ -22,9 +22,13 @@
 #include "queue/state.h"
 
 struct subscription {
-    struct list_node in_topic; /* Linked while the queue is in the state. */
+    /* The node in the topic's list of subscriptions. It is unlinked when the
+     * subscription is deleted. */
+    struct list_node in_topic;
     struct queue *queue;
-    struct queue *topic; /* A topic cannot be deleted before its subscriptions. */
+    /* The subscription's topic. The pointer stays valid, because a topic cannot be
+     * deleted before its subscriptions. */
+    struct queue *topic;
     struct subscription_fields fields;
 };
 
@@ -36,7 +40,8 @@ bool filter_is_valid(const struct filter *filter);
  * filter. */
 bool filter_passes(const struct filter *filter, const struct labels *labels);
 
-/* Returns true if the subscription is live and its filter matches the labels. */
+/* Returns true if the subscription receives new publishes directly (it is neither
+ * behind nor paused) and its filter matches the labels. */
 bool subscription_matches(const struct subscription *sub, const struct labels *labels);
 /* Returns the number of topic messages that the subscription has not yet reached,
  * whether or not they match its filter. */

@@ -143,7 +143,8 @@ task_count(struct state *s,
 {
     struct queue_task next = *task;
     next.moved += moved;
-    /* Messages can arrive in the millisecond in which the task started. */
+    /* The initial total can be too low, because more messages can arrive in the
+     * millisecond in which the task started. */
     if (next.total < next.moved)
         next.total = next.moved;
     task_set(s, q, &next);

@@ -30,8 +30,8 @@ struct task_list {
     struct queue_task all[]; /* Oldest first. */
 };
 
-/* Returns the task at this position, where 0 is the newest, or NULL if there is
- * none. */
+/* Returns the queue's task with this age rank, where 0 is the newest, or NULL if there
+ * is none. */
 const struct queue_task *task_by_age(const struct queue *q, uint32_t age);
 
 /* Returns the task with this id, or NULL. */
@@ -67,7 +67,7 @@ const char *task_state_name(enum task_state state);
 /* --- State operations --- */
 
 /* Stores a copy of a task, replacing the task with the same id. If the task is new and
- * the list is full, evicts the oldest task that has ended. */
+ * the queue already has TASKS_RETAINED tasks, evicts the oldest task that has ended. */
 void task_set(struct state *s, struct queue *q, const struct queue_task *task);
 /* Applies a TASK_STEP record. The leader achieves the same result by calling
  * message_redrive() and task_count(). */
@@ -90,8 +90,8 @@ void task_encode(struct bytes *out, const struct queue_task *task);
 
 /* Decodes a task. Sets r->bad if the input is malformed. */
 void task_decode(struct reader *r, struct queue_task *ret_task);
-/* Appends a message id and its new order to the moves of a step, which may have at most
- * TASK_STEP_MESSAGES. */
+/* Appends a message id and its new order number to `moves`, the list in a TASK_STEP
+ * record. The list may have at most TASK_STEP_MESSAGES entries. */
 void task_move_encode(struct bytes *moves, const struct uuid *id, uint64_t order);
 
 /* Loads a task frame into q, the most recently loaded queue. Returns ST_CORRUPT if q is

@@ -13,8 +13,8 @@
 #include <assert.h>
 
 #define HOUR_MS      3600000u
-/* A small archive uses smaller segments, so that trimming one segment retains most of
- * the data. */
+/* A small archive uses smaller segments, so that it has at least this many and trimming
+ * one retains most of the data. */
 #define SEGMENTS_MIN 8
 
 static uint64_t

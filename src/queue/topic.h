@@ -18,12 +18,15 @@
 
 #include "queue/state.h"
 
-/* A segment's last message may exceed this. */
+/* The size at which a new archive segment starts. A segment's last message may extend
+ * beyond it. */
 #define ARCHIVE_SEGMENT_BYTES (16u << 20)
 
 struct archive_segment {
-    struct cursor start; /* start.position also identifies the segment. */
-    uint64_t first_ms;   /* The acceptance times of the first and last message. */
+    /* Where the segment starts in the topic's archive. start.position also identifies
+     * the segment. */
+    struct cursor start;
+    uint64_t first_ms; /* The acceptance times of the first and last message. */
     uint64_t last_ms;
     /* The number of messages, at least 1. Their sequence numbers are consecutive. */
     uint32_t count;
@@ -34,7 +37,8 @@ struct archive_segment {
 struct topic {
     struct list subscriptions; /* An unordered list of struct subscription. */
     uint32_t subscription_count;
-    struct cursor end; /* The position and sequence number of the next message. */
+    /* The archive position and sequence number that the next message will get. */
+    struct cursor end;
     uint64_t last_ms; /* The acceptance time of the last message. It never decreases. */
     /* The archive has every message accepted at or after this time. */
     uint64_t since_ms;
@@ -85,9 +89,9 @@ struct archived_record {
     struct slice encoded; /* Borrowed from the entry. */
 };
 
-/* Finds the next record that belongs in an archive, with minimal decoding. The entry
- * must already have been applied to a state. Returns false if there is no such record.
- * Any thread. */
+/* Finds the log entry's next record that belongs in an archive, with minimal decoding,
+ * and stores it in ret_record. The entry must already have been applied to a state.
+ * Returns false if there is no such record. Any thread. */
 bool entry_next_archived(struct entry_reader *r, struct archived_record *ret_record);
 
 /* --- State operations --- */

@@ -18,14 +18,19 @@ struct cursor {
 /* Selects the messages that a subscription receives. An empty string matches all
  * messages. */
 struct filter {
-    char kinds[LIMIT_KINDS_BYTES + 1]; /* A list such as "article,video". */
+    /* The message kinds to accept, as a comma-separated list such as
+     * "article,video". */
+    char kinds[LIMIT_KINDS_BYTES + 1];
     char prefix[LIMIT_PATH_BYTES + 1]; /* The subject prefix. */
 };
 
 struct subscription_fields {
     uint32_t topic; /* The topic's queue number, which never changes. */
-    bool is_paused; /* Implies is_behind. */
-    bool is_behind; /* Messages come from the archive instead of from publishes. */
+    /* True if the subscription is paused. is_behind is then also true. */
+    bool is_paused;
+    /* True if the subscription gets its messages from the archive and ignores new
+     * publishes. */
+    bool is_behind;
     struct cursor cursor; /* If is_behind, the next message to read. */
     /* If is_behind, messages accepted before this time are skipped. */
     uint64_t from_ms;
@@ -44,7 +49,8 @@ struct record_feed {
     /* The id of a replay, or zero if the subscription is catching up. */
     struct uuid task;
     struct cursor cursor; /* The new cursor of the replay or subscription. */
-    uint64_t order;       /* The first of the consecutive message orders. */
+    /* The order number of the first message. The others get consecutive numbers. */
+    uint64_t order;
     /* The number of messages. A dry replay has a count but no messages. */
     uint32_t count;
     struct slice messages; /* The PUBLISH records, copied from the archive. */

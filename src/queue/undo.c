@@ -261,14 +261,15 @@ static void
 undo_queue_gone(struct state *s, struct queue *q)
 {
     index_add_queue(s, q);
-    queue_unpin(s, q); /* Releases the undo log's pin. */
+    queue_unpin(s, q); /* Releases the undo record's reference to the queue. */
 }
 
 static void
 undo_dedup(struct state *s, struct queue *q, struct dedup *d, bool is_new)
 {
     if (!is_new) {
-        d->snapshot_generation = s->snapshot_generation; /* See undo_message(). */
+        /* A snapshot in progress must skip the restored entry, as in undo_message(). */
+        d->snapshot_generation = s->snapshot_generation;
         dedup_insert(s, q, d);
         return;
     }

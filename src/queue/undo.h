@@ -19,8 +19,8 @@
 struct undo_log *undo_log_new(void);
 /* Frees an undo log, which must be empty. j may be NULL. */
 void undo_log_free(struct undo_log *j);
-/* Marks the end of an entry, and sets s->applied and s->timestamp_ms. Repeating the
- * newest mark has no effect. s->undo_log must be set. */
+/* Adds a mark for the end of log entry `index` to the undo log, and sets s->applied and
+ * s->timestamp_ms. Repeating the newest mark has no effect. s->undo_log must be set. */
 void undo_log_mark(struct state *s, uint64_t index, uint64_t timestamp_ms);
 /* Discards the undo records up to the last mark at or below index, and frees the
  * objects that they retained. */
@@ -30,7 +30,7 @@ void undo_log_commit(struct state *s, uint64_t index);
  * s->timestamp_ms. The caller must call state_drop_volatile() first. */
 void undo_log_rollback(struct state *s);
 
-/* Returns true if the log contains no undo records or marks. */
+/* Returns true if the undo log contains no undo records or marks. */
 bool undo_log_is_empty(const struct undo_log *j);
 
 #endif

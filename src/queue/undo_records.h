@@ -49,7 +49,8 @@ struct undo_record {
         struct {
             struct message *message;
             struct message_position old;
-            bool is_gone; /* The message was removed, and the commit frees it. */
+            /* True if the message was removed. The commit then frees it. */
+            bool is_gone;
         } message;
         struct {
             struct session *session;
@@ -77,7 +78,8 @@ struct undo_record {
         } setting;
         struct {
             struct stats_history *history;
-            struct stats_history *cut; /* The owned rows that UNDO_TRIM removed. */
+            /* The rows that were trimmed, for UNDO_TRIM. The undo record owns them. */
+            struct stats_history *cut;
         } history;
         struct {
             uint64_t old_leader;
@@ -93,17 +95,22 @@ struct undo_record {
             struct notified old;
         } notified;
         struct {
-            struct stored_access *old; /* Owned. */
-            struct stored_access *now; /* Owned by the state. */
+            /* The replaced or deleted key, which the undo record owns. May be NULL. */
+            struct stored_access *old;
+            /* The new key, which the state owns. May be NULL. */
+            struct stored_access *now;
         } access;
         struct {
             struct queue *queue;
-            struct dedup *dedup; /* Owned unless is_new. */
+            /* The added or removed entry. The undo record owns it unless is_new is
+             * set. */
+            struct dedup *dedup;
             bool is_new;
         } dedup;
         struct {
             struct queue *queue;
-            struct task_list *old; /* Owned. */
+            /* The previous task list, which the undo record owns. */
+            struct task_list *old;
         } tasks;
         struct {
             struct topic *topic;
@@ -115,7 +122,8 @@ struct undo_record {
         } topic;
         struct {
             struct subscription_fields *fields;
-            struct subscription_fields *old; /* Owned. */
+            /* A copy of the previous fields, which the undo record owns. */
+            struct subscription_fields *old;
         } subscription;
         struct {
             struct message *message;
@@ -124,7 +132,8 @@ struct undo_record {
         } msg_history;
         struct {
             struct message *message;
-            struct blob *old; /* Owned. */
+            /* The previous failure reason, whose reference the undo record owns. */
+            struct blob *old;
         } text;
     };
 };
@@ -132,10 +141,10 @@ struct undo_record {
 /* Appends a zeroed undo record and returns it for the caller to fill in. The pointer is
  * valid until the next call. Returns NULL if the state has no undo log. */
 struct undo_record *undo_log_add(struct state *s, enum undo_kind kind);
-/* Returns the oldest record, or NULL if the log is empty. */
+/* Returns the oldest undo record, or NULL if the undo log is empty. */
 struct undo_record *undo_log_oldest(struct undo_log *j);
 
-/* Returns the newest record, or NULL if the log is empty. */
+/* Returns the newest undo record, or NULL if the undo log is empty. */
 struct undo_record *undo_log_newest(struct undo_log *j);
 
 /* Removes the oldest record without freeing the objects that it owns. The log must not
@@ -145,7 +154,8 @@ void undo_log_drop_oldest(struct undo_log *j);
 /* Removes the newest record without freeing the objects that it owns. The log must not
  * be empty. */
 void undo_log_drop_newest(struct undo_log *j);
-/* Returns the number of records up to and including the last mark at or below index. */
+/* Returns the number of undo records that a commit of log entry `index` discards: those
+ * up to and including the last mark at or below `index`. */
 size_t undo_log_committed(const struct undo_log *j, uint64_t index);
 /* Gets the applied index and timestamp that the state had before the oldest record. */
 void undo_log_base(const struct undo_log *j,

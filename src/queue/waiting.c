@@ -34,14 +34,15 @@ compare_nodes(const struct tree_node *x, const struct tree_node *y)
     return c != 0 ? c : compare(a->order, b->order);
 }
 
-/* The key is a struct message that need not be in the tree. */
+/* Compares a search key with a tree node. The search key is a struct message that need
+ * not be in the tree. */
 static int
 compare_with_key(const void *key, const struct tree_node *node)
 {
     return compare_nodes(&((const struct message *)key)->in_waiting, node);
 }
 
-/* Returns the first waiting message that sorts after key. */
+/* Returns the first waiting message that sorts after the message `key`. */
 static struct message *
 first_past(const struct queue *q, const struct message *key)
 {
@@ -77,8 +78,8 @@ waiting_remove(struct queue *q, struct message *m)
     tree_remove(&q->waiting, &m->in_waiting);
 }
 
-/* A snapshot contains most messages in this order, so one comparison with the last node
- * is usually enough. */
+/* A snapshot stores most messages in delivery order, so when one is loaded, a
+ * comparison with the tree's last node is usually enough. */
 bool
 waiting_is_taken(const struct queue *q, const struct message *m)
 {

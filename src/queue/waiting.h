@@ -15,8 +15,8 @@ void waiting_add(struct queue *q, struct message *m);
 
 /* Removes a message from the queue's waiting tree. */
 void waiting_remove(struct queue *q, struct message *m);
-/* Returns true if a waiting message has the same priority, ready time and order as m,
- * which is not yet in the queue. */
+/* Returns true if a waiting message has the same priority, ready time and order number
+ * as m, which is not yet in the queue. These three must be unique together. */
 bool waiting_is_taken(const struct queue *q, const struct message *m);
 
 /* Returns the next message to deliver at now_ms, or NULL. */
@@ -31,8 +31,8 @@ waiting_ready_in_batch(const struct queue *q, const struct message *m, uint64_t 
  * at the end. */
 struct message *
 waiting_due(const struct queue *q, const struct message *after, uint64_t now_ms);
-/* Returns true if the key limit allows the waiting message m to return to its last
- * consumer outside the normal delivery order. */
+/* Returns true if key-limit allows the waiting message m to go back in flight out of
+ * turn, as when a client extends a lease that has expired. */
 bool waiting_may_be_unacked(const struct message *m);
 /* Returns the earliest ready time after after_ms, or UINT64_MAX if there is none. */
 uint64_t waiting_next_ms(const struct queue *q, uint64_t after_ms);
@@ -56,11 +56,12 @@ struct waiting_walk {
 };
 
 struct waiting_walk waiting_walk(uint64_t after_ms, uint64_t until_ms);
-/* Returns the first message after the iterator's saved position, or NULL. */
+/* Returns the first message in the iterator's time range that it has not visited yet,
+ * or NULL. */
 struct message *waiting_walk_resume(const struct queue *q,
                                     const struct waiting_walk *walk);
-/* Saves the position of m, which must still be waiting, and returns the next message or
- * NULL. */
+/* Records m, which must still be waiting, as the last visited message. Returns the next
+ * message in the iterator's time range, or NULL. */
 struct message *waiting_walk_next(struct waiting_walk *walk, const struct message *m);
 
 #endif

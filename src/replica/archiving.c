@@ -9,13 +9,16 @@
 #include <stdio.h>
 #include <string.h>
 
-#define WRITE_ENTRIES 1024 /* A write job is posted at this count, size or age. */
+/* A write job is sent to the store when it reaches this number of entries, WRITE_BYTES
+ * or the age WRITE_MS. */
+#define WRITE_ENTRIES 1024
 #define WRITE_BYTES   (1u << 20)
 #define WRITE_MS      100
 #define ENTRY_BYTES   128 /* The memory overhead of an entry. */
 #define POLL_MS       500
 #define REPORT_MS     3000
-/* Above REPORT_MS, so that no peer relies on a stalled node. */
+/* The store counts as stalled after this long. It exceeds REPORT_MS, so that a stalled
+ * node's last report has expired and no peer relies on it. */
 #define STALLED_MS    5000
 /* The limit on queued peer frames. Peers retry dropped frames. */
 #define FRAMES        32
@@ -33,7 +36,8 @@ post_write(struct archiving *a)
     a->worker.post(a->worker.ctx, job);
 }
 
-/* Posts a job after all entries that were applied before it. */
+/* Posts a job to the store, after first posting the pending write job so that the order
+ * is kept. */
 static void
 post(struct archiving *a, struct archive_job *job)
 {
@@ -235,7 +239,7 @@ static void
 record_report(struct replica *r, uint64_t peer, const struct archive_report *report)
 {
     struct archiving_peer *peers = r->archiving.peers;
-    /* The peer's own slot, or else the oldest. */
+    /* Use the peer's existing slot, or else the slot with the oldest report. */
     struct archiving_peer *slot = &peers[0];
     for (size_t i = 1; i < RLOG_MEMBERS_MAX && slot->id != peer; i++)
         if (peers[i].id == peer || peers[i].until_ms < slot->until_ms)
@@ -383,7 +387,8 @@ trim_to_capacity(struct replica *r)
 static bool
 has_replayed(const struct replica *r, const struct rlog_status *log)
 {
-    /* In an idle cluster, no entry may follow the snapshot for a long time. */
+    /* A snapshot from the current term also counts, because in an idle cluster no entry
+     * may follow it for a long time. */
     bool has_term =
         r->has_own_term || (log->leader != 0 && r->restore.term == log->term &&
                             log->applied_index == log->last_index);

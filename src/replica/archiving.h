@@ -31,9 +31,9 @@ const struct archive_status *archiving_status(const struct replica *r);
 /* Returns the latest archive report of any node, or NULL if there is no recent report.
  * The result is borrowed. */
 const struct archive_report *archiving_report(const struct replica *r, uint64_t node);
-/* Returns true if a node may have the only copy of a segment. That is the case if
- * another connected member has a missing or suspect segment, or has not reported
- * recently. */
+/* Returns true if the given node may have the only copy of an archive segment. That is
+ * the case if another connected member has a missing or suspect segment, or has not
+ * reported recently. */
 bool archiving_needs(const struct replica *r, uint64_t node);
 
 /* Returns the bytes that this node has trimmed as the leader to free disk space. */
@@ -64,24 +64,30 @@ struct archiving {
     uint64_t polls;
     uint64_t polled;
     uint64_t poll_at_ms;
-    uint64_t awaited_ms; /* Since when a healthy status has been outstanding, or 0. */
+    /* When the core thread began to wait for a status without write failures from the
+     * store, or 0. It is used to detect a stalled store. */
+    uint64_t awaited_ms;
     bool relies_on_peers;
-    bool is_current; /* See struct archive_view. */
+    /* True once the Raft log has been replayed after startup (see struct
+     * archive_view). */
+    bool is_current;
     struct archive_status status;
     struct archiving_peer {
         uint64_t id;
         uint64_t until_ms; /* The report is valid until this time. */
-        /* Since when it has continuously reported intact archives, or 0. */
+        /* The time since which the peer has continuously reported intact archives, or
+         * 0. */
         uint64_t intact_ms;
         struct archive_report report;
     } peers[RLOG_MEMBERS_MAX];
     uint64_t trimmed_bytes;
-    /* A leader's manifest includes uncommitted changes, so its listing job waits for
-     * the commit of batch. */
+    /* The job with a copy of the manifest that is not posted yet, or NULL. A leader's
+     * manifest includes uncommitted changes, so the job waits until `batch` commits. */
     struct archive_job *listing;
     uint64_t lead_count;
     uint64_t batch;
-    struct listed_topic *reported; /* The topics of the last posted listing. */
+    /* The topics in the last copy of the manifest that was sent to the store. */
+    struct listed_topic *reported;
     size_t reported_count;
     uint32_t reported_next_queue;
 };

@@ -251,8 +251,9 @@ correct_time(struct cluster_clock *t, uint64_t now_ms)
     return (struct clock_event){NULL, 0};
 }
 
-/* Reports that this node's clock has become skewed or correct. The new condition must
- * last first, because a follower's cluster time is briefly late after a pause. */
+/* Returns a log event if this node's wall clock has become skewed or correct again. The
+ * change must persist for CLUSTER_CLOCK_SAMPLE_MS, because a follower's cluster time is
+ * briefly late after a pause. */
 static struct clock_event
 check_own_clock(struct cluster_clock *t, uint64_t now_ms)
 {

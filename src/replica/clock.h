@@ -43,22 +43,30 @@
 #include "base/status.h"
 #include "raft/rlog.h"
 
-/* one of the cluster's user frame kinds (64 and 65 are for control) */
+/* The kind that identifies clock frames on a peer link. Kinds 64 and 65 are for control
+ * frames. */
 #define CLUSTER_CLOCK_FRAME       66
 #define CLUSTER_CLOCK_FRAME_BYTES 32
-#define CLUSTER_CLOCK_EVERY_MS    1000 /* the period of the frames */
-#define CLUSTER_CLOCK_SAMPLE_MS   3000 /* a peer's clock is ignored after this long */
-#define CLUSTER_CLOCK_CONFIRM_MS  5000 /* longer than any sample lives */
-#define CLUSTER_CLOCK_SKEW_MS     2000 /* a larger difference is logged as skew */
-#define CLUSTER_CLOCK_AHEAD_MS    250  /* a smaller lead may be network delay */
+/* The interval between clock frames to each peer. */
+#define CLUSTER_CLOCK_EVERY_MS    1000
+/* A peer's clock reading is ignored once it is this old. */
+#define CLUSTER_CLOCK_SAMPLE_MS   3000
+/* How long a large difference must last before it is corrected. This outlasts any
+ * single clock reading. */
+#define CLUSTER_CLOCK_CONFIRM_MS  5000
+/* A larger difference between clocks is logged as skew. */
+#define CLUSTER_CLOCK_SKEW_MS     2000
+/* Cluster time is not slowed for a smaller lead, which may be only network delay. */
+#define CLUSTER_CLOCK_AHEAD_MS    250
 
 /* A reading of a clock, which is extrapolated with the monotonic clock. */
 struct clock_sample {
-    uint64_t ms;    /* 0 if there is no reading */
+    uint64_t ms;    /* The time that the clock showed, or 0 if there is no reading. */
     uint64_t at_ms; /* the monotonic time of the reading */
 };
 
-/* The majority interval, in UNIX time. */
+/* The range of UNIX times in which a majority of the voters' clocks place the current
+ * time. */
 struct clock_interval {
     uint64_t min_ms;
     uint64_t max_ms;
@@ -78,18 +86,23 @@ struct cluster_clock {
     struct clock_sample time; /* cluster time */
     uint64_t term;            /* the term of the leader that supplied cluster time */
     bool is_leader;
-    bool is_slowed;           /* cluster time runs at half speed */
-    int side;                 /* -1 far behind the interval, 1 ahead of it, else 0 */
-    uint64_t side_since_ms;   /* the monotonic time at which side last changed */
-    bool is_skewed;           /* this node's clock was last reported as skewed */
-    uint64_t skew_checked_ms; /* the last monotonic time at which that was accurate */
-    uint64_t sent_ms;         /* the monotonic time of the last periodic frames */
+    bool is_slowed; /* True while cluster time runs at half speed. */
+    /* -1 if cluster time is far behind the majority interval, 1 if it is ahead of it,
+     * otherwise 0. */
+    int side;
+    uint64_t side_since_ms; /* The monotonic time at which `side` last changed. */
+    /* True if the last log event about this node's clock reported it as skewed. */
+    bool is_skewed;
+    /* The last monotonic time at which is_skewed matched the measured skew. */
+    uint64_t skew_checked_ms;
+    uint64_t sent_ms; /* the monotonic time of the last periodic frames */
 };
 
 /* A change that the operator should see in the log. */
 struct clock_event {
-    const char *name; /* a static string; NULL if nothing changed */
-    int64_t skew_ms;  /* the skew that caused it */
+    /* The static name of the log event, or NULL if nothing changed. */
+    const char *name;
+    int64_t skew_ms; /* The clock difference that caused the event. */
 };
 
 /* Copies the ids of the voters. Only their clocks affect cluster time. */
@@ -100,7 +113,7 @@ void cluster_clock_up(struct cluster_clock *t, uint64_t peer);
 /* Removes a peer and forgets its clock. */
 void cluster_clock_down(struct cluster_clock *t, uint64_t peer);
 
-/* Encodes the body of a frame. */
+/* Encodes the body of this node's clock frame into `out`. */
 void cluster_clock_put(const struct cluster_clock *t,
                        uint64_t now_ms,
                        uint8_t out[CLUSTER_CLOCK_FRAME_BYTES]);

@@ -51,8 +51,9 @@ consistency_receive(struct consistency *a, uint64_t peer, struct slice body)
         return ST_OK;
     struct consistency_peer *p = &a->peers[i];
     p->majority_index = majority_index;
-    /* Keep a report that this node has not reached yet. A node that lags for a long
-     * time would never reach the newest report. */
+    /* Do not replace a report whose index this node has not applied yet. A node that
+     * keeps lagging would never reach the newest report, and so would never compare
+     * any. */
     if (p->index == 0) {
         p->index = index;
         p->applied_hash = applied_hash;
@@ -89,7 +90,9 @@ compare(struct consistency *a,
     if (!rlog_applied_hash_at(log, index, &applied_hash))
         return; /* The hash is no longer stored, so wait for the next report. */
     if (applied_hash == p->applied_hash) {
-        p->differs_index = 0; /* Either node may have replaced its data. */
+        /* An earlier mismatch is resolved, because either node may have replaced its
+         * data. */
+        p->differs_index = 0;
         if (index > p->same_index)
             p->same_index = index;
     } else if (p->differs_index == 0) {

@@ -32,13 +32,15 @@
 #include "base/status.h"
 #include "raft/rlog.h"
 
-/* One of the cluster's user frame kinds. 67 is for known logins. */
+/* The kind that identifies consistency frames on a peer link. Kind 67 is used for known
+ * logins. */
 #define CONSISTENCY_FRAME       68
 #define CONSISTENCY_FRAME_BYTES 32
 #define CONSISTENCY_EVERY_MS    1000
 #define CONSISTENCY_UNCLEAR_MS  10000
 
-/* Returns whether this node may continue, by the rules above. */
+/* Whether this node may continue after comparing applied hashes. The file comment
+ * explains the values. */
 enum consistency_verdict {
     CONSISTENCY_CONTINUES,
     CONSISTENCY_OUTVOTED,
@@ -47,13 +49,16 @@ enum consistency_verdict {
 
 struct consistency_peer {
     uint64_t id;
-    uint64_t index; /* A reported index that is not compared yet, or 0. */
+    /* The log index of the peer's report that is waiting to be compared, or 0. */
+    uint64_t index;
     uint64_t applied_hash;
-    uint64_t same_index;     /* The highest index with a matching hash, or 0. */
-    uint64_t differs_index;  /* The first index found with a different hash, or 0. */
-    uint64_t differs_at_ms;  /* When the mismatch was found. */
-    uint64_t majority_index; /* The majority index that the peer reported. */
-    bool is_unlogged;        /* The mismatch has not been logged yet. */
+    uint64_t same_index;    /* The highest index with a matching hash, or 0. */
+    uint64_t differs_index; /* The first index found with a different hash, or 0. */
+    uint64_t differs_at_ms; /* When the mismatch was found. */
+    /* The log index up to which a majority has the peer's hash, according to the
+     * peer. */
+    uint64_t majority_index;
+    bool is_unlogged; /* True if the mismatch has not been logged yet. */
 };
 
 struct consistency {
@@ -80,10 +85,12 @@ void consistency_put(const struct consistency *a,
 /* Compares the reported hashes whose indexes this node has applied. */
 void
 consistency_compare(struct consistency *a, const struct rlog *log, uint64_t now_ms);
-/* Returns a peer with a new mismatch, or false if there is none. Each mismatch is
- * returned once. */
+/* Copies a peer with a new hash mismatch to ret_peer, or returns false if there is
+ * none. Each mismatch is reported once. */
 bool consistency_take_mismatch(struct consistency *a,
                                struct consistency_peer *ret_peer);
+
+/* Returns whether this node may continue, by the rules in the file comment. */
 enum consistency_verdict consistency_verdict(const struct consistency *a,
                                              const struct rlog *log,
                                              uint64_t now_ms);

@@ -8,9 +8,12 @@
 
 /* The delay after a snapshot failed for lack of space. */
 #define SNAPSHOT_RETRY_MS 5000
-/* On a full disk, the delay before a snapshot that frees retained entries. */
+/* On a full disk, the minimum time before another snapshot whose purpose is to free the
+ * log entries retained after the last one. */
 #define SNAPSHOT_AGAIN_MS 10000
-#define SNAPSHOT_PART     16 /* On a full disk, min_bytes is divided by this. */
+/* On a full disk, the log growth that triggers a snapshot (snapshotter.min_bytes) is
+ * divided by this. */
+#define SNAPSHOT_PART     16
 #define MOVE_RETRY_MS     5000
 
 static void

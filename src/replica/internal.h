@@ -24,8 +24,9 @@ struct restore {
     struct state *old; /* The previous state while it is being freed, or NULL. */
     uint64_t next_ms;  /* The earliest time for the next step. */
     uint64_t term;     /* The term of the last snapshot that began loading. */
-    bool is_open;      /* Startup is complete, so snapshots load incrementally. */
-    uint64_t total;    /* Snapshots from peers installed since startup. */
+    /* True once startup is complete. Snapshots then load incrementally. */
+    bool is_open;
+    uint64_t total; /* Snapshots from peers installed since startup. */
 };
 
 struct replica {
@@ -48,7 +49,8 @@ struct replica {
     uint64_t id;
     uint64_t election_ms;
     uint64_t now_ms;
-    /* The rlog_members_generation() of the cluster clock's voters. */
+    /* The value of rlog_members_generation() when the voters were last copied to the
+     * cluster clock. */
     uint64_t voters_version;
     uint64_t last_iteration_ms;
     uint64_t term;
@@ -57,21 +59,28 @@ struct replica {
     uint64_t last_submitted;
     uint64_t epoch_index;  /* The index of this node's EPOCH entry, in PHASE_CLAIMED. */
     uint64_t opened_index; /* The log's last index at startup. */
-    /* The last entry with messages from a leadership transfer. */
+    /* The index of the last log entry that carried durability-0 messages in a
+     * leadership transfer. */
     uint64_t transferred_index;
     uint64_t lead_count;
-    uint64_t unfence_batch; /* The commit of this batch unfences the leader. */
-    struct batch waiting;   /* A batch that the log has temporarily refused. */
+    /* A fenced leader may send output again once this batch commits (P3 in
+     * replica.h). */
+    uint64_t unfence_batch;
+    struct batch waiting; /* A batch that the log has temporarily refused. */
     bool has_waiting;
-    uint64_t move_at_ms;     /* The earliest transfer to a node with a better disk. */
+    /* The earliest time at which leadership may be transferred to a node with a better
+     * disk. */
+    uint64_t move_at_ms;
     uint64_t snapshot_floor; /* The minimum index of a requested snapshot, or 0. */
     uint64_t snapshots_failed;
     uint64_t snapshot_again_ms;
     uint64_t snapshot_retry_ms; /* The earliest retry after a snapshot failed. */
-    bool has_own_term;          /* An entry of the current term is applied. */
+    bool has_own_term; /* True if a log entry of the current term has been applied. */
     bool is_fenced;
-    bool is_inconsistent; /* The consistency check failed and fatal_cb was called. */
-    bool is_snapshot_watched; /* A snapshot has begun and its result is unknown. */
+    /* True if the consistency check failed and fatal_cb was called. */
+    bool is_inconsistent;
+    /* True if a snapshot has begun and its result is not known yet. */
+    bool is_snapshot_watched;
     enum phase phase;
     enum rlog_role role;
 };
@@ -89,16 +98,19 @@ void replica_continue_restoring(struct replica *r);
 
 /* Returns the monotonic time of the next restore step, or UINT64_MAX. */
 uint64_t replica_restore_deadline(const struct replica *r);
-/* Creates the gateway, the leader side and the body references. */
+/* Creates this node's gateway, the leader's side of the gateways (gateway/leader.h) and
+ * the set of body references (gateway/body_ref.h). */
 void serving_open(struct replica *r, const struct replica_options *options);
 
 /* Frees the objects that serving_open() created. */
 void serving_close(struct replica *r);
 
-/* Moves the gateway to this node's new leader epoch and starts the leader side. */
+/* Switches the gateway to this node as the new leader, and starts the leader's side of
+ * the gateways. */
 void serving_begin_epoch(struct replica *r);
 
-/* Stops the leader side and discards the body references. */
+/* Stops the leader's side of the gateways and discards the body references
+ * (gateway/body_ref.h). */
 void serving_end_epoch(struct replica *r);
 
 /* Releases the body references and stores the logged replies of a committed entry that
@@ -122,7 +134,8 @@ enum status serving_receive(struct replica *r,
                             struct blob *body,
                             uint64_t now_ms) MUST_USE;
 /* --- Disk conditions (disk.c) --- */
-/* A new leader does not transfer for its disk before this time. */
+/* A new leader waits this long before it transfers leadership because of a full or slow
+ * disk. */
 #define REPLICA_FIRST_MOVE_MS 2000
 
 /* Checks the last snapshot's result and, on the leader, reacts to full or slow disks.

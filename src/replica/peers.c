@@ -115,7 +115,8 @@ void
 replica_peer_up(struct replica *r, uint64_t peer, uint64_t now_ms)
 {
     cluster_clock_up(&r->time, peer);
-    send_time(r, peer, now_ms); /* The time must precede any Raft frame. */
+    /* The peer must receive this node's clock frame before any Raft frame. */
+    send_time(r, peer, now_ms);
     consistency_up(&r->consistency, peer);
     send_applied_hash(r, peer);
     gateway_leader_peer_up(r->gateway_leader, peer);
@@ -144,7 +145,8 @@ replica_receive(
         return archiving_receive(r, peer, body);
     if (kind == GATEWAY_FRAME || kind == GATEWAY_BODY_REF_FRAME)
         return serving_receive(r, peer, kind, body, now_ms);
-    if (kind == RLOG_FRAME_VOTE) /* The candidate needs the time before it leads. */
+    /* A candidate needs the voters' clock readings before it can lead. */
+    if (kind == RLOG_FRAME_VOTE)
         send_time(r, peer, now_ms);
     return rlog_receive(r->rlog, peer, kind, body, now_ms);
 }

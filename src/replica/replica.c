@@ -176,7 +176,8 @@ role_cb(void *ctx, enum rlog_role role, uint64_t term, uint64_t leader)
         if (r->phase != PHASE_FOLLOWING)
             stop_leading(r);
         enter(r, PHASE_CLAIMING);
-        /* The first entry of this term follows all older entries. */
+        /* Earlier submissions need no tracking, because they all precede the first
+         * entry of this term. */
         r->last_submitted = 0;
         replica_event(r, "leader.elected", r->last_applied);
     } else if (role != RLOG_LEADER && r->phase != PHASE_FOLLOWING) {
@@ -275,7 +276,9 @@ check_fenced(struct replica *r, uint64_t now_ms)
     if (!is_late && !is_alone)
         return;
     if (is_late || !r->is_fenced)
-        r->unfence_batch = 0; /* A barrier from before the gap proves nothing. */
+        /* A batch that was created before the pause or loss of quorum does not prove
+         * that this node still leads. */
+        r->unfence_batch = 0;
     if (!r->is_fenced)
         replica_event(r, "leader.fenced", r->last_applied);
     r->is_fenced = true;
@@ -356,7 +359,8 @@ submit_one(struct replica *r)
         body_refs_add(&r->body_refs, &r->waiting);
     r->has_waiting = false;
     struct batch batch = r->waiting;
-    /* The log always consumes a reference. This function keeps its own for a retry. */
+    /* rlog_submit() consumes a reference to the entry even on failure, so keep another
+     * for a retry. */
     enum status st = rlog_submit(r->rlog, blob_get(batch.entry), batch.is_sync, &index);
     if (r->phase != PHASE_LEADING) { /* Leadership was lost during the call. */
         blob_put(batch.entry);
@@ -411,7 +415,9 @@ replica_end_iteration(struct replica *r, uint64_t now_ms)
     try_epoch(r);
     replica_continue_restoring(r);
     try_begin_snapshot(r);
-    bool is_archived = archiving_is_safe(r); /* P5, rule TRIM. */
+    /* A snapshot lets the log be trimmed, so it may finish only once the archives are
+     * durable (P5, rule TRIM). */
+    bool is_archived = archiving_is_safe(r);
     if (snapshotter_step(&r->snapshotter, r->rlog, is_archived))
         replica_event(r, "snapshot.encoded", r->snapshotter.index);
     if (r->archiving.is_active)

@@ -47,8 +47,8 @@ struct replica;
 
 struct replica_callbacks {
     void (*send_cb)(void *ctx, uint64_t peer, const struct rlog_frame *frame);
-    /* Reports whether this node serves as the leader, and the known leader (0 for
-     * none), after a change. */
+    /* Called after a leadership change. is_serving is true if this node serves as the
+     * leader. `leader` is the leader's node id, or 0 if none is known. */
     void (*route_cb)(void *ctx, bool is_serving, uint64_t leader);
     void (*fatal_cb)(void *ctx, enum status reason, const char *what);
     /* Reports the progress of loading a snapshot during replica_open(). May be NULL. */
@@ -61,8 +61,9 @@ struct replica_callbacks {
 struct replica_options {
     struct rlog_options rlog;
     struct broker_options broker;
-    struct archive_worker
-        archive; /* Must outlive the replica. If zeroed, no archives are stored. */
+    /* The interface to the archive store, which must outlive the replica. If it is
+     * zeroed, no archives are stored. */
+    struct archive_worker archive;
     /* The log size that triggers a snapshot, or 0 for 64 MiB. */
     uint64_t snapshot_bytes;
 };
@@ -106,8 +107,9 @@ enum status replica_receive(struct replica *r,
                             struct blob *body,
                             uint64_t now_ms) MUST_USE;
 
-/* Advances time at the start of an event-loop iteration. Read own_wall_ms before now_ms:
- * in the other order, a pause between the two readings looks like a forward step. */
+/* Advances time at the start of an event-loop iteration. The caller must read
+ * own_wall_ms before now_ms. In the other order, a pause between the two readings looks
+ * like a forward step of the wall clock. */
 void replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms);
 /* Returns true if the broker can accept requests now. Returns false while too much data
  * waits for the log or the archives, while a snapshot is about to begin, and during a
@@ -116,8 +118,9 @@ bool replica_accepts_requests(const struct replica *r);
 
 /* Handles a request or signal from a client of this node, and takes ownership of it. */
 void replica_handle(struct replica *r, struct rpc_msg *rpc);
-/* Sends the reply to an admin command that replica_take_rpcs() returned, or an
- * RPC_CLOSE for its client with the same origin. Takes ownership of rpc. */
+/* Sends the reply to an admin command that replica_take_rpcs() returned. rpc may
+ * instead be an RPC_CLOSE for that client, with rpc->origin copied from the command.
+ * Takes ownership of rpc. */
 void replica_reply(struct replica *r, struct rpc_msg *rpc);
 /* Works like broker_add_usage(), but on any node. */
 void
@@ -135,17 +138,20 @@ uint64_t replica_deadline(const struct replica *r);
 struct replica_status {
     struct rlog_status log;
     struct gateway_status gateway;
-    bool is_serving; /* The node is the leader and is not fenced. */
+    bool is_serving; /* True if the node is the leader and is not fenced (P3). */
     bool is_fenced;
     uint64_t digest_index;
     uint64_t snapshots_total;  /* Snapshots that were completely encoded. */
     uint64_t snapshots_failed; /* Snapshots that failed for lack of disk space. */
-    /* The progress of the running snapshot, or 0 if none runs. */
+    /* A value that grows with the bytes that the running snapshot has encoded, or 0 if
+     * none is running. */
     uint64_t snapshot_bytes;
     uint64_t restores_total;   /* Snapshots from peers installed since startup. */
     uint64_t mismatches_total; /* Applied hash mismatches with peers. */
-    int64_t cluster_skew_ms;   /* Cluster time minus the majority of the clocks. */
-    int64_t node_skew_ms;      /* This node's wall clock minus cluster time. */
+    /* How far cluster time is ahead of (positive) or behind (negative) the clocks of a
+     * majority. */
+    int64_t cluster_skew_ms;
+    int64_t node_skew_ms; /* This node's wall clock minus cluster time. */
 };
 
 /* Returns the status of the replica, its log and its gateway. */

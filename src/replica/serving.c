@@ -1,5 +1,5 @@
-/* Routes the RPC messages of clients through this node's gateway and the leader
- * side. */
+/* Routes the RPC messages of clients through this node's gateway and, on the leader,
+ * between all gateways and the broker. */
 #include "replica/internal.h"
 
 #include "base/limits.h"
@@ -97,7 +97,9 @@ serving_begin_iteration(struct replica *r)
     if (r->reported_commit.index > r->last_applied)
         rlog_learn_commit(r->rlog, &r->reported_commit, r->now_ms);
     tick_gateway(r);
-    forward_all(r); /* Reattaches come first, because they may end a wait. */
+    /* Forward reattach messages before the tick, which then sees which gateways it need
+     * no longer wait for. */
+    forward_all(r);
     if (broker_accepts_events(r))
         gateway_leader_tick(r->gateway_leader, r->now_ms);
     forward_all(r);

@@ -13,12 +13,15 @@ struct snapshotter {
     uint64_t index;            /* The log index of the snapshot. */
     uint64_t bytes; /* The size of the current snapshot so far, or of the last one. */
     uint64_t snapshots_total; /* Snapshots that were completely encoded. */
-    bool is_wanted;           /* A snapshot waits until all changes are committed. */
+    /* True if a snapshot is due but must wait until the leader's changes are all
+     * committed. */
+    bool is_wanted;
 
     struct snapshot_loader *loader; /* The snapshot being loaded, or NULL. */
     uint64_t load_index;
     uint64_t load_offset;
-    /* After ST_VERSION, the version that the snapshot requires. */
+    /* After a load has failed with ST_VERSION, the error text that names the required
+     * format version. */
     char needs[FORMAT_VERSION_TEXT_BYTES];
 };
 

@@ -22,12 +22,14 @@ enum transfer_step {
 
 struct transfer {
     enum transfer_step step;
-    uint64_t target; /* 0 selects the best peer. */
+    /* The id of the node that should become the leader, or 0 to select the best
+     * peer. */
+    uint64_t target;
 };
 
-/* Starts a transfer on a serving leader. ret_dropped is the number of durability-0
- * messages that exceed the transfer limit. Returns ST_AGAIN if a transfer is in
- * progress, or the errors of rlog_can_transfer(). */
+/* Starts a leadership transfer on a serving leader. Stores in ret_dropped the number of
+ * durability-0 messages that exceed the transfer limit and are not transferred. Returns
+ * ST_AGAIN if a transfer is in progress, or the errors of rlog_can_transfer(). */
 enum status transfer_begin(struct transfer *h,
                            struct rlog *rlog,
                            struct broker *b,

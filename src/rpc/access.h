@@ -16,7 +16,8 @@
 
 #include <stdatomic.h>
 
-/* The maximum length. Ids and secrets consist of A-Z a-z 0-9 - _. */
+/* The maximum lengths of an access key's id, secret and rules. Ids and secrets consist
+ * of A-Z a-z 0-9 - _. */
 #define ACCESS_ID_BYTES     LIMIT_ACCESS_ID_BYTES
 #define ACCESS_SECRET_BYTES LIMIT_ACCESS_SECRET_BYTES
 #define ACCESS_RULES_BYTES  LIMIT_ACCESS_RULES_BYTES
@@ -28,8 +29,10 @@ enum access_permission {
     ACCESS_PUBLISH = 1 << 0,
     ACCESS_CONSUME = 1 << 1,
     ACCESS_INSPECT = 1 << 2,
-    ACCESS_MANAGE = 1 << 3, /* Settings, purge, redrive and replay. */
-    ACCESS_ADMIN = 1 << 4,  /* Queues, access keys and the cluster. */
+    /* Allows changing settings, and purges, redrives and replays. */
+    ACCESS_MANAGE = 1 << 3,
+    /* Allows administering queues, access keys and the cluster. */
+    ACCESS_ADMIN = 1 << 4,
 };
 
 /* Any of these permissions reveals that a name exists, with its counters and
@@ -40,7 +43,7 @@ enum access_permission {
 
 struct access_rule {
     uint8_t pattern_size;
-    bool is_prefix;      /* The pattern ended with *. */
+    bool is_prefix; /* True if the pattern ended with * and so matches a name prefix. */
     uint8_t permissions; /* A mask of enum access_permission. */
     char pattern[ACCESS_PATTERN_BYTES];
 };
@@ -49,7 +52,8 @@ struct access_rule {
  * interrupt clients. */
 struct access_key {
     uint8_t id_size;
-    uint8_t secret_size[2]; /* 0 if the secret is absent. */
+    /* The sizes of the current and the previous secret. 0 if that secret is absent. */
+    uint8_t secret_size[2];
     uint8_t rule_count;
     uint64_t until_ms; /* The cluster time at which the second secret expires. */
     char id[ACCESS_ID_BYTES];
@@ -60,7 +64,8 @@ struct access_key {
 struct access_keys {
     _Atomic uint32_t refs;
     uint32_t count;
-    /* The set may be stale, because this node has not caught up with a leader. */
+    /* True if the keys may be stale, because this node has not caught up with a
+     * leader. */
     bool may_be_old;
     struct access_key keys[]; /* Sorted by id. */
 };
@@ -95,8 +100,8 @@ struct access_login {
 /* Parses "ID:SECRET". Returns false if either half is empty, too long or contains an
  * invalid character. */
 bool access_login_read(struct slice pair, struct access_login *ret_login) MUST_USE;
-/* Returns the key, borrowed from the set, if the secret is valid at now_ms (since
- * 1970). Otherwise returns NULL. */
+/* Returns the access key that `login` names, borrowed from the set, if the login's
+ * secret is valid at now_ms (UNIX time). Otherwise returns NULL. */
 const struct access_key *access_log_in(const struct access_keys *set,
                                        const struct access_login *login,
                                        uint64_t now_ms);
@@ -113,7 +118,9 @@ bool access_is_same_secret(struct slice a, struct slice b);
 struct access_verdict {
     bool denies_queue;
     bool denies_dlq;
-    bool may_browse; /* For NAME.dlq, a denied receive browses the messages instead. */
+    /* If set and the queue is a subscription's NAME.dlq, a denied receive returns
+     * messages without leasing them instead of failing. */
+    bool may_browse;
 };
 
 /* Checks whether the key has any of the permissions in `needed` on the queue name, and

@@ -9,11 +9,12 @@
 #define ADMIN_REQUEST_NAME_BYTES 48
 
 enum admin_request_form {
-    /* Uses name, and text as in admin/json_request.h. The reply is JSON. */
+    /* `name` is the command, and `text` has its fields as in admin/json_request.h. The
+     * reply is JSON. */
     ADMIN_REQUEST_FIELDS,
     /* Like ADMIN_REQUEST_FIELDS, but repeated until the connection ends. */
     ADMIN_REQUEST_WATCH,
-    /* text is a command line of the control socket, and the reply has that socket's
+    /* `text` is a command line of the control socket, and the reply has that socket's
      * format. The request returns to the core thread for each chunk of the reply. */
     ADMIN_REQUEST_LINE,
 };
@@ -30,7 +31,7 @@ struct admin_request {
     struct bytes reply;
     /* Private to the HTTP handler: */
     unsigned login_tries;
-    bool has_begun;     /* The response header has been sent. */
+    bool has_begun;     /* True once the HTTP response header has been sent. */
     const char *stream; /* The static name of the watched stream. */
 };
 

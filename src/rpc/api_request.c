@@ -18,8 +18,8 @@ struct api_with_lists {
     struct api_result results[API_ENTRIES];
 };
 
-/* Points the request's arrays to their storage and returns the request. Returns NULL if
- * all is NULL. */
+/* Points the request's array fields to their storage in *all, and returns the request.
+ * Returns NULL if `all` is NULL. */
 static struct api_request *
 point_to_lists(struct api_with_lists *all)
 {

@@ -29,7 +29,8 @@ enum api_operation {
     API_RECEIVE, /* Leases messages, and optionally waits for them. */
     API_PEEK,    /* Reads messages without changing them. */
     API_DELETE,  /* Deletes messages by receipt handle. */
-    API_EXTEND,  /* Makes leases end handle_secs from now. */
+    /* Sets each lease to end after the number of seconds in api_request.handle_secs. */
+    API_EXTEND,
     /* Operations on queues: */
     API_QUEUE_CREATE,
     API_QUEUE_SET,
@@ -74,16 +75,16 @@ struct api_receipt_handle {
 /* A message to send. Its outcome is in the element of api_request.results with the same
  * index. */
 struct api_send {
-    /* The request owns the reference publish.body. The blob contains the body as the
-     * contents of a JSON string, the message key and the attributes. The durability
-     * field is ignored in favour of the queue's default-durability. */
+    /* The message. The request owns the reference publish.body, a blob that contains
+     * the body (as the contents of a JSON string), the message key and the attributes.
+     * The durability field is ignored in favour of the queue's default-durability. */
     struct publish_fields publish;
     uint32_t attributes_size;
     uint8_t attributes_kind; /* An enum attributes_kind. */
     uint8_t priority;        /* 1 (highest) to 16, or 0 if unspecified. */
     bool has_delay;          /* If false, the queue's delay-secs applies. */
-    /* The deduplication id was derived from the body. Only queues with content-dedup
-     * use such an id. */
+    /* True if the deduplication id was derived from the body. Only queues with
+     * content-dedup accept such an id. */
     bool is_body_dedup;
     uint8_t dedup_size;
     /* The deduplication id. dedup_size is 0 if there is none. */
@@ -96,7 +97,9 @@ struct api_send {
 /* A received or peeked message. */
 struct api_message {
     struct api_receipt_handle handle;
-    struct blob *body; /* An owned reference with the layout of message.body. */
+    /* An owned reference to the body, message key, attributes and envelope, in that
+     * order. */
+    struct blob *body;
     struct message_fields fields;
     uint32_t deliveries; /* The delivery count, including this delivery. */
     /* A number that increases with each message that the queue accepts. */
@@ -112,8 +115,8 @@ struct api_message {
 
 struct api_setting {
     enum setting_id id;
-    /* For CREATE. The value applies only to a new queue, and an existing queue may have
-     * a different value. */
+    /* For CREATE. If set, the value is only a default for a new queue, and the request
+     * does not fail if an existing queue has a different value. */
     bool is_default;
     uint64_t value;
 };
@@ -121,7 +124,8 @@ struct api_setting {
 /* The settings and current message counts of a queue. */
 struct api_queue {
     uint64_t settings[SETTING_COUNT];
-    /* Empty if dead letters stay in this queue. */
+    /* The name of the dead-letter queue, or empty if dead letters stay in this
+     * queue. */
     char dead_letter_queue[API_NAME_BYTES + 1];
     uint64_t created_ms;
     uint64_t changed_ms; /* The time of the last settings change. */
@@ -132,9 +136,11 @@ struct api_queue {
 };
 
 struct api_result {
-    uint16_t code; /* The error code of this entry, or 0. */
+    uint16_t code; /* The error code for this message or receipt handle, or 0. */
     struct uuid id;
-    uint64_t sequence; /* 0 if the message was sent to a topic. */
+    /* For SEND, a number that increases with each message that the queue accepts. 0 for
+     * a topic. */
+    uint64_t sequence;
     uint64_t until_ms; /* The end of the delay for SEND, or of the lease for EXTEND. */
     uint32_t lease;    /* The new lease number, for EXTEND with API_RENEWS. */
 };
@@ -144,9 +150,10 @@ struct api_result {
 struct api_request {
     struct rpc_msg rpc; /* The kind is RPC_API_REQUEST, and conn receives the reply. */
     enum api_operation operation;
-    uint8_t flags;      /* A mask of enum api_flag. */
-    uint8_t entries;    /* The number of elements used in send, handles and results. */
-    uint8_t queue_size; /* Every operation except LIST names a queue. */
+    uint8_t flags;   /* A mask of enum api_flag. */
+    uint8_t entries; /* The number of elements used in send, handles and results. */
+    /* The size of the name in `queue`. Every operation except LIST names a queue. */
+    uint8_t queue_size;
     char queue[API_NAME_BYTES];
     struct actor actor; /* For the audit log. Operations on messages need no actor. */
     struct access_verdict verdict;
@@ -171,8 +178,8 @@ struct api_request {
     struct api_setting *settings; /* Has capacity for SETTING_COUNT elements. */
     uint8_t setting_count;
     bool has_dead_letter_queue;
-    /* target is the dead-letter-queue (empty to clear it), or the destination for
-     * MOVE_START. */
+    /* `target` names the dead-letter queue to set (empty to clear it), or the
+     * destination queue for MOVE_START. */
     uint8_t target_size;
     char target[API_NAME_BYTES];
 
@@ -192,7 +199,8 @@ struct api_request {
     /* --- The reply --- */
     uint16_t code; /* 0, or the reason why the entire request failed (rpc/error.h). */
     bool is_new;   /* For CREATE, true if the queue did not exist before. */
-    struct api_result *results; /* Has API_ENTRIES elements. */
+    /* The outcome for each message or receipt handle. Has API_ENTRIES elements. */
+    struct api_result *results;
     /* For RECEIVE and PEEK, an owned array of message_count. */
     struct api_message *messages;
     uint32_t message_count;
@@ -207,19 +215,19 @@ struct api_request {
     uint32_t task_count;
 };
 
-/* Allocates a request whose other fields are zero. For SEND, also allocates
- * `entries` elements of send. queue has at most API_NAME_BYTES, and entries is at
- * most API_ENTRIES. Free the request with rpc_free(). Returns NULL if memory is
- * exhausted. */
+/* Allocates an API request with the given operation, connection, queue name and number
+ * of entries. Its other fields are zero. For SEND, also allocates `entries` elements of
+ * `send`. The name has at most API_NAME_BYTES, and `entries` is at most API_ENTRIES.
+ * Free the request with rpc_free(). Returns NULL if memory is exhausted. */
 struct api_request *api_request_new(enum api_operation verb,
                                     uint64_t conn,
                                     struct slice queue,
                                     uint8_t entries) MUST_USE;
-/* Creates the request that releases the messages in a RECEIVE reply (API_UNDELIVERED).
- * The caller must know that the reply has not reached its client, and must not send it
- * afterwards.
+/* Creates a request (API_UNDELIVERED) that returns the leased messages in a RECEIVE
+ * reply to their queue. The caller must know that the reply has not reached its client,
+ * and must not send it afterwards.
  *
- * reply is borrowed and may be any RPC message. Any thread. Returns NULL if reply
+ * `reply` is borrowed and may be any RPC message. Any thread. Returns NULL if it
  * contains no leased message, or if there is no memory. In the second case the leases
  * expire normally. */
 struct api_request *api_new_release(const struct rpc_msg *reply) MUST_USE;

@@ -13,14 +13,15 @@
 #define CODEC_WORDS      64
 #define CODEC_WORD_BYTES 32
 
-/* Interns decoded strings for the fields of RPC messages that normally point to static
- * strings, such as reasons and states. The table must outlive those messages. A zeroed
- * table is empty. */
+/* A table of decoded strings. Some fields of RPC messages, such as reasons and states,
+ * normally point to static strings, and after decoding they point into this table. It
+ * must outlive those messages. A zeroed table is empty. */
 struct codec_words {
     char words[CODEC_WORDS][CODEC_WORD_BYTES];
 };
 
-/* A message in the local state of the decoding node. */
+/* The contents of a queue message, as the decoding node found them in its own
+ * replicated state. */
 struct codec_message {
     struct blob *body; /* Borrowed. NULL if the node does not have the message. */
     const struct message_fields *fields;
@@ -29,10 +30,12 @@ struct codec_message {
 struct codec {
     struct bytes *out; /* The output buffer, or NULL when decoding. */
     struct reader in;
-    /* Encodes a durable message as a body reference, which is only its id. */
+    /* If set, a durable message is encoded as only its id (a body reference), and the
+     * receiver looks it up in its own state. */
     bool uses_body_refs;
-    /* Encodes a logged reply. Presettled deliveries and received messages also use body
-     * references, and last_body is not updated. */
+    /* True if the encoding is for a reply in the Raft log. Presettled deliveries and
+     * the messages of RECEIVE replies then also use body references, and last_body is
+     * not updated. */
     bool is_for_log;
     /* An owned reference to the previous delivery's body. Consecutive deliveries of the
      * same body encode it only once. */
@@ -41,7 +44,9 @@ struct codec {
     struct codec_words *words;
     struct codec_message (*find_cb)(void *ctx, const struct uuid *id);
     void *ctx;
-    bool lacks_body; /* find_cb did not find a referenced body, so that body is NULL. */
+    /* Set by decoding if find_cb did not find a referenced message, whose body is then
+     * NULL. */
+    bool lacks_body;
 };
 
 static inline bool
@@ -50,7 +55,8 @@ codec_reads(const struct codec *c)
     return c->out == NULL;
 }
 
-/* Encodes value and returns it, or decodes and returns a number of at most max. */
+/* When encoding, appends `value` and returns it. When decoding, returns the next
+ * number, which must be at most `max`. */
 uint64_t code_number(struct codec *c, uint64_t value, uint64_t max);
 
 /* Encodes or decodes exactly size_bytes raw bytes. */
@@ -66,10 +72,10 @@ void code_buffer(struct codec *c, struct bytes *buffer);
 /* Encodes or decodes a string that may be NULL, truncated to CODEC_WORD_BYTES - 1
  * bytes. A decoded string points into c->words, or is "" if that table is full. */
 void code_interned_string(struct codec *c, const char **word);
-/* Encodes or decodes the presence of an array. Returns NULL if it is absent. Otherwise
- * returns array when encoding, or a new zeroed array that the caller owns when
- * decoding. The caller then codes the elements, each of which must take at least one
- * byte. */
+/* Encodes or decodes whether an array is present. Returns NULL if it is absent.
+ * Otherwise returns `array` when encoding, or a new zeroed array that the caller owns
+ * when decoding. The caller then encodes or decodes the elements, each of which must
+ * occupy at least one byte. */
 void *code_array(struct codec *c, void *array, size_t count, size_t element_bytes);
 
 /* Encodes or decodes all fields of f. */

@@ -208,8 +208,8 @@ code_about_queues(struct codec *c, struct api_request *api_request)
 {
     code_actor(c, &api_request->actor);
     CODE(c, api_request->has_dead_letter_queue);
-    CODE_UP_TO(c, api_request->setting_count,
-               SETTING_COUNT - 1); /* The broker may add one more setting. */
+    /* Leave room for dead-letter-queue, which the broker may add. */
+    CODE_UP_TO(c, api_request->setting_count, SETTING_COUNT - 1);
     for (unsigned i = 0; i < api_request->setting_count; i++) {
         CODE_UP_TO(c, api_request->settings[i].id, SETTING_COUNT - 1);
         CODE(c, api_request->settings[i].is_default);
@@ -225,7 +225,8 @@ code_about_queues(struct codec *c, struct api_request *api_request)
     CODE_ID(c, api_request->task);
 }
 
-/* Codes the fields that follow the operation and the entry count. */
+/* Encodes or decodes the fields of an API request that follow its operation and entry
+ * count. */
 static void
 code_api(struct codec *c, struct api_request *api_request)
 {
@@ -254,7 +255,8 @@ code_api(struct codec *c, struct api_request *api_request)
 
 /* --- Reattach messages and signals --- */
 
-/* Codes the fields that follow the message count. */
+/* Encodes or decodes the fields of a reattach message that follow its count of unacked
+ * messages. */
 static void
 code_attach(struct codec *c, struct reattach *a)
 {
@@ -317,8 +319,8 @@ code_new_attach(struct codec *c, struct reattach *a)
     return &a->rpc;
 }
 
-/* Codes a message for the leader. When decoding, rpc is NULL and a new message is
- * returned. */
+/* Encodes or decodes a message from a gateway to the leader. When decoding, rpc is NULL
+ * and a new message is returned. */
 static struct rpc_msg *
 code_up(struct codec *c, enum rpc_kind kind, struct rpc_msg *rpc)
 {

@@ -16,9 +16,12 @@ enum reply_form {
 
 enum body_form {
     BODY_INLINE,
-    /* The body equals that of the previous delivery. The fields are encoded. */
+    /* The body is omitted because it equals that of the previous delivery. The
+     * message's fields are still encoded. */
     BODY_AS_BEFORE,
-    BODY_NAMED, /* The receiver finds the body and fields in its own state. */
+    /* The body and fields are omitted, and the receiver finds them in its own state by
+     * message id. */
+    BODY_NAMED,
 };
 
 static void
@@ -31,8 +34,9 @@ code_dead_letter(struct codec *c, struct dead_letter_info *dead_letter)
     CODE(c, dead_letter->deliveries);
 }
 
-/* Codes a body reference. A replayed message reuses its id, so is_replayed is compared
- * in case a lagging node still has the original message. */
+/* Encodes or decodes a reference to a message in the receiver's state. A replayed
+ * message reuses its id, so is_replayed is compared in case a lagging node still has
+ * the original message. */
 static void
 code_named(struct codec *c,
            const struct uuid *id,
@@ -122,7 +126,7 @@ code_history_report(struct codec *c, struct history_report *s)
     }
 }
 
-/* Codes the reply fields that only admin requests use. */
+/* Encodes or decodes the reply fields that only admin requests use. */
 static void
 code_admin_reply(struct codec *c, struct reply *r, struct admin_fields *admin)
 {
@@ -230,7 +234,7 @@ code_queue(struct codec *c, struct api_queue *q)
     CODE(c, q->dead);
 }
 
-/* Codes only the task fields that API replies show. */
+/* Encodes or decodes only the task fields that API replies show. */
 static void
 code_task(struct codec *c, struct queue_task *task)
 {

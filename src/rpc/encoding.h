@@ -40,8 +40,9 @@ encoded_reader_of(struct slice items)
 /* Reads the next encoded message without decoding its fields. Returns false at the end
  * of the input, or if the input is malformed. In the second case r->in.bad is set. */
 bool encoded_next(struct encoded_reader *r, struct encoded_msg *ret_item) MUST_USE;
-/* Appends an ENCODED_CLIENT message and updates *last_conn, unless *last_conn already
- * equals conn. */
+/* Makes the following messages in `out` belong to the client `conn`. Appends an
+ * ENCODED_CLIENT message and updates *last_conn, unless *last_conn already equals
+ * `conn`. */
 void encode_client(struct bytes *out, uint64_t *last_conn, uint64_t conn);
 
 /* Appends a request, API request, signal or reattach message for the leader to c->out.
@@ -59,9 +60,10 @@ void encode_response(struct codec *c, struct rpc_msg *rpc);
 /* Returns the rpc_msg.seq of an encoded request or reply. rpc_is_request() must be true
  * for its kind. */
 uint32_t encoded_seq(const struct encoded_msg *item);
-/* Decodes a reply into the retained request. Returns ST_AGAIN if c->find_cb does not
- * find a referenced message. That message is then omitted, and the reply may be decoded
- * again later. Returns ST_INVALID if the reply is malformed or of a different kind. */
+/* Decodes a reply into `asked`, the original request that the gateway has retained.
+ * Returns ST_AGAIN if c->find_cb does not find a referenced message. That message is
+ * then omitted, and the reply may be decoded again later. Returns ST_INVALID if the
+ * reply is malformed or of a different kind. */
 enum status decode_reply(struct codec *c,
                          const struct encoded_msg *item,
                          struct rpc_msg *asked) MUST_USE;
@@ -77,7 +79,8 @@ enum status decode_push(struct codec *c,
  * encoded_end(). */
 size_t encoded_begin(struct bytes *out, uint8_t kind);
 
-/* Completes the header of the message that starts at the offset begin. */
+/* Completes the header of an encoded message. `begin` is the offset that
+ * encoded_begin() returned. */
 void encoded_end(struct bytes *out, size_t begin);
 
 /* Encodes or decodes rpc->seq as 4 bytes. */

@@ -5,7 +5,8 @@
 #include "base/limits.h"
 #include "base/uuid.h"
 
-/* A full history plus the acceptance and the current delivery. */
+/* The maximum number of events in a report: a full stored history, plus the message's
+ * acceptance and its current delivery. */
 #define HISTORY_REPORT_MAX 18
 
 struct history_report_event {
@@ -21,7 +22,7 @@ struct dead_letter_info {
      * dead letter. */
     const char *reason;
     uint64_t at_ms;
-    uint32_t deliveries; /* The delivery count at that time. */
+    uint32_t deliveries; /* The message's delivery count when it was dead-lettered. */
 };
 
 struct history_report {

@@ -19,7 +19,7 @@ struct reattach_state {
     enum queue_type type;
     bool is_link;
     bool is_presettled;
-    bool is_listening;  /* The client subscribes to notifications. */
+    bool is_listening;  /* True if the client is subscribed to notifications. */
     uint32_t push_secs; /* The interval of live statistics, or 0 if they are off. */
     /* If is_listening, the number of the last notification received. */
     uint64_t last_event;
@@ -29,7 +29,8 @@ struct reattach_state {
      * sum of their charge_bytes. */
     uint64_t delivered;
     uint64_t charged_bytes;
-    /* The deliveries passed to TLS, counted as in struct signal. */
+    /* The number and total charge_bytes of the deliveries that were passed to TLS, as
+     * in struct signal. */
     uint64_t frames_sent;
     uint64_t bytes_sent;
 };

@@ -40,7 +40,9 @@ enum rpc_kind {
     /* The connection has ended. Sent only if the client sent RPC_LOGIN or has a pending
      * API request. */
     RPC_CLOSED,
-    RPC_PROGRESS, /* The connection has sent more deliveries. */
+    /* Reports that the connection has written more deliveries to its client, so the
+     * broker may send more. */
+    RPC_PROGRESS,
     /* Messages to a network thread: */
     RPC_DELIVERY, /* A message for a consumer (struct delivery). */
     /* An administrator removed an in-flight message (struct revocation). */
@@ -69,7 +71,8 @@ struct rpc_msg {
     struct list_node in_queue;
     uint64_t conn; /* The client id. */
     enum rpc_kind kind : 8;
-    /* On the leader, the id of the client's gateway (broker/gateways.h). */
+    /* On the leader, the number by which the broker knows the gateway of the client's
+     * node (broker/gateways.h). */
     uint16_t origin;
     /* For a request, the sequence number assigned by its gateway. For a presettled
      * delivery, the delivery's sequence number for that client. */
@@ -80,7 +83,8 @@ struct rpc_msg {
  * are the client's index within the connection, which is 0 for the first and usually
  * only client. Bit 63 is set in the ids of operator commands. */
 #define RPC_CLIENT_SHIFT 44
-#define RPC_CLIENTS      (UINT32_C(1) << 19) /* The maximum per connection. */
+/* The maximum number of clients per connection. */
+#define RPC_CLIENTS      (UINT32_C(1) << 19)
 
 static inline uint64_t
 rpc_connection(uint64_t number)
@@ -112,16 +116,19 @@ enum after_reply {
     AFTER_LOGOUT, /* Sends a close frame with code 1000. */
 };
 
-/* The message of a publish, a login or addmsg. The acceptance time, body size and body
- * CRC are zero until the broker sets them. */
+/* The message that a publish, a login or an addmsg request carries. The acceptance
+ * time, body size and body CRC are zero until the broker sets them. */
 struct publish_fields {
     struct blob *body; /* The body, message key and attributes, or NULL. */
     struct message_fields fields;
-    uint8_t dedup_size; /* See publish_dedup(). */
-    uint8_t kind_size;  /* See publish_labels(). */
+    /* The size of the deduplication id that publish_dedup() returns. */
+    uint8_t dedup_size;
+    /* kind_size and path_size are the sizes of the kind and subject that
+     * publish_labels() returns. */
+    uint8_t kind_size;
     uint8_t path_size;
-    /* The labels were invalid. A topic rejects the message, and a queue ignores
-     * labels. */
+    /* True if the client's kind or subject label was invalid. A topic then rejects the
+     * message. A queue ignores labels. */
     bool has_bad_labels;
 };
 
@@ -137,8 +144,9 @@ struct publish_parts {
 /* An invalid label, which represents a client value that was not a string. */
 #define LABEL_BAD slice_of(" ", 1)
 
-/* Copies the components into a new publish->body and sets their sizes, except the body
- * size. Returns false if memory is exhausted. */
+/* Copies the message components in `parts` into a new blob, publish->body, and
+ * records their sizes in *publish, except the body size. Returns false if memory is
+ * exhausted. */
 bool publish_set_parts(struct publish_fields *publish,
                        const struct publish_parts *parts) MUST_USE;
 
@@ -172,11 +180,11 @@ enum outcome {
 struct settle_fields {
     struct uuid id;
     bool has_id;
-    /* For OUTCOME_RELEASE, retry_ms overrides the queue's retry delay. */
+    /* If set, for OUTCOME_RELEASE, retry_ms overrides the queue's retry delay. */
     bool has_retry;
     enum outcome outcome;
     uint32_t retry_ms;
-    struct blob *reason; /* The result of reason_new(), or NULL. */
+    struct blob *reason; /* The consumer's failure reason from reason_new(), or NULL. */
 };
 
 /* Returns a new blob with a client's failure reason as one line that is safe to print
@@ -188,8 +196,9 @@ struct blob *reason_new(struct slice text) MUST_USE;
 /* The credit of an AMQP link. */
 struct credit_fields {
     uint64_t limit; /* The maximum total number of deliveries since the link began. */
-    /* If this is not 0, credit that cannot be used immediately is discarded. A struct
-     * drained with this value confirms the drain. */
+    /* If not 0, requests an AMQP drain: credit that cannot be used immediately is
+     * discarded. The broker confirms it with an RPC_DRAINED message that has this
+     * value. */
     uint64_t drain;
 };
 
@@ -225,12 +234,13 @@ enum bulk_scope {
 /* Selects the messages of a redrive or purge. */
 struct admin_bulk {
     enum bulk_scope scope;
-    /* Redrives only the message admin_fields.id and ignores the other fields. */
+    /* If set, only the message admin_fields.id is redriven, and the other fields here
+     * are ignored. */
     bool is_one;
     bool is_dry;
     bool has_after;
     uint8_t reasons;  /* A bit mask of enum dead_reason. 0 matches any reason. */
-    uint8_t key_size; /* 0 matches any message key. */
+    uint8_t key_size; /* The size of the message key to match. 0 matches any key. */
     uint8_t key[LIMIT_KEY_BYTES];
     uint32_t older_secs; /* The minimum time since dead-lettering, or 0. */
     struct uuid after;
@@ -241,7 +251,8 @@ struct access_key;
 /* A holdfastctl command from a client with an admin login. */
 struct admin_remote {
     struct blob *request; /* The JSON object as received. */
-    /* The broker sets the caller (owned), the actor and the queue of the login: */
+    /* The broker fills in the caller's permissions (owned), its identity for the audit
+     * log, and the queue that it logged in to: */
     struct access_key *caller;
     struct actor actor;
     char queue[LIMIT_QUEUE_NAME_BYTES + 1];
@@ -253,24 +264,31 @@ struct admin_remote {
 struct admin_fields {
     enum admin_command command;
     bool has_subscribe;
-    uint32_t subscribe_secs; /* 0, or 30 to 900. */
-    /* The request's average or totals field, or subscribe for ADMIN_NOTIFICATIONS. */
+    /* The interval at which to push live statistics, 30 to 900, or 0 to stop. */
+    uint32_t subscribe_secs;
+    /* The request's boolean option: "average" for getstats, "totals" for getusage, or
+     * "subscribe" for notifications. */
     bool flag;
-    bool has_date;  /* year, month and day form a valid calendar date. */
-    uint64_t day;   /* Days since 1970. */
-    bool is_before; /* The page is before id instead of after it. */
-    /* The page boundary was an empty string, which means the start or the end. */
+    /* True if the request's year, month and day form a valid calendar date. */
+    bool has_date;
+    uint64_t day; /* Days since 1970. */
+    /* If set, the requested page of messages is before `id` instead of after it. */
+    bool is_before;
+    /* True if the request's before or after field was an empty string, which means the
+     * end or the start of the list. */
     bool is_open;
-    /* A page of dead letters includes reasons and times, and uses the filters in
-     * bulk. */
+    /* If set, a page of dead letters includes reasons and times, and the filters in
+     * `bulk` apply. */
     bool is_detailed;
-    bool has_id; /* The message id or page boundary is a valid UUID. */
+    /* True if the request's message id or page boundary is a valid UUID, which is then
+     * in `id`. */
+    bool has_id;
     struct uuid id;
     uint32_t count;
     struct publish_fields publish;
     struct record_settings_set settings;
-    /* The filters for REDRIVE, PURGE and listings. count limits the number of
-     * messages. */
+    /* The filters for REDRIVE, PURGE and listings. The field `count` above limits the
+     * number of messages. */
     struct admin_bulk bulk;
     struct event_query events; /* For ADMIN_AUDIT and ADMIN_NOTIFICATIONS. */
     struct bytes members;      /* The JSON members of a REPLY_MEMBERS reply. */
@@ -286,12 +304,14 @@ struct admin_fields {
  * login reply arrives, and they fail with FAILURE_NO_QUEUE if the login is rejected.
  * broker/link.h describes delivery to links. */
 struct link_fields {
-    uint8_t name_size; /* 0 if the client is not a link. */
+    /* The size of the queue name, or 0 if the client is not an AMQP link. */
+    uint8_t name_size;
     char name[LIMIT_QUEUE_NAME_BYTES];
     struct actor actor;
-    bool is_topic;      /* The client addressed the name as a topic. */
-    bool may_create;    /* The queue may be created if it does not exist. */
-    bool is_presettled; /* Messages are removed when they are delivered. */
+    bool is_topic;   /* True if the client addressed the name as a topic. */
+    bool may_create; /* If set, the queue is created if it does not exist. */
+    /* If set, messages are removed when they are delivered, without an ack. */
+    bool is_presettled;
     struct access_verdict verdict;
 };
 
@@ -305,7 +325,8 @@ struct login_token {
 };
 
 struct login_fields {
-    /* For a link, role is the only other field that is used. */
+    /* The login of an AMQP link. For a link, `role` is the only other field that is
+     * used. */
     struct link_fields link;
     uint32_t queue; /* The queue number, derived from the host name. */
     uint8_t source[LOGIN_SOURCE_BYTES]; /* The client's address. */
@@ -318,13 +339,16 @@ struct login_fields {
     bool has_capacity;
     uint32_t capacity;
     bool has_session;
-    /* session is a valid UUID. Otherwise a resume fails with FAILURE_SESSION. */
+    /* True if the client's session id is a valid UUID, which is then in `session`.
+     * Otherwise a resume fails with FAILURE_SESSION. */
     bool has_session_id;
     struct uuid session;
     bool replay;
     /* A message sent with the login, if body is not NULL. */
     struct publish_fields publish;
-    struct login_token login_token; /* Set in the reply. */
+    /* Set by the broker after a successful login, for reattaching the client after a
+     * failover. */
+    struct login_token login_token;
 };
 
 enum reply_shape {
@@ -348,11 +372,14 @@ enum reply_shape {
 /* A message in an admin reply. */
 struct message_view {
     struct uuid id;
-    /* An owned reference with the layout of message.body. NULL in lists. */
+    /* An owned reference to the body, message key, attributes and envelope. NULL in a
+     * listing of messages. */
     struct blob *body;
     struct message_fields fields;
     bool is_damaged;
-    const char *dead_reason; /* The static reason of a dead letter in a list. */
+    /* In a listing of dead letters, the static name of the reason for
+     * dead-lettering. */
+    const char *dead_reason;
     /* An owned reference to the consumer's last failure reason, or NULL. */
     struct blob *dead_text;
     uint64_t dead_ms;
@@ -386,33 +413,39 @@ struct reply {
      * stands for messages-memory-used. */
     enum setting_id setting;
     uint64_t live[STATS_COLUMNS];
-    /* The number of elements in rows or history. The request owns both arrays. */
+    /* The number of elements in `rows` or `history`. The request owns both arrays. */
     uint32_t row_count;
     struct message_view *rows; /* For REPLY_LIST, or one element for REPLY_MESSAGE. */
     struct stats_row_view *history;
-    /* An owned array of SETTING_BASE_COUNT values and the memory use. */
+    /* For REPLY_CONFIG, an owned array of SETTING_BASE_COUNT setting values followed by
+     * the queue's memory use. */
     uint64_t *config;
     struct history_report *history_report; /* For REPLY_MESSAGE_HISTORY. Owned. */
-    /* For REPLY_BULK and a detailed REPLY_LIST, more messages may match after id.
-     * number is then the count of messages. */
+    /* For REPLY_BULK and a detailed REPLY_LIST, true if more messages may match after
+     * `id`. For REPLY_BULK, `number` is the count of messages. */
     bool has_more;
-    bool is_detailed; /* A REPLY_LIST of dead letters includes reasons and times. */
+    /* If set, a REPLY_LIST of dead letters includes reasons and times. */
+    bool is_detailed;
 };
 
-/* A client request and its reply. The context is stored in the same allocation. */
+/* A client request and its reply. The client's context value, which the reply echoes,
+ * is stored in the same allocation. */
 struct request {
     struct rpc_msg rpc;
     /* The lowest error code found so far, or 0. The broker may find a lower code. */
     uint16_t code;
-    /* The connection closes after the reply, for example after invalid JSON. */
+    /* If set, the connection closes after the reply, for example after invalid JSON. */
     bool ends;
     uint16_t context_size;
-    /* The network thread's memory accounting for the request. */
+    /* The bytes that the network thread has charged to its memory budget for this
+     * request. */
     uint32_t charged_bytes;
-    /* The network thread's memory accounting for the expected reply. */
+    /* The estimated size of the reply, which the network thread uses to limit its
+     * pending output. */
     uint32_t expected_bytes;
-    uint32_t
-        oldest_pending_delta; /* rpc.seq minus the seq of the client's oldest pending request. */
+    /* rpc.seq minus the seq of the client's oldest pending request. The leader learns
+     * from it which replies the gateway already has. */
+    uint32_t oldest_pending_delta;
     /* The parser fills in the member that corresponds to rpc.kind. */
     union {
         /* Owned. Allocated separately because it is large and rare. */
@@ -421,7 +454,8 @@ struct request {
         struct settle_fields settle;
         uint32_t capacity;
         struct credit_fields credit;
-        struct admin_fields *admin; /* Owned. */
+        /* Allocated separately, and owned by the request. */
+        struct admin_fields *admin;
     };
     struct reply reply;
     /* The JSON text of the context as received. context_size is 0 if there is none. */
@@ -454,10 +488,14 @@ struct delivery {
     struct rpc_msg rpc;
     struct uuid id;
     bool has_id; /* False for a message in copy mode. */
-    /* This struct is the first member of a struct dead_delivery. */
+    /* If set, this struct is the first member of a struct dead_delivery. */
     bool has_dead_letter;
-    bool is_presettled; /* The message has already been removed from its queue. */
-    struct blob *body;  /* An owned reference with the layout of message.body. */
+    /* True if the message has already been removed from its queue, so that no ack is
+     * expected. */
+    bool is_presettled;
+    /* An owned reference to the body, message key, attributes and envelope, in that
+     * order. */
+    struct blob *body;
     struct message_fields fields;
     /* The delivery count including this delivery, or 0 to omit it. */
     uint32_t deliveries;
@@ -497,7 +535,8 @@ struct revocation {
 
 struct drained {
     struct rpc_msg rpc;
-    uint64_t drain; /* The value of credit_fields.drain. */
+    /* The credit_fields.drain value of the drain request that has completed. */
+    uint64_t drain;
 };
 
 struct push {

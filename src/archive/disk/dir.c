@@ -222,7 +222,8 @@ sync_names(void *ctx)
     return st == ST_OK ? sync_directory(ctx) : st;
 }
 
-/* The archive directory may be a separate file system. */
+/* Returns the size and free space of the file system that holds the archive directory,
+ * which may differ from that of the data directory. */
 static struct archive_space
 space_of(void *ctx)
 {
