@@ -28,8 +28,8 @@ struct client;
 struct current_request {
     /* The request, or NULL if there is none or its reply is not logged. */
     const struct rpc_msg *rpc;
-    /* True if the request's records may take their time from the batch timestamp, which
-     * must then be current. */
+    /* True if the request needs a batch whose timestamp is the current time, because
+     * its records might depend on that timestamp. It cannot join an older batch. */
     bool needs_now;
     bool is_tied;
 };

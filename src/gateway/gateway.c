@@ -97,7 +97,8 @@ gateway_status(const struct gateway *g)
     return &g->status;
 }
 
-/* Disconnects all clients (W4) and starts a new channel. */
+/* Disconnects all clients (invariant W4 in gateway.h) and opens a new channel to the
+ * leader. */
 static void
 disconnect_all(struct gateway *g, const char *cause)
 {

@@ -1,4 +1,5 @@
-/* Encodes RPC messages for peer links and for logged replies.
+/* Encodes RPC messages for peer links, and for the replies that are stored in the Raft
+ * log (broker/reply_log.h).
  *
  *   offset size
  *   0      1    enum rpc_kind or ENCODED_CLIENT, plus 128 for the long form
@@ -6,8 +7,8 @@
  *   ...    ...  fields, see encode_request.c and encode_response.c
  *
  * An ENCODED_CLIENT message contains a client id, which applies to all following
- * messages. The fields of a request, an API request and their replies start with the 4
- * bytes of rpc_msg.seq.
+ * messages up to the next ENCODED_CLIENT. In requests (see rpc_is_request()) and their
+ * replies, the first field is rpc_msg.seq, which takes 4 bytes.
  *
  * A reply does not repeat its request. The gateway retains the request and decodes the
  * reply into it. The format version ensures that both nodes use the same fields. This

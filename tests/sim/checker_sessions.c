@@ -107,8 +107,8 @@ check_capacity(struct sim *s, const struct sim_client *c)
         if (checker_is_held(h, c->conn) && h->message->admin_tries == 0)
             count++;
     }
-    /* A delivery from before a capacity reduction can follow the reply if a failover
-     * delayed it. */
+    /* A failover can delay a delivery until after the reply to a later request that
+     * lowers the capacity. The session's highest capacity is then the limit. */
     if (c->conn->attached_epoch != 0 && c->session->bound_us <= c->conn->epoch_us)
         c->session->bound = c->session->max;
     if (s->options.mode == MODE_KILLS && count > c->session->bound)

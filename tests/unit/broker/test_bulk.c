@@ -256,8 +256,8 @@ START_TEST(connections_of_a_role_are_closed_and_their_sessions_saved)
 }
 END_TEST
 
-/* Two of every five dead letters have the reason text. They are purged if _i is 0 and
- * redriven if _i is 1. */
+/* Two of every five dead letters have the reason "timeout", which the filter selects.
+ * They are purged if _i is 0 and redriven if _i is 1. */
 START_TEST(a_reason_filter_selects_the_same_dead_letters_on_a_follower)
 {
     const struct slice text = slice_from_text("timeout");
