@@ -11,7 +11,7 @@
 
 #include <sys/socket.h>
 
-/* Returns the current stage. */
+/* The steps of opening a connection, in order. */
 enum handshake_stage {
     HANDSHAKE_DIAL,
     HANDSHAKE_TLS,
@@ -46,6 +46,7 @@ int handshake_fd(const struct handshake *o);
 
 /* Returns the poll() events that the next step waits for. */
 short handshake_events(const struct handshake *o);
+/* Returns the current stage. */
 enum handshake_stage handshake_stage(const struct handshake *o);
 
 /* Returns true if the server has sent any data. */

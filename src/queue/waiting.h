@@ -55,6 +55,7 @@ struct waiting_walk {
     } last; /* The sort key of the last visited message. */
 };
 
+/* Returns a new iterator for the given range of ready times. */
 struct waiting_walk waiting_walk(uint64_t after_ms, uint64_t until_ms);
 /* Returns the first message in the iterator's time range that it has not visited yet,
  * or NULL. */

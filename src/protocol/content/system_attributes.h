@@ -25,7 +25,7 @@ enum system_attribute_type {
     SYSTEM_ATTRIBUTE_IS_TRUE, /* The text "true". */
 };
 
-/* Returns the type of a system attribute and its name in each protocol. */
+/* The type of a system attribute and its name in each protocol. */
 struct system_attribute_info {
     enum system_attribute_type type;
     const char *websocket;
@@ -43,6 +43,7 @@ struct system_attribute {
     struct slice text;
 };
 
+/* Returns the type of a system attribute and its name in each protocol. */
 const struct system_attribute_info *system_attribute_info(enum system_attribute_id id);
 /* Fills in a message's system attributes and returns their count, which is 0 if the
  * message did not come from a topic. message and fields are as stored in struct

@@ -48,7 +48,7 @@ struct sqs_error {
     const char *text;
 };
 
-/* Returns the names, HTTP status and default text of a fault other than FAULT_NONE. */
+/* The representation of an SQS error in responses. */
 struct fault_info {
     const char *name; /* Sent in the JSON field __type. */
     const char *code; /* Sent in the x-amzn-query-error header and in XML. */
@@ -56,6 +56,7 @@ struct fault_info {
     const char *text;
 };
 
+/* Returns the names, HTTP status and default text of a fault other than FAULT_NONE. */
 const struct fault_info *fault_info(enum sqs_fault fault);
 
 /* Returns an error with the given fault and static text, which may be NULL. */
