@@ -204,7 +204,7 @@ START_TEST(a_log_that_is_shorter_than_at_the_clean_stop_is_rejected)
     diskrig_write(&g, name, data, size);
     mem_free(data);
     ck_assert_int_eq(diskrig_open_disk(&g), ST_CORRUPT);
-    ck_assert_ptr_nonnull(strstr(g.error.text, "last stop"));
+    ck_assert_ptr_nonnull(strstr(g.error.text, "last clean stop"));
 }
 END_TEST
 
