@@ -253,7 +253,7 @@ receive_append_result(struct rlog *r, uint64_t peer, struct slice body)
     return ST_OK;
 }
 
-/* STAND_BY: the candidate's configuration determines the voters, and it may be newer
+/* STANDBY: the candidate's configuration determines the voters, and it may be newer
  * than this node's. The Raft library refuses to vote if the local configuration
  * lists this node as a standby, which could block all elections after a promotion.
  * It also never lets a standby forget a silent leader. This function overrides both

@@ -125,7 +125,7 @@ command_find_failure(struct command *command)
 {
     struct json_object o;
     int64_t code = 0;
-    if (command->exit == EXIT_DONE && strcmp(command->argv[1], "ask") != 0)
+    if (command->exit == EXIT_DONE && strcmp(command->argv[1], "request") != 0)
         return;
     json_object_init(&o);
     (void)json_parse(&o, command_json(command));

@@ -14,7 +14,7 @@ struct command *command_new(struct node *n,
  * key's permissions on whichever node executes it. */
 void command_set_login(struct command *command, const struct access_login *login);
 /* Sets the error code of a completed command from its JSON, which is the only place
- * where a forwarded command carries it. Also marks "admin ask" as failed if its
+ * where a forwarded command carries it. Also marks "admin request" as failed if its
  * embedded reply is an error. */
 void command_find_failure(struct command *command);
 /* Parses {"argv":["noun","verb",...]} into the command's arguments. A command from

@@ -12,7 +12,7 @@
  * {"complete":true}. If that line is missing, the stream is incomplete (stream.h).
  *
  * The admin requests of holdfast-protocol(7) are available as
- * {"argv":["admin","ask",REQUEST,"--queue",NAME]}, with the reply in "json". Core
+ * {"argv":["admin","request",REQUEST,"--queue",NAME]}, with the reply in "json". Core
  * thread only. */
 #ifndef HF_ADMIN_SOCKET_H
 #define HF_ADMIN_SOCKET_H

@@ -232,7 +232,7 @@ put_queues(struct json_writer *w, const struct loaded_backup *l)
         json_object_begin(w, NULL);
         json_put_string(w, "queue", q->name);
         json_put_u64(w, "messages", q->counts.messages);
-        json_put_u64(w, "held", q->counts.in_flight);
+        json_put_u64(w, "in_flight", q->counts.in_flight);
         json_put_u64(w, "dead_letter", q->counts.dead);
         json_put_u64(w, "saved_sessions", q->counts.saved_sessions);
         if (q->topic != NULL)
@@ -265,7 +265,7 @@ backup_print_json(const struct backup_options *o,
     json_put_string(&w, "version", l->info.version);
     json_put_bool(&w, "all_queues", l->info.queue[0] == '\0');
     json_put_u64(&w, "messages", t.messages);
-    json_put_u64(&w, "held", t.in_flight);
+    json_put_u64(&w, "in_flight", t.in_flight);
     json_put_u64(&w, "dead_letter", t.dead);
     json_put_u64(&w, "saved_sessions", t.saved_sessions);
     put_queues(&w, l);

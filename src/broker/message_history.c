@@ -30,9 +30,9 @@ static const char *
 state_name(const struct message *m, uint64_t now_ms)
 {
     static const char *const names[] = {
-        [MESSAGE_NONE] = "gone",    [MESSAGE_WAITING] = "waiting",
-        [MESSAGE_UNACKED] = "held", [MESSAGE_DEAD] = "dead",
-        [MESSAGE_LEASED] = "held",
+        [MESSAGE_NONE] = "gone",         [MESSAGE_WAITING] = "waiting",
+        [MESSAGE_UNACKED] = "in_flight", [MESSAGE_DEAD] = "dead",
+        [MESSAGE_LEASED] = "in_flight",
     };
     bool is_delayed = m->state == MESSAGE_WAITING && m->ready_ms > now_ms;
     return is_delayed ? "delayed" : names[m->state];

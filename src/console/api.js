@@ -86,7 +86,7 @@ export async function runCommand(command, fields = {}, signal = AbortSignal.time
 }
 
 /** Sends a base protocol admin request to a queue. See holdfast-protocol(7). */
-export const sendAdminRequest = (queue, request) => runCommand("admin/ask", { queue, request });
+export const sendAdminRequest = (queue, request) => runCommand("admin/request", { queue, request });
 
 /** Yields the node's server-sent events as { name, data }. EventSource cannot send an Authorization header. */
 export async function* watch(signal) {

@@ -153,7 +153,7 @@ export function deadLetters({ queue, dead, reasons, tasks }, showMessages) {
       columns: [
         { title: "Reason", kind: "name", cell: reasonCell },
         { title: "Count", kind: "n", cell: (group) => number(group.count) },
-        { title: "Share", kind: "part wide", cell: (group) => bar(group.count / reasons.scanned, "wrong") },
+        { title: "Share", kind: "part wide", cell: (group) => bar(group.count / reasons.scanned, "critical") },
         { title: "Last", kind: "n mid", cell: (group) => ago(group.last_ms) },
         mayAct && { kind: "do", cell: buttons },
       ],

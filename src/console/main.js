@@ -45,13 +45,13 @@ function banner() {
   if (connection.state === "lost") {
     const advice = "Retrying every few seconds. If this node is down, open the console on another node.";
     return [
-      h("p", mark("wrong"), h("b", " Connection lost. "), age, connection.rejection ?? advice),
+      h("p", mark("critical"), h("b", " Connection lost. "), age, connection.rejection ?? advice),
       localButton("Retry now", connect),
     ];
   }
   if (connection.state === "no-leader") {
     const advice = "The last known data is shown. You cannot make changes until a leader is elected.";
-    return h("p", mark("wrong"), h("b", " This node cannot reach a leader. "), advice);
+    return h("p", mark("critical"), h("b", " This node cannot reach a leader. "), advice);
   }
   return [];
 }

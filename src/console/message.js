@@ -11,7 +11,7 @@ const MAX_INDENT_GROWTH = 8; // the maximum factor by which indenting may enlarg
 
 const EVENTS = {
   received: "Published",
-  held: "Delivered",
+  delivered: "Delivered",
   returned: "Requeued",
   dead: "Dead-lettered",
   redriven: "Retried",
@@ -66,11 +66,11 @@ export function describeState(message) {
   switch (message.state) {
     case "dead":
       return [
-        mark("wrong"),
+        mark("critical"),
         ` Dead-lettered after ${count(message.deliveries, "delivery", "deliveries")}: `,
         reasonText(message),
       ];
-    case "held":
+    case "in_flight":
       return message.session
         ? `The message is in flight to session ${message.session}.`
         : `The message is in flight until ${clock(message.lease_until_ms)}.`;
@@ -80,7 +80,7 @@ export function describeState(message) {
       return "The message has left the queue. It was acknowledged, deleted or moved, or it expired.";
     default:
       return message.events.at(-1).event === "dead"
-        ? [mark("wrong"), ` The message was dead-lettered and is waiting in ${message.queue}.`]
+        ? [mark("critical"), ` The message was dead-lettered and is waiting in ${message.queue}.`]
         : "The message is waiting for a consumer.";
   }
 }

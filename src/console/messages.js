@@ -11,7 +11,7 @@ const PAGE_SIZE = 12;
 /** The message states. Each has the label of its tab and a column that is specific to that state. */
 const STATES = {
   waiting: { label: "Waiting", title: "Key", cell: ({ key }) => key ?? amount(null) },
-  held: {
+  in_flight: {
     label: "In flight",
     title: "Consumer",
     cell: ({ session }) => (session ? `Session ${session}` : "SQS or SMQ"),

@@ -18,10 +18,10 @@ let announced = null;
 
 /** Announces a new severe problem in a toast, which appears on every screen and is read by screen readers. */
 export function announceProblems({ problems }) {
-  const wrong = problems.filter(({ severity }) => severity === "wrong");
-  const fresh = announced && wrong.find((problem) => !announced.includes(problemKey(problem)));
+  const critical = problems.filter(({ severity }) => severity === "critical");
+  const fresh = announced && critical.find((problem) => !announced.includes(problemKey(problem)));
   if (fresh) showToast(`${subjectOf(fresh)}: ${fresh.text}`);
-  announced = wrong.map(problemKey);
+  announced = critical.map(problemKey);
 }
 
 function problemItem(problem, { problems, queues, tasks }) {

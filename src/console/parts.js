@@ -5,7 +5,7 @@ import { number, route } from "./format.js";
 import { action, closeDialog, openDialog, showToast } from "./screen.js";
 
 const MARKS = {
-  wrong: { label: "Error", shape: "M6 0 12 6 6 12 0 6Z" },
+  critical: { label: "Error", shape: "M6 0 12 6 6 12 0 6Z" },
   warn: { label: "Warning", shape: "M6 .8 11.8 11.2H.2Z" },
   fine: { label: "OK", shape: "M6 3.2a2.8 2.8 0 1 0 .01 0Z" },
 };

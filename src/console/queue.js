@@ -15,11 +15,11 @@ import { openTestMessageDialog } from "./test-message.js";
 
 const PROTOCOLS = { websocket: "WebSocket", amqp: "AMQP" };
 
-function confirmEndSession(queue, { session, held }) {
+function confirmEndSession(queue, { session, in_flight }) {
   confirmAction({
     title: `End session ${session}?`,
     text: "The connection is closed, and its in-flight messages are delivered to other consumers.",
-    verb: `End it and requeue ${number(held)}`,
+    verb: `End it and requeue ${number(in_flight)}`,
     async work() {
       await runCommand("session/end", { queue, id: session });
       return `Session ${session} has ended.`;
@@ -46,7 +46,7 @@ function consumers({ queue, sessions, session_count, consumers: connected, lease
       label: "Consumers",
       columns: [
         { title: "Consumer", kind: "name", cell: sessionName },
-        { title: "In flight", kind: "n", cell: ({ held, capacity }) => `${number(held)} of ${number(capacity)}` },
+        { title: "In flight", kind: "n", cell: ({ in_flight, capacity }) => `${number(in_flight)} of ${number(capacity)}` },
         {
           title: "Oldest",
           kind: "n",
@@ -87,7 +87,7 @@ function summary(queue) {
     h(
       "dl.figures",
       figure("Waiting", amount(queue.waiting)),
-      figure("In flight", amount(queue.held)),
+      figure("In flight", amount(queue.in_flight)),
       figure("Delayed", amount(queue.delayed)),
       figure("Dead", amount(queue.dead, queue.severity)),
       figure("Oldest", oldest(queue)),
@@ -110,7 +110,7 @@ export function queueScreen(name) {
 
   function view({ queue, targetName, target, page }) {
     const tasks = queue.tasks.filter(isRecent);
-    const all = queue.waiting + queue.held + queue.delayed + queue.dead;
+    const all = queue.waiting + queue.in_flight + queue.delayed + queue.dead;
     const maySend = queue.kind === "queue" && may(name, "publish");
     // A user who can view the topic starts replays from the topic screen, which shows the archive.
     const mayReplay = queue.topic && !maySee(queue.topic) && queue.state !== "paused" && may(name, "manage");

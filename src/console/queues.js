@@ -20,7 +20,7 @@ const COLUMNS = [
     cell: ({ queue, severity }) => h("div.marked", mark(severity), h("a.row", { href: route("queue", queue) }, queue)),
   },
   { title: "Waiting", field: "waiting", kind: "n", cell: (queue) => amount(queue.waiting) },
-  { title: "In flight", field: "held", kind: "n mid", cell: (queue) => amount(queue.held) },
+  { title: "In flight", field: "in_flight", kind: "n mid", cell: (queue) => amount(queue.in_flight) },
   { title: "Dead", field: "dead", kind: "n", cell: (queue) => amount(queue.dead, queue.severity) },
   { title: "Oldest", field: "oldest_age_ms", kind: "n", cell: oldest },
   { title: "Last 20 minutes", kind: "flow mid", cell: (queue) => sparkline(queue.history) },

@@ -43,7 +43,7 @@ function taskItem(task) {
     { "data-key": task.task },
     h(
       "p",
-      task.failure && [mark("wrong"), " "],
+      task.failure && [mark("critical"), " "],
       `${TASK_KINDS[task.kind]} in `,
       queueLink(task.queue),
       ": ",

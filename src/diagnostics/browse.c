@@ -17,8 +17,8 @@
 #define BODY_BYTES       (64u << 10)
 #define ATTRIBUTES_BYTES (32u << 10)
 
-static const char *const STATE_NAMES[BROWSE_STATES] = {"waiting", "delayed", "held",
-                                                       "dead"};
+static const char *const STATE_NAMES[BROWSE_STATES] = {"waiting", "delayed",
+                                                       "in_flight", "dead"};
 
 struct decoded {
     const struct message *m;

@@ -6,20 +6,20 @@
 
 #include <stdlib.h>
 
-#define DAY_MS               (24 * HOUR_MS)
-#define NODE_LAG_MS          5000
-#define DISK_LOW_PERCENT     10
-#define CERTIFICATE_WRONG_MS (3 * DAY_MS)
-#define NEARLY_FULL_PERCENT  80
-#define FULL_PERCENT         98
+#define DAY_MS                  (24 * HOUR_MS)
+#define NODE_LAG_MS             5000
+#define DISK_LOW_PERCENT        10
+#define CERTIFICATE_CRITICAL_MS (3 * DAY_MS)
+#define NEARLY_FULL_PERCENT     80
+#define FULL_PERCENT            98
 /* A message that has waited for less than this time is never a problem. */
-#define WAIT_MS              MINUTE_MS
-#define BACKLOG_MS           (5 * MINUTE_MS)
-#define GROWTH_MESSAGES      10
-#define STUCK_MS             (15 * MINUTE_MS)
-#define MANY_DEAD_LETTERS    20
+#define WAIT_MS                 MINUTE_MS
+#define BACKLOG_MS              (5 * MINUTE_MS)
+#define GROWTH_MESSAGES         10
+#define STUCK_MS                (15 * MINUTE_MS)
+#define MANY_DEAD_LETTERS       20
 /* A past event counts as a problem for this long. */
-#define RECENT_MS            HOUR_MS
+#define RECENT_MS               HOUR_MS
 
 static enum severity
 warn_if(bool condition)
@@ -28,9 +28,9 @@ warn_if(bool condition)
 }
 
 static enum severity
-wrong_if(bool condition, enum severity otherwise)
+critical_if(bool condition, enum severity otherwise)
 {
-    return condition ? SEVERITY_WRONG : otherwise;
+    return condition ? SEVERITY_CRITICAL : otherwise;
 }
 
 /* Sets the severity of one problem. since_ms is stored only if the problem is new. */
@@ -50,7 +50,7 @@ set(struct problems *p,
 static enum severity
 skew_severity(uint64_t skew_ms)
 {
-    return wrong_if(skew_ms >= MINUTE_MS, warn_if(skew_ms > PROBLEM_SKEW_MS));
+    return critical_if(skew_ms >= MINUTE_MS, warn_if(skew_ms > PROBLEM_SKEW_MS));
 }
 
 void
@@ -59,9 +59,9 @@ problems_check_cluster(struct problems *p,
                        uint64_t now_ms)
 {
     p->worst = SEVERITY_NONE;
-    set(p, PROBLEM_NO_LEADER, wrong_if(!f->is_serving, SEVERITY_NONE), now_ms);
+    set(p, PROBLEM_NO_LEADER, critical_if(!f->is_serving, SEVERITY_NONE), now_ms);
     set(p, PROBLEM_NO_DISK_SPACE,
-        wrong_if(f->is_serving && !f->has_disk_space, SEVERITY_NONE), now_ms);
+        critical_if(f->is_serving && !f->has_disk_space, SEVERITY_NONE), now_ms);
     set(p, PROBLEM_TIME_SKEW, skew_severity((uint64_t)llabs(f->time_skew_ms)), now_ms);
 }
 
@@ -81,7 +81,7 @@ certificate_severity(const struct node_sample *f, uint64_t wall_ms)
     uint64_t end_ms = f->health[problems_first_certificate(f)];
     if (end_ms == 0 || end_ms >= wall_ms + PROBLEM_CERTIFICATE_DAYS * DAY_MS)
         return SEVERITY_NONE;
-    return wrong_if(end_ms < wall_ms + CERTIFICATE_WRONG_MS, SEVERITY_WARN);
+    return critical_if(end_ms < wall_ms + CERTIFICATE_CRITICAL_MS, SEVERITY_WARN);
 }
 
 void
@@ -96,22 +96,24 @@ problems_check_node(struct problems *p,
         h[HEALTH_DISK_FREE_BYTES] < h[HEALTH_DISK_BYTES] / 100 * DISK_LOW_PERCENT;
     p->worst = SEVERITY_NONE;
     set(p, PROBLEM_NODE_DOWN,
-        f->is_connected ? SEVERITY_NONE : wrong_if(f->is_voter, SEVERITY_WARN), now_ms);
+        f->is_connected ? SEVERITY_NONE : critical_if(f->is_voter, SEVERITY_WARN),
+        now_ms);
     set(p, PROBLEM_NODE_BEHIND, warn_if(f->is_connected && f->lag_ms >= NODE_LAG_MS),
         now_ms - f->lag_ms);
-    set(p, PROBLEM_DISK_FULL, wrong_if(is_full, SEVERITY_NONE), now_ms);
+    set(p, PROBLEM_DISK_FULL, critical_if(is_full, SEVERITY_NONE), now_ms);
     set(p, PROBLEM_DISK_LOW, warn_if(is_low && !is_full), now_ms);
     set(p, PROBLEM_DISK_SLOW, warn_if(h[HEALTH_DISK_SLOW] != 0), now_ms);
     set(p, PROBLEM_CLOCK_SKEW,
         skew_severity(h[HEALTH_CLOCK_AHEAD_MS] + h[HEALTH_CLOCK_BEHIND_MS]), now_ms);
     set(p, PROBLEM_MEMORY,
-        wrong_if(h[HEALTH_MEMORY_PRESSURE] != 0 ||
-                     h[HEALTH_MEMORY_PERCENT] >= FULL_PERCENT,
-                 warn_if(h[HEALTH_MEMORY_PERCENT] >= NEARLY_FULL_PERCENT)),
+        critical_if(h[HEALTH_MEMORY_PRESSURE] != 0 ||
+                        h[HEALTH_MEMORY_PERCENT] >= FULL_PERCENT,
+                    warn_if(h[HEALTH_MEMORY_PERCENT] >= NEARLY_FULL_PERCENT)),
         now_ms);
     set(p, PROBLEM_CERTIFICATE, certificate_severity(f, wall_ms), now_ms);
     set(p, PROBLEM_ARCHIVE,
-        wrong_if(h[HEALTH_SEGMENTS_LOST] > 0, warn_if(h[HEALTH_SEGMENTS_MISSING] > 0)),
+        critical_if(h[HEALTH_SEGMENTS_LOST] > 0,
+                    warn_if(h[HEALTH_SEGMENTS_MISSING] > 0)),
         now_ms);
 }
 
@@ -148,7 +150,7 @@ dead_letter_severity(const struct queue_sample *f, uint64_t now_ms)
 {
     if (f->dead + f->dead_elsewhere == 0 || !is_recent(f->dead_lettered_ms, now_ms))
         return SEVERITY_NONE;
-    return wrong_if(f->dead >= MANY_DEAD_LETTERS, SEVERITY_WARN);
+    return critical_if(f->dead >= MANY_DEAD_LETTERS, SEVERITY_WARN);
 }
 
 void
@@ -160,9 +162,9 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
     p->worst = SEVERITY_NONE;
     check_waiting(p, f, now_ms);
     set(p, PROBLEM_NEARLY_FULL,
-        wrong_if(percent >= FULL_PERCENT, warn_if(percent >= NEARLY_FULL_PERCENT)),
+        critical_if(percent >= FULL_PERCENT, warn_if(percent >= NEARLY_FULL_PERCENT)),
         now_ms);
-    set(p, PROBLEM_MISSED, wrong_if(is_recent(f->missed_ms, now_ms), SEVERITY_NONE),
+    set(p, PROBLEM_MISSED, critical_if(is_recent(f->missed_ms, now_ms), SEVERITY_NONE),
         f->missed_ms);
     set(p, PROBLEM_DEAD_LETTERS, dead_letter_severity(f, now_ms), f->dead_lettered_ms);
     set(p, PROBLEM_STUCK_CONSUMER, warn_if(f->slowest_age_ms >= STUCK_MS),
@@ -185,6 +187,6 @@ problem_kind_name(enum problem_kind kind)
 const char *
 severity_name(enum severity severity)
 {
-    static const char *const names[SEVERITY_COUNT] = {"none", "warn", "wrong"};
+    static const char *const names[SEVERITY_COUNT] = {"none", "warn", "critical"};
     return names[severity];
 }

@@ -47,8 +47,8 @@ enum problem_kind {
 
 enum severity {
     SEVERITY_NONE,
-    SEVERITY_WARN,  /* An operator should investigate. */
-    SEVERITY_WRONG, /* An operator should act now. */
+    SEVERITY_WARN,     /* An operator should investigate. */
+    SEVERITY_CRITICAL, /* An operator should act now. */
     SEVERITY_COUNT
 };
 

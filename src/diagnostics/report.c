@@ -94,7 +94,7 @@ put_problem(struct report *r,
     json_put_string(w, "next", s.next);
     json_object_end(w);
     if (text != NULL) {
-        bytes_printf(text, "%s%-5s  ", text->size > 0 ? "\n\n" : "",
+        bytes_printf(text, "%s%-8s  ", text->size > 0 ? "\n\n" : "",
                      severity_name(p->severity[kind]));
         if (of.node != NULL)
             bytes_printf(text, "node %" PRIu64, of.node->id);
@@ -212,7 +212,7 @@ static void
 put_counts(struct report *r, const struct sum *sum)
 {
     json_put_u64(&r->w, "waiting", sum->waiting);
-    json_put_u64(&r->w, "held", sum->in_flight);
+    json_put_u64(&r->w, "in_flight", sum->in_flight);
     json_put_u64(&r->w, "dead", sum->dead);
     if (!r->monitor->cluster.is_serving)
         return;
@@ -338,7 +338,7 @@ put_session(struct report *r, const struct session *x)
     if (x->is_saved)
         json_put_u64(w, "until_ms", session_deadline_ms(x));
     json_put_u64(w, "capacity", x->capacity);
-    json_put_u64(w, "held", x->unacked_count);
+    json_put_u64(w, "in_flight", x->unacked_count);
     if (in_flight_ms != 0)
         json_put_u64(w, "longest_age_ms", sample_age_ms(in_flight_ms, r->now_ms));
     json_object_end(w);

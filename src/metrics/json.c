@@ -47,7 +47,7 @@ put_queue(struct json_writer *w, const struct metrics *m, const struct metrics_q
     json_object_begin(w, NULL);
     json_put_string(w, "queue", q->name);
     json_put_u64(w, "messages", q->counts.messages);
-    json_put_u64(w, "held", q->counts.in_flight);
+    json_put_u64(w, "in_flight", q->counts.in_flight);
     json_put_u64(w, "leased", q->counts.leased);
     json_put_u64(w, "dead_letter", q->counts.dead);
     json_put_u64(w, "durable", q->counts.durable);

@@ -382,11 +382,11 @@ put_messages(struct prom *p, const struct metrics *m, uint32_t count)
 {
     prom_family(
         p, "holdfast_queue_messages", PROM_GAUGE,
-        "Messages in the queue, by state: waiting, held (in flight), delayed or dead.");
+        "Messages in the queue, by state: waiting, in_flight, delayed or dead.");
     for (uint32_t i = 0; i < count; i++) {
         const struct metrics_queue *q = &m->queues[i];
         put_state(p, q, "waiting", q->waiting);
-        put_state(p, q, "held", q->counts.in_flight);
+        put_state(p, q, "in_flight", q->counts.in_flight);
         put_state(p, q, "delayed", q->delayed);
         put_state(p, q, "dead", q->counts.dead);
     }

@@ -46,7 +46,7 @@ log_members(const struct rlog_members *m)
         size += (size_t)snprintf(text + size, sizeof text - size, "%s%llu=%s%s",
                                  i > 0 ? "," : "", (unsigned long long)m->members[i].id,
                                  m->members[i].address,
-                                 m->members[i].is_voter ? "" : " (stand-by)");
+                                 m->members[i].is_voter ? "" : " (standby)");
     log_event(LOG_INFO, "cluster.members", "count=%u members=%s", (unsigned)m->count,
               log_quote(text));
 }
@@ -157,7 +157,7 @@ node_membership(const struct node *n)
         return "joining";
     if (self == NULL || n->is_removed)
         return "removed";
-    return self->is_voter ? "voter" : "stand-by";
+    return self->is_voter ? "voter" : "standby";
 }
 
 void

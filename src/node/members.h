@@ -35,7 +35,7 @@ uint32_t node_common_format_version(const struct node *n);
 /* Returns the highest format version that a member supports, or 0 if the member has not
  * connected since this node started. */
 uint32_t node_max_format_version(const struct node *n, uint64_t id);
-/* Returns this node's membership as a static string: "voter", "stand-by", "joining" (it
+/* Returns this node's membership as a static string: "voter", "standby", "joining" (it
  * has no data yet) or "removed". */
 const char *node_membership(const struct node *n);
 

@@ -34,7 +34,7 @@ print_plan(const struct recovery *r, uint64_t id)
                   (unsigned long long)r->last_term);
     for (uint32_t i = 0; i < r->members.count; i++)
         (void)fprintf(stderr, " %llu%s", (unsigned long long)r->members.members[i].id,
-                      r->members.members[i].is_voter ? "" : " (stand-by)");
+                      r->members.members[i].is_voter ? "" : " (standby)");
     (void)fprintf(
         stderr,
         ".\n\nThis node will become the only member. Entries that only other nodes "

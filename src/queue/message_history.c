@@ -16,7 +16,7 @@ static const struct {
     const char *reason;
 } kinds[MSG_HISTORY_KIND_COUNT] = {
     [0] = {"", ""},
-    [MSG_HISTORY_DELIVERED] = {"held", ""},
+    [MSG_HISTORY_DELIVERED] = {"delivered", ""},
     [MSG_HISTORY_ENDED] = {"returned", "session-end"},
     [MSG_HISTORY_EXPIRED] = {"returned", "timeout"},
     [MSG_HISTORY_CLOSED] = {"returned", "session-ended-by-operator"},

@@ -12,7 +12,7 @@
 struct history_report_event {
     uint64_t at_ms;   /* 0 if the time is unknown. */
     uint64_t session; /* The session number, or 0. */
-    const char *name; /* "received", "held", "returned", "dead" or "redriven". */
+    const char *name; /* "received", "delivered", "returned", "dead" or "redriven". */
     const char *reason;
 };
 
@@ -27,7 +27,7 @@ struct dead_letter_info {
 
 struct history_report {
     struct uuid id;
-    const char *state;       /* "waiting", "delayed", "held" or "dead". */
+    const char *state;       /* "waiting", "delayed", "in_flight" or "dead". */
     uint64_t lease_until_ms; /* 0 if the message is not leased. */
     uint32_t deliveries;
     uint32_t dropped; /* The number of events evicted from the middle of the history. */

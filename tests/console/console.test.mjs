@@ -422,7 +422,7 @@ describe("the console", () => {
   it("warns that an action may have succeeded if its reply is lost, and does not repeat it", ONLY_FULL, async () => {
     const queue = newQueue("doubtful");
     await tab.visit("queue/doubtful", "Settings");
-    await page.route("**/admin/ask", async (route) => {
+    await page.route("**/admin/request", async (route) => {
       await route.fetch();
       await route.abort();
     });

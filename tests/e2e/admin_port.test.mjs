@@ -67,13 +67,13 @@ test("unknown or malformed input is rejected, never ignored", async () => {
   for (const name of ["queue", "queue/", "queue/nothing", "queue/list/more", "x".repeat(99)]) assert.equal(await api.status(name), 404, name);
   assert.equal((await api.fetch("POST", "/v1/queue/list", { headers: { "content-length": 2 << 20 } })).status, 413);
   assert.equal(await api.status("key/create", { name: api.key.id, allow: "*:inspect" }), 409);
-  assert.deepEqual(await api.ask("admin/ask", { queue: "demo", request: { cmd: "getmsg", id: NO_MESSAGE } }), { status: 404, json: { error: "Invalid message id.", exit: 4, code: 301 } });
+  assert.deepEqual(await api.ask("admin/request", { queue: "demo", request: { cmd: "getmsg", id: NO_MESSAGE } }), { status: 404, json: { error: "Invalid message id.", exit: 4, code: 301 } });
   assert.equal((await api.ok("queue/show", { name: "secret-queue" })).dead_letter, 1);
 });
 
 test("each permission allows exactly the documented commands", async () => {
   const queue = "demo";
-  const ask = (request) => ["admin/ask", { queue, request }];
+  const ask = (request) => ["admin/request", { queue, request }];
   const table = [
     ["inspect manage admin", ["queue/show", { name: queue }], ["session/list", { queue }], ["login/list", { queue }], ["task/list", { queue }], ask({ cmd: "getcfg" })],
     ["inspect manage", ["msg/history", { queue, id: NO_MESSAGE }], ["archive/find", { name: queue }], ask({ cmd: "getmsg", id: NO_MESSAGE })],

@@ -76,7 +76,7 @@ export class Api {
 
   /** Sends a request of a queue's administrator and asserts that it succeeds. */
   administer(queue, request) {
-    return this.ok("admin/ask", { queue, request });
+    return this.ok("admin/request", { queue, request });
   }
 
   /** Adds a message, dead-letters it and returns its id. */

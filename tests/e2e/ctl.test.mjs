@@ -400,7 +400,7 @@ test("each kind of failure has its exit code", async () => {
 });
 
 test("a node that lacks a command is reported as an older version", async () => {
-  const old = await fakeNode(EXIT.usage, "there is no command 'admin ask'");
+  const old = await fakeNode(EXIT.usage, "there is no command 'admin request'");
   const r = await ctlAsync(["msg", "list", "--json", "--socket", old.path]);
   assert.equal(r.status, EXIT.refused);
   assert.match(document(r, "msg list").error, /older version/);
@@ -465,7 +465,7 @@ test("an unreachable new node is reported with its address", () => {
   const r = ctl(["cluster", "replace", "1", "9", "127.0.0.1:9", "--yes", "--timeout", "1", "--json", ...node()]);
   assert.equal(r.status, EXIT.timeout);
   assert.match(document(r, "cluster replace").error, /node 9 has not connected at 127\.0\.0\.1:9 .*cluster-listen.*run this command again/);
-  assert.match(ctl(["cluster", "members", ...node()]).stdout, / 9 +stand-by +NO +- +127\.0\.0\.1:9\n/);
+  assert.match(ctl(["cluster", "members", ...node()]).stdout, / 9 +standby +NO +- +127\.0\.0\.1:9\n/);
   assert.equal(ctl(["cluster", "remove", "9", "--yes", ...node()]).status, 0);
 });
 
@@ -507,7 +507,7 @@ test("sub leaves no session behind, however it ends", async () => {
   const child = spawn(program, ["sub", "--no-ack", ...wss()], { env: environment(), stdio: ["ignore", "pipe", "inherit"] });
   const ended = new Promise((done) => child.on("close", done));
   ctl(["pub", "held", ...wss()]);
-  await until(() => sessions().some((x) => x.state === "connected" && x.held === 1));
+  await until(() => sessions().some((x) => x.state === "connected" && x.in_flight === 1));
   child.kill("SIGINT");
   assert.equal(await ended, 0);
   assert.deepEqual(sessions(), []);

@@ -106,7 +106,7 @@ test("messages are searched by state and text, in pages, without being consumed"
   const consumer = await t.client("jobs", "subscriber", { capacity: 1 });
   await consumer.message();
   const found = async (...words) => (await ask("msg search --queue jobs", ...words)).messages.map((m) => ids.indexOf(m.id));
-  assert.deepEqual([await found("--state", "held"), await found(), await found("--state", "delayed")], [[0], [1, 2, 3, 4], [5]]);
+  assert.deepEqual([await found("--state", "in_flight"), await found(), await found("--state", "delayed")], [[0], [1, 2, 3, 4], [5]]);
   assert.deepEqual(await found("--after", (await ask("msg search --queue jobs --count 2")).next), [3, 4]);
   assert.deepEqual([await found("--match", "k2"), await found("--match", ids[3])], [[2], [3]]);
   const [cut] = (await ask("msg search --queue jobs --match", '"end"')).messages;
@@ -115,8 +115,8 @@ test("messages are searched by state and text, in pages, without being consumed"
   assert.deepEqual([whole.body, whole.attributes, whole.deliveries], [long, { trace: "7" }, 0]);
 
   const q = await ask("queue inspect jobs");
-  assert.deepEqual([q.waiting, q.held, q.delayed, q.consumers, q.history.in.length], [4, 1, 1, 1, 60]);
-  assert.deepEqual(q.sessions.map((s) => [s.state, s.capacity, s.held, s.longest_age_ms >= 0]), [["connected", 1, 1, true]]);
+  assert.deepEqual([q.waiting, q.in_flight, q.delayed, q.consumers, q.history.in.length], [4, 1, 1, 1, 60]);
+  assert.deepEqual(q.sessions.map((s) => [s.state, s.capacity, s.in_flight, s.longest_age_ms >= 0]), [["connected", 1, 1, true]]);
   assert.deepEqual(q.keys.top[0], { key: "k0", count: 2 });
   assert.deepEqual(q.settings.find((s) => s.name === "lease-secs"), { name: "lease-secs", may_set: true, value: 30, min: 0, max: 43200 });
 
@@ -198,5 +198,5 @@ test("a new leader restarts its measurements, and an isolated node reports that 
   await until(async () => /can reach 1 of 3/.test((await problem("no-leader"))?.cause));
   const alone = await ask("overview show --match jobs");
   assert.deepEqual([alone.leader, alone.problems[0].kind, alone.queues[0].dead, alone.queues[0].in], [0, "no-leader", 1, undefined]);
-  assert.match((await t.ctl("problems")).out, /^wrong +the cluster, for \d+ .*\n +Node \d has no leader/);
+  assert.match((await t.ctl("problems")).out, /^critical +the cluster, for \d+ .*\n +Node \d has no leader/);
 });

@@ -63,7 +63,7 @@ test("an invalid membership command fails with its exit code and changes nothing
     assert.ok(r.out.error, `${args.join(" ")} must have an error in its JSON output`);
   }
   assert.equal(at(1, "cluster", "remove", "7", "--yes").code, 0, "removing a non-member must succeed");
-  assert.deepEqual(at(1, "cluster", "members").out.members.map((m) => [m.id, m.role !== "stand-by"]), [[1, true], [2, true], [3, true]]);
+  assert.deepEqual(at(1, "cluster", "members").out.members.map((m) => [m.id, m.role !== "standby"]), [[1, true], [2, true], [3, true]]);
 });
 
 test("an invitation has the new node's settings, and join reports each mismatched setting", () => {

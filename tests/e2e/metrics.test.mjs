@@ -81,7 +81,7 @@ test("messages, connections and rejected requests are counted", async () => {
   await first.ask({ id: taken[0].id, ack: 1 });
   await first.ask({ id: taken[1].id, ack: 0 });
   await first.ask({ id: ids[4].replace(/.$/, (c) => (c === "0" ? "1" : "0")), ack: 1 }); // This ack fails with 301.
-  await until(async () => value(await scrape(leader), "holdfast_queue_messages", { queue, state: "held" }) === 3);
+  await until(async () => value(await scrape(leader), "holdfast_queue_messages", { queue, state: "in_flight" }) === 3);
   m = await scrape(leader);
   assert.equal(count(m, "holdfast_queue_acked_total"), 1);
   assert.equal(count(m, "holdfast_queue_nacked_total"), 1);

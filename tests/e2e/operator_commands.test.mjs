@@ -135,18 +135,18 @@ test("a message's history survives a failover", async () => {
   assert.equal((await second.ask({ id, ack: 0 })).status, "Success.");
   await done("dlq", "redrive", id);
   await second.message();
-  const wanted = ["received", "returned session-end", "held", "dead nack", "redriven", "held"];
+  const wanted = ["received", "returned session-end", "delivered", "dead nack", "redriven", "delivered"];
   const names = (events) => events.map((e) => `${e.event} ${e.reason ?? ""}`.trim());
   const before = await done("msg", "history", id);
   assert.deepEqual(names(before.events), wanted);
-  assert.equal(before.state, "held");
+  assert.equal(before.state, "in_flight");
   assert.equal(before.deliveries, 1); // A redrive resets the delivery count.
   const times = before.events.map((e) => e.at_ms);
   assert.deepEqual(times, [...times].sort((a, b) => a - b));
   assert.equal(before.events[2].session, before.events[3].session);
   const reply = await admin.ask({ cmd: "history", id });
   assert.equal(reply.status, "Success.");
-  assert.equal(reply.state, "held");
+  assert.equal(reply.state, "in_flight");
   assert.deepEqual(reply.csv.split("\n").filter(Boolean).map((row) => row.split(",").slice(1, 3).join(" ").trim()), wanted);
   const old = await cluster.waitLeader();
   cluster.run("kill", String(old));
@@ -191,7 +191,7 @@ test("sessions are listed and ended, and their messages go to others", async () 
   const { sessions } = await done("session", "list", "--queue", "demo");
   assert.equal(sessions.length, 1);
   const { session, since_ms, ...rest } = sessions[0];
-  assert.deepEqual(rest, { queue: "demo", kind: "session", state: "connected", held: 1, capacity: 3 });
+  assert.deepEqual(rest, { queue: "demo", kind: "session", state: "connected", in_flight: 1, capacity: 3 });
   assert.ok(Math.abs(since_ms - Date.now()) < 60000);
   assert.equal((await done("session", "end", String(session))).returned, 1);
   await s.closed;
@@ -199,7 +199,7 @@ test("sessions are listed and ended, and their messages go to others", async () 
   assert.equal((await next.message()).id, id);
   await next.drop(); // The session is now saved.
   const saved = await until(async () => (await done("session", "list")).sessions.find((x) => x.state === "saved"));
-  assert.equal(saved.held, 1);
+  assert.equal(saved.in_flight, 1);
   await done("session", "end", String(saved.session));
   assert.deepEqual((await done("session", "list")).sessions, []);
   const history = await done("msg", "history", id);
@@ -211,7 +211,7 @@ test("every node forwards administrator requests, including pages and large bodi
   await empty();
   const { settings } = await done("queue", "show", "demo");
   const asked = async (id, request, ...more) => {
-    const r = await askNode(id, "admin", "ask", JSON.stringify(request), ...more);
+    const r = await askNode(id, "admin", "request", JSON.stringify(request), ...more);
     assert.equal(r.exit, 0, r.text);
     return r.json;
   };
@@ -225,11 +225,11 @@ test("every node forwards administrator requests, including pages and large bodi
     assert.equal((await asked(id, { cmd: "getlivestats", subscribe: 30, context: "c" })).context, "c");
     assert.equal((await asked(id, { cmd: "setcfg", "max-tasks": 5 })).code, 415);
     assert.equal((await asked(id, { cmd: "nonsense" })).code, 400);
-    assert.equal((await askNode(id, "admin", "ask", "{}", "--queue", "nowhere")).exit, 4);
-    assert.equal((await askNode(id, "admin", "ask", "x".repeat(1000000), "--count", "1")).exit, 2);
+    assert.equal((await askNode(id, "admin", "request", "{}", "--queue", "nowhere")).exit, 4);
+    assert.equal((await askNode(id, "admin", "request", "x".repeat(1000000), "--count", "1")).exit, 2);
   }
   await done("queue", "set", "demo", `max-ws-msg-len=${settings["max-ws-msg-len"]}`);
-  const long = await ask("admin", "ask", JSON.stringify({ cmd: "addmsg", body: "x".repeat(settings["max-ws-msg-len"]) }));
+  const long = await ask("admin", "request", JSON.stringify({ cmd: "addmsg", body: "x".repeat(settings["max-ws-msg-len"]) }));
   assert.match(long.text, /exceeds 65536 bytes .max-ws-msg-len of queue demo/);
   await empty();
 });

@@ -68,9 +68,9 @@ test("leases and long polls appear in the metrics, the status page and holdfastc
   const [first] = (await receive()).Messages;
   const polled = until(async () => (await receive({ WaitTimeSeconds: 20 })).Messages);
   await until(async () => String(await metrics("leased_messages", "long_polls")) === "1,1");
-  assert.equal(value(await scrape(node), "holdfast_queue_messages", { queue, state: "held" }), 1);
+  assert.equal(value(await scrape(node), "holdfast_queue_messages", { queue, state: "in_flight" }), 1);
   const status = JSON.parse((await get(`${node.metrics}/status`)).text).queues.find((q) => q.queue === queue);
-  assert.deepEqual([status.held, status.leased, status.polls], [1, 1, 1]);
+  assert.deepEqual([status.in_flight, status.leased, status.polls], [1, 1, 1]);
   assert.match(printed("queue", "show", queue, "--socket", node.socket), /in flight 1,.*\nleased 1, waiting polls 1\n/);
   assert.match(printed("top", "--count", "2", "--socket", node.socket), new RegExp(`^${queue} +1 +1 +0 +0 +0 +1$`, "m"));
 
@@ -88,14 +88,14 @@ test("a message's history shows its leases and the end of the current lease", as
       const history = JSON.parse(printed("msg", "history", MessageId, "--json", ...transport));
       assert.deepEqual(history.events.slice(1).map((e) => `${e.event} ${e.reason}`), events);
       assert.equal(Math.round((history.lease_until_ms - history.events.at(-1).at_ms) / 60000), 10);
-      assert.match(printed("msg", "history", MessageId, ...transport), /Z +held \(lease\)\n\S+Z +the lease will end\n$/);
+      assert.match(printed("msg", "history", MessageId, ...transport), /Z +delivered \(lease\)\n\S+Z +the lease will end\n$/);
     }
   }
   const ReceiptHandle = await receive();
-  expect("held lease");
+  expect("delivered lease");
   await sqs(0, "ChangeMessageVisibility", { ReceiptHandle, VisibilityTimeout: 0 });
   const second = await receive();
-  expect("returned released", "held lease");
+  expect("returned released", "delivered lease");
   await sqs(0, "DeleteMessage", { ReceiptHandle: second });
 });
 

@@ -95,7 +95,7 @@ test("invalid requests and operator-only commands are rejected over wss", async 
   const c = await t.client("cms", "admin", await key("root", "*:admin,manage"));
   const many = Object.fromEntries(Array.from({ length: 64 }, (_, i) => [`s${i}`, 1]));
   await expect(c, [
-    ...["key create", "queue delete", "cluster step-down", "admin ask", "topic  list", "topic list\0"].map((cmd) => [400, { cmd, name: "demo" }]),
+    ...["key create", "queue delete", "cluster step-down", "admin request", "topic  list", "topic list\0"].map((cmd) => [400, { cmd, name: "demo" }]),
     ...[{ dryrun: true }, { "dry-run": "yes" }, { to: true }, { to: null }, { rate: -1 }, { key: "" }, { key: "a\0b" }, { key: "\ud800" }, { "\ud800": 1 },
       { kinds: "a" }, { name: "app" }, { name: "--dry-run" }, { from: "é".repeat(999) }, { from: ["now"] }]
       .map((wrong) => [661, { cmd: "replay start", from: "1h ago", ...wrong }]),

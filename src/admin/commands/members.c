@@ -45,7 +45,7 @@ role_of(const struct node *n, const struct rlog_status *s, const struct rlog_mem
         return m->id == n->config->node_id ? "joining" : "unknown";
     if (m->id == s->leader)
         return "leader";
-    return m->is_voter ? "voter" : "stand-by";
+    return m->is_voter ? "voter" : "standby";
 }
 
 static const struct rlog_peer_status *

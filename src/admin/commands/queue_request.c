@@ -46,7 +46,7 @@ find_queue(struct command *command, size_t size)
 }
 
 void
-handle_admin_ask(struct command *command)
+handle_admin_request(struct command *command)
 {
     struct slice text = slice_from_text(command->args[0]);
     struct request *r = parse(text);

@@ -23,7 +23,7 @@ put_session(struct command *command, struct json_writer *w, const struct session
     json_put_string(w, "kind", kind);
     json_put_string(w, "state", is_live ? "connected" : "saved");
     json_put_u64(w, "since_ms", since_ms);
-    json_put_u64(w, "held", x->unacked_count);
+    json_put_u64(w, "in_flight", x->unacked_count);
     json_put_u64(w, "capacity", x->capacity);
     json_object_end(w);
     bytes_printf(&command->text,
@@ -61,7 +61,7 @@ handle_session_end(struct command *command)
     if (q == NULL)
         return;
     const struct session *x = queue_session_by_number(q, number);
-    uint32_t held = x == NULL ? 0 : x->unacked_count;
+    uint32_t unacked = x == NULL ? 0 : x->unacked_count;
     enum status st = broker_end_session(replica_broker(command->node->replica),
                                         slice_from_text(q->name), number, &batch);
     if (st != ST_OK) {
@@ -72,10 +72,10 @@ handle_session_end(struct command *command)
     json_object_begin(&w, NULL);
     json_put_string(&w, "queue", q->name);
     json_put_u64(&w, "session", number);
-    json_put_u64(&w, "returned", held);
+    json_put_u64(&w, "returned", unacked);
     json_object_end(&w);
     bytes_printf(&command->text,
                  "ended session %llu of queue %s; messages requeued: %u",
-                 (unsigned long long)number, q->name, held);
+                 (unsigned long long)number, q->name, unacked);
     command_wait_batch(command, batch);
 }

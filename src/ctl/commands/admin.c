@@ -46,7 +46,7 @@ send_to_node(struct admin *a, struct slice request)
     only.given[OPTION_QUEUE] = a->options->given[OPTION_QUEUE];
     bytes_put_slice(&text, request);
     bytes_put_u8(&text, 0);
-    const char *words[] = {"admin", a->is_for_events ? "events" : "ask",
+    const char *words[] = {"admin", a->is_for_events ? "events" : "request",
                            (const char *)text.data};
     control_reply_fini(&a->answer);
     enum ctl_exit code = control_request(&only, 3, words, &a->answer);

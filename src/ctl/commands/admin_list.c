@@ -54,8 +54,8 @@ static const struct columns COUNTERS = {
     0,
     {"time", "messages", "publishers", "subscribers", "saved_sessions",
      "administrators", "unacknowledged", "dead_letter", "delayed", "durable"},
-    {"time (UTC)", "messages", "pubs", "subs", "saved", "adms", "held", "dead", "delay",
-     "durable"}};
+    {"time (UTC)", "messages", "pubs", "subs", "saved", "adms", "unacked", "dead",
+     "delay", "durable"}};
 static const struct columns USAGE = {"records",
                                      9,
                                      1u << 6 | 1u << 7,
@@ -65,7 +65,7 @@ static const struct columns USAGE = {"records",
                                       "written_bytes", "read_bytes", "held_bytes",
                                       "instance_type", "region", "ipv4"},
                                      {"time (UTC)", "sent", "received", "written",
-                                      "read", "held", "type", "region", "ipv4"}};
+                                      "read", "stored", "type", "region", "ipv4"}};
 
 /* A list under construction, as both JSON and a table. */
 struct listing {

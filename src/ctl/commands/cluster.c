@@ -169,7 +169,7 @@ enum ctl_exit
 ctl_cluster_replace(const struct options *o, int argc, char **argv)
 {
     struct options standby = *o;
-    standby.given[OPTION_STAND_BY] = true;
+    standby.given[OPTION_STANDBY] = true;
     struct change in = {.o = &standby,
                         .words = {"cluster", "add", argv[1], argv[2]},
                         .count = 4,

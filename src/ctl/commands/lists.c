@@ -58,7 +58,7 @@ static const struct list SESSIONS = {{"session", "list"},
                                       {"kind", "kind", CELL_TEXT},
                                       {"state", "state", CELL_TEXT},
                                       {"since (UTC)", "since_ms", CELL_TIME},
-                                      {"unacked", "held", CELL_NUMBER},
+                                      {"unacked", "in_flight", CELL_NUMBER},
                                       {"capacity", "capacity", CELL_NUMBER}},
                                      7};
 static const struct list LOGINS = {{"login", "list"},

@@ -173,7 +173,7 @@ export class Admin {
     return {
       name,
       // Objects are deleted less often than they are created, so that most of them exist.
-      weight: name === "admin ask" ? 8 : verb === "delete" || name === "cluster step-down" ? 0.3 : isQuery ? 0.5 : 1.5,
+      weight: name === "admin request" ? 8 : verb === "delete" || name === "cluster step-down" ? 0.3 : isQuery ? 0.5 : 1.5,
       isPossible: () => !createsPasswords || this.#hashes * STEPS_PER_HASH <= this.fuzzer.step,
       run: async (random) => {
         const reply = await this.#send(random, command);

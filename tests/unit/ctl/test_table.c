@@ -137,8 +137,8 @@ static const struct {
      "--count takes an integer from 1 to 5000"},
     {SCOPE_SERVER, "archive find a --key=", "--key takes a text of 1 to 128 bytes"},
     {SCOPE_SERVER, "cluster step-down --to x", "--to takes an integer from 1 to"},
-    {SCOPE_SERVER, "cluster add 4 host:1 --stand-by", ""},
-    {SCOPE_CLI, "cluster add 4 host:1 --stand-by", "there is no option --stand-by"},
+    {SCOPE_SERVER, "cluster add 4 host:1 --standby", ""},
+    {SCOPE_CLI, "cluster add 4 host:1 --standby", "there is no option --standby"},
     {SCOPE_CLI, "queue delete a --yes", ""},
     {SCOPE_CLI, "queue show", "usage: holdfastctl queue show NAME"},
 };

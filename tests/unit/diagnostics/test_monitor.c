@@ -144,7 +144,8 @@ START_TEST(the_worst_queues_are_listed_and_the_rest_is_summed)
     ck_assert_ptr_null(monitor_next(&monitor, NULL)->rates.minutes);
     report_queues(new_report(), "");
     expect("'queues':[{'queue':'demo','kind':'queue','waiting':1,");
-    expect("'total':{'queues':61,'waiting':1,'held':0,'dead':0,'delayed':0,'in':1.00,");
+    expect("'total':{'queues':61,'waiting':1,'in_flight':0,'dead':0,'delayed':0,'in':1."
+           "00,");
     expect("'rest':{'queues':11,'waiting':0,");
     report_queues(new_report(), "q5");
     expect("'total':{'queues':11,");

@@ -57,9 +57,9 @@ static const struct {
      "warn backlog: 1 message waiting, the oldest for 5 minutes."},
     {{.messages_percent = 79, .memory_percent = 79}, ""},
     {{.messages_percent = 80}, "warn nearly-full: 80% full."},
-    {{.memory_percent = 98}, "wrong nearly-full: 98% full."},
+    {{.memory_percent = 98}, "critical nearly-full: 98% full."},
     {{.dead = 19, .dead_lettered_ms = NOW}, "warn dead-letters: 19 dead letters."},
-    {{.dead = 20, .dead_lettered_ms = NOW}, "wrong dead-letters: 20 dead letters."},
+    {{.dead = 20, .dead_lettered_ms = NOW}, "critical dead-letters: 20 dead letters."},
     {{.dead = 20, .dead_lettered_ms = NOW - HOUR_MS}, ""},
     {{.dead_lettered_ms = NOW}, ""},
     {{.dead_elsewhere = 50, .dead_lettered_ms = NOW},
@@ -72,7 +72,7 @@ static const struct {
     {{.lag = 5, .is_paused = true},
      "warn paused: Paused, 5 messages behind its topic."},
     {{.missed = 3, .missed_ms = NOW},
-     "wrong missed: The subscription has missed 3 messages from its topic."},
+     "critical missed: The subscription has missed 3 messages from its topic."},
     {{.missed = 3, .missed_ms = NOW - HOUR_MS}, ""},
     {{.task_failed_ms = NOW, .task_moved = 2, .task_failure = FAILURE_TARGET_FULL},
      "warn task-failed: The last task failed after moving 2 messages."},
@@ -101,33 +101,33 @@ static const struct {
     {{.is_connected = true, .lag_ms = 5000},
      "warn node-behind: The node is at least 5 seconds behind the leader."},
     {{.is_voter = true, .lag_ms = 5000},
-     "wrong node-down: The node is unreachable, which leaves 2 of 3 voting nodes."},
+     "critical node-down: The node is unreachable, which leaves 2 of 3 voting nodes."},
     {HEALTH([HEALTH_DISK_BYTES] = 100 * GIB, [HEALTH_DISK_FREE_BYTES] = 10 * GIB), ""},
     {HEALTH([HEALTH_DISK_BYTES] = 100 * GIB, [HEALTH_DISK_FREE_BYTES] = GIB),
      "warn disk-low: Only 1,024 MiB of the disk's 100 GiB are free."},
     {HEALTH([HEALTH_DISK_BYTES] = GIB, [HEALTH_DISK_FULL] = 1),
-     "wrong disk-full: The disk is full: 0 MiB free."},
-    {HEALTH([HEALTH_DISK_FULL] = 1), "wrong disk-full: The disk is full."},
+     "critical disk-full: The disk is full: 0 MiB free."},
+    {HEALTH([HEALTH_DISK_FULL] = 1), "critical disk-full: The disk is full."},
     {HEALTH([HEALTH_DISK_SLOW] = 1, [HEALTH_SYNC_US] = 310000),
      "warn disk-slow: The disk is slow: recent fsyncs took 310 ms on average."},
     {HEALTH([HEALTH_CLOCK_AHEAD_MS] = 2000), ""},
     {HEALTH([HEALTH_CLOCK_AHEAD_MS] = 3000),
      "warn clock-skew: The clock is 3 seconds ahead of the rest of the cluster."},
     {HEALTH([HEALTH_CLOCK_BEHIND_MS] = DAY),
-     "wrong clock-skew: The clock is 24 hours behind the rest of the cluster."},
+     "critical clock-skew: The clock is 24 hours behind the rest of the cluster."},
     {HEALTH([HEALTH_MEMORY_PERCENT] = 80),
      "warn memory: 80% of the memory for messages is in use."},
     {HEALTH([HEALTH_MEMORY_PRESSURE] = 1, [HEALTH_MEMORY_BYTES] = 16 * GIB),
-     "wrong memory: The node is using nearly all of its 16 GiB of memory."},
+     "critical memory: The node is using nearly all of its 16 GiB of memory."},
     {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 14 * DAY), ""},
     {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 13 * DAY),
      "warn certificate: The certificate in tls-cert expires in 13 days."},
     {HEALTH([HEALTH_CLIENT_CERTIFICATE_MS] = NOW + 99 * DAY,
             [HEALTH_CLUSTER_CERTIFICATE_MS] = NOW - DAY),
-     "wrong certificate: The certificate in cluster-cert expired 24 hours ago."},
+     "critical certificate: The certificate in cluster-cert expired 24 hours ago."},
     {HEALTH([HEALTH_SEGMENTS_MISSING] = 2),
      "warn archive: 2 archive segments missing."},
-    {HEALTH([HEALTH_SEGMENTS_LOST] = 1), "wrong archive: 1 archive segment lost."},
+    {HEALTH([HEALTH_SEGMENTS_LOST] = 1), "critical archive: 1 archive segment lost."},
 };
 
 START_TEST(node_sample_yields_the_expected_problem)
@@ -145,7 +145,7 @@ START_TEST(problem_keeps_its_start_time_until_it_ends)
     problems_check_cluster(&p, &TWO_OF_THREE, NOW);
     problems_check_cluster(&p, &TWO_OF_THREE, NOW + 1);
     expect(&p, (struct problem_subject){0},
-           "wrong no-disk-space: Durable messages are being rejected.");
+           "critical no-disk-space: Durable messages are being rejected.");
     ck_assert_uint_eq(p.since_ms[PROBLEM_NO_DISK_SPACE], NOW);
     problems_check_cluster(&p, &healthy, NOW + 2);
     ck_assert_int_eq(p.worst, SEVERITY_NONE);

@@ -134,7 +134,8 @@ START_TEST(leader_reports_queue_metrics)
     ck_assert(has_line(m,
                        "holdfast_queue_connections{queue=\"demo\",role=\"subscriber\","
                        "type=\"copy\"} 6"));
-    ck_assert(has_line(m, "holdfast_queue_messages{queue=\"other\",state=\"held\"} 0"));
+    ck_assert(
+        has_line(m, "holdfast_queue_messages{queue=\"other\",state=\"in_flight\"} 0"));
     ck_assert(has_line(m, "holdfast_requests_refused_total{code=\"210\"} 4"));
     ck_assert(has_line(m, "holdfast_raft_peer_lag_entries{peer=\"2\"} 3"));
     ck_assert(has_line(m, "holdfast_raft_role{role=\"leader\"} 1"));

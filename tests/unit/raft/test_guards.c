@@ -393,7 +393,7 @@ elected_with_an_unaware_voter(void)
 
 START_TEST(a_standby_that_missed_its_promotion_still_votes)
 {
-    scenario_check(elected_with_an_unaware_voter, BROKEN_STAND_BY);
+    scenario_check(elected_with_an_unaware_voter, BROKEN_STANDBY);
 }
 END_TEST
 
