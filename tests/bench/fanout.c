@@ -86,8 +86,9 @@ snapshot_bytes(struct state *s)
     return size;
 }
 
-/* Returns one node's heap size. The world contains two states, and an archive that a
- * real node would keep on disk. */
+/* Returns the heap bytes that one real node would use. The test fixture holds the
+ * states of two nodes, and an archive that a real node would keep on disk, so this
+ * subtracts the archive and halves the rest. */
 static double
 heap_bytes(const struct world *w)
 {

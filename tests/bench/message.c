@@ -68,7 +68,7 @@ struct bench {
     struct blob *entries[GROUP];
     size_t entry_count;
     struct mail_list out;
-    struct bytes written; /* The output for TLS. */
+    struct bytes written; /* The encoded output that a real node would pass to TLS. */
     char publish[BODY + 64];
     struct uuid ids[GROUP]; /* The ids of the delivered messages. */
     size_t id_count;
@@ -319,9 +319,9 @@ fill(struct bench *b, uint64_t waiting)
     world_commit(&b->world);
 }
 
-/* Sets up the queue and the clients. If there is a backlog, the login produces the
- * deliveries of the first iteration, and each iteration's acks produce those of the
- * next. */
+/* Sets up the queue and the clients, with a backlog of `waiting` messages. If there is
+ * a backlog, the subscriber's login triggers the deliveries of the benchmark's first
+ * iteration, and the acks of each iteration trigger the deliveries of the next. */
 static void
 begin(struct bench *b, uint64_t waiting)
 {

@@ -29,8 +29,9 @@ require_at(bool holds, const char *file, int line)
 #endif
 
 #ifdef FUZZ_COUNTS_MEMORY
-/* The counter starts in the middle of its range, because blocks from before the
- * counting began may be freed. */
+/* The bytes that this thread has allocated and not freed. The counter starts in the
+ * middle of its range, so that it cannot underflow if the thread frees blocks that it
+ * allocated before the counting began. */
 static _Thread_local size_t thread_heap_bytes = SIZE_MAX / 2;
 
 static inline void

@@ -1,15 +1,20 @@
 /* Fuzzes raft/disk/format and raft/disk/scan with the files of the Raft log.
  *
- *   0  u8   bits 0 and 1: the mode. Bit 2: fix the checksums. Bit 3: the machine
- *           crashed. Bit 4: the last stop was clean.
+ * The first input byte contains these options:
  *
- * - Mode 0: The rest is a small file or a header. If accepted, it must survive a round
- *   trip.
- * - Mode 1: The rest is the first segment's size as u16, followed by two segments.
- *   Accepted entries must be in order and at their reported locations.
- * - Modes 2 and 3: The rest is u8 damage, u8 segment, u16 offset, u8 size and a script
- *   (logmaker.h). The scan must find exactly the expected records, and must fail if and
- *   only if an fsynced record is lost. */
+ *   bits 0, 1  The mode, which determines the meaning of the remaining input.
+ *   bit 2      If set, the checksums in the input are corrected.
+ *   bit 3      If set, the scan assumes that the machine crashed.
+ *   bit 4      If set, the scan assumes that the last stop was clean.
+ *
+ * - Mode 0: The remaining input is a small file or a header. If it is accepted, it must
+ *   survive encoding and decoding.
+ * - Mode 1: The remaining input is two log segments, preceded by the size of the first
+ *   as a u16. Accepted entries must be in order and at their reported locations.
+ * - Modes 2 and 3: The remaining input describes one corruption (u8 kind, u8 segment,
+ *   u16 offset, u8 size), followed by a script that builds the log (logmaker.h). The
+ *   scan must find exactly the expected records. It must fail if and only if an fsynced
+ *   record is lost. */
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "raft/disk/internal.h"
@@ -194,7 +199,8 @@ check_script(struct reader *r)
     uint32_t expected = logmaker_expected(&m, disk.boot.is_crashed, disk.boot.number);
     enum status status = scan(m.segments, m.segment_count, &found);
     if (status == ST_OK && found.has_record && found.first != 1) {
-        /* raft/disk/recovery.c detects and rejects missing entries at the start. */
+        /* The scan accepts a log whose first entries are missing. The server rejects
+         * such a log later, in raft/disk/recovery.c, so it counts as corrupt here. */
         disk_scan_fini(&found);
         status = ST_CORRUPT;
     }

@@ -1,10 +1,14 @@
-/* Fuzzes the traffic between gateways: encoded messages in both directions, channel
- * frames and body references.
+/* Fuzzes the decoders of the traffic between the leader and the gateways, which forward
+ * the requests of a node's clients to the leader.
  *
- *   0  u8   modulo 4: 0 for messages to the leader, 1 for messages from it, 2 for gateway
- *           frames that each follow a size byte, 3 for a frame with body references.
- *           The quotient selects the API operation that a reply belongs to.
- *   1  ...  the data
+ * The first input byte, modulo 4, selects how the remaining input is decoded:
+ *
+ *   0  As encoded RPC messages to the leader.
+ *   1  As encoded RPC messages from the leader.
+ *   2  As gateway frames, each preceded by a size byte.
+ *   3  As a frame in which references replace message bodies (gateway/body_ref.h).
+ *
+ * The first byte, divided by 4, selects the API operation that a reply belongs to.
  *
  * A decoded request must survive a round trip, a delivery must contain the bytes that
  * its fields describe, and a gateway must not reply to a request twice. */
@@ -84,9 +88,12 @@ event_cb(void *ctx, const char *event, const char *fields)
     (void)fields;
 }
 
-/* Creates a gateway that the leader has accepted in epoch 1 with serial number 1.
- * Clients 1 to 3 send logins, the first with a message. Client 4 sends an API
- * request. */
+/* Creates a gateway with four clients, each of which has a pending request. Clients 1
+ * to 3 have sent logins, and the first login includes a message. Client 4 has sent an
+ * API request.
+ *
+ * The leader has accepted the gateway in leader epoch 1, on the channel with the serial
+ * number 1. */
 static struct gateway *
 gateway_with_clients(struct state *state)
 {

@@ -44,8 +44,8 @@ inflate_byte(z_stream *z, uint8_t byte, size_t max_bytes, struct bytes *out)
     return result;
 }
 
-/* The reference implementation, which decompresses the message and its implied tail
- * with plain zlib. */
+/* Decompresses the message with plain zlib, as the reference for the tested code. It
+ * appends the four final bytes (00 00 ff ff) that WebSocket senders omit. */
 static enum status
 inflate_slowly(struct slice packed, size_t max_bytes, struct bytes *out)
 {
@@ -139,8 +139,9 @@ put_fragments(struct bytes *out, struct slice packed, size_t fragment)
     put_frame(out, FINAL | start, packed);
 }
 
-/* Checks the message as a sequence of frames. The compressed form has its own limit,
- * which is about an eighth higher. */
+/* Splits the compressed message into frames and checks that the frame decoder gives the
+ * expected result. The decoder also limits the compressed size, to about an eighth more
+ * than max_bytes. */
 static void
 check_frames(struct slice packed,
              size_t fragment,

@@ -22,8 +22,9 @@
 
 #include <string.h>
 
-#define RECORD_HEADER        5  /* The type and the size. */
-#define PUBLISH_HEADER_BYTES 56 /* Optional fields, the key and the body follow. */
+#define RECORD_HEADER        5 /* The size of a record's type and size fields. */
+/* A publish record's fixed part, without its optional fields, key and body. */
+#define PUBLISH_HEADER_BYTES 56
 #define STEP_MS              7
 #define RECORDS_MAX          256
 
@@ -231,8 +232,8 @@ is_forwarded(const struct replicas *pair, const struct record *record)
     return is_volatile(pair->follower.state, &bent.id);
 }
 
-/* Applies such a record to the follower only, in a separate entry. The leader already
- * has the message. */
+/* Applies a record of a leadership transfer (a PUBLISH of durability 0 or its ASSIGN)
+ * to the follower only, in a separate entry. The leader already has the message. */
 static void
 forward(struct replicas *pair, struct record *record)
 {

@@ -1,8 +1,11 @@
 /* Fuzzes protocol/websocket/request and protocol/websocket/reply with client messages.
  *
- *   0  u8   bits 0 and 1: the role, or 3 for a login. Bit 2: a copy queue.
- *           Bit 3: a binary frame. Bit 4: the reply is a failure.
- *   1  ...  the message
+ * The first input byte contains these options, and the remaining input is the message:
+ *
+ *   bits 0, 1  The client's role, or 3 to parse the message as a login request.
+ *   bit 2      If set, the client uses a copy queue.
+ *   bit 3      If set, the message came in a binary frame.
+ *   bit 4      If set, the reply to the request is a failure.
  *
  * A reused parser must agree with a new one, and each role may produce only its own
  * requests. Accepted values must be in the ranges of holdfast-protocol(7), text must be

@@ -1,11 +1,18 @@
 /* Fuzzes protocol/smq with signed requests and arbitrary replies from the core.
  *
- *   0  u8   the core's reply. Bits 0 to 2: the request's code. Bits 3 to 5: the first
- *           entry's code. Bit 6: it has messages. Bit 7: a list has more entries.
- *   1  ...  the request line without its version, LF and the body, which the target
- *           signs. Alternatively, LF and a raw request.
+ * The first input byte selects the reply of the core:
  *
- * An API request must respect its limits, and a response must be XML or empty. */
+ *   bits 0 to 2  The result code of the entire request.
+ *   bits 3 to 5  The result code of the request's first entry.
+ *   bit 6        If set, the reply contains messages.
+ *   bit 7        If set, a listing reports that more entries exist.
+ *
+ * The remaining input is an HTTP method and target, a line feed and a body, from which
+ * this program builds a signed request. If it starts with a line feed, the rest is sent
+ * as a raw HTTP request instead.
+ *
+ * An API request to the core must respect its limits, and a response must be XML or
+ * empty. */
 #include "base/mem.h"
 #include "base/text.h"
 #include "protocol/http/hash.h"

@@ -58,8 +58,9 @@ put_trailer(struct bytes *snapshot, const struct snapshot_counts *counts)
     bytes_put_u64(snapshot, 0);
 }
 
-/* Fixes the frames. With a trailer, any bytes after the last complete frame are
- * dropped. */
+/* Makes the given snapshot more likely to load. If with_bodies is true, it corrects the
+ * checksums of message bodies. If with_trailer is true, it drops any bytes after the
+ * last complete frame and appends a valid trailer. */
 static void
 fix_snapshot(struct bytes *snapshot, bool with_bodies, bool with_trailer)
 {

@@ -1,13 +1,17 @@
-/* Fuzzes src/protocol/sqs, with the stub core of the unit tests.
+/* Fuzzes src/protocol/sqs, with the fake core of the unit tests.
  *
- *   0  u8   bits 0 and 1: the mode. 0 is a JSON body and 1 a form body, which the target
- *           signs. 2 is a raw request. 3 is the attributes of a stored message, in the
- *           SQS format or, with bit 4, in the WebSocket format.
- *           The higher bits select the JSON action, or an XML response in mode 3.
- *   1  ...  the data
+ * Bits 0 and 1 of the first input byte select the meaning of the remaining input:
  *
- * A response must be JSON or XML, an unsigned request must fail, and an API request
- * must respect its limits. */
+ *   0  The body of a JSON request, which this program signs. The higher bits of the
+ *      first byte select the SQS action.
+ *   1  The body of a form-encoded request, which this program signs.
+ *   2  A raw HTTP request.
+ *   3  The attributes of a stored message. They are in the WebSocket format if bit 4 is
+ *      set, and otherwise in the SQS format. The higher bits also select whether the
+ *      response is XML.
+ *
+ * A response must be JSON or XML, an unsigned request must fail, and an API request to
+ * the core must respect its limits. */
 #include "base/json_walk.h"
 #include "base/text.h"
 #include "protocol/http/header.h"

@@ -24,7 +24,7 @@ struct made_record {
     uint32_t segment;
     uint32_t offset;
     struct record_header header;
-    bool is_header_complete; /* False if the damage hit the header. */
+    bool is_header_complete; /* True if the damage left the record's header intact. */
     bool is_complete;
 };
 

@@ -83,7 +83,8 @@ last_published(const struct fit *fit)
                                 size - ENTRY_HEADER_BYTES);
 }
 
-/* Gives the message the kind "a" or "b". */
+/* Adjusts a publish to the topic q, and gives its message the kind "a" or "b", by which
+ * subscriptions can filter. Returns false if no leader could write the record. */
 static bool
 fit_topic_publish(struct fit *fit, const struct queue *q, struct record *record)
 {
@@ -228,7 +229,8 @@ fit_return(const struct state *s, const struct queue *q, struct record_return *f
            fit_order(q, &fields->order) && fit_dead_order(s, q, &fields->dead_order);
 }
 
-/* Sets the count to the number of expired leases. */
+/* Sets the record's `count` to the number of durable messages in q whose leases have
+ * expired. */
 static bool
 fit_leases_over(const struct fit *fit,
                 const struct queue *q,
@@ -267,7 +269,8 @@ fit_session(const struct state *s,
            (fit_order(q, &fields->order) && fit_dead_order(s, q, &fields->dead_order));
 }
 
-/* Sets the count to the number of matching durable messages. */
+/* Sets the record's `count` to the number of durable messages in q that the bulk
+ * operation selects. */
 static bool
 fit_bulk(const struct queue *q, struct record_bulk *fields)
 {
@@ -285,13 +288,14 @@ static bool
 fit_task(const struct queue *q, struct queue_task *task)
 {
     fit_id(&task->id);
-    task->moved %= UINT32_MAX; /* Leaves headroom for later steps. */
+    task->moved %= UINT32_MAX; /* Keeps later task steps from overflowing the count. */
     return (q->subscription != NULL || !task_is_replay(task->kind)) &&
            (task->state != TASK_RUNNING ||
             task_running(q, task->kind) == task_by_id(q, &task->id));
 }
 
-/* Keeps only the step's first move. */
+/* Adjusts a record of a task step, and keeps only the first of the message moves that
+ * it lists. */
 static bool
 fit_step(struct fit *fit, const struct queue *q, struct record_task_step *step)
 {
@@ -329,7 +333,8 @@ fit_reason(const struct queue *q, struct record_reason *fields)
     return m->history != NULL;
 }
 
-/* Keeps the rows in time order. */
+/* Raises *at_secs, the time of a statistics row, if it is before that of the previous
+ * row. Returns false if the time does not fit in a record. */
 static bool
 fit_row(struct fit *fit, uint64_t *at_secs)
 {

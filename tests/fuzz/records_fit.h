@@ -17,7 +17,8 @@ struct fit {
     uint8_t move[TASK_MOVE_BYTES]; /* Storage for the last task step. */
     /* Storage for the last topic publish. */
     uint8_t envelope[ENVELOPE_HEADER_BYTES + 1];
-    struct bytes published; /* An entry with that publish. The caller frees it. */
+    /* An entry with the last topic publish. The caller frees it. */
+    struct bytes published;
 };
 
 /* Maps an id to one of 16 values, so that records refer to the same messages. */

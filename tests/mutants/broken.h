@@ -52,14 +52,18 @@ enum broken {
     BROKEN_SYNC,   /* Disk: reports an fsync after only writing. */
     BROKEN_VOTE,   /* Disk: stores the term and vote late. */
     BROKEN_FENCED, /* Node: a leader sends output immediately after a suspension. */
-    BROKEN_REJOIN, /* Node: a quarantine does not cause a strict recovery. */
-    BROKEN_FLAG,   /* Broker: entries that need an fsync lack is_sync. */
-    BROKEN_EARLY,  /* Broker: replies are sent before their required batch commits. */
-    BROKEN_READ,   /* Broker: an admin read waits for no commit. */
-    BROKEN_UNDO,   /* Queue: changes to sessions are not rolled back. */
-    BROKEN_TWICE,  /* Queue: one record of an entry is applied twice. */
-    BROKEN_HOLD,   /* Queue: a session loses an in-flight message at failover. */
-    BROKEN_FLOOR,  /* Queue: the leader epoch's lower bound for ids is ignored. */
+    /* Node: after its data was quarantined, a node does not follow the strict recovery
+     * rule (GATE_STRICT in docs/internals/raft.md). */
+    BROKEN_REJOIN,
+    BROKEN_FLAG,  /* Broker: entries that need an fsync lack is_sync. */
+    BROKEN_EARLY, /* Broker: replies are sent before their required batch commits. */
+    BROKEN_READ,  /* Broker: the reply to an admin read does not wait for a commit. */
+    BROKEN_UNDO,  /* Queue: changes to sessions are not rolled back. */
+    BROKEN_TWICE, /* Queue: one record of an entry is applied twice. */
+    BROKEN_HOLD,  /* Queue: a session loses an in-flight message at failover. */
+    /* Queue: a new leader ignores the lower bound for message ids that its leader epoch
+     * sets. */
+    BROKEN_FLOOR,
     /* Queue: a new leader does not keep sessions for their consumers to resume. */
     BROKEN_SAVE,
     BROKEN_DELAY, /* Queue: a delay ends 300 ms early. */
@@ -77,7 +81,9 @@ enum broken {
     BROKEN_SNAPSHOT, /* Queue: a snapshot lacks one message. */
     BROKEN_BODY,     /* Queue: a snapshot has one wrong byte in a body. */
 
-    BROKEN_FAIR,       /* Fair message keys are served only by age. */
+    /* In the fair key mode, messages are delivered by age alone, regardless of their
+     * message keys. */
+    BROKEN_FAIR,
     BROKEN_DEDUP,      /* A deduplication id is deleted with its message. */
     BROKEN_LATE,       /* Retention ends one second late. */
     BROKEN_BOTH,       /* A task leaves a copy of each message that it moves. */
@@ -93,7 +99,9 @@ enum broken {
     BROKEN_UNSEEN, /* The last delivery of an AMQP link is not counted. */
     BROKEN_TAKE,   /* A presettled delivery is sent before the commit. */
     BROKEN_TTL,    /* A time to live is doubled. */
-    BROKEN_REASON, /* Only the leader stores the reason text of a message. */
+    /* Only the leader stores the text with which a consumer explains why it failed to
+     * process a message. */
+    BROKEN_REASON,
     BROKEN_DELETE, /* A delete is confirmed although its receipt handle was rejected. */
 
     BROKEN_CLOCK, /* The cluster clock mutants, which tests/sim/mutant.c describes. */

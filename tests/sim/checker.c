@@ -180,7 +180,8 @@ checker_message(struct sim *s,
                 const struct message_fields *fields)
 {
     struct message_fields wanted = m->fields;
-    wanted.received_ms = fields->received_ms; /* The broker sets this field. */
+    /* The broker sets received_ms, so it is not compared. */
+    wanted.received_ms = fields->received_ms;
     wanted.body_crc = fields->body_crc;
     if (memcmp(fields, &wanted, sizeof wanted) != 0)
         sim_violation(s, "fields-intact: the fields of m%llu have changed",
@@ -284,7 +285,8 @@ checker_publish_reported(struct checker *k,
     m->reported_us = s->now_us;
     m->epoch = conn->epoch;
     s->counts.published[m->fields.durability]++;
-    /* If a machine crash can undo this id, later ids may be lower. */
+    /* A machine crash can undo a publish that was not fsynced, and later ids may then
+     * be lower. Such a publish therefore does not raise the highest confirmed id. */
     bool counts = s->options.mode == MODE_KILLS || m->fields.durability == 2;
     if (counts && uuid_compare(id, &k->newest) > 0)
         k->newest = *id;
@@ -347,7 +349,8 @@ checker_redriven(struct sim *s, struct known *m)
     struct list_node *node;
     m->is_uncertain = false;
     m->redriven_us = s->now_us;
-    /* Removes the attempt that dead-lettered the message. Others may be in transit. */
+    /* The redrive undoes the request that dead-lettered the message, so that request is
+     * no longer counted. Other requests for the message may still be in transit. */
     m->tries--;
     m->dead_tries--;
     m->admin_tries -= m->gone == GONE_MOVED;
@@ -412,7 +415,8 @@ check_delivery(struct checker *k,
                       "delivered to client %u",
                       key, m->fields.durability, m->gone,
                       (unsigned long long)m->gone_us, conn->client);
-    m->gone = GONE_NOT; /* A machine crash has undone any settlement. */
+    /* If the message was settled, a machine crash has undone that. */
+    m->gone = GONE_NOT;
     /* A redriven message has no delay, even if its original delay has not ended. */
     if (m->redriven_us == 0)
         check_delay(s, b, m, d);
@@ -463,7 +467,7 @@ checker_emitted(struct checker *k,
                 const struct rpc_msg *rpc)
 {
     if (s->clients[conn->client].kind == CLIENT_TOPIC)
-        return; /* Topic messages are checked when they arrive. */
+        return; /* checker_topics.c checks these when they reach the client. */
     if (s->clients[conn->client].kind == CLIENT_LINK) {
         links_reported(s, conn, rpc);
     } else if (rpc->kind <= RPC_REFUSED) {

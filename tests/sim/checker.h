@@ -70,7 +70,8 @@ struct known {
     uint32_t tries;
     uint32_t dead_tries;  /* How many of `tries` would dead-letter the message. */
     uint32_t admin_tries; /* How many of `tries` came from administrators. */
-    uint32_t dlq_tries;   /* Attempts to delete it from the dead-letter queue. */
+    /* The number of attempts to delete the message from the dead-letter queue. */
+    uint32_t dlq_tries;
     enum gone gone : 8;
     bool has_id;
     bool is_uncertain;    /* True if a redrive of the message has an unknown outcome. */
@@ -92,7 +93,7 @@ struct known_session {
     /* The newest session id, which may still be on its way to the client. */
     struct uuid next_id;
     uint64_t doubt_epoch;
-    uint64_t conn;     /* The connection of the last login. */
+    uint64_t conn;     /* The connection on which the client last logged in. */
     bool is_known;     /* True if the client has received the session id. */
     bool has_received; /* True if the session was sent a durable message. */
 };
@@ -103,7 +104,7 @@ struct holding {
     struct known *message;
     struct known_session *session;
     uint64_t epoch;
-    uint64_t stolen_us; /* When the message went to another session, or 0. */
+    uint64_t stolen_us; /* When the message was delivered to another session, or 0. */
     /* The connection on which a resume must redeliver the message, or 0. */
     uint64_t replay_conn;
 };
@@ -127,13 +128,14 @@ struct known *checker_known(struct checker *k, uint64_t key);
 struct known *checker_pick(struct checker *k, struct sim *s, bool is_dead);
 /* Records that a redrive of the message was committed. */
 void checker_redriven(struct sim *s, struct known *m);
-/* Records that the operation is about to be sent. */
+/* Records that a client is about to send the request that `op` describes. */
 void checker_try(struct checker *k, const struct op *op);
 /* Records that an RPC message has reached a broker. */
 void checker_on_request(struct checker *k, struct sim *s, const struct rpc_msg *rpc);
-/* Records that a checked reply was lost with its leader, so the request is retried. */
+/* Records that a reply that the checker has already seen was lost when its leader
+ * failed, so the request will be retried. */
 void checker_on_retry(struct sim *s, const struct sim_conn *conn, const struct op *op);
-/* Records that the operation will never get a reply. */
+/* Records that a client's pending request will never get a reply. */
 void checker_unknown(struct checker *k, struct sim_client *c, const struct op *op);
 /* Checks an RPC message that a broker sends to a connected client. */
 void checker_emitted(struct checker *k,
@@ -185,19 +187,22 @@ checker_revoked(struct checker *k, struct sim_client *c, const struct revocation
 void
 checker_prove(struct sim *s, const struct known_session *session, uint64_t sent_us);
 
-/* Checks a successful resume, and records which messages it must redeliver. */
+/* Checks a login that has resumed a consumer session, and records which in-flight
+ * messages the broker must redeliver. */
 void checker_resumed(struct checker *k,
                      struct sim *s,
                      const struct sim_conn *conn,
                      const struct op *op,
                      const struct uuid *id);
 
-/* Checks that the cluster was allowed to reject a resume. */
+/* Checks that the cluster was allowed to reject a client's attempt to resume its
+ * consumer session. */
 void checker_not_resumed(struct checker *k,
                          struct sim *s,
                          const struct sim_conn *conn,
                          const struct op *op);
-/* Checks that all redeliveries of a resume were sent before a later reply. */
+/* Checks that a resumed session was sent all its redeliveries before the reply to any
+ * later request. */
 void checker_replayed(struct sim *s, const struct sim_conn *conn);
 
 /* Starts to check the order of all deliveries in this process (checker_order.c). */
@@ -211,7 +216,8 @@ void checker_reported(struct checker *k,
                       const struct sim_conn *conn,
                       const struct request *r);
 
-/* Returns true if the cluster must keep its promises about m in this mode. */
+/* Returns true if the cluster must keep its promises about m, given m's durability and
+ * the mode of the run (MODE_KILLS or MODE_CHAOS). */
 bool checker_is_sure(const struct sim *s, const struct known *m);
 /* Records permanently that m has the given message id, and returns m. If m already has
  * another id, the message was stored twice, and the function returns the duplicate with
@@ -245,13 +251,16 @@ void checker_publish_reported(struct checker *k,
                               const struct sim_conn *conn,
                               const struct uuid *id);
 struct checker_config {
-    /* The last confirmed value of the queue setting that administrators change, or
-     * 0. */
+    /* The last confirmed value of SETTING_STATS_FREQUENCY_SECS, the queue setting that
+     * the simulated administrators change, or 0. */
     uint32_t value;
-    uint32_t open; /* The number of changes that have no reply so far. */
+    /* The number of requests to change that setting that have no reply yet. */
+    uint32_t open;
 };
 struct checker_config *checker_config(struct checker *k);
-uint64_t checker_next_session(struct checker *k); /* Returns a new session number. */
+
+/* Returns a new number by which the checker identifies a consumer session. */
+uint64_t checker_next_session(struct checker *k);
 
 /* --- The log: oracle.c --- */
 
@@ -278,7 +287,7 @@ void oracle_members(struct sim *s, const struct sim_node *n);
 /* Checks that a new leader has every committed entry. */
 void oracle_elected(const struct oracle *o, struct sim *s, const struct sim_node *n);
 
-/* Returns the committed entry count. */
+/* Returns the highest log index that any node has applied. */
 uint64_t oracle_entries(const struct oracle *o);
 
 /* --- Nodes: checker_state.c --- */

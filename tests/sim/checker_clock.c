@@ -1,12 +1,14 @@
-/* Checks cluster time against the simulated wall clocks (decision 88).
+/* Checks cluster time against the simulated wall clocks (decision 88 in
+ * docs/internals/decisions.md).
  *
- *   clock-monotonic  A leader's time never decreases, and is not before its log.
+ *   clock-monotonic  A leader's time never decreases, and is not before the timestamps
+ *                    in its log.
  *   clock-minority   Cluster time is never later than a majority of the clocks has been.
  *   clock-lost       Cluster time is never earlier than every clock has been.
  *   clock-converges  After the faults end, cluster time reaches the majority of the
- *                    clocks, or approaches them at half speed if it is ahead.
+ *                    clocks. If it is ahead, it runs at half speed until they catch up.
  *
- * All comparisons use offsets: a clock's time minus the true time. */
+ * All comparisons use offsets. An offset is a clock's time minus the true time. */
 #include "replica/clock.h"
 #include "sim.h"
 

@@ -21,8 +21,9 @@ commits_may_be_undone(const struct sim *s)
     return s->options.mode != MODE_KILLS && s->machine_crashes > 0;
 }
 
-/* Checks rule FENCED (P3 in replica/replica.h) with the simulator's own time
- * measurements. */
+/* Checks that a leader sends no output right after it was paused or lost contact with
+ * its quorum (invariant P3 in replica/replica.h). The check uses the simulator's own
+ * time measurements. */
 void
 checker_fencing(struct sim *s, struct sim_node *n)
 {
@@ -105,8 +106,9 @@ failover_on_event(struct sim *s,
         n->has_skipped_entries = true;
 }
 
-/* Returns true if the client's session may have expired. Its timeout may have started
- * with the first leader from which the client received nothing. */
+/* Returns true if the client's consumer session may have expired, given a timeout of
+ * limit_us. The timeout may have started as early as the end of the last leader epoch
+ * from which the client received output. */
 static bool
 is_late(const struct sim *s, const struct sim_conn *c, uint64_t limit_us)
 {
@@ -125,7 +127,9 @@ failover_closed_by_leader(struct sim *s, const struct sim_conn *c)
     bool is_attached = c->attached_epoch == c->epoch;
     if (!is_link && s->rotated_us[c->role] != 0 &&
         s->rotated_us[c->role] + FAILOVER_WAIT_US >= c->opened_us)
-        return; /* The client may have used the old password. */
+        /* The credentials changed recently, and the client may have used the old
+         * ones. */
+        return;
     if (is_attached && client->kind == CLIENT_COPY_SUBSCRIBER &&
         s->epochs[c->epoch].has_copied)
         return;

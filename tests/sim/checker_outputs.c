@@ -25,8 +25,9 @@ struct tracked_output {
     struct list_node in_unchecked;
     struct sim_conn *conn;
     enum rpc_kind kind;
-    uint32_t number;         /* The seq of the RPC message. */
-    struct rpc_msg *request; /* A copy of the request, or NULL. */
+    uint32_t number; /* The `seq` field of the RPC message. */
+    /* A copy of the request that this output replies to, or NULL. */
+    struct rpc_msg *request;
     /* The encoded output, including message bodies. Empty until the broker has produced
      * the output. */
     struct bytes item;
@@ -46,7 +47,8 @@ tracked_of(struct list_node *node)
     return CONTAINER_OF(node, struct tracked_output, in_conn);
 }
 
-/* Returns true for the kinds of output that can be logged replies. */
+/* Returns true for the kinds of output that a leader can store in the Raft log (as
+ * logged replies), so that they survive a failover. */
 static bool
 is_numbered(const struct rpc_msg *p)
 {
@@ -151,7 +153,8 @@ outputs_on_request(struct sim *s, const struct broker *b, const struct rpc_msg *
         sim_violation(
             s, "known-output: a leader receives the same request of client %u twice",
             c->client);
-    /* Only the gateway's copy of the request has the context. */
+    /* The request's context field is not forwarded to the leader, so the checker needs
+     * the copy of the request that the client's gateway keeps. */
     struct gateway_client *client =
         gateway_client_find(s->nodes[c->node].gateway, c->number);
     struct rpc_msg *kept =
@@ -303,7 +306,8 @@ outputs_check_logged(struct sim *s, struct sim_node *n, uint64_t floor_ms)
             continue;
         if (!w->is_logged)
             continue;
-        /* This node's state has every entry that the output depends on. */
+        /* Check the output against this node's state, which has every entry that the
+         * output depends on. */
         w->conn->leader = n->id;
         w->conn->is_from_log = true;
         check_encoded(s, w);

@@ -149,8 +149,9 @@ pull_is_short(const struct sim *s)
     return left < PULL_MESSAGES;
 }
 
-/* A timeout of 0 releases the message, so it may be delivered again immediately. That
- * also applies if the lease had already expired. */
+/* Records that a delete or a lease change is about to be sent. A change to 0 seconds
+ * releases the message, so it may be delivered again immediately, even if its lease had
+ * already expired. */
 void
 pull_try(struct sim *s,
          const struct sim_client *c,
@@ -172,7 +173,8 @@ bind_id(struct sim *s, struct pulled *m, const struct uuid *id)
     m->id = *id;
 }
 
-/* Returns true if a confirmed delete of m certainly preceded c's current request. */
+/* Returns true if a confirmed delete of the message `m` certainly happened before the
+ * client `c` sent its current request. */
 static bool
 is_deleted_before_request(const struct pulled *m, const struct sim_client *c)
 {
@@ -318,7 +320,7 @@ pull_reported(struct sim *s,
                    api_request->results == NULL ? 0 : api_request->results[0].code,
                    api_request->message_count);
     if (api_request->code != 0)
-        return; /* The queue was lost with its leader. */
+        return; /* A failover may have undone the creation of the queue. */
     s->counts.calls++;
     if (api_request->operation == API_SEND && api_request->results[0].code == 0) {
         struct pulled *m = &s->pulls->all[c->pull.sent - 1];

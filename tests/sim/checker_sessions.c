@@ -47,8 +47,12 @@ checker_logged_in(struct known_session *session)
     session->doubts = 0;
 }
 
-/* When the reply arrives, all earlier deliveries have arrived too, so the new capacity
- * applies. The exception is a run with small write queues (is_paced). */
+/* Records a confirmed change of a session's capacity, which is its limit on in-flight
+ * messages.
+ *
+ * When the reply to the change reaches the client, all earlier deliveries have arrived
+ * too, so the new limit applies at once. In a run with small write queues (is_paced),
+ * the session's highest capacity so far remains the limit. */
 void
 checker_set_capacity(const struct sim *s,
                      struct known_session *session,
@@ -127,7 +131,8 @@ checker_got(struct checker *k,
     if (c->session == NULL)
         return NULL;
     if (m->gone != GONE_NOT)
-        return NULL; /* An administrator removed it, and a revocation follows. */
+        /* An administrator removed the message. A revocation will follow. */
+        return NULL;
     if (checker_holding(c->session, m) != NULL)
         return m;
     checker_hold(k, c, m);
@@ -177,7 +182,8 @@ checker_resumed(struct checker *k,
     session->conn = conn->number;
     if (op->capacity > session->max)
         session->max = op->capacity;
-    session->bound = session->max; /* Earlier deliveries may still arrive. */
+    /* Deliveries under an earlier, higher capacity may still arrive. */
+    session->bound = session->max;
     LIST_FOREACH_SAFE (node, &session->held) {
         struct holding *h = CONTAINER_OF(node, struct holding, in_session);
         if (h->message->fields.durability == 0 && h->epoch != conn->epoch)
@@ -206,14 +212,16 @@ checker_replayed(struct sim *s, const struct sim_conn *conn)
     }
 }
 
-/* Returns true if the session may have been saved for longer than its timeout. Time
- * also passes while there is no leader. */
+/* Returns true if the consumer session of the closed connection `old` may have expired,
+ * because it waited longer than its timeout for its client to resume it. Time without a
+ * leader counts too. */
 static bool
 has_expired(const struct sim *s, const struct sim_conn *old)
 {
     uint64_t limit_us = SIM_SAVED_SECS * 1000000 - LATE_FRAME_US;
     uint64_t saved_us = old->learned_us != 0 ? old->learned_us : old->ended_us;
-    /* A new leader saves the session, even if the old leader still serves it. */
+    /* The session's timeout starts when a new leader takes over, even if the old leader
+     * still serves the session. */
     if (old->epoch < s->epoch_count && s->epochs[old->epoch + 1].began_us < saved_us)
         saved_us = s->epochs[old->epoch + 1].began_us;
     /* The timeout may have run since a broker first considered the connection closed,
@@ -226,7 +234,8 @@ has_expired(const struct sim *s, const struct sim_conn *old)
     return s->now_us + sim_clock_gain_us(s) > saved_us + limit_us;
 }
 
-/* Checks that the cluster was allowed to reject a resume with error 109. */
+/* Checks that the cluster was allowed to reject a client's attempt to resume its
+ * consumer session with error 109 ("Invalid session id"). */
 void
 checker_not_resumed(struct checker *k,
                     struct sim *s,

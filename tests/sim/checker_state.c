@@ -61,7 +61,7 @@ compare(struct sim *s,
         uint64_t value,
         const char *what)
 {
-    value |= 1; /* 0 means unknown. */
+    value |= 1; /* Keeps the value nonzero, because 0 in *known means unknown. */
     if (*known == 0)
         *known = value;
     else if (*known != value)
@@ -153,7 +153,8 @@ checker_node(struct checker *k, struct sim *s, struct sim_node *n)
 void __real_entry_add(struct bytes *out, const struct record *record);
 void __wrap_entry_add(struct bytes *out, const struct record *record);
 
-/* The mutant BROKEN_LOGGED_REPLY leaves logged replies out of the entry. */
+/* Implements the mutant BROKEN_LOGGED_REPLY, which omits the records that store replies
+ * in the log. Those replies are then lost in a failover. */
 void
 __wrap_entry_add(struct bytes *out, const struct record *record)
 {

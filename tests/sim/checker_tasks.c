@@ -58,7 +58,9 @@ __wrap_message_redrive(struct state *s,
             message_remove(s, m);
         return;
     }
-    /* A follower's next_order can be higher after a rollback. */
+    /* The moved message must be last in its new queue. This is checked only on the
+     * leader, which has an undo log, because a follower's next_order can be higher
+     * after a rollback. */
     uint64_t next_order = s->undo_log != NULL ? to->next_order : 0;
     if (s->undo_log != NULL)
         check_leaving(checker_world(), m, now_ms);

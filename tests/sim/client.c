@@ -163,8 +163,10 @@ take_rpc(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
         break;
     case RPC_PUSH:
     case RPC_DRAINED:
-    case RPC_PROBE: /* The simulated client always responds. */
-    case RPC_CLOSE: /* A disconnect follows. */
+    /* A liveness probe needs no action, because simulated clients count as
+     * responsive. */
+    case RPC_PROBE:
+    case RPC_CLOSE: /* The client learns of the close from a separate event. */
         break;
     case RPC_ADMIN_REQUEST:
     case RPC_API_REQUEST:

@@ -37,9 +37,9 @@ struct op {
     uint64_t number;
     enum op_kind kind;
     bool is_reported; /* True if the checker has seen the broker send the reply. */
-    bool is_ack;      /* For OP_SETTLE. */
+    bool is_ack;      /* For OP_SETTLE: true for an ack, false for a nack. */
     bool was_held;  /* For OP_SETTLE: true if the session had the message in flight. */
-    bool is_resume; /* For OP_LOGIN. */
+    bool is_resume; /* For OP_LOGIN: true if the login resumes a consumer session. */
     bool is_replay;
     enum admin_command command;
     uint32_t capacity;
@@ -56,7 +56,7 @@ struct copy_mark {
 };
 
 struct redrive {
-    struct known *message; /* NULL if no redrive is in progress. */
+    struct known *message; /* The message being redriven, or NULL if there is none. */
     uint32_t node;
     uint32_t incarnation;
     uint64_t lead;
@@ -78,10 +78,10 @@ struct sim_client {
     uint64_t wake_number;
     uint64_t timeout_us;
     struct known_session *session; /* The subscriber's session, or NULL. */
-    uint64_t resume_us;            /* The earliest time for a resume. */
+    uint64_t resume_us; /* The earliest time at which the client resumes its session. */
     uint64_t give_up_us;
     uint64_t leave_us;
-    struct redrive redrive; /* For an administrator. */
+    struct redrive redrive; /* Used only by administrator clients. */
     struct pull_client pull;
     struct link_client link;
     struct topic_client topic;
@@ -98,12 +98,13 @@ struct sim_client {
 
 /* client.c */
 
-/* Returns the operation with this number, or NULL if it is not pending. */
+/* Returns the client's pending request with this number, or NULL. */
 struct op *client_op(struct sim_client *c, uint64_t number);
 
-/* Returns true if the client can start another operation. */
+/* Returns true if the client has fewer than the maximum number of pending requests. */
 bool client_has_capacity(const struct sim_client *c);
-/* Starts a new operation. client_has_capacity() must be true. */
+/* Allocates the record of a new pending request (an operation). client_has_capacity()
+ * must be true. */
 struct op *client_begin(struct sim *s, struct sim_client *c, enum op_kind kind);
 /* Creates a request with the operation's number as its context. */
 struct request *

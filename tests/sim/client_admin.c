@@ -11,8 +11,8 @@ a_command(struct sim *s)
         ADMIN_MOVETODLQ, ADMIN_GETDLQMSG,  ADMIN_GETDLQMSG,    ADMIN_DELDLQMSG,
         ADMIN_GETMSGS,   ADMIN_GETDLQMSGS, ADMIN_GETLIVESTATS, ADMIN_GETCFG,
     };
-    /* A setting change is fsynced, so none is sent while the plan forces a lower
-     * durability. */
+    /* A setting change is fsynced, which makes all earlier entries durable too. None is
+     * therefore sent while the fault plan forces a durability below 2. */
     if (sim_chance(s, 20) && sim_durability(s, 2) == 2)
         return ADMIN_SETCFG;
     return commands[sim_range(s, 0, sizeof commands / sizeof commands[0] - 1)];

@@ -89,7 +89,8 @@ copy_reported(struct sim *s, const struct sim_conn *conn, const struct reply *re
     uint64_t open = 0;
     for (uint32_t i = 0; i < s->client_count; i++)
         open += s->clients[i].kind == CLIENT_COPY_SUBSCRIBER;
-    /* The count includes closed connections that the node has not noticed yet. */
+    /* The subscriber count in the reply may include closed connections that the node
+     * has not noticed yet, so the bound is generous. */
     if (reply->code != 0 ||
         (reply->shape == REPLY_SUBSCRIBERS && reply->number > open * 64))
         sim_violation(

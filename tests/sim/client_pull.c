@@ -169,7 +169,9 @@ pull_wake(struct sim *s, struct sim_client *c)
     if (is_late || (c->conn != NULL && sim_chance(s, 10)))
         client_drop(s, c);
     if (c->conn == NULL && c->pull.conn != 0) {
-        /* The last request may still arrive after any later request. */
+        /* The request that was pending on the closed connection may still reach the
+         * broker, even after later requests. The client therefore discards its receipt
+         * handle. */
         c->pull.conn = 0;
         c->pull.has_handle = false;
     }

@@ -43,7 +43,7 @@ redrive(struct sim *s, struct sim_node *n, const struct known *m, uint64_t *ret_
     if (sim_chance(s, 500))
         return broker_redrive(b, name, &m->id, ret_batch);
     for (size_t i = UUID_SIZE; i > 0 && bulk.after.b[i - 1]-- == 0; i--)
-        ; /* Decrements the id by one. */
+        ; /* Sets bulk.after to the message's id minus one. */
     enum status st = broker_bulk(b, name, &bulk, false, &result);
     if (st != ST_OK)
         return st;

@@ -97,8 +97,9 @@ subscriber_settle_time(struct sim *s, struct sim_client *c, uint64_t key)
         c->session == NULL
             ? NULL
             : checker_holding(c->session, checker_known(s->checker, key));
-    /* The logout in drain() waits for all replies. Each ack would trigger another
-     * delivery and postpone the logout until the queue is empty. */
+    /* Send no acks while the subscriber is ending its old session after publishing has
+     * stopped. The logout in drain() waits for all replies, and each ack would trigger
+     * another delivery and postpone the logout until the queue is empty. */
     if (h == NULL || (s->is_stopping && !c->is_fresh))
         return;
     if (may_settle(c))

@@ -247,7 +247,7 @@ record_delivery(struct sim *s, struct sim_conn *c, const struct rpc_msg *rpc)
     c->emitted_bytes += d->charge_bytes;
     if (!s->is_paced && !sim_chance(s, 100))
         return;
-    /* Reports the progress of all deliveries so far. */
+    /* Send the broker an RPC_PROGRESS, which reports all deliveries so far as sent. */
     if (!c->is_stuck && c->has_login) {
         c->reported = c->emitted;
         c->reported_bytes = c->emitted_bytes;

@@ -9,9 +9,12 @@
 struct sim_conn {
     uint64_t number; /* Never reused. */
     uint32_t client;
-    uint32_t node;       /* The node that serves the connection. */
-    uint32_t leader;     /* The node against whose state the last output was checked. */
-    uint64_t epoch;      /* The last leader epoch that handled the connection. */
+    uint32_t node; /* The node that serves the connection. */
+    /* The node whose state the checker used to check the connection's last reply or
+     * delivery. */
+    uint32_t leader;
+    /* The number of the last leader epoch in which a broker handled the connection. */
+    uint64_t epoch;
     bool is_client_open; /* True if the client considers the connection open. */
     bool is_server_open; /* True if the node considers the connection open. */
     bool is_stuck;       /* If set, no more data passes in either direction. */
@@ -20,19 +23,21 @@ struct sim_conn {
     uint64_t up_free_us;
     uint64_t down_free_us;
     uint64_t signal_free_us;
-    uint64_t emitted; /* The deliveries that left the node. */
+    uint64_t emitted; /* The number of deliveries that left the node. */
     uint64_t emitted_bytes;
-    uint64_t received; /* The deliveries that the client received. */
+    uint64_t received; /* The number of deliveries that the client received. */
     uint64_t received_bytes;
-    uint64_t reported; /* The deliveries that were reported to the broker as sent. */
+    /* The number of deliveries that were reported to the broker as sent. */
+    uint64_t reported;
     uint64_t reported_bytes;
     uint64_t learned_us; /* When the broker learned of the disconnect, or 0. */
     uint64_t ended_us;   /* When the node closed the connection, or 0. */
     /* The remaining fields are for checker_outputs.c and checker_failover.c. */
-    /* The outputs in transit that a leader may also write to the log as logged
-     * replies. */
+    /* The outputs (replies and deliveries) in transit that the leader may also store in
+     * the Raft log, so that they survive a failover. */
     struct list replies;
-    struct list pushes; /* All other outputs in transit. */
+    /* The outputs in transit that are never stored in the Raft log. */
+    struct list pushes;
     enum login_role role;
     uint64_t opened_us;
     uint64_t epoch_us; /* When the leader of `epoch` first handled the connection. */
@@ -50,7 +55,8 @@ struct sim_conn {
     /* The last epoch whose leader received a copy publish from the connection. */
     uint64_t copy_epoch;
     bool is_ending; /* True if the broker has asked the node to close the connection. */
-    /* True if a leader has dropped the gateway of the connection's node. */
+    /* True if a leader has dropped the gateway through which the connection's node
+     * forwards its clients' requests. */
     bool was_dropped;
     bool is_from_log; /* True if the output being checked was recovered from the log. */
 };

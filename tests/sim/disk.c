@@ -325,7 +325,7 @@ static void
 drop_from(struct sim_disk *d, uint64_t keep)
 {
     for (uint64_t i = keep; i < d->count; i++)
-        blob_put(d->records[i].entry.blob); /* Accepts NULL. */
+        blob_put(d->records[i].entry.blob); /* blob_put() accepts NULL. */
     d->count = keep;
 }
 
@@ -347,7 +347,9 @@ rebuild_view(struct sim_disk *d)
     for (uint64_t i = d->install_position; i < d->count; i++) {
         uint64_t index = d->records[i].entry.index;
         if (index < d->keep_first)
-            d->view_count = 0; /* This trimmed entry replaced all later entries. */
+            /* This entry has since been trimmed, but when it was appended, it replaced
+             * all entries with higher indexes. */
+            d->view_count = 0;
         else if (index <= d->view_first + d->view_count)
             view_set(d, index, i);
     }
@@ -355,7 +357,8 @@ rebuild_view(struct sim_disk *d)
         return;
     if (mutant_breaks(BROKEN_R9))
         return;
-    /* Rule R9: discard a log that does not connect to the snapshot. */
+    /* Discard a log that does not continue the snapshot (rule R9 in
+     * docs/internals/raft.md). */
     const struct rlog_snapshot_meta *meta = &d->snapshots[0].meta;
     const struct rlog_entry *at = sim_disk_entry(d, meta->index);
     bool is_joined = at != NULL ? at->term == meta->term

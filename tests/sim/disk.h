@@ -29,9 +29,11 @@ struct sim_disk {
     /* The number of records when the disk was opened. The positions that are reported
      * to the Raft log count from there. */
     uint64_t base;
-    uint64_t written;    /* The number of written records. */
-    uint64_t synced;     /* The number of fsynced records. */
-    uint64_t lost_from;  /* BROKEN_R10: the first record that a failed fsync lost. */
+    uint64_t written; /* The number of written records. */
+    uint64_t synced;  /* The number of fsynced records. */
+    /* The first record that a failed fsync lost. Used by the mutant BROKEN_R10, which
+     * continues after such a failure. */
+    uint64_t lost_from;
     uint64_t keep_first; /* Entries below this index were trimmed. */
     uint64_t min_first;  /* Entries below this index cannot reappear at a restart. */
     /* Maps each log index to its record. view[index - view_first] is the record
@@ -44,7 +46,8 @@ struct sim_disk {
     struct sim_snapshot local; /* The node's own snapshot while it is being written. */
     struct sim_snapshot incoming;
     uint64_t local_generation, incoming_generation;
-    /* True if the local snapshot is complete, so it may survive a crash. */
+    /* True if the node's own snapshot is completely written, so it may survive a
+     * crash. */
     bool is_local_finished;
     /* True while the incoming snapshot is being installed. It may then survive a crash,
      * with or without the old log. */

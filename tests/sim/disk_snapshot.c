@@ -54,7 +54,7 @@ seal(struct sim_snapshot *snapshot)
     snapshot->meta.crc = crc32c(0, snapshot->data.data, snapshot->data.size);
 }
 
-/* On a full disk, a snapshot uses up the entire reserve. */
+/* On a full disk, a snapshot uses up all of the space that the node had reserved. */
 static bool
 has_space_for_snapshot(struct sim_disk *d)
 {
@@ -244,7 +244,8 @@ sim_snapshot_event(struct sim_disk *d,
 }
 
 /* Decides randomly whether a finished snapshot survives a crash. After an interrupted
- * install, the old log may also survive, which rule R9 must detect. */
+ * install, the old log may survive too. The next start must then discard that log (rule
+ * R9 in docs/internals/raft.md). */
 static void
 end_pending(struct sim_disk *d)
 {

@@ -106,7 +106,8 @@ push_change(
     uint64_t number = peer | (uint64_t)is_up << 32 | (uint64_t)is_refused << 33;
     uint64_t at_us = s->now_us + sim_range(s, 100, 5000);
     if (at_us <= a->link_reported_us[peer])
-        at_us = a->link_reported_us[peer] + 1; /* Preserves the order of changes. */
+        /* The node must learn of a link's changes in order. */
+        at_us = a->link_reported_us[peer] + 1;
     a->link_reported_us[peer] = at_us;
     sim_push(s, at_us,
              &(struct sim_event){.type = EVENT_LINK,

@@ -25,10 +25,14 @@
     "7750 kill leader 100"
 
 static const struct mutant mutants[] = {
-    /* The ordering rules of the Raft log (docs/internals/raft.md). R5 and R6 have no
-     * mutants, because breaking them only costs time. A pending send is only an index
-     * range of a log that the leader does not change, and omitted entries are rejected
-     * and sent again. tests/unit/raft/test_rules.c tests both rules. */
+    /* The mutants of the Raft log's ordering rules (R1 to R10 in
+     * docs/internals/raft.md).
+     *
+     * R5 and R6 have no mutants, because breaking them only delays replication. Without
+     * R5, a leader uses an outdated send cursor, but that is only an index range of a
+     * log that the leader does not change. Without R6, entries are omitted, but the
+     * follower then rejects the next message and they are sent again.
+     * tests/unit/raft/test_rules.c tests both rules. */
     {.name = "r1", .what = "term and vote are not written", .broken = BROKEN_R1},
     {.name = "late-vote",
      .what = "term and vote reach the disk late",
@@ -51,10 +55,13 @@ static const struct mutant mutants[] = {
      .what = "a log that does not connect to its snapshot is kept",
      .broken = BROKEN_R9},
     {.name = "r10", .what = "a failed fsync is ignored", .broken = BROKEN_R10},
-    /* The guards against defects of the Raft library. G5 has no mutant, because the
-     * library almost always detects that case itself. G8 (a busy loop), G11 (a read of
-     * the wrong union member) and G12 (excess traffic) have no visible effect on a
-     * cluster. tests/unit/raft/test_guards.c tests all four. */
+    /* The mutants of the workarounds for defects in the third-party Raft library (the G
+     * rules in docs/internals/raft.md).
+     *
+     * G5 has no mutant, because the library almost always detects that case itself. The
+     * defects behind G8 (a busy loop), G11 (a read of the wrong union member) and G12
+     * (excess traffic) have no visible effect on a cluster.
+     * tests/unit/raft/test_guards.c tests all four. */
     {.name = "g1",
      .what = "replies to older terms are sent unchanged",
      .broken = BROKEN_G1},
@@ -91,8 +98,10 @@ static const struct mutant mutants[] = {
              "300/change*2 cut it>n3 2000, 300/change*2 kill n4 1, "
              "300/truncate+1 mute n4 2000",
      .needs_members = true},
-    /* The recovering state. LOST_TAIL, where a leader keeps counting entries that a
-     * peer has lost, has no mutant. It only costs time, because the peer eventually
+    /* The mutants of the rules for recovery after a crash (docs/internals/raft.md).
+     *
+     * The rule LOST_TAIL, by which a leader stops counting entries that a peer has
+     * lost, has no mutant. Breaking it only causes a delay, because the peer eventually
      * receives a snapshot. tests/unit/raft/test_recovery.c tests it. */
     {.name = "no-recovery",
      .what = "a node skips the recovering state after a crash",
@@ -129,9 +138,9 @@ static const struct mutant mutants[] = {
     {.name = "diverged-apply",
      .what = "a node applies different entries than the others",
      .broken = BROKEN_CHAIN},
-    /* The disk. */
+    /* The mutants of the simulated disk. */
     {.name = "sync", .what = "a write is reported as fsynced", .broken = BROKEN_SYNC},
-    /* The node. */
+    /* The mutants of a node's behaviour. */
     /* One node is down, and the other two lose power when their snapshots are
      * stored. */
     {.name = "early-trim",
@@ -146,7 +155,7 @@ static const struct mutant mutants[] = {
     {.name = "no-epoch-wait",
      .what = "a leader does not wait for an entry of its term",
      .broken = BROKEN_EPOCH},
-    /* The queue. */
+    /* The mutants of the queue. */
     {.name = "no-fsync-flag",
      .what = "entries of durability 2 are not synced",
      .broken = BROKEN_FLAG},
@@ -245,7 +254,7 @@ static const struct mutant mutants[] = {
     {.name = "task-not-resumed",
      .what = "a new leader does not resume tasks",
      .broken = BROKEN_RESUME},
-    /* AMQP links. */
+    /* The mutants of AMQP links. */
     {.name = "extra-credit",
      .what = "a link has one extra credit",
      .broken = BROKEN_CREDIT},
@@ -267,7 +276,7 @@ static const struct mutant mutants[] = {
     {.name = "snapshot-corrupts-body",
      .what = "a snapshot has a wrong byte in a body",
      .broken = BROKEN_BODY},
-    /* The cluster clock. */
+    /* The mutants of the cluster clock. */
     {.name = "clock",
      .what = "cluster time follows the leader's clock alone",
      .broken = BROKEN_CLOCK,
@@ -296,7 +305,7 @@ static const struct mutant mutants[] = {
      .what = "each restart of all nodes loses the length of the outage",
      .broken = BROKEN_CLOCK_RESTART,
      .plan = "2000 kill all 1500, 5000 kill all 1500, 8000 kill all 1500"},
-    /* Topics. */
+    /* The mutants of topics. */
     {.name = "no-filter",
      .what = "messages from the archive bypass the filter",
      .broken = BROKEN_FILTER},
@@ -321,7 +330,7 @@ static const struct mutant mutants[] = {
     {.name = "manifest-checksum",
      .what = "a rollback leaves a segment's checksum wrong",
      .broken = BROKEN_MANIFEST},
-    /* Transparent failover. */
+    /* The mutants of transparent failover. */
     {.name = "no-logged-reply",
      .what = "replies are not logged",
      .broken = BROKEN_LOGGED_REPLY},
@@ -363,7 +372,7 @@ static const struct mutant mutants[] = {
     {.name = "transfer-drops-replies",
      .what = "a leadership transfer omits the replies for durability 0",
      .broken = BROKEN_PASSED},
-    /* Unresponsive followers. */
+    /* The mutants of the handling of unresponsive followers. */
     {.name = "no-pause",
      .what = "a stopped follower gets new deliveries",
      .broken = BROKEN_PAUSE,

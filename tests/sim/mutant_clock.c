@@ -36,7 +36,8 @@ __wrap_cluster_clock_lead(struct cluster_clock *t,
     if (mutant_breaks(BROKEN_CLOCK_START) && floor_ms < t->wall.ms)
         floor_ms = t->wall.ms;
     if (mutant_breaks(BROKEN_CLOCK_RESTART) && floor_ms > 1 && t->time.ms == 0) {
-        /* Resumes from the log, and no longer compares the time with any clock. */
+        /* The mutant continues from the log's last timestamp, and from then on ignores
+         * all wall clocks. */
         t->time = (struct clock_sample){floor_ms, now_ms};
         t->voter_count = 1;
         t->voters[0] = 0;

@@ -82,7 +82,9 @@ __wrap_reply_log_add_presettled(struct broker *b, struct client *c, struct deliv
         __real_reply_log_add_presettled(b, c, d);
 }
 
-/* BROKEN_APART defers the logged replies of every second batch to the next batch. */
+/* Implements the mutant BROKEN_APART. In every second batch, it postpones storing the
+ * batch's replies in the log until the next batch, so that a change can commit without
+ * its reply. */
 void
 __wrap_reply_log_write(struct broker *b)
 {

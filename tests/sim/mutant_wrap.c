@@ -55,7 +55,9 @@ __wrap_reply_id(struct broker *b,
 uint64_t __real_batch_barrier(struct broker *b);
 uint64_t __wrap_batch_barrier(struct broker *b);
 
-/* A fenced leader still waits, because another mutant covers that case. */
+/* Implements the mutant BROKEN_READ, with which an admin read does not wait for a
+ * commit. A leader that has not confirmed its quorum (is fenced) still waits, because
+ * another mutant covers that case. */
 uint64_t
 __wrap_batch_barrier(struct broker *b)
 {

@@ -467,7 +467,7 @@ sim_nemesis_close(struct sim *s)
     mem_free(s->nemesis);
 }
 
-/* The first call ends the faults, and the second call ends publishing. */
+/* The first call ends the fault phase. The second call stops the publishers. */
 void
 sim_heal(struct sim *s)
 {

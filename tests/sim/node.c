@@ -123,7 +123,8 @@ event_cb(void *ctx, const char *event, const char *fields)
         s->counts.installs++;
         s->has_restarted = true;
     }
-    /* At these events, even a leader's state contains only committed changes. */
+    /* When a snapshot begins or has been restored, even a leader's state contains only
+     * committed changes, so it can be compared with the states of other nodes. */
     if (n->replica != NULL && (strcmp(event, "snapshot.begun") == 0 ||
                                strcmp(event, "snapshot.restored") == 0))
         checker_digest(s->checker, s, n);
@@ -248,10 +249,13 @@ another_is_empty(const struct sim *s, const struct sim_node *n)
     return false;
 }
 
-/* Handles a fatal error as an operator would. The first two errors only cause a
- * restart. After the third, the node's data is quarantined, except for the term and the
- * vote, unless another node has already lost its data. A failed fsync loses all data
- * that was not fsynced. */
+/* Handles a node's fatal error as an operator would.
+ *
+ * The first two errors only cause a restart. After the third, the node's data is
+ * quarantined, except for the term and the vote, unless another node has already lost
+ * its data.
+ *
+ * If the error was a failed fsync, the node loses all data that was not fsynced. */
 void
 sim_node_die(struct sim *s, struct sim_node *n)
 {

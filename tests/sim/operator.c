@@ -107,9 +107,9 @@ sim_operator_is_idle(const struct sim *s)
 
 /* --- Steps --- */
 
-/* Requests a second membership change directly after the first, and checks that the log
- * rejects it (G9). The steps of raft/change.h wait for the previous change, so they
- * rarely reach that check. */
+/* Requests a second membership change directly after the first, and checks that the
+ * Raft log rejects it (rule G9 in docs/internals/raft.md). Normal changes through
+ * raft/change.h wait for the previous change, so they rarely exercise that rule. */
 static void
 propose_again(struct sim *s, struct sim_node *leader, const struct rlog_members *m)
 {

@@ -1,11 +1,12 @@
 /* The oracle checks the nodes' frames and logs against the rules of Raft. It sees every
- * frame when it is sent, and every disk.
+ * frame when it is sent, and every disk. The rule names in parentheses refer to
+ * docs/internals/raft.md.
  *
  *   one-leader    Only one node sends entries and snapshots in a term.
  *   term-durable  No frame has a later term than its sender's disk (R1).
  *   one-vote      A vote is on disk before it is sent, and a node votes once per term.
- *   ack-durable   An acknowledged entry is written, or fsynced if it requires that (R2,
- *                 R3, R4), and it equals the leader's entry (G1).
+ *   ack-durable   An acknowledged entry is written, or fsynced if it requires that
+ *                 (R2, R3, R4), and it equals the leader's entry (G1).
  *   one-history   All nodes always apply the same entry at an index.
  *   members       A node uses the last membership in its log, or else in its snapshot.
  *   completeness  A new leader has every entry that was committed in earlier terms. */
@@ -314,8 +315,8 @@ record_applied(struct oracle *o,
                           "another was committed in term %llu",
                           n->id, (unsigned long long)e->index,
                           (unsigned long long)e->term, (unsigned long long)known->term);
-        /* The crash has undone this entry, which was not fsynced, and all later
-         * ones. */
+        /* A machine crash has undone the entry that was committed at this index, which
+         * was not fsynced, and all later entries. */
         for (uint64_t i = e->index; i <= o->last; i++)
             o->entries[i].term = 0;
         known->term = 0;

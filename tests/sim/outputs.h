@@ -12,7 +12,7 @@
 
 /* checker_outputs.c */
 
-/* Records that a request, a signal or a reattach is about to reach a broker. */
+/* Records that an RPC message from a client's node is about to reach the broker `b`. */
 void
 outputs_on_request(struct sim *s, const struct broker *b, const struct rpc_msg *rpc);
 /* Records that a broker has produced a reply or a presettled delivery, which it may not
@@ -21,10 +21,12 @@ void outputs_decided(struct sim *s, const struct broker *b, struct rpc_msg *rpc)
 
 /* Checks the outputs that a broker sends. */
 void outputs_sent(struct sim *s, const struct broker *b, const struct mail_list *out);
-/* Records the logged replies of an entry that is applied for the first time. */
+/* Records which replies a log entry stores (its logged replies). Call it when the first
+ * node applies the entry. */
 void outputs_logged(struct sim *s, const struct rlog_entry *entry);
-/* Checks the logged replies of earlier leader epochs when the node is about to switch
- * to a new epoch. floor_ms is the time in that epoch's EPOCH record. */
+/* Checks the replies that leaders of earlier epochs stored in the log, when the node is
+ * about to switch to a new leader epoch. floor_ms is the time in that epoch's EPOCH
+ * record. */
 void outputs_check_logged(struct sim *s, struct sim_node *n, uint64_t floor_ms);
 /* Checks an RPC message when it leaves the node of a connected client. */
 void outputs_passed(struct sim *s, struct sim_conn *c, struct rpc_msg *rpc);
@@ -54,7 +56,8 @@ void unresponsive_check_ready(struct sim *s, const struct sim_node *n);
 /* Returns true if machine crashes may have undone committed entries that were not
  * fsynced. */
 bool commits_may_be_undone(const struct sim *s);
-/* Observes a log event of a node. */
+/* Inspects an event that a node has logged, and records the events that allow the node
+ * to close client connections, such as the loss of its gateway. */
 void failover_on_event(struct sim *s,
                        struct sim_node *n,
                        const char *event,
@@ -64,7 +67,9 @@ void failover_closed_by_leader(struct sim *s, const struct sim_conn *c);
 
 /* Checks that a node had a documented reason to close a connection. */
 void failover_closed_by_node(struct sim *s, const struct sim_conn *c);
-/* Tracks an output that has left the client's node. */
+/* Records that an RPC message has left the client's node for the client. If it is a
+ * delivery, also checks that the connection does not already have the message in
+ * flight. */
 void failover_passed(struct sim *s, struct sim_conn *c, const struct rpc_msg *rpc);
 
 /* Records a delivery that was lost in a failover. */

@@ -177,8 +177,9 @@ enum length { LENGTH_NONE, LENGTH_DOWN, LENGTH_PAUSE, LENGTH_CUT, LENGTH_RANGE }
 struct shape {
     bool has_who;
     enum length length;
-    uint32_t min_ms, max_ms; /* For LENGTH_RANGE. */
-    uint32_t min, max;       /* The range of the value. */
+    /* The range of the duration, if `length` is LENGTH_RANGE. */
+    uint32_t min_ms, max_ms;
+    uint32_t min, max; /* The range of the fault's `value`. */
 };
 
 static const struct shape shapes[FAULT_KIND_COUNT] = {

@@ -119,9 +119,10 @@ struct plan_options {
 };
 
 const char *fault_name(enum fault_kind kind);
-/* Generates the plan of a seed. */
+/* Generates the fault plan for a random seed. */
 void plan_make(const struct plan_options *options, struct plan *ret_plan);
-/* Parses a plan. On a syntax error, returns false and points ret_wrong at the error. */
+/* Parses the text form of a plan. On a syntax error, returns false and stores a pointer
+ * to the offending text in *ret_wrong. */
 bool plan_parse(const char *text, struct plan *ret_plan, const char **ret_wrong);
 /* Formats a fault, truncated to size bytes. */
 void fault_print(const struct fault *f, char *out, size_t size);

@@ -10,7 +10,7 @@
 #define PULL_DEAD_QUEUE "pull-dead"
 #define PULL_KEY_BYTES  1
 #define PULL_RETRY_SECS 1
-#define PULL_LEASE_SECS 2 /* The maximum lease. */
+#define PULL_LEASE_SECS 2 /* The longest lease that a client requests. */
 
 struct sim_client;
 
@@ -32,11 +32,13 @@ struct pull_client {
     /* When the client finishes processing its current message. */
     uint64_t busy_until_us;
     bool has_handle;
-    struct api_receipt_handle handle; /* The last receipt handle that it received. */
+    /* The last receipt handle that the client received. */
+    struct api_receipt_handle handle;
     /* How often the message had been delivered when that handle was issued. */
     uint32_t given;
-    bool is_unsure;         /* True if the last send has no reply yet. */
-    struct queue_task task; /* The task as it was last reported. */
+    bool is_unsure; /* True if the client's last send request has no reply yet. */
+    /* The redrive or move task, as a reply last described it. */
+    struct queue_task task;
 };
 
 /* client_pull.c */
@@ -49,7 +51,8 @@ pull_got(struct sim *s, struct sim_client *c, const struct api_request *api_requ
 /* checker_pull.c */
 
 struct pull_world pull_world(const struct sim *s);
-/* Returns the queue that contains the dead letters of q. */
+/* Returns the queue that contains the dead letters of q, which is either q itself or a
+ * separate dead-letter queue. */
 const struct queue *pull_source(const struct state *state, const struct queue *q);
 /* Registers a new message and returns its serial number, which other functions take as
  * `key`. */

@@ -29,12 +29,13 @@ struct run_settings {
 struct run_outcome {
     bool is_valid;
     int status;                /* The process status from waitpid(). */
-    struct sim_result result;  /* Set if is_valid is true. */
-    char text[RUN_TEXT_BYTES]; /* The end of the process's output. */
+    struct sim_result result;  /* Meaningful only if is_valid is true. */
+    char text[RUN_TEXT_BYTES]; /* The last part of the child process's output. */
 };
 
-/* Derives the options of one run. `number` becomes its seed and its world seed, unless
- * these are fixed. */
+/* Derives the options of one run. `number` becomes both its seed, which generates the
+ * fault plan, and its world seed, which determines all other random choices. A seed
+ * that the options fix is not replaced. */
 void run_options(const struct run_settings *t,
                  uint64_t number,
                  struct sim_options *ret_options);

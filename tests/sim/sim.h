@@ -56,7 +56,7 @@ struct sim_options {
     uint64_t seed;        /* The random seed of the plan. */
     uint64_t world;       /* The random seed of everything else. */
     uint64_t nodes;       /* The initial number of members. */
-    uint64_t duration_ms; /* The length of the fault phase. */
+    uint64_t duration_ms; /* The length of the phase in which faults are injected. */
     enum sim_mode mode;
     bool has_members;            /* If set, the run includes membership changes. */
     const struct plan *plan;     /* NULL to generate the plan from the seed. */
@@ -89,8 +89,9 @@ struct sim_event {
     uint64_t order;
     enum sim_event_type type;
     uint32_t target; /* The id of the node or client that receives the event. */
-    /* Identifies the run of the target node's process for which the event is meant. The
-     * event is dropped if the node has restarted since. */
+    /* Identifies the target node's process, because each restart changes the node's
+     * incarnation number. The event is dropped if the node has restarted since it was
+     * scheduled. */
     uint32_t incarnation;
     uint64_t number;
     bool is_late; /* True if the event was deferred because its node was paused. */
@@ -206,10 +207,11 @@ struct sim_node {
     uint64_t epoch_floor_ms;
     uint64_t epoch_leader;
     uint64_t accepted_us; /* When the gateway last accepted clients. */
-    /* True while the gateway handles a failover, when its replies may come from the
-     * log. */
+    /* True while the gateway handles a failover. In that time, it may take replies from
+     * the Raft log instead of receiving them from a leader. */
     bool is_recovering;
-    /* True if the node has installed a snapshot since that epoch began. */
+    /* True if the node has installed a snapshot since the start of the leader epoch to
+     * which its gateway sends requests. */
     bool has_skipped_entries;
     bool was_dropped; /* True if any leader has ever dropped this gateway. */
     /* True if the node has learned since its last event loop iteration that its gateway
@@ -252,10 +254,12 @@ struct sim {
     uint32_t queue_node;
     /* The number of machine crashes and failed fsyncs so far. */
     uint64_t machine_crashes;
-    uint64_t grace_ms; /* The recovery grace period in MODE_CHAOS. */
+    /* In MODE_CHAOS, the time without a leader after which a crashed node votes
+     * although it has not caught up. */
+    uint64_t grace_ms;
     struct sim_clock_check clock;
-    /* The last time at which a leader was serving, or at which faults excused the lack
-     * of one. */
+    /* The last time at which a leader was serving, or at which faults made it
+     * acceptable to have no leader. */
     uint64_t served_us;
     bool has_restarted; /* True if any node has restarted or installed a snapshot. */
     bool is_busy;       /* If set, clients publish at a high rate. */
@@ -313,7 +317,7 @@ struct sim_result {
 void sim_run(const struct sim_options *options, struct sim_result *ret_result);
 
 /* checker_clock.c */
-/* Returns the true UNIX time. */
+/* Returns the true UNIX time in milliseconds, without any node's clock skew. */
 uint64_t sim_true_ms(const struct sim *s);
 /* Sets the node's wall clock to the true time plus skew_ms. */
 void sim_node_set_clock(struct sim *s, struct sim_node *n, int64_t skew_ms);
@@ -349,7 +353,7 @@ void sim_disk_free(struct sim_disk *d);
 /* Blocks all disk operations until until_us. */
 void sim_disk_stall(struct sim_disk *d, uint64_t until_us);
 
-/* Makes each fsync take sync_ms until until_us. */
+/* Slows the disk down until the time until_us, so that each fsync lasts sync_ms. */
 void sim_disk_slow(struct sim_disk *d, uint64_t until_us, uint64_t sync_ms);
 
 /* Makes the disk full until until_us. */
@@ -379,8 +383,8 @@ uint64_t sim_disk_members(const struct sim_disk *d, struct rlog_members *ret_mem
 
 /* Opens the node's archive. Call it before each start of the node. */
 struct archive_worker sim_archive_open(struct sim_node *n);
-/* Processes archive jobs after an iteration. Returns the node time at which it must be
- * called again. */
+/* Processes the node's archive jobs after an iteration of its event loop. Returns the
+ * time, on the node's clock, at which this function must be called again. */
 uint64_t sim_archive_work(struct sim *s, struct sim_node *n);
 
 /* Drops pending archive jobs. A machine crash also loses unsynced data. */
@@ -401,7 +405,8 @@ void sim_link_send(struct sim *s,
                    uint32_t from,
                    uint64_t to,
                    const struct rlog_frame *frame);
-/* Updates is_linked after a node has started or stopped. */
+/* Updates each node's is_linked array, which records the peer links that are up, after
+ * a node has started or stopped. */
 void sim_links_update(struct sim *s);
 
 /* node.c */
@@ -424,8 +429,10 @@ void sim_node_quarantine(struct sim *s, struct sim_node *n);
 /* Returns the time at which the given leader epoch ended or the next one began,
  * whichever was first. The next epoch must exist. */
 uint64_t sim_epoch_over_us(const struct sim *s, uint64_t epoch);
-struct sim_node *sim_leader(struct sim *s);  /* Returns a serving leader, or NULL. */
-struct queue *sim_queue(struct sim_node *n); /* Returns the main queue, or NULL. */
+struct sim_node *sim_leader(struct sim *s); /* Returns a serving leader, or NULL. */
+
+/* Returns the queue "demo" in the node's state, or NULL. */
+struct queue *sim_queue(struct sim_node *n);
 
 /* client.c */
 void sim_clients_open(struct sim *s);
@@ -466,7 +473,7 @@ uint32_t sim_fault_rate(const struct sim *s, enum fault_kind kind);
  * currently forces another value. */
 uint8_t sim_durability(const struct sim *s, uint8_t chosen);
 
-/* Ends the fault phase. A second call ends publishing. */
+/* Ends the fault phase. A second call stops the publishers. */
 void sim_heal(struct sim *s);
 
 /* operator.c */

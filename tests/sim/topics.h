@@ -23,12 +23,13 @@ enum news_role {
      * messages are dead-lettered and redriven. */
     NEWS_LATE,
     NEWS_SUBSCRIPTIONS,
-    NEWS_PUBLISHER = NEWS_SUBSCRIPTIONS, /* Also acts as the operator. */
+    /* The publisher, which also acts as the operator. */
+    NEWS_PUBLISHER = NEWS_SUBSCRIPTIONS,
 };
 
 /* A consumer's progress through the new or the replayed messages of one key. */
 struct news_stream {
-    uint64_t last; /* The last sequence number, or 0. */
+    uint64_t last; /* The sequence number of the last message received, or 0. */
     bool may_be_deleted;
     bool is_deleted;
 };
@@ -38,20 +39,22 @@ struct topic_client {
     uint64_t conn; /* The connection with a pending request, or 0. */
     uint64_t asked_us;
     struct api_receipt_handle handle;
-    /* The stream whose last message the receipt handle in `handle` belongs to, or
-     * NULL. */
+    /* The progress record (stream) whose last message was received with the receipt
+     * handle in `handle`, or NULL. */
     struct news_stream *held;
 };
 
 struct news {
     uint64_t confirmed;
-    bool has_lost;    /* True if the archive has dropped messages. */
-    uint64_t from_ms; /* The start of the replay's range, or 0 until it is chosen. */
+    bool has_lost; /* True if the archive has dropped messages. */
+    /* The start of the time range to replay, or 0 until it is chosen. */
+    uint64_t from_ms;
     uint64_t before_ms;
     struct news_stream streams[NEWS_SUBSCRIPTIONS][2][NEWS_KEYS];
     struct {
         struct uuid id;
-        uint64_t received_ms; /* 0 until a consumer receives the message. */
+        /* The message's timestamp, or 0 until a consumer receives it. */
+        uint64_t received_ms;
         /* True if the consumer of NEWS_LATE has sent a delete for the message. */
         bool may_be_deleted;
     } messages[NEWS_MESSAGES + 1];
@@ -60,7 +63,7 @@ struct news {
 /* client_topics.c */
 const char *news_name(enum news_role role);
 
-/* Returns NULL if the queue does not exist. */
+/* Returns the queue that this role uses, or NULL if it does not exist. */
 const struct queue *news_queue(const struct state *state, enum news_role role);
 void topics_wake(struct sim *s, struct sim_client *c);
 
@@ -69,7 +72,8 @@ void
 topics_got(struct sim *s, struct sim_client *c, const struct api_request *api_request);
 
 /* checker_topics.c */
-/* Checks a message that a consumer has received, and returns its stream. */
+/* Checks a message that a consumer has received. Returns the struct news_stream that
+ * tracks the consumer's progress for the message's key. */
 struct news_stream *
 topics_seen(struct sim *s, enum news_role role, const struct api_message *m);
 /* Checks a message that the leader is about to deliver. */

@@ -10,13 +10,13 @@ struct stage {
     struct world world;
     struct show show;
     struct bytes out; /* The output of the last event. */
-    bool is_broken;   /* A check failed, or a line was invalid. */
+    bool is_broken;   /* True if a check failed or a line was invalid. */
 };
 
 void stage_init(struct stage *stage);
 void stage_fini(struct stage *stage);
-/* Executes one line, and stores its output in stage->out as lines that start with
- * ">". */
+/* Executes one line of a transcript, and stores its output in stage->out as lines that
+ * start with ">". */
 void stage_event(struct stage *stage, const char *line);
 
 #endif

@@ -18,7 +18,7 @@ struct names {
 struct show {
     struct names messages;
     struct names sessions;
-    struct bytes *out; /* Not owned. */
+    struct bytes *out; /* The output buffer, which the caller owns. */
 };
 
 void show_init(struct show *show, struct bytes *out);

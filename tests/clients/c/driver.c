@@ -129,9 +129,9 @@ publish_one(const struct holdfast_publication *m, uintptr_t n)
 {
     struct holdfast_error error;
     struct event e;
-    /* A scenario's timeout starts when the library accepts the message, but the
-     * library's own timeout starts with the call. The driver therefore waits until the
-     * library can accept the message. */
+    /* In scenarios.json, a publish timeout starts when libholdfast accepts the message.
+     * libholdfast itself starts the timeout at the call, even if too many publishes are
+     * pending. The driver therefore waits for a free slot before the call. */
     while (m->timeout_ms != 0 && pending > 0 && pending == number("max-pending"))
         (void)usleep(POLL_US);
     pending++;

@@ -63,7 +63,7 @@ enum shape {
 struct call {
     long number;
     const char *name;
-    enum set set; /* WRITE counts as SEND on a socket. */
+    enum set set; /* A WRITE call on a socket is counted as a SEND call. */
     enum shape shape;
 };
 

@@ -35,7 +35,7 @@
 #define TIMEOUT_MS 120000
 
 struct last {
-    uint64_t sequence; /* 0 before the first message. */
+    uint64_t sequence; /* The sequence number of the key's last message, or 0. */
     uint64_t deliveries;
 };
 
@@ -86,8 +86,8 @@ send_text(struct topic_load *s)
 
 /* --- Connecting --- */
 
-/* Sends a login with the additional JSON members in more. Returns false if the
- * connection fails. */
+/* Reconnects and sends a login request. `more` contains additional JSON members for
+ * that request. Returns false if the connection fails. */
 static bool
 try_login(struct topic_load *s, const char *more)
 {
@@ -164,8 +164,8 @@ publish(struct topic_load *s, uint64_t number)
     send_text(s);
 }
 
-/* The checksum is independent of the order, but depends on which number has which
- * id. */
+/* Counts a message and adds its id to a checksum. The checksum does not depend on the
+ * order of the messages, but it changes if a message number gets a different id. */
 static void
 count(struct topic_load *s, bool is_replayed, uint64_t number)
 {
@@ -224,7 +224,8 @@ exchange(struct topic_load *s)
     return status != ST_CLOSED;
 }
 
-/* Prints the counts. The write fails and ends the client if the drill has died. */
+/* Prints the message counts as a JSON line. If the drill that reads them has exited,
+ * the write fails, which ends this program. */
 static void
 print_counts(const struct topic_load *s)
 {

@@ -44,8 +44,8 @@ void stores_commit(struct stores *t, const struct record *record);
 /* Commits one entry that publishes a message to the topic. */
 void stores_publish(struct stores *t, uint32_t topic, size_t body_bytes);
 
-/* Sends each store the manifests, advances time by ms, and collects each store's
- * status. */
+/* Sends each store the manifests (the replicated lists of archive segments), advances
+ * time by ms, and collects each store's status. */
 void stores_run(struct stores *t, uint64_t ms);
 
 /* Returns segment i of the topic's manifest, where 0 is the oldest. */
@@ -58,16 +58,19 @@ void store_node_start(struct store_node *n);
 /* Stops the node's store and leaves its files in place. */
 void store_node_stop(struct store_node *n);
 
-/* Sends the current manifests to the node's store. */
+/* Sends the current manifests (the replicated lists of archive segments) to the node's
+ * store. */
 void store_node_list(struct store_node *n, bool is_of_start);
 
 /* Sends the current manifests to the node's store as those of an installed snapshot. */
 void store_node_install(struct store_node *n);
 
-/* Passes all log entries from position from onwards to the store as one job. */
+/* Passes the log entries to the node's store as one job, starting with the entry at
+ * position `from` of the fixture's log. */
 void store_node_replay(struct store_node *n, size_t from);
 
-/* Requests a sync, whose completion sets has_synced. */
+/* Asks the node's store to sync its files. The node's has_synced is set when the sync
+ * completes. */
 void store_node_sync(struct store_node *n);
 
 /* Delivers a frame from a peer to the store. Takes ownership of frame. */

@@ -116,7 +116,9 @@ START_TEST(synced_data_and_the_log_restore_the_files_after_a_power_failure)
     size_t snapshot = t.log_count;
     store_node_stop(b);
     store_node_stop(c);
-    store_node_start(a); /* The sync must cover the previous process's writes. */
+    /* The sync below must also cover the data that the store wrote before this
+     * restart. */
+    store_node_start(a);
     store_node_replay(a, 0);
     store_node_sync(a);
     stores_run(&t, 1);
@@ -173,7 +175,8 @@ START_TEST(data_of_lost_entries_is_removed_after_log_recovery)
 }
 END_TEST
 
-/* Gives node a count entries that continue the log and that the other nodes lack. */
+/* Applies `count` additional entries on node `a` only. They simulate entries that the
+ * cluster later loses. */
 static void
 apply_lost_entries(int count)
 {
@@ -200,7 +203,7 @@ START_TEST(data_of_lost_entries_is_replaced_when_a_snapshot_is_installed)
 {
     apply_lost_entries(HISTORIES[_i].lost_count);
     struct archive_store *store = a->store;
-    a->store = NULL; /* The node misses the entries that replace the lost ones. */
+    a->store = NULL; /* Node `a` misses the entries that replace the lost ones. */
     publish(HISTORIES[_i].committed_count);
     a->store = store;
     store_node_install(a);
@@ -377,8 +380,9 @@ START_TEST(two_copies_are_merged_while_the_third_node_is_down)
 }
 END_TEST
 
-/* A corrupt copy can arrive unrequested if a slow peer answers an earlier request for
- * any copy while a request for an intact copy is pending. */
+/* A node can receive a corrupt copy of a segment that it did not ask for. That happens
+ * if it first requested any copy and now requests an intact copy, and a slow peer
+ * replies to the first request. */
 START_TEST(an_unrequested_corrupt_copy_overwrites_nothing)
 {
     store_node_stop(c);
@@ -421,7 +425,8 @@ END_TEST
 
 START_TEST(a_filling_disk_evicts_the_oldest_files_until_space_returns)
 {
-    /* The free-space margin is 4,000,000 bytes, and its minimum is 3,000,000. */
+    /* On a disk of this size, the archive aims to leave 4,000,000 bytes free, and it
+     * evicts files if fewer than 3,000,000 are free. */
     a->files.total_bytes = 12000000;
     a->files.other_bytes = 7500000;
     stores_run(&t, 3000);
@@ -431,7 +436,8 @@ START_TEST(a_filling_disk_evicts_the_oldest_files_until_space_returns)
     stores_run(&t, 3000);
     ck_assert_uint_eq(file(a, 0)->size + file(a, 1)->size, 0);
     ck_assert_uint_eq(a->status.evicted_total, 2);
-    a->files.other_bytes = 8000000; /* The segments would only just fit. */
+    /* The evicted segments would only just fit, so they are not fetched again. */
+    a->files.other_bytes = 8000000;
     stores_run(&t, 3000);
     ck_assert_uint_eq(a->status.fetched_bytes_total, 0);
     a->files.other_bytes = 0;

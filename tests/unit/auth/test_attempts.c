@@ -116,7 +116,7 @@ START_TEST(failing_source_moves_with_all_its_attempts)
     put('a', 2, false);
     put('b', 11, false);
     attempts_mark_noisy(&all, source('a'));
-    attempts_mark_noisy(&all, source('z')); /* An unknown source. */
+    attempts_mark_noisy(&all, source('z')); /* This source address has no attempts. */
     ck_assert_uint_eq(pop(false), 11);
     ck_assert_uint_eq(pop(false), 0);
     put('a', 3, false); /* The source is no longer noisy. */

@@ -21,8 +21,8 @@ static int wakeup = -1;
 static uint64_t now_ms;
 static uint64_t unwanted; /* One bit for each closed connection. */
 
-/* The number of attempts considered for a worker, in total and before the attempt of
- * connection VALID. */
+/* `dispatched` counts the login attempts that were considered for a worker thread.
+ * `ahead` is the number of those that came before the attempt of connection VALID. */
 static unsigned dispatched, ahead;
 
 static void
@@ -83,7 +83,8 @@ tear_down(void)
     close(wakeup);
 }
 
-/* Checks a login from the IPv4 address whose last two bytes are in from. */
+/* Submits a login attempt. `from` supplies the last two bytes of the client's IPv4
+ * address. */
 static enum auth_outcome
 check_from(uint16_t from, uint64_t conn, const char *name, const char *password)
 {
@@ -163,8 +164,8 @@ START_TEST(only_the_correct_password_is_accepted)
         expect(2 + i, AUTH_BAD);
     }
     s.salt[0] ^= 1;
-    /* This exceeds scrypt's memory limit, so the password is neither accepted nor
-     * rejected. */
+    /* This cost parameter exceeds scrypt's memory limit, so the password is neither
+     * accepted nor rejected. */
     s.n = 1u << 20;
     ck_assert_int_eq(check(9, "ann", "right"), AUTH_WAIT);
     expect(9, AUTH_BUSY);
@@ -201,7 +202,7 @@ START_TEST(identical_attempts_each_get_a_result)
 {
     uint64_t seen = 0;
     s = secret_of("ann", "right", 0);
-    for (uint64_t i = 0; i < 50; i++) /* From five addresses. */
+    for (uint64_t i = 0; i < 50; i++) /* The attempts come from five addresses. */
         ck_assert_int_eq(check_from((uint16_t)(i % 5), i, "ann", "right"), AUTH_WAIT);
     for (int i = 0; i < 50; i++) {
         struct auth_result got = result();
@@ -275,7 +276,8 @@ START_TEST(quiet_address_does_not_wait_for_a_noisy_address)
     for (uint64_t i = 1; i <= 20; i++)
         guess(1, i);
     (void)log_in_from(2);
-    /* The first guess, and two guesses that the workers had already started. */
+    /* At most three guesses precede the valid login: the first guess, and two that the
+     * workers had already started. */
     ck_assert_uint_le(ahead, 3);
 }
 END_TEST
@@ -332,7 +334,8 @@ START_TEST(wrong_password_is_rejected_without_a_worker)
         ck_assert_uint_eq(got.conn, i);
         ck_assert_int_eq(got.outcome, AUTH_BAD);
     }
-    /* From an address that has sent wrong passwords. */
+    /* The correct password is accepted even from an address that has sent wrong
+     * passwords. */
     enum auth_outcome outcome = check(2, "ann", "right");
     if (_i == 0)
         expect(2, AUTH_OK);
@@ -368,8 +371,8 @@ START_TEST(attempts_of_closed_connections_are_skipped)
     for (uint64_t i = 0; i < 20; i++)
         guess(1, i);
     unwanted = (UINT64_C(1) << 20) - 1;
-    /* Only attempts that a worker started before their connections closed come
-     * first. */
+    /* The valid login waits only for the attempts that a worker had started before
+     * their connections closed. */
     ck_assert_uint_le(log_in_from(1), 3);
 }
 END_TEST

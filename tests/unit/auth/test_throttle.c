@@ -25,7 +25,7 @@ START_TEST(first_failures_are_not_delayed)
     for (int i = 0; i < THROTTLE_FREE; i++)
         ck_assert_uint_eq(throttle_failed(t, 7, NOW), 0);
     ck_assert_uint_eq(throttle_failed(t, 7, NOW), THROTTLE_LEAK_MS);
-    /* A different key is not affected. */
+    /* Failures of one throttle key do not delay another key. */
     ck_assert_uint_eq(throttle_failed(t, 8, NOW), 0);
 }
 END_TEST

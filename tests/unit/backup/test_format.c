@@ -136,7 +136,8 @@ END_TEST
 START_TEST(counts_come_from_the_end_of_the_snapshot)
 {
     struct backup_counts counts;
-    make_file(LIMIT_SNAPSHOT_CHUNK + 3); /* The counts span two chunks. */
+    /* The counts at the end of the snapshot span two chunks. */
+    make_file(LIMIT_SNAPSHOT_CHUNK + 3);
     ck_assert_int_eq(read_all(1000, NULL, &counts), ST_OK);
     ck_assert_uint_eq(counts.queues, get_u64(snapshot.data + snapshot.size - 40));
     ck_assert_uint_eq(counts.messages, get_u64(snapshot.data + snapshot.size - 16));
@@ -177,7 +178,8 @@ START_TEST(corruption_is_reported_with_the_chunk_offset)
     char reason[BACKUP_REASON_BYTES];
     char want[64];
     make_file(LONG_BYTES);
-    size_t at = BACKUP_HEADER_BYTES + LIMIT_SNAPSHOT_CHUNK + 8; /* The second chunk. */
+    /* The offset of the second chunk. */
+    size_t at = BACKUP_HEADER_BYTES + LIMIT_SNAPSHOT_CHUNK + 8;
     file.data[at + 5000] ^= 1;
     ck_assert_int_eq(read_all(4096, reason, NULL), ST_CORRUPT);
     (void)snprintf(want, sizeof want, "at offset %zu: corrupt chunk", at + 8);

@@ -210,8 +210,8 @@ plain_parse(struct plain *p, struct slice text)
     return plain_has_duplicate(p) ? JSON_DUPLICATE : JSON_IS_OBJECT;
 }
 
-/* The vocabulary of the generator, which uses a stack of open brackets instead of
- * recursion. */
+/* The JSON values from which the generator builds its texts. The generator nests them
+ * with a stack of open brackets instead of recursion. */
 static const char *const chunks[] = {
     "null",
     "true",
@@ -338,8 +338,9 @@ check_members(const struct json_object *o, const struct plain *p)
     }
 }
 
-/* Checks that a walk succeeds exactly when the text is valid JSON within the depth
- * limit. The first pass visits every value, and the second skips nested containers. */
+/* Checks that iterating over the text with json_walk succeeds if and only if the text
+ * is valid JSON within the depth limit. The first pass visits every value, and the
+ * second skips nested containers. */
 static void
 check_walk(struct slice text, enum json_outcome expected, size_t depth_max)
 {

@@ -253,7 +253,7 @@ parse_exactly(struct json_object *o, struct slice text, uint8_t **ret_memory)
     return json_parse(o, slice_of(memory, text.size));
 }
 
-/* Parses the concatenation of before, the value and after. */
+/* Parses the text of the test case, with the prefix `before` and the suffix `after`. */
 static enum json_outcome
 outcome_in(const char *before, const struct json_case *c, const char *after)
 {
@@ -355,7 +355,8 @@ START_TEST(walk_stops_at_the_depth_limit)
         levels++;
     ck_assert_int_eq(levels, JSON_DEPTH_MAX);
     ck_assert(w.is_bad && !json_walk_is_done(&w));
-    json_walk_skip(&w); /* Skipping after an error must terminate. */
+    /* After a syntax error, json_walk_skip() must not loop forever. */
+    json_walk_skip(&w);
     json_walk_begin(&w, LITERAL(""));
     ck_assert(!json_walk_next(&w, &item) && !json_walk_is_done(&w));
     bytes_fini(&text);

@@ -34,7 +34,8 @@ static const char *
 logged(void)
 {
     static char text[8192];
-    (void)!write(ends[1], "|", 1); /* The marker keeps read() from blocking. */
+    /* This byte keeps read() from blocking if nothing was logged. */
+    (void)!write(ends[1], "|", 1);
     ssize_t size = read(ends[0], text, sizeof(text) - 1);
     ck_assert_int_ge(size, 1);
     ck_assert_int_eq(text[size - 1], '|');

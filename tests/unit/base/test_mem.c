@@ -134,9 +134,10 @@ allocate(int how, size_t size)
     }
 }
 
-/* While loading, the heap grows in steps of 256 MiB. An allocation must succeed even if
- * a full step would exceed the data limit, both for the first step and after that step
- * is used up. The test never touches the memory. */
+/* Between mem_load_begin() and mem_load_end(), the heap grows in steps of 256 MiB. An
+ * allocation must succeed even if a full step would exceed the process's limit on its
+ * data size. The test checks that for the first step and for a later one. It never
+ * touches the memory. */
 START_TEST(loading_uses_smaller_heap_steps_under_a_data_limit)
 {
     limit_data(64 << 20);

@@ -13,7 +13,7 @@ check_format(const struct uuid *id, const char *expected)
 
 START_TEST(rfc_9562_vector_matches)
 {
-    /* Appendix A.6: 2022-02-22 19:22:22 UTC. */
+    /* The example in appendix A.6 of RFC 9562, for 2022-02-22 19:22:22 UTC. */
     struct uuid id = uuid7_make(0x017f22e279b0, 0xcc3, 0x18c4dc0c0c07398f);
     check_format(&id, "017f22e2-79b0-7cc3-98c4-dc0c0c07398f");
     ck_assert_uint_eq(uuid7_ms(&id), 0x017f22e279b0);

@@ -68,7 +68,8 @@ news_publish(struct news *n, const char *kind, const char *path, size_t body_byt
     api_request->send[0].publish.fields.type = BODY_TEXT;
     ck_assert(publish_set_parts(&api_request->send[0].publish, &parts));
     broker_handle(n->w.b, &api_request->rpc);
-    return api_request->results[0].code; /* The request is still in the outbox. */
+    /* The broker has not released the request yet, so it is safe to read. */
+    return api_request->results[0].code;
 }
 
 void

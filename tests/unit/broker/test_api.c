@@ -40,7 +40,8 @@ START_TEST(freeing_a_request_releases_its_inputs_and_results)
     api_request->send[1].publish.body = blob_get(body);
     api_request->messages = mem_calloc(3, sizeof *api_request->messages);
     api_request->message_count = 3;
-    /* The HTTP handler took the other bodies. */
+    /* The first two messages have no body, as if the HTTP handler had taken ownership
+     * of those. */
     api_request->messages[2].body = blob_get(body);
     api_request->info = mem_calloc(1, sizeof *api_request->info);
     api_request->tasks = mem_calloc(1, sizeof *api_request->tasks);

@@ -15,7 +15,8 @@
 
 #include <string.h>
 
-#define FLOOD (EVENTS_CAPACITY_BYTES / 200) /* More events than the list can store. */
+/* More events than the audit log has space for. */
+#define FLOOD (EVENTS_CAPACITY_BYTES / 200)
 
 static const struct viewer OPERATOR = {.is_operator = true};
 
@@ -368,8 +369,8 @@ START_TEST(N1_a_trimmed_archive_and_missed_messages_are_notified)
 }
 END_TEST
 
-/* Requests one notification after the given id, turns pushes on or off, and returns the
- * result code. */
+/* Requests one notification whose id is above `after`, and turns pushed notifications
+ * on or off for the connection. Returns the result code. */
 static unsigned
 listen_after(struct world *w, uint64_t conn, uint64_t after, bool wants_pushes)
 {

@@ -165,7 +165,8 @@ START_TEST(batch_ids_grow_across_terms_and_stale_ids_are_ignored)
     blob_put(old.entry);
     world_stop(&w);
     world_lead(&w);
-    broker_submitted(w.b, old.number, w.index + 1); /* A stale callback. */
+    /* This reports a batch of the previous term. */
+    broker_submitted(w.b, old.number, w.index + 1);
     uint64_t number = broker_barrier(w.b);
     ck_assert_uint_gt(number, old.number);
     ck_assert_uint_eq(broker_barrier(w.b), number);
@@ -295,7 +296,9 @@ take_at(uint64_t now_ms)
     return true;
 }
 
-/* A publisher with one message in flight is about to send its next message. */
+/* A publisher that waits for each confirmation will soon send its next message. The
+ * broker therefore delays a batch that contains only an ack, so that the ack and the
+ * publish share one fsync. */
 START_TEST(a_synced_ack_waits_for_a_likely_publish)
 {
     subscribe();

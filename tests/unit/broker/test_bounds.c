@@ -186,7 +186,8 @@ START_TEST(a_page_is_limited_to_the_maximum_count)
     struct request *r = world_request(RPC_ADMIN, 2);
     r->admin->command = ADMIN_GETMSGS;
     r->admin->is_open = true;
-    r->admin->count = UINT32_MAX; /* The parser accepts up to 1600. */
+    /* The request parser would reject a count above 1600. */
+    r->admin->count = UINT32_MAX;
     world_send(&w, r);
     world_commit(&w);
     struct mail_list outgoing = {NULL, NULL};
@@ -220,7 +221,8 @@ START_TEST(initial_settings_out_of_range_are_harmless)
 }
 END_TEST
 
-/* Checks that the state is rejected while *field has the value. */
+/* Temporarily sets *field to `value`, and checks that state_check_ranges() rejects the
+ * follower's state with a description that contains `text`. */
 static void
 expect_out_of_range(uint64_t *field, uint64_t value, const char *text)
 {
@@ -233,7 +235,8 @@ expect_out_of_range(uint64_t *field, uint64_t value, const char *text)
     ck_assert_msg(state_check_ranges(w.other, fault), "the fault is: %s", fault);
 }
 
-/* The snapshot loader accepts each of these states, and each one would abort a leader. */
+/* The snapshot loader accepts each of these extreme values, but a leader would abort on
+ * them, so state_check_ranges() must reject them. */
 START_TEST(a_restored_state_with_extreme_values_is_rejected)
 {
     world_tick(&w, 400000);

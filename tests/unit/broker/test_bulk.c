@@ -242,7 +242,8 @@ START_TEST(connections_of_a_role_are_closed_and_their_sessions_saved)
                      ST_OK);
     ck_assert_uint_eq(
         broker_close_role(w.b, slice_from_text("demo"), ROLE_SUBSCRIBER, batch), 1);
-    ck_assert_ptr_null(world_rpc(&w, &outgoing)); /* The close waits for the commit. */
+    /* The connection is closed only after the commit. */
+    ck_assert_ptr_null(world_rpc(&w, &outgoing));
     world_commit(&w);
     while ((rpc = world_rpc(&w, &outgoing)) != NULL) {
         closes += rpc->kind == RPC_CLOSE && rpc->conn == 2;

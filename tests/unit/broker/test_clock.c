@@ -61,7 +61,8 @@ START_TEST(ids_grow_within_a_millisecond_and_past_its_counter)
         last = id;
     }
     ck_assert_uint_eq(uuid7_ms(&last), START_MS + 10000 / 4096);
-    clock_tick(&c, 1001, START_MS + 1); /* The ids are already ahead of this time. */
+    /* The timestamps in the ids are already later than this time. */
+    clock_tick(&c, 1001, START_MS + 1);
     struct uuid id = clock_message_id(&c);
     ck_assert_int_gt(uuid_compare(&id, &last), 0);
 }

@@ -1,5 +1,8 @@
-/* Tests that no request can make a log entry exceed LIMIT_ENTRY_BYTES. The requests come
- * through a gateway, so all records of a request share one entry with its logged reply. */
+/* Tests that no request can make a log entry exceed LIMIT_ENTRY_BYTES.
+ *
+ * The requests come through a gateway, as if another node had forwarded them. The reply
+ * to such a request is stored in the log, and it must fit in one entry together with
+ * all records of the request. */
 #include "broker/gateways.h"
 #include "tests/unit/broker/news.h"
 #include "tests/unit/broker/suites.h"

@@ -9,7 +9,9 @@
 #include <string.h>
 
 static struct world w;
-static struct api_receipt_handle handles[256]; /* The latest handle of each letter. */
+
+/* The latest receipt handle of each message, indexed by its one-letter body. */
+static struct api_receipt_handle handles[256];
 static uint8_t priority; /* The priority of new messages, or 0 for the default. */
 
 static void

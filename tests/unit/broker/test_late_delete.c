@@ -200,7 +200,8 @@ START_TEST(a_moved_message_is_not_reported_as_gone)
 }
 END_TEST
 
-/* If the message stayed, a longer retention would make it deliverable again. */
+/* A delete must remove a message that is past its retention time. If the message stayed
+ * in the queue, raising the retention time would make it deliverable again. */
 START_TEST(a_message_past_its_retention_is_really_deleted)
 {
     send_text(&w, "job", 0);
@@ -212,7 +213,8 @@ START_TEST(a_message_past_its_retention_is_really_deleted)
 }
 END_TEST
 
-/* After a failover, new ids are ahead of cluster time and of the times of tasks. */
+/* After a failover, the timestamps in new message ids are ahead of cluster time. A
+ * message can therefore appear to be newer than the task that moved it. */
 START_TEST(a_message_that_moved_after_a_failover_is_not_reported_as_gone)
 {
     create_queue(&w, "other");

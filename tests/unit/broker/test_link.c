@@ -201,7 +201,9 @@ END_TEST
 
 START_TEST(a_new_leader_requeues_the_messages_of_links_immediately)
 {
-    subscribe(&w, 20); /* This session stays saved and does not interfere. */
+    /* After the failover, this subscriber's session waits to be resumed and keeps its
+     * messages. */
+    subscribe(&w, 20);
     publish("0123456789ab", 0);
     attach(FIRST, 2);
     drain_output();
@@ -221,7 +223,8 @@ START_TEST(a_presettled_delivery_is_sent_only_after_its_removal_commits)
     publish("a", 0);
     drain_output();
     credit(FIRST, 1, 0);
-    ck_assert_uint_eq(world_drain(&w), 1); /* Only the reply is sent. */
+    /* Only the reply to the credit request is sent before the commit. */
+    ck_assert_uint_eq(world_drain(&w), 1);
     ck_assert_str_eq(drain_output(), "2:a1");
     world_fail_over(&w);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);

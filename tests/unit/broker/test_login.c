@@ -75,7 +75,7 @@ START_TEST(results_for_closed_connections_are_ignored)
     struct verify verify;
     ck_assert(broker_take_verify(w.b, &verify));
     broker_handle(w.b, &world_signal(RPC_CLOSED, 1)->rpc);
-    /* Its verification has not started. */
+    /* The password verification of connection 2 has not started. */
     broker_handle(w.b, &world_signal(RPC_CLOSED, 2)->rpc);
     ck_assert(!broker_take_verify(w.b, &verify));
     broker_verified(w.b, 1, true);
@@ -164,7 +164,7 @@ START_TEST(new_credentials_take_effect_immediately)
     ck_assert(broker_take_verify(w.b, &verify));
     ck_assert_uint_eq(verify.secret->username_size, 5);
     broker_verified(w.b, 1, false);
-    /* The rejection waits for the commit of the change. */
+    /* The login is rejected only after the change of credentials has committed. */
     ck_assert_uint_eq(world_drain(&w), 0);
     world_commit(&w);
     ck_assert_uint_eq(world_drain(&w), 1);

@@ -77,7 +77,8 @@ END_TEST
 START_TEST(a_replay_is_rejected_if_its_range_is_reversed_after_clamping)
 {
     archive(1);
-    n.w.wall_ms += 8 * HOUR_MS; /* Cluster time has not followed yet. */
+    /* Cluster time has not caught up with this clock step yet. */
+    n.w.wall_ms += 8 * HOUR_MS;
     world_tick(&n.w, 1);
     uint64_t now_ms = broker_cluster_time_ms(n.w.b);
     struct task_spec spec = {.kind = TASK_REPLAY, .from_ms = now_ms + 500};
@@ -160,7 +161,8 @@ START_TEST(P8_a_time_is_found_without_scanning_the_archive)
         archive(2);
         world_tick(&n.w, HOUR_MS);
     }
-    /* Retention counts from the replay. */
+    /* The retention time of a replayed message starts at the replay, so these old
+     * messages do not expire. */
     set_setting(&n.w, SETTING_RETENTION_SECS, 60);
     struct task_spec spec = {.kind = TASK_REPLAY,
                              .from_ms = WORLD_WALL_MS + 30 * HOUR_MS,

@@ -69,8 +69,8 @@ START_TEST(attributes_survive_a_leadership_transfer)
 }
 END_TEST
 
-/* The protocol handlers validate these fields. A missing check there must not crash the
- * leader. */
+/* The protocol handlers normally reject messages with these invalid fields. If a
+ * handler lacks such a check, the leader must reject the message and not crash. */
 START_TEST(invalid_fields_are_rejected)
 {
     for (int i = 0; i < 5; i++) {
@@ -239,7 +239,7 @@ START_TEST(a_long_poll_skips_many_expired_messages)
     struct api_request *api_request = demo_request(API_RECEIVE, 2, 10);
     api_request->has_wait = true;
     api_request->wait_secs = 20;
-    /* One bulk operation cannot remove them all. */
+    /* The expired messages are too many for one bulk operation to remove. */
     ck_assert_ptr_null(execute(&w, api_request));
     world_tick(&w, 1);
     ck_assert_ptr_null(next_reply(&w));

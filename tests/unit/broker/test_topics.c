@@ -227,7 +227,7 @@ END_TEST
 
 START_TEST(neither_a_topic_nor_a_subscription_is_deleted_as_unused)
 {
-    /* As if set in holdfast.conf. */
+    /* This simulates a delete-unused-secs value from holdfast.conf. */
     news_set(&n, "news", SETTING_DELETE_UNUSED_SECS, 60);
     news_set(&n, "demo", SETTING_DELETE_UNUSED_SECS, 60);
     set_paused(true);

@@ -48,7 +48,8 @@ void world_init(struct world *w, uint64_t seed);
 /* Frees the broker, the states and the log. */
 void world_fini(struct world *w);
 
-/* Commits an EPOCH entry and makes the broker the leader. */
+/* Makes the broker the leader by committing an EPOCH entry, which starts a leader
+ * epoch. */
 void world_lead(struct world *w);
 
 /* Ends the leadership and discards all uncommitted batches. */
@@ -99,10 +100,12 @@ struct request *world_request(enum rpc_kind kind, uint64_t conn);
 /* Allocates a login request for "demo". */
 struct request *world_login(struct world *w, uint64_t conn, enum login_role role);
 
-/* Allocates a blob that contains text followed by key, which may be NULL. */
+/* Allocates a message body that contains `text`, followed by the message key `key`,
+ * which may be NULL. */
 struct blob *world_body(const char *text, const char *key);
 
-/* Allocates a signal for the connection. */
+/* Allocates a signal of the given kind, such as RPC_CLOSED or RPC_PROGRESS, with which
+ * a network thread reports on a connection to the broker. */
 struct signal *world_signal(enum rpc_kind kind, uint64_t conn);
 
 /* Passes the request to the broker, which takes ownership of it. */

@@ -63,8 +63,9 @@ START_TEST(plain_http_is_closed_at_once)
 }
 END_TEST
 
-/* Also accepts fewer descriptors, because the initial count may include dials to the
- * absent node. */
+/* Returns true if the process has at most as many open descriptors as the int that ctx
+ * points to. Fewer are accepted because the initial count may include connection
+ * attempts to the node that is not running. */
 static bool
 has_at_most_fds(void *ctx)
 {

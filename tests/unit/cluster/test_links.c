@@ -330,7 +330,7 @@ START_TEST(a_link_recovers_from_allocation_failures)
     for (uint64_t nth = 1; nth <= 12; nth++) {
         mem_fail_at(nth);
         rig_start(&rig, 2);
-        /* The retry may also fail, so wait twice. */
+        /* The injected failure may also hit the reconnection attempt, so wait twice. */
         ck_assert_msg(rig_connect(&rig, 1, 2) || rig_connect(&rig, 1, 2),
                       "failure at %llu", (unsigned long long)nth);
         cluster_send_user(rig.nodes[1].cluster, 2, 64, slice_from_text("x"));

@@ -21,7 +21,8 @@ teardown(void)
     rig_fini(&rig);
 }
 
-/* Waits until the reason is logged, then checks that nodes 1 and 2 never connected. */
+/* Waits until the log contains the text `reason`, and then checks that nodes 1 and 2
+ * never connected. */
 static void
 expect_refused(const char *reason)
 {
@@ -244,7 +245,7 @@ START_TEST(a_node_with_a_newer_configuration_is_a_provisional_peer)
     ck_assert_int_eq(rig_start_with(&rig, &two), ST_OK);
     cluster_set_members_index(rig.nodes[2].cluster, 9);
     ck_assert(rig_connect(&rig, 1, 2));
-    /* An older configuration. */
+    /* Node 1 applies a membership that is older than node 2's, so the link stays up. */
     cluster_set_members(rig.nodes[1].cluster, &one.members);
     ck_assert(rig_is_up(&rig, 1, 2));
     cluster_set_members_index(rig.nodes[1].cluster, 9);
@@ -267,7 +268,8 @@ START_TEST(a_provisional_peer_is_dropped_when_the_members_need_its_slot)
     cluster_set_members_index(rig.nodes[2].cluster, 9);
     ck_assert(rig_connect(&rig, 1, 2));
 
-    /* Node 1 applies an older configuration that is full and contains neither node. */
+    /* Node 1 applies an older membership that has the maximum number of members and
+     * contains neither node 1 nor node 2. */
     struct rlog_members full = {.count = RLOG_MEMBERS_MAX};
     for (uint32_t i = 0; i < full.count; i++) {
         full.members[i] = one.members.members[2];
@@ -375,7 +377,7 @@ START_TEST(invalid_certificate_files_are_rejected_at_startup)
     bad.cert_file = rig_path(&rig, 2, ".crt");
     ck_assert_int_eq(start_and_stop(&bad), ST_INVALID);
     bad.key_file = rig_path(&rig, 2, ".key");
-    /* The name is another node's. */
+    /* The certificate names another node. */
     ck_assert_int_eq(start_and_stop(&bad), ST_INVALID);
     bad = valid;
     bad.ca_file = "/nonexistent";

@@ -7,7 +7,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#define SUMMARY_BYTES 44 /* The summary starts at column 36 of an 80-column line. */
+/* The longest command summary that fits in the help, where it starts at column 36 of
+ * 80. */
+#define SUMMARY_BYTES 44
 #define WORDS_MAX     16
 
 START_TEST(definitions_are_consistent)
@@ -120,7 +122,8 @@ END_TEST
 static const struct {
     enum option_scope program;
     const char *line;
-    const char *error; /* The start of the message, or "" if the line is valid. */
+    /* The start of the error message, or "" if the command line is valid. */
+    const char *error;
 } LINES[] = {
     {SCOPE_SERVER, "queue create -a max-messages=1 lease-secs=2 --tier dev", ""},
     {SCOPE_SERVER, "queue show -- --odd-name", ""},

@@ -15,9 +15,10 @@ enum rig_frames { LOSES_NOTHING, LOSES_LOG, LOSES_CHANNEL, LOSES_ALL };
 struct rig {
     struct three three;
     enum rig_frames loses[NODES + 1][NODES + 1]; /* Indexed by sender, then receiver. */
-    uint64_t bytes[NODES + 1][NODES + 1];        /* The bytes that have arrived. */
+    /* The number of bytes that have arrived, indexed by sender and then receiver. */
+    uint64_t bytes[NODES + 1][NODES + 1];
     struct bytes reported[NODES + 1];
-    struct uuid replied;   /* The last id in a reply or result. */
+    struct uuid replied;   /* The id in the latest reply that contained one. */
     struct uuid delivered; /* The id of the last delivered message. */
     /* The lease number of that message, if an API request received it. */
     uint32_t lease;
@@ -35,7 +36,8 @@ struct replica *rig_replica(int node);
 /* Returns the queue "demo" in the node's state. */
 struct queue *rig_queue(int node);
 
-/* Returns the node's gateway status in a static buffer. */
+/* Returns the status of the node's gateway, which forwards client requests to the
+ * leader. The result is in a static buffer. */
 const struct gateway_status *rig_status(int node);
 
 /* Advances time in steps of one millisecond. */
@@ -44,13 +46,16 @@ void rig_run(uint64_t ms);
 /* Stops the node and reports its crash to the other nodes. */
 void rig_kill(int node);
 
-/* Kills OLD and runs until node next is serving and the cluster is idle. */
+/* Kills the initial leader (OLD), and runs until the node `next` is serving as the
+ * leader and the cluster is idle. */
 void rig_fail_over(int next);
 
-/* Returns ST_OK if that batch of OLD is committed and its result may be reported. */
+/* Returns ST_OK if the given batch of the initial leader (OLD) is committed and its
+ * result may be reported to a client. */
 enum status rig_batch_status(uint64_t batch);
 
-/* Creates a queue on OLD and returns the id of the batch. */
+/* Creates a queue on the initial leader (OLD), and returns the id of the batch that
+ * contains the change. */
 uint64_t rig_create(const char *name);
 
 /* Submits an RPC message to the node without advancing time. */

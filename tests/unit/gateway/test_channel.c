@@ -129,7 +129,8 @@ transmit(int from)
         arrive(from, 0);
 }
 
-/* Consumes all received messages, as a node with an empty state would. */
+/* Decodes and consumes all messages that the gateway's end of the channel has received,
+ * as a node with an empty state would. */
 static void
 consume_all(void)
 {
@@ -229,9 +230,12 @@ START_TEST(the_receiver_buffers_at_most_one_window)
 }
 END_TEST
 
-/* If the delivered index did not advance, the gateway would retain all logged replies
- * and the bodies of presettled deliveries. In this test, message n waits for the commit
- * of entry n + 1. */
+/* The delivered index is the log index up to which a gateway has received all replies
+ * and deliveries from the leader. It must advance even if the leader always has more to
+ * send. Otherwise the gateway would never free the replies that it has read from the
+ * log, or the bodies of presettled deliveries.
+ *
+ * In this test, message n waits for the commit of entry n + 1. */
 START_TEST(a_backlogged_sender_still_advances_the_delivered_index)
 {
     for (int round = 0; round < 8; round++) {

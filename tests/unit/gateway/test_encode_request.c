@@ -202,7 +202,9 @@ START_TEST(an_admin_request_round_trips)
 }
 END_TEST
 
-/* The parser of setcfg represents messages-memory-used as SETTING_COUNT. */
+/* A request that the parser has rejected must keep its error details. The setting id
+ * SETTING_COUNT is valid there, because it stands for the read-only value
+ * messages-memory-used. */
 START_TEST(a_parser_error_round_trips_with_any_kind)
 {
     struct request *r = request_of((enum rpc_kind)_i);
@@ -342,7 +344,8 @@ START_TEST(a_reattach_round_trips)
     a->sent[a->sent_count++] = (struct sent_message){ID(7), 50};
     struct reattach *decoded = round_trip(&a->rpc);
     ck_assert_mem_eq(&decoded->state, &a->state, size - sizeof a->rpc);
-    a->sent[1].number++; /* This exceeds the client's number of deliveries. */
+    /* The delivery number now exceeds the client's total number of deliveries. */
+    a->sent[1].number++;
     ck_assert(!request_round_trips(&a->rpc));
     free_both(a, decoded);
 }
@@ -374,7 +377,8 @@ START_TEST(out_of_range_fields_are_rejected)
     ck_assert(request_round_trips(&r->rpc));
     r->login->publish.fields.attributes_size = r->login->publish.body->size;
     ck_assert(!request_round_trips(&r->rpc));
-    ck_assert(!request_round_trips(&api_request->rpc)); /* Its message has no body. */
+    /* The API request's message has no body. */
+    ck_assert(!request_round_trips(&api_request->rpc));
     free_both(r, api_request);
 }
 END_TEST

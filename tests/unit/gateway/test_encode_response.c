@@ -148,7 +148,8 @@ START_TEST(an_error_reply_of_any_kind_round_trips)
     r->reply.code = FAILURE_READ_ONLY;
     r->reply.after = AFTER_LOGOUT;
     r->reply.number = UINT64_MAX;
-    r->reply.setting = SETTING_COUNT; /* This stands for messages-memory-used. */
+    /* SETTING_COUNT stands for the read-only value messages-memory-used. */
+    r->reply.setting = SETTING_COUNT;
     expect_reply(reply_to(r), r);
 }
 END_TEST
@@ -302,8 +303,8 @@ received_two(enum api_operation operation)
     for (struct api_message *m = api_request->messages; m < api_request->messages + 2;
          m++) {
         m->handle = (struct api_receipt_handle){id, 20};
-        m->handle.id.b[0] ^=
-            m == api_request->messages; /* Only the second message is in the state. */
+        /* Only the second message has an id that exists in the receiver's state. */
+        m->handle.id.b[0] ^= m == api_request->messages;
         m->body = blob_get(body);
         m->fields = fields;
         m->deliveries = 21;
@@ -485,7 +486,8 @@ START_TEST(invalid_replies_and_pushes_are_rejected)
     struct dead_delivery d = delivery_of(false);
     struct request *r = request_of(RPC_LOGOUT, REPLY_LOGOUT);
     struct rpc_msg *decoded = NULL;
-    /* That leaves no space for the message key. */
+    /* The body size is set to that of the entire blob, which leaves no space for the
+     * message key. */
     d.delivery.fields.body_size = body->size;
     struct encoded_msg encoded = put(&d.delivery.rpc);
     ck_assert_int_eq(decode_push(&reader, &encoded, &decoded), ST_INVALID);

@@ -18,8 +18,8 @@ set_up(void)
     rig_log_in(OTHER, 9, ROLE_PUBLISHER);
 }
 
-/* Drops the leader's gateway frames to HOME. Changes still commit, but HOME receives no
- * replies. */
+/* Drops the gateway frames from the leader to the clients' node (HOME). Changes still
+ * commit, but HOME receives no replies. */
 static void
 lose_replies(void)
 {
@@ -67,8 +67,9 @@ START_TEST(uncommitted_publishes_are_retried_in_order)
 }
 END_TEST
 
-/* Both replies must come from the log. A retry could reject the second ack or accept
- * the first. */
+/* The client sends an invalid ack and then a valid ack. After the failover, both
+ * replies must be read from the log. If the acks were retried instead, the new leader
+ * could reject the second or accept the first. */
 START_TEST(a_rejection_is_logged_with_the_next_success)
 {
     rig_log_in(HOME, 1, ROLE_SUBSCRIBER);
@@ -256,8 +257,8 @@ START_TEST(a_retry_does_not_extend_a_long_poll)
 }
 END_TEST
 
-/* The reply references a message that the node's log lacks, so its decoding is
- * deferred. */
+/* The leader's reply refers to a message body that is not in the receiving node's log
+ * yet, so the node cannot decode the reply until the body arrives. */
 START_TEST(a_request_whose_reply_awaits_a_body_is_retried_unchanged)
 {
     rig_publish(OTHER, 9, "a");
@@ -321,7 +322,7 @@ START_TEST(a_notification_listener_whose_slot_was_taken_is_closed)
     listen_at(HOME, 1);
     rig->loses[HOME][OTHER] = LOSES_CHANNEL;
     rig_fail_over(OTHER);
-    rig_run(2000); /* The leader stops waiting for HOME. */
+    rig_run(2000); /* The new leader stops waiting for HOME to reattach its clients. */
     for (uint64_t conn = 10; conn < 10 + EVENTS_QUEUE_LISTENERS; conn++)
         listen_at(OTHER, conn);
     rig->loses[HOME][OTHER] = LOSES_NOTHING;
@@ -386,7 +387,8 @@ START_TEST(a_leadership_transfer_keeps_one_copy_of_a_durability_0_message)
     r->publish.fields.durability = 0;
     rig_send(HOME, r);
     expect_reported(OLD, "2:got(a)");
-    rig->loses[OLD][HOME] = LOSES_NOTHING; /* No heartbeat reveals the gap in time. */
+    /* The transfer starts before a heartbeat can reveal that HOME missed a frame. */
+    rig->loses[OLD][HOME] = LOSES_NOTHING;
     transfer_leadership(NEXT);
     expect_reported(HOME, "1:ok");
     ck_assert_uint_eq(rig_status(HOME)->recovered_total, 1);
@@ -396,8 +398,9 @@ START_TEST(a_leadership_transfer_keeps_one_copy_of_a_durability_0_message)
 }
 END_TEST
 
-/* A pending queue creation delays the delivery, whose message has already been removed
- * from every state. */
+/* The delivery waits until all nodes have applied an earlier queue creation. Because
+ * the link is presettled, every node has already removed the message from its state by
+ * then. */
 START_TEST(a_presettled_link_of_the_old_leader_gets_its_pending_delivery)
 {
     rig_send(OLD, rig_link(1, true));

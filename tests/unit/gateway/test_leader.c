@@ -96,7 +96,7 @@ START_TEST(a_brief_link_failure_closes_no_client)
     expect_reported(HOME, "1:ok");
     rig_run(2 * LIMIT_PROBE_MS);
     rig_send(HOME, rig_message(1, "b"));
-    rig_run(100); /* An idle log may wait for its next heartbeat. */
+    rig_run(100); /* An idle Raft log may send nothing until its next heartbeat. */
     expect_reported(HOME, "1:ok");
     ck_assert_uint_eq(rig_queue(OLD)->counts.messages, 2);
 }
@@ -198,7 +198,8 @@ START_TEST(deliveries_pause_at_once_when_the_link_goes_down)
 }
 END_TEST
 
-/* The channel sends SENT_FRAMES small frames without an acknowledgement, and then waits. */
+/* The number of small frames that the leader sends to a gateway before it waits for an
+ * acknowledgement. */
 #define SENT_FRAMES 8
 #define MESSAGES    12
 
@@ -270,8 +271,9 @@ START_TEST(a_reply_whose_node_dies_before_the_commit_is_released)
 }
 END_TEST
 
-/* Sends the request that a network thread sends if the client disconnects before the
- * reply is written. */
+/* Releases the lease of the last delivered message as undelivered. A network thread
+ * does that if a client disconnects before the reply to its receive request is
+ * written. */
 static void
 release_last_reply(int node, uint32_t lease)
 {
@@ -361,7 +363,7 @@ START_TEST(a_node_that_lacks_a_change_for_too_long_closes_its_clients)
     rig_publish(HOME, 1, "a");
     rig_run(g->options.election_ms);
     expect_reported(HOME, "1:close");
-    rig_run(300); /* The next WELCOME restores the real awaited index. */
+    rig_run(300); /* The leader's next WELCOME frame corrects g->awaited. */
     rig_log_in(HOME, 2, ROLE_PUBLISHER);
 }
 END_TEST
@@ -375,7 +377,8 @@ START_TEST(a_partitioned_node_serves_no_client_until_it_has_caught_up)
     rig->loses[OLD][HOME] = LOSES_LOG;
     rig->loses[HOME][OLD] = LOSES_NOTHING;
     rig_run(500);
-    /* The node's log learns of the leader but is slow to store the missing entries. */
+    /* The node learns who the leader is, but has not stored the entries that it
+     * missed. */
     struct gateway *g = rig_replica(HOME)->gateway;
     ck_assert(g->serial != 0 && g->state->applied < g->awaited);
     gateway_tick(g, (struct gateway_view){.leader = OLD}, rig->three.now_ms);
@@ -387,7 +390,8 @@ START_TEST(a_partitioned_node_serves_no_client_until_it_has_caught_up)
 }
 END_TEST
 
-/* An id is reused when an AMQP connection has used all of its link ids. */
+/* A client connection id can be reused, because an AMQP connection starts again when it
+ * has used all of its link ids. */
 START_TEST(a_login_that_reuses_a_closing_connection_id_is_closed)
 {
     rig_log_in(HOME, 1, ROLE_PUBLISHER);
@@ -505,7 +509,7 @@ START_TEST(an_entry_with_an_unresolvable_body_reference_is_resent_inline)
 {
     struct three *t = &rig->three;
     rig_log_in(HOME, 1, ROLE_PUBLISHER);
-    rig_kill(OTHER); /* Nothing can now commit without HOME. */
+    rig_kill(OTHER); /* From now on, no entry can commit unless HOME stores it. */
     rig_send(HOME, rig_message(1, long_body));
     rig_run(1);
     replica_close(rig_replica(HOME));

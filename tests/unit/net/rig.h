@@ -98,7 +98,7 @@ uint8_t rig_body_byte(size_t i);
 /* Sends an RPC message without a payload, either RPC_CLOSE or RPC_PROBE. */
 void rig_send_bare(struct rig *r, uint64_t conn, enum rpc_kind kind);
 
-/* Each of these functions waits until the corresponding counter reaches count. */
+/* Each rig_await_*() function waits until the counter in its name reaches `count`. */
 void rig_await_logins(struct rig *r, uint64_t count);
 void rig_await_requests(struct rig *r, uint64_t count);
 void rig_await_closed(struct rig *r, uint64_t count);

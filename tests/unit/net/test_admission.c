@@ -85,7 +85,8 @@ START_TEST(oldest_connection_of_the_busiest_address_is_evicted)
     open_admission(4);
     struct admission_entry *e[] = {admit(v4(1), 0), admit(v4(2), 1), admit(v4(2), 2),
                                    admit(v4(3), 3), admit(v4(4), 4), admit(v4(2), 5)};
-    /* One wakeup suffices until the thread runs its evictions. */
+    /* The network thread is woken only once until it has closed the evicted
+     * connections. */
     ck_assert_uint_eq(wakeups, 1);
     admission_run_evictions(&admission, 0);
     ck_assert_uint_eq(evicted_count, 2);
@@ -180,7 +181,7 @@ START_TEST(queue_cache_tracks_limits_and_the_longest_login_timeout)
     ck_assert_uint_eq(found->number, 1);
     q.max_message_bytes = 99;
     ck_assert(!queue_cache_set(&d, &q));
-    /* The change is visible immediately. */
+    /* An entry that was looked up earlier shows the change immediately. */
     ck_assert_uint_eq(limit_load(&found->max_message_bytes), 99);
     queue_cache_remove(&d, 2);
     ck_assert_uint_eq(limit_load(&d.longest_login_secs), 5);

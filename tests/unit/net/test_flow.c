@@ -121,7 +121,7 @@ START_TEST(large_expected_replies_pause_further_requests)
     rig_release(&rig);
     for (int i = 0; i < 20; i++)
         client_expect(&client, LOGIN_OK);
-    /* Requests with short replies are not limited in this way. */
+    /* A connection can have many pending requests if their replies are short. */
     rig_hold(&rig);
     for (int i = 0; i < 100; i++)
         ck_assert(client_send_text(&client, live));

@@ -100,7 +100,8 @@ check_backlog_is_delivered(const char *extra, bool is_copy)
     for (int round = 0; round < ROUNDS; round++)
         for (size_t i = 0; i < sizeof(sizes) / sizeof(sizes[0]); i++)
             expect_delivery(&client, codec, sizes[i]);
-    client_expect(&client, LOGIN_OK); /* The reply follows the earlier deliveries. */
+    /* The reply to the capacity change follows the earlier deliveries. */
+    client_expect(&client, LOGIN_OK);
     client_free(&client);
     close_all();
     ws_codec_free(codec);
@@ -390,7 +391,7 @@ START_TEST(address_may_use_no_more_preauth_memory_than_remains_free)
     ck_assert(preauth_charge(&s, a, 50000, &held[0]));
     ck_assert(!preauth_charge(&s, a, 5000, &held[1]));
     ck_assert_uint_eq(held[1], 0);
-    /* A small amount is always allowed. */
+    /* An unauthenticated connection may always use a small amount of memory. */
     ck_assert(preauth_charge(&s, a, 4096, &held[1]));
     ck_assert(preauth_charge(&s, b, 25000, &held[2]));
     ck_assert(!preauth_charge(&s, b, 25001, &held[2]));
@@ -481,7 +482,9 @@ send_as_admin(struct client *c, const char *request)
     ck_assert(client_send_text(c, request));
 }
 
-/* Returns when the thread has read all earlier requests of other connections. */
+/* Waits until the network thread has read the requests that other connections have sent
+ * so far. It sends one more request on the new connection `c`, and waits until the fake
+ * core holds held_count requests. */
 static void
 wait_until_read(struct client *c, uint64_t held_count)
 {
@@ -492,12 +495,13 @@ wait_until_read(struct client *c, uint64_t held_count)
 START_TEST(large_replies_wait_for_the_output_budget)
 {
     struct client admins[6];
-    /* The budget fits one list at a time. */
+    /* The output budget has space for only one message listing at a time. */
     open_with((struct net_memory){.pending_output_bytes = MIB});
     rig_hold(&rig);
     for (int i = 0; i < 5; i++)
         send_as_admin(&admins[i], LONGEST_LIST);
-    wait_until_read(&admins[5], 2); /* A small reply needs no reservation. */
+    /* The request with the small reply did not have to wait for the budget. */
+    wait_until_read(&admins[5], 2);
     ck_assert_uint_eq(rig_read(&rig, &rig.requests), 2);
     ck_assert_uint_gt(rig_counts(&rig).pending_output_bytes,
                       1600 * sizeof(struct message_view));
@@ -538,7 +542,7 @@ START_TEST(only_queries_among_the_two_word_commands_reserve_output)
                                         : "{\"cmd\":\"dlq redrive\"}");
     wait_until_read(&admins[4], 4);
     ck_assert_uint_eq(rig_read(&rig, &rig.requests), 4);
-    rig_close(&rig); /* One request still waits for its reservation. */
+    rig_close(&rig); /* One request is still waiting for space in the output budget. */
     for (int i = 0; i < 5; i++)
         client_free(&admins[i]);
 }

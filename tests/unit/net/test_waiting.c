@@ -57,7 +57,8 @@ START_TEST(an_open_connection_survives_the_loss_of_the_leader)
     rig_set_serving(&rig, true);
     client_login(&client, rig.port, "publisher");
     rig_set_serving(&rig, false);
-    expect_publish_succeeds(); /* The thread has seen the change after this reply. */
+    /* By the time of this reply, the network thread knows that there is no leader. */
+    expect_publish_succeeds();
     expect_publish_succeeds();
 }
 END_TEST

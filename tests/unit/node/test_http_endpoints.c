@@ -88,7 +88,8 @@ START_TEST(loading_node_is_live_but_not_started)
     endpoints_progress(node.endpoints, "snapshot", 5, 9);
     ck_assert_int_eq(get("/startupz"), 503);
     ck_assert_str_eq(last_body, "loading: snapshot, 5 of 9\n");
-    /* This fails immediately, without a request to the core. */
+    /* While the node is loading, /readyz fails immediately, without a request to the
+     * core thread. */
     ck_assert_int_eq(get("/readyz"), 503);
     ck_assert_str_eq(last_body, "loading: snapshot, 5 of 9\n");
     ck_assert_int_eq(get("/metrics"), 503);

@@ -133,6 +133,6 @@ sockets_read(struct sockets *s, struct bytes *out)
         output_consume(&s->stream.out, record.size);
     }
     while (output_count_next(&s->stream.out) != NULL)
-        ; /* Each call credits one delivery to its login. */
+        ; /* Each call counts one delivery as sent for the client that it belongs to. */
     output_compact(&s->stream.out);
 }

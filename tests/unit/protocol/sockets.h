@@ -12,7 +12,8 @@ struct sockets {
     struct bytes rest; /* Input that the protocol has not consumed. */
     struct bytes spare;
     _Atomic uint32_t max_message_bytes;
-    struct login login; /* Shared by all clients of the connection. */
+    /* The login state, which all clients of the connection share. */
+    struct login login;
     uint32_t logins;
     bool is_full; /* If set, the protocol gets no memory for copies of messages. */
     struct slice peer_name; /* The name in the client's certificate. */

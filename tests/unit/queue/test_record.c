@@ -278,8 +278,8 @@ START_TEST(values_out_of_range_are_refused)
 }
 END_TEST
 
-/* The state stores the id for the next new queue, which would overflow after the
- * highest id. */
+/* A queue cannot have the id UINT32_MAX, because the state's counter for the next queue
+ * id would overflow. */
 START_TEST(the_highest_queue_id_is_rejected_for_a_new_queue)
 {
     for (uint32_t number = UINT32_MAX - 1; number != 0; number++) {

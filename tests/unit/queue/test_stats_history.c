@@ -153,8 +153,9 @@ START_TEST(a_day_may_take_several_blocks)
 }
 END_TEST
 
-/* Two blocks of statistics rows belong to one day and overlap. The second ends after
- * the first, but it is valid only if it also starts after the first has ended. */
+/* A block of statistics rows is valid only if it starts after the previous block has
+ * ended. In this test, the second block of a day ends after the first but overlaps
+ * it. */
 START_TEST(a_block_that_begins_before_the_last_row_is_refused)
 {
     struct bytes out = {0};

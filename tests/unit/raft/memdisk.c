@@ -325,7 +325,8 @@ memdisk_open(struct memdisk *d)
                                                            .type = (uint8_t)e->type,
                                                            .is_sync = e->is_sync};
     }
-    /* R9: discard a log that does not connect to the snapshot. */
+    /* Discard a log that does not continue the snapshot (rule R9 in
+     * docs/internals/raft.md). */
     if (m != NULL) {
         uint64_t s = m->meta.index;
         bool has = s >= f->first_index && s < f->first_index + f->count &&
@@ -340,7 +341,8 @@ memdisk_open(struct memdisk *d)
         d->snapshots[i].holds = 0;
     reap(d);
     d->base = 0;
-    /* Existing records get positions of 0 or less, as wrapped unsigned numbers. */
+    /* New records get stream positions from 1, so the existing records get positions of
+     * 0 or less, which wrap around as unsigned numbers. */
     d->base -= d->count;
     d->written = d->synced = d->sync_requested = 0;
     d->is_creating = d->is_receiving = d->is_installing = false;

@@ -106,7 +106,8 @@ apply_cb(void *ctx, const struct rlog_entry *e)
     struct rig_node *n = ctx;
     struct slice p = rlog_payload(e);
     struct rlog_status s = rig_status(n);
-    ck_assert(n->role == s.role && n->term == s.term); /* role_cb has already run. */
+    /* A change of role or term must have been reported before any entry is applied. */
+    ck_assert(n->role == s.role && n->term == s.term);
     ck_assert_uint_eq(e->index, n->applied + 1);
     ck_assert_uint_eq(crc32c(0, p.data, p.size), e->crc);
     n->applied = e->index;
@@ -266,7 +267,8 @@ rig_run(struct rig *rig, uint64_t ms)
                 memdisk_deliver(&n->disk, n->r, rig->now_ms);
             if (rlog_deadline(n->r) <= rig->now_ms)
                 rlog_tick(n->r, rig->now_ms);
-            /* G8: two ticks are never due in one millisecond without progress. */
+            /* Two ticks must never be due in one millisecond without progress (rule G8
+             * in docs/internals/raft.md). */
         }
         deliver(rig);
     }

@@ -27,7 +27,8 @@ struct rig_node {
     enum status fatal;
     char fatal_text[128];
     bool is_disk_stopped; /* If set, the disk delivers no completions. */
-    /* If set, the node's next start is in strict recovery, as after a quarantine. */
+    /* If set, the node next starts as after a quarantine of its log, so it may not vote
+     * until it has caught up. */
     bool is_rejoining;
     /* If set, restoring a snapshot lasts until the test calls rlog_restored(). */
     bool is_slow_restore;

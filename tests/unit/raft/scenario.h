@@ -28,12 +28,13 @@ void lone_start(struct lone *l);
 /* Frees the node and the recorded frames. */
 void lone_end(struct lone *l);
 
-/* Makes the node a follower of node 2 in term, with written entries of that term up to
- * index last. */
+/* Makes the node a follower of node 2 in the given term, and gives it written entries
+ * of that term up to the index `last`. */
 void lone_follow(struct lone *l, uint64_t term, uint64_t last);
 
-/* Injects an AppendEntries from peer with count entries after index prev. The entry at
- * index change_at is a membership change. */
+/* Passes the node an AppendEntries from `peer`, with `count` entries that follow the
+ * index `prev`. The entry at the index `change_at`, if there is one, is a membership
+ * change. */
 void lone_append(struct lone *l,
                  uint64_t peer,
                  uint64_t term,
@@ -47,7 +48,7 @@ void lone_append(struct lone *l,
 void lone_result(
     struct lone *l, uint64_t peer, uint64_t term, uint64_t rejected, uint64_t last);
 
-/* Elects the node with the votes of node 2 and returns its term. */
+/* Makes the node the leader with the votes of node 2, and returns its term. */
 uint64_t lone_lead(struct lone *l);
 
 #endif

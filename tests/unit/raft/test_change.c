@@ -41,8 +41,8 @@ step(enum rlog_target_role target, uint64_t id, const char *address)
     return rlog_change_next(&leader, &now, NOW_INDEX, &change, &next);
 }
 
-/* Commits the configuration next and adds the node as a connected peer with the given
- * match index. */
+/* Makes the proposed membership in `next` the current one. If the node `id` is not a
+ * peer of the leader yet, adds it as a connected peer with the given match index. */
 static void
 commit_next(uint64_t id, uint64_t match_index)
 {

@@ -39,7 +39,8 @@ START_TEST(all_entries_survive_a_kill)
     diskrig_close(&g, false);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert(!disk_is_crashed(g.disk));
-    ck_assert_uint_eq(g.applied, last + 1); /* The new term adds a barrier. */
+    /* The leader adds a barrier entry in its new term. */
+    ck_assert_uint_eq(g.applied, last + 1);
     diskrig_close(&g, false);
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     ck_assert_uint_ne(state, 0);
@@ -155,7 +156,8 @@ START_TEST(a_machine_crash_is_remembered_until_recovery_ends)
     ck_assert(disk_is_crashed(g.disk));
     diskrig_close(&g, true); /* A clean stop does not clear the crashed flag either. */
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
-    ck_assert(!disk_is_crashed(g.disk)); /* The node's own commit ended recovery. */
+    /* The node has committed an entry itself, which ends its recovery. */
+    ck_assert(!disk_is_crashed(g.disk));
     diskrig_close(&g, false);
     ck_assert_int_eq(diskrig_open_disk(&g), ST_OK);
     ck_assert(!disk_is_crashed(g.disk));

@@ -33,7 +33,7 @@ salvage(struct slice payload, uint32_t crc)
     if (payload.size != sizeof bytes)
         return false;
     for (size_t i = 0; i < sizeof bytes; i++)
-        /* The pattern of diskrig_submit(). */
+        /* The payload bytes that diskrig_submit() generates. */
         bytes[i] = (uint8_t)(i * 7 + sizeof bytes);
     for (size_t i = 0; i < 16; i++)
         bytes[i] = payload.data[i];
@@ -365,7 +365,9 @@ START_TEST(a_corrupt_snapshot_is_dropped_if_the_log_covers_it)
     ck_assert_ptr_nonnull(strstr(copy.error.text, "damaged chunk"));
     ck_assert_str_eq(copy.error.file, file);
     diskrig_fini(&copy);
-    copy_begin(); /* The failed start truncated the unused space. */
+    /* Use a new copy, because the failed start truncated the unused space of the
+     * log. */
+    copy_begin();
     struct disk_repair m = plan(&copy);
     ck_assert(m.is_possible && m.drops_snapshots && m.keep_snapshot == 0);
     ck_assert_uint_eq(m.lost_first, 0);
@@ -394,7 +396,7 @@ START_TEST(a_single_node_without_meta_gets_a_higher_term)
     ck_assert_uint_eq(m.term, 3);
     ck_assert_uint_eq(m.lost_first, 0);
     struct disk_options o = options_of(&copy);
-    o.node_id = 0; /* No configuration was specified. */
+    o.node_id = 0; /* As if no configuration file had been specified. */
     ck_assert_int_eq(disk_repair_plan(&o, &m, &g.error), ST_OK);
     ck_assert(!m.is_possible);
     m = plan(&copy);

@@ -29,7 +29,8 @@ teardown(void)
     diskrig_fini(&g);
 }
 
-/* Copies the current data directory of g into the rig named copy. */
+/* Initializes the fixture `copy` with a copy of the data directory of the main fixture
+ * `g`. */
 static void
 copy_begin(void)
 {
@@ -98,8 +99,9 @@ START_TEST(a_hole_after_the_last_sync_is_tolerated_only_after_a_crash)
     /* Erase the second unsynced record and keep the later ones. */
     size_t hole = end - 5 * record_bytes(100);
     memset(data + hole, 0, record_bytes(100));
-    /* If a background sync has written a sync marker after the hole, the hole counts as
-     * corruption. Both results are therefore accepted. */
+    /* After a machine crash, the erased record is tolerated, unless a background sync
+     * has written a later sync marker, which proves that the record was synced. That
+     * depends on timing, so the test accepts both results. */
     copy_begin();
     diskrig_write(&copy, name, data, size);
     snprintf(copy.boot_id, sizeof copy.boot_id, "boot-2");
@@ -111,7 +113,8 @@ START_TEST(a_hole_after_the_last_sync_is_tolerated_only_after_a_crash)
         ck_assert_int_eq(st, ST_CORRUPT);
     }
     diskrig_fini(&copy);
-    /* Without a crash, the hole is always corruption. */
+    /* Without a machine crash, a missing record in the middle of the log always counts
+     * as corruption. */
     copy_begin();
     diskrig_write(&copy, name, data, size);
     ck_assert_int_eq(diskrig_open_disk(&copy), ST_CORRUPT);
@@ -289,7 +292,8 @@ END_TEST
 
 START_TEST(a_log_left_by_an_interrupted_install_is_discarded)
 {
-    /* R9: a snapshot appears that the log does not continue. */
+    /* Add a snapshot that the log does not continue (rule R9 in
+     * docs/internals/raft.md). */
     char name[64];
     char ahead[64];
     size_t size;

@@ -204,7 +204,8 @@ START_TEST(unsynced_entries_do_not_wait_for_a_sync_on_the_writer_thread)
         diskrig_submit(&g, 100, false);
         diskrig_settle(&g);
         one_synced_entry(); /* This sync also covers the previous entry. */
-        one_synced_entry(); /* This entry is alone, but soon after an unsynced one. */
+        /* No other entry is pending now, but an unsynced one was written recently. */
+        one_synced_entry();
         others += syncer != writer;
     }
     ck_assert_int_gt(others, 25);
@@ -220,7 +221,8 @@ START_TEST(no_space_for_a_snapshot_is_not_fatal)
     for (int i = 0; i < 60; i++)
         diskrig_poll(&g, 1);
     diskrig_settle(&g);
-    /* Only snapshots fail, because the log may still be writing. */
+    /* Make only snapshot writes fail, because writes to the log may still be in
+     * progress. */
     are_snapshots_full = true;
     diskrig_snapshot(&g, 600000);
     are_snapshots_full = false;

@@ -198,7 +198,8 @@ START_TEST(a_full_disk_continues_with_the_reserve)
     wait_until(true);
     uint64_t last = 0;
     for (int i = 0; i < 100; i++)
-        last = diskrig_submit(&g, 2000, i % 10 == 0); /* Three segments in total. */
+        /* These entries fill three segments. */
+        last = diskrig_submit(&g, 2000, i % 10 == 0);
     diskrig_settle(&g);
     ck_assert_uint_eq(g.applied, last);
     ck_assert_uint_lt(reserve_files(), RESERVE_FILES);
@@ -394,7 +395,8 @@ START_TEST(blocked_writes_resume_if_space_returns_just_after_a_failure)
     diskrig_submit(&g, 100, false);
     diskrig_await(&g, g.disk->is_starved);
     uint64_t last = diskrig_submit(&g, 100, true);
-    /* Let these jobs arrive, because they would also wake the writer. */
+    /* Let the submitted entries reach the writer thread first, because their arrival
+     * would also wake it. */
     for (int i = 0; i < 200; i++)
         diskrig_poll(&g, 1);
     is_last_refusal = true;

@@ -82,7 +82,7 @@ START_TEST(a_full_leader_finds_a_better_leader)
     ck_assert_uint_eq(rlog_better_leader(leader->r), others[1]->id);
     ck_assert_uint_eq(rlog_better_leader(others[1]->r), 0);
     fill(others[1], true);
-    /* An equally full node is not better. */
+    /* A node whose disk is full too is not a better leader. */
     ck_assert_uint_eq(rlog_better_leader(leader->r), 0);
     ck_assert(rig_status(leader).peers[0].is_full && rig_status(leader).is_full);
     fill(others[0], false);
@@ -121,7 +121,8 @@ START_TEST(a_slow_disk_is_avoided_for_a_while)
     leader = rig_leader(rig, 2000);
     ck_assert_uint_eq(leader->id, target);
     rig_run(rig, 300);
-    /* A new reason to transfer, but not to the slow node. */
+    /* The new leader's disk becomes full. Leadership should move again, but not back to
+     * the node with the slow disk. */
     leader->disk.health.is_full = true;
     rig_run(rig, 10000);
     target = rlog_better_leader(leader->r);

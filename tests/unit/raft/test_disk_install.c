@@ -172,7 +172,9 @@ START_TEST(an_install_supersedes_entries_that_wait_for_space)
     ck_assert_int_eq(diskrig_open(&g), ST_OK);
     uint64_t last = 1;
     for (int i = 0; i < 300;
-         i++, last += 64) { /* This exceeds the segments and the reserve. */
+         /* These entries need more space than the segments and the disk reserve
+          * have. */
+         i++, last += 64) {
         append(3, last, last == 1 ? 1 : 3, 64, 1);
         diskrig_poll(&g, 1);
     }
@@ -255,7 +257,9 @@ START_TEST(a_node_killed_during_an_install_has_the_old_or_the_new_state)
             chunk(n);
         for (int i = 0; i < polls && status().snapshot_index == 0; i++)
             diskrig_poll(&g, i % 3);
-        if (polls == 39) /* The last round completes even on a slow disk. */
+        /* In the last round, wait for the install, so that one round completes it even
+         * on a slow disk. */
+        if (polls == 39)
             wait_for_install();
         restart();
         if (status().snapshot_index == 1000) {
@@ -279,7 +283,8 @@ END_TEST
 START_TEST(a_transfer_with_the_wrong_bytes_is_refused_and_can_be_repeated)
 {
     offer();
-    /* Each chunk checksum matches, but the total does not. */
+    /* Corrupt the snapshot before it is sent. The checksum of each chunk then matches,
+     * but that of the entire snapshot does not. */
     snapshot[SNAPSHOT_BYTES / 2] ^= 1;
     for (unsigned n = 0; n < CHUNKS; n++)
         chunk(n);

@@ -352,7 +352,9 @@ survives(int syscall_index, bool after, int second)
     }
     check_empty(&copy);
     find_quarantine(&copy, name);
-    if (is_begun) /* Otherwise the start has already modified the segments. */
+    /* If the quarantine had not begun, the restart has modified the segments, so they
+     * cannot be compared. */
+    if (is_begun)
         check_quarantine(&copy, &g, name);
     ck_assert(!diskrig_exists(&copy, "quarantine"));
     diskrig_fini(&copy);

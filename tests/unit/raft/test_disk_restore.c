@@ -113,7 +113,8 @@ START_TEST(a_write_error_names_the_file)
 {
     struct disk_restore *s = begin(INDEX);
     char path[256];
-    /* A directory blocks this file. */
+    /* Create a directory with the name of the file "origin", so that the file cannot be
+     * written. */
     (void)snprintf(path, sizeof path, "%s/origin", g.dir);
     ck_assert_int_eq(mkdir(path, 0700), 0);
     ck_assert_int_ne(disk_restore_finish(s, BACKUP_ID, &g.error), ST_OK);

@@ -115,8 +115,9 @@ START_TEST(frequently_paused_nodes_still_replace_a_dead_leader)
 }
 END_TEST
 
-/* In the old term, the node could send different entries for the indexes that it had
- * sent but not written. */
+/* A restarted node must not lead in its old term. It may have sent entries that it had
+ * not written yet, and could then send different entries with the same indexes and
+ * term. */
 START_TEST(a_lone_voter_leads_in_a_new_term_after_each_start)
 {
     struct rig *rig = start_cluster(1);

@@ -1,5 +1,6 @@
-/* Tests the guards against defects of the Raft library (docs/internals/raft.md). A
- * scenario must pass with its guard and fail without it. */
+/* Tests the workarounds (guards) for defects in the third-party Raft library, which are
+ * the G rules in docs/internals/raft.md. Each scenario must pass with its guard and
+ * fail without it. */
 #include "tests/unit/raft/scenario.h"
 #include "tests/unit/raft/suites.h"
 
@@ -100,7 +101,7 @@ g3_change_mid_message(void)
     struct lone l;
     lone_start(&l);
     lone_follow(&l, 2, 1);
-    /* Of entries 2 to 4, entry 3 is the change. */
+    /* Append the entries 2 to 4, of which entry 3 is a membership change. */
     lone_append(&l, 2, 2, 1, 1, 3, 0, 3);
     bool ok = l.n->r->raft.configuration_uncommitted_index == 3 &&
               rig_status(l.n).last_index == 4;
@@ -124,11 +125,14 @@ g4_low_rejection(void)
     for (int i = 0; i < 20; i++)
         ck_assert_int_eq(rig_submit(l.n, 10, false, NULL), ST_OK);
     lone_result(&l, 2, term, 0, 10);
-    lone_result(&l, 2, term, 12, 10); /* A rejection makes the leader probe from 10. */
-    /* A stale reply, or the peer's log starts later. */
+    /* This rejection makes the leader probe from index 10. */
+    lone_result(&l, 2, term, 12, 10);
+    /* The peer reports a last index below its match index. The reply is stale, or the
+     * peer's log starts later. */
     lone_result(&l, 2, term, 10, 5);
     bool ok = raft_match_index(&l.n->r->raft, 2, &match) == 0 && match == 10;
-    /* The last index in this rejection is raised to the match index. */
+    /* The leader must treat the last index in this rejection (5) as the peer's match
+     * index (10). */
     lone_result(&l, 2, term, 12, 5);
     lone_result(&l, 2, term, 0, 15);
     ok = ok && raft_match_index(&l.n->r->raft, 2, &match) == 0 && match == 15;
@@ -152,8 +156,8 @@ g5_commit_back(void)
     bool ok = rig_status(l.n).commit_index == 5;
     lone_append(&l, 2, 2, 2, 2, 0, 9, 0); /* This message ends at index 2. */
     ok = ok && rig_status(l.n).commit_index == 5 && l.n->fatal == ST_OK;
-    /* The library has lowered its commit index and would allow entry 4 to be
-     * replaced. */
+    /* The Raft library has now lowered its own commit index, and would allow the
+     * committed entry 4 to be replaced. */
     lone_append(&l, 3, 3, 3, 2, 1, 0, 0);
     ok = ok && l.n->fatal == ST_CONFLICT && rig_status(l.n).role == RLOG_STOPPED;
     lone_end(&l);
@@ -285,7 +289,8 @@ g11_vote_result(void)
     rlog_wire_put_vote_result(&body, &m);
     l.rig->now_ms += 7;
     ck_assert_int_eq(rig_inject(l.n, 3, RLOG_FRAME_VOTE_RESULT, &body), ST_OK);
-    bool ok = l.n->r->raft.now == stepped; /* The library never received the result. */
+    /* The vote result was not passed to the Raft library. */
+    bool ok = l.n->r->raft.now == stepped;
     bytes_fini(&body);
     lone_end(&l);
     return ok;

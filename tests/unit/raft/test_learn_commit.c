@@ -55,7 +55,8 @@ START_TEST(a_commit_index_from_another_node_or_term_is_ignored)
 }
 END_TEST
 
-/* The new leader may have different entries at those indexes. */
+/* A commit index from a new leader must not commit the entries of an earlier leader,
+ * because the new leader may have different entries at those indexes. */
 START_TEST(entries_of_an_earlier_leader_are_not_treated_as_committed)
 {
     uint64_t applied = l.n->applied;

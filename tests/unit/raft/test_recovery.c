@@ -69,13 +69,14 @@ recovering_node_abstains(void)
     crashed_start(&l);
     bool ok = rig_status(l.n).is_recovering;
     rig_run(l.rig, 5000);
-    ok = ok && rig_status(l.n).role == RLOG_FOLLOWER; /* It does not campaign. */
+    /* A recovering node does not campaign. */
+    ok = ok && rig_status(l.n).role == RLOG_FOLLOWER;
     request_vote(&l, 9, 50, 8);
-    ok = ok && !granted(&l); /* It does not vote. */
+    ok = ok && !granted(&l); /* A recovering node does not vote. */
     lone_append(&l, 2, 4, 5, 2, 0, 0, 0);
     rlog_wire_put_timeout_now(&body, &now);
     ck_assert_int_eq(rig_inject(l.n, 2, RLOG_FRAME_TIMEOUT_NOW, &body), ST_OK);
-    /* It ignores a leadership transfer. */
+    /* A recovering node ignores a leadership transfer. */
     ok = ok && rig_status(l.n).role == RLOG_FOLLOWER;
     bytes_fini(&body);
     lone_end(&l);
@@ -102,7 +103,7 @@ recovery_needs_own_term(void)
     send_position(&l, 2, 6, 7);
     lone_append(&l, 2, 7, 5, 2, 1, 3, 0);
     lone_append(&l, 2, 7, 6, 7, 0, 6, 0);     /* The leader's own entry is committed. */
-    ok = ok && rig_status(l.n).is_recovering; /* This node has not synced it. */
+    ok = ok && rig_status(l.n).is_recovering; /* This node has not synced that entry. */
     memdisk_write(&l.n->disk, l.n->r, l.rig->now_ms);
     ok = ok && rig_status(l.n).is_recovering;
     memdisk_sync(&l.n->disk, l.n->r, l.rig->now_ms);
@@ -220,7 +221,9 @@ complete_cluster_crash(void)
 {
     struct rig *rig = rig_new(3);
     uint64_t index = 0;
-    rig->grace_ms = 0; /* Disable the grace period. */
+    /* Disable the grace period, after which a recovering node would vote without having
+     * caught up. */
+    rig->grace_ms = 0;
     for (unsigned i = 1; i <= 3; i++)
         ck_assert_int_eq(rig_start(rig, i, false), ST_OK);
     struct rig_node *leader = rig_leader(rig, 5000);
@@ -366,7 +369,7 @@ START_TEST(a_crashed_standby_votes_for_the_node_that_promoted_it)
      * arrives. */
     ck_assert(rig_status(leader).peers[0].is_recovering);
     rig->watch = NULL;
-    rig_run(rig, 2000); /* The peer sends its report again. */
+    rig_run(rig, 2000); /* The peer repeats its report of whether it is recovering. */
     ck_assert(!rig_status(leader).peers[0].is_recovering);
     rig_cut(rig, 2, true);
     members.members[1].is_voter = true;

@@ -1,5 +1,6 @@
-/* Tests a node that rejoins after its log was quarantined. It starts empty, recovers
- * under strict rules, and makes the leader reset its match index. */
+/* Tests a node that rejoins after its log was quarantined. It starts empty, and may not
+ * vote until it has caught up (rule GATE_STRICT in docs/internals/raft.md). The leader
+ * must reset the node's match index. */
 #include "tests/unit/raft/scenario.h"
 #include "tests/unit/raft/suites.h"
 
@@ -78,7 +79,7 @@ START_TEST(an_empty_log_is_accepted_but_a_rejoining_node_needs_a_term)
     lone_follow(&l, 2, 5);
     rig_stop(l.rig, 1, false, false);
     memdisk_wipe(&l.n->disk);
-    /* It starts as a new member. */
+    /* Without is_rejoining, the empty node starts as a new member. */
     ck_assert_int_eq(rig_start(l.rig, 1, false), ST_OK);
     rig_stop(l.rig, 1, false, false);
     l.n->is_rejoining = true;
@@ -127,7 +128,7 @@ START_TEST(rejoining_ends_at_a_synced_commit_of_the_leaders_own_term)
 {
     struct lone l;
     partial_start(&l);
-    /* A new leader without an entry of its term. */
+    /* A new leader appears, which has no entry of its own term yet. */
     lone_append(&l, 2, 4, 4, 3, 0, 4, 0);
     memdisk_deliver(&l.n->disk, l.n->r, l.rig->now_ms);
     ck_assert(rig_status(l.n).is_recovering);
@@ -324,7 +325,8 @@ lost_tail(void)
     lone_result(&l, 2, term, 0, 10);
     rlog_peer_down(l.n->r, 2, false, l.rig->now_ms);
     rlog_peer_up(l.n->r, 2, l.rig->now_ms);
-    send_position(&l, 2, 10, term); /* Node 2 has all that it acknowledged. */
+    /* Node 2 still has every entry that it acknowledged. */
+    send_position(&l, 2, 10, term);
     bool ok = rig_status(l.n).role == RLOG_LEADER;
     send_position(&l, 3, 0, 0); /* Node 3 had acknowledged nothing. */
     ok = ok && rig_status(l.n).role == RLOG_LEADER;

@@ -188,7 +188,7 @@ START_TEST(the_quorum_contact_time_advances_with_each_answered_round)
     struct rig_node *leader = rig_leader(rig, 5000);
     rig_converge(rig, 2, 1000);
     rig_run(rig, 500);
-    rig->now_ms += 20; /* This is between two heartbeats. */
+    rig->now_ms += 20; /* Advance to a time between two heartbeats. */
     uint64_t round_ms = rig->now_ms;
     ck_assert_uint_lt(rig_status(leader).majority_heard_ms, round_ms);
     rlog_send_heartbeats(leader->r, round_ms);

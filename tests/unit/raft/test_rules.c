@@ -82,7 +82,7 @@ START_TEST(r2_a_follower_acks_stored_entries_and_a_leader_sends_before_storing)
     lone_result(&l, 3, term, 0, 6);
     ck_assert_uint_eq(rig_status(l.n).commit_index, 6);
     ck_assert_uint_eq(l.n->applied, 6);
-    /* R8: a snapshot may cover only stored entries. */
+    /* A snapshot may cover only stored entries (rule R8 in docs/internals/raft.md). */
     ck_assert_int_eq(rlog_snapshot_begin(l.n->r, &term), ST_AGAIN);
     lone_end(&l);
 }
@@ -93,7 +93,8 @@ r3_synced_first(void)
 {
     struct lone l;
     lone_start(&l);
-    lone_append(&l, 2, 2, 1, 1, 2, 0, 2); /* Entry 2 is a change, which needs a sync. */
+    /* Entry 2 is a membership change, which needs a sync. */
+    lone_append(&l, 2, 2, 1, 1, 2, 0, 2);
     memdisk_write(&l.n->disk, l.n->r, l.rig->now_ms);
     bool ok = acked(&l) < 2;
     memdisk_sync(&l.n->disk, l.n->r, l.rig->now_ms);
@@ -136,10 +137,12 @@ r5_old_cursors(void)
     struct lone l;
     lone_start(&l);
     lone_lead(&l);
-    for (int i = 0; i < 20; i++) /* This exceeds the window, so some entries wait. */
+    /* These entries exceed the send window, so some remain unsent. */
+    for (int i = 0; i < 20; i++)
         ck_assert_int_eq(rig_submit(l.n, 1 << 20, false, NULL), ST_OK);
     uint64_t term = rig_status(l.n).term + 1;
-    lone_result(&l, 2, term - 1, 0, 1);      /* The leader stops probing. */
+    /* This reply makes the leader stop probing node 2's log. */
+    lone_result(&l, 2, term - 1, 0, 1);
     lone_append(&l, 3, term, 1, 1, 2, 0, 0); /* Another leader replaces the log. */
     memdisk_write(&l.n->disk, l.n->r, l.rig->now_ms);
     ck_assert_uint_eq(rig_status(l.n).last_index, 3);
@@ -231,7 +234,8 @@ START_TEST(r7_a_deposed_leader_learns_its_role_before_applying_new_entries)
     lone_start(&l);
     uint64_t term = lone_lead(&l);
     ck_assert_int_eq(rig_submit(l.n, 10, false, NULL), ST_OK);
-    /* apply_cb in rig.c checks the role. */
+    /* apply_cb() in rig.c checks that the node has reported its new role before it
+     * applies these entries. */
     lone_append(&l, 3, term + 1, 1, 1, 2, 3, 0);
     ck_assert_uint_eq(l.n->applied, 3);
     ck_assert_int_eq(l.n->role, RLOG_FOLLOWER);
@@ -261,7 +265,8 @@ r8_overtaken_snapshot(void)
     rig_cut(rig, slow->id, false);
     rig_converge(rig, 1500, 9000);
     bool ok = !rlog_snapshot_is_running(slow->r) && slow->restores == 1;
-    rlog_snapshot_write(slow->r, blob_new(10)); /* This write is discarded. */
+    /* The local snapshot was cancelled, so this write is discarded. */
+    rlog_snapshot_write(slow->r, blob_new(10));
     rlog_snapshot_finish(slow->r);
     rig_run(rig, 10);
     ok = ok && rig_status(slow).snapshot_index >= 1500;

@@ -69,7 +69,8 @@ START_TEST(a_slow_restore_applies_nothing_and_causes_no_election)
         rig_run(rig, 1);
     ck_assert_uint_eq(n->restores, 1);
     uint64_t at = n->applied;
-    /* This lasts longer than the election timeout and the library's install timeout. */
+    /* The restore lasts longer than the election timeout and the Raft library's timeout
+     * for installing a snapshot. */
     for (int i = 0; i < 70; i++) {
         ck_assert_int_eq(rig_submit(leader, 100, true, &index), ST_OK);
         rig_run(rig, 100);
@@ -160,8 +161,8 @@ START_TEST(small_entries_count_with_their_disk_overhead)
 }
 END_TEST
 
-/* If the cache counted only payload bytes, millions of small entries could stay in
- * memory. */
+/* If the in-memory cache of log entries counted only payload bytes, millions of small
+ * entries could stay in memory. */
 START_TEST(small_entries_are_evicted_according_to_their_memory_overhead)
 {
     struct rlog_entries e;

@@ -99,8 +99,9 @@ START_TEST(a_frame_accepted_despite_a_changed_byte_is_within_bounds)
             }
             blob_put(c);
         }
-    /* Changes to terms, indexes, the commit index and the timestamp can pass. Changes
-     * to sizes, checksums and payloads cannot. */
+    /* Some corrupted frames must have been accepted, because changes to terms, indexes,
+     * the commit index and the timestamp can go undetected. Changes to sizes, checksums
+     * and payloads cannot. */
     ck_assert_uint_gt(passed, 0);
     blob_put(b);
 }
@@ -135,15 +136,15 @@ START_TEST(entries_that_the_library_would_assert_on_are_refused)
     e.is_sync = false; /* A barrier must be synced. */
     put_one(&body, &e, "");
     ck_assert_int_eq(get_one(&body), ST_INVALID);
-    /* The term exceeds the message's. */
+    /* The entry's term exceeds the term of the AppendEntries message. */
     e = (struct rlog_entry){.term = 6, .type = RLOG_COMMAND};
     put_one(&body, &e, "");
     ck_assert_int_eq(get_one(&body), ST_INVALID);
     e.term = 0;
     put_one(&body, &e, "");
     ck_assert_int_eq(get_one(&body), ST_INVALID);
-    /* The payload is not a valid configuration, and the library would read past its
-     * end. */
+    /* The payload is not a valid configuration, and the Raft library would read past
+     * its end. */
     e = (struct rlog_entry){
         .term = 5, .type = RLOG_CHANGE, .is_sync = true, .size = 16};
     uint8_t bad[16] = {1, 200};

@@ -178,7 +178,8 @@ START_TEST(cluster_time_runs_at_half_speed_while_it_is_ahead)
 }
 END_TEST
 
-/* Node 2 was wrong when it fell silent. Later node 3 is wrong in the same way. */
+/* Node 2's clock is an hour ahead when the node stops reporting it. Later, node 3's
+ * clock is an hour ahead too. The two must not count as a majority. */
 START_TEST(the_clock_of_a_silent_peer_stops_counting)
 {
     start_leader(3);
@@ -229,9 +230,9 @@ START_TEST(a_follower_takes_the_time_of_the_newest_term)
 {
     start(3);
     receive(2, T, T, 7, false);
-    receive(3, T, T + 5000, 6, true);  /* An older term. */
-    receive(3, T, T + 5000, 7, false); /* Another follower. */
-    receive(3, T, 0, 9, false);        /* A node without a cluster time. */
+    receive(3, T, T + 5000, 6, true);  /* Ignored, because the term is older. */
+    receive(3, T, T + 5000, 7, false); /* Ignored, because the sender is a follower. */
+    receive(3, T, 0, 9, false); /* Ignored, because the sender has no cluster time. */
     ck_assert_uint_eq(cluster_clock_time_ms(&t, now_ms + 100), T + 100);
     receive(3, T, T + 300, 7, true);
     ck_assert_uint_eq(cluster_clock_time_ms(&t, now_ms), T + 300);

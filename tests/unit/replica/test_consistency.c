@@ -1,5 +1,6 @@
-/* Tests the consistency check. A node whose applied hash differs from the others' is
- * detected at run time and stops, even if it is the leader. */
+/* Tests the consistency check, in which the nodes compare a running hash of their
+ * applied entries. A node whose hash differs from that of the others must stop, even if
+ * it is the leader. */
 #include "replica/consistency.h"
 
 #include "base/bytes.h"
@@ -94,14 +95,16 @@ END_TEST
 START_TEST(a_leader_that_its_followers_contradict_stops)
 {
     struct three_node *wrong = start_and_commit();
-    t.only_candidate = wrong->id; /* It is elected again. */
+    /* The diverging node must be elected again after its restart. */
+    t.only_candidate = wrong->id;
     diverge(wrong);
     ck_assert_ptr_eq(three_leader(&t), wrong);
     t.only_candidate = 0;
     for (int ms = 0; ms < 5000 && failures() == 0; ms++)
         three_run(&t, 1);
     ck_assert(wrong->has_failed && wrong->reason == ST_CONFLICT);
-    for (int i = 0; i < NODES; i++) /* Its process has exited. */
+    /* Report to the other nodes that the failed node has exited. */
+    for (int i = 0; i < NODES; i++)
         if (&t.nodes[i] != wrong)
             replica_peer_down(t.nodes[i].replica, wrong->id, true, t.now_ms);
     ck_assert_ptr_ne(three_leader(&t), wrong);

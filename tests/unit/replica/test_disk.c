@@ -69,7 +69,7 @@ START_TEST(a_requested_snapshot_is_taken_once_regardless_of_the_log_size)
     three_start(&t);
     (void)three_leader(&t);
     three_run(&t, 100);
-    for (int i = 0; i < NODES; i++) { /* This covers the leader and both followers. */
+    for (int i = 0; i < NODES; i++) { /* Test the leader and both followers. */
         struct three_node *n = &t.nodes[i];
         uint64_t index = status_of(n).log.applied_index;
         ck_assert_uint_lt(status_of(n).log.snapshot_index, index);
@@ -96,7 +96,7 @@ START_TEST(a_requested_snapshot_waits_until_its_index_is_applied)
     replica_request_snapshot(leader->replica, index + 1);
     three_run(&t, 200);
     ck_assert_uint_eq(status_of(leader).log.snapshot_index, snapshot);
-    /* The pending snapshot blocks no request. */
+    /* The node accepts requests while the snapshot is pending. */
     ck_assert(replica_accepts_requests(leader->replica));
     (void)broker_barrier(replica_broker(leader->replica));
     three_run(&t, 200);

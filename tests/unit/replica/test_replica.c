@@ -61,8 +61,9 @@ START_TEST(cluster_time_never_runs_ahead_over_elections)
 }
 END_TEST
 
-/* A follower's event loop may have slept for a long time when an entry arrives. The
- * entry's timestamp must be related to its arrival time. */
+/* A follower's event loop may have slept for a long time when an entry arrives. To
+ * track cluster time, the follower must pair the entry's timestamp with the time of its
+ * arrival, and not with the time of the loop's last iteration. */
 START_TEST(a_follower_relates_an_entrys_timestamp_to_its_arrival)
 {
     struct three t;
@@ -249,7 +250,7 @@ START_TEST(a_node_that_was_restarted_knows_the_time_of_a_quiet_cluster)
     struct three t;
     three_start(&t);
     struct three_node *old = three_leader(&t);
-    set_all_clocks(&t, -HOUR_MS); /* The wall clocks no longer reveal cluster time. */
+    set_all_clocks(&t, -HOUR_MS); /* Cluster time now differs from every wall clock. */
     three_run(&t, 600000);
     struct three_node *next = &t.nodes[old->id % NODES];
     three_node_reopen(next);

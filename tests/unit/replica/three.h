@@ -28,7 +28,8 @@ struct three_node {
     bool has_failed;
     enum status reason;
     unsigned hash_mismatches; /* The number of state.hash_mismatch events. */
-    char dropped_fields[64];  /* The fields of leader.transfer_dropped_messages. */
+    /* The fields of the log event leader.transfer_dropped_messages. */
+    char dropped_fields[64];
 };
 
 struct sent {

@@ -15,8 +15,8 @@ void send_frames(const char *format, ...) PRINTF_LIKE(1, 2);
 /* Sends the protocol header with this protocol id (0 for AMQP, 3 for SASL). */
 void send_header(uint8_t id);
 
-/* Returns the frames that arrive without a commit, as text that is valid until the next
- * receive. */
+/* Returns the frames that the server sends without any batch being committed, as text
+ * that is valid until the next receive. */
 const char *received_so_far(void);
 
 /* Commits until the broker is idle and returns the received frames, as text that is

@@ -18,8 +18,9 @@ struct rig {
     /* The bytes that the client has received. The test clears this buffer. */
     struct bytes received;
     bool is_stalled; /* If set, the client does not read. */
-    /* Set this if the test injects allocation failures. The fixture then skips its
-     * serialization check, which allocates. */
+    /* Set this if the test injects allocation failures. The fixture then does not
+     * check that each request survives encoding and decoding, because that check
+     * allocates. */
     bool injects_failures;
 };
 

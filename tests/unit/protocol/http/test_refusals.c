@@ -144,8 +144,8 @@ START_TEST(request_without_a_handler_gets_404)
 }
 END_TEST
 
-/* Returns status_of() for a request that consists of begin, count copies of more, and
- * end. */
+/* Builds a request from the text `begin`, `count` copies of `more` and the text `end`,
+ * and returns status_of() for it. */
 static int
 status_of_long(const char *begin, const char *more, size_t count, const char *end)
 {
@@ -199,7 +199,8 @@ START_TEST(small_bodies_are_accepted_when_the_body_budget_is_full)
 {
     struct rig r;
     rig_init(&r);
-    /* Other connections have used up the budget. */
+    /* Simulate that other connections have used up the memory budget for request
+     * bodies. */
     r.context.pending_bytes = LIMIT_HTTP_PENDING_BYTES;
     char *max = repeat("x", 99999);
     rig_send_text(&r, "PUT /a HTTP/1.1\r\n" HOST "Content-Length: 5\r\n\r\n12");

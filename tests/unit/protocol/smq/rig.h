@@ -26,8 +26,9 @@ struct rig {
      * "id1". */
     const char *key;
     const char *secret;
-    /* Set this if the test injects allocation failures. The fixture then skips its
-     * serialization check, which allocates. */
+    /* Set this if the test injects allocation failures. The fixture then does not
+     * check that each request survives encoding and decoding, because that check
+     * allocates. */
     bool injects_failures;
 };
 

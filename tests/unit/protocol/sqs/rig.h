@@ -24,8 +24,9 @@ struct rig {
     const char *region;
     struct api_request *waiting; /* A long poll that is waiting for messages. */
     struct bytes text;           /* The buffer for returned strings. */
-    /* Set this if the test injects allocation failures. The fixture then skips its
-     * serialization check, which allocates. */
+    /* Set this if the test injects allocation failures. The fixture then does not
+     * check that each request survives encoding and decoding, because that check
+     * allocates. */
     bool injects_failures;
 };
 

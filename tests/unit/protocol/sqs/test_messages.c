@@ -199,7 +199,7 @@ START_TEST(batches_fail_entirely_or_by_entry)
                "\"Failed\":[{\"Id\":\"bad\",\"Code\":\"InvalidMessageContents\"");
     assert_has(reply, "{\"Id\":\"big\",\"Code\":\"InvalidParameterValue\"");
     ck_assert_uint_eq(r.core.queues[0].count, 1);
-    /* No valid entry remains for the core. */
+    /* In this batch, every entry is invalid, so none is passed to the core. */
     reply = rig_json(
         &r, "DeleteMessageBatch",
         "{\"QueueUrl\":\"jobs\",\"Entries\":[{\"Id\":\"a\",\"ReceiptHandle\":\"x\"}]}");

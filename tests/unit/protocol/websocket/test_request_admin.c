@@ -372,7 +372,8 @@ START_TEST(redrive_selects_one_message_or_many)
         "{\"cmd\":\"redrive\",\"id\":\"01a1c09f-62da-7000-a30b-0817c9a42e3f\"}");
     ck_assert(r->code == 0 && r->admin->bulk.is_one && r->admin->has_id);
     parse_free(r);
-    /* The broker rejects this id with 301. */
+    /* The parser accepts a malformed id. The broker later rejects it with error 301
+     * ("Invalid message id"). */
     r = command("{\"cmd\":\"redrive\",\"id\":\"x\"}");
     ck_assert(r->code == 0 && r->admin->bulk.is_one && !r->admin->has_id);
     parse_free(r);
