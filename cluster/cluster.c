@@ -27,7 +27,9 @@ struct cluster {
     uv_loop_t *loop;
     struct cluster_callbacks callbacks;
     struct frame_hello own;
-    struct bytes hello; /* The field `own`, encoded as a hello body. */
+    /* This node's hello (the field `own`), encoded as the frame body that each new link
+     * sends. */
+    struct bytes hello;
     struct cluster_tls *tls;
     struct listener *listener;
     struct inbound inbound;

@@ -36,12 +36,14 @@ struct cluster;
 
 #define CLUSTER_FRAME_USER 64 /* The first frame kind that the caller may define. */
 
-/* The feature bits that a node announces in its hello. */
-/* The node was created to join a cluster and has no data yet. */
+/* The feature bits that a node announces in its hello, the first frame on a peer
+ * link. */
+/* Set if the node was created to join a cluster and has no data yet. */
 #define CLUSTER_FEATURE_EMPTY                   1u
-/* The node has only the data that `holdfastctl data init` created. */
+/* Set if the node has only the data that `holdfastctl data init` created. */
 #define CLUSTER_FEATURE_NEW                     2u
-/* The highest format version that the node supports. */
+/* Encodes, as feature bits, the highest version of the log and snapshot format that the
+ * node supports. */
 #define CLUSTER_FEATURE_FORMAT_VERSION(version) ((uint64_t)(version) << 8)
 /* The id of the backup from which the node was restored, or 0 if it was not restored or
  * joined later. Two nodes with different nonzero ids reject each other. */
@@ -55,15 +57,18 @@ struct cluster_peer_info {
     bool is_connected; /* True if frames can be sent to the peer. */
     uint32_t version;  /* The peer's cluster protocol version. */
     uint64_t features; /* The peer's CLUSTER_FEATURE bits. */
-    /* The index of the peer's committed configuration at the time of its hello. */
+    /* The log index of the newest committed configuration (member list) that the peer
+     * had when it sent its hello. */
     uint64_t members_index;
-    /* The enum frame_refusal with which the peer rejected the last dial. */
+    /* Why the peer rejected this node's last connection attempt, as an enum
+     * frame_refusal. It is 0 if the peer sent no refusal. */
     uint8_t refusal;
 };
 
 struct cluster_callbacks {
-    /* Receives a frame of kind 1 to 31, or CLUSTER_FRAME_USER and above. body is
-     * borrowed and never NULL. Any result other than ST_OK closes the connection. */
+    /* Receives a frame from a peer. It is a Raft frame (kinds 1 to 31) or a frame that
+     * the caller defines (CLUSTER_FRAME_USER and above). `body` is borrowed and never
+     * NULL. Any result other than ST_OK closes the connection. */
     enum status (*frame_cb)(void *ctx, uint64_t peer, uint8_t kind, struct blob *body);
     /* Reports that a peer's hello was accepted, before any frame from that peer
      * arrives. cluster_peer() returns the contents of the hello. This callback may be
@@ -121,8 +126,9 @@ void cluster_set_members(struct cluster *c, const struct rlog_members *members);
 /* Sets the feature bits that this node announces on new connections. */
 void cluster_set_features(struct cluster *c, uint64_t features);
 
-/* Sets the index of the committed configuration that this node announces on new
- * connections. */
+/* Sets the log index of this node's newest committed configuration (member list). The
+ * node announces it on new connections, so that peers can see whose configuration is
+ * newer. */
 void cluster_set_members_index(struct cluster *c, uint64_t index);
 /* Reloads the certificate files. If they are unusable, it logs the reason, returns
  * ST_INVALID and continues with the old certificates. */
@@ -135,8 +141,8 @@ enum status cluster_reload_certificates(struct cluster *c) MUST_USE;
  * LIMIT_FRAME_BYTES. Copies the header and takes its own references to the payloads. */
 void cluster_send(struct cluster *c, uint64_t peer, const struct rlog_frame *frame);
 
-/* Queues a copy of body like cluster_send(). kind must be at least
- * CLUSTER_FRAME_USER. */
+/* Queues a caller-defined frame for a peer, as cluster_send() does, and copies `body`.
+ * `kind` must be at least CLUSTER_FRAME_USER. */
 void
 cluster_send_user(struct cluster *c, uint64_t peer, uint8_t kind, struct slice body);
 

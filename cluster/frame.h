@@ -38,7 +38,8 @@
 #define FRAME_HEADER_BYTES    12
 /* The maximum body size until both hellos have been exchanged. */
 #define FRAME_HELLO_BYTES_MAX 1024
-/* This node's protocol version. Version 1 was used only before the first release. */
+/* The version of the node-to-node protocol that this node uses. Version 1 was used only
+ * before the first release. */
 #define FRAME_VERSION         2
 #define FRAME_VERSION_OLDEST  2 /* The oldest protocol version that is accepted. */
 #define FRAME_CLUSTER_ID      16
@@ -90,8 +91,9 @@ struct frame_hello {
     char cluster_address[FRAME_ADDRESS_MAX];
 };
 
-/* Returns true if frames of this kind are passed to the owner's frame_cb, and false if
- * the peer link handles them itself. */
+/* Returns true if frames of this kind are passed to the application through frame_cb
+ * (cluster.h). Returns false for the kinds that the peer link handles itself, such as
+ * hellos and keepalives. */
 bool frame_is_forwarded(uint8_t kind);
 
 /* Writes the first eight bytes of a frame header and returns their checksum. The

@@ -26,7 +26,8 @@ struct frame_reader {
 /* Initializes a reader that accepts bodies of at most max_bytes. */
 void frame_reader_init(struct frame_reader *in, uint32_t max_bytes);
 
-/* Wipes and releases an incomplete frame. */
+/* Releases the body of a partly received frame, if there is one. The body is wiped,
+ * because it may contain secrets. */
 void frame_reader_fini(struct frame_reader *in);
 
 /* Consumes the bytes of the current frame from the front of *bytes, and leaves those of
@@ -34,8 +35,9 @@ void frame_reader_fini(struct frame_reader *in);
  * cannot be allocated. After an error, the connection must be closed. */
 enum status frame_reader_feed(struct frame_reader *in, struct slice *bytes) MUST_USE;
 
-/* Returns the buffer for the rest of the current body. *ret_size is 0 if no body is in
- * progress. */
+/* Returns the buffer into which the caller can read the missing bytes of the current
+ * frame's body, and stores their number in *ret_size. That number is 0 if no body is
+ * being received. */
 uint8_t *frame_reader_space(struct frame_reader *in, size_t *ret_size);
 
 /* Records that the caller has read count bytes into the buffer from

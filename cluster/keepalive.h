@@ -30,11 +30,13 @@ struct keepalive {
     uint64_t sent_ms;
     uint64_t ticked_ms;
     bool is_dialler;
-    bool is_moving; /* Set by the owner if queued data was sent since the last tick. */
+    /* True if the link has sent queued data since the last keepalive_tick(). The link
+     * sets this flag, and the tick clears it. */
+    bool is_moving;
 };
 
-/* The outgoing bytes that are still in the send queue, and those that are
- * unacknowledged in the kernel. */
+/* The outgoing bytes of a link that may not have reached the peer yet. They are either
+ * in the link's send queue, or in the kernel and not yet acknowledged by TCP. */
 struct keepalive_backlog {
     size_t queued_bytes;
     size_t unacknowledged_bytes;
@@ -43,8 +45,8 @@ struct keepalive_backlog {
 /* Initializes the state for a link that has just opened. */
 void keepalive_init(struct keepalive *p, bool is_dialler, uint64_t now_ms);
 
-/* Advances the state to now_ms, which is monotonic, and returns the action that the
- * owner must take. */
+/* Checks whether a keepalive frame is due or the peer has been silent for too long, and
+ * returns the action that the caller must take. now_ms is monotonic time. */
 enum keepalive_verdict
 keepalive_tick(struct keepalive *p, struct keepalive_backlog backlog, uint64_t now_ms);
 

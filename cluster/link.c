@@ -62,7 +62,8 @@ struct peer_link {
     int fd;
     int watched; /* The events that are being polled. */
     bool is_dialled;
-    /* True if a write or TLS waits for the socket to become writable. */
+    /* True if sending, or a TLS operation that must write, is waiting for the socket to
+     * become writable. */
     bool is_blocked;
     SSL *ssl;
     struct tls_pace pace;
@@ -155,7 +156,8 @@ finish_tls(struct peer_link *l, enum status status)
 {
     char reason[TLS_REASON_MAX];
     if (status == ST_CLOSED) {
-        /* Prefer the errno of the operation to the socket's pending error. */
+        /* Report the errno of the failed TLS operation. If that names no cause, report
+         * the socket's pending error. */
         int error = errno == 0 || errno == EAGAIN ? sock_error(l->fd) : errno;
         finish_errno(l, error);
     } else {
@@ -278,8 +280,8 @@ handle_hello(struct peer_link *l, uint8_t kind, struct blob *body)
     l->o.callbacks->open_cb(l->o.ctx);
 }
 
-/* Handles a received frame. Returns false if the link is no longer live, in which case
- * its TLS session may have been freed. */
+/* Handles a received frame. Returns false if the link is now ending or closed, in which
+ * case its TLS session may have been freed. */
 static bool
 handle_frame(void *ctx, uint8_t kind, struct blob *body)
 {

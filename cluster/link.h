@@ -37,7 +37,8 @@
 struct peer_link;
 
 struct link_end {
-    /* The cause. ST_OK means that a probe connected successfully. */
+    /* Why the link ended. ST_OK occurs only for a probe, a link that just tests the
+     * peer's port, and means that the port accepted the connection. */
     enum status status;
     bool was_refused; /* True if connect failed with ECONNREFUSED. */
     bool was_reset;   /* True if the other side closed or reset the connection. */
@@ -49,9 +50,10 @@ struct link_end {
 };
 
 struct link_callbacks {
-    /* Receives the peer's hello, after its certificate was verified against its node
-     * id. Any result other than FRAME_REFUSE_NONE closes the link. An accepted link
-     * first sends that result to the peer. */
+    /* Receives the peer's hello, after the peer's certificate was verified against the
+     * node id in that hello. Returns FRAME_REFUSE_NONE to accept the peer. Any other
+     * result closes the link. If the peer dialled this node, the link first sends it
+     * that result as the reason. */
     enum frame_refusal (*hello_cb)(void *ctx, const struct frame_hello *hello);
     void (*open_cb)(void *ctx);
     /* Receives a frame on an accepted link. body is borrowed. Any result other than

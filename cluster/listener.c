@@ -47,7 +47,8 @@ pause_all(struct listener *l)
     uv_timer_start(&l->pause, on_pause_over, LISTENER_PAUSE_MS, 0);
 }
 
-/* Removes one token from the bucket. Returns false if the bucket is empty. */
+/* Charges one accepted connection to the rate limit's token bucket. Returns false if
+ * the bucket is empty, in which case no connection may be accepted now. */
 static bool
 try_consume_token(struct listener *l)
 {
@@ -162,8 +163,8 @@ listener_open(const struct listener_options *options, struct listener **ret_list
     l->o = *options;
     enum status status = bind_all(l);
     for (int i = 0; status == ST_OK && i < l->count; i++) {
-        /* The listener fails only if epoll rejects the first socket. No libuv handle
-         * exists yet in that case, so none has to be closed. */
+        /* Only a failure to poll the first socket makes listener_open() fail. No libuv
+         * handle exists yet in that case, so the cleanup below has none to close. */
         if (uv_poll_init(options->loop, &l->polls[i], l->fds[i]) != 0 && i == 0)
             status = ST_IO;
     }

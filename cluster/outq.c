@@ -1,9 +1,14 @@
-/* Implements the send queue as a ring of chunks.
+/* Implements the send queue as a ring of chunks, each of which is a range of a blob.
+ * Before a write, small chunks move from the ring into one buffer, the gather buffer.
  *
- * The bytes field equals the unconsumed size of the gather buffer plus the sizes of all
- * chunks. No chunk is empty, and the gathered bytes precede the first chunk. Referenced
- * payloads are larger than OUTQ_COPY_MAX, so the ring needs at most about two slots per
- * 2 KiB of limit_bytes. */
+ * Invariants:
+ * - The field `bytes` is the total size of all chunks and of the unconsumed part of the
+ *   gather buffer.
+ * - No chunk is empty.
+ * - The bytes in the gather buffer are sent before the first chunk.
+ *
+ * Only a payload larger than OUTQ_COPY_MAX gets its own chunk, so the ring needs at
+ * most about two slots per 2 KiB of limit_bytes. */
 #include "cluster/outq.h"
 
 #include "base/crc32c.h"
@@ -159,8 +164,9 @@ shrink_first(struct outq *q, uint32_t count)
     q->count--;
 }
 
-/* Moves queued bytes into the gather buffer until it is full, splitting the last chunk
- * if necessary. */
+/* Moves bytes from the front of the queue into q->gather, so that one write can send
+ * many small chunks. If a chunk does not fit completely, its remainder stays in the
+ * queue. */
 static void
 gather(struct outq *q)
 {

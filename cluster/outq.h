@@ -29,13 +29,17 @@ struct outq {
     size_t capacity;
     size_t first;
     size_t count;
-    size_t bytes; /* The unconsumed bytes, including those in the gather buffer. */
+    /* The number of queued bytes that outq_consume() has not removed yet, including
+     * those in the buffer `gather`. */
+    size_t bytes;
     size_t limit_bytes;
     /* The buffer into which headers and small payloads are copied. Its bytes from
      * offset chunk_used onwards are free. */
     struct blob *chunk;
     uint32_t chunk_used;
-    uint8_t *gather; /* A buffer of OUTQ_GATHER_BYTES, allocated on first use. */
+    /* The buffer in which small chunks are joined for a single write. It has
+     * OUTQ_GATHER_BYTES and is allocated on first use. */
+    uint8_t *gather;
     uint32_t gather_size;
     uint32_t gather_done;
     bool is_gather_secret;
@@ -44,7 +48,7 @@ struct outq {
 /* Initializes an empty queue with a limit of limit_bytes. */
 void outq_init(struct outq *q, size_t limit_bytes);
 
-/* Releases all queued data and wipes the secret chunks. */
+/* Releases all queued data. Data that outq_put_secret() added is wiped. */
 void outq_fini(struct outq *q);
 
 /* Returns true if a frame of frame_bytes fits within the limit. An empty queue accepts
@@ -58,9 +62,10 @@ enum status outq_put_frame(struct outq *q, const struct rlog_frame *frame) MUST_
  * limit. */
 void outq_put_own_frame(struct outq *q, uint8_t kind, struct slice body);
 
-/* Appends a copy of bytes, regardless of the limit. */
+/* Appends a copy of the given bytes, even if the queue is at its size limit. */
 void outq_put(struct outq *q, struct slice bytes);
-/* Appends a copy of bytes that is wiped after it has been consumed. */
+/* Appends a copy of the given bytes, which may contain secrets. The copy is wiped after
+ * outq_consume() has removed it. */
 void outq_put_secret(struct outq *q, struct slice bytes);
 /* Appends a range of blob. Copies a small range, and otherwise takes its own
  * reference. */
@@ -70,7 +75,8 @@ void outq_put_blob(struct outq *q, struct blob *blob, uint32_t offset, uint32_t 
  * is valid until the queue changes. */
 struct slice outq_front(struct outq *q);
 
-/* Removes count bytes, which must not exceed the size of the outq_front() result. */
+/* Removes the first `count` bytes from the queue after the caller has written them.
+ * `count` must not exceed the size of the slice that outq_front() returned. */
 void outq_consume(struct outq *q, size_t count);
 
 #endif

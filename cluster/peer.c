@@ -17,7 +17,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#define STEADY_MS           1000 /* A link that was up for this long resets the backoff. */
+/* If a link was up for at least this long before it failed, the reconnect delay returns
+ * to its minimum. */
+#define STEADY_MS           1000
 #define RESET_RETRIES       3
 #define IMMEDIATE_PERIOD_MS 1000
 #define PEER_HANDLES        2
@@ -50,7 +52,8 @@ struct peer {
     uv_timer_t verdict; /* Calls down_cb for a lost link when it fires. */
     struct lookup *lookup;
     struct peer_options o;
-    /* The parsed address. Its port is "" if the text is malformed. */
+    /* The peer's address, parsed from the field `text`. Its port is "" if that text is
+     * malformed. */
     struct address address;
     char text[ADDRESS_TEXT_MAX];
     enum peer_state state;
@@ -64,12 +67,13 @@ struct peer {
     bool has_last;
     bool is_down_pending;
     bool was_refused; /* The was_refused argument for the pending down_cb. */
-    uint8_t
-        extra_polls; /* The number of times that the verdict timer has been extended. */
+    /* How many times on_verdict() has postponed the pending down_cb to wait for the
+     * result of a redial. */
+    uint8_t extra_polls;
     /* True while the send queue is full, so that the warning is logged once. */
     bool is_dropping;
-    /* How many more times to redial immediately after a lost link if the new connection
-     * is reset. */
+    /* The number of immediate redials that remain after a lost link. One is used each
+     * time the peer resets the new connection, as a dying process can do. */
     uint32_t reset_retries;
     /* The number of dials without a backoff that the current rate limit period still
      * allows. */
@@ -113,10 +117,12 @@ report_down(struct peer *p)
     p->o.callbacks->down_cb(p->o.ctx, p->info.id, p->was_refused);
 }
 
-/* Calls down_cb for a lost link when the wait for the redial's result has ended. If
- * this process was suspended, that result may be ready but unread. The report therefore
- * waits for two more event loop iterations: the first polls the socket, and the link
- * reports the result in the second. */
+/* Reports a lost link through down_cb, when the time to wait for the redial has run
+ * out. The redial tests whether the peer's process is gone.
+ *
+ * If this process was suspended, the redial may have finished without its result having
+ * been read. The report therefore waits for two more event loop iterations: the first
+ * polls the socket, and the second delivers the result. */
 static void
 on_verdict(uv_timer_t *timer)
 {
@@ -146,7 +152,8 @@ static void
 wait(struct peer *p)
 {
     uint8_t noise = 0;
-    (void)RAND_bytes(&noise, 1); /* A failure only removes the jitter. */
+    /* If RAND_bytes() fails, the delay merely has no random jitter. */
+    (void)RAND_bytes(&noise, 1);
     uint32_t spread = p->wait_ms / 4;
     uint64_t delay_ms = p->wait_ms - spread / 2 + spread * noise / 255;
 

@@ -70,8 +70,8 @@ const struct cluster_peer_info *peer_info(const struct peer *p);
 /* Updates the peer's information from a hello that arrived on an inbound or outbound
  * link. */
 void peer_apply_hello(struct peer *p, const struct frame_hello *hello);
-/* Reports a new inbound link from the peer. Dials immediately if the peer was waiting
- * for a retry. */
+/* Reports that the peer has connected to this node, which shows that it is running. If
+ * this node was waiting to dial the peer again, it dials immediately. */
 void peer_heard(struct peer *p);
 /* Reports that the inbound link from the peer has ended. Dials or probes to find out
  * whether its process is gone. */

@@ -15,7 +15,7 @@
 static void
 set_option(int fd, int level, int name, int value)
 {
-    /* The socket also works without the option. */
+    /* Ignore a failure, because the socket also works without the option. */
     (void)setsockopt(fd, level, name, &value, sizeof value);
 }
 

@@ -34,8 +34,9 @@ cluster_tls_node_name(uint64_t id, char out[TLS_NAME_MAX])
     snprintf(out, TLS_NAME_MAX, "node-%" PRIu64 ".holdfast.internal", id);
 }
 
-/* Accepts OpenSSL's verification result, but ignores "not yet valid". tls.h gives the
- * reason. */
+/* The certificate verification callback. It returns OpenSSL's own result, but accepts a
+ * certificate that is not yet valid, because a local clock that is behind must not
+ * disconnect the node. */
 static int
 allow_not_yet_valid(int is_ok, X509_STORE_CTX *ctx)
 {
@@ -58,7 +59,8 @@ no_password(char *out, int size, int is_write, void *ctx)
 static enum status
 format_error(char why[TLS_REASON_MAX], const char *what, const char *file)
 {
-    unsigned long code = ERR_peek_error(); /* The first error is the root cause. */
+    /* OpenSSL can queue several errors, and the first is the root cause. */
+    unsigned long code = ERR_peek_error();
     const char *reason = code == 0 ? NULL : ERR_reason_error_string(code);
     if (ERR_SYSTEM_ERROR(code))
         reason = strerror(ERR_GET_REASON(code));
@@ -68,7 +70,8 @@ format_error(char why[TLS_REASON_MAX], const char *what, const char *file)
     return ST_INVALID;
 }
 
-/* Returns true if cert names node id and has all the XKU_* flags in usage. */
+/* Returns true if the certificate names the node `id` and has all the extended key
+ * usages in `usage`, a set of OpenSSL's XKU_* flags. */
 static bool
 is_node_certificate(X509 *cert, uint64_t id, uint32_t usage)
 {
@@ -82,8 +85,9 @@ is_node_certificate(X509 *cert, uint64_t id, uint32_t usage)
     return X509_check_host(cert, name, strlen(name), flags, NULL) == 1;
 }
 
-/* Verifies this node's certificate against its own CA. Mismatched files are then
- * reported here and not in the logs of other nodes. */
+/* Returns true if this node's certificate is valid under the CA that this node trusts.
+ * With this check, a certificate and CA that do not match are reported on this node,
+ * and not only in the logs of the peers that reject it. */
 static bool
 is_trusted(SSL_CTX *context, X509 *cert)
 {

@@ -76,18 +76,20 @@ cluster_tls_read(SSL *ssl, uint8_t *out, size_t size, size_t *ret_size) MUST_USE
 /* Returns true if OpenSSL has buffered input that has not been returned yet. */
 bool cluster_tls_has_more(const SSL *ssl);
 
-/* Writes a prefix of bytes and stores its length in ret_size. Returns the same errors
- * as cluster_tls_handshake(). */
+/* Writes some or all of the given bytes, and stores the number written in ret_size.
+ * Returns the same errors as cluster_tls_handshake(). */
 enum status cluster_tls_write(SSL *ssl, struct slice bytes, size_t *ret_size) MUST_USE;
 
 /* Returns true if the operation that returned ST_AGAIN needs a writable socket. */
 bool cluster_tls_wants_write(const SSL *ssl);
-/* Updates the sending key before the next write. No write may be incomplete. */
+/* Makes the TLS session switch to a new sending key before its next write. Do not call
+ * it while a write is waiting to be retried. */
 void cluster_tls_rekey(SSL *ssl);
 
 /* Sends close_notify if that is possible without blocking. */
 void cluster_tls_shutdown(SSL *ssl);
-/* Writes the cause of this thread's last ST_INVALID to out. */
+/* Writes to `out` a description of the TLS failure for which a function on this thread
+ * last returned ST_INVALID. */
 void cluster_tls_error(const SSL *ssl, char out[TLS_REASON_MAX]);
 
 /* Writes the certificate name of a node, such as "node-7.holdfast.internal", to out. */

@@ -6,8 +6,8 @@
 #include <string.h>
 
 #define SCRATCH_BYTES (16u << 10) /* The size of one TLS record. */
-/* A read that returns less than this has probably emptied the socket, because one read
- * can return far more. */
+/* If tls_io_in() has read fewer bytes than this, it assumes that the socket is empty. A
+ * read would have returned far more if more had been waiting. */
 #define LITTLE_BYTES  (8u << 10)
 
 enum status
@@ -94,7 +94,8 @@ tls_io_in(
             frame_reader_fill(in, count);
         status = deliver_frames(in, slice_of(scratch, is_direct ? 0 : count), cb, ctx);
         if (!is_direct)
-            explicit_bzero(scratch, count); /* The bytes may include a password. */
+            /* Wipe the buffer, because the received bytes may include a password. */
+            explicit_bzero(scratch, count);
         if (status != ST_OK)
             return status == ST_CLOSED ? ST_OK : status;
         /* After such a short read the socket is empty, so avoid another system call. */

@@ -10,8 +10,9 @@
 /* The read budget of one link per event loop iteration. */
 #define TLS_IO_IN_BYTES      (256u << 10)
 #define TLS_IO_OUT_BYTES     (1u << 20)
-/* AES-GCM needs a new key before 2^24.5 records (RFC 8446 section 5.5), and a link can
- * stay open for months. */
+/* The number of TLS records after which a link switches to a new sending key. AES-GCM
+ * needs a new key before 2^24.5 records (RFC 8446 section 5.5), and a link can stay
+ * open for months. */
 #define TLS_IO_REKEY_RECORDS (4u << 20)
 
 struct tls_io {
@@ -20,8 +21,8 @@ struct tls_io {
     uint64_t received_bytes;
 };
 
-/* Receives a frame, whose body is borrowed. Returns false to stop reading. The TLS
- * session and the frame reader may then have been freed. */
+/* Receives a frame, whose body is borrowed. Returns false to stop reading. A callback
+ * that returns false is allowed to have freed the TLS session and the frame reader. */
 typedef bool tls_io_frame_cb(void *ctx, uint8_t kind, struct blob *body);
 
 /* Writes queued bytes, and returns ST_OK if the queue is now empty. Returns ST_AGAIN if

@@ -25,9 +25,9 @@ is_up_to_date(const struct rlog_status *leader, uint64_t now_index, uint64_t id)
     return p != NULL && p->is_connected && p->match_index >= now_index;
 }
 
-/* SETTLED: returns true if a majority of the voters in the configuration `next` is
- * connected and has the current configuration. The node absent_id counts as
- * disconnected. Pass 0 to exclude no node. */
+/* Returns true if a majority of the voters in the proposed configuration `next` is
+ * connected and has the current configuration (rule SETTLED in docs/internals/raft.md).
+ * The node absent_id counts as disconnected. Pass 0 to exclude no node. */
 static bool
 can_continue(const struct rlog_status *leader,
              uint64_t now_index,
@@ -46,8 +46,8 @@ can_continue(const struct rlog_status *leader,
     return up_to_date > voters / 2;
 }
 
-/* SETTLED: returns true if the current configuration is committed and all connected
- * voters have it. */
+/* Returns true if the current configuration is committed and all connected voters have
+ * it. The next change must wait until then (rule SETTLED in docs/internals/raft.md). */
 static bool
 has_settled(const struct rlog_status *leader, uint64_t now_index)
 {
@@ -88,7 +88,9 @@ set_address(struct rlog_member *member, const char *address)
     return true;
 }
 
-/* G7: a new node has no vote until it has caught up. */
+/* Adds the node to the configuration `next` as a standby, a member without a vote. A
+ * new node gets its vote only after it has caught up (rule G7 in
+ * docs/internals/raft.md). */
 static enum rlog_change_state
 add_standby(const struct rlog_change *change, struct rlog_members *next)
 {
@@ -110,8 +112,9 @@ promote(const struct rlog_status *leader,
     const struct rlog_peer_status *p = find_peer(leader, member->id);
     if (p == NULL || !p->is_connected)
         return RLOG_CHANGE_DISCONNECTED;
-    /* PROMOTE: a recovering node does not vote. If the leader failed and the quorum
-     * needed this node, no leader could be elected. */
+    /* Promote a standby only if it has caught up and is not recovering from a crash
+     * (rule PROMOTE in docs/internals/raft.md). A recovering node does not vote, so if
+     * the leader failed and the quorum needed this node, no leader could be elected. */
     if (p->match_index < now_index ||
         p->match_index + RLOG_CHANGE_NEAR < leader->last_index || p->is_recovering)
         return RLOG_CHANGE_CATCHING_UP;

@@ -1,9 +1,10 @@
 /* Computes the next step of a membership change, without side effects.
  *
- * A new node joins as a standby and is promoted only after it has caught up (G7). A
- * connected voter is demoted before it is removed, so that it learns that it has no
- * vote. A step is rejected unless a majority of the resulting voters is connected and
- * has the current configuration.
+ * A new node joins as a standby (a member without a vote) and is promoted only after it
+ * has caught up (rule G7 in docs/internals/raft.md). A connected voter is demoted
+ * before it is removed, so that it learns that it has no vote. A step is rejected
+ * unless a majority of the resulting voters is connected and has the current
+ * configuration.
  *
  * The caller repeats its request until the change is done. Each step follows from the
  * current status, so no progress has to be stored. */
@@ -25,14 +26,19 @@ enum rlog_target_role {
 
 enum rlog_change_state {
     RLOG_CHANGE_DONE,
-    RLOG_CHANGE_STEP, /* The caller must propose *ret_next. */
+    /* The change can advance by one step. The caller must propose the configuration
+     * that rlog_change_next() stored in *ret_next. */
+    RLOG_CHANGE_STEP,
     /* The previous change is not committed yet, or a connected voter does not have it
      * yet. */
     RLOG_CHANGE_BUSY,
     RLOG_CHANGE_DISCONNECTED, /* The node is not connected. */
     RLOG_CHANGE_CATCHING_UP,  /* The node has not caught up yet. */
-    RLOG_CHANGE_TOO_FEW,      /* Too few of the resulting voters are connected. */
-    /* The node cannot be removed, because it is running and is_needed is set. */
+    /* Too few of the nodes that would be voters after the change are connected and up
+     * to date to form a quorum. */
+    RLOG_CHANGE_TOO_FEW,
+    /* The node cannot be removed yet, because it is running and may have archive files
+     * that the other nodes lack (rlog_change.is_needed). */
     RLOG_CHANGE_NEEDED,
     RLOG_CHANGE_LEADS, /* The node is the leader and must transfer leadership first. */
     /* The cluster is full, the address is invalid or in use, or the node is the last

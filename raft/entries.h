@@ -1,9 +1,9 @@
 /* Indexes the replicated log in memory and caches the newest payloads.
  *
- * Every entry from first to last has a row with its term, size, sync requirement and
- * position in the disk's record stream. Payloads are cached from cached_first to last,
- * and the caller reads older payloads from disk. The module performs no I/O and is not
- * thread-safe. */
+ * Every entry in the log has a row (struct rlog_row) with its term, its size, whether
+ * it needs an fsync, and its position among the records on disk. Payloads are cached
+ * only from the index cached_first onwards, and the caller reads older payloads from
+ * disk. The module performs no I/O and is not thread-safe. */
 #ifndef HF_RAFT_ENTRIES_H
 #define HF_RAFT_ENTRIES_H
 
@@ -35,7 +35,9 @@ struct rlog_cached {
 struct rlog_entries {
     uint64_t first; /* The index of the first row, or last + 1 if the log is empty. */
     uint64_t last;
-    uint64_t base_bytes;   /* The end_bytes value of the entry at index `first` - 1. */
+    /* The cumulative size (see rlog_row.end_bytes) of the entries before the index
+     * `first`, which have been removed. */
+    uint64_t base_bytes;
     struct rlog_row *rows; /* A ring, accessed as rows[index & mask]. */
     uint64_t mask;
     uint64_t cached_first;
@@ -44,7 +46,7 @@ struct rlog_entries {
     uint64_t cached_mask;
 };
 
-/* Initializes an empty log whose next entry has the index first. */
+/* Initializes an empty log. Its first entry will have the index `first`. */
 void rlog_entries_init(struct rlog_entries *e, uint64_t first);
 
 /* Releases all rows and cached payloads. */
@@ -68,14 +70,14 @@ void rlog_entries_append(struct rlog_entries *e,
 void rlog_entries_truncate(struct rlog_entries *e, uint64_t index);
 /* Removes all entries below keep_first, which is at most last + 1. */
 void rlog_entries_trim(struct rlog_entries *e, uint64_t keep_first);
-/* Removes all entries, so that the next entry has the index first. */
+/* Removes all entries. The next entry to be appended will have the index `first`. */
 void rlog_entries_reset(struct rlog_entries *e, uint64_t first);
-/* Evicts the oldest payloads below the index keep_from until at most limit_bytes are
- * cached. */
+/* Evicts the oldest payloads from the cache until at most limit_bytes are cached.
+ * Payloads at or above the index keep_from are never evicted. */
 void
 rlog_entries_evict(struct rlog_entries *e, uint64_t keep_from, uint64_t limit_bytes);
 
-/* Returns true if the log contains index. */
+/* Returns true if the log contains an entry with the given index. */
 static inline bool
 rlog_entries_has(const struct rlog_entries *e, uint64_t index)
 {

@@ -1,9 +1,11 @@
-/* Provides the Raft library's allocator.
+/* Provides the memory allocator for the Raft library (cowsql/raft).
  *
- * An allocation failure aborts the process, because version 0.22.1 would leave its
- * state partly updated. Holdfast owns all payloads. The batch pointer of every entry is
- * therefore one sentinel address that heap_free() ignores, and the library never copies
- * or frees a payload. */
+ * An allocation failure aborts the process, because version 0.22.1 of the library would
+ * leave its state partly updated.
+ *
+ * Holdfast owns all entry payloads, so the library must not free them. The library
+ * frees a payload through the `batch` pointer of its entry. That pointer is therefore
+ * always a sentinel address, which heap_free() ignores. */
 #include "base/mem.h"
 #include "raft/internal.h"
 

@@ -31,13 +31,15 @@
 _Static_assert(RAFT_VERSION_NUMBER == 2201,
                "review the workarounds in docs/internals/raft.md");
 
-#ifndef RLOG_INFLIGHT_ENTRIES /* The simulator defines smaller limits. */
+/* The simulator overrides the following limits with smaller values. */
+#ifndef RLOG_INFLIGHT_ENTRIES
 /* The Raft library's limit on unacknowledged entries per peer. */
 #define RLOG_INFLIGHT_ENTRIES    128
 /* The limit on unacknowledged bytes per peer. */
 #define RLOG_PEER_WINDOW_BYTES   (8u << 20)
-/* The limits on uncommitted entries, at which submits are rejected. The count is
- * limited because the Raft library frequently scans all these entries. */
+/* The limits on the number and total size of uncommitted entries. When either is
+ * reached, rlog_submit() returns ST_AGAIN. The number is limited because the Raft
+ * library frequently scans all uncommitted entries. */
 #define RLOG_UNCOMMITTED_ENTRIES 4096
 #define RLOG_UNCOMMITTED_BYTES   (64u << 20)
 /* The maximum number of entries applied at a time. */
@@ -47,15 +49,17 @@ _Static_assert(RAFT_VERSION_NUMBER == 2201,
 #define RLOG_APPLY_BYTES         (1u << 20)
 #endif
 /* The minimum number of entries that stay in the log although a snapshot covers them.
- * It exceeds RLOG_INFLIGHT_ENTRIES, so that a peer's match index is never below the
- * first entry of the log (G4). */
+ * It exceeds RLOG_INFLIGHT_ENTRIES, so that the log still contains the last entry that
+ * a peer with entries in flight has acknowledged, its match index (rule G4 in
+ * docs/internals/raft.md). */
 #define RLOG_TRAILING_ENTRIES (2 * RLOG_INFLIGHT_ENTRIES)
 /* The maximum number of entries that stay in the log although a snapshot covers them.
  * They must also fit in LIMIT_TRAILING_BYTES. */
 #define RLOG_TRAILING_MAX     32768
 #define RLOG_SNAPSHOT_WINDOW  (4u * LIMIT_SNAPSHOT_CHUNK)
 #define RLOG_PEERS_MAX        16
-/* The minimum interval between two RAFT_TIMEOUT events (G8). */
+/* The minimum interval between two RAFT_TIMEOUT events. It keeps an overdue timer of
+ * the Raft library from firing continuously (rule G8 in docs/internals/raft.md). */
 #define RLOG_TIMEOUT_PAUSE_MS 5
 
 /* A snapshot that is being sent to a peer. */
@@ -80,8 +84,8 @@ struct rlog_peer {
     uint64_t sent;
     uint64_t want;
     uint64_t acked;
-    /* True if the peer has reported its disk health (is_full and is_slow) in this
-     * term. */
+    /* True if the peer has reported its disk health in this term, so that is_full and
+     * is_slow are valid. */
     bool has_reported;
     bool is_full;
     bool is_slow;
@@ -97,10 +101,12 @@ struct rlog_peer {
     /* True if the peer has reported its position (its last term and index) since this
      * node started. */
     bool has_position;
-    /* True if the peer has reported on this link that it is not recovering. */
+    /* True if, since its current link came up, the peer has reported that it is not in
+     * the recovering state. */
     bool has_recovered;
-    /* If true, the leader resets the peer's match index the next time that the peer
-     * reports on this link that it is recovering. */
+    /* If set, the next report from the peer that it is recovering from a crash makes
+     * the leader forget which entries the peer has acknowledged (its match index). The
+     * flag is set whenever the peer's link comes up. */
     bool must_reset_match;
     struct rlog_position position;
     struct rlog_outgoing out;
@@ -112,15 +118,20 @@ struct rlog_incoming {
     uint64_t peer;
     uint64_t term;
     struct rlog_snapshot_meta meta;
-    uint64_t received; /* The number of bytes passed to the disk. */
+    /* The number of bytes of the snapshot that have been received and passed to the
+     * disk. */
+    uint64_t received;
     uint64_t written;
 };
 
 struct rlog_recovery {
     bool is_active;
-    bool is_strict; /* True if only catching up can end the recovery (GATE_STRICT). */
-    /* Recovery ends when the entry at this index is committed and synced. It is 0 until
-     * a leader has reported its last index. */
+    /* True if the recovery can end only when this node has caught up with a leader, and
+     * not after a timeout (rule GATE_STRICT in docs/internals/raft.md). */
+    bool is_strict;
+    /* The log index up to which this node must catch up. Recovery ends when that entry
+     * is committed and fsynced. The value is 0 until a leader has reported its last
+     * index. */
     uint64_t target;
     uint64_t target_term; /* The term of the leader that reported `target`. */
     /* The end of the grace period: the time at which recovery ends if no leader makes
@@ -128,12 +139,16 @@ struct rlog_recovery {
     uint64_t deadline_ms;
     uint64_t heard_ms; /* The time of the last contact with a leader. */
     uint64_t reported_ms;
-    uint64_t reported_index; /* The last index that was reported to the peers. */
+    /* This node's last log index at the time of its latest periodic report to the
+     * peers. */
+    uint64_t reported_index;
     uint64_t reported_term;
 };
 
 struct rlog_fast_election {
-    uint64_t until_ms; /* The end of the fast election, or 0 if none is in progress. */
+    /* The time at which the fast election expires, or 0 if none is in progress. A fast
+     * election starts without waiting for the election timeout (rlog_elect.c). */
+    uint64_t until_ms;
     uint64_t next_ms;
     uint32_t tries_left;
     uint64_t term;   /* The term in which the fast election started. */
@@ -142,7 +157,8 @@ struct rlog_fast_election {
 
 enum rlog_transfer {
     RLOG_TRANSFER_NONE,
-    /* Submits are rejected while the future leader catches up. */
+    /* The leader rejects new entries while it waits for the future leader to catch
+     * up. */
     RLOG_TRANSFER_DRAINING,
     /* The future leader has been sent TimeoutNow, which makes it start an election. */
     RLOG_TRANSFER_SENT,
@@ -167,19 +183,24 @@ struct rlog {
     uint64_t position; /* The number of records appended since the log was opened. */
     uint64_t written_position;
     uint64_t synced_position;
-    /* The stream position up to which an fsync was requested. */
+    /* The value that `position` had when the last fsync was requested. */
     uint64_t sync_requested_position;
-    uint64_t sync_at_ms; /* The time of the next background fsync, or UINT64_MAX. */
+    /* The time at which the entries that need no immediate fsync will be fsynced, or
+     * UINT64_MAX if no such fsync is scheduled. */
+    uint64_t sync_at_ms;
     /* The last index that was reported to the Raft library as stored locally. */
     uint64_t stored;
     uint64_t synced;
     /* The commit index. Unlike the Raft library's commit index, it never decreases
-     * (G5). */
+     * (rule G5 in docs/internals/raft.md). */
     uint64_t commit;
     uint64_t applied;
     uint64_t applied_hash;
-    uint64_t applied_hash_from; /* The oldest index that can have an applied hash. */
-    /* The hashes of the newest indexes, at index % RLOG_APPLIED_HASHES. */
+    /* The index at which this node began to compute the applied hash, the running
+     * checksum of the applied entries. No hash is known for lower indexes. */
+    uint64_t applied_hash_from;
+    /* The applied hash after each recently applied entry, accessed as
+     * applied_hashes[index % RLOG_APPLIED_HASHES]. */
     uint64_t applied_hashes[RLOG_APPLIED_HASHES];
     /* The newest snapshot. Its index is 0 if there is none. */
     struct rlog_snapshot_meta snapshot;
@@ -192,12 +213,14 @@ struct rlog {
     uint64_t reported_term;
     uint64_t reported_leader;
 
-    /* The timestamp of the leader's newest AppendEntries, which replies echo. */
+    /* The send time in the leader's newest AppendEntries. This node echoes it in its
+     * replies, so that the leader knows how recent their contact is. */
     uint64_t leader_timestamp_ms;
     uint64_t leader_heard_ms;
     uint64_t fired_ms; /* The time of the last RAFT_TIMEOUT event. */
-    /* After this process was suspended, no timeout fires before this time, so that the
-     * peers can be heard first (LISTEN). */
+    /* No election timeout fires before this time. It is set when this process resumes
+     * after a suspension, so that frames from the peers can arrive first (rule LISTEN
+     * in docs/internals/raft.md). */
     uint64_t listen_until_ms;
     /* The result of the last disk health check. */
     uint64_t health_checked_ms;
@@ -218,13 +241,13 @@ struct rlog {
     bool is_snapshot_finished;
     struct rlog_snapshot_meta pending_snapshot;
     bool is_installing;
-    /* True if a snapshot is installed on disk but the caller has not restored it
-     * yet. */
+    /* True if a snapshot from the leader is installed on disk, but restore_cb has not
+     * finished loading it into the application's state. */
     bool is_restoring;
     struct raft_configuration install_configuration;
     struct rlog_incoming incoming;
-    /* The bytes of outgoing snapshots that the rate limit currently allows. The value
-     * can be negative. */
+    /* How many more snapshot bytes the rate limit currently allows this node to send to
+     * its peers. The value is negative if the last chunk exceeded that allowance. */
     int64_t credit_bytes;
     uint64_t credit_ms; /* The time at which credit_bytes was updated. */
 
@@ -235,14 +258,21 @@ struct rlog {
     struct bytes header;
 };
 
-/* The context of an event for the Raft library, which is needed to execute the update
- * that the library returns. */
+/* The context of an event that is passed to the Raft library. The library responds with
+ * an update, which lists the data to store and the messages to send. Executing that
+ * update needs this context. */
 struct rlog_source {
-    const struct raft_entry *raft_entries; /* The entry array of the event. */
-    const struct rlog_entry *entries; /* The corresponding entries with their blobs. */
-    bool is_stale; /* True if the message was from an older term (G1). */
+    /* The entries in the event, in the Raft library's format. */
+    const struct raft_entry *raft_entries;
+    /* The entries of raft_entries as struct rlog_entry, with the blobs that contain
+     * their payloads. */
+    const struct rlog_entry *entries;
+    /* True if the event is a message from an older term than this node's (rule G1 in
+     * docs/internals/raft.md). */
+    bool is_stale;
     bool is_submit;
-    /* True if this node generated the message itself. No reply is then sent. */
+    /* True if the event is a message that this node made up on the leader's behalf (see
+     * rlog_learn_commit()). The Raft library's reply to it is not sent. */
     bool is_synthetic;
     /* If the event is a rejected AppendEntries, the id of the peer that rejected it.
      * Otherwise 0. */
@@ -255,7 +285,7 @@ struct rlog_source {
  * first failure is reported. */
 void rlog_fatal(struct rlog *r, enum status reason, const char *what);
 
-/* Returns a deterministic pseudorandom number from 0 to below - 1. */
+/* Returns a deterministic pseudorandom number that is less than `below`. */
 uint64_t rlog_random(struct rlog *r, uint64_t below);
 
 /* Returns the term of an entry in the log or of the snapshot's last entry, and 0 for
@@ -301,9 +331,9 @@ void rlog_step(struct rlog *r, struct raft_event *event, const struct rlog_sourc
 int
 rlog_try_step(struct rlog *r, struct raft_event *event, const struct rlog_source *src);
 
-/* Finishes a public function. It reports role changes, applies committed entries,
- * advances a recovery or leadership transfer, and requests fsyncs. Nested calls have no
- * effect. */
+/* Does the work that must follow each public rlog function. It reports role changes,
+ * applies committed entries, advances a recovery or leadership transfer, and requests
+ * fsyncs. A nested call, from inside a callback, has no effect. */
 void rlog_settle(struct rlog *r);
 /* Reports to the Raft library that the configuration at index is committed. A repeated
  * report is ignored. */
@@ -330,14 +360,16 @@ void rlog_report_stored(struct rlog *r);
 /* Requests an fsync if a new entry needs one or the node is recovering. */
 void rlog_request_sync(struct rlog *r);
 
-/* Requests the background fsync if it is due. */
+/* Requests the delayed fsync of the entries that needed no immediate one, if it is due
+ * (rlog_options.sync_ms). */
 void rlog_tick_sync(struct rlog *r);
-/* Asserts that the stream positions satisfy synced <= written <= appended, and that no
- * peer has acknowledged more than was sent to it. */
+/* Asserts that the record counts are consistent: no more records are synced than
+ * written, and no more are written than appended. Also asserts that no peer has
+ * acknowledged more entries than were sent to it. */
 void rlog_check_positions(const struct rlog *r);
 
 /* Sends a message that the Raft library emitted, after correcting the fields that the
- * library gets wrong (G1, G10). */
+ * library gets wrong (rules G1 and G10 in docs/internals/raft.md). */
 void rlog_send_message(struct rlog *r,
                        const struct raft_message *m,
                        const struct rlog_source *src);
@@ -349,14 +381,17 @@ void rlog_send_frame(struct rlog *r,
                      const struct rlog_entry *entries,
                      uint32_t count);
 
-/* Sends a peer the entries that wait for it, as far as its limit on unacknowledged
- * bytes allows (R6). */
+/* Sends a peer the entries that are waiting to be sent to it, as far as its limit on
+ * unacknowledged bytes allows (rule R6 in docs/internals/raft.md). */
 void rlog_send_pending(struct rlog *r, struct rlog_peer *p);
 
-/* Resets the send cursor and the reported disk health of every peer (R5). */
+/* Makes this node forget, for every peer, which entries were sent and acknowledged, and
+ * which disk health the peer reported. Called when this node's role changes (rule R5 in
+ * docs/internals/raft.md). */
 void rlog_reset_cursors(struct rlog *r);
 
-/* Sends an empty AppendEntries after the last entry that was actually sent. */
+/* Sends the peer a heartbeat, which is an AppendEntries without entries. Its previous
+ * index is the last entry that was actually sent to that peer. */
 void rlog_send_heartbeat(struct rlog *r, struct rlog_peer *p);
 
 /* Sends an AppendEntries result that acknowledges last_log_index, without involving the
@@ -366,7 +401,8 @@ void rlog_send_result(struct rlog *r, uint64_t peer, uint64_t last_log_index);
 /* Sends a heartbeat to all other members if this node is the leader. */
 void rlog_send_heartbeats(struct rlog *r, uint64_t now_ms);
 
-/* Appends the barrier that starts a leader's term (G2). */
+/* Appends a barrier, the empty entry that starts a leader's term (rule G2 in
+ * docs/internals/raft.md). */
 void rlog_submit_barrier(struct rlog *r);
 
 /* Advances a leadership transfer, or ends it after its timeout. */
@@ -382,8 +418,9 @@ void rlog_check_disk(struct rlog *r);
 /* Returns true if the local disk is slow or was slow recently. */
 bool rlog_is_slow(const struct rlog *r);
 
-/* Advances r->now_ms, which never decreases, and detects a suspension of the process
- * (LISTEN). */
+/* Advances r->now_ms, which never decreases. If a large jump shows that the process
+ * was suspended, it postpones the election timeout (rule LISTEN in
+ * docs/internals/raft.md). */
 void rlog_update_time(struct rlog *r, uint64_t now_ms);
 
 /* Passes a RAFT_TIMEOUT event to the Raft library. */
@@ -405,23 +442,26 @@ void rlog_fast_stop(struct rlog *r);
 /* Cancels the fast election if an AppendEntries from peer shows that a leader is
  * alive. */
 void rlog_fast_heard(struct rlog *r, uint64_t peer);
-/* Handles a pre-vote request. Starts a fast election if the leader has also been silent
- * towards this node. */
+/* Reacts to a pre-vote request, which shows that another node has lost contact with the
+ * leader. If this node has not heard from the leader recently either, it starts an
+ * election without waiting for its own timeout. */
 void rlog_fast_on_prevote(struct rlog *r);
 
 /* Schedules a quick retry after this node's pre-vote was rejected. */
 void rlog_fast_refused(struct rlog *r);
 
-/* Starts a fast election at cluster startup if this node has the best log of a
- * connected majority. */
+/* Starts an election at cluster startup without waiting for the timeout. It does so
+ * only if a majority of the voters is connected and this node has the most up-to-date
+ * log among them. */
 void rlog_fast_boot(struct rlog *r);
 
-/* Durably increments the term at startup if this node is the sole voter (ALONE). On
- * failure, calls rlog_fatal() and returns false. */
+/* If this node is the sole voter, increments *term at startup, clears *vote and writes
+ * both durably (rule ALONE in docs/internals/raft.md). On failure, calls rlog_fatal()
+ * and returns false. */
 bool rlog_raise_term(struct rlog *r, uint64_t *term, uint64_t *vote);
 
 /* Enters the recovering state, in which the node neither votes nor campaigns because it
- * may have lost entries (GATE). */
+ * may have lost entries (rule GATE in docs/internals/raft.md). */
 void rlog_recovery_begin(struct rlog *r);
 
 /* Returns true if the recovery rules let this node become a candidate. */
@@ -433,8 +473,9 @@ bool rlog_recovery_may_vote(struct rlog *r, uint64_t last_term, uint64_t last_in
 /* Returns true if this node is recovering and has had no contact with a leader for an
  * election timeout. */
 bool rlog_recovery_misses_leader(const struct rlog *r);
-/* Records, during recovery, that an AppendEntries arrived from the current leader.
- * Restarts the grace period and sets the index up to which this node must catch up. */
+/* Records that a recovering node has received an AppendEntries from the current leader.
+ * This restarts the grace period, after which the node would stop waiting for a leader.
+ * It also sets the index up to which the node must catch up. */
 void rlog_recovery_heard(struct rlog *r, uint64_t peer, uint64_t term);
 
 /* Ends the recovery if the entries up to r->recovery.target are committed and
@@ -445,9 +486,10 @@ void rlog_recovery_check(struct rlog *r);
  * periodically sends this node's last term and index to its peers. */
 void rlog_tick_recovery(struct rlog *r);
 
-/* Records the position (last term and index) that a peer reported. Resets the peer's
- * match index if it may have lost entries (LOST_TAIL), and replies if the peer is
- * recovering. */
+/* Records a peer's report of its last log term and index. If the peer may have lost
+ * entries, the leader forgets which entries it had acknowledged (rule LOST_TAIL in
+ * docs/internals/raft.md). If the peer is recovering, this node replies with its own
+ * last term and index. */
 void rlog_recovery_position(struct rlog *r,
                             struct rlog_peer *p,
                             const struct rlog_position *position);
@@ -471,8 +513,8 @@ void rlog_receive_chunk(struct rlog *r,
                         const struct rlog_chunk *chunk,
                         struct blob *frame);
 
-/* Offers the snapshot at index to a peer, unless a transfer is already making progress
- * (G12). */
+/* Offers the snapshot with the given index to a peer, unless a transfer to that peer is
+ * already making progress (rule G12 in docs/internals/raft.md). */
 void rlog_offer_start(struct rlog *r, struct rlog_peer *p, uint64_t index);
 
 /* Ends the snapshot transfer to a peer, if there is one. */
@@ -486,10 +528,13 @@ void rlog_offer_replied(struct rlog *r,
                         struct rlog_peer *p,
                         const struct rlog_snapshot_ack *ack);
 
-/* Repeats the offer of an active transfer after a reconnect. */
+/* Offers the snapshot to a peer again after a reconnect, if a transfer to that peer is
+ * in progress. The peer replies with the offset at which to continue. */
 void rlog_offer_resume(struct rlog *r, struct rlog_peer *p);
 
-/* Sends the chunks that the rate limit allows, and repeats stalled offers. */
+/* Continues the snapshot transfers to all peers. It sends the chunks that the rate
+ * limit allows, and offers the snapshot again to any peer whose transfer has
+ * stalled. */
 void rlog_tick_offers(struct rlog *r);
 
 /* Returns the time at which rlog_tick_offers() must next run, or UINT64_MAX. */

@@ -1,8 +1,10 @@
-/* Validates, encodes and decodes cluster configurations, without side effects.
+/* Validates, encodes and decodes cluster configurations (member lists), without side
+ * effects.
  *
- * The encoding is the Raft library's format 1, because the library reads configurations
- * directly from log entries. The strict decoder here always runs first, because the
- * library's decoder reads past the end of malformed input. */
+ * The encoding is the Raft library's own format, version 1, because the library reads
+ * configurations directly from log entries. Every configuration passes the strict
+ * decoder of this module before the library sees it, because the library's decoder
+ * reads past the end of malformed input. */
 #ifndef HF_RAFT_MEMBERS_H
 #define HF_RAFT_MEMBERS_H
 
@@ -30,7 +32,7 @@ uint32_t rlog_members_voters(const struct rlog_members *m);
 
 /* Returns true if id is the only voter. */
 bool rlog_members_is_sole_voter(const struct rlog_members *m, uint64_t id);
-/* Returns true if the voters other than id form a majority. */
+/* Returns true if the voters still form a majority without the node `id`. */
 bool rlog_members_can_spare(const struct rlog_members *m, uint64_t id);
 
 /* Returns true if a and b have the same ids, roles and addresses in the same order. */

@@ -95,8 +95,8 @@ rlog_peer(struct rlog *r, uint64_t id)
     for (int i = 0; i < RLOG_PEERS_MAX && p == NULL; i++)
         if (r->peers[i].id == 0)
             p = &r->peers[i];
-    /* There are more slots than members, so the slot of a former member can be
-     * reused. */
+    /* No slot in r->peers is free, so reuse the slot of a node that is no longer a
+     * member. Such a slot exists, because there are more slots than members. */
     for (int i = 0; i < RLOG_PEERS_MAX && p == NULL; i++)
         if (rlog_server(r, r->peers[i].id) == NULL)
             p = &r->peers[i];
@@ -128,8 +128,9 @@ start_library(struct rlog *r)
     raft_set_max_inflight_entries(&r->raft, RLOG_INFLIGHT_ENTRIES);
 }
 
-/* Builds the Raft library's entry array. Only configuration changes are loaded, because
- * the library reads no other payloads. */
+/* Fills the array of existing entries with which the Raft library starts. Only the
+ * payloads of configuration changes are read from disk, because the library reads no
+ * other payloads. */
 static bool
 load_changes(struct rlog *r, struct raft_entry *entries, struct blob **blobs)
 {
@@ -209,9 +210,10 @@ load_found(struct rlog *r)
     r->disk->ops->snapshot_hold(r->disk->ctx, r->snapshot.index);
 }
 
-/* Checks the Raft library's assumptions about the initial log. A log can be empty
- * despite a nonzero term if it was quarantined, or if a new member has learned only a
- * term. */
+/* Returns true if the log that was found on disk meets the Raft library's assumptions.
+ * An empty log with a nonzero term is valid. It occurs after a corrupt log was
+ * quarantined, and on a new member that has learned the term but received no entries
+ * yet. */
 static bool
 found_is_sane(const struct rlog_found *f, bool is_rejoining)
 {
@@ -394,7 +396,10 @@ fill_peers(const struct rlog *r, struct rlog_status *s)
         raft_index match = 0;
         if (rlog_is_leader(r) && raft_match_index(&r->raft, server->id, &match) == 0)
             out->match_index = match;
-        assert(match <= r->log.last); /* Larger acknowledgements are rejected (G1). */
+        /* A peer's match index cannot exceed the leader's last index, because an
+         * acknowledgement beyond that index is rejected on receipt (rule G1 in
+         * docs/internals/raft.md). */
+        assert(match <= r->log.last);
     }
 }
 

@@ -52,9 +52,9 @@ rlog_payload(const struct rlog_entry *e)
                         : slice_of(e->blob->data + e->offset, e->size);
 }
 
-/* An outgoing frame. Its body is header followed by the payloads of count entries.
- * send_cb borrows the frame and must take references to any payloads that it
- * retains. */
+/* An outgoing frame. Its body consists of the bytes in `header`, followed by the
+ * payloads of the `count` entries. send_cb borrows the frame and must take references
+ * to any payloads that it retains. */
 struct rlog_frame {
     uint8_t kind; /* An enum rlog_frame_kind (raft/wire.h), from 1 to 31. */
     struct slice header;
@@ -68,7 +68,8 @@ enum rlog_role {
     RLOG_FOLLOWER,
     RLOG_CANDIDATE,
     RLOG_LEADER,
-    RLOG_STOPPED, /* The state after fatal_cb. */
+    /* The log has stopped permanently after a fatal error (see fatal_cb). */
+    RLOG_STOPPED,
 };
 
 struct rlog_callbacks {
@@ -78,8 +79,10 @@ struct rlog_callbacks {
     /* Applies a committed entry. It is called once for each index in order, including
      * barriers and configuration changes. It may call rlog_submit(). */
     void (*apply_cb)(void *ctx, const struct rlog_entry *entry);
-    /* Reports a change of the role, the term or the leader, which is 0 if unknown. A
-     * new leader can accept entries from this point. It may call rlog_submit(). */
+    /* Reports a change of this node's role, the term or the leader. `leader` is the
+     * leader's node id, or 0 if it is unknown. If this node has become the leader, it
+     * can submit entries from now on. The callback itself is allowed to call
+     * rlog_submit(). */
     void (*role_cb)(void *ctx, enum rlog_role role, uint64_t term, uint64_t leader);
     /* Replaces the caller's state with a snapshot, which the callback reads with
      * rlog_snapshot_read(). It is called at startup and after a snapshot was received
@@ -97,29 +100,34 @@ struct rlog_options {
     uint64_t id;
     uint64_t election_ms;  /* The election timeout, 1000 by default. */
     uint64_t heartbeat_ms; /* The heartbeat interval, 100 by default. */
-    /* The delay of the background fsync for entries without is_sync, 50 by default. */
+    /* The maximum delay in milliseconds before an fsync is requested for entries whose
+     * is_sync flag is not set. The default is 50. */
     uint64_t sync_ms;
-    /* A recovering node resumes voting after this long without contact with a leader.
-     * The default is 30000. */
+    /* A node that is recovering from a machine crash does not vote. It resumes
+     * voting after this many milliseconds without contact with a leader. The default
+     * is 30000. */
     uint64_t grace_ms;
     uint64_t seed; /* The random seed for election timeouts. */
     /* True if the machine has crashed since the last clean stop. The node may have lost
      * acknowledged entries, so it starts in the recovering state, in which it neither
      * votes nor campaigns. */
     bool is_crashed;
-    /* True if the node's corrupt log was moved to a quarantine directory. The node then
-     * does not vote until it has caught up with a leader (GATE_STRICT). Its log may be
-     * empty although its stored term is not 0. */
+    /* True if the node's corrupt log was moved to a quarantine directory. The node
+     * then does not vote until it has caught up with a leader (rule GATE_STRICT in
+     * docs/internals/raft.md). Its log may be empty although its stored term is not
+     * 0. */
     bool is_rejoining;
 };
 
 /* Opens the log from the term, vote, snapshot and entries in disk->found
- * (raft/rlog_disk.h). Borrows disk until rlog_close().
+ * (raft/rlog_disk.h). Borrows `disk` until rlog_close().
  *
- * If there is a snapshot, it sets *ret_rlog and then calls restore_cb. The caller must
- * call rlog_tick() immediately, and no other callback runs before that. The first call
- * also installs the Raft library's process-wide allocator, which aborts when memory is
- * exhausted.
+ * If there is a snapshot, this function calls restore_cb, and sets *ret_rlog first so
+ * that the callback can use it. No other callback runs until rlog_tick(), which the
+ * caller must call immediately afterwards.
+ *
+ * The first rlog_open() in a process also installs the Raft library's allocator, which
+ * aborts when memory is exhausted.
  *
  * Returns ST_CORRUPT for inconsistent data, or an error of the disk or restore_cb.
  * Nothing remains allocated after a failure. */
@@ -150,23 +158,24 @@ enum status rlog_receive(struct rlog *r,
                          uint8_t kind,
                          struct blob *frame,
                          uint64_t now_ms) MUST_USE;
-/* A leader's commit index that this node learned from something other than a Raft
- * frame. */
+/* A leader's commit index that reached this node outside Raft, in a frame that carries
+ * the leader's replies to this node's clients. */
 struct rlog_commit {
     uint64_t leader;
     uint64_t term;
     uint64_t index;
 };
-/* Advances the commit index of a follower without waiting for the next AppendEntries,
- * and applies the committed entries that it has stored. Sends nothing. Has no effect
- * unless this node follows that leader in that term. */
+/* Advances a follower's commit index to commit->index without waiting for the next
+ * AppendEntries, and applies the committed entries that the follower has stored. Sends
+ * nothing. Has no effect unless this node follows commit->leader in commit->term. */
 void
 rlog_learn_commit(struct rlog *r, const struct rlog_commit *commit, uint64_t now_ms);
 /* Reports that the link to a peer is up. */
 void rlog_peer_up(struct rlog *r, uint64_t peer, uint64_t now_ms);
 
-/* Reports that the link to a peer is down. was_refused means that the peer's process is
- * gone, which starts a fast election if it was the leader. */
+/* Reports that the link to a peer is down. Pass was_refused as true if the peer's port
+ * refused a new connection, which means that its process is gone. If that peer was the
+ * leader, this node then starts an election without waiting for the timeout. */
 void rlog_peer_down(struct rlog *r, uint64_t peer, bool was_refused, uint64_t now_ms);
 
 /* ---- Leader ---- */
@@ -213,8 +222,9 @@ void rlog_get_members(const struct rlog *r, struct rlog_members *ret_members);
 
 /* Returns the index of the latest applied configuration, or 0 if there is none yet. */
 uint64_t rlog_members_committed(const struct rlog *r);
-/* Copies the newest configuration, committed or not, which determines the required peer
- * links. Returns its index, or 0 if a joining node has none yet. */
+/* Copies the newest configuration, committed or not, to ret_members. These are the
+ * nodes to which this node must keep links. Returns the configuration's log index, or 0
+ * if a joining node has none yet. */
 uint64_t rlog_newest_members(const struct rlog *r, struct rlog_members *ret_members);
 /* Returns a value that changes whenever the newest configuration changes. */
 uint64_t rlog_members_generation(const struct rlog *r);
@@ -236,10 +246,11 @@ enum status rlog_change_members(struct rlog *r,
 /* Returns true if the node has only the initial data from `holdfastctl data init`,
  * which is entry 1 in term 1. */
 bool rlog_is_new(const struct rlog *r);
-/* Prevents a new node (rlog_is_new()) from voting until it has caught up with a leader
- * (GATE_STRICT). Call it if the cluster already has more than the initial data, because
- * the node may be a voter that lost its disk. Returns false and does nothing if the
- * node is no longer new. */
+/* Prevents a node that has only the initial data (rlog_is_new()) from voting until it
+ * has caught up with a leader (rule GATE_STRICT in docs/internals/raft.md). Call it if
+ * the other nodes already have more data, because this node may then be a voter that
+ * lost its disk and was initialized again. Returns false and does nothing if the node
+ * has more than the initial data. */
 bool rlog_mark_empty(struct rlog *r);
 
 /* ---- Snapshots ---- */
@@ -286,7 +297,8 @@ void rlog_restored(struct rlog *r, enum status st, uint64_t now_ms);
 
 /* ---- Disk space and health ---- */
 
-/* Returns the size of the entries after the snapshot, including their overhead. */
+/* Returns the size in bytes of the log entries after the newest snapshot, including
+ * RLOG_ENTRY_OVERHEAD for each entry. */
 uint64_t rlog_log_bytes(const struct rlog *r);
 
 /* Returns the size of all retained entries, including those that the snapshot
@@ -298,10 +310,12 @@ bool rlog_is_full(const struct rlog *r);
 /* Returns the duration of a recent write or fsync that took at least a second, or 0 if
  * there was none. */
 uint64_t rlog_slow_ms(const struct rlog *r);
-/* Marks the disk as slow because one of the caller's own writes took busy_ms. */
+/* Marks this node's disk as slow, because a write that the caller made outside the log
+ * took busy_ms milliseconds. A leader with a slow disk may be replaced (see
+ * rlog_better_leader()). */
 void rlog_report_slow(struct rlog *r, uint64_t busy_ms);
-/* Returns true if the leader may let the log grow. Followers report a full disk in
- * every reply.
+/* Returns true if enough voters have disk space for the leader to let the log grow. The
+ * leader knows this because followers report a full disk in every AppendEntries result.
  *
  * Returns false if a voter's disk is full and the connected voters with free space are
  * not a majority. The caller should then submit only entries that free space. */
@@ -315,7 +329,9 @@ struct rlog_peer_status {
     bool is_connected;
     bool is_full; /* Leader only. True if the peer reports a full disk. */
     bool is_slow;
-    bool is_recovering; /* True until the peer reports that it is not recovering. */
+    /* True if the peer may be recovering from a crash, and so may be unable to vote. It
+     * is true until the peer reports otherwise on its current link. */
+    bool is_recovering;
     /* Leader only. The last index that the peer is known to have stored. */
     uint64_t match_index;
     /* Leader only. The send time of the newest AppendEntries to which the peer has
@@ -336,8 +352,8 @@ struct rlog_status {
     uint64_t snapshot_index;
     uint64_t applied_hash; /* The hash of the entries up to applied_index. */
     bool is_recovering;
-    /* True if the node will not vote until it has caught up with a leader
-     * (GATE_STRICT). */
+    /* True if the node started with an empty log and will not vote until it has caught
+     * up with a leader (rule GATE_STRICT in docs/internals/raft.md). */
     bool is_rejoining;
     bool is_transferring;
     bool is_full;      /* True if this node's disk is full. */

@@ -27,8 +27,11 @@
 struct rlog_snapshot_meta {
     uint64_t index; /* The last entry that it covers, or 0 if there is no snapshot. */
     uint64_t term;
-    uint64_t applied_hash;  /* The applied hash at index. */
-    uint64_t members_index; /* The index of the entry that contains members. */
+    /* The running checksum of all entries up to `index` (the applied hash, see
+     * raft/rlog.h). */
+    uint64_t applied_hash;
+    /* The log index of the entry that contains the configuration in `members`. */
+    uint64_t members_index;
     /* The last committed configuration at or below index. */
     struct rlog_members members;
     /* The size of the data. It is 0 until the snapshot is finished. */
@@ -38,8 +41,8 @@ struct rlog_snapshot_meta {
 
 /* The result of a disk health check. */
 struct rlog_disk_health {
-    /* True if writes use the space that is reserved for a full disk, soon will, or are
-     * waiting for space. */
+    /* True if the disk is full or nearly full. Writes are then using the space that is
+     * reserved for this case, will soon need it, or are waiting for space. */
     bool is_full;
     /* The duration of the longest write or fsync that is still running or has ended
      * since the last check. */
@@ -54,8 +57,9 @@ struct rlog_found_entry {
     bool is_sync;
 };
 
-/* The stored state at startup. The disk enforces R9: it has discarded a log that
- * neither contains the snapshot's last entry nor starts directly after it. */
+/* The state that the disk found at startup. The log in it always contains the
+ * snapshot's last entry or starts directly after it, because the disk discards any
+ * other log (rule R9 in docs/internals/raft.md). */
 struct rlog_found {
     uint64_t term;
     uint64_t vote;
@@ -72,9 +76,10 @@ struct rlog_disk_ops {
      * fatal. */
     enum status (*write_term)(void *ctx, uint64_t term, uint64_t vote);
 
-    /* Appends count entries with consecutive indexes, the first of which is at most
-     * last + 1. Takes its own reference to each blob and returns the new stream
-     * position. rlog_on_written() or rlog_on_synced() follows asynchronously. */
+    /* Appends `count` entries with consecutive indexes. The first index must not leave
+     * a gap after the log's last entry. Takes its own reference to each blob. Returns
+     * the new stream position, which is the number of records appended since the disk
+     * was opened. rlog_on_written() or rlog_on_synced() follows asynchronously. */
     uint64_t (*append)(void *ctx, const struct rlog_entry *entries, uint32_t count);
     /* Requests an fsync of all appended records. rlog_on_synced() follows with at least
      * the current position. It may be called while another fsync is running. */
@@ -119,10 +124,11 @@ struct rlog_disk_ops {
      * cancelled. */
     void (*incoming_install)(void *ctx);
 
-    /* Reads and verifies at most max bytes of the snapshot at index. max must not
-     * exceed LIMIT_SNAPSHOT_CHUNK. The caller owns ret_chunk, which is empty at the
-     * end. Returns ST_NOTFOUND if the snapshot was deleted, which never happens to the
-     * newest or a held snapshot. */
+    /* Reads and verifies at most `max` bytes at `offset` from the snapshot with the
+     * given index. `max` must not exceed LIMIT_SNAPSHOT_CHUNK. The caller owns
+     * ret_chunk, which is empty at the end of the snapshot. Returns ST_NOTFOUND if the
+     * snapshot was deleted, which never happens to the newest snapshot or to one that
+     * snapshot_hold() protects. */
     enum status (*snapshot_read)(void *ctx,
                                  uint64_t index,
                                  uint64_t offset,
@@ -135,10 +141,10 @@ struct rlog_disk_ops {
 
     /* Reports that the log no longer needs found.entries. */
     void (*found_done)(void *ctx);
-    /* Reports that the node has left the recovering state. Until this call, the disk
-     * must make the node enter that state again at every start (rlog_options.is_crashed
-     * and is_rejoining). After this call, only a new machine crash does so. May be
-     * NULL. */
+    /* Reports that the node has left the recovering state, in which it did not vote
+     * because it might have lost entries. Until this call, the disk must remember
+     * across restarts that the node is recovering (rlog_options.is_crashed and
+     * is_rejoining). This operation may be NULL. */
     void (*recovery_done)(void *ctx);
     /* Returns the disk's health, and is called frequently. If it is NULL, the disk
      * always counts as healthy. */
@@ -155,7 +161,8 @@ enum rlog_snapshot_event {
     RLOG_SNAPSHOT_STORED, /* The local snapshot is durable and is now the newest. */
     /* The local snapshot was discarded because the disk is full. */
     RLOG_SNAPSHOT_FAILED,
-    /* The incoming snapshot is written up to the bytes argument. */
+    /* More of the snapshot from the leader has been written. The `bytes` argument of
+     * rlog_on_snapshot() gives the total so far. */
     RLOG_SNAPSHOT_CHUNK,
     /* The incoming snapshot is complete, verified and durable. */
     RLOG_SNAPSHOT_COMPLETE,
@@ -166,10 +173,12 @@ enum rlog_snapshot_event {
     RLOG_SNAPSHOT_INSTALLED,
 };
 
-/* Reports that all records up to position are written. */
+/* Reports that the first `position` records appended since the disk was opened are
+ * written. */
 void rlog_on_written(struct rlog *r, uint64_t position, uint64_t now_ms);
 
-/* Reports that all records up to position are written and fsynced. */
+/* Reports that the first `position` records appended since the disk was opened are
+ * written and fsynced. */
 void rlog_on_synced(struct rlog *r, uint64_t position, uint64_t now_ms);
 /* Reports a snapshot event. meta describes that snapshot, and includes its size and
  * checksum for STORED, COMPLETE and INSTALLED. bytes applies only to

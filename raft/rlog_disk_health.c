@@ -4,7 +4,8 @@
  * its node immediately after a transfer. */
 #include "raft/internal.h"
 
-#define SLOW_MS      1000 /* The threshold for a single write or fsync. */
+/* The disk counts as slow if a single write or fsync takes at least this long. */
+#define SLOW_MS      1000
 #define SLOW_HOLD_MS 30000
 #define ROUNDS       3
 
@@ -81,8 +82,9 @@ rlog_has_capacity(const struct rlog *r)
 uint64_t
 rlog_better_leader(const struct rlog *r)
 {
-    /* Wait for a few heartbeats, so that a fault that affects all nodes is reported by
-     * all of them before leadership moves. */
+    /* Name no better leader until the local disk has been unhealthy for a few
+     * heartbeats. If the fault affects all nodes, they have all reported it by then,
+     * and leadership does not move needlessly. */
     if (r->is_stopped || !rlog_is_leader(r) || r->transfer != RLOG_TRANSFER_NONE ||
         r->unhealthy_since_ms == 0 ||
         r->now_ms < r->unhealthy_since_ms + ROUNDS * r->options.heartbeat_ms)

@@ -3,9 +3,9 @@
  * normally fires E to 2E after the last message from the leader.
  *
  * If the leader's process dies, connections to it are refused, and a follower does not
- * wait. After a random 0 to 20 ms, it advances its Raft clock to raft_timeout() and
- * fires the timer. The first candidate is rejected by the nodes that still know a
- * leader. The second candidate gets the vote of the first and wins. A rejected
+ * wait. After a random 0 to 20 ms, it advances the Raft library's clock to the timer's
+ * deadline and fires the timer. The first candidate is rejected by the nodes that still
+ * know a leader. The second candidate gets the vote of the first and wins. A rejected
  * candidate retries a few times at intervals of 15 to 40 ms. The pre-vote ensures that
  * a node that has only lost its own link does not disrupt a live leader.
  *
@@ -17,10 +17,10 @@
  * When an entire cluster starts, there is no leader to wait for. The node with the most
  * up-to-date log campaigns as soon as a majority is connected.
  *
- * LISTEN: silence counts only while this process is running. After the process or its
- * virtual machine was suspended, its timer has expired although the leader may be
- * healthy. A follower therefore waits for another E. A leader sends heartbeats and
- * waits E/2 for the replies. */
+ * After this process or its virtual machine was suspended, its timer has expired
+ * although the leader may be healthy. A follower therefore waits for another E. A
+ * leader sends heartbeats and waits E/2 for the replies (rule LISTEN in
+ * docs/internals/raft.md). */
 #include "raft/internal.h"
 
 #include <assert.h>
@@ -52,9 +52,10 @@ later(uint64_t a, uint64_t b)
     return a > b ? a : b;
 }
 
-/* Postpones the timeout after a suspension. A follower that has had no contact with its
- * leader since the previous suspension gets no extension, so repeated suspensions
- * cannot hide a dead leader. */
+/* Postpones the election timeout after this process was suspended, so that frames from
+ * the peers can arrive first. A follower gets no extension if it has not heard from its
+ * leader since the previous suspension. Repeated suspensions therefore cannot hide a
+ * dead leader. */
 static void
 listen_first(struct rlog *r)
 {
@@ -73,8 +74,8 @@ rlog_update_time(struct rlog *r, uint64_t now_ms)
     /* The Raft library asserts that time never goes backwards. */
     if (now_ms <= r->now_ms)
         return;
-    /* A tick is due at least once per heartbeat interval, so a longer gap means a
-     * suspension. */
+    /* This function normally runs at least once per heartbeat interval. A gap of more
+     * than half the election timeout therefore means that the process was suspended. */
     bool was_suspended = now_ms - r->now_ms > r->options.election_ms / 2;
     r->now_ms = now_ms;
     if (was_suspended)
@@ -205,8 +206,8 @@ tick_fast(struct rlog *r)
     }
     if (r->now_ms < r->fast.next_ms)
         return;
-    /* Try again later. While this node has entries that are not stored yet, the Raft
-     * library would only restart its timer and not campaign. */
+    /* Postpone this election attempt. While this node has entries that are not stored
+     * yet, the Raft library would only restart its timer and not campaign. */
     if (r->is_installing || r->stored < r->log.last) {
         r->fast.next_ms = r->now_ms + RLOG_TIMEOUT_PAUSE_MS;
         return;
@@ -226,9 +227,9 @@ rlog_tick_election(struct rlog *r)
     if (r->is_stopped || raft_clock(r) < raft_timeout(&r->raft) ||
         r->now_ms < r->listen_until_ms)
         return;
-    /* G8: on a node that takes no part in elections, the Raft library's deadline stays
-     * in the past. Pause between timeouts, so that the timer does not fire
-     * continuously. */
+    /* Pause between timeouts, so that the timer does not fire continuously. On a node
+     * that takes no part in elections, the Raft library's deadline stays in the past
+     * (rule G8 in docs/internals/raft.md). */
     if (r->fired_ms != 0 && r->now_ms < r->fired_ms + RLOG_TIMEOUT_PAUSE_MS)
         return;
     if (!rlog_is_leader(r) && !rlog_recovery_may_campaign(r)) {

@@ -6,8 +6,8 @@
 #include <assert.h>
 #include <string.h>
 
-/* No real cluster gets this far ahead of a node's term. Larger terms are rejected so
- * that the term cannot overflow. */
+/* A frame is rejected if its term exceeds this node's term by more than this. No real
+ * cluster gets so far ahead, and the limit prevents the term from overflowing. */
 #define TERM_AHEAD_MAX (UINT64_C(1) << 32)
 
 static const char peer_address[] = "peer";
@@ -35,13 +35,13 @@ feed(struct rlog *r,
     rlog_step(r, &event, src);
 }
 
-/* G13: reports the previous configuration change as committed before the Raft library
- * receives the next change. The library retains only one uncommitted change and forgets
- * it when the next arrives.
+/* Reports the previous configuration change to the Raft library as committed, before
+ * the library receives the next change (rule G13 in docs/internals/raft.md). The
+ * library retains only one uncommitted change and forgets it when the next arrives.
  *
- * A leader proposes a change only after the previous change is committed. A message
- * that starts with a change, and that continues this node's log after the previous
- * change, therefore proves that commit. */
+ * A leader proposes a change only after the previous change is committed. An
+ * AppendEntries that starts with a change therefore proves that commit, provided that
+ * it continues this node's log after the previous change. */
 static void
 commit_earlier_change(struct rlog *r, const struct raft_append_entries *ae)
 {
@@ -91,10 +91,13 @@ feed_append(struct rlog *r,
     feed(r, peer, &m, &src);
 }
 
-/* G6: returns true if the message has entries from before the start of the log, which
- * the Raft library would append as new entries. The trimmed entries are committed, so
- * the leader has them too. This function acknowledges an index that both nodes know to
- * be committed, and the leader continues from there. */
+/* Returns true if an AppendEntries must be dropped because it has entries that this
+ * node has already trimmed from its log. The Raft library would wrongly append them as
+ * new entries (rule G6 in docs/internals/raft.md).
+ *
+ * Instead, this function acknowledges an index that both nodes know to be committed,
+ * and the leader continues from there. That is safe because the leader has all
+ * committed entries. */
 static bool
 is_below_log(struct rlog *r, uint64_t peer, const struct raft_append_entries *ae)
 {
@@ -109,11 +112,13 @@ is_below_log(struct rlog *r, uint64_t peer, const struct raft_append_entries *ae
     return true;
 }
 
-/* AHEAD: returns true if the leader's entry with the given index and term conflicts
- * with this node's snapshot. Terms never decrease along a log. If the snapshot covers
- * the index but ends in an older term, the leader therefore lacks an entry that was
- * committed here. Without this check, rule G6 would silently drop the leader's messages
- * for as long as its log is shorter than the snapshot. */
+/* Returns true if the leader's entry with the given index and term conflicts with this
+ * node's snapshot (rule AHEAD in docs/internals/raft.md). Terms never decrease along a
+ * log. If the snapshot covers that index but ends in an older term, the leader
+ * therefore lacks an entry that was committed here.
+ *
+ * Without this check, is_below_log() would silently drop the leader's messages for as
+ * long as the leader's log is shorter than the snapshot. */
 static bool
 contradicts_snapshot(const struct rlog *r, uint64_t index, uint64_t term)
 {
@@ -161,8 +166,9 @@ receive_append(struct rlog *r, uint64_t peer, struct blob *frame)
     }
     if (is_below_log(r, peer, &ae))
         return ST_OK;
-    /* G3: the Raft library records a change under the index of the first new entry in
-     * the message, so each change must start its own message. */
+    /* Split the message so that each configuration change is the first entry of its
+     * part. The Raft library records a change under the index of the first new entry in
+     * the message (rule G3 in docs/internals/raft.md). */
     uint32_t from = 0;
     do {
         uint32_t end = from + 1;
@@ -178,11 +184,13 @@ receive_append(struct rlog *r, uint64_t peer, struct blob *frame)
     return ST_OK;
 }
 
-/* G4: corrects a peer's rejection of an AppendEntries. A rejection can report a last
- * index below the peer's match index if it is late or duplicated, or if the peer has
- * trimmed its log. The Raft library would then move the next index below the match
- * index and abort. This function raises the reported index to the match index, or
- * returns false if the rejection must be dropped. */
+/* Corrects a peer's rejection of an AppendEntries before the Raft library sees it (rule
+ * G4 in docs/internals/raft.md). Returns false if the rejection must be dropped.
+ *
+ * A rejection can report a last index below the index that the peer has already
+ * acknowledged (its match index). That happens if the rejection is late or duplicated,
+ * or if the peer has trimmed its log. The library would abort in that case, so this
+ * function raises the reported index to the match index. */
 static bool
 bound_rejection(struct rlog *r, uint64_t peer, struct raft_append_entries_result *m)
 {
@@ -231,7 +239,9 @@ receive_append_result(struct rlog *r, uint64_t peer, struct slice body)
     struct rlog_peer *p = rlog_peer(r, peer);
     struct rlog_source src = {0};
     if (result->term == raft_current_term(&r->raft)) {
-        /* G1: no peer can have stored more entries than the leader of this term has. */
+        /* Reject an acknowledgement beyond this leader's last entry, because no peer
+         * can have stored more of this term's log than its leader (rule G1 in
+         * docs/internals/raft.md). */
         if (result->rejected == 0 && result->last_log_index > r->log.last)
             return ST_INVALID;
         p->has_reported = true;
@@ -244,20 +254,24 @@ receive_append_result(struct rlog *r, uint64_t peer, struct slice body)
     }
     feed(r, peer, &m, &src);
     rlog_send_pending(r, p);
-    /* AHEAD: to find where the logs match, the leader sends ever older entries, so the
-     * peer may never see an entry of this term. Until such an entry is committed, the
-     * leader therefore also sends its own last term and index. */
+    /* Until an entry of this term is committed, also send the peer this leader's last
+     * term and index. The peer needs them to detect a conflict with its snapshot (rule
+     * AHEAD in docs/internals/raft.md). AppendEntries messages may not reveal that
+     * conflict, because the leader sends ever older entries while it searches for the
+     * point where the logs match. */
     if (rlog_is_leader(r) && !r->is_stopped &&
         rlog_term_of(r, r->commit) != raft_current_term(&r->raft))
         rlog_send_position(r, peer, true);
     return ST_OK;
 }
 
-/* STANDBY: the candidate's configuration determines the voters, and it may be newer
- * than this node's. The Raft library refuses to vote if the local configuration
- * lists this node as a standby, which could block all elections after a promotion.
- * It also never lets a standby forget a silent leader. This function overrides both
- * behaviours. */
+/* Passes a vote request to the Raft library, and lets this node vote even if its own
+ * configuration lists it as a standby (a member without a vote). The candidate's
+ * configuration decides who votes, and it may contain a promotion that has not reached
+ * this node (rule STANDBY in docs/internals/raft.md).
+ *
+ * The library would refuse that vote, which could block all elections. It also never
+ * lets a standby forget a silent leader. This function overrides both behaviours. */
 static void
 feed_vote(struct rlog *r, uint64_t peer, struct raft_message *m)
 {
@@ -305,12 +319,13 @@ receive_vote_result(struct rlog *r, uint64_t peer, struct slice body)
     if (rlog_wire_get_vote_result(body, &m.request_vote_result) != ST_OK ||
         !term_is_sane(r, m.request_vote_result.term))
         return ST_INVALID;
-    /* G11: only a candidate handles a vote result. In any other state, the Raft library
-     * would read fields that are valid only for a candidate. */
+    /* Ignore a vote result unless this node is a candidate. In any other state, the
+     * Raft library would read fields that are valid only for a candidate (rule G11 in
+     * docs/internals/raft.md). */
     if (r->raft.state != RAFT_CANDIDATE)
         return ST_OK;
-    /* The Raft library asserts if a pre-vote is granted for a term that this node never
-     * requested. */
+    /* Reject a granted vote whose term is too high for any request that this node has
+     * sent. Such a pre-vote result would fail an assertion in the Raft library. */
     if (m.request_vote_result.vote_granted &&
         m.request_vote_result.term > raft_current_term(&r->raft) + 1)
         return ST_INVALID;
@@ -330,7 +345,8 @@ receive_timeout_now(struct rlog *r, uint64_t peer, struct slice body)
     if (rlog_wire_get_timeout_now(body, &m.timeout_now) != ST_OK ||
         !term_is_sane(r, m.timeout_now.term))
         return ST_INVALID;
-    /* GATE: a recovering node must not take over the leadership. */
+    /* Ignore the leadership transfer if this node is recovering from a crash, because
+     * it may have lost entries (rule GATE in docs/internals/raft.md). */
     if (r->recovery.is_active)
         return ST_OK;
     feed(r, peer, &m, NULL);
@@ -425,9 +441,10 @@ rlog_receive(
     return st;
 }
 
-/* HEARD_COMMIT: a log that ends with an entry of the leader's term matches the leader's
- * log up to that entry. It is therefore safe to synthesize the heartbeat that the
- * leader would send. */
+/* Advances the commit index by passing the Raft library the heartbeat that the leader
+ * would send. That is safe if this node's log ends with an entry of the leader's term,
+ * because the two logs then match up to that entry (rule HEARD_COMMIT in
+ * docs/internals/raft.md). */
 void
 rlog_learn_commit(struct rlog *r, const struct rlog_commit *commit, uint64_t now_ms)
 {

@@ -1,5 +1,6 @@
-/* Implements the recovering state (GATE). A node's position here means the term and
- * index of its last entry.
+/* Implements the recovering state. The labels GATE, GATE_RELAX and GATE_STRICT name its
+ * rules in docs/internals/raft.md. A node's position here means the term and index of
+ * its last entry.
  *
  * After a machine crash, a node may have lost entries that it acknowledged without an
  * fsync. It neither votes nor campaigns until one of these conditions holds:
@@ -67,13 +68,14 @@ is_at_least(uint64_t term, uint64_t index, uint64_t than_term, uint64_t than_ind
     return term > than_term || (term == than_term && index >= than_index);
 }
 
-/* GATE_RELAX: finds the last term and index of the most up-to-date log among this
- * node and all voters. Returns false if a voter has not reported yet, or if only
- * catching up can end this recovery (GATE_STRICT).
+/* Finds the last term and index of the most up-to-date log among this node and all
+ * voters. A recovering node may vote for a candidate whose log is at least that recent
+ * (rule GATE_RELAX in docs/internals/raft.md). Returns false if a voter has not
+ * reported yet, or if only catching up can end this recovery.
  *
- * A node that is a standby according to its own log has lost no entry that counted
- * towards a quorum. A configuration entry that made it a voter would have been
- * synced. */
+ * Such a vote is also safe if this node's own log lists it as a standby (a member
+ * without a vote). It has then lost no entry that counted towards a quorum, because an
+ * entry that made it a voter would have been fsynced and survived the crash. */
 static bool
 best_of_all(struct rlog *r, uint64_t *ret_term, uint64_t *ret_index)
 {
@@ -131,14 +133,17 @@ rlog_recovery_may_campaign(struct rlog *r)
     return rlog_recovery_may_vote(r, rlog_term_of(r, r->stored), r->stored);
 }
 
-/* GATE_TERM, GATE_END: sets the recovery target, the index up to which this node must
- * catch up. The target is the last index that the leader has reported since this node
- * started. A leader only appends within its term, so this node cannot have acknowledged
- * a later entry to it. The report counts only if that entry is from the leader's term,
- * because all earlier commits are then below it.
+/* Sets the recovery target, the index up to which this node must catch up (rules
+ * GATE_TERM and GATE_END in docs/internals/raft.md).
  *
- * The leader's commit index is not sufficient. It is low until an entry of the new term
- * commits, and even then it can be below the lost entries. */
+ * The target is the last log index that the leader has reported since this node
+ * started. A leader only appends within its term, so this node cannot have acknowledged
+ * a later entry to it before the crash. The report counts only if the leader's last
+ * entry is from its own term, because all entries that earlier leaders committed then
+ * precede it.
+ *
+ * The leader's commit index would not be a safe target. It is low until an entry of the
+ * new term commits, and even then it can be below the entries that this node lost. */
 void
 rlog_recovery_heard(struct rlog *r, uint64_t peer, uint64_t term)
 {
@@ -169,8 +174,9 @@ rlog_recovery_check(struct rlog *r)
 {
     if (!r->recovery.is_active || r->is_installing)
         return;
-    /* A node that was elected while it was recovering (GATE_RELAX) ends its recovery at
-     * the first commit of its term. */
+    /* A node that was elected while it was recovering has no leader to catch up with.
+     * It ends its recovery at the first commit of its own term (rule GATE_RELAX in
+     * docs/internals/raft.md). */
     if (rlog_is_leader(r) && rlog_term_of(r, r->commit) == raft_current_term(&r->raft))
         r->recovery.target = r->commit;
     if (r->recovery.target == 0 || r->commit < r->recovery.target ||
@@ -196,8 +202,10 @@ rlog_send_position(struct rlog *r, uint64_t peer, bool is_reply)
     rlog_send_frame(r, peer, RLOG_FRAME_POSITION, NULL, 0);
 }
 
-/* PROMOTE: a leader promotes a standby only if it knows that the standby has recovered.
- * The standby repeats its report periodically, because the first may have been lost. */
+/* If this node is a standby (a member without a vote), periodically reports to the
+ * leader that it is not recovering. The leader promotes a standby only after such a
+ * report (rule PROMOTE in docs/internals/raft.md), and a single report could be
+ * lost. */
 static void
 report_as_standby(struct rlog *r)
 {
@@ -226,8 +234,8 @@ rlog_tick_recovery(struct rlog *r)
         return;
     bool is_changed = r->recovery.reported_index != r->log.last ||
                       r->recovery.reported_term != rlog_last_term(r);
-    /* Always report to the leader, because its reply supplies the index up to which
-     * this node must catch up. */
+    /* Send this node's last term and index to the leader even if they have not changed.
+     * The leader's reply supplies the index up to which this node must catch up. */
     uint64_t leader = rlog_known_leader(r);
     r->recovery.reported_ms = r->now_ms;
     for (int i = 0; i < RLOG_PEERS_MAX; i++) {
@@ -268,9 +276,10 @@ is_sole_voter(struct rlog *r)
     return st == ST_OK && rlog_members_is_sole_voter(&members, r->options.id);
 }
 
-/* ALONE: a sole voter increments its term at every start. Otherwise the Raft library
- * would make it leader again in its old term, and entries that it had sent but not
- * written would be reused with different contents. */
+/* A sole voter increments its term at every start (rule ALONE in
+ * docs/internals/raft.md). Otherwise the Raft library would make it leader again in its
+ * old term. If it had sent entries to non-voting members without writing them itself,
+ * it would then reuse their index and term for different contents. */
 bool
 rlog_raise_term(struct rlog *r, uint64_t *term, uint64_t *vote)
 {
@@ -284,14 +293,17 @@ rlog_raise_term(struct rlog *r, uint64_t *term, uint64_t *vote)
     return st == ST_OK;
 }
 
-/* ---- Position reports from peers ----
+/* ---- Peers' reports of their last term and index ----
  *
- * LOST_TAIL: the Raft library never lowers a match index within a term, because Raft
- * assumes that disks lose nothing. A peer can lose unsynced entries in a machine crash,
- * and loses all entries in a quarantine. The leader would continue to count those
- * entries and never resend them. A new term would fix that, but an election delays all
- * clients. The leader therefore resets the peer's progress and treats it as a new
- * follower.
+ * A peer can lose unsynced entries in a machine crash, and it loses all entries when
+ * its corrupt log is quarantined. Raft assumes that disks lose nothing, so within a
+ * term the Raft library never lowers a match index, the last index that a peer has
+ * acknowledged. The leader would continue to count the lost entries and never resend
+ * them.
+ *
+ * A new term would fix that, but an election delays all clients. The leader therefore
+ * resets the peer's match index and treats it as a new follower (rule LOST_TAIL in
+ * docs/internals/raft.md).
  *
  * This cannot endanger committed entries. The peer does not vote until it has caught
  * up, and a match index that is too low only delays commits. */
@@ -330,13 +342,14 @@ forget(struct rlog *r, struct rlog_peer *p, struct raft_progress *progress)
     p->progress_ms = r->now_ms;
 }
 
-/* Resets the match index of a peer that may have lost entries.
- *
- * A peer's frames arrive in order, and an old link is closed before its replacement
- * is read. A reported position below the match index therefore proves a loss. A log
- * that is long enough can still differ, because the lost entries may have replaced
- * older ones. A recovering peer is therefore reset once per link, regardless of its
- * position. */
+/* Resets a peer's match index, the last index that it has acknowledged, if the peer may
+ * have lost entries. There are two cases:
+ * - The peer reports a last index below its match index. This proves a loss and cannot
+ *   be an outdated report, because frames arrive in order and an old link is closed
+ *   before its replacement is read.
+ * - The peer reports for the first time on this link that it is recovering. Its log can
+ *   be long enough and still differ, because the lost entries may have replaced older
+ *   ones. */
 static void
 recount(struct rlog *r, struct rlog_peer *p)
 {

@@ -1,4 +1,5 @@
-/* Converts the messages of the Raft library to frames.
+/* Converts the messages of the Raft library to frames. The labels G1, G10, R5 and R6
+ * name rules in docs/internals/raft.md.
  *
  * Votes and results are sent unchanged, except for the fields that G1 and G10 correct.
  * AppendEntries messages pass through a cursor for each peer, which has two indexes:
@@ -60,7 +61,8 @@ send_append(struct rlog *r,
             uint32_t count)
 {
     /* Limit the commit index to the last entry of this message, so that an old version
-     * of the Raft library on the receiver never lowers its own commit index (G5). */
+     * of the Raft library on the receiver never lowers its own commit index (rule G5 in
+     * docs/internals/raft.md). */
     uint64_t end = prev + count;
     struct raft_append_entries m = {
         .term = raft_current_term(&r->raft),
@@ -75,11 +77,14 @@ send_append(struct rlog *r,
     rlog_send_frame(r, p->id, RLOG_FRAME_APPEND, entries, count);
 }
 
-/* Returns the last index that may be sent to a peer now.
+/* Returns the index of the last entry that this leader is allowed to send to a peer
+ * now.
  *
- * DEMOTED: an entry that removes the peer's vote is withheld until it is committed,
- * which is possible without the peer. If only that peer had the entry when the leader
- * failed, it would not campaign and would reject all other candidates. */
+ * An entry that removes the peer's vote is withheld from that peer until the other
+ * voters have committed it (rule DEMOTED in docs/internals/raft.md). Otherwise the peer
+ * could be the only node with that entry when the leader fails. It would then not
+ * campaign, because it has no vote, and it would reject all other candidates, because
+ * their logs are shorter. */
 static uint64_t
 send_limit(const struct rlog *r, const struct rlog_peer *p)
 {
@@ -93,9 +98,12 @@ send_limit(const struct rlog *r, const struct rlog_peer *p)
     return is != NULL && is->role == RAFT_VOTER ? p->want : change - 1;
 }
 
-/* Loads the entries after p->sent, up to limit, for one frame and returns their number.
- * The frame is limited in bytes but takes at least one entry, and a configuration
- * change is sent alone (G3). The caller releases the blobs in r->send_entries. */
+/* Loads the entries for one frame into r->send_entries and returns their number. They
+ * start after the index p->sent and end at the index `limit` at the latest. The caller
+ * releases their blobs.
+ *
+ * A frame has a size limit but always gets at least one entry. A configuration change
+ * is sent alone (rule G3 in docs/internals/raft.md). */
 static uint32_t
 collect(struct rlog *r, const struct rlog_peer *p, uint64_t limit)
 {
@@ -172,9 +180,10 @@ send_entries(struct rlog *r,
     uint64_t sent_before = p->sent;
     bool is_stuck =
         p->sent > p->acked && r->now_ms - p->progress_ms >= r->options.election_ms;
-    /* While the Raft library searches for the end of a peer's log, it resends the same
-     * entries at every heartbeat. A link delivers frames in order, so resending is
-     * necessary only after a rejection, a reconnect or a long time without progress. */
+    /* Resend entries only after a rejection, a reconnect or a long time without
+     * progress, because a link otherwise delivers all frames in order. The Raft library
+     * itself repeats the same entries at every heartbeat while it searches for the end
+     * of a peer's log. */
     if (p->must_rewind || src->rejecting == p->id || m->prev_log_index > p->want ||
         is_stuck) {
         p->must_rewind = false;
@@ -225,9 +234,10 @@ send_append_result(struct rlog *r,
                    const struct rlog_source *src)
 {
     struct raft_append_entries_result m = message->append_entries_result;
-    /* G1: the Raft library's reply to a message from an older term contains an
-     * uninitialized index. Nothing was accepted, and the sender needs only the new
-     * term. */
+    /* If this is the reply to an AppendEntries from an older term, clear its indexes,
+     * because the Raft library leaves one of them uninitialized (rule G1 in
+     * docs/internals/raft.md). No entry was accepted, and the old leader needs only the
+     * new term. */
     if (src->is_stale)
         m.rejected = m.last_log_index = 0;
     bytes_clear(&r->header);
@@ -240,8 +250,9 @@ static void
 send_vote_result(struct rlog *r, const struct raft_message *message)
 {
     struct raft_request_vote_result m = message->request_vote_result;
-    /* G10: the Raft library's pre-vote rejection echoes the candidate's term. Send the
-     * newer term, so that the candidate can adopt it. */
+    /* When rejecting a pre-vote from an older term, send this node's term, so that the
+     * candidate can adopt it. The Raft library would only echo the candidate's term
+     * (rule G10 in docs/internals/raft.md). */
     if (m.pre_vote && !m.vote_granted && m.term < raft_current_term(&r->raft))
         m.term = raft_current_term(&r->raft);
     rlog_wire_put_vote_result(&r->header, &m);

@@ -19,8 +19,8 @@
 enum status
 rlog_snapshot_begin(struct rlog *r, uint64_t *ret_index)
 {
-    /* R8: the applied index must be stored locally and be newer than the last
-     * snapshot. */
+    /* A snapshot may begin only if the last applied entry is stored locally and is
+     * newer than the previous snapshot (rule R8 in docs/internals/raft.md). */
     if (r->is_stopped || r->is_snapshotting || r->is_installing ||
         r->applied > r->stored || r->applied == 0)
         return ST_AGAIN;
@@ -44,7 +44,9 @@ void
 rlog_snapshot_write(struct rlog *r, struct blob *chunk)
 {
     if (!r->is_snapshotting || r->is_stopped) {
-        blob_put(chunk); /* An installation has cancelled the snapshot. */
+        /* The local snapshot was cancelled, for example because a snapshot from the
+         * leader is being installed. */
+        blob_put(chunk);
         return;
     }
     assert(!r->is_snapshot_finished);
@@ -106,9 +108,10 @@ set_snapshot(struct rlog *r, const struct rlog_snapshot_meta *meta)
         r->disk->ops->snapshot_release(r->disk->ctx, old);
 }
 
-/* Returns how many of the entries that the snapshot at `index` covers stay in the log.
- * The minimum is enough for every peer to which the Raft library may still send
- * entries. Unless the disk is full, more entries stay, up to LIMIT_TRAILING_BYTES. */
+/* Returns how many entries stay in the log although the snapshot at `index` covers
+ * them. At least RLOG_TRAILING_ENTRIES stay, which is enough for every peer to which
+ * the Raft library may still send entries. Unless the disk is full, more entries stay,
+ * up to LIMIT_TRAILING_BYTES. */
 static unsigned
 trailing(const struct rlog *r, uint64_t index)
 {
@@ -147,8 +150,9 @@ local_ended(struct rlog *r,
             enum rlog_snapshot_event event,
             const struct rlog_snapshot_meta *meta)
 {
-    /* R8: a snapshot that an installation has cancelled is not reported to the Raft
-     * library. */
+    /* Do not report a cancelled local snapshot to the Raft library. Installing a
+     * snapshot from the leader cancels the local one (rule R8 in
+     * docs/internals/raft.md). */
     if (!r->is_snapshotting)
         return;
     r->is_snapshotting = false;
@@ -180,9 +184,10 @@ drop_incoming(struct rlog *r)
     r->incoming.is_active = false;
 }
 
-/* Passes a snapshot to the Raft library, which either replies that it already has those
- * entries or requests the installation. G12: this must not happen during another
- * installation, because the library would leak the configuration. */
+/* Passes the metadata of the leader's snapshot to the Raft library. The library either
+ * replies that this node already has those entries, or requests the installation. Do
+ * not call this function during another installation, because the library would leak
+ * its copy of the snapshot's configuration (rule G12 in docs/internals/raft.md). */
 static void
 feed_install(struct rlog *r,
              uint64_t peer,
@@ -322,9 +327,9 @@ incoming_complete(struct rlog *r)
         drop_incoming(r);
 }
 
-/* Starts to install the incoming snapshot. It runs inside rlog_step(). From here on,
- * outstanding disk completions belong to the discarded log (R4), no entries are applied
- * (R7), and any local snapshot is cancelled (R8). */
+/* Starts to install the snapshot from the leader. It runs inside rlog_step(). From here
+ * on, pending disk completions belong to the discarded log, no entries are applied, and
+ * any local snapshot is cancelled (rules R4, R7 and R8 in docs/internals/raft.md). */
 void
 rlog_install_begin(struct rlog *r, struct raft_update *u)
 {

@@ -30,7 +30,9 @@ void
 rlog_offer_start(struct rlog *r, struct rlog_peer *p, uint64_t index)
 {
     struct rlog_outgoing *out = &p->out;
-    /* G12: the Raft library repeats INSTALL_SNAPSHOT throughout a transfer. */
+    /* Ignore the request if a transfer to this peer is making progress. The Raft
+     * library keeps emitting INSTALL_SNAPSHOT while a snapshot is being sent (rule G12
+     * in docs/internals/raft.md). */
     if (out->is_active && out->term == raft_current_term(&r->raft) &&
         r->now_ms - out->progress_ms < 3 * r->options.election_ms)
         return;
@@ -66,14 +68,17 @@ rlog_offer_stop_all(struct rlog *r)
         rlog_offer_stop(r, &r->peers[i]);
 }
 
-/* Updates the rate limit and returns true if a chunk may be sent. That chunk may make
- * the credit negative. */
+/* Adds the bytes that the snapshot rate limit has allowed since the last call to
+ * r->credit_bytes. Returns true if that credit is positive. A full chunk may then be
+ * sent, even if it is larger than the credit. */
 static bool
 has_credit(struct rlog *r)
 {
     uint64_t earned = (r->now_ms - r->credit_ms) * (LIMIT_SNAPSHOT_RATE / 1000);
     r->credit_ms = r->now_ms;
-    if (earned > LIMIT_SNAPSHOT_CHUNK) /* Idle time earns at most one chunk. */
+    /* However long nothing was sent, the rate limit's credit grows by at most the size
+     * of one chunk. */
+    if (earned > LIMIT_SNAPSHOT_CHUNK)
         earned = LIMIT_SNAPSHOT_CHUNK;
     r->credit_bytes += (int64_t)earned;
     if (r->credit_bytes > (int64_t)LIMIT_SNAPSHOT_CHUNK)
@@ -81,7 +86,8 @@ has_credit(struct rlog *r)
     return r->credit_bytes > 0;
 }
 
-/* Returns true if a chunk is ready and the peer's window has space for it. */
+/* Returns true if the peer is ready for another snapshot chunk: it has accepted the
+ * offer, data remains, and fewer than RLOG_SNAPSHOT_WINDOW bytes are unacknowledged. */
 static bool
 is_sending(const struct rlog_peer *p)
 {
@@ -136,8 +142,8 @@ rlog_offer_replied(struct rlog *r,
     switch (ack->reply) {
     case RLOG_SNAPSHOT_ABORT:
     case RLOG_SNAPSHOT_DONE:
-        /* The Raft library learns of a completed transfer from an AppendEntries
-         * result. */
+        /* The Raft library need not be notified here. It learns that the transfer is
+         * complete from the peer's next AppendEntries result. */
         rlog_offer_stop(r, p);
         return;
     case RLOG_SNAPSHOT_CONTINUE:
@@ -149,8 +155,9 @@ rlog_offer_replied(struct rlog *r,
     }
     if (ack->next >= out->acked)
         out->progress_ms = r->now_ms;
-    /* Acknowledgements only advance the offsets. A repeated offer causes lost chunks to
-     * be resent. */
+    /* An acknowledgement never moves the send offset backwards. If chunks were lost,
+     * the transfer stalls and the snapshot is offered again, and the reply to that
+     * offer resets the offset. */
     if (ack->next > out->acked)
         out->acked = ack->next;
     if (out->next < out->acked)

@@ -1,4 +1,5 @@
-/* Passes one event to the Raft library and executes the resulting update.
+/* Passes one event to the Raft library and executes the resulting update, which lists
+ * the data to store and the messages to send.
  *
  * Correctness depends on the order of these steps (see docs/internals/raft.md):
  * 1. The term and vote are made durable.
@@ -16,8 +17,9 @@
 
 static const struct rlog_source no_source;
 
-/* R1: the term and vote are durable before any message of this or a later update is
- * sent, and before any entry of that term is written. */
+/* Writes the term and vote to disk if the Raft library's update has changed them. They
+ * must be durable before any further message is sent, and before any entry of that term
+ * is written (rule R1 in docs/internals/raft.md). */
 static bool
 store_term(struct rlog *r, const struct raft_update *u)
 {
@@ -32,16 +34,18 @@ store_term(struct rlog *r, const struct raft_update *u)
     return false;
 }
 
-/* Stores the entries of an update. They are either a range of the event's array or the
- * barrier that the Raft library creates for a new leader. */
+/* Stores the entries that the Raft library's update asks to append. They are either
+ * some of the entries in the event (`src`), or the empty barrier entry that the library
+ * creates for a new leader. */
 static bool
 store_update_entries(struct rlog *r,
                      const struct raft_update *u,
                      const struct rlog_source *src)
 {
     uint64_t index = u->entries.index;
-    /* G5: check here that the leader does not replace committed entries. The Raft
-     * library can miss that, because its own commit index can decrease. */
+    /* Stop the log if the leader tries to replace committed entries. The Raft library
+     * can miss that, because its own commit index can decrease (rule G5 in
+     * docs/internals/raft.md). */
     if (index <= r->commit) {
         rlog_fatal(r, ST_CONFLICT,
                    "the leader replaces entries that were committed here");
@@ -84,19 +88,22 @@ execute_update(struct rlog *r, struct raft_update *u, const struct rlog_source *
         rlog_install_begin(r, u);
     if ((u->flags & RAFT_UPDATE_ENTRIES) != 0 && !store_update_entries(r, u, src))
         return;
-    /* G5: retain the highest commit index, even if the Raft library's decreases. */
+    /* Retain the highest commit index, even if the Raft library lowers its own (rule G5
+     * in docs/internals/raft.md). */
     if (raft_commit_index(&r->raft) > r->commit)
         r->commit = raft_commit_index(&r->raft);
     if ((u->flags & RAFT_UPDATE_STATE) != 0)
         change_state(r);
-    /* R2: a leader may send entries before it has written them. The Raft library
-     * creates a follower's acknowledgements only for entries that were reported as
-     * stored. */
+    /* The messages can be sent without waiting for the disk (rule R2 in
+     * docs/internals/raft.md). A leader is allowed to send entries before it has
+     * written them. On a follower, the Raft library acknowledges only entries that were
+     * reported to it as stored. */
     if ((u->flags & RAFT_UPDATE_MESSAGES) != 0)
         for (unsigned i = 0; i < u->messages.n && !r->is_stopped; i++)
             rlog_send_message(r, &u->messages.batch[i], src);
-    /* G2: every term must start with its own entry, but the Raft library creates a
-     * barrier only if uncommitted entries exist. */
+    /* Append a barrier, the empty entry that must start every term, if the Raft library
+     * has not done so (rule G2 in docs/internals/raft.md). The library creates one only
+     * if uncommitted entries exist. */
     if ((u->flags & RAFT_UPDATE_STATE) != 0 && rlog_is_leader(r) &&
         (u->flags & RAFT_UPDATE_ENTRIES) == 0)
         rlog_submit_barrier(r);
@@ -173,7 +180,8 @@ rlog_applied_hash_at(const struct rlog *r, uint64_t index, uint64_t *ret_applied
     return true;
 }
 
-/* CHAIN: extends the applied hash with an entry. */
+/* Adds an entry to the applied hash, the running checksum that nodes compare to detect
+ * diverging logs (rule CHAIN in docs/internals/raft.md). */
 static void
 add_to_applied_hash(struct rlog *r, const struct rlog_entry *e)
 {
@@ -200,8 +208,9 @@ rlog_report_change(struct rlog *r, uint64_t index, const struct rlog_members *me
     rlog_step(r, &event, NULL);
 }
 
-/* Reports a committed change to the Raft library before later entries are applied. Only
- * then can the next change follow, and a removed leader step down. */
+/* Applies a committed configuration change, and reports it to the Raft library before
+ * later entries are applied. Until that report, the library accepts no further change,
+ * and a leader that the change removed does not step down. */
 static void
 apply_change(struct rlog *r, const struct rlog_entry *e)
 {
@@ -213,11 +222,11 @@ apply_change(struct rlog *r, const struct rlog_entry *e)
     rlog_report_change(r, e->index, &r->members);
     for (int i = 0; i < RLOG_PEERS_MAX && rlog_is_leader(r); i++)
         /* If the change removes a peer's vote, it was withheld from that peer until
-         * this commit, so send it now (DEMOTED). */
+         * this commit, so send it now (rule DEMOTED in docs/internals/raft.md). */
         rlog_send_pending(r, &r->peers[i]);
 }
 
-/* Calls role_cb and returns true if the role, term or leader has changed. This runs
+/* If the role, term or leader has changed, calls role_cb and returns true. This runs
  * before each entry is applied, because a deposed leader would otherwise mistake the
  * new leader's entries for its own. */
 static bool
@@ -240,7 +249,8 @@ report_role(struct rlog *r)
     return true;
 }
 
-/* R7: applies committed entries in order, but never during a snapshot installation. */
+/* Applies a limited number of committed entries in order, but none while a snapshot
+ * from the leader is being installed (rule R7 in docs/internals/raft.md). */
 static void
 apply_some(struct rlog *r)
 {

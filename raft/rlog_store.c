@@ -1,8 +1,9 @@
 /* Tracks which entries are stored locally, and decides when to request an fsync.
  *
- * An entry is stored when its stream position is at or below the written position, or
- * the synced position if is_sync is set. The stored index is the end of the longest
- * prefix of stored entries. */
+ * An entry counts as stored once the disk has written it, or has fsynced it if its
+ * is_sync flag is set. The disk reports that progress as stream positions, which count
+ * the records appended since it was opened. r->stored is the highest index up to which
+ * all entries are stored. */
 #include "raft/internal.h"
 
 #include <assert.h>
@@ -15,9 +16,10 @@ rlog_store_entries(struct rlog *r,
                    uint32_t count)
 {
     assert(count > 0 && index <= r->log.last + 1 && !r->is_installing);
-    /* R4: completions refer to stream positions and not to indexes. Replacement entries
-     * get new positions, so an outstanding completion for the old entries cannot
-     * acknowledge them. */
+    /* Drop the entries that are being replaced. Their writes may still complete, but
+     * that cannot mark the new entries as stored. The disk identifies a write by its
+     * record count and not by log index, and the new entries get new records (rule R4
+     * in docs/internals/raft.md). */
     if (index <= r->log.last) {
         rlog_entries_truncate(&r->log, index);
         if (r->stored >= index)
@@ -38,10 +40,9 @@ rlog_store_entries(struct rlog *r,
         r->sync_at_ms = r->now_ms + r->options.sync_ms;
 }
 
-/* R2: the Raft library acknowledges entries only after this event.
- *
- * R3: entries are reported in index order, with one event for all newly stored
- * entries. */
+/* Reports the newly stored entries to the Raft library, in index order and with a
+ * single event. The library acknowledges entries to the leader only after that event
+ * (rules R2 and R3 in docs/internals/raft.md). */
 void
 rlog_report_stored(struct rlog *r)
 {
@@ -88,7 +89,8 @@ rlog_request_sync(struct rlog *r)
         start_sync(r);
         return;
     }
-    /* Search backwards, because only the newest entries lack an fsync request. */
+    /* Look for an entry that needs an fsync and has not had one requested. Search
+     * backwards, because only the newest entries can lack a request. */
     for (uint64_t i = r->log.last; i > r->stored && i >= r->log.first; i--) {
         const struct rlog_row *row = rlog_entries_row(&r->log, i);
         if (row->position <= r->sync_requested_position)
@@ -144,8 +146,8 @@ rlog_on_synced(struct rlog *r, uint64_t position, uint64_t now_ms)
 void
 rlog_on_failed(struct rlog *r, enum status reason, const char *what)
 {
-    /* R10: the Raft library has no event for a disk failure, and the operation is not
-     * retried. */
+    /* A disk failure stops the log. The operation is not retried, and the Raft library
+     * has no event for such a failure (rule R10 in docs/internals/raft.md). */
     rlog_fatal(r, reason, what);
 }
 

@@ -6,8 +6,9 @@
 #include <assert.h>
 #include <string.h>
 
-/* G9: each event submits exactly one entry, so a change that the Raft library rejects
- * leaves no other entries behind. */
+/* Submits one entry to the Raft library. Entries are never submitted together, because
+ * the library would keep the other entries when it rejects a configuration change (rule
+ * G9 in docs/internals/raft.md). */
 static enum status
 submit(struct rlog *r, struct rlog_entry *e)
 {
@@ -83,7 +84,8 @@ rlog_submit(struct rlog *r, struct blob *payload, bool is_sync, uint64_t *ret_in
     return st;
 }
 
-/* ONE_VOTER: returns true if b has a voter and differs from a by at most one voter. */
+/* Returns true if the configuration `b` has at least one voter and differs from the
+ * configuration `a` by at most one voter (rule ONE_VOTER in docs/internals/raft.md). */
 static bool
 is_one_step(const struct rlog_members *a, const struct rlog_members *b)
 {
@@ -111,7 +113,8 @@ rlog_change_members(struct rlog *r,
 {
     if (r->is_stopped || !rlog_is_leader(r) || r->transfer != RLOG_TRANSFER_NONE)
         return ST_NOTLEADER;
-    /* G2: no change is allowed until an entry of this term is committed. */
+    /* No configuration change is allowed until an entry of this term is committed (rule
+     * G2 in docs/internals/raft.md). */
     if (rlog_term_of(r, r->commit) != raft_current_term(&r->raft))
         return ST_AGAIN;
     if (r->raft.configuration_uncommitted_index != 0)
@@ -208,9 +211,10 @@ rlog_transfer(struct rlog *r, uint64_t target, uint64_t now_ms)
     return ST_OK;
 }
 
-/* DRAIN: a leadership transfer waits until the future leader has all entries. Otherwise
- * the Raft library would send it TimeoutNow too early, and the library does not repeat
- * a TimeoutNow that was ignored. */
+/* A leadership transfer waits until the future leader has all entries (rule DRAIN in
+ * docs/internals/raft.md). Otherwise the Raft library would send TimeoutNow, the
+ * message that starts that node's election, too early. The node would ignore it, and
+ * the library does not repeat it. */
 void
 rlog_tick_transfer(struct rlog *r)
 {

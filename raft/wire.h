@@ -13,18 +13,24 @@
 
 #include <raft.h>
 
-/* The cluster frame kinds 1 to 31 (cluster/cluster.h). */
+/* The kinds of Raft frame. They use the values 1 to 31, which the peer links reserve
+ * for Raft (cluster/frame.h). */
 enum rlog_frame_kind {
     RLOG_FRAME_APPEND = 1, /* AppendEntries, followed by the payloads. */
     RLOG_FRAME_APPEND_RESULT = 2,
     RLOG_FRAME_VOTE = 3, /* RequestVote, including pre-votes. */
     RLOG_FRAME_VOTE_RESULT = 4,
     RLOG_FRAME_TIMEOUT_NOW = 5,
-    RLOG_FRAME_POSITION = 6, /* The sender's last term and index (GATE, AHEAD). */
+    /* The term and index of the sender's last entry. Nodes use them to recover after a
+     * crash and to detect conflicting logs (rules GATE and AHEAD in
+     * docs/internals/raft.md). */
+    RLOG_FRAME_POSITION = 6,
     /* The metadata of a snapshot that the leader offers. */
     RLOG_FRAME_SNAPSHOT_OFFER = 7,
     RLOG_FRAME_SNAPSHOT_CHUNK = 8, /* A header, followed by snapshot data. */
-    RLOG_FRAME_SNAPSHOT_ACK = 9,   /* The follower's progress, or an abort. */
+    /* A follower's reply to a snapshot offer or chunk. It reports how much the follower
+     * has received, or ends the transfer. */
+    RLOG_FRAME_SNAPSHOT_ACK = 9,
 };
 
 #define RLOG_WIRE_ENTRIES_MAX 1024 /* The maximum number of entries in a frame. */
@@ -55,7 +61,8 @@ struct rlog_chunk {
 };
 
 enum rlog_snapshot_reply {
-    /* The leader should continue at the offset in `next`. */
+    /* The leader should continue to send the snapshot from the offset in
+     * rlog_snapshot_ack.next. */
     RLOG_SNAPSHOT_CONTINUE = 0,
     RLOG_SNAPSHOT_ABORT = 1,
     RLOG_SNAPSHOT_DONE = 2,
@@ -64,7 +71,8 @@ enum rlog_snapshot_reply {
 struct rlog_snapshot_ack {
     uint64_t index;
     uint64_t snapshot_term;
-    uint64_t next; /* The next expected offset. */
+    /* The offset in the snapshot of the next byte that the follower expects. */
+    uint64_t next;
     enum rlog_snapshot_reply reply;
 };
 
@@ -93,10 +101,11 @@ void rlog_wire_put_vote_result(struct bytes *out,
 /* Encodes a TimeoutNow. */
 void rlog_wire_put_timeout_now(struct bytes *out, const struct raft_timeout_now *m);
 
-/* Encodes a position report. */
+/* Encodes a position report, which contains the term and index of the sender's last
+ * entry. */
 void rlog_wire_put_position(struct bytes *out, const struct rlog_position *p);
 
-/* Encodes a snapshot offer from the leader of term. */
+/* Encodes a leader's offer to send a snapshot. `term` is the leader's current term. */
 void rlog_wire_put_offer(struct bytes *out,
                          uint64_t term,
                          const struct rlog_snapshot_meta *meta);
@@ -107,8 +116,10 @@ void rlog_wire_put_chunk(struct bytes *out, const struct rlog_chunk *c);
 /* Encodes a snapshot acknowledgement. */
 void rlog_wire_put_snapshot_ack(struct bytes *out, const struct rlog_snapshot_ack *a);
 
-/* Decodes an AppendEntries and verifies its payload checksums. entries must have space
- * for RLOG_WIRE_ENTRIES_MAX elements, which borrow frame. m->entries remains NULL. */
+/* Decodes an AppendEntries into `m` and verifies its payload checksums. The entries are
+ * stored in the array `entries`, which must have RLOG_WIRE_ENTRIES_MAX elements, and
+ * m->entries remains NULL. Their payloads point into `frame`, to which they hold no
+ * reference. */
 enum status rlog_wire_get_append(struct blob *frame,
                                  struct raft_append_entries *m,
                                  uint64_t *ret_timestamp_ms,
@@ -131,7 +142,8 @@ enum status rlog_wire_get_vote_result(struct slice body,
 enum status rlog_wire_get_timeout_now(struct slice body,
                                       struct raft_timeout_now *m) MUST_USE;
 
-/* Decodes a position report. */
+/* Decodes a position report, which contains the term and index of the sender's last
+ * entry. */
 enum status rlog_wire_get_position(struct slice body, struct rlog_position *p) MUST_USE;
 
 /* Decodes a snapshot offer and the leader's term. */

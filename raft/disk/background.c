@@ -1,9 +1,9 @@
 /* Runs the background thread, which does the slow disk work that must not delay the
- * log. It preallocates and deletes segments, writes snapshots and maintains the disk
- * reserve.
+ * log. It preallocates and deletes segments and writes snapshots. It also maintains the
+ * disk reserve, a set of files that hold space for when the disk is full.
  *
- * Creating a segment has the highest priority. If the disk is full, the segment comes
- * from the reserve. If the reserve is exhausted, the thread retries until space is
+ * Creating a segment has the highest priority. If the disk is full, a reserve file
+ * becomes the segment. If no reserve file is left, the thread retries until space is
  * available. */
 #include "raft/disk/internal.h"
 
@@ -169,7 +169,9 @@ run_job(struct background *h, struct disk_job *job)
     case JOB_PREPARE:
     case JOB_FORGET:
     case JOB_QUIT:
-        abort(); /* These jobs are never queued here. */
+        /* These kinds of job never reach this function, because they belong to another
+         * thread or were handled on receipt. */
+        abort();
         break;
     }
 }

@@ -145,8 +145,8 @@ log_salvaged(const struct disk *d)
     }
 }
 
-/* Starts the threads and a new segment. A new segment guarantees that no stale bytes
- * follow the next records. */
+/* Starts the disk threads and creates a new log segment for appends. An old segment is
+ * never continued, because stale bytes in it could end up after the new records. */
 static enum status
 begin_segment(struct disk *d, struct disk_error *e)
 {
@@ -263,8 +263,8 @@ disk_open(const struct disk_options *options,
     return st;
 }
 
-/* Drains the remaining completions. Returns true if all records were synced and no
- * operation failed. */
+/* Consumes the results that the disk threads reported before they stopped. Returns true
+ * if all records were synced and no operation failed. */
 static bool
 all_is_synced(struct disk *d)
 {

@@ -38,16 +38,18 @@ struct disk;
 #define DISK_QUARANTINES_PER_HOUR  3
 #define DISK_QUARANTINE_NAME_BYTES 48
 
-/* Describes an error for the log. text names the file and, for corruption, the offset.
- * The other fields apply only to ST_CORRUPT. */
+/* A failure of a disk function, described for the operator's log. `text` names the file
+ * and, for corruption, the offset. The other fields apply only to ST_CORRUPT. */
 struct disk_error {
     char text[320];
     /* The path relative to the data directory, or "" if no single file is at fault. */
     char file[64];
     uint64_t offset; /* The byte offset in that file. */
-    /* True if the term and vote are lost, so that no automatic recovery is safe. */
+    /* True if the node's stored Raft term and vote are lost. The node could then vote
+     * twice in one term, so it must not recover automatically. */
     bool is_final;
-    /* The newest readable configuration. Its count is 0 if there is none. */
+    /* The newest cluster configuration (member list) that could still be read from the
+     * log or snapshot. Its count is 0 if there is none. */
     struct rlog_members members;
 };
 
@@ -72,14 +74,15 @@ struct disk_options {
     /* The segment size. 0 selects DISK_SEGMENT_BYTES, or less on a small file
      * system. */
     size_t segment_bytes;
-    /* Called on a disk thread when completions are ready for disk_deliver(). */
+    /* Called on a disk thread when results of disk operations are ready. It must make
+     * the core thread call disk_deliver(). */
     void (*wakeup)(void *ctx);
     void *wakeup_ctx;
     const struct disk_sys *sys; /* Replacement system calls, or NULL. */
-    /* Examines a record's payload that does not match its stored checksum `crc`.
-     * Returns true if only message bodies are corrupt. The record is then salvaged,
-     * which means that it is accepted despite the mismatch. If this callback is NULL,
-     * no record is salvaged. */
+    /* Decides whether a record can be salvaged, which means accepted although its
+     * payload does not match its stored checksum `crc`. Returns true if only message
+     * bodies in the payload are corrupt. If this callback is NULL, no record is
+     * salvaged. */
     bool (*salvage_cb)(struct slice payload, uint32_t crc);
     /* Reports the number of log segments read during disk_open(). May be NULL. */
     void (*progress_cb)(void *ctx, uint64_t done, uint64_t total);
@@ -113,18 +116,20 @@ struct rlog_disk *disk_rlog(struct disk *d);
  * machine has crashed. It must then start in the recovering state, in which it does not
  * vote. Pass the result in rlog_options.is_crashed. */
 bool disk_is_crashed(const struct disk *d);
-/* Returns true if the log was quarantined or started empty, and the node has not caught
- * up since. */
+/* Returns true if the node started with an empty log and has not yet caught up with a
+ * leader. That happens to a new node, and to a node whose corrupt log was quarantined
+ * (see disk_quarantine()). */
 bool disk_is_rejoining(const struct disk *d);
 
 /* Returns true if disk_join() created the directory and the node has not caught up
  * since. */
 bool disk_is_joining(const struct disk *d);
 
-/* Durably marks the node as rejoining. Returns ST_FULL or ST_IO on failure. */
+/* Durably records that the node must catch up with a leader before it votes, so that
+ * disk_is_rejoining() returns true. Returns ST_FULL or ST_IO on failure. */
 enum status disk_mark_empty(struct disk *d);
-/* Returns the location of the corruption that the last ST_CORRUPT read found. The
- * result is borrowed. */
+/* Returns the file and offset of the corruption that last made a read of an entry or
+ * snapshot fail with ST_CORRUPT. The result is borrowed. */
 const struct disk_error *disk_damage(const struct disk *d);
 
 /* Moves the log and snapshots of a closed data directory to quarantine-DATE and
@@ -142,8 +147,8 @@ enum status disk_quarantine(const struct disk_options *options,
                             const char *reason,
                             char ret_name[DISK_QUARANTINE_NAME_BYTES],
                             struct disk_error *ret_error) MUST_USE;
-/* Passes the completions of the disk threads to r. Call it on the core thread, outside
- * any rlog function. */
+/* Passes the results of finished disk operations from the disk threads to the
+ * replicated log `r`. Call it on the core thread, outside any rlog function. */
 void disk_deliver(struct disk *d, struct rlog *r, uint64_t now_ms);
 
 struct disk_status {
@@ -154,7 +159,8 @@ struct disk_status {
     uint64_t free_bytes;    /* The free disk space at the last check. */
     uint64_t reserve_bytes;
     uint64_t capacity_bytes; /* The size of the file system, or 0 if it is unknown. */
-    /* True if writes use the space that is reserved for a full disk, or soon will. */
+    /* True if the disk is full or nearly full, so that writes are using the reserved
+     * space (raft/disk/reserve.c) or will soon need it. */
     bool is_full;
 };
 

@@ -12,8 +12,9 @@ static const uint8_t meta_magic[8] = "HFMETADT";
 static const uint8_t boot_magic[8] = "HFBOOTID";
 static const uint8_t snapshot_magic[8] = "HFSNAPSH";
 
-/* Checks the magic number, checksum and version. Returns ST_VERSION only if the first
- * two are valid. */
+/* Checks the magic number, checksum and version of a file header. Returns ST_CORRUPT if
+ * the magic number or checksum is wrong, and otherwise ST_VERSION if the version is
+ * unsupported. */
 static enum status
 check_frame(const uint8_t *in, size_t size, const uint8_t magic[8])
 {

@@ -31,8 +31,9 @@ struct segment_header {
     uint64_t node_id;
 };
 
-/* A record type in addition to enum rlog_type. A sync marker contains no entry. It
- * records how far the log is synced, and the next record overwrites it. */
+/* The record type of a sync marker. The other record types are those of enum rlog_type,
+ * and they contain log entries. A sync marker contains no entry. It records how far the
+ * log has been fsynced, and the next record overwrites it. */
 #define RECORD_SYNC_MARKER 4
 
 struct record_header {
@@ -74,7 +75,8 @@ struct disk_meta {
 
 struct disk_boot {
     bool is_clean; /* True if the node stopped with all records synced. */
-    /* True if the machine crashed and the node has not completed recovery since. */
+    /* True if the machine crashed and the node has not yet left the recovering state,
+     * in which it does not vote because it may have lost entries. */
     bool is_crashed;
     uint64_t number; /* The number of the last record, if is_clean is set. */
     char boot_id[DISK_BOOT_ID_MAX + 1];
@@ -94,7 +96,8 @@ void segment_header_put(uint8_t out[SEGMENT_HEADER_BYTES],
 /* Decodes a segment header from SEGMENT_HEADER_BYTES bytes. */
 enum status segment_header_get(const uint8_t *in, struct segment_header *h) MUST_USE;
 
-/* Encodes a record header, whose checksum includes the segment's salt. */
+/* Encodes a record header. Its checksum includes `salt`, a random value of the segment,
+ * so that the header is valid only in that segment. */
 void record_header_put(uint8_t out[DISK_RECORD_HEADER_BYTES],
                        const struct record_header *h,
                        uint64_t salt);
@@ -103,13 +106,14 @@ void record_header_put(uint8_t out[DISK_RECORD_HEADER_BYTES],
 bool
 record_header_get(const uint8_t *in, uint64_t salt, struct record_header *h) MUST_USE;
 
-/* Encodes a meta file. */
+/* Encodes a meta file, which stores the node's identity and its Raft term and vote. */
 void disk_meta_put(uint8_t out[META_BYTES], const struct disk_meta *m);
 
 /* Decodes a meta file. */
 enum status disk_meta_get(const uint8_t in[META_BYTES], struct disk_meta *m) MUST_USE;
 
-/* Encodes the boot file. */
+/* Encodes the boot file, which stores the machine's boot id and whether the node
+ * stopped cleanly. */
 void disk_boot_put(uint8_t out[BOOT_BYTES], const struct disk_boot *b);
 
 /* Decodes the boot file. */

@@ -30,7 +30,8 @@
 
 #define DISK_SNAPSHOTS_MAX 16
 #define DISK_TERM_UNKNOWN  UINT64_MAX
-/* The maximum number of records with corrupt message bodies in one log. */
+/* The maximum number of records in one log that are accepted despite corrupt message
+ * bodies (disk_options.salvage_cb). */
 #define DISK_SALVAGED_MAX  64
 #define DISK_NAME_MAX      48
 
@@ -43,13 +44,19 @@ enum disk_job_kind {
     JOB_APPEND, /* Writer: appends records. */
     /* Writer: requests an fsync, which the writer can forward to the sync thread. */
     JOB_SYNC,
-    JOB_ROTATE,  /* Writer: fsyncs the current segment and switches to the next. */
-    JOB_READY,   /* Writer: receives a new segment from the background thread. */
-    JOB_SYNCED,  /* Writer: receives a completion from the sync thread. */
-    JOB_INSTALL, /* Writer: activates the incoming snapshot and deletes the segments. */
-    JOB_BARRIER, /* Writer: reports DONE_INSTALLED after all earlier jobs. */
+    JOB_ROTATE, /* Writer: fsyncs the current segment and switches to the next. */
+    JOB_READY,  /* Writer: receives a new segment from the background thread. */
+    JOB_SYNCED, /* Writer: receives a completion from the sync thread. */
+    /* For the writer thread: makes the snapshot from the leader the current snapshot,
+     * and deletes the log segments that it replaces. */
+    JOB_INSTALL,
+    /* For the writer thread: reports to the core thread that a snapshot is installed
+     * (DONE_INSTALLED), once all earlier jobs are finished. */
+    JOB_BARRIER,
     JOB_PREPARE, /* Background: creates a segment. */
-    JOB_FORGET,  /* Background: cancels the creation of segments with lower numbers. */
+    /* For the background thread: cancels the pending creation of all segments whose
+     * numbers are below the job's `segment`. */
+    JOB_FORGET,
     JOB_REMOVE_SEGMENT,
     JOB_SNAPSHOT_BEGIN,
     JOB_SNAPSHOT_WRITE,
@@ -78,22 +85,25 @@ struct disk_job {
     enum disk_job_kind kind;
     uint64_t segment;
     uint64_t salt;
-    uint64_t offset; /* The offset of the first record in the segment. */
+    /* For JOB_APPEND: the offset in the segment file at which the job's first record is
+     * written. */
+    uint64_t offset;
     /* The stream position (the number of records appended since the disk was opened)
      * after this job. */
     uint64_t position;
-    uint64_t number; /* The number of the last record. */
+    uint64_t number; /* For JOB_APPEND: the sequence number of the job's last record. */
     uint64_t bytes;
     uint64_t micros; /* For JOB_SYNCED: the duration of the fsync. */
-    /* For JOB_APPEND: true if at least one of the entries counts as stored without an
-     * fsync. */
+    /* For JOB_APPEND: true if at least one of the entries needs no fsync, and so counts
+     * as stored as soon as it is written. */
     bool has_unsynced;
     int fd;
-    /* For snapshot jobs: true for the incoming snapshot and false for the local
-     * snapshot. */
+    /* For snapshot jobs: true if the snapshot is being received from the leader, and
+     * false if this node is creating it. */
     bool is_incoming;
     uint64_t generation;
-    struct rlog_snapshot_meta *meta; /* Owned by the job. */
+    /* The metadata of the snapshot that the job concerns, or NULL. The job owns it. */
+    struct rlog_snapshot_meta *meta;
     struct disk_record one; /* For JOB_SNAPSHOT_WRITE: the blob range to write. */
     uint32_t count;
     /* For JOB_APPEND: the records to write. For JOB_INSTALL: one element for each old
@@ -175,33 +185,39 @@ struct disk {
     int meta_fd[2];
     struct disk_meta meta;
     struct disk_boot boot;
-    struct disk_error damage; /* The corruption that the last ST_CORRUPT read found. */
+    /* The location of the corruption that last made a read fail with ST_CORRUPT. */
+    struct disk_error damage;
     bool (*salvage_cb)(struct slice payload, uint32_t crc);
     void (*progress_cb)(void *ctx, uint64_t done, uint64_t total);
     void *progress_ctx;
     struct disk_salvaged salvaged[DISK_SALVAGED_MAX];
     uint32_t salvaged_count;
     /* Limits that let a repair scan the log as if it were already truncated. */
-    uint64_t scan_from;   /* Segments with lower numbers are skipped. */
-    uint64_t scan_until;  /* The last segment to scan, or 0 for no limit. */
-    uint64_t scan_offset; /* The offset at which that segment ends. */
+    uint64_t scan_from;  /* Segments with lower numbers are skipped. */
+    uint64_t scan_until; /* The last segment to scan, or 0 for no limit. */
+    /* The offset at which the scan treats the segment scan_until as ending. */
+    uint64_t scan_offset;
 
     /* Core thread: the layout of the log, including records that are not yet
      * written. */
     uint64_t first;
     uint64_t last;
-    struct disk_location *locations; /* A ring that is indexed by entry index. */
+    /* The disk location of each log entry, in a ring that is accessed as
+     * locations[index & locations_mask]. */
+    struct disk_location *locations;
     uint64_t locations_mask;
     /* The segments in ascending order. Appends go to the last segment. */
     struct disk_segment *segments;
     size_t segment_count;
     size_t segment_capacity;
     uint64_t salt_base;
-    uint64_t next_segment; /* The number of the preallocated segment. */
-    uint64_t offset;       /* The append offset in the last segment. */
+    /* The number of the segment that will be used next, which the background thread
+     * creates in advance. */
+    uint64_t next_segment;
+    uint64_t offset; /* The append offset in the last segment. */
     uint64_t position;
-    /* The number that a record has on disk is this base plus its stream position, which
-     * restarts at 0 whenever the disk is opened. */
+    /* The sequence number of the last record that existed when the disk was opened. The
+     * n-th record appended since then has the number number_base + n. */
     uint64_t number_base;
     uint64_t synced_position;
     int read_fd;
@@ -262,10 +278,14 @@ struct disk_scan {
     struct disk_segment *segments; /* The segment files in ascending order. */
     size_t segment_count;
     uint64_t number; /* The number of the last record, or 0 if there is none. */
-    uint64_t marked; /* The highest record number that any record reports as synced. */
-    size_t tail;     /* The array index of the segment that contains the last record. */
-    uint64_t tail_offset; /* The offset after the last record. */
-    bool is_torn;         /* True if invalid bytes follow the last record. */
+    /* The highest record number that is known to have been fsynced, according to the
+     * `synced` fields of the scanned record headers. */
+    uint64_t marked;
+    /* The index in `segments` of the segment that contains the last intact record. */
+    size_t tail;
+    /* The offset in that segment's file at which the last intact record ends. */
+    uint64_t tail_offset;
+    bool is_torn; /* True if invalid bytes follow the last record. */
     bool has_record;
     /* The last configuration in the log. Its count is 0 if there is none. */
     struct rlog_members members;
@@ -298,7 +318,8 @@ enum status disk_open_dirs(struct disk *d, struct disk_error *e) MUST_USE;
 
 /* Formats the text of an error. */
 void disk_error_set(struct disk_error *e, const char *format, ...) PRINTF_LIKE(2, 3);
-/* Sets the file and offset of an error. dir may be "". */
+/* Stores the location of corruption in `e`: the file `name` in the subdirectory `dir`,
+ * which may be "", and the byte offset `at`. */
 void disk_error_set_location(struct disk_error *e,
                              const char *dir,
                              const char *name,
@@ -313,7 +334,9 @@ void disk_segment_name(uint64_t number, char out[DISK_NAME_MAX]);
 /* Writes the file name of a snapshot to out. */
 void disk_snapshot_name(const struct rlog_snapshot_meta *m, char out[DISK_NAME_MAX]);
 
-/* Returns the static file name of an unfinished incoming or local snapshot. */
+/* Returns the name of the temporary file for an unfinished snapshot, as a static
+ * string. is_incoming selects the file for a snapshot from the leader, and otherwise
+ * the one for a snapshot that this node creates. */
 const char *disk_temporary_name(bool is_incoming);
 
 /* Parses the file name of a segment. Returns false for any other name. */
@@ -349,8 +372,9 @@ int disk_create_segment(const struct disk_sys *sys,
                         int log_fd,
                         const struct segment_header *header,
                         uint64_t bytes);
-/* Writes a segment header to "next.tmp", which is open as fd, and durably renames that
- * file. Returns fd, or closes it and returns -1. */
+/* Turns the temporary file "next.tmp", which is open as `fd`, into a log segment. It
+ * writes the segment header and durably renames the file to the segment's name. Returns
+ * `fd`, or closes it and returns -1 on failure. */
 int disk_finish_segment(const struct disk_sys *sys,
                         int log_fd,
                         int fd,
@@ -359,8 +383,8 @@ int disk_finish_segment(const struct disk_sys *sys,
 /* Derives the checksum salt of a segment from a random base and the segment number. */
 uint64_t disk_salt(uint64_t base, uint64_t number);
 
-/* Copies in, which may be NULL, to out and fills the NULL members with the real system
- * calls. */
+/* Copies the table of replacement system calls `in`, which may be NULL, to `out`. Each
+ * call that has no replacement is set to the real function. */
 void disk_fill_system(struct disk_sys *out, const struct disk_sys *in);
 
 /* ---- metadata.c ---- */
@@ -393,9 +417,10 @@ enum status disk_write_boot(struct disk *d) MUST_USE;
 
 /* ---- quarantine.c ---- */
 
-/* Performs the remaining steps of a quarantine that has begun. ret_name receives the
- * name of the quarantine directory, or "" if the directory already got its final name
- * before the interruption. Returns ST_FULL or ST_IO on failure. */
+/* Finishes moving a corrupt log to a quarantine directory (steps 3 to 6 in
+ * quarantine.c), possibly after a crash interrupted the move. ret_name receives the
+ * name of that directory, or "" if it already got its final name before the crash.
+ * Returns ST_FULL or ST_IO on failure. */
 enum status disk_finish_quarantine(struct disk *d,
                                    char ret_name[DISK_QUARANTINE_NAME_BYTES],
                                    struct disk_error *e) MUST_USE;
@@ -409,8 +434,9 @@ bool disk_quarantine_parse(const char *name, int64_t *ret_time);
  * DISK_QUARANTINES_PER_HOUR were created in the last hour. */
 enum status
 disk_check_quarantines(struct disk *d, bool is_hourly, struct disk_error *e) MUST_USE;
-/* Creates the directory "quarantine" with the reason and copies of the boot and meta
- * files. Returns ST_FULL or ST_IO on failure. */
+/* Creates the directory "quarantine", which will receive a corrupt log. It stores the
+ * text `reason` there, with copies of the boot and meta files. Returns ST_FULL or ST_IO
+ * on failure. */
 enum status disk_create_quarantine(struct disk *d,
                                    const char *reason,
                                    struct disk_error *e) MUST_USE;
@@ -431,8 +457,8 @@ disk_scan_log(struct disk *d, struct disk_scan *s, struct disk_error *e) MUST_US
 
 /* Frees the arrays of a scan and clears it. */
 void disk_scan_fini(struct disk_scan *s);
-/* Adds the segment numbers to an empty scan in ascending order. Returns ST_IO on
- * failure. */
+/* Lists the segment files of the log in s->segments, which must be empty, in ascending
+ * order. Only their numbers are set. Returns ST_IO on failure. */
 enum status
 disk_list_segments(struct disk *d, struct disk_scan *s, struct disk_error *e) MUST_USE;
 /* Reads a segment file into a buffer that the caller frees, and sets segment->bytes.
@@ -461,9 +487,10 @@ bool disk_is_salvaged(const struct disk *d, uint64_t segment, uint64_t offset);
 
 /* ---- reserve.c ---- */
 
-/* Finds the existing reserve files and deletes unsuitable ones. Pass is_size_free as
- * true if no segment size was configured. The function then reduces the segment size if
- * the file system is small. */
+/* Finds the existing reserve files, which hold space for when the disk is full, and
+ * deletes any that are surplus or have the wrong size. Pass is_size_free as true if no
+ * segment size was configured. The function then reduces the segment size if the file
+ * system is small. */
 void disk_reserve_open(struct disk *d, bool is_size_free);
 
 /* Converts a reserve file into a segment. Returns a descriptor that the caller owns, or
@@ -495,17 +522,21 @@ enum status disk_verify_snapshot(struct disk *d,
 /* Lists the snapshot file names, newest first, and returns their number. */
 unsigned disk_list_snapshots(struct disk *d,
                              char names[DISK_SNAPSHOTS_MAX][DISK_NAME_MAX]);
-/* Checks that the snapshot, the log and the meta files are consistent (R9), and returns
- * ST_CORRUPT if they are not. Sets *ret_discard to true if the log must be discarded,
- * because a snapshot from the leader replaced it and the node stopped before deleting
- * it. */
+/* Checks that the log continues the newest snapshot without a gap (rule R9 in
+ * docs/internals/raft.md), and that no entry has a newer term than the meta files.
+ * Returns ST_CORRUPT otherwise.
+ *
+ * Sets *ret_discard to true if the log must be discarded, because a snapshot from the
+ * leader replaced it and the node stopped before deleting it. */
 enum status disk_check_continuity(struct disk *d,
                                   const struct disk_scan *s,
                                   bool *ret_discard,
                                   struct disk_error *e) MUST_USE;
 
-/* Runs disk_check_continuity(), truncates a torn tail, deletes leftover files and fills
- * d->rlog.found. Returns ST_CORRUPT, ST_FULL or ST_IO on failure. */
+/* Completes the opening of a scanned log. It runs disk_check_continuity(), truncates
+ * an incomplete write at the end of the log and deletes leftover files. It then
+ * describes the stored state in d->rlog.found. Returns ST_CORRUPT, ST_FULL or ST_IO
+ * on failure. */
 enum status disk_finish_recovery(struct disk *d,
                                  struct disk_scan *s,
                                  struct disk_error *e) MUST_USE;
@@ -522,7 +553,7 @@ enum status disk_read_snapshot(
 /* Returns the snapshot with this index, or NULL. Index 0 finds a free slot. */
 struct disk_snapshot *disk_snapshot_find(struct disk *d, uint64_t index);
 
-/* Registers a complete snapshot as the newest. */
+/* Adds a complete snapshot to d->snapshots and marks it as the newest. */
 void disk_add_snapshot(struct disk *d, const struct rlog_snapshot_meta *meta);
 
 /* Schedules the deletion of older snapshots that are not in use, once the newest is
@@ -536,7 +567,8 @@ void disk_forget_fds(struct disk *d);
 
 struct disk_snapshot_writer;
 
-/* Creates a writer for incoming or for local snapshots. */
+/* Creates a snapshot writer. If is_incoming is set, it writes the snapshots that arrive
+ * from the leader, and otherwise those that this node creates. */
 struct disk_snapshot_writer *disk_snapshot_writer_new(struct disk *d, bool is_incoming);
 
 /* Deletes an unfinished snapshot and frees w. */
@@ -590,7 +622,8 @@ bool disk_wait_wakeup(struct disk_thread *t, uint64_t wait_ms);
 /* Sends a completion to the core thread. Takes ownership of done. */
 void disk_report(struct disk *d, struct disk_done *done);
 
-/* Allocates a zeroed completion. */
+/* Allocates a zeroed completion, the message with which a disk thread reports a result
+ * to the core thread. */
 struct disk_done *disk_done_new(enum disk_done_kind kind);
 
 /* Reports a fatal failure with its errno value and stops all writing. Only the first
@@ -615,7 +648,8 @@ void *disk_syncer_run(void *ctx);
 
 /* Calls fdatasync and measures its duration. Returns 0, or -1 with errno set. */
 int disk_timed_sync(struct disk *d, enum disk_busy who, int fd, uint64_t *ret_micros);
-/* Marks the start of a write or fsync for the health check. */
+/* Records that the disk thread `who` is starting a write or fsync, so that
+ * disk_get_health() can detect a slow disk. */
 void disk_begin_busy(struct disk *d, enum disk_busy who);
 
 /* Marks the end of a write or fsync, and returns its duration in microseconds. */

@@ -33,14 +33,15 @@ disk_lock(struct disk *d, struct disk_error *e)
         return ST_EXISTS;
     }
     int n = snprintf(text, sizeof text, "%ld\n", (long)getpid());
-    /* The process id is only a hint for operators. A full disk must not prevent the
-     * start. */
+    /* Ignore a failure to write the process id to the lock file. The id is only a hint
+     * for operators, and a full disk must not prevent the node from starting. */
     if (ftruncate(d->lock_fd, 0) != 0 || pwrite(d->lock_fd, text, (size_t)n, 0) != n)
         errno = 0;
     return ST_OK;
 }
 
-/* Reads one copy. Returns ST_NOTFOUND, ST_CORRUPT, ST_VERSION or ST_IO on failure. */
+/* Reads and decodes copy `i` (0 or 1) of the meta file. Returns ST_NOTFOUND,
+ * ST_CORRUPT, ST_VERSION or ST_IO on failure. */
 static enum status
 read_copy_of_meta(struct disk *d, int i, uint8_t bytes[META_BYTES], struct disk_meta *m)
 {
@@ -105,7 +106,7 @@ disk_check_owner(struct disk *d, const struct disk_options *o, struct disk_error
     return ST_OK;
 }
 
-/* Opens a copy, and recreates it if it is missing. */
+/* Opens copy `i` (0 or 1) of the meta file, and creates it if it is missing. */
 static int
 open_meta(struct disk *d, int i)
 {
@@ -157,14 +158,16 @@ disk_read_boot(struct disk *d, const char *boot_id, struct disk_error *e)
     else if (!d->boot.is_clean && strcmp(d->boot.boot_id, boot_id) != 0)
         d->boot.is_crashed = true;
     if (d->meta.rejoin != DISK_REJOIN_NONE)
-        /* Set the crash flag too, so that an older version of Holdfast also starts in
-         * the recovering state. */
+        /* A node that must still catch up with a leader also counts as crashed. An
+         * older version of Holdfast then also starts it in the recovering state, in
+         * which it does not vote. */
         d->boot.is_crashed = true;
     return ST_OK;
 }
 
-/* Overwrites a file in place when the disk is too full for a temporary file. A torn
- * boot file is safe, because the next start treats it as a machine crash. */
+/* Overwrites a file in place, for use when the disk is too full for a temporary file. A
+ * crash can leave the file half written. That is safe for the boot file, because the
+ * next start treats a corrupt boot file as a machine crash. */
 static enum status
 overwrite(struct disk *d, const char *name, const uint8_t *bytes, size_t size)
 {

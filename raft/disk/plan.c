@@ -292,8 +292,9 @@ op_incoming_install(void *ctx)
     }
     job->meta = copy_meta(&d->incoming);
     disk_post(&d->writer, job);
-    /* Cancel the creation of the discarded log's segments. This must follow
-     * JOB_INSTALL, after which the writer no longer waits for any of them. */
+    /* Cancel the pending creation of segments for the log that the snapshot replaces.
+     * This job must be posted after JOB_INSTALL, because until then the writer thread
+     * may be waiting for one of those segments. */
     job = disk_job_new(JOB_FORGET, 0);
     job->segment = d->next_segment;
     disk_post(&d->background, job);

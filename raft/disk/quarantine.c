@@ -1,5 +1,6 @@
-/* Quarantines a corrupt log, so that the node can rejoin with the knowledge that it has
- * lost all its entries (GATE_STRICT).
+/* Quarantines a corrupt log, which means moving it to a separate directory. The node
+ * then continues with an empty log, and does not vote until it has caught up with a
+ * leader (rule GATE_STRICT in docs/internals/raft.md).
  *
  * 1. Create quarantine/ with the reason and copies of the boot and meta files.
  * 2. Record DISK_REJOIN_MOVING in meta. From then on, every start completes the
@@ -146,8 +147,9 @@ copy_small(struct disk *d, int to_fd, const char *name)
         (void)disk_replace_file(&d->sys, to_fd, name, bytes, (size_t)size);
 }
 
-/* Writes the reason and copies the small files for operators. Failures such as a full
- * disk are ignored, because the reason is also logged. */
+/* Writes the reason for the quarantine to the directory to_fd, and copies the boot and
+ * meta files there for operators. Failures such as a full disk are ignored, because the
+ * reason is also logged. */
 static void
 write_reason(struct disk *d, int to_fd, const char *reason)
 {
@@ -182,7 +184,8 @@ disk_name_quarantine(struct disk *d,
     return ST_OK;
 }
 
-/* Performs steps 3 and 4. */
+/* Moves the log and snapshots into quarantine/, and renames that directory to
+ * quarantine-DATE/ (steps 3 and 4 in the file comment). */
 static enum status
 move_away(struct disk *d,
           char ret_name[DISK_QUARANTINE_NAME_BYTES],
@@ -229,8 +232,9 @@ disk_finish_quarantine(struct disk *d,
     return ST_OK;
 }
 
-/* Performs step 1. An existing "quarantine" directory that contains a log is renamed
- * first and is not reused. */
+/* Performs step 1 in the file comment. If a directory named "quarantine" already exists
+ * and contains a log or snapshots, it is first given a dated name, so that its contents
+ * are preserved. */
 enum status
 disk_create_quarantine(struct disk *d, const char *reason, struct disk_error *e)
 {

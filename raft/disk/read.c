@@ -122,7 +122,8 @@ disk_add_snapshot(struct disk *d, const struct rlog_snapshot_meta *meta)
     struct disk_snapshot *snapshot = disk_snapshot_find(d, meta->index);
     if (snapshot == NULL)
         snapshot = disk_snapshot_find(d, 0);
-    /* The array is large enough for one snapshot per peer plus the newest. */
+    /* A free slot always exists. d->snapshots has space for the newest snapshot and for
+     * one older snapshot per peer that is still receiving it. */
     assert(snapshot != NULL);
     if (snapshot->meta.index != 0 && snapshot->fd >= 0)
         close(snapshot->fd);

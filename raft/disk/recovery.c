@@ -1,5 +1,6 @@
-/* Finds the snapshots at startup and checks that the log continues the newest (R9).
- * After all checks have passed, it truncates a torn tail, fsyncs the log and deletes
+/* Finds the snapshots at startup, and checks that the log continues the newest snapshot
+ * without a gap (rule R9 in docs/internals/raft.md). After all checks have passed, it
+ * truncates an incomplete write at the end of the log, fsyncs the log and deletes
  * leftover files. */
 #include "raft/disk/internal.h"
 
@@ -176,10 +177,10 @@ hole(struct disk *d, struct disk_error *e, const char *what)
     return ST_CORRUPT;
 }
 
-/* R9: the log must contain the snapshot's last entry or start directly after it. A log
- * that ends earlier, or has a different entry at that index, is left over from a
- * snapshot installation. A log that starts later has a gap, because a snapshot is
- * missing. */
+/* The log must contain the snapshot's last entry or start directly after it (rule R9 in
+ * docs/internals/raft.md). A log that ends earlier, or has a different entry at that
+ * index, is left over from a snapshot installation and is discarded. A log that starts
+ * later is corrupt, because the snapshot that covered the gap is missing. */
 enum status
 disk_check_continuity(struct disk *d,
                       const struct disk_scan *s,
@@ -222,8 +223,8 @@ remove_segment(struct disk *d, uint64_t number)
     return fsync(d->log_fd);
 }
 
-/* Truncates the last segment that has records after its last intact record, and fsyncs
- * it. */
+/* Finds the segment that contains the log's last intact record, truncates it after that
+ * record and fsyncs it. */
 static int
 settle_tail(struct disk *d, struct disk_scan *s)
 {
@@ -288,9 +289,9 @@ fill_found(struct disk *d, const struct disk_scan *s, bool is_discarded)
     f->vote = d->meta.vote;
 }
 
-/* After a process crash, an apparently torn tail may be a corrupt record that was
- * acknowledged. The node therefore starts in the recovering state, as after a machine
- * crash. */
+/* Makes the node start in the recovering state, in which it does not vote, if its
+ * process crashed and the log ends in invalid bytes. Those bytes look like an
+ * incomplete write, but they may be an acknowledged record that has become corrupt. */
 static enum status
 require_recovery_if_torn(struct disk *d,
                          const struct disk_scan *s,

@@ -83,8 +83,8 @@ disk_reserve_open(struct disk *d, bool is_size_free)
     update_reserve_bytes(d);
 }
 
-/* Removes one file from the reserve's bitmap and returns its name. Returns false if
- * none is left. */
+/* Marks one reserve file as used in the bitmap d->reserve, and writes its file name to
+ * `name`. Returns false if no reserve file is left. */
 static bool
 pop_reserve_file(struct disk *d, char name[DISK_NAME_MAX])
 {
@@ -120,7 +120,8 @@ disk_reserve_release(struct disk *d)
         return false;
     atomic_store(&d->is_full, true);
     unlinkat(d->dir_fd, name, 0);
-    return fsync(d->dir_fd) == 0; /* The fsync makes the space available. */
+    /* The space of the deleted file becomes available with this fsync. */
+    return fsync(d->dir_fd) == 0;
 }
 
 /* Allocates space by writing zeros, for file systems without fallocate. */
@@ -190,7 +191,8 @@ disk_reserve_refill(struct disk *d, bool is_log_waiting)
     bool is_starved = atomic_load(&d->is_starved);
     if (is_starved && free_bytes(d) < d->segment_bytes)
         (void)disk_reserve_release(d);
-    /* The log has priority over the reserve for free space. */
+    /* Do not recreate reserve files while the log is waiting for disk space, because
+     * the log has priority. */
     bool is_complete = !is_starved && !is_log_waiting && refill(d);
     uint64_t min = d->segment_bytes * (atomic_load(&d->is_full) ? 2 : 1);
     uint64_t available = free_bytes(d);

@@ -60,7 +60,8 @@ corrupt(struct disk *d,
     return ST_CORRUPT;
 }
 
-/* Reports corruption like corrupt(), and stores the record's location for salvage(). */
+/* Describes a corrupt record in `e` and returns ST_CORRUPT. Also stores the record's
+ * location in `s`, so that salvage() can check whether the record is still usable. */
 static enum status
 bad_record(struct disk *d,
            struct disk_scan *s,
@@ -240,8 +241,9 @@ add_entry(struct disk_scan *s,
     };
 }
 
-/* Stores the newest configuration, committed or not. Callers use it to decide whether
- * other nodes can restore the data. */
+/* Stores the cluster configuration from a record's payload in s->members, whether or
+ * not it is committed. If the log proves corrupt, the last such configuration shows
+ * whether other nodes can restore the data. */
 static void
 record_members(struct disk_scan *s, const uint8_t *payload, uint32_t size)
 {
@@ -291,8 +293,9 @@ is_known_durable(struct disk *d,
     struct record_header h;
     if (s->marked >= next)
         return true;
-    /* The record was written to its last byte, and no machine crash could have torn
-     * it. */
+    /* If the invalid record has a nonzero last byte and the machine has not crashed,
+     * the record was written completely. It is then corrupt, and not an interrupted
+     * write. */
     if (!d->boot.is_crashed && get_header(segment, bytes, offset, &h) && h.size > 0 &&
         h.type != RECORD_SYNC_MARKER && h.number == next &&
         bytes[offset + DISK_RECORD_HEADER_BYTES + h.size - 1] != 0)
@@ -319,8 +322,9 @@ is_zero(const uint8_t *bytes, uint64_t size)
     return true;
 }
 
-/* Scans the consecutive intact records of a segment and returns their end in ret_end.
- * Returns ST_CORRUPT if a record does not continue the stream. */
+/* Scans a segment's records up to the first that is not intact, and stores the offset
+ * at which they end in ret_end. Returns ST_CORRUPT if a record's number, index or term
+ * cannot follow those of the previous record. */
 static enum status
 scan_records(struct disk *d,
              struct disk_scan *s,
@@ -378,7 +382,8 @@ scan_segment(struct disk *d, struct disk_scan *s, size_t i, struct disk_error *e
         st = bad_record(d, s, e, number, s->is_torn ? s->tail_offset : end,
                         "damaged record");
     }
-    /* The tail is torn if the remaining bytes are neither zeros nor a valid record. */
+    /* If the rest of the segment is neither zeros nor a valid record, it is a torn
+     * tail: the remains of an interrupted write. */
     if (st == ST_OK && end < segment->bytes &&
         !is_zero(bytes + end, segment->bytes - end) &&
         !disk_get_record(d, segment, bytes, end, &h) && !s->is_torn) {

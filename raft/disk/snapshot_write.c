@@ -102,8 +102,9 @@ disk_snapshot_writer_begin(struct disk_snapshot_writer *w, struct disk_job *job)
         fail(w);
 }
 
-/* Writes data, and releases reserve files if the disk is full. A snapshot may use the
- * reserve because it lets the log be trimmed. */
+/* Writes data to the snapshot file. If the disk is full, it deletes reserve files
+ * (reserve.c) to make space. A snapshot is allowed to use that space, because old log
+ * segments can be deleted once the snapshot is complete. */
 static bool
 write_at(struct disk_snapshot_writer *w, const void *data, size_t size, uint64_t offset)
 {

@@ -142,7 +142,8 @@ disk_stop_threads(struct disk *d)
     for (int i = 0; i < 3; i++)
         if (threads[i]->is_running)
             pthread_join(threads[i]->thread, NULL);
-    /* A thread may have posted jobs to another that had already exited. */
+    /* Free the remaining jobs only after all threads have exited, because a thread may
+     * post a job to another that has already exited. */
     for (int i = 0; i < 3; i++)
         if (threads[i]->is_running)
             free_mail(threads[i]);

@@ -25,7 +25,9 @@
 #define GATHER_MAX      1024 /* The value of IOV_MAX. */
 #define GATHER_BYTES    (4u << 20)
 #define STUCK_RETRY_MS  100
-#define MARKER_AFTER_MS 20 /* The idle time after which a sync marker is written. */
+/* How long the writer must be idle before it writes a sync marker, a record that states
+ * how far the log is fsynced. */
+#define MARKER_AFTER_MS 20
 /* The writer calls fsync itself, instead of passing it to the sync thread, only if both
  * conditions hold:
  * - The last fsync took at most OWN_SYNC_US.
@@ -42,26 +44,32 @@ struct writer {
     int fd;
     uint64_t segment;
     uint64_t salt;
-    /* The records that are gathered but not yet written. */
+    /* The records that have been collected for the next pwritev() call. */
     struct iovec iov[GATHER_MAX];
     int iov_count;
     uint64_t gather_offset;
     uint64_t gather_bytes;
-    struct disk_pending_write left; /* The unwritten remainder while is_stuck is set. */
+    /* The part of a write that is still unwritten while the writer waits for disk space
+     * (is_stuck). */
+    struct disk_pending_write left;
     bool is_stuck;
     struct disk_job *gathered; /* The jobs that own the memory to which iov points. */
-    uint64_t offset;   /* The end offset of the gathered records in the segment. */
-    uint64_t position; /* The stream position of the last gathered record. */
+    uint64_t offset; /* The end offset of the gathered records in the segment. */
+    /* The stream position of the last record that was collected for writing. A stream
+     * position counts the records appended since the disk was opened. */
+    uint64_t position;
     uint64_t number;
     uint64_t written;
     uint64_t synced;
-    uint64_t wanted;  /* The stream position up to which an fsync was requested. */
+    /* The value of `position` up to which the core thread has requested an fsync. */
+    uint64_t wanted;
     uint64_t sync_us; /* The duration of the last fsync. */
     /* The arrival time of the last entry that needed no fsync. */
     uint64_t unsynced_at_us;
     uint32_t appends; /* The number of append jobs since the last fsync started. */
-    /* True if a gathered entry counts as stored without an fsync. The core thread then
-     * waits for the completion of the write itself. */
+    /* True if the next write includes an entry that needs no fsync. Such an entry
+     * counts as stored once it is written, so the writer must report the finished write
+     * to the core thread. */
     bool is_awaited;
     bool is_syncing; /* True while the sync thread has a job. */
     bool is_marker_due;
@@ -147,8 +155,8 @@ add(struct writer *w, const void *data, size_t size)
     w->gather_bytes += size;
 }
 
-/* Gathers the records of a job and takes ownership of it. Returns false, without taking
- * ownership, if the job must wait for disk space. */
+/* Adds the records of an append job to the next write, and takes ownership of the job.
+ * Returns false, without taking ownership, if the job must wait for disk space. */
 static bool
 append(struct writer *w, struct disk_job *job)
 {
@@ -234,10 +242,13 @@ request_sync(struct writer *w)
     disk_post(&w->d->syncer, job);
 }
 
-/* Writes a sync marker after the last record when the writer is idle. The next record
- * overwrites it. The marker lets the startup scan distinguish a corrupt last record
- * from a torn one. On a full disk it is omitted, which is equivalent to a crash just
- * before the write. */
+/* Writes a sync marker after the last record when the writer is idle. The marker states
+ * that all records are fsynced, and the next record overwrites it. If the last record
+ * is invalid at startup, the marker proves that it is corrupt and not an interrupted
+ * write.
+ *
+ * On a full disk the marker is omitted. That is safe, because a crash just before this
+ * write has the same effect. */
 static void
 write_sync_marker(struct writer *w)
 {
@@ -316,9 +327,10 @@ forget_gathered(struct writer *w)
     (void)flush(w);
 }
 
-/* Activates the incoming snapshot and then deletes the old segments, newest first. A
- * crash therefore leaves a prefix of the old log, which the next start recognizes as
- * obsolete and discards (R9). */
+/* Makes the snapshot from the leader the current snapshot, and then deletes the old
+ * segments, newest first. A crash therefore leaves a prefix of the old log, which
+ * the next start recognizes as obsolete and discards (rule R9 in
+ * docs/internals/raft.md). */
 static void
 install(struct writer *w, struct disk_job *job)
 {
@@ -391,7 +403,9 @@ run_job(struct writer *w, struct disk_job *job)
     case JOB_SNAPSHOT_FINISH:
     case JOB_SNAPSHOT_CANCEL:
     case JOB_SNAPSHOT_REMOVE:
-        abort(); /* These jobs are never queued here. */
+        /* These kinds of job never reach this function, because they belong to another
+         * thread or were handled on receipt. */
+        abort();
         break;
     }
     disk_job_free(job);
@@ -425,8 +439,9 @@ receive_jobs(struct writer *w)
     }
 }
 
-/* Discards the jobs before a waiting JOB_INSTALL, and returns false if there is none.
- * Those jobs are obsolete, and they may be waiting for space that only the installation
+/* Discards the jobs that are queued before a snapshot installation (JOB_INSTALL).
+ * Returns false if no installation is queued. The discarded jobs belong to the log that
+ * the snapshot replaces, and they may be waiting for space that only the installation
  * can free. */
 static bool
 skip_to_install(struct writer *w)
@@ -503,7 +518,8 @@ disk_writer_run(void *ctx)
     }
     for (struct disk_job *job = w->gathered; job != NULL; job = next) {
         next = (struct disk_job *)job->mail.next;
-        disk_job_free(job); /* These records never got disk space. */
+        /* These records were never written, because the disk stayed full. */
+        disk_job_free(job);
     }
     if (w->fd >= 0)
         close(w->fd);

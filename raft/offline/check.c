@@ -241,8 +241,9 @@ check_segments(struct check *c, struct disk_error *e)
         if (st == ST_OK)
             (void)disk_walk_segment(c->d, &s.segments[i], bytes, &f);
         if (c->v->status == ST_OK)
-            /* The incomplete records that a start truncates from the end of the log
-             * were never acknowledged. */
+            /* The node would start, so invalid bytes in this segment are not
+             * corruption. They are incomplete records that were never acknowledged, and
+             * the start truncates them. */
             f.is_damaged = false;
         else if (bytes != NULL &&
                  is_all_zeros(bytes + SEGMENT_HEADER_BYTES,
@@ -297,8 +298,9 @@ check_snapshots(struct check *c)
         uint64_t term;
         (void)disk_snapshot_parse(names[0], &index, &term);
         enum status st = check_snapshot(c, names[i], index);
-        /* The startup scan does not read the newest snapshot's chunks, but restoring it
-         * would fail. */
+        /* The startup scan does not read snapshot data, so it can succeed although the
+         * newest snapshot is corrupt. The node would then fail to load that snapshot,
+         * so report that it would not start. */
         if (i == 0 && st != ST_OK && c->v->status == ST_OK) {
             c->v->status = st;
             disk_error_set(&c->v->error, "%s/snapshots/%s: damaged chunk", c->d->dir,

@@ -23,16 +23,23 @@ struct disk_finding {
     uint64_t size_bytes;
     /* For a segment: the number of consecutive intact records from its start. */
     uint64_t records;
-    /* For a segment: the first index in those records, or 0 if there are none. */
+    /* For a segment: the log index of the first of the intact records that `records`
+     * counts, or 0 if there are none. */
     uint64_t first_index;
-    /* The last index in those records, or the index of a snapshot. */
+    /* For a segment: the log index of the last of the intact records that `records`
+     * counts. For a snapshot: the last index that it covers. */
     uint64_t last_index;
-    uint64_t term; /* The term of last_index, or the node's term for a meta file. */
+    /* The term of the entry at last_index. For a meta file, it is the node's stored
+     * current term. */
+    uint64_t term;
     bool has_offset;
-    uint64_t offset; /* The start of the corruption or the torn tail. */
+    /* If has_offset is set, the file offset at which the corruption or an incomplete
+     * write begins. */
+    uint64_t offset;
 };
 
-/* The result that starting the node would have, and the node's stored state. */
+/* The overall result of checking a data directory: whether the node would start, and
+ * the state that it has stored. */
 struct disk_verdict {
     enum status status; /* ST_OK if the node would start. */
     struct disk_error error;
@@ -50,8 +57,12 @@ struct disk_verdict {
     uint64_t snapshot_index; /* The index of the newest intact snapshot. */
     /* The number of entries that are accepted despite corrupt message bodies. */
     uint32_t damaged_bodies;
-    bool is_torn;    /* True if a start would truncate a torn tail. */
-    bool is_crashed; /* True if the node would start in the recovering state. */
+    /* True if the log ends with an incomplete write, which the node would truncate when
+     * it starts. */
+    bool is_torn;
+    /* True if the node may have lost entries in a crash, and would therefore start in
+     * the recovering state, in which it does not vote. */
+    bool is_crashed;
     bool is_rejoining;
     /* The number of corrupt files, including files that a start does not need. */
     uint32_t damaged_files;
@@ -88,10 +99,15 @@ struct disk_repair {
      * it. */
     uint64_t truncate_segment;
     uint64_t truncate_offset;
-    bool is_boot; /* True if only the boot file's record of the last stop is wrong. */
-    uint64_t lost_first; /* The first entry that will be lost, or 0 for none. */
-    uint64_t lost_last;  /* The last entry that is known to be lost. */
-    char reason[320];    /* The fault, or the reason why a repair is impossible. */
+    /* True if the log itself is valid, and the only fault is that the boot file expects
+     * more records from the last clean stop. The repair then just rewrites the boot
+     * file. */
+    bool is_boot;
+    /* The index of the first entry that the repair will lose, or 0 if it loses none. */
+    uint64_t lost_first;
+    /* The index of the last entry that the repair is known to lose. */
+    uint64_t lost_last;
+    char reason[320]; /* The fault, or the reason why a repair is impossible. */
 };
 
 /* Computes a repair plan without changing any file. It uses the fields dir, boot_id and

@@ -136,8 +136,8 @@ write_failed(const struct disk *d, const char *name, struct disk_error *e)
     return st;
 }
 
-/* Loads a segment, substitutes those of the replacements that belong to it, and writes the
- * result atomically to the directory to_fd. */
+/* Loads a segment and overwrites the payload of each of its entries that has an element
+ * in `replacements`. Writes the result atomically to the directory to_fd. */
 static enum status
 write_segment(struct disk *d,
               uint64_t number,
@@ -178,7 +178,9 @@ write_segment(struct disk *d,
     return st;
 }
 
-/* Writes each segment that holds one of the entries to to_fd, the newest first. */
+/* Writes each segment that contains an entry from `replacements` to the directory
+ * to_fd, the newest first. If keeps_originals is set, the segments are copied
+ * unchanged. */
 static enum status
 write_segments(struct disk *d,
                const struct rlog_entry *replacements,

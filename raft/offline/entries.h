@@ -12,7 +12,8 @@ struct disk_entries;
 /* The log that the node would find at its next start. */
 struct disk_entries_info {
     uint64_t snapshot_index; /* The snapshot's index, or 0 if there is no snapshot. */
-    /* The first index, which may be at or below snapshot_index. */
+    /* The index of the log's first entry. It can be at or below snapshot_index, because
+     * the log retains some entries that the snapshot covers. */
     uint64_t first_index;
     uint64_t last_index; /* The last index, or first_index - 1 if the log is empty. */
     /* The newest configuration in the log or the snapshot. */
@@ -28,10 +29,10 @@ enum status disk_entries_open(const struct disk_options *options,
                               bool is_writable,
                               struct disk_entries **ret_entries,
                               struct disk_error *ret_error) MUST_USE;
-/* Releases the lock and frees entries, which may be NULL. */
+/* Unlocks the data directory and frees the given handle, which may be NULL. */
 void disk_entries_close(struct disk_entries *entries);
-/* Returns the extent and configuration of the log. The pointer is valid until entries
- * is closed. */
+/* Returns the index range and the cluster configuration of the log. The pointer is
+ * valid until disk_entries_close(). */
 const struct disk_entries_info *disk_entries_info(const struct disk_entries *entries);
 
 /* Reads the entry at index, which is from first_index to last_index.
@@ -42,13 +43,16 @@ enum status disk_entries_read(struct disk_entries *entries,
                               uint64_t index,
                               struct rlog_entry *ret_entry) MUST_USE;
 
-/* Replaces the payloads of count entries with payloads of the same size.
+/* Replaces the payloads of `count` log entries with payloads of the same size. The
+ * array `replacements` must be in ascending index order, and the log must have been
+ * opened with is_writable.
  *
- * replacements is in ascending index order, and entries must be writable. The affected
- * segment files are first copied to a new quarantine directory, which records reason and
- * whose name is returned in ret_quarantine. Each segment is then replaced atomically,
- * the newest first. After a crash, the first entry is therefore either unchanged or
- * replaced together with all the others.
+ * The affected segment files are first copied to a new quarantine directory, together
+ * with the text `reason`. ret_quarantine receives the name of that directory.
+ *
+ * Each segment is then replaced atomically, the newest first. After a crash, the entry
+ * with the lowest index is therefore replaced only if all the others are.
+ *
  * Returns ST_RANGE if there are too many quarantine directories, ST_FULL or ST_IO. */
 enum status disk_entries_replace(struct disk_entries *entries,
                                  const struct rlog_entry *replacements,

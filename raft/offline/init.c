@@ -27,8 +27,8 @@ fail(const char *dir, struct disk_error *e)
     return st;
 }
 
-/* Describes a directory that is not empty, and mentions if it contains a node's
- * data. */
+/* Sets the error text for a directory that is not empty. The text also states whether
+ * the directory already contains a node's data. */
 static void
 set_not_empty_error(const char *dir, int dir_fd, const char *name, struct disk_error *e)
 {

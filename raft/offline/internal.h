@@ -34,8 +34,9 @@ enum status disk_open_read_only(struct disk *d,
                                 const struct disk_options *o,
                                 struct disk_error *ret_meta_error,
                                 struct disk_error *e) MUST_USE;
-/* Describes the records of a loaded segment in f. Returns the highest index among the
- * intact records after the first invalid one, or 0 if there are none. */
+/* Counts the intact records of a loaded segment, and stores their range and any
+ * corruption in the report `f`. If intact records follow an invalid one, returns the
+ * highest log index among them. Otherwise returns 0. */
 uint64_t disk_walk_segment(const struct disk *d,
                            const struct disk_segment *segment,
                            const uint8_t *bytes,

@@ -79,7 +79,8 @@ find_highest(struct disk *d, uint64_t *ret_index, uint64_t *ret_term)
     disk_scan_fini(&s);
 }
 
-/* Runs the startup scan and returns the last remaining index in ret_last. */
+/* Runs the startup scan on the log as the planned repair would leave it. ret_last
+ * receives the index of the last entry that the node would then have. */
 static enum status
 try_scan(struct disk *d, uint64_t *ret_last, bool *ret_discard, struct disk_error *e)
 {
@@ -194,8 +195,9 @@ plan_log(struct disk *d, struct disk_repair *m, struct rlog_members *ret_members
         plan_truncation(d, &e, m);
 }
 
-/* Plans new meta files with a term above all stored terms. This is safe only for a sole
- * member, which cannot have voted in that term. */
+/* Plans to recreate the corrupt meta files with a term above all terms in the log and
+ * the snapshot. The node's last vote is lost, so this is safe only if it is the
+ * cluster's only member and cannot have voted for another node. */
 static void
 plan_meta(struct disk *d, const struct disk_options *o, struct disk_repair *m)
 {

@@ -16,8 +16,10 @@ struct disk_restore_options {
     const char *dir;
     uint64_t node_id;
     uint8_t cluster_id[DISK_CLUSTER_ID_BYTES];
-    struct rlog_members members; /* The voters, which include node_id. */
-    /* The snapshot's index. term and applied_hash also describe the snapshot. */
+    /* The voters of the restored cluster. They must include the node node_id. */
+    struct rlog_members members;
+    /* The log index, term and applied hash (raft/rlog.h) of the last entry that the
+     * backup's snapshot covers. */
     uint64_t index;
     uint64_t term;
     uint64_t applied_hash;

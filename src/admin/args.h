@@ -28,13 +28,14 @@ const char *command_kind_name(enum queue_kind kind);
 /* Returns the kind that the command's noun names. Any noun other than "topic" and
  * "subscription" gives KIND_QUEUE. */
 enum queue_kind command_noun_kind(const struct command *command);
-/* Looks up an object by name and kind, and checks that the caller has
- * command->queue_permissions on it or, if that is 0, may see it. KIND_QUEUE matches
- * every kind. On failure, sends an error reply, frees the command and returns NULL. */
+/* Looks up a queue, topic or subscription by name and kind. KIND_QUEUE matches every
+ * kind. The caller must have one of the permissions in command->queue_permissions on
+ * the object. If that mask is 0, permission to see the object is enough. On failure,
+ * sends an error reply, frees the command and returns NULL. */
 const struct queue *
 command_find(struct command *command, enum queue_kind kind, const char *name) MUST_USE;
-/* Sends the reply once all changes proposed so far are committed, so that the reply is
- * never stale. Takes ownership of the command. */
+/* Sends the command's reply once all changes proposed so far are committed, so that the
+ * reply is never stale. Takes ownership of the command. */
 void command_reply(struct command *command);
 /* Sends the reply to a read-only command. A caller with credentials waits as in
  * command_reply(). The operator on the control socket gets the reply immediately, and
@@ -44,9 +45,10 @@ void command_reply_query(struct command *command);
 typedef void
 command_put_cb(struct command *command, struct json_writer *w, const struct queue *q);
 
-/* Replies with a JSON array called name. Calls put_cb for each
- * queue that the caller may see. --queue and --subscription select a single queue, and
- * --topic selects a topic and its subscriptions. Takes ownership of the command. */
+/* Replies to a list command with a JSON array whose member name is `name`. Calls put_cb
+ * for each queue that the caller may see. --queue and --subscription select a single
+ * queue, and --topic selects a topic and its subscriptions. Takes ownership of the
+ * command. */
 void command_list(struct command *command,
 
                   const char *name,

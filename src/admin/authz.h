@@ -11,7 +11,8 @@
 #include "admin/socket.h"
 #include "rpc/access.h"
 
-/* This is not a valid queue name, and only the pattern "*" matches it. */
+/* Pass this in place of a queue name to check for a permission on all queues. It is not
+ * a valid queue name, so only an access rule with the pattern "*" matches it. */
 #define ALL_NAMES "*"
 
 /* Authenticates the command's access key, if it has one, and checks the cluster-wide
@@ -20,7 +21,8 @@
  * sends an error reply, frees the command and returns false. */
 bool caller_admit(struct command *command,
                   const struct command_permission *needed) MUST_USE;
-/* Returns true if the caller has at least one of the permissions on the name. */
+/* Returns true if the command's caller has at least one of the given permissions on the
+ * given queue name. */
 bool caller_has(const struct command *command, uint8_t permissions, const char *name);
 /* Returns true if the caller may see q. Permission to see a topic includes its
  * subscriptions. */

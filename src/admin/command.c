@@ -174,9 +174,9 @@ read_argv(struct command *command, struct slice array)
     return command->argc > 0 ? ST_OK : ST_INVALID;
 }
 
-/* Returns the name of the argument array in a forwarded command. Commands with an
- * access key use a different name, so that a node that ignores "key" cannot run them
- * with the operator's permissions. */
+/* Returns the JSON member name of the argument array in a forwarded command. The name
+ * differs for a command with an access key. A node that ignores the "key" member then
+ * rejects the command, instead of running it with the operator's full permissions. */
 static const char *
 argv_name(const struct command *command)
 {

@@ -13,13 +13,13 @@ struct command *command_new(struct node *n,
 /* Attaches a copy of an access key's id and secret. The command then runs with that
  * key's permissions on whichever node executes it. */
 void command_set_login(struct command *command, const struct access_login *login);
-/* Sets the error code of a completed command from its JSON, which is the only place
- * where a forwarded command carries it. Also marks "admin request" as failed if its
- * embedded reply is an error. */
+/* Sets the error code of a completed command from its JSON reply, because a forwarded
+ * command returns its code only there. Also marks the command "admin request" as failed
+ * if the base protocol's reply inside that JSON is an error. */
 void command_find_failure(struct command *command);
-/* Parses {"argv":["noun","verb",...]} into the command's arguments. A command from
- * another node has no actor yet, and gets it from the "user" or "key" field. Returns
- * ST_INVALID if the line is malformed. */
+/* Parses {"argv":["noun","verb",...]} into the command's arguments. If another node
+ * forwarded the command, also sets its actor (the requester, for the audit log) from
+ * the "user" or "key" field. Returns ST_INVALID if the line is malformed. */
 enum status command_read(struct command *command, struct slice line) MUST_USE;
 /* Appends the command in the format of command_read(), without a newline. The output
  * includes the access key's secret. */

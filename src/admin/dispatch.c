@@ -13,8 +13,8 @@
 
 /* The return address of a command that another node has forwarded here. */
 struct command_sender {
-    /* The node outlives its control and cluster members, which may be NULL when the
-     * command completes. */
+    /* Store the node and not node->control or node->cluster, because those may have
+     * been closed by the time that the command completes. */
     struct node *node;
     uint64_t peer;
     uint64_t id;
@@ -115,14 +115,15 @@ dispatcher_run(struct dispatcher *e, struct command *command)
     struct node *n = e->node;
     struct replica_status status;
     enum command_routing routing = command_routing(command);
-    bool was_forwarded =
-        command->done_cb == forwarded_done_cb; /* Forward at most once. */
+    /* A command that was forwarded to this node is never forwarded again. */
+    bool was_forwarded = command->done_cb == forwarded_done_cb;
     replica_get_status(n->replica, &status);
     if (routing == COMMAND_AT_LEADER && is_between_leaders(n, &status))
         list_push_back(&e->deferred, &command->link);
     else if (routing == COMMAND_HERE || status.is_serving)
         act(command, command_run);
-    /* A frame cannot carry the identity of a WebSocket client. */
+    /* A WebSocket client's command (own_queue is set) cannot be forwarded, because the
+     * frame between nodes cannot carry that client's identity. */
     else if (was_forwarded || command->own_queue != NULL)
         command_fail(command, EXIT_NO_LEADER, "the leader has just changed: try again");
     else if (n->is_removed && routing != COMMAND_AT_LEADER_IF_ANY)
@@ -214,8 +215,8 @@ uint64_t
 command_wait_reply(struct command *command)
 {
     command->id = CONTROL_CONN | ++control_dispatcher(command->node->control)->next_id;
-    /* This batch never commits, so the wait ends with the reply, the deadline or the
-     * loss of leadership. */
+    /* Wait for a batch number that never commits. The wait then ends only with the
+     * broker's reply, the deadline or the loss of leadership. */
     command_wait_batch(command, UINT64_MAX);
     return command->id;
 }
@@ -294,8 +295,9 @@ tick_waiting(struct dispatcher *e, uint64_t now_ms)
     }
 }
 
-/* Dispatches a read-only command again, which is safe. It then does not wait for a
- * former leader that may be fenced. */
+/* Routes a forwarded command again, so that it does not keep waiting for a former
+ * leader that may be unable to reply. Use it only for read-only commands, which are
+ * safe to run twice. */
 static void
 redispatch(struct dispatcher *e, struct command *command)
 {

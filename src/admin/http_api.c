@@ -63,7 +63,9 @@ put_header(struct http_response *r, unsigned status, const char *media_type)
         "Cross-Origin-Resource-Policy: same-origin\r\n"
         "Referrer-Policy: no-referrer\r\n"
         "X-Content-Type-Options: nosniff\r\n");
-    if (status == 401) /* A Basic challenge would open the browser's login dialog. */
+    /* Offer only Bearer authentication, because Basic would open the browser's login
+     * dialog. */
+    if (status == 401)
         bytes_put_text(&r->headers, "WWW-Authenticate: Bearer realm=\"holdfast\"\r\n");
     if (status == 429 || status == 503)
         bytes_put_text(&r->headers, "Retry-After: 1\r\n");
@@ -163,8 +165,10 @@ read_login(const struct http_request *r, struct access_login *ret_login)
     return is_valid;
 }
 
-/* Authenticates a request and takes ownership of it. Returns q to pass it to the core
- * thread or to retry after a delay. Returns NULL if the request is rejected. */
+/* Checks the access key of the request q, and takes ownership of q. Returns q if the
+ * key is valid, and the request then goes to the core thread. Also returns q, with
+ * x->is_delayed set, if the check must be retried after a delay. Returns NULL if the
+ * request is rejected. */
 static struct admin_request *
 admit(struct http_exchange *x, struct admin_request *q)
 {
@@ -285,7 +289,8 @@ parse_request(struct http_exchange *x)
                    "an access key is required, for example: curl --user ID:SECRET");
     else if (!is(r->method, method))
         (void)fail_method(x, method);
-    /* Ignoring a parameter such as ?dry-run would be dangerous. */
+    /* Reject query parameters, because silently ignoring one such as ?dry-run would be
+     * dangerous. */
     else if (r->query.size > 0)
         (void)fail(x, 400,
                    "query parameters are not supported: send the command's fields as a "

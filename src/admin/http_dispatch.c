@@ -45,8 +45,9 @@ struct http_job {
     struct admin_request *admin_request;
     unsigned status;
     struct bytes out;
-    size_t sent_bytes;             /* The number of bytes of out already sent. */
-    struct control_stream *stream; /* The data that follows out, or NULL. */
+    size_t sent_bytes; /* The number of bytes of `out` that have been sent. */
+    /* The stream whose data is sent after `out`, or NULL. */
+    struct control_stream *stream;
 };
 
 static void
@@ -73,8 +74,9 @@ return_request(struct http_dispatcher *d, struct admin_request *q)
     net_flush(d->node->net);
 }
 
-/* Returns true if the response continues. A watch continues while there is no leader
- * (503), but ends on any other error. */
+/* Returns true if more of the job's response will follow. An event stream
+ * (ADMIN_REQUEST_WATCH) continues while there is no leader (status 503), but ends on
+ * any other error. */
 static bool
 has_more(const struct http_job *job)
 {
@@ -85,7 +87,8 @@ has_more(const struct http_job *job)
 
 static control_chunk_cb chunk_cb;
 
-/* Sends buffered output if the core thread has the request. May free the job. */
+/* Sends the job's buffered output to the network thread, inside job->admin_request.
+ * Does nothing while the network thread still has that request. May free the job. */
 static void
 send_next(struct http_job *job)
 {

@@ -130,8 +130,9 @@ add_positional(struct command *command,
     return add_value(command, m, false) && !ends_with_option(command);
 }
 
-/* Converts all fields. Returns the first invalid field, or NULL. If is_wss is set, the
- * fields "cmd", "context" and "text" of a WebSocket request are allowed too. */
+/* Converts all fields of a JSON request to command arguments. Returns the first invalid
+ * field, or NULL. If is_wss is set, the fields "cmd", "context" and "text" of a
+ * WebSocket request are allowed too. */
 static const struct json_member *
 add_fields(struct command *command, const struct json_object *o, bool is_wss)
 {

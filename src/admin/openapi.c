@@ -147,7 +147,8 @@ put_content(struct json_writer *w,
     json_object_end(w);
 }
 
-/* Writes the permissions that c requires, followed by its further help. */
+/* Writes the OpenAPI description of the command c: the permissions that it requires,
+ * followed by its additional help text. */
 static void
 put_description(struct json_writer *w, const struct command_def *c)
 {

@@ -31,7 +31,8 @@ struct control_connection {
     struct actor actor;
     struct bytes line; /* The request bytes received so far. */
     struct bytes reply;
-    struct bytes next;             /* Output that waits until reply has been written. */
+    /* Output that waits until the buffer `reply` has been written. */
+    struct bytes next;
     struct control_stream *stream; /* The stream that follows the reply, or NULL. */
     uv_write_t write;
     uint64_t sent_bytes;
@@ -39,8 +40,10 @@ struct control_connection {
     uint64_t moved_ms;
     size_t waiting_bytes; /* The size of the write queue at moved_ms. */
     char buffer[4096];
-    bool is_busy;    /* True while a running command refers to this connection. */
-    bool is_writing; /* True while libuv owns reply and write, until written_cb(). */
+    bool is_busy; /* True while a running command refers to this connection. */
+    /* True while a write is in progress. libuv owns `reply` and `write` until it calls
+     * written_cb(). */
+    bool is_writing;
     bool is_closing; /* The connection is freed once it is closed and not busy. */
     bool is_closed;
 };

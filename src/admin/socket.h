@@ -60,7 +60,8 @@ struct command {
     const char *own_queue;
     /* Owned, or NULL. If it is set, caller points into it. */
     struct command_login *login;
-    /* command_find() requires one of these permissions, unless the mask is 0. */
+    /* A mask of permissions. Unless it is 0, command_find() requires the caller to have
+     * one of them on the queue that it finds. */
     uint8_t queue_permissions;
     /* True if a WebSocket caller requested text in addition to JSON. */
     bool wants_text;
@@ -72,7 +73,8 @@ struct command {
     uint64_t deadline_ms;
     uint64_t id;   /* The id of the forwarded command or of its broker request. */
     uint64_t peer; /* The node to which the command was forwarded. */
-    /* The replica_lead_count() value to which the awaited batch belongs. */
+    /* The value of replica_lead_count() when the command began to wait for `batch`. It
+     * identifies the period of leadership to which that batch belongs. */
     uint64_t lead_count;
     uint64_t batch;
     /* Called when the batch commits. If it is NULL, the command completes then. */

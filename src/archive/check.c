@@ -1,8 +1,11 @@
-/* Verifies archive files against the manifest.
+/* Verifies archive files against the manifest, which is the replicated list of segments
+ * with their sizes and checksums.
  *
- * A suspect segment is verified immediately, and any other unverified segment before
- * its first read. The scrub slowly reads all files, starting with the newest of each
- * topic. It runs after startup and again one day after each pass. */
+ * A segment that is suspected to be corrupt is verified immediately. Any other
+ * unverified segment is verified before its first read.
+ *
+ * In addition, a background scrub slowly verifies all files, starting with the newest
+ * of each topic. It runs after startup and again one day after each pass. */
 #include "archive/internal.h"
 #include "base/crc32c.h"
 
@@ -34,8 +37,9 @@ check_segment(struct archive_store *k,
               const struct listed_segment *listed)
 {
     if (s->verified_from > listed->size_bytes)
-        /* The suspect bytes extend beyond this manifest entry, so verification must
-         * wait for a newer one. */
+        /* The unverified bytes extend beyond the part of the file that this manifest
+         * entry's checksum covers, so verification must wait for a newer manifest
+         * entry. */
         return false;
     segment_measure(k, s);
     bool is_short = s->file_bytes < s->end;
@@ -58,8 +62,8 @@ check_segment(struct archive_store *k,
     return false;
 }
 
-/* K1: returns true if the requested range may be read, and verifies the segment first
- * if necessary. */
+/* Returns true if the requested byte range may be returned to the broker. Verifies the
+ * segment first if necessary (invariant K1 in store.h). */
 static bool
 may_read(struct archive_store *k,
          struct stored_segment *s,
@@ -74,7 +78,8 @@ may_read(struct archive_store *k,
         return check_segment(k, s, &s->listed);
     if (s->state == SEGMENT_LOST)
         return !read->is_suspect;
-    /* This moves the segment to the front of the fetch queue. */
+    /* The segment is already missing. Setting that state again moves it to the front of
+     * the fetch queue, because a reader is waiting for it. */
     segment_enter(k, s, SEGMENT_MISSING);
     return false;
 }

@@ -1,12 +1,13 @@
 /* Fetches missing archive segments from peers, and serves segments to them.
  *
- * A node requests one chunk at a time, so a Raft frame waits behind at most one chunk.
- * The request includes the segment's size and checksum, and the peer verifies its file
- * before it sends the first chunk.
+ * A node requests one chunk of a segment at a time, so Raft traffic on the same
+ * connection waits behind at most one chunk. The request includes the segment's size
+ * and checksum, and the peer verifies its file before it sends the first chunk.
  *
- * If there is no local file, chunks are written directly to a new file, to which the
- * log may be appending at the same time. An existing file is overwritten only after the
- * entire copy has been received and verified, so a corrupt copy never replaces another.
+ * If there is no local file, chunks are written directly to a new file. Messages from
+ * new log entries may be appended to that file at the same time. An existing file is
+ * overwritten only after the peer's entire copy has been received and verified, so one
+ * corrupt copy never replaces another.
  *
  * If no peer has an intact copy, the node requests the partial copies of all peers and
  * merges them (merge.c). */
@@ -16,15 +17,21 @@
 #define REPLY_MS      1000
 /* After this many unanswered requests, the next peer is tried. */
 #define REQUESTS_MAX  3
-#define SILENT_MS     60000 /* An unresponsive peer is tried last for this long. */
-#define CHUNK_MS      3     /* The pause between chunks if no reader is waiting. */
-#define ROUND_MS      1000  /* The pause between passes over the missing segments. */
-/* The pause between passes if all those segments are lost. */
+/* For this long after a peer failed to reply, fetches try all other peers first. */
+#define SILENT_MS     60000
+/* The pause between chunk requests, unless the broker is waiting to read the
+ * segment. */
+#define CHUNK_MS      3
+#define ROUND_MS      1000 /* The pause between passes over the missing segments. */
+/* The pause between passes over the missing segments if all of them are lost, which
+ * means that no node has an intact copy. */
 #define LOST_ROUND_MS 10000
 /* A segment counts as lost only after all peers have lacked it for this long, because a
  * peer may only be lagging. */
 #define LOST_MS       2000
-#define MERGE_MAX_MS  3600000 /* The pause between merges doubles up to this limit. */
+/* The pause between attempts to rebuild a segment from partial copies (merge.c) doubles
+ * up to this limit. */
+#define MERGE_MAX_MS  3600000
 
 _Static_assert(ARCHIVE_CHUNK_BYTES <= STORE_BUFFER_BYTES,
                "a chunk must fit in the read buffer");
@@ -105,8 +112,9 @@ fetch_later(struct archive_store *k, struct stored_segment *s)
     fetch_stop(k, s);
 }
 
-/* Ends a fetch after all peers have been tried. A segment with has_failed_write set is
- * not declared lost, because the Raft log still has its bytes. */
+/* Ends a fetch after no peer could supply the segment, and declares the segment lost if
+ * all peers have lacked it for LOST_MS. A segment whose local write failed
+ * (has_failed_write) is not declared lost, because the Raft log still has its bytes. */
 static void
 abort_fetch(struct archive_store *k)
 {
@@ -124,9 +132,10 @@ abort_fetch(struct archive_store *k)
     fetch_later(k, s);
 }
 
-/* Switches the fetch to merging and returns true if a merge is due. Merging transfers
- * entire files, so it backs off exponentially. It is always tried before a segment is
- * declared lost. */
+/* If it is time to try rebuilding the segment from the peers' partial copies (merge.c),
+ * switches the fetch to that mode and returns true. Such a merge transfers entire
+ * files, so its attempts back off exponentially. A merge is always tried before a
+ * segment is declared lost. */
 static bool
 begin_merging(struct archive_store *k)
 {
@@ -183,7 +192,8 @@ receive_chunk(struct archive_store *k, struct slice chunk)
     struct fetch *f = &k->fetch;
     struct stored_segment *s = f->segment;
     uint32_t end = f->offset + (uint32_t)chunk.size;
-    /* K1: bytes from a peer are readable only after the segment is verified. */
+    /* Bytes from a peer must not be read until the segment has been verified (invariant
+     * K1 in store.h). */
     segment_mark_suspect(k, s, end);
     if (store_chunk(k, chunk) != ST_OK) {
         fetch_later(k, s);
@@ -244,7 +254,9 @@ begin(struct archive_store *k, struct stored_segment *s)
         return;
     }
     if (check_segment(k, s, &s->listed))
-        return; /* An operator has restored the file. */
+        /* The local file is intact again, for example because an operator has restored
+         * it. */
+        return;
     k->fetch = (struct fetch){.segment = s,
                               .listed = s->listed,
                               .view = k->view,

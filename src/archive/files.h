@@ -10,8 +10,9 @@
 #include "base/bytes.h"
 
 struct segment_name {
-    uint32_t topic;    /* The topic's queue number. */
-    uint64_t position; /* The archive position at which the segment starts. */
+    uint32_t topic; /* The topic's queue number. */
+    /* The byte offset in the topic's archive at which the segment starts. */
+    uint64_t position;
 };
 
 /* Orders segments by topic and then by position. Returns -1, 0 or 1. */

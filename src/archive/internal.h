@@ -13,7 +13,7 @@
 #define STORE_BUFFER_BYTES (256u << 10)
 #define STORE_NEVER        UINT64_MAX
 
-/* store.h has the state diagram. */
+/* The condition of the local copy of a segment. store.h has the state diagram. */
 enum segment_state {
     SEGMENT_INTACT,
     SEGMENT_SUSPECT,
@@ -37,42 +37,52 @@ struct stored_segment {
      * NULL. */
     struct gather *gather;
     uint64_t file_bytes;
-    /* The broker recently tried to read the segment. Until this time, the segment is
-     * fetched without pauses and evicted last. */
+    /* The time until which the segment is fetched without pauses and evicted last. It
+     * is set whenever the broker tries to read the segment. */
     uint64_t wanted_until_ms;
     /* The time since which all peers have reported that they lack the segment, or 0. */
     uint64_t refused_ms;
     /* When the last attempt to rebuild the segment from partial copies (merge.c)
      * began. */
     uint64_t merged_ms;
-    uint64_t merge_pause_ms; /* The backoff until the next merge. */
+    /* The time to wait after merged_ms before the next attempt to rebuild the segment
+     * from partial copies. */
+    uint64_t merge_pause_ms;
     /* The size that the segment should have according to the manifest and the log
      * entries, or 0 if neither mentions its file. */
     uint32_t end;
-    /* The bytes from this offset up to `end` are trusted and may be read (K1 in
-     * store.h). */
+    /* The file offset from which the bytes, up to `end`, are known to be correct.
+     * Earlier bytes must be verified before they are read (invariant K1 in store.h). */
     uint32_t verified_from;
     enum segment_state state;
-    bool has_failed_write; /* True if bytes from the log could not be stored (K2). */
+    /* True if messages from the Raft log could not be written or fsynced to this
+     * segment, for a reason other than a full disk. This delays sync jobs (invariant K2
+     * in store.h). */
+    bool has_failed_write;
 };
 
 /* The state of the fetch in progress. Only one segment is fetched at a time. */
 struct fetch {
     /* The segment, or NULL if no fetch is in progress. */
     struct stored_segment *segment;
-    struct listed_segment listed; /* The manifest entry at the start of the fetch. */
-    struct archive_view view;     /* The cluster view at the start of the fetch. */
+    /* The segment's manifest entry (size and checksum) at the start of the fetch. */
+    struct listed_segment listed;
+    /* The peers that were connected at the start of the fetch. */
+    struct archive_view view;
     /* The number of remaining peers. The current peer is view.peers[peers_left - 1]. */
     uint32_t peers_left;
     uint32_t offset;
     uint32_t requests; /* The number of unanswered requests for this chunk. */
     uint64_t request_at_ms;
-    /* True if some member has not confirmed that it lacks the segment. */
+    /* True if some other node might have the segment, because not all nodes have
+     * confirmed that they lack it. */
     bool may_exist;
     /* True if no peer had an intact copy and partial copies are being requested. */
     bool is_merging;
     bool had_file;
-    /* The received part of the peer's copy, if is_merging or had_file is set. */
+    /* The chunks received so far from the current peer. They are collected here,
+     * instead of being written directly to the file, if is_merging or had_file is
+     * set. */
     struct bytes copy;
 };
 
@@ -87,7 +97,7 @@ struct archive_store {
     struct tree segments; /* The segments, ordered by name. */
     uint64_t counts[SEGMENT_STATES];
     uint8_t buffer[STORE_BUFFER_BYTES]; /* A scratch buffer for reads. */
-    /* The state of write.c. */
+    /* The following fields belong to write.c, which writes and fsyncs segments. */
     struct bytes gathered;
     struct list unsynced;
     struct list syncing;
@@ -95,16 +105,18 @@ struct archive_store {
      * NULL. */
     struct archive_job *sync;
     uint64_t failed_write_count;
-    struct list retries; /* The failed writes. */
+    struct list retries; /* The failed writes that are waiting to be retried. */
     size_t retry_bytes;  /* The memory that the `retries` list uses. */
     uint64_t retry_at_ms;
-    /* The state of check.c. */
+    /* The following fields belong to check.c, which verifies segments. */
     struct list suspects;
-    /* The last segment that this scrub pass has visited. */
+    /* The last segment that the current pass of the scrub (the periodic verification of
+     * all files) has visited. */
     struct segment_name scrubbed;
     bool is_scrubbing;
     uint64_t scrub_at_ms;
-    /* The state of fetch.c. */
+    /* The following fields belong to fetch.c, which fetches missing segments from
+     * peers. */
     struct fetch fetch;
     struct list to_fetch; /* The segments to fetch in this pass. */
     struct list tried;    /* The segments to fetch in the next pass. */
@@ -112,11 +124,11 @@ struct archive_store {
     /* An unresponsive peer, which is tried last until silent_until_ms. */
     uint64_t silent_peer;
     uint64_t silent_until_ms;
-    /* The state of space.c. */
+    /* The following fields belong to space.c, which limits disk usage. */
     /* The disk's size and free space as last measured, adjusted for the store's later
      * writes and deletions. */
     struct archive_space space;
-    uint64_t space_at_ms; /* The time of the next measurement. */
+    uint64_t space_at_ms; /* The time at which the free disk space is next measured. */
     /* True if a file was deleted or truncated since the last measurement. */
     bool has_removed;
 };
@@ -131,7 +143,7 @@ segment_of(const struct tree_node *node)
 /* Initializes the segment tree from the existing files. */
 void segments_init(struct archive_store *k);
 
-/* Returns the first segment whose name is at least name, or NULL. */
+/* Returns the first segment whose name sorts at or after the given name, or NULL. */
 struct stored_segment *segment_from(const struct archive_store *k,
                                     struct segment_name name);
 
@@ -144,8 +156,8 @@ struct stored_segment *segment_get(struct archive_store *k, struct segment_name 
 
 /* Removes a segment from the store and frees it, without deleting its file. */
 void segment_free(struct archive_store *k, struct stored_segment *s);
-/* Sets the state of a segment. Unless it is intact, it becomes the next to be verified
- * or fetched. */
+/* Sets the state of a segment. A suspect segment becomes the next to be verified, and a
+ * missing or lost segment becomes the next to be fetched. */
 void segment_enter(struct archive_store *k,
                    struct stored_segment *s,
                    enum segment_state state);
@@ -168,9 +180,11 @@ void segment_event(struct archive_store *k,
                    const char *event,
                    const char *consequence);
 
-/* Applies a listing. Deletes the segments that the manifest has dropped, and records
- * new sizes and checksums. The listing of an installed snapshot also invalidates the
- * segments that differ from it (K4). */
+/* Updates the store from a listing, which is a copy of the manifest. Deletes the
+ * segments that the manifest has dropped, and records new sizes and checksums.
+ *
+ * If the listing is from a snapshot that a leader sent, the segments that differ from
+ * it must also be verified again (invariant K4 in store.h). */
 void segments_list(struct archive_store *k, const struct archive_listing *listing);
 
 /* Deletes or truncates files so that they contain only bytes that the manifest or a log
@@ -201,7 +215,8 @@ void write_set_failed(struct archive_store *k, struct stored_segment *s, bool is
  * that is still pending. */
 void write_begin_sync(struct archive_store *k, struct archive_job *job);
 
-/* Fsyncs one segment, or completes the sync job if none is left (K2). */
+/* Fsyncs one modified segment. If none is left, completes the pending sync job
+ * (invariant K2 in store.h). */
 uint64_t write_sync_step(struct archive_store *k);
 
 /* Retries one failed write. */
@@ -213,8 +228,8 @@ void write_drop_retries(struct archive_store *k);
 /* Frees the failed writes, the pending sync job and the write buffer. */
 void write_fini(struct archive_store *k);
 
-/* Returns true if the first listed->size_bytes of the file match the listed
- * checksum. */
+/* Returns true if the first listed->size_bytes bytes of the segment's file have the
+ * checksum listed->crc. */
 bool check_file(struct archive_store *k, const struct listed_segment *listed);
 /* Verifies a segment against a manifest entry and updates its state. Returns true if it
  * is intact. */
@@ -234,7 +249,8 @@ uint64_t check_step(struct archive_store *k);
 /* Handles a request or reply from a peer, and ignores a malformed frame. */
 void fetch_receive(struct archive_store *k, uint64_t peer, struct slice body);
 
-/* Stops any fetch of a segment and queues it for the next pass. */
+/* Stops any fetch of a segment, and queues the segment for the next pass over the
+ * missing segments. */
 void fetch_later(struct archive_store *k, struct stored_segment *s);
 
 /* Cancels the current fetch if it is for this segment. */
@@ -243,8 +259,8 @@ void fetch_stop(struct archive_store *k, const struct stored_segment *s);
 /* Requests the next chunk, or starts to fetch the next missing segment. */
 uint64_t fetch_step(struct archive_store *k);
 
-/* Reads a range without verifying it, and fills missing or unreadable parts with
- * zeros. */
+/* Reads a byte range of a segment into `out` without verifying it, and fills missing or
+ * unreadable parts with zeros. */
 void merge_read(struct archive_store *k,
                 const struct stored_segment *s,
                 uint32_t offset,

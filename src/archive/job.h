@@ -16,8 +16,9 @@ struct archive_entry {
     struct slice payload; /* The entry's contents, which point into `blob`. */
 };
 
-/* The manifest entry of a segment. When the segment grows, the entry remains valid for
- * the first size_bytes of the file. */
+/* A segment's name, size and checksum, as the replicated manifest lists them. When
+ * the segment grows, these values remain valid for the first size_bytes bytes of its
+ * file. */
 struct listed_segment {
     struct segment_name name;
     uint32_t size_bytes;
@@ -27,24 +28,28 @@ struct listed_segment {
 
 struct listed_topic {
     uint32_t number;
-    uint64_t start; /* The topic's archive covers the positions from start to end. */
+    /* The topic's archive covers the byte offsets from `start` up to `end`. */
+    uint64_t start;
     uint64_t end;
 };
 
-/* A copy of the committed manifest. The store has received all entries up to this
- * state, and possibly later entries. */
+/* A listing, which is a copy of the committed manifest (the list of archive segments of
+ * all topics). When the archive store receives a listing, it has already received all
+ * log entries that the listing reflects, and possibly later ones. */
 struct archive_listing {
-    struct listed_topic *topics; /* All topics in ascending order of number. */
+    struct listed_topic *topics; /* All topics, in ascending order of queue number. */
     size_t topic_count;
-    struct listed_segment *segments; /* The segments that are new or have grown. */
+    /* The segments that are new or have grown since the previous listing. */
+    struct listed_segment *segments;
     size_t segment_count;
     /* Topics with this queue number or above were created after this copy of the
      * manifest was made. */
     uint32_t next_queue;
     /* True if the listing is from the snapshot with which the node started. */
     bool is_from_startup;
-    /* True if the listing is from a snapshot that the node has received from a leader.
-     * It then includes every segment, and the store has received no later entries. */
+    /* True if this copy of the manifest is from a snapshot that a leader sent. It then
+     * includes every segment, and the archive store has received no log entries that
+     * are newer than the snapshot. */
     bool is_from_install;
 };
 
@@ -53,8 +58,9 @@ struct archive_view {
     uint64_t peers[LIMIT_PEERS]; /* The connected peers. */
     uint32_t peer_count;
     bool has_all_peers;
-    /* True once the node has replayed its Raft log after startup. Until then, a file
-     * may be ahead of the manifest, and a missing segment may have been dropped. */
+    /* True once the node has replayed its Raft log after startup. Until then, the
+     * node's manifest may be outdated. A file may then be longer than the manifest
+     * says, and a segment that seems to be missing may have been deleted on purpose. */
     bool is_current;
 };
 
@@ -63,7 +69,9 @@ struct archive_report {
     uint64_t file_bytes;
     /* The total bytes that the node could store, including file_bytes. */
     uint64_t capacity_bytes;
-    uint64_t suspect; /* The numbers of segments in each state (archive/store.h). */
+    /* The numbers of suspect, missing and lost segments. archive/store.h defines these
+     * states. */
+    uint64_t suspect;
     uint64_t missing;
     uint64_t lost;
 };
@@ -72,26 +80,30 @@ struct archive_report {
 
 struct archive_status {
     struct archive_report report;
-    /* The names of the first lost segments. */
+    /* The names of up to ARCHIVE_LOST_NAMES lost segments, of which no node has an
+     * intact copy. */
     struct segment_name lost[ARCHIVE_LOST_NAMES];
     uint64_t written_bytes_total; /* The bytes written from log entries. */
     uint64_t fetched_bytes_total;
     uint64_t damaged_total; /* The number of files that failed verification. */
     uint64_t evicted_total; /* The number of files deleted to free disk space. */
-    /* True if bytes from the log could not be stored for a reason other than a full
-     * disk. */
+    /* True if messages from the Raft log could not be written to the archive, for a
+     * reason other than a full disk. */
     bool is_failing;
 };
 
 enum archive_job_kind {
-    ARCHIVE_WRITE, /* Writes the topic messages in these entries. */
+    /* Writes the topic messages in the job's log entries to the archive files. */
+    ARCHIVE_WRITE,
     ARCHIVE_LIST,
-    /* Makes all earlier writes durable. It replaces a pending sync job. */
+    /* Makes all earlier writes durable. If an earlier sync job is still pending, this
+     * job replaces it. */
     ARCHIVE_SYNC,
     /* Reads a range of a segment into the job's `bytes`, which is NULL if the range is
      * unavailable. */
     ARCHIVE_READ,
-    /* Reports that another component has found this file to be corrupt. */
+    /* Tells the store that another component has found the segment named in the job's
+     * `suspect` field to be corrupt. */
     ARCHIVE_SUSPECT,
     /* Gives the store the current struct archive_view and returns the store's
      * status. */
@@ -105,14 +117,19 @@ enum archive_job_kind {
 struct archive_job {
     struct mail mail;
     enum archive_job_kind kind;
-    /* For ARCHIVE_SYNC and ARCHIVE_STATUS: the core thread's sequence number. */
+    /* For ARCHIVE_SYNC and ARCHIVE_STATUS: a number that the core thread assigns, so
+     * that it can tell which of its jobs has completed. */
     uint64_t seq;
-    struct blob *bytes; /* An owned reference, or NULL. */
+    /* The data that was read, or the frame from or for a peer. An owned reference, or
+     * NULL. */
+    struct blob *bytes;
     union {
         struct {
             struct archive_entry *entries;
             size_t count;
-            size_t size_bytes; /* The memory that the entries retain. */
+            /* The memory that stays allocated because this job references the log
+             * entries. */
+            size_t size_bytes;
         } write;
         struct archive_listing listing;
         struct archive_read read;

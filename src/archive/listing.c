@@ -1,5 +1,6 @@
-/* Builds listings of the manifest. Both the queues and the topics of a listing are in
- * ascending order of number. */
+/* Builds listings, which are copies of the archive manifests of all topics. The state's
+ * queues and a listing's topics are both sorted by queue number, so one pass compares
+ * them. */
 #include "archive/listing.h"
 
 #include "base/mem.h"

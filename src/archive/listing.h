@@ -1,6 +1,7 @@
-/* Copies the archive manifests out of the replicated state for code that works on the
- * files. Call these functions on the thread that owns the state. Building a listing or
- * a total visits every queue. */
+/* Copies the archive manifests (each topic's list of segments) out of the replicated
+ * state, for code that works on the archive files. Call these functions on the thread
+ * that owns the state. archive_listing_make() and archive_manifest_bytes() visit every
+ * queue. */
 #ifndef HF_ARCHIVE_LISTING_H
 #define HF_ARCHIVE_LISTING_H
 
@@ -16,7 +17,8 @@ bool archive_listing_make(const struct state *s,
                           size_t previous_count,
                           struct archive_listing *ret_listing);
 
-/* Converts a manifest segment of the topic q to its listing form. */
+/* Returns the name, size and checksum of a segment of the topic q, in the form that the
+ * archive store uses. */
 struct listed_segment archive_listed(const struct queue *q,
                                      const struct archive_segment *segment);
 

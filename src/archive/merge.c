@@ -42,8 +42,8 @@ count_valid_bytes(const struct stored_segment *s, struct slice copy, uint32_t of
     return end - offset;
 }
 
-/* Advances *offset to the next intact message and returns count_valid_bytes() for it.
- * Returns 0 if there is none. */
+/* Advances *offset to the next intact message in a copy of a segment. Returns the total
+ * size of the consecutive intact messages that start there, or 0 if there is none. */
 static uint32_t
 find_valid(const struct stored_segment *s, struct slice copy, uint32_t *offset)
 {
@@ -59,9 +59,10 @@ find_valid(const struct stored_segment *s, struct slice copy, uint32_t *offset)
     return 0;
 }
 
-/* Overwrites copy with the intact messages of the local file. The peer's message at the
- * same offset may be from an entry that the cluster has lost, and the local message
- * would then be the only correct one. */
+/* Copies the intact messages of the local file over the same offsets in `copy`, a
+ * peer's copy of the segment. The peer may have a different message there, from a log
+ * entry that the cluster has since lost. The local message would then be the only
+ * correct one. */
 static void
 prefer_own(struct archive_store *k, const struct stored_segment *s, struct bytes *copy)
 {

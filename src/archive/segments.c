@@ -1,5 +1,5 @@
-/* Tracks the segments that the archive store knows from files, log entries and
- * listings. */
+/* Tracks the segments that the archive store knows about. It learns of them from
+ * existing files, from log entries and from copies of the manifest (listings). */
 #include "archive/internal.h"
 #include "base/mem.h"
 
@@ -145,8 +145,9 @@ drop_between(struct archive_store *k,
     }
 }
 
-/* Records one manifest entry. If is_trusted is set, a file of sufficient length counts
- * as intact until it is read or scrubbed. */
+/* Records the size and checksum that the manifest lists for one segment. If is_trusted
+ * is set, a file that is long enough counts as intact for now, and is verified only by
+ * its first read or the periodic scrub. */
 static void
 list_one(struct archive_store *k, const struct listed_segment *listed, bool is_trusted)
 {
@@ -154,14 +155,16 @@ list_one(struct archive_store *k, const struct listed_segment *listed, bool is_t
     s->listed = *listed;
     if (listed->size_bytes <= s->end)
         return;
-    /* A snapshot covers these bytes, so no log entry will supply them. */
+    /* The store has received no log entries for these bytes of the segment. A snapshot
+     * has replaced those entries, so they will never arrive. */
     s->end = s->verified_from = listed->size_bytes;
     if (!is_trusted || s->file_bytes < s->end)
         segment_mark_suspect(k, s, s->end);
 }
 
-/* K4: resets each segment that differs from a complete listing, so that it is treated
- * like a file that was found at startup. */
+/* Resets each segment that differs from the given complete copy of the manifest, so
+ * that it is treated like an unverified file that was found at startup (invariant K4 in
+ * store.h). */
 static void
 reset_changed(struct archive_store *k, const struct archive_listing *listing)
 {
@@ -198,8 +201,8 @@ segments_list(struct archive_store *k, const struct archive_listing *listing)
     drop_between(k, from, (struct segment_name){listing->next_queue, 0});
     for (size_t i = 0; i < listing->segment_count; i++) {
         const struct listed_segment *s = &listing->segments[i];
-        /* A topic's newest segment is never trusted, because it may have a gap if the
-         * node exited during a fetch. */
+        /* A topic's newest segment is always verified, because its file may have a gap
+         * if the node exited while it was fetching the segment. */
         bool is_open =
             i + 1 == listing->segment_count || s[1].name.topic != s->name.topic;
         list_one(k, s, listing->is_from_startup && !is_open);
@@ -208,8 +211,9 @@ segments_list(struct archive_store *k, const struct archive_listing *listing)
         segments_prune(k);
 }
 
-/* Bytes that neither the manifest nor the log accounts for come from entries that the
- * cluster has lost in a power failure, a repair or a recovery. */
+/* A file can contain bytes that belong neither to the manifest nor to an entry in the
+ * Raft log. They come from log entries that the cluster has lost in a power failure, a
+ * repair or a recovery, so they are removed. */
 void
 segments_prune(struct archive_store *k)
 {

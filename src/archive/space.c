@@ -1,15 +1,17 @@
-/* Limits the disk usage of the archives, so that space remains for the log.
+/* Limits the disk usage of the archives, so that space remains for the Raft log.
  *
- * The archives may use the entire disk except for a margin. Each node reports that
- * capacity, and the leader trims the manifest to a size that a majority can store. If a
- * node still uses up a quarter of its margin, it evicts its oldest files and fetches
- * them again when it has space. One full disk therefore neither stops that node's log
- * nor shortens the cluster's archive. */
+ * The archives may use the entire disk except for a safety margin. Each node reports
+ * how much it can store, and the leader drops the oldest segments until a majority of
+ * the nodes can store the rest.
+ *
+ * If a node nevertheless uses up a quarter of its margin, it deletes its own oldest
+ * archive files and fetches them again when it has space. One full disk therefore
+ * neither stops that node's Raft log nor shortens the cluster's archive. */
 #include "archive/internal.h"
 
 #define MARGIN_BYTES   (UINT64_C(1) << 30)
-/* On a small file system, the margin that archives leave free is a third of its size,
- * because raft/disk/reserve.c needs a quarter. */
+/* On a small file system, archives leave a third of its size free instead of
+ * MARGIN_BYTES. That covers the quarter that raft/disk/reserve.c needs. */
 #define MARGIN_DIVISOR 3
 #define REFRESH_MS     100
 
@@ -34,9 +36,10 @@ space_refresh(struct archive_store *k)
     k->space = k->files.space(k->files.ctx);
 }
 
-/* The archives may keep their size while 6/8 of the margin is free, but may grow only
- * while 7/8 is free. Without that gap, every snapshot would cause a file to be evicted
- * and fetched again. */
+/* The margin is the disk space that archives should leave free. Files are evicted when
+ * less than 6/8 of it is free, but archives may grow only while 7/8 of it is free.
+ * Without the gap between these thresholds, every snapshot would cause a file to be
+ * evicted and fetched again. */
 bool
 space_is_available(const struct archive_store *k, uint64_t size_bytes)
 {
@@ -53,8 +56,9 @@ space_for_archives(const struct archive_store *k)
     return all > margin_bytes(k) ? all - margin_bytes(k) : 0;
 }
 
-/* Returns the key for eviction, where the lowest goes first. Segments that the broker
- * is reading go last, in the order of their reads. */
+/* Returns a segment's rank for eviction. The segment with the lowest rank is evicted
+ * first, which is normally the oldest. Segments that the broker has recently read are
+ * evicted last, least recently read first. */
 static uint64_t
 retention_priority(const struct archive_store *k, const struct stored_segment *s)
 {
@@ -62,9 +66,10 @@ retention_priority(const struct archive_store *k, const struct stored_segment *s
                                           : s->listed.last_ms;
 }
 
-/* Segments that the broker is reading may use an eighth of the margin. Otherwise a
- * leader with a full disk would evict each chunk as it is fetched, and no subscription
- * could catch up. */
+/* Returns true if the segment must not be evicted, because the broker is reading it and
+ * all archive files together use at most an eighth of the disk's safety margin.
+ * Otherwise a leader with a full disk would evict each chunk as it is fetched, and no
+ * subscription could catch up. */
 static bool
 is_exempt_from_eviction(const struct archive_store *k, const struct stored_segment *s)
 {

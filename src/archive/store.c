@@ -107,8 +107,8 @@ archive_store_step(struct archive_store *k, uint64_t now_ms)
         space_step, write_retry_step, write_sync_step, fetch_step, check_step};
     uint64_t next_ms = STORE_NEVER;
     k->now_ms = now_ms;
-    /* The steps are ordered by urgency. A step that has more immediate work postpones
-     * the later steps. */
+    /* The steps are ordered by urgency. If a step needs to run again immediately, the
+     * later steps are skipped in this call. */
     for (size_t i = 0; i < sizeof steps / sizeof steps[0] && next_ms > now_ms; i++) {
         uint64_t at_ms = steps[i](k);
         if (at_ms < next_ms)

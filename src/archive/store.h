@@ -35,7 +35,8 @@
 struct archive_store;
 
 struct archive_store_callbacks {
-    /* Passes a job to the core thread and takes ownership of it. */
+    /* Passes a job from the store to the core thread. The callback takes ownership of
+     * the job. */
     void (*return_cb)(void *ctx, struct archive_job *job);
     /* Reports a log event with its formatted fields. */
     void (*event_cb)(void *ctx, const char *event, const char *fields);

@@ -17,14 +17,15 @@ struct gather {
     struct stored_segment *segment;
     uint32_t offset;
     uint32_t size_bytes;
-    struct slice *parts; /* Slices that are borrowed from the entries. */
+    /* The records to write. The slices point into the job's log entries. */
+    struct slice *parts;
     size_t count;
     size_t capacity;
 };
 
 /* A failed write that will be retried. The cause may be temporary, such as a lack of
- * descriptors. It may also have affected all nodes, in which case no peer could supply
- * these bytes. */
+ * file descriptors. Fetching the bytes from a peer is not enough, because the same
+ * write may have failed on all nodes. */
 struct retry {
     struct list_node in_retries;
     struct segment_name name;
@@ -65,9 +66,10 @@ write_set_failed(struct archive_store *k, struct stored_segment *s, bool is_owed
     s->has_failed_write = is_owed;
 }
 
-/* Returns how many leading bytes of `bytes` the file already contains at offset (K3).
- * The contents must be compared, because a power failure can leave arbitrary data
- * within the file's size. */
+/* Returns how many leading bytes of `bytes` the segment's file already contains at
+ * `offset`, so that they are not written again (invariant K3 in store.h). The contents
+ * must be compared, because a power failure can leave arbitrary data within the file's
+ * size. */
 static uint32_t
 count_present(struct archive_store *k,
               const struct stored_segment *s,
@@ -113,9 +115,12 @@ write_bytes(struct archive_store *k,
     return st;
 }
 
-/* Records a failed write or fsync. A full disk must not block the snapshot that trims
- * the log. After any other failure the log is retained, so the next start can write the
- * bytes if neither a retry nor a fetch succeeds. */
+/* Records a failed write or fsync of a segment.
+ *
+ * If the disk is full, the unwritten bytes are abandoned, because waiting for them
+ * would prevent the snapshot that trims the Raft log. After any other failure, the Raft
+ * log is retained. The node can then write the bytes at its next start if neither a
+ * retry nor a fetch from a peer succeeds. */
 static void
 record_failure(struct archive_store *k, struct stored_segment *s, enum status reason)
 {
@@ -237,8 +242,9 @@ gather_for(struct archive_store *k, struct gather **all, struct segment_name nam
     return s->gather;
 }
 
-/* Returns true if the record is corrupt and would overwrite existing bytes. A salvaged
- * log (queue/salvage.h) can have a corrupt body while the file has the intact one. */
+/* Returns true if the record's body is corrupt and the file already has bytes at the
+ * record's location. A record from a damaged Raft log (queue/salvage.h) must not
+ * overwrite the file's copy, which may be intact. */
 static bool
 would_corrupt(const struct stored_segment *s, const struct archived_record *record)
 {
@@ -256,8 +262,9 @@ gather_entry(struct archive_store *k, struct gather **all, struct slice entry)
     struct archived_record record;
     if (entry_open(&reader, entry) != ST_OK)
         return;
-    /* Prefetch the entry. Another thread wrote it some time ago, and the location of
-     * each record depends on the previous record. */
+    /* Prefetch the log entry into the CPU cache. Another thread wrote it some time ago,
+     * and the CPU cannot read ahead by itself, because each record's address depends on
+     * the size of the previous record. */
     for (size_t at = 0; at < entry.size; at += CACHE_LINE_BYTES)
         __builtin_prefetch(entry.data + at);
     while (entry_next_archived(&reader, &record)) {

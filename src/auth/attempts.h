@@ -27,7 +27,9 @@ struct attempt {
     uint8_t password_size;
     char username[LIMIT_USERNAME_BYTES];
     char password[LIMIT_PASSWORD_BYTES];
-    uint64_t source_key; /* The source address's key in auth/throttle.h. */
+    /* The hash of the source address, under which auth/throttle.h counts its failed
+     * logins. */
+    uint64_t source_key;
     uint64_t name_key;
     uint64_t since_ms; /* The arrival time. */
     uint64_t *conns;
@@ -66,7 +68,7 @@ void attempts_init(struct attempts *a, size_t max);
 
 /* Frees the queue and all attempts in it. */
 void attempts_fini(struct attempts *a);
-/* Returns the queued attempt with this source and key, or NULL. */
+/* Returns the queued attempt with the given source address and attempt_key, or NULL. */
 struct attempt *attempts_find(struct attempts *a,
                               const uint8_t source[LOGIN_SOURCE_BYTES],
                               const struct login_attempt_key *attempt_key) MUST_USE;

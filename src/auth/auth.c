@@ -308,7 +308,8 @@ feed(struct auth *a, uint64_t now_ms)
 
 /* --- Public functions --- */
 
-/* Returns the attempt with key q that has been passed to the workers, or NULL. */
+/* Returns the attempt that has been passed to the workers and whose attempt_key equals
+ * q, or NULL. */
 static struct attempt *
 find_handed_out(const struct auth *a, const struct login_attempt_key *q)
 {
@@ -351,9 +352,10 @@ put(struct auth *a, struct attempt *t, uint64_t now_ms)
         reply_all(a, other, AUTH_BUSY, 0);
 }
 
-/* Selects the secret to verify against. While credentials are being rotated, both the
- * old and the new password are valid. The new secret always has a fingerprint, which
- * distinguishes the two. */
+/* Returns a copy of the request with the stored secret against which its password must
+ * be verified. During a rotation, both the old and the new password are valid. The new
+ * secret is chosen if the password matches the fingerprint in its salt, and the old
+ * secret otherwise. */
 static struct verify
 choose_secret(const struct verify *request)
 {

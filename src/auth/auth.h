@@ -87,9 +87,9 @@ enum status auth_learn(struct auth *a, uint64_t peer, struct slice body) MUST_US
 /* Computes the salt, hash and scrypt costs to store for a new password. Takes about 0.1
  * s and may run on any thread. Returns ST_NOMEM on failure.
  *
- * Use it only for passwords from auth_make_password(). The fingerprint reveals 32 of
- * their 160 bits to an attacker who has the salt, and it lets that attacker discard
- * most guesses without scrypt. */
+ * Use it only for the random 160-bit passwords from auth_make_password(). The salt ends
+ * with a 32-bit fingerprint of the password, which lets an attacker who has the salt
+ * discard most guesses without scrypt. */
 enum status auth_make_secret(struct slice username,
                              struct slice password,
                              struct login_secret *ret_secret) MUST_USE;

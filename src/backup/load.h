@@ -25,7 +25,7 @@ struct loaded_backup {
     struct bytes segment_offsets;
 };
 
-/* Totals over all queues. */
+/* The message and session counts of a backup, summed over all queues. */
 struct backup_totals {
     uint64_t messages;
     uint64_t in_flight;

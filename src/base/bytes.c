@@ -298,7 +298,9 @@ read_block(struct reader *r, size_t max)
 {
     size_t size = read_u32(r);
     if (size > max)
-        r->bad = true; /* read_slice() then moves to the end. */
+        /* With this flag set, read_slice() below fails and skips the rest of the
+         * input. */
+        r->bad = true;
     return read_slice(r, size);
 }
 

@@ -169,14 +169,15 @@ uint32_t read_u32(struct reader *r);
 
 /* Reads a little-endian 64-bit integer. */
 uint64_t read_u64(struct reader *r);
-/* Reads a LEB128 integer. Sets bad if the encoding is not the shortest possible. */
+/* Reads a variable-length (LEB128) integer. Sets r->bad if the encoding is not the
+ * shortest possible. */
 uint64_t read_varint(struct reader *r);
 /* Returns the next size bytes without copying them, or an empty slice on failure. */
 struct slice read_slice(struct reader *r, size_t size);
-/* Reads a u32 length and returns that many bytes. Sets bad if the length exceeds
- * max. */
+/* Reads a u32 length and returns that many bytes. Sets r->bad if the length exceeds
+ * `max`. */
 struct slice read_block(struct reader *r, size_t max);
-/* Copies the next size bytes to out. Zeroes out on failure. */
+/* Copies the next `size` bytes to `out`. Fills `out` with zeros on failure. */
 void read_copy(struct reader *r, void *out, size_t size);
 /* Returns true if all input has been read without an error. */
 bool reader_done(const struct reader *r);

@@ -9,7 +9,8 @@
 #define HOUR_MS    (60 * MINUTE_MS)
 #define DAY_MS     (24 * HOUR_MS)
 #define DIGITS     "0123456789"
-#define DIGITS_MAX 9 /* The maximum digits of one number. */
+/* The maximum number of digits in one number of a time or duration. */
+#define DIGITS_MAX 9
 
 static bool
 is_leap(uint32_t year)

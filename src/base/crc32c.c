@@ -1,14 +1,17 @@
-/* Computes CRC-32C with the processor's instruction or with tables. The checksum
- * detects corruption but does not protect against attackers.
+/* Computes CRC-32C with the processor's instruction or with tables.
  *
- * The polynomial is 0x1edc6f41 (0x82f63b78 reflected), and the value is inverted before
- * and after.
+ * The checksum detects corruption but does not protect against attackers. The
+ * polynomial is 0x1edc6f41 (0x82f63b78 reflected), and the CRC is inverted before and
+ * after the computation.
  *
  * The crc32 instruction has a latency of three cycles but can start every cycle. Three
- * blocks are therefore processed in parallel and combined by carry-less multiplication.
- * Advancing a value over n zero bytes multiplies it by x^(8n). The constants are x^(8n
- * - 33), because the reflected product and the instruction contribute the other 33
- * (Gopal and others, "Fast CRC Computation for iSCSI Polynomial", Intel 2011). */
+ * blocks are therefore processed in parallel. To combine the results, the CRC of an
+ * earlier block is advanced over the n bytes that follow it, which is a carry-less
+ * multiplication by x^(8n).
+ *
+ * The stored multipliers are x^(8n - 33), because multiplying reflected values and
+ * applying the crc32 instruction contribute the remaining factor x^33 (Gopal and
+ * others, "Fast CRC Computation for iSCSI Polynomial", Intel 2011). */
 #include "base/crc32c.h"
 
 #include "base/bytes.h"
@@ -56,7 +59,8 @@ static const uint32_t tables[8][256] = {
 };
 /* clang-format on */
 
-/* The extend functions take and return an inverted crc. */
+/* The extend functions below take and return the CRC with all bits inverted. Their
+ * caller does the initial and final inversion. */
 static uint32_t
 extend_by_tables(uint32_t crc, const uint8_t *p, size_t size)
 {

@@ -13,7 +13,9 @@ file_read(const char *path, size_t max_bytes, struct bytes *out)
     size_t begin = out->size;
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     ssize_t n = fd < 0 ? -1 : 1;
-    while (n > 0 && out->size - begin <= max_bytes) { /* Bounded by max_bytes. */
+    /* The loop ends at the end of the file, or once more than max_bytes have been
+     * read. */
+    while (n > 0 && out->size - begin <= max_bytes) {
         bytes_reserve(out, CHUNK_BYTES);
         n = read(fd, out->data + out->size, CHUNK_BYTES);
         if (n > 0)

@@ -36,7 +36,8 @@ struct scan {
     struct json_lexer in;
     /* One bit for each member whose key is stored in json_object.keys. */
     uint64_t escaped_keys;
-    bool is_too_deep; /* Also set if there are too many members. */
+    /* True if the object is nested too deeply or has too many members. */
+    bool is_too_deep;
 };
 
 void
@@ -53,7 +54,7 @@ json_object_fini(struct json_object *o)
     o->count = 0;
 }
 
-/* The current and maximum nesting depth of yajl. */
+/* The current and the greatest nesting depth that the yajl parser has reached. */
 struct depth {
     size_t now;
     size_t max;

@@ -27,7 +27,9 @@ struct json_member {
     /* The unescaped key, borrowed from the text or from json_object.keys. A lone
      * surrogate becomes three bytes that are not valid UTF-8. */
     struct slice key;
-    struct slice value; /* The raw text. A string has no quotes but is still escaped. */
+    /* The value as it appears in the JSON text. A string has no quotes but is still
+     * escaped. */
+    struct slice value;
     enum json_type type;
 };
 
@@ -75,7 +77,7 @@ enum status json_plain_integer(struct slice number_text, int64_t *ret_value) MUS
 /* A writer that adds commas and quotes and escapes strings. In all writer functions,
  * key is the member name, or NULL for an array element or the top-level value. */
 struct json_writer {
-    struct bytes *out; /* Borrowed. */
+    struct bytes *out; /* The buffer that receives the JSON text. The caller owns it. */
     bool need_comma;
 };
 
@@ -106,7 +108,7 @@ void json_put_i64(struct json_writer *w, const char *key, int64_t v);
 
 /* Writes true or false. */
 void json_put_bool(struct json_writer *w, const char *key, bool v);
-/* Writes raw unchanged. raw must be a valid JSON value. */
+/* Writes the text `raw` unchanged. It must be a valid JSON value. */
 void json_put_raw(struct json_writer *w, const char *key, struct slice raw);
 
 #endif

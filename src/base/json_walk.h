@@ -18,7 +18,8 @@
 
 struct json_item {
     struct slice key; /* The raw key without quotes. Empty in an array. */
-    /* The raw value as in struct json_member. Empty for an object or array. */
+    /* The value as it appears in the JSON text. A string has no quotes but is still
+     * escaped. Empty for an object or array. */
     struct slice raw;
     enum json_type type;
     bool has_escape; /* True if the value is a string that needs json_unescape(). */
@@ -28,17 +29,19 @@ struct json_item {
 struct json_walk {
     const uint8_t *at;
     const uint8_t *end;
-    uint32_t objects; /* One bit per level: 1 for an object, 0 for an array. */
-    uint8_t depth;    /* The number of open levels, at most JSON_DEPTH_MAX. */
-    bool is_first;    /* True until the first value of the current level is returned. */
-    bool is_bad;      /* True if the text is malformed or too deep. */
+    /* One bit per open nesting level: 1 for an object, 0 for an array. */
+    uint32_t objects;
+    uint8_t depth; /* The number of open levels, at most JSON_DEPTH_MAX. */
+    bool is_first; /* True until the first value of the current level is returned. */
+    bool is_bad;   /* True if the text is malformed or too deep. */
 };
 
 /* Starts a walk. text must be valid UTF-8 and must outlive the walk. */
 void json_walk_begin(struct json_walk *w, struct slice text);
-/* Returns the next value of the current level in ret_item. An object or array opens a
- * new level. Returns false if the text is malformed, or at the end of the level, which
- * is then closed. */
+/* Stores the next value of the innermost open object or array in ret_item. If that
+ * value is itself an object or array, the following calls return its contents. Returns
+ * false if the text is malformed, or at the end of the object or array, after which the
+ * walk continues in the enclosing one. */
 bool json_walk_next(struct json_walk *w, struct json_item *ret_item);
 /* Skips the rest of the innermost open object or array. */
 void json_walk_skip(struct json_walk *w);

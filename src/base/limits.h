@@ -11,7 +11,8 @@
 /* The maximum size of a request's "context" field: a string after unescaping, or the
  * text of a number. */
 #define LIMIT_CONTEXT_BYTES  256
-#define LIMIT_KEY_BYTES      128 /* A message key (publisherkey). */
+/* The maximum size of a message key (`publisherkey` in the protocol). */
+#define LIMIT_KEY_BYTES      128
 #define LIMIT_DELAY_SECS     172800
 #define LIMIT_CAPACITY       1024
 #define LIMIT_LIST_COUNT     1600
@@ -21,15 +22,20 @@
 #define LIMIT_RETRY_DELAY_SECS 604800 /* The longest delivery delay or retry delay. */
 #define LIMIT_LEASE_SECS       43200
 #define LIMIT_WAIT_SECS        30 /* The longest long poll. */
-/* No further messages are added to a receive reply of this size. */
+/* Once the reply to a receive request reaches this size, no further messages are added
+ * to it. */
 #define LIMIT_RECEIVE_BYTES    (1u << 20)
 
 /* Limits of AMQP links in the broker. */
-#define LIMIT_SCHEDULE_SECS     3155760000u /* The longest delay, 100 years. */
-#define LIMIT_REASON_BYTES      256         /* A consumer's failure reason. */
-/* Deliveries to a link pause at this amount of unsent output. */
+/* The longest delivery delay of a message, 100 years. */
+#define LIMIT_SCHEDULE_SECS     3155760000u
+/* The maximum size of the text with which a consumer explains why it failed to process
+ * a message. */
+#define LIMIT_REASON_BYTES      256
+/* Deliveries to an AMQP link pause while this many bytes of its output are unsent. */
 #define LIMIT_LINK_UNSENT_BYTES (1u << 20)
-/* One link is allowed per this many bytes of the message memory budget. */
+/* Limits the number of AMQP links to one per this many bytes of the node's memory limit
+ * for messages. */
 #define LIMIT_LINK_SHARE_BYTES  8192
 /* The maximum number of links of all connections together. */
 #define LIMIT_LINKS             250000
@@ -45,7 +51,8 @@
 /* Limits per connection. */
 #define LIMIT_HTTP_HEADER_BYTES   8192
 #define LIMIT_HTTP_HEADERS        64
-/* A connection is not read while this many of its requests await a reply. */
+/* The server stops reading from a connection while this many of its requests await a
+ * reply. */
 #define LIMIT_PENDING_REQUESTS    2048
 #define LIMIT_PENDING_BYTES       (4u << 20)
 #define LIMIT_CONTROL_FRAME_BYTES 125
@@ -55,15 +62,17 @@
 #define LIMIT_STUCK_WRITE_MS      30000
 /* How long a client has to respond to a liveness probe. */
 #define LIMIT_PROBE_MS            1000
-/* How long a login that arrived before the login timeout may wait for its reply. */
+/* How long a connection may stay open after its login request while the credentials are
+ * verified, even if the login timeout expires meanwhile. */
 #define LIMIT_LOGIN_REPLY_MS      30000
 
 /* Limits per SQS or SMQ connection. A request is authenticated only when it is
  * complete, so these limits also apply to unauthenticated clients. */
-/* The maximum request body. It fits 1 MiB of messages even if escaping turns every byte
- * into six. */
+/* The maximum size of an HTTP request body. It fits 1 MiB of messages even if JSON
+ * escaping turns every byte into six. */
 #define LIMIT_HTTP_BODY_BYTES       (7u << 20)
-/* No new request starts at this amount of unsent output. */
+/* The server does not start a connection's next HTTP request while more than this many
+ * bytes of its output are unsent. */
 #define LIMIT_HTTP_UNSENT_BYTES     (64u << 10)
 /* The time allowed from the first byte of a request to the end of its header. */
 #define LIMIT_HTTP_HEADER_MS        10000
@@ -73,8 +82,9 @@
 /* The number of requests that a connection may make before its first authenticated
  * request. */
 #define LIMIT_HTTP_PREAUTH_REQUESTS 100
-/* The bytes of large API requests that one network thread may have pending in the core.
- * At this limit, only bodies of up to LIMIT_HTTP_SMALL_BYTES are accepted. */
+/* The maximum total size of the SQS and SMQ requests that one network thread has passed
+ * to the core thread and that await a reply. At this limit, only request bodies of up
+ * to LIMIT_HTTP_SMALL_BYTES are accepted. */
 #define LIMIT_HTTP_PENDING_BYTES    (64u << 20)
 #define LIMIT_HTTP_SMALL_BYTES      (16u << 10)
 
@@ -82,15 +92,17 @@
 /* The maximum frame size until the connection is open. */
 #define LIMIT_AMQP_FIRST_FRAME_BYTES 8192
 #define LIMIT_AMQP_FRAME_BYTES       65536
-/* The highest value of max-message-bytes. */
+/* The highest value that the queue setting max-message-bytes can have. */
 #define LIMIT_AMQP_MESSAGE_BYTES     (1u << 20)
 /* The maximum total size of all partially received messages. */
 #define LIMIT_AMQP_PARTS_BYTES       (32u << 20)
 #define LIMIT_AMQP_SESSIONS          1024
 #define LIMIT_AMQP_LINKS             4096
-/* The limit on a producer's credit plus its unsettled messages. */
+/* The maximum number of messages that an AMQP producer may have outstanding on a link:
+ * its unused credit plus its unsettled messages. */
 #define LIMIT_AMQP_CREDIT            1024
-/* Transfers pause at this amount of unsent output. */
+/* The server stops sending messages on an AMQP connection while this many bytes of its
+ * output are unsent. */
 #define LIMIT_AMQP_UNSENT_BYTES      (128u << 10)
 /* The shortest interval between the server's heartbeats. */
 #define LIMIT_AMQP_HEARTBEAT_MS      50
@@ -107,28 +119,36 @@
 /* The maximum number of messages that one step of a bulk operation, such as a purge or
  * redrive, scans. */
 #define LIMIT_BULK_MESSAGES     10000
-/* No more records are added to a log entry of this size. RLOG_TRAILING_ENTRIES entries
- * are retained after each snapshot, so this limit also bounds disk usage. */
+/* Once a log entry reaches this size, no more records are added to it. The Raft log
+ * retains RLOG_TRAILING_ENTRIES entries after each snapshot, so this limit also bounds
+ * disk usage. */
 #define LIMIT_ENTRY_CLOSE_BYTES (256u << 10)
 /* The maximum size of a log entry. One message needs at most 6 MiB. */
 #define LIMIT_ENTRY_BYTES       (8u << 20)
 #define LIMIT_QUEUES            10000
-#define LIMIT_SUBSCRIPTIONS     2000 /* Per topic. */
-#define LIMIT_KIND_BYTES        64   /* The kind label of a topic message. */
-/* The subject of a topic message. */
+/* The maximum number of subscriptions per topic. */
+#define LIMIT_SUBSCRIPTIONS     2000
+/* The maximum size of a topic message's kind, which is a category such as "article". */
+#define LIMIT_KIND_BYTES        64
+/* The maximum size of a topic message's subject, such as "news/sport". */
 #define LIMIT_PATH_BYTES        255
-#define LIMIT_KINDS_BYTES       255 /* All kinds in a filter, including the commas. */
+/* The maximum size of the list of message kinds in a subscription's filter, including
+ * the commas. */
+#define LIMIT_KINDS_BYTES       255
 #define LIMIT_QUEUE_NAME_BYTES  120
-#define LIMIT_HOST_LABEL_BYTES  63 /* A queue name that is part of a host name. */
+/* The maximum size of a queue name that is used as part of a host name. */
+#define LIMIT_HOST_LABEL_BYTES  63
 /* The maximum size of the unreplicated (durability 0) messages that a leader forwards
  * when it transfers leadership. */
 #define LIMIT_TRANSFER_BYTES    (64u << 20)
-/* How far the time in a message id may be ahead of the last committed timestamp. */
+/* How far the time in a message id may be ahead of the timestamp of the last committed
+ * log entry. A new leader's ids start this far ahead, so they exceed every id that
+ * clients have seen. */
 #define LIMIT_ID_AHEAD_MS       2000
 
 /* Limits of the cluster. The Raft log's window sizes are in raft/internal.h. */
-/* How long clients wait for a new leader, and how long a leader waits for the node
- * to which they are connected. */
+/* How long clients wait for a new leader during a failover. It is also how long a
+ * leader waits for an unreachable follower that has clients connected to it. */
 #define LIMIT_FAILOVER_WAIT_MS 10000
 #ifndef LIMIT_BODY_REF_BYTES /* The simulator uses smaller values. */
 /* If a follower forwarded a message body of at least this size to the leader, the
@@ -158,25 +178,31 @@
 #define LIMIT_SNAPSHOT_RATE      (64u << 20)
 #define LIMIT_CONTROL_LINE_BYTES (1u << 20)
 #define LIMIT_CONTROL_CLIENTS    64
-/* How long a backup or watch client may go without reading. */
+/* The server closes a streamed reply, such as a backup or a watch, if its client reads
+ * nothing for this long. */
 #define LIMIT_STREAM_STUCK_MS    30000
 
 /* Limits of a node's admin port per access key. The limits for all access keys together
  * are LIMIT_ADMIN_SHARES times as high. */
-#define LIMIT_ADMIN_REQUESTS 256 /* Pending requests. Further requests are rejected. */
-#define LIMIT_ADMIN_RUNNING  4 /* Running requests. The other pending requests wait. */
+/* The maximum number of admin requests that await a reply. Further requests are
+ * rejected. */
+#define LIMIT_ADMIN_REQUESTS 256
+/* The maximum number of admin requests that run at the same time. Further requests
+ * wait. */
+#define LIMIT_ADMIN_RUNNING  4
 #define LIMIT_ADMIN_WATCHES  32
 #define LIMIT_ADMIN_SHARES   4
 
 /* Limits of the metrics listener. */
 #define LIMIT_METRICS_CONNECTIONS  64
 #define LIMIT_METRICS_HEADER_BYTES 8192
-#define LIMIT_METRICS_BODY_BYTES   1024 /* A request body. No endpoint uses it. */
+/* The maximum size of a request body. No metrics or health endpoint uses the body. */
+#define LIMIT_METRICS_BODY_BYTES   1024
 #define LIMIT_METRICS_IDLE_SECS    5
 #define LIMIT_METRICS_LIFE_MS      10000 /* The total lifetime of a connection. */
 /* How long to wait for the core thread's metrics snapshot. */
 #define LIMIT_METRICS_CORE_MS      1000
-/* The core thread counts as stuck after this time without an iteration. */
+/* The core thread counts as stuck after this time without an event loop iteration. */
 #define LIMIT_CORE_SILENT_MS       10000
 
 #endif

@@ -152,8 +152,9 @@ append_header(struct log_line *l, enum log_level level, const char *event)
     append(l, is_json ? ",\"event\":\"%s\"" : " event=%s", event);
 }
 
-/* Writes one line. raw and length are the output and result of vsnprintf(). The
- * suppressed field is omitted if it is 0. */
+/* Writes one log line. `raw` is the event's fields as vsnprintf() formatted them, and
+ * `length` is the result of that call. `suppressed` is the number of lines that the
+ * rate limit dropped, and is logged only if it is not 0. */
 static void
 write_line(enum log_level level,
            const char *event,
@@ -264,7 +265,7 @@ quote_character(struct slice s, char out[ESCAPE_MAX_BYTES + 1], size_t *ret_take
 static void
 quote(struct slice s, char out[QUOTE_BYTES])
 {
-    /* The closing quote and the NUL. */
+    /* The 2 bytes leave space for the closing quote and the NUL. */
     const size_t capacity = QUOTE_BYTES - ELLIPSIS_BYTES - 2;
     size_t size = 0;
     out[size++] = '"';

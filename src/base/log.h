@@ -16,7 +16,7 @@
 
 #include "base/log_fields.h"
 
-/* An event without fields is logged with the format "". */
+/* Allow an empty printf format, which is how an event without fields is logged. */
 #pragma GCC diagnostic ignored "-Wformat-zero-length"
 
 enum log_level {
@@ -49,9 +49,10 @@ enum status log_format_parse(const char *text, enum log_format *ret_format) MUST
 /* Returns the name of a format as a static string. */
 const char *log_format_name(enum log_format format);
 
-/* Logs an event, whose name has the form "noun.verb". format produces "key=value
- * key=value" and may be "". Pass arbitrary text through log_quote(). A line that is too
- * long is truncated between fields and gets truncated=true. */
+/* Logs an event, whose name has the form "noun.verb". The printf-style `format` must
+ * produce fields of the form "key=value key=value", and may be "". Pass arbitrary text
+ * through log_quote(). A line that is too long is truncated between fields and gets the
+ * field truncated=true. */
 void log_event(enum log_level level, const char *event, const char *format, ...)
     PRINTF_LIKE(3, 4);
 /* Logs like log_event(), but with a rate limit (base/log_limit.h). Use it for events

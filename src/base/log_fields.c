@@ -7,7 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Every JSON parser represents this many digits exactly. */
+/* The maximum digits of a log value that is written as a JSON number. Every JSON parser
+ * represents this many digits exactly. */
 #define NUMBER_DIGITS_MAX 15
 #define REPLACEMENT       "\\ufffd"
 #define ELLIPSIS          "..."

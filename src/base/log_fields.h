@@ -23,9 +23,10 @@ struct log_line {
     bool is_truncated; /* True if any input was omitted. */
 };
 
-/* Appends all fields in raw, each preceded by a space (logfmt) or a comma (JSON). The
- * reserved keys ts, level, node and event get the suffix "_". If is_truncated is true,
- * raw is incomplete and its last value is marked with "...". */
+/* Appends all fields in the text `raw` to a log line, each preceded by a space
+ * (logfmt) or a comma (JSON). The reserved keys ts, level, node and event get the
+ * suffix "_". Set is_truncated if `raw` was cut off, so that its last value is
+ * marked with "...". */
 void log_fields_put(struct log_line *l, struct slice raw, bool is_truncated);
 /* Appends one field and escapes its value. */
 void log_field_put(struct log_line *l, const char *key, const char *text);

@@ -22,7 +22,9 @@ struct log_limit {
         uint64_t event; /* The hash of the event name, or 0 if unused. */
         uint64_t suppressed;
         struct {
-            uint64_t line; /* The hash of the fields. */
+            /* The hash of the fields of a recently written line, for recognizing a
+             * repetition. */
+            uint64_t line;
             uint64_t until_ms;
         } lines[LOG_LIMIT_LINES];
     } events[LOG_LIMIT_EVENTS];

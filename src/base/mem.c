@@ -14,12 +14,13 @@
 #include <unistd.h>
 
 #define LARGE_PAGE_BYTES (2u << 20)
-/* The heap growth step while loading. It reserves only address space. The first few
- * MiB of a step may be touched before huge pages are requested, and then use small
- * pages. */
+/* The amount by which the heap grows at a time between mem_load_begin() and
+ * mem_load_end(). Growing reserves only address space. The first few MiB of each step
+ * may be touched before huge pages are requested for it, and then use small pages. */
 #define LOAD_STEP_BYTES  (256 << 20)
 #define STEP_BYTES       (128 << 10)
-/* Free memory that is retained at the end of the heap. */
+/* The amount of free memory that malloc may keep at the end of the heap instead of
+ * returning it to the system. */
 #define KEEP_BYTES       (64 << 20)
 /* Larger allocations use mmap. This is glibc's maximum threshold. */
 #define OWN_MAP_BYTES    (32 << 20)
@@ -30,7 +31,10 @@ static _Thread_local uintptr_t heap_seen;
 
 /* The mem_try_*() calls since mem_fail_at(). */
 static _Thread_local uint64_t try_count;
-static _Thread_local uint64_t fail_at; /* The call that fails, or 0 for none. */
+
+/* The value of try_count at which a mem_try_*() call is made to fail, or 0 for no
+ * injected failure. */
+static _Thread_local uint64_t fail_at;
 
 static void __attribute__((noreturn, cold)) die(size_t size_bytes)
 {
@@ -54,9 +58,10 @@ nonzero_size(size_t size_bytes)
     return size_bytes == 0 ? 1 : size_bytes;
 }
 
-/* Ends a bulk load after an allocation has failed, and returns true if the caller
- * should retry. With RLIMIT_DATA or strict overcommit, the allocation may fit although
- * a large step does not. */
+/* Handles a failed allocation. If the heap is growing in large steps
+ * (mem_load_begin()), ends that mode and returns true, so that the caller retries. With
+ * RLIMIT_DATA or strict overcommit, the allocation may fit although a large step does
+ * not. */
 static bool
 abandon_bulk_load(void)
 {

@@ -13,11 +13,12 @@ struct nearest {
     size_t distance;
 };
 
-/* Starts a search for typed, which is borrowed. */
+/* Starts a search for the word that is closest to `typed`, the user's input. Borrows
+ * `typed`. */
 void nearest_begin(struct nearest *n, struct slice typed);
 
-/* Copies word to n->best if it is close enough and better than all earlier
- * candidates. */
+/* Copies the candidate `word` to n->best if it is close enough to the user's input and
+ * closer than all earlier candidates. */
 void nearest_consider(struct nearest *n, struct slice word);
 
 #endif

@@ -301,7 +301,9 @@ json_plain_size(struct slice s)
 {
     const uint8_t *p = s.data;
     const uint8_t *end = slice_end(s);
-    while (end - p >= 64 && is_plain_64(p)) /* The common case in a message body. */
+    /* Skip 64 bytes at a time while none needs escaping, which is the common case in a
+     * message body. */
+    while (end - p >= 64 && is_plain_64(p))
         p += 64;
     while (end - p >= 16) {
         size_t plain = first_special(load_vec16(p));

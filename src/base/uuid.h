@@ -17,7 +17,8 @@ struct uuid {
 /* Builds an id from 48 bits of unix_ms, 12 bits of rand_a and 62 bits of rand_b. For
  * messages, rand_a is a counter within the millisecond. */
 struct uuid uuid7_make(uint64_t unix_ms, uint16_t rand_a, uint64_t rand_b);
-/* Returns unix_ms and rand_a as one number, which increases with the id. */
+/* Returns the id's time (unix_ms) and its counter within the millisecond (rand_a) as
+ * one number, which increases with the id. */
 uint64_t uuid7_sequence(const struct uuid *id);
 
 /* Returns the time of an id in milliseconds since 1970. */

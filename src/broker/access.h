@@ -8,19 +8,22 @@
 
 struct broker;
 
-/* Fills in `key`, which must be zeroed, from the access key's replicated fields. If its
- * permission rules cannot be parsed, the key gets no permissions. */
+/* Fills in `key`, which must be zeroed, from `fields`, the form in which the replicated
+ * state stores an access key. If the permission rules cannot be parsed, the key gets no
+ * permissions. */
 void access_fill_key(struct access_key *key, const struct record_access *fields);
 /* Returns a new set with all access keys of the state. The caller owns one reference.
  * Works on any node. */
 struct access_keys *access_keys_of(const struct state *s)
     __attribute__((returns_nonnull));
 
-/* Creates an access key, or replaces the fields of the key with the same id. The change
- * is committed when broker_committed_batch() reaches ret_batch.
+/* Creates an access key, or replaces the fields of the key with the same id. Stores in
+ * *ret_batch the number of the batch that contains the change. The change is committed
+ * when broker_committed_batch() reaches that number.
  *
  * Returns ST_NOTLEADER, ST_INVALID for an invalid id, secret or rule, ST_RANGE if
- * LIMIT_ACCESS_KEYS keys exist, or ST_CORRUPT if the record would not decode. */
+ * LIMIT_ACCESS_KEYS keys exist, or ST_CORRUPT if the resulting log record could not be
+ * decoded again. */
 enum status broker_set_access(struct broker *b,
                               const struct record_access *access,
                               uint64_t *ret_batch) MUST_USE;

@@ -26,8 +26,8 @@
 #include <assert.h>
 #include <string.h>
 
-/* Returns the lower of the parser's error code and the given code, ignoring a code of
- * 0. */
+/* Returns the lower of two error codes: the one that the protocol's parser stored in
+ * the request, and `code`. A code of 0 means no error and is ignored. */
 static unsigned
 lowest(const struct request *r, unsigned code)
 {
@@ -302,9 +302,9 @@ read_command(struct broker *b, struct client *c, struct request *r)
                                    : admin_read_list(b, lq, r);
 }
 
-/* Passes a remote holdfastctl command to the server, which runs it outside the broker.
- * The command goes through the outbox like a reply, so it runs only after the client's
- * earlier replies are released. */
+/* Passes a holdfastctl command from an admin client to the server, which runs it
+ * outside the broker. The command is queued like a reply, so it runs only after the
+ * replies to the client's earlier requests have been released for sending. */
 static void
 pass_to_node(struct broker *b, struct client *c, struct request *r)
 {
@@ -418,8 +418,8 @@ bulk_of(const struct broker *b, const struct admin_fields *fields)
         .key = slice_of(from->key, from->key_size),
         .max = fields->count,
     };
-    /* If the age exceeds the current time, use 1, which matches nothing. 0 would
-     * disable the filter. */
+    /* If the requested minimum age reaches back before time 0, set the cutoff time to
+     * 1, which matches no message. A cutoff of 0 would disable the age filter. */
     if (older_ms > 0)
         bulk.before_ms = older_ms < b->clock.time_ms ? b->clock.time_ms - older_ms : 1;
     return bulk;
@@ -446,8 +446,8 @@ run_bulk(struct broker *b,
     }
     struct bulk bulk = bulk_of(b, r->admin);
     st = bulk_execute(b, lq, &bulk, r->admin->bulk.is_dry, &result);
-    /* Here ST_CORRUPT means an invalid log record, so it must not be reported as a
-     * corrupt message. */
+    /* bulk_execute() returns ST_CORRUPT for an invalid log record. Change that status,
+     * because the client would otherwise get the error for a corrupt message body. */
     if (st != ST_OK)
         return st == ST_CORRUPT ? ST_INVALID : st;
     r->reply.number = result.count;

@@ -20,9 +20,9 @@ void admin_push(struct broker *b, struct client *c);
  * has changed. */
 void admin_settings_changed(struct broker *b, struct leader_queue *lq);
 
-/* Deletes a message, or dead-letters it if command is ADMIN_MOVETODLQ, and notifies the
- * consumer that received it. Returns the batch that the reply must wait for. The caller
- * must call dispatch(). */
+/* Deletes the message m, or dead-letters it if `command` is ADMIN_MOVETODLQ, and
+ * notifies the consumer that received it. Returns the batch that must commit before the
+ * removal is confirmed to a client. The caller must call dispatch(). */
 uint64_t admin_revoke(struct broker *b,
                       struct leader_queue *lq,
                       struct message *m,

@@ -120,7 +120,8 @@ page_begin(const struct listed *l, const struct admin_fields *fields)
     return m;
 }
 
-/* Returns true if m is within the page. A "before" page ends just before the requested
+/* Returns true if m is not NULL and is not past the end of the requested page. Only a
+ * request for the messages before a given id has such an end, which is just before that
  * id. */
 static bool
 is_in_page(const struct message *m, const struct admin_fields *fields)
@@ -140,8 +141,8 @@ filter_of(const struct admin_bulk *bulk, uint64_t now_ms)
         .reasons = bulk->reasons,
         .key = slice_of(bulk->key, bulk->key_size),
     };
-    /* If the age exceeds the current time, use 1, which matches nothing. 0 would
-     * disable the filter. */
+    /* If the requested minimum age reaches back before time 0, set the cutoff time to
+     * 1, which matches no message. A cutoff of 0 would disable the age filter. */
     if (older_ms > 0)
         filter.before_ms = older_ms < now_ms ? now_ms - older_ms : 1;
     return filter;

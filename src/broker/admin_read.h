@@ -19,7 +19,8 @@ struct message *admin_find_message(const struct broker *b,
                                    const struct leader_queue *lq,
                                    const struct admin_fields *fields);
 
-/* Fills the reply with m and a reference to its body. */
+/* Fills the reply to the admin request r with the id and fields of the message m, and
+ * with a reference to its body. */
 unsigned admin_read_message(struct message *m, struct request *r);
 /* Fills the reply with the history of a message in any state. Returns
  * FAILURE_NO_MESSAGE if the message does not exist. */
@@ -33,7 +34,8 @@ unsigned admin_read_list(const struct broker *b,
                          const struct leader_queue *lq,
                          struct request *r);
 
-/* Fills the reply with the queue's base protocol settings and its memory use. */
+/* Fills the reply to the admin request r with the queue's memory use and with those of
+ * its settings that the base protocol (holdfast-protocol(7)) defines. */
 unsigned admin_read_config(const struct leader_queue *lq, struct request *r);
 /* Returns FAILURE_NO_DATA if the requested day is before the queue was created, and 0
  * otherwise. */

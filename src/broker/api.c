@@ -24,9 +24,10 @@ api_refuse(struct broker *b, struct api_request *request, unsigned code)
     api_reply(b, request, batch_barrier(b));
 }
 
-/* Only leases that end in this very millisecond, such as zero-length leases, are
- * expired here. An older expired lease remains only if TICK_LEASES_MAX was reached, so
- * it is left to the timer. */
+/* This function expires leases only if the earliest one ends in the current
+ * millisecond, as a zero-length lease does. A lease that ended earlier can remain only
+ * because this iteration has already expired TICK_LEASES_MAX leases, so it is left to
+ * the lease timer. */
 void
 api_catch_up(struct broker *b, struct leader_queue *lq)
 {

@@ -19,9 +19,10 @@ struct poll;
 /* Checks permissions and passes the request to the handler of its operation. Takes
  * ownership of request. */
 void api_handle(struct broker *b, struct api_request *request);
-/* Requeues the messages of an API_UNDELIVERED request at their old positions, without
- * counting the delivery. Ignores leases that have ended. Takes ownership of request and
- * sends no reply. */
+/* Requeues leased messages whose RECEIVE reply never reached the client. `request` has
+ * the flag API_UNDELIVERED and lists their receipt handles. The messages return to
+ * their old positions, and the deliveries are not counted. Leases that have already
+ * ended are ignored. Takes ownership of `request` and sends no reply. */
 void api_release_leases(struct broker *b, struct api_request *request);
 
 /* --- Handlers. Each takes ownership of the request and replies now or later. --- */
@@ -48,8 +49,8 @@ void api_queue(struct broker *b, struct api_request *request);
 /* Expires the leases and messages that are due but whose timers have not fired yet.
  * Call it before a request reads messages. */
 void api_catch_up(struct broker *b, struct leader_queue *lq);
-/* Sends the request back as its reply once required_batch is committed. Takes ownership
- * of request. */
+/* Sends `request`, whose reply fields the caller has filled in, back to its client once
+ * required_batch is committed. Takes ownership of `request`. */
 void api_reply(struct broker *b, struct api_request *request, uint64_t required_batch);
 /* Rejects the entire request with an error code, and takes ownership of it. The reply
  * waits for the commit of a new entry, so it cannot be based on stale state. */

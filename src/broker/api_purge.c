@@ -50,8 +50,9 @@ end(struct leader_queue *lq)
     return request;
 }
 
-/* Runs one step. Deduplication ids are removed before messages, so a message that is
- * sent again during the purge counts as new and survives. */
+/* Runs one step of the purge. Deduplication ids are removed before messages. A message
+ * that a client sends again during the purge is therefore accepted as new, and is not
+ * purged. */
 static void
 bulk(struct broker *b, struct leader_queue *lq)
 {

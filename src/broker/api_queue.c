@@ -72,8 +72,9 @@ add_target(const struct broker *b, struct api_request *request)
         return false;
     for (unsigned i = 0; i < request->setting_count; i++)
         if (request->settings[i].id == SETTING_DEAD_LETTER_QUEUE)
-            /* Clients may not set it directly, because its value is an internal queue
-             * id. */
+            /* A request may not contain the dead-letter-queue setting itself, because
+             * its value is an internal queue id. Clients name the queue in `target`
+             * instead. */
             return false;
     request->settings[request->setting_count++] = (struct api_setting){
         .id = SETTING_DEAD_LETTER_QUEUE, .value = target == NULL ? 0 : target->number};
@@ -190,8 +191,9 @@ begins_with(const char *name, struct slice prefix)
            (prefix.size == 0 || memcmp(name, prefix.data, prefix.size) == 0);
 }
 
-/* Returns true if the requester may see q. If source_of is not NULL, q must also have
- * source_of as its dead-letter queue. */
+/* Returns true if q belongs in the listing, which requires the client's access key to
+ * have a permission on q. If source_of is not NULL, only queues that use source_of as
+ * their dead-letter queue are listed. */
 static bool
 is_listed(const struct state *s,
           const struct api_request *request,

@@ -17,14 +17,15 @@
 #include <assert.h>
 #include <string.h>
 
-/* When an unresponsive node comes back, its first requests arrive while deliveries to
- * it are still paused. A receive request without a wait time waits this long for the
- * pause to end, instead of reporting an empty queue. */
+/* How long a receive request without a wait time still waits if messages are ready but
+ * deliveries to the client's node are paused. This happens when an unresponsive node
+ * comes back, because its first requests arrive before the pause ends. Without this
+ * wait, the client would see an empty queue. */
 #define PAUSED_WAIT_SECS 1
 
 struct poll {
-    /* The node in broker.polls, which is keyed by the client's gateway and
-     * connection. */
+    /* Links the poll into the hash map broker.polls, which is keyed by the client's
+     * gateway and connection. */
     struct map_node in_polls;
     struct list_node in_leader_queue;
     struct leader_queue *lq;
@@ -58,9 +59,9 @@ lease_secs(const struct queue *q, const struct api_request *request)
     return request->has_lease ? request->lease_secs : q->settings[SETTING_LEASE_SECS];
 }
 
-/* Returns true if the reply can include another message. Its size is limited because a
- * protocol encodes the entire reply at once, and escaping can make it six times as
- * long. */
+/* Returns true if the reply to a RECEIVE or PEEK request can include another message.
+ * The reply's size is limited because a protocol encodes the entire reply at once, and
+ * escaping can make it six times as long. */
 static bool
 has_reply_space(const struct api_request *request)
 {
@@ -97,8 +98,10 @@ peek_messages(struct broker *b, const struct queue *q, struct api_request *reque
     return batch_barrier(b);
 }
 
-/* Returns messages without leasing them. SQS has neither a peek nor pagination, so each
- * request continues after the previous one and wraps around at the end. */
+/* Serves a RECEIVE request from a client that may only inspect the queue, by returning
+ * messages without leasing them. SQS has neither a peek nor pagination, so each such
+ * request continues after the last message of the previous one, and wraps around at the
+ * end of the queue. */
 static uint64_t
 browse(struct broker *b, const struct queue *q, struct api_request *request)
 {
@@ -186,8 +189,8 @@ poll_take(struct broker *b, struct poll *poll)
     return request;
 }
 
-/* Returns the first poll, or NULL. A paused poll is returned only if all polls are
- * paused. */
+/* Returns the queue's first long poll, or NULL if it has none. A poll whose gateway is
+ * paused is returned only if there is no other poll. */
 static struct poll *
 first_poll(const struct leader_queue *lq)
 {
@@ -264,8 +267,8 @@ polls_drop(struct broker *b, struct leader_queue *lq)
         rpc_free(&poll_take(b, poll)->rpc);
 }
 
-/* Returns true if the request would return a message. A peek also sees messages that
- * are blocked by their message key. */
+/* Returns true if the request would return a message. Unlike a receive, a peek also
+ * finds messages that must wait for other messages with the same message key. */
 static bool
 has_any(struct broker *b, const struct queue *q, const struct api_request *request)
 {

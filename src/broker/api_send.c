@@ -20,8 +20,8 @@ apply_defaults(const struct queue *q, struct api_send *send)
     f->attributes_size = send->attributes_size;
     f->attributes_kind = send->attributes_size > 0 ? send->attributes_kind : 0;
     if (f->durability == 0 && q->topic == NULL)
-        /* Durability-0 messages are not deduplicated, because a new leader would not
-         * know their ids. */
+        /* Durability-0 messages are not deduplicated. They are not in the log, so a new
+         * leader would not know their deduplication ids. */
         send->dedup_size = 0;
 }
 

@@ -1,14 +1,16 @@
 /* Deletes messages and changes their leases by receipt handle.
  *
- * The handle of a message's current lease always works. With API_ACCEPTS_OVERDUE it also
- * works after the lease has expired, until the message is delivered again, unless the
- * queue is ordered. With API_ACCEPTS_OLD_HANDLE any handle of a message deletes it,
+ * The handle of a message's current lease is always accepted. If the request has the
+ * flag API_ACCEPTS_OVERDUE, the handle of an expired lease is also accepted until the
+ * message is delivered again, unless the queue's key-mode is ordered. If a DELETE has
+ * the flag API_ACCEPTS_OLD_HANDLE, the handle of any earlier delivery is accepted too,
  * with two exceptions:
  *
- * 1. Another consumer has the message, and its key holds back other messages. A delete
- *    would let the next message of that key start while that consumer is still working.
+ * 1. Another consumer has the message, and other messages with the same message key
+ *    wait for it. A delete would let the next of them be delivered while that consumer
+ *    is still working.
  * 2. The message has been dead-lettered, redriven, moved or replayed since the handle
- *    was issued. The handle was valid for its earlier time in the queue only.
+ *    was issued. Each of these invalidates all earlier handles.
  *
  * FAILURE_GONE means that the message no longer exists, so a protocol may report it as
  * a successful delete. Every other rejected handle gets FAILURE_NO_LEASE. */
@@ -33,9 +35,13 @@ has_moved_message(const struct queue *other,
     const struct message *m = queue_message(other, &handle->id);
     if (m == NULL || m->fields.envelope_size == 0)
         return m != NULL;
-    /* A topic's message has the same id in all subscriptions. Their copies and their
-     * dead letters are different messages. Every move increments the lease number. A
-     * redriven copy does not record its subscription, so it counts as this message. */
+    /* A topic's message has the same id in all subscriptions, so m may be another
+     * subscription's copy. Treat m as the handle's message only if both of these are
+     * true:
+     * - Its lease number is above the handle's, because every move increments that
+     *   number.
+     * - It came from q, or it may have been redriven. A redriven copy does not record
+     *   which subscription it came from. */
     return m->delivery.lease > handle->lease &&
            (m->delivery.source_queue == q->number || msg_history_may_be_redriven(m));
 }
@@ -57,12 +63,13 @@ is_in_other_queue(const struct state *s,
     return false;
 }
 
-/* Returns true if the handle was issued since m entered its queue or was redriven.
+/* Returns true if the receipt handle is from an earlier delivery of m, and that
+ * delivery happened after m entered its current queue or was last redriven.
  *
- * Each delivery increments the lease number, so these handles have the most recent
- * numbers, one for each delivery. An SMQ renewal or an undelivered lease increments the
- * number without a delivery. That can make this function reject a valid handle, but
- * never accept an invalid one. */
+ * Each delivery increments the lease number, so after N such deliveries the last N
+ * numbers are accepted. A lease renewal through the SMQ API, or a lease that never
+ * reached its client, also increments the number. That can make this function reject a
+ * valid handle, but never accept an invalid one. */
 static bool
 is_earlier_handle(const struct message *m, const struct api_receipt_handle *handle)
 {
@@ -83,7 +90,8 @@ blocks_its_key(const struct message *m, uint64_t now_ms)
            (mode == KEY_MODE_ORDERED || mode == KEY_MODE_LIMIT);
 }
 
-/* Returns true if the request may apply the handle to m, which is not a dead letter. */
+/* Returns true if the receipt handle entitles this request to delete m or to change its
+ * lease. m must not be a dead letter. */
 static bool
 accepts_handle(const struct message *m,
                const struct api_request *request,
@@ -120,8 +128,10 @@ find(const struct broker *b,
     struct message *m = queue_message(q, &handle->id);
     if (m == NULL)
         return is_in_other_queue(b->state, q, handle) ? FAILURE_NO_LEASE : FAILURE_GONE;
-    /* An expired message would be delivered again if the retention were raised before
-     * its removal, so a late delete must really remove it. */
+    /* Treat a message that is past its retention as gone, except for a DELETE with
+     * API_ACCEPTS_OVERDUE. That request must really remove the message, which would
+     * otherwise be delivered again if the retention were raised before the expiry scan
+     * removes it. */
     bool is_late_delete =
         request->operation == API_DELETE && (request->flags & API_ACCEPTS_OVERDUE) != 0;
     if (!is_late_delete && message_is_expired(m, b->clock.time_ms))

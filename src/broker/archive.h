@@ -1,6 +1,6 @@
-/* Defines how the leader uses topic archives. The broker requests reads and decides
- * which segments to drop, and the caller owns the files. queue/topic.h describes their
- * contents. Core thread only. */
+/* Defines how the leader uses topic archives, which store a topic's past messages in
+ * segment files (queue/topic.h). The broker does no I/O, so it only requests reads and
+ * decides which segments to drop. Its caller owns the files. Core thread only. */
 #ifndef HF_BROKER_ARCHIVE_H
 #define HF_BROKER_ARCHIVE_H
 
@@ -16,8 +16,10 @@ struct broker;
  * and may end inside a message. */
 struct archive_read {
     uint64_t id;
-    uint32_t topic;   /* The queue id of the topic. */
-    uint64_t segment; /* The archive position at which the segment starts. */
+    uint32_t topic; /* The queue id of the topic. */
+    /* Identifies the segment by the byte position in the topic's archive at which it
+     * starts. */
+    uint64_t segment;
     uint32_t offset;
     uint32_t size_bytes;
     /* If set, the previous read returned corrupt data, so the file must be verified
@@ -29,17 +31,18 @@ struct archive_read {
  * there is none. Call it at the end of an iteration, and complete each read once with
  * broker_archive_was_read(). */
 bool broker_take_archive_read(struct broker *b, struct archive_read *ret_read);
-/* Completes a read and takes ownership of bytes, which must have the requested size.
- * NULL means that this node does not have the data now, and the broker retries later.
+/* Completes the archive read with this id, and takes ownership of `bytes`, which must
+ * have the requested size. Pass NULL if this node does not have the data now. The
+ * broker then retries later.
  *
- * It may be called at any time, including for a read of an earlier leader epoch or
- * during a leadership transfer. The broker uses the data no earlier than the next
+ * This function may be called at any time, even for a read of an earlier leader epoch
+ * or during a leadership transfer. The broker uses the data no earlier than the next
  * broker_tick(). */
 void broker_archive_was_read(struct broker *b, uint64_t id, struct blob *bytes);
 
-/* Frees disk space by dropping the oldest segments across all topics, until size_bytes
- * or 256 segments are dropped or none is left. Returns the number of bytes dropped.
- * Leader only. */
+/* Frees disk space by dropping the oldest archive segments across all topics. Stops
+ * once it has dropped at least size_bytes bytes or 256 segments, or if no segment is
+ * left. Returns the number of bytes dropped. Leader only. */
 uint64_t broker_trim_archives(struct broker *b, uint64_t size_bytes);
 /* Drops the oldest count segments of a topic at an operator's request. The topic must
  * have at least that many. Leader only. */

@@ -33,8 +33,9 @@ broker_set_actor(struct broker *b, const struct actor *actor)
         actor_set(&b->actor, ACTOR_CLUSTER, VIA_NONE, slice_of(NULL, 0));
 }
 
-/* Starts an event about q, which may be NULL. An audit event about a NAME.dlq is
- * attributed to its subscription and has the subscription's visibility. */
+/* Starts building an event about q, which may be NULL. If q is a subscription's
+ * dead-letter queue (NAME.dlq), an audit event is filed under the subscription, so that
+ * it is visible to those who may inspect the subscription. */
 static void
 begin(const struct broker *b,
       struct draft *d,
@@ -257,10 +258,10 @@ audit_bulk(struct broker *b,
     finish(b, &d);
 }
 
-/* Attributes a task's end event to the actor that started the task. At this point
- * the draft's details contain only the task id, so the start event is the one whose
- * details begin with them. If the start event no longer exists, the actor remains
- * the cluster. */
+/* Attributes a task's end event, which is being built in d, to the actor that started
+ * the task. The details in d contain only the task id so far, so the start event is
+ * found by searching for details with the same beginning. If the start event no longer
+ * exists, the end event stays attributed to the cluster. */
 static void
 use_start_actor(const struct state *s, struct draft *d, uint64_t started_ms)
 {

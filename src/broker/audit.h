@@ -1,8 +1,9 @@
-/* Records the leader's decisions and their initiators as events (queue/events.h).
- * broker/events.h reads the events.
+/* Records the leader's decisions as audit events (queue/events.h), which
+ * broker/events.h reads.
  *
- * The broker has a current actor, which is set when a request arrives, so that
- * functions need not pass the actor to each other. */
+ * Each event names an actor: the user, login or access key that caused the decision, or
+ * else the cluster itself. The broker sets a current actor when a request arrives, so
+ * that functions need not pass the actor to each other. */
 #ifndef HF_BROKER_AUDIT_H
 #define HF_BROKER_AUDIT_H
 
@@ -17,8 +18,8 @@ struct leader_queue;
 void broker_set_actor(struct broker *b, const struct actor *actor);
 
 /* The audit functions below are private to src/broker. Each adds an event to the open
- * batch. The caller must have begun that batch as a synced one, because an event that a
- * client has read must never be lost. */
+ * batch. The caller must have called batch_begin() with is_sync set, so that the batch
+ * is fsynced, because an event that a client has read must never be lost. */
 
 /* Adds the audit event for a log record that deletes a queue or changes settings,
  * credentials or an access key. Does nothing for other records. Call it before applying
@@ -46,8 +47,9 @@ void audit_task(struct broker *b,
                 const struct queue *q,
                 const struct queue_task *task,
                 bool is_by_text);
-/* Adds EVENT_TRIMMED for each topic with nonzero trim_bytes, and resets that count.
- * Call it after archives were trimmed to free disk space. */
+/* Adds an EVENT_TRIMMED event for each topic whose archive has lost segments since the
+ * last call (leader_queue.trim_bytes), and resets that count. Call it after archives
+ * were trimmed to free disk space. */
 void audit_space_trims(struct broker *b);
 /* Adds EVENT_TRIMMED or EVENT_DROP for one topic, after the change is applied. */
 void audit_trim(struct broker *b,
@@ -55,9 +57,10 @@ void audit_trim(struct broker *b,
                 enum event_action action,
                 uint64_t size_bytes);
 
-/* Sets the queue's notification timer if there are unreported dead letters or missed
- * messages. The first notification is due immediately. Later ones are aggregated into
- * one per notification-interval-secs. */
+/* Sets the queue's notification timer if there is something to report to operators: new
+ * dead letters, or topic messages that a subscription missed because they left the
+ * archive first. The first notification is due immediately. Later ones are aggregated
+ * into one per notification-interval-secs. */
 void notifications_schedule(struct broker *b, struct leader_queue *lq);
 /* Adds the notifications that are due when TIMER_NOTIFICATION fires. */
 void notifications_send(struct broker *b, struct leader_queue *lq);

@@ -24,10 +24,10 @@ bool authz_check_key(const struct broker *b,
 void authz_permissions_of(const struct broker *b,
                           const struct client *c,
                           struct access_key *ret_key);
-/* Returns a nonzero value that distinguishes queue credentials from their earlier and
- * later versions. */
+/* Returns a nonzero fingerprint of a queue's credentials, which changes whenever they
+ * are replaced. A new leader uses it to check that a client's login is still valid. */
 uint64_t authz_login_fingerprint(const struct login_secret *login);
-/* Returns the client's identity for the audit log. */
+/* Stores the client's identity for the audit log in *ret_actor. */
 void authz_actor(const struct client *c, struct actor *ret_actor);
 /* Returns a mask of permissions, any one of which allows the command. */
 uint8_t authz_needed_for(enum admin_command command);

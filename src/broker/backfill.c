@@ -1,13 +1,15 @@
-/* Backfills subscriptions from archives.
+/* Copies messages from a topic's archive into a subscription, in steps.
  *
- * One step requests the bytes at the cursor. When they have arrived, the next step
- * writes one FEED record with the messages that match and fit. Unused bytes are
- * discarded and read again later, so a stalled backfill uses no memory.
+ * One step requests the archive bytes at the cursor, which is the position of the next
+ * message to copy. When they have arrived, the next step writes one FEED record with
+ * the messages that pass the subscription's filter and fit within its limits. Unused
+ * bytes are discarded and read again later, so a stalled backfill uses no memory.
  *
  * Archive files contain only committed messages, so they always lag behind a busy
- * topic. A read that reaches the end of the topic therefore also collects the messages
- * that are published while it is pending. The step that uses both reaches the very end,
- * and the subscription receives live messages from the next record on. */
+ * topic. A read that reaches the end of the archive therefore also collects the
+ * messages that are published while it is pending. The next step copies those too, so
+ * the subscription catches up completely and receives later messages directly from the
+ * topic. */
 #include "broker/backfill.h"
 
 #include "broker/audit.h"
@@ -52,18 +54,20 @@ left_of(uint64_t max, uint64_t used)
     return max - min(max, used);
 }
 
-/* Returns how much the subscription can accept before it reaches quarters/4 of its
- * limits. If more than half of the node's message memory is in use, the
- * subscription's byte limit drops to CROWDED_BYTES, because the archive can store
- * its backlog instead. */
+/* Returns how many messages and bytes the subscription can accept before it reaches a
+ * fraction of its limits. `quarters` gives that fraction, so 4 means the full limits.
+ *
+ * If more than half of the node's message memory is in use, the subscription's byte
+ * limit drops to CROWDED_BYTES, because its backlog can wait in the archive instead. */
 static struct capacity
 capacity_of(const struct broker *b, const struct queue *q, unsigned quarters)
 {
     uint64_t stored_bytes = broker_stored_bytes(b);
     uint64_t max_bytes = q->settings[SETTING_MAX_MESSAGES_MEMORY];
     if (stored_bytes > b->messages_max / 2) {
-        /* Dead-lettering ignores limits, so a broken consumer could fill the node with
-         * dead letters. */
+        /* Accept nothing while the subscription's dead-letter queue is large.
+         * Dead-lettering ignores limits, so a broken consumer could otherwise fill the
+         * node's memory with dead letters. */
         const struct queue *dlq = queue_dead_target(b->state, q);
         bool has_large_dlq = dlq != NULL && dlq->counts.memory_bytes > CROWDED_BYTES;
         max_bytes = has_large_dlq ? 0 : min(max_bytes, CROWDED_BYTES);
@@ -145,9 +149,10 @@ backfill_fini(struct backfill *f)
     f->reading = NULL;
 }
 
-/* The range of read slots that a backfill may use. Read-ahead occupies a slot
- * continuously, so it may use only half of them. Dry runs share a few slots, because
- * neither a consumer nor a daily limit slows them down. */
+/* The range of indexes in broker.read_slots that a backfill may use for an archive
+ * read. Dry-run replays are confined to a few slots, because neither a consumer nor a
+ * daily limit slows them down. Reading ahead occupies a slot continuously, so it may
+ * use only half of the backfill's range. */
 struct share {
     unsigned first;
     unsigned end;
@@ -305,9 +310,13 @@ add_message(struct backfill *f, struct step *step, const struct record_publish *
     return true;
 }
 
-/* Adds the matching messages in bytes to the step and advances its cursor. Returns
- * ST_OK if all bytes were used, ST_AGAIN if they end inside a message, ST_FULL if the
- * step must stop at a message, or ST_CORRUPT. */
+/* Parses the archived messages in `bytes`, adds those that match to the backfill step,
+ * and advances the step's cursor. Returns:
+ * - ST_OK if all bytes were used.
+ * - ST_AGAIN if they end inside a message.
+ * - ST_FULL if the subscription cannot accept the next message, or that message is
+ *   after the replay's time range.
+ * - ST_CORRUPT if a message is corrupt. */
 static enum status
 scan(struct backfill *f, struct step *step, struct slice bytes)
 {
@@ -335,8 +344,9 @@ scan(struct backfill *f, struct step *step, struct slice bytes)
     return ST_OK;
 }
 
-/* Applies and adds the step's FEED record. It needs no fsync, because a power failure
- * loses the messages and the cursor update together. */
+/* Applies the step's FEED record, which copies its messages into the subscription, and
+ * adds the record to the open batch. It needs no fsync, because a power failure loses
+ * the messages and the cursor update together. */
 static void
 decide(struct broker *b, struct backfill *f, const struct step *step)
 {
@@ -381,9 +391,9 @@ use_reading(struct broker *b, struct backfill *f, struct step *step)
     return status;
 }
 
-/* Runs one step from the cursor, which must be at a message in the archive. Returns the
- * delay before the next step, which grows with the time since the last progress. A
- * completed read ends the delay early. */
+/* Runs one backfill step from step->cursor, which must point to a message in the
+ * archive. Returns the delay in ms before the next step, which grows with the time
+ * since the last progress. The next step runs earlier if an archive read completes. */
 static uint64_t
 advance(struct broker *b, struct backfill *f, struct step *step)
 {
@@ -473,8 +483,9 @@ backfill_replay(struct broker *b,
     };
     step.capacity.messages =
         min(min(step.capacity.messages, max), left_of(REPLAY_WAITING_MESSAGES, ready));
-    /* The backlog's byte limit applies only if some messages are ready. Otherwise
-     * in-flight and delayed messages could stall the replay forever. */
+    /* Apply REPLAY_WAITING_BYTES only if some messages are ready for delivery.
+     * Otherwise the memory of in-flight and delayed messages could stall the replay
+     * forever. */
     if (ready > 0)
         step.capacity.bytes = min(
             step.capacity.bytes, left_of(REPLAY_WAITING_BYTES, q->counts.memory_bytes));

@@ -1,5 +1,6 @@
-/* Copies messages from a topic's archive into a subscription, either for a replay or
- * because the subscription is behind. Leader only. */
+/* Implements backfills. A backfill copies messages from a topic's archive into a
+ * subscription, either to replay past messages or to let a subscription that has fallen
+ * behind its topic catch up. Leader only. */
 #ifndef HF_BROKER_BACKFILL_H
 #define HF_BROKER_BACKFILL_H
 
@@ -31,8 +32,8 @@ struct backfill {
     uint32_t need_bytes;
     bool is_suspect;
     bool is_full; /* True if the subscription was full at the last step. */
-    /* The id of the next message to copy, while the backfill waits for an earlier copy
-     * of it to leave the subscription. */
+    /* The id of the next message to copy if the subscription still contains a message
+     * with the same id. The backfill waits until that message has left. */
     struct uuid awaited;
 };
 
@@ -46,8 +47,8 @@ struct backfill_read_slot {
     bool is_taken;
     bool is_replied;
     struct blob *bytes; /* The data that was read. */
-    /* Messages that were published while the read was pending and directly follow its
-     * data. */
+    /* The encoded messages that were published to the topic while the read was pending.
+     * In the archive, they directly follow the range that is being read. */
     struct bytes tail;
 };
 
@@ -68,13 +69,14 @@ struct backfill_result backfill_replay(struct broker *b,
 /* Releases the backfill's archive read and its data, if it has one. The backfill
  * remains usable. */
 void backfill_fini(struct backfill *f);
-/* Returns a static description of why the backfill has been stalled for a second, or
- * NULL. */
+/* If the backfill has made no progress for at least a second, returns a static text
+ * that names what it waits for. Returns NULL otherwise, or if the cause is unknown. */
 const char *backfill_waits_for(const struct broker *b, const struct backfill *f);
 /* Runs one catch-up step for a subscription when TIMER_CATCH_UP fires. */
 void backfill_catch_up(struct broker *b, struct leader_queue *lq);
-/* Adds a newly published message to each pending archive read that reaches the end of
- * the topic, so that the subscription can catch up completely. */
+/* Appends a newly published message to each pending archive read whose range ends where
+ * that message begins. A subscription can then catch up completely, although the
+ * archive file does not contain the message yet. */
 void backfills_on_publish(struct broker *b,
                           const struct queue *topic,
                           const struct record_publish *publish);

@@ -10,12 +10,14 @@
 #include <string.h>
 
 #define RING_FIRST   16
-/* The size charged for each copy of a message to a subscription. It limits an iteration
- * to about 16,000 copies. */
+/* The number of bytes that broker_open_bytes() counts for each copy of a topic message
+ * to a subscription. Copies need no space in the log, but counting them limits one
+ * event loop iteration to about 16,000 copies. */
 #define COPY_BYTES   512
 #define UNDO_LOG_KEY ((uint64_t)1 << 63)
-/* The maximum age of the open batch. It keeps the times in the batch's message ids
- * close to its timestamp (LIMIT_ID_AHEAD_MS). */
+/* The maximum age of the open batch. The time in a message id must stay within
+ * LIMIT_ID_AHEAD_MS of the timestamp of its batch, so an older batch is closed before
+ * another record is added. */
 #define OPEN_MAX_MS  1000
 
 void
@@ -77,9 +79,9 @@ grow(struct batches *s)
     s->capacity = capacity;
 }
 
-/* Marks the end of a batch in the undo log. undo_log_mark() also overwrites
- * s->applied with its key, so the old value is restored, because the batch has no
- * log index yet. */
+/* Marks the end of a batch in the undo log. undo_log_mark() assumes that its key is a
+ * log index and stores it in s->applied. The batch has no log index yet, so this
+ * function restores the old value. */
 static void
 mark_undo_log(struct state *s, uint64_t number, uint64_t timestamp_ms)
 {

@@ -32,7 +32,8 @@
 #include <assert.h>
 #include <string.h>
 
-/* A smaller forward jump of cluster time is treated as measurement noise. */
+/* If cluster time jumps forward by at least this much, the skipped time does not count
+ * towards delete-unused-secs. A smaller jump is treated as measurement noise. */
 #define LARGE_STEP_MS 100
 
 struct broker *
@@ -121,8 +122,9 @@ drop_clients(struct broker *b, struct leader_queue *lq)
     }
 }
 
-/* A rollback may restore objects that still point to freed leader queues and
- * consumers. */
+/* Clears the pointers from all queues and sessions to their leader-only state. That
+ * state has been freed, but rolling back uncommitted changes may have restored queues
+ * and sessions that still point to it. */
 static void
 clear_leader_pointers(struct state *s)
 {
@@ -438,9 +440,9 @@ handle(struct broker *b, struct rpc_msg *rpc)
     }
 }
 
-/* Returns true if the request needs a batch with the current timestamp. Publishes, acks
- * and deletes do not depend on the timestamp, so they can join a batch of acks that is
- * still open. */
+/* Returns true if the request's records must go into a batch whose timestamp is the
+ * current time. The records of publishes, acks and deletes do not depend on that
+ * timestamp, so they can join an older batch that is still open. */
 static bool
 needs_now(const struct rpc_msg *rpc)
 {

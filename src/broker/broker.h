@@ -28,8 +28,8 @@ struct broker;
 struct broker_options {
     uint64_t seed;           /* Seeds the random bits of ids if random_cb is NULL. */
     uint64_t messages_bytes; /* The memory limit for all queues, or 0 for none. */
-    /* 1 if the queues have an IPv4 address, otherwise 0. Usage rows report this
-     * value. */
+    /* 1 if clients can reach the queues at an IPv4 address, otherwise 0. The broker
+     * only reports this value in its usage statistics. */
     uint8_t has_ipv4;
     /* Supplies the random bytes for ids, on the core thread. If it is NULL, a
      * repeatable sequence is derived from seed, for tests and the simulator. */
@@ -49,9 +49,10 @@ void broker_set_state(struct broker *b, struct state *state);
 
 /* --- Leadership --- */
 
-/* Starts leading and enables the state's undo log. This term's EPOCH entry must be
- * applied. Cluster time is time_ms at monotonic time now_ms, and must not be before the
- * state's timestamp. */
+/* Starts leading and enables the state's undo log. The EPOCH entry, with which this
+ * leader begins its leadership in the log, must already be applied. time_ms is the
+ * cluster time at the monotonic time now_ms, and must not be before the state's
+ * timestamp. */
 void broker_lead(struct broker *b, uint64_t now_ms, uint64_t time_ms);
 /* Stops leading after a loss of leadership or a rejected submit, and rolls the state
  * back to the last committed batch.
@@ -63,16 +64,18 @@ void broker_stop_leading(struct broker *b);
 /* Returns true between broker_lead() and broker_stop_leading(). */
 bool broker_is_leading(const struct broker *b);
 
-/* Prepares a leadership transfer by proposing the durability-0 messages as records that
- * the next leader retains (queue/state.h). Returns the number of messages that exceed
- * LIMIT_TRANSFER_BYTES and are not transferred.
+/* Prepares a planned leadership transfer. Durability-0 messages exist only in the
+ * leader's memory, so this function writes them to the log for the next leader
+ * (queue/state.h). Returns the number of messages that are left out because the total
+ * would exceed LIMIT_TRANSFER_BYTES.
  *
  * The broker must receive no events until broker_stop_leading() or
  * broker_abort_transfer(). */
 uint64_t broker_begin_transfer(struct broker *b);
-/* Cancels a leadership transfer. This leader keeps the durability-0 messages.
- * Further output about them waits for a record that makes the other nodes discard
- * their copies. */
+/* Cancels a leadership transfer. This leader keeps its durability-0 messages, and adds
+ * a record that makes the other nodes discard the copies from broker_begin_transfer().
+ * Further replies and deliveries for durability-0 messages wait until that record is
+ * committed. */
 void broker_abort_transfer(struct broker *b);
 
 /* --- Events --- */
@@ -81,8 +84,9 @@ void broker_abort_transfer(struct broker *b);
  * due: delays, leases, saved sessions, statistics and so on. Call it at the start of each
  * event-loop iteration, and at broker_deadline(). */
 void broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms);
-/* Sets whether cluster time runs at half speed. A long poll that starts in that state
- * waits half as long in cluster time, so that it ends before the client's timeout. */
+/* Sets whether cluster time currently runs at half the speed of real time
+ * (replica/clock.h). A long poll that starts in that state waits half as long in
+ * cluster time, so that it ends before the client's timeout. */
 void broker_set_slowed(struct broker *b, bool is_slowed);
 /* Sets whether the disks have space for the log to grow. Without space, the broker
  * rejects new queues, redrives and messages of durability 1 or 2
@@ -93,13 +97,15 @@ void broker_set_disk_space(struct broker *b, bool has_capacity);
  * including copy-mode messages, with FAILURE_NO_MEMORY. Messages that would exceed
  * messages_bytes get the same error. */
 void broker_set_memory(struct broker *b, bool has_capacity);
-/* Suspends or resumes tasks and subscription catch-up. A snapshot needs a moment with
- * no uncommitted entry, which might never come while several of them are running. */
+/* Suspends or resumes background work that adds log entries: tasks, and subscriptions
+ * that catch up from the archive. A snapshot can start only at a moment with no
+ * uncommitted entry, which might never come while such work is running. */
 void broker_set_quiet(struct broker *b, bool is_quiet);
 /* Returns the monotonic time in ms at which the broker next has work, or UINT64_MAX. */
 uint64_t broker_deadline(const struct broker *b);
-/* Handles a request or signal from a network thread, and takes ownership of it. An
- * RPC_CLOSED from a gateway is sent back after all other output for that client. */
+/* Handles a request or signal from a network thread, and takes ownership of it. If it
+ * is an RPC_CLOSED that came through a gateway, the broker returns it to that gateway
+ * after all other output for the client, so that the gateway can free the client. */
 void broker_handle(struct broker *b, struct rpc_msg *rpc);
 /* Completes a password check from broker_take_verify() with its result. Does nothing if
  * the client has gone. */
@@ -115,8 +121,8 @@ struct queue_spec {
     struct login_secret logins[ROLE_COUNT];
     uint64_t settings[SETTING_COUNT];
 };
-/* Creates a queue. The change is committed when broker_committed_batch() reaches
- * ret_batch.
+/* Creates a queue, and stores in *ret_batch the number of the batch that contains the
+ * change. The change is committed when broker_committed_batch() reaches that number.
  *
  * Returns ST_NOTLEADER, ST_EXISTS, ST_RANGE if there are too many queues, or ST_FULL if
  * the disks are full. Returns ST_INVALID unless the name has 1 to 120 characters from
@@ -167,12 +173,14 @@ enum status broker_raise_format_version(struct broker *b,
                                         uint64_t *ret_batch) MUST_USE;
 /* Returns the cluster's format version. On the leader it may be uncommitted. */
 uint32_t broker_format_version(const struct broker *b);
-/* Adds the bytes that a queue's clients sent and received since the last call to the
- * queue's next usage row. */
+/* Adds network traffic to a queue's usage statistics. `sent` and `received` are the
+ * bytes transferred on the queue's client connections since the previous call. */
 void
 broker_add_usage(struct broker *b, uint32_t queue, uint64_t sent, uint64_t received);
-/* Returns a batch that commits only if this node is still the leader now, or 0 if the
- * broker is following. Consistent reads and a fenced leader wait for it. */
+/* Returns the number of a batch whose commit proves that this node was still the leader
+ * at the time of the call, or 0 if it is not the leader. Consistent reads wait for that
+ * commit. So does a fenced leader, which sends no output until it has confirmed its
+ * quorum. */
 uint64_t broker_barrier(struct broker *b);
 
 /* --- Batches --- */
@@ -181,26 +189,27 @@ struct batch {
     uint64_t number;    /* Increases by one for each batch. */
     struct blob *entry; /* The encoded entry. The caller owns the reference. */
     bool is_sync;
-    /* An array of struct body_ref (broker/gateways.h), which locates the entry's
-     * message bodies that a gateway also has. Valid until the batch is submitted. */
+    /* An array of struct body_ref (broker/gateways.h). It locates the message bodies in
+     * the entry that need not be sent to the publisher's node, because that node's
+     * gateway still has them. Valid until the batch is submitted. */
     struct slice body_refs;
 };
 
-/* Returns the oldest batch that has not been taken, closing the open batch if
- * necessary. Returns false if there is none.
+/* Stores the next batch to submit to the Raft log in *ret_batch, closing the open batch
+ * if necessary. Returns false if there is none.
  *
- * An iteration that adds unsynced records and then synced ones produces two batches, so
- * that an fsync never delays earlier records. The open batch also closes at
- * LIMIT_ENTRY_CLOSE_BYTES. A batch with only acks may stay open briefly
+ * An iteration that adds records without fsync and then records with fsync produces two
+ * batches, so that the fsync never delays the earlier records. The open batch also
+ * closes at LIMIT_ENTRY_CLOSE_BYTES. A batch with only acks may stay open briefly
  * (broker/batch.h). */
 bool broker_take_batch(struct broker *b, uint64_t now_ms, struct batch *ret_batch);
-/* Records that a batch was submitted as log entry index. Batches must be submitted in
- * order. */
+/* Reports that the batch with the given number was submitted to the Raft log, where it
+ * has the given index. Batches must be submitted in order. */
 void broker_submitted(struct broker *b, uint64_t number, uint64_t index);
-/* Records that log entry index is committed, which releases output and advances
- * state->applied. The leader also calls this, instead of state_skip(), for Raft
- * barriers and membership entries. It may be called during a submit, before
- * broker_submitted() for the same index. */
+/* Reports that the log entry at `index` is committed. This releases the output that
+ * waited for it, and advances state->applied. The leader also calls this function,
+ * instead of state_skip(), for Raft barriers and membership entries. It may be called
+ * during a submit, before broker_submitted() for the same index. */
 void broker_committed(struct broker *b, uint64_t index);
 /* Returns true if all decisions are submitted. The state then corresponds to the entry
  * at state->applied, and a snapshot may begin. */
@@ -209,9 +218,10 @@ bool broker_is_settled(const struct broker *b);
  * since this node last became the leader, because earlier batches that were discarded
  * also appear committed. */
 uint64_t broker_committed_batch(const struct broker *b);
-/* Returns the size of the batches that broker_take_batch() has not returned yet, plus
- * an allowance for each message that they copy to a subscription. The caller stops
- * passing requests to the broker when this reaches LIMIT_ENTRY_BYTES. */
+/* Returns the size in bytes of the batches that broker_take_batch() has not returned
+ * yet. A fixed amount is added for each copy of a topic message to a subscription, to
+ * account for that work. The caller stops passing requests to the broker when the
+ * result reaches LIMIT_ENTRY_BYTES. */
 size_t broker_open_bytes(const struct broker *b);
 
 /* --- Output --- */
@@ -247,10 +257,12 @@ bool broker_is_verifying(struct broker *b, uint64_t conn);
 /* --- Inspection --- */
 
 struct queue_live {
-    uint64_t columns[STATS_COLUMNS]; /* The columns of getlivestats. */
+    /* The values that the admin command getlivestats reports. */
+    uint64_t columns[STATS_COLUMNS];
     uint64_t copy_publishers;
     uint64_t copy_subscribers;
-    uint64_t tasks;           /* The connections that count towards max-tasks. */
+    /* The number of logged-in clients, which the max-tasks setting limits. */
+    uint64_t tasks;
     uint64_t polls;           /* The number of long polls. */
     uint64_t ready_consumers; /* The consumers that can accept a message. */
 };

@@ -1,13 +1,13 @@
-/* Redrives or purges many messages with one record.
+/* Redrives or purges many messages with one log record.
  *
  * A first pass finds the matching messages. A second pass changes them, iterating
  * exactly as followers do when they apply the record. The leader does not simply apply
- * the record, because it must also update its delay counts and consumer state for each
- * message.
+ * the record, because it must also update its count of delayed messages and its
+ * consumer state for each message.
  *
- * A record cannot contain a filter on a consumer's reason text. With such a filter,
- * each consecutive range of messages with that text gets its own record, and all of
- * these records are in one entry. */
+ * A request may select messages by the failure reason that a consumer gave, but the
+ * record has no field for that text. Each consecutive range of matching messages then
+ * gets its own record, and all of these records are in one log entry. */
 #include "broker/operate.h"
 
 #include "broker/admin.h"
@@ -25,9 +25,11 @@
 #include <assert.h>
 #include <string.h>
 
-/* The result of the first pass. */
+/* The result of find_matches(), which searches for the messages to redrive or purge. */
 struct found {
-    /* The rule for the log record. Its count includes only durable messages. */
+    /* The fields of the log record, which select the messages by id range and
+     * filters. Their `count` includes only durable messages, because followers have
+     * no others. */
     struct record_bulk fields;
     /* The filter on the consumer's failure reason, as in struct bulk. */
     const struct slice *text;
@@ -147,7 +149,8 @@ init_bulk_record(const struct queue *q,
         record->bulk.order = q->next_order;
 }
 
-/* Returns false if the operation needs a record and that record would not decode. */
+/* Returns false if the redrive or purge would produce a log record that followers could
+ * not decode. An operation that affects no durable message produces no record. */
 static bool
 bulk_decodes(const struct queue *q, const struct record_bulk *fields)
 {
@@ -169,8 +172,9 @@ decide_bulk(struct broker *b,
         batch_add(b, lq, &record);
 }
 
-/* With a filter on the failure reason, each run of matching messages needs a record. At
- * most every second message starts a run. */
+/* With a filter on the consumer's failure reason, each consecutive range of matching
+ * messages needs its own record. The worst case is that every second message
+ * matches. */
 BATCH_ASSERT_BOUNDED(LIMIT_BULK_MESSAGES / 2, LIMIT_KEY_BYTES);
 
 static void

@@ -33,7 +33,8 @@ check_delayed(const struct broker *b, const struct leader_queue *lq)
     return NULL;
 }
 
-/* Checks B3: no message from next_emit onwards has been sent. */
+/* Checks invariant B3 of internal.h: the consumer's unacked messages from next_emit
+ * onwards have not been sent to its connection. */
 static const char *
 check_emission(const struct consumer *consumer)
 {

@@ -8,11 +8,13 @@ struct broker;
 struct client;
 struct leader_queue;
 
-/* Returns the client with this id at the gateway with this origin number, or NULL. */
+/* Returns the client with this id, or NULL. Ids are unique only within a node, so
+ * `origin` gives the number of that node's gateway (broker/gateways.h). */
 struct client *client_find(struct broker *b, uint16_t origin, uint64_t id);
-/* Returns a number that identifies the client during its password check, made of its id
- * and its gateway's origin number. A client with a password is always the first of its
- * connection, so the id's bits for the client index are free to hold the origin. */
+/* Returns one number that identifies the client during its password check. It combines
+ * the client id with the origin number of the client's gateway. The origin is stored in
+ * the high bits of the id, which normally hold the client's index within its
+ * connection. That index is always 0 for a client with a password. */
 uint64_t client_verify_number(const struct client *c);
 
 /* Returns the client with this client_verify_number() if it still waits for its
@@ -31,8 +33,9 @@ struct client *
 client_log_in(struct broker *b, struct leader_queue *lq, struct request *login);
 /* Marks the client as logged in and adds it to the queue's counts. */
 void client_open(struct client *c);
-/* Sets the client's presettled_bytes and updates the totals of its queue and the
- * broker. */
+/* Sets the number of bytes in the client's presettled (at-most-once) deliveries that
+ * are not sent yet. Also updates the totals of its queue and of the broker, which count
+ * towards the memory limits. */
 void client_set_presettled_bytes(struct broker *b, struct client *c, uint64_t bytes);
 /* Saves or ends the session of a client whose connection has closed, and frees the
  * client. frames_sent is the number of deliveries that were sent. The caller must call

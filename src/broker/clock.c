@@ -1,7 +1,8 @@
 /* The broker's view of cluster time, and the ids that are made from it. */
 #include "broker/clock.h"
 
-/* The counter is in the UUID's rand_a field, which has 12 bits. */
+/* The maximum of the counter that orders message ids within one millisecond. The
+ * counter is stored in the UUID's 12-bit rand_a field. */
 #define COUNT_MAX 0xfffu
 
 void
@@ -23,8 +24,9 @@ clock_start(struct clock *c, uint64_t now_ms, uint64_t time_ms, uint64_t floor_m
     c->mono_ms = now_ms;
     c->time_ms = c->before_ms = time_ms;
     c->floor_ms = floor_ms;
-    /* Forget the last id from this node's earlier leadership. If no client received it,
-     * it may be far above floor_ms. */
+    /* Forget the last message id from this node's earlier leadership. If no client
+     * received that id, its time may be far above floor_ms, and new ids need not follow
+     * it. */
     c->last_ms = 0;
     c->last_count = 0;
 }

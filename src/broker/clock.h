@@ -42,8 +42,9 @@ void clock_init(struct clock *c,
 /* Starts the clock when this node becomes the leader. Cluster time is time_ms at
  * monotonic time now_ms. New message ids get timestamps above floor_ms. */
 void clock_start(struct clock *c, uint64_t now_ms, uint64_t time_ms, uint64_t floor_ms);
-/* Advances to monotonic time now_ms and cluster time time_ms. Ignores either if it is less
- * than before. Returns how many ms cluster time gained on monotonic time. */
+/* Advances the clock to the monotonic time now_ms and the cluster time time_ms. A value
+ * that would move its clock backwards is ignored. Returns by how many ms cluster time
+ * advanced more than monotonic time, or 0. */
 uint64_t clock_tick(struct clock *c, uint64_t now_ms, uint64_t time_ms);
 /* Returns the monotonic time at which cluster time reaches at_ms at normal speed, or the
  * time of the last tick if it already has. */

@@ -1,6 +1,7 @@
-/* Tracks delayed messages. The scan for delays that have ended starts at the time of
- * the previous tick, or where an unfinished scan stopped. No message with an earlier
- * ready time is still marked as delayed, so each message is visited once. */
+/* Tracks delayed messages. When delays end, a scan in order of ready time removes the
+ * messages' delay marks. It starts at the time of the previous broker_tick(), or where
+ * an unfinished scan stopped. No message with an earlier ready time is still marked, so
+ * each message is visited once. */
 #include "broker/delay.h"
 
 #include "broker/internal.h"

@@ -1,6 +1,7 @@
-/* Assigns and emits messages. consumer->next_emit is the first message of the unacked
- * list that remains to be emitted. A consumer gets no new assignment until all of its
- * messages are emitted. */
+/* Assigns messages to consumers and emits them, which means that their deliveries are
+ * queued for the connection. An assigned message joins the consumer's unacked list, in
+ * which consumer->next_emit is the first message that is not emitted yet. A consumer
+ * gets no new assignment until all of its messages are emitted. */
 #include "broker/dispatch.h"
 
 #include "base/mem.h"
@@ -61,9 +62,10 @@ may_emit(const struct client *c)
     return c->phase == CLIENT_OPEN && (unsent == 0 || unsent < max);
 }
 
-/* Returns true if a redelivery should include the delivery count, which is an extension
- * to the base protocol. A message that was requeued only because sessions ended, as in
- * the base protocol, is delivered without it. */
+/* Returns true if a redelivery of m should include the delivery count, a field that the
+ * base protocol (holdfast-protocol(7)) does not have. The count is included only if m
+ * or its queue uses a feature beyond that protocol, such as leases or max-deliveries.
+ * It is omitted if m was requeued only because its consumer's session ended. */
 static bool
 counts_deliveries(const struct message *m)
 {
@@ -94,8 +96,9 @@ delivery_of(const struct client *c, const struct message *m)
     return &dead->delivery;
 }
 
-/* The delivery of a durable message waits for its ASSIGN record. A durability-0
- * delivery waits only for volatile_batch. */
+/* Queues the delivery of m for the consumer's connection. A durable message is sent
+ * once its ASSIGN record is committed. A durability-0 message has no such record, and
+ * waits only for the commit of b->volatile_batch. */
 static void
 emit(struct broker *b, struct consumer *consumer, struct message *m)
 {
@@ -216,8 +219,8 @@ assign(struct broker *b,
     consumer_update(b, consumer);
 }
 
-/* Delivers and removes a message in one step. The delivery is released only when no
- * later leader can deliver the message again. */
+/* Delivers m at most once, by removing it from the queue in the same step. The delivery
+ * is sent only when no later leader can deliver the message again. */
 static void
 deliver_presettled(struct broker *b,
                    struct leader_queue *lq,

@@ -29,11 +29,13 @@ void dispatch_dirty(struct broker *b);
 void consumer_update(struct broker *b, struct consumer *consumer);
 /* Returns true if the consumer can accept a message now. */
 bool consumer_is_ready(const struct consumer *consumer);
-/* Advances next_emit past m if necessary. Call it before m leaves the consumer's
+/* If m is the next message to be sent to the consumer (consumer->next_emit), makes the
+ * following unacked message the next one. Call it before m leaves the consumer's
  * unacked list. */
 void consumer_message_leaves(struct consumer *consumer, struct message *m);
-/* Records how much output the connection has sent, and resumes deliveries. signal is
- * borrowed. */
+/* Handles an RPC_PROGRESS signal, in which a network thread reports how many deliveries
+ * and bytes it has sent to the client. Delivers more messages if that has freed space
+ * in the write queue. `signal` is borrowed. */
 void client_progress(struct broker *b, struct client *c, const struct signal *signal);
 /* Posts a delivery and adds its size to the connection's unsent bytes. Takes ownership
  * of d. */

@@ -1,6 +1,7 @@
-/* Reads pages of events and pushes notifications. A client's subscription to pushes
- * starts in the request whose page reaches the newest event, so no notification is lost
- * between the pages and the pushes. */
+/* Reads pages of events and pushes notifications. A client that subscribes to
+ * notifications first reads the stored ones page by page. The pushes start with the
+ * request whose page includes the newest event, so no notification is lost between the
+ * pages and the pushes. */
 #include "broker/events.h"
 
 #include "base/mem.h"
@@ -57,7 +58,8 @@ put_event(struct json_writer *w, const struct stored_event *e, enum sight sight)
     static const char *const vias[VIA_COUNT] = {"",    "control", "wss",
                                                 "sqs", "smq",     "amqp"};
     const struct record_event *f = &e->fields;
-    /* A control command with an access key can only have arrived over HTTPS. */
+    /* Commands from the local control socket and from the HTTPS admin port are both
+     * recorded as VIA_CONTROL. Only the latter use an access key. */
     bool is_https = f->via == VIA_CONTROL && f->actor_kind == ACTOR_KEY;
     json_object_begin(w, NULL);
     json_put_u64(w, "number", e->number);
@@ -145,8 +147,9 @@ broker_event_totals(const struct broker *b)
 
 /* --- Admin clients --- */
 
-/* Queue credentials are matched by queue id, because an earlier queue with the same
- * name may have had another owner. */
+/* Returns the viewer that determines which events the client may see. A client with
+ * queue credentials sees the events with its queue's id, not its name, because an
+ * earlier queue with the same name may have had another owner. */
 static struct viewer
 viewer_of(const struct broker *b,
           const struct client *c,

@@ -12,7 +12,8 @@
 #include "rpc/access.h"
 #include "rpc/rpc.h"
 
-/* The limit on subscribed clients, since each costs work per notification. */
+/* The maximum number of clients that may subscribe to notifications. It is limited
+ * because each notification is encoded separately for each of them. */
 #define EVENTS_LISTENERS       256
 /* The limit on subscribed clients per queue, so that one queue cannot use up
  * EVENTS_LISTENERS. */
@@ -31,9 +32,13 @@ struct viewer {
     const struct access_key *key;
 };
 
-/* Writes the JSON members "events", "last" and "more", and returns the value of "more".
- * The next page starts after "last". A page may be empty even if more pages follow.
- * Leader only. Send the result only after broker_barrier() is committed. */
+/* Writes one page of the events that match `query` and that `viewer` may see, as the
+ * JSON members "events", "last" and "more". Returns the value of "more", which is
+ * true if another page follows. That page starts after the event number "last". A
+ * page may be empty even if more pages follow.
+ *
+ * Leader only. Send the result only after the batch from broker_barrier() is
+ * committed. */
 bool broker_read_events(const struct broker *b,
                         const struct event_query *query,
                         const struct viewer *viewer,

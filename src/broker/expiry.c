@@ -35,7 +35,8 @@ expiry_forget(struct broker *b, struct leader_queue *lq, const struct uuid *last
     return count < LIMIT_BULK_MESSAGES;
 }
 
-/* The queue id determines an offset, so that the queues do not all run at once. */
+/* The first step is delayed by an amount derived from the queue id, so that the queues
+ * do not all run their expiry steps at the same time. */
 void
 expiry_schedule(struct broker *b, struct leader_queue *lq)
 {
@@ -54,10 +55,12 @@ before_ms(const struct broker *b, const struct queue *q, enum setting_id retenti
     return keep_ms == 0 || keep_ms >= b->clock.time_ms ? 0 : b->clock.time_ms - keep_ms;
 }
 
-/* Returns true if the message at n, which may be NULL, has expired and can be removed
- * by a bulk record. Ids follow the order of acceptance, so the expired messages come
- * first and one record can remove them. That range ends at a message whose retention
- * was restarted by a redrive. That message and the later ones expire individually. */
+/* Returns true if the message at the tree node n, which may be NULL, is past its
+ * retention and can be removed as part of an id range.
+ *
+ * Ids follow the order of acceptance, so the expired messages come first and one record
+ * can remove them all. That range ends at a message whose retention was restarted by a
+ * redrive. That message and the later ones expire individually. */
 static bool
 is_for_bulk(const struct tree_node *n, uint64_t accepted_before_ms)
 {
@@ -109,9 +112,10 @@ expire_alive(struct broker *b, struct leader_queue *lq)
     return !expiry_is_due(b, lq);
 }
 
-/* Returns the first message after lq->dead_seen that was dead-lettered before the given
- * time, and advances dead_seen to its predecessor. Returns NULL if the bounded scan
- * finds none. Sets ret_is_done if no later message can match. */
+/* Continues the scan for expired dead letters after the id lq->dead_seen, and advances
+ * that id past the messages that have not expired. Returns the first message that was
+ * dead-lettered before dead_before_ms, or NULL if there is none among the next
+ * LIMIT_BULK_MESSAGES. Sets *ret_is_done to true if no later message can match. */
 static const struct message *
 next_dead(struct leader_queue *lq, uint64_t dead_before_ms, bool *ret_is_done)
 {
@@ -121,7 +125,9 @@ next_dead(struct leader_queue *lq, uint64_t dead_before_ms, bool *ret_is_done)
     for (int scanned = 0; scanned < LIMIT_BULK_MESSAGES; scanned++, n = tree_next(n)) {
         const struct message *m =
             n == NULL ? NULL : CONTAINER_OF(n, struct message, in_ids);
-        /* A message cannot be dead-lettered before it was accepted. */
+        /* The scan can stop at the first message that was accepted at or after the
+         * cutoff, because it and all later messages were also dead-lettered after
+         * it. */
         *ret_is_done = m == NULL || uuid7_ms(&m->id) >= dead_before_ms;
         if (*ret_is_done)
             return NULL;
@@ -159,8 +165,8 @@ expiry_remove(struct broker *b, struct leader_queue *lq, struct message *m)
 {
     b->expired++;
     admin_revoke(b, lq, m, ADMIN_DELMSG);
-    /* The removal may let the next message with its key, or another message for its
-     * consumer, be delivered. */
+    /* The removal may allow another delivery: the next message with the same message
+     * key, or another message for the consumer that had this one. */
     dispatch_soon(b, lq);
 }
 
@@ -242,8 +248,10 @@ expiry_step(struct broker *b, struct leader_queue *lq)
         fanout_trim(b, lq);
     bool is_done = expire_dedups(b, lq);
     is_done = expire_alive(b, lq) && is_done;
-    /* The scan of dead letters and the scan for TTLs run one after the other. If they
-     * overlapped, they might never finish in the same step. */
+    /* The scan for expired dead letters and the scan for expired TTLs can each take
+     * several steps. Run one only while the other is not in progress. Otherwise they
+     * might never finish in the same step, and the steps would repeat without a
+     * pause. */
     if (uuid_is_zero(&lq->ttl_seen))
         is_done = expire_dead(b, lq) && is_done;
     if (uuid_is_zero(&lq->dead_seen))

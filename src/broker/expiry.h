@@ -24,17 +24,18 @@ void expiry_hurry(struct broker *b, struct leader_queue *lq);
 /* Removes a message for which message_is_expired() is true, and schedules a
  * dispatch. */
 void expiry_remove(struct broker *b, struct leader_queue *lq, struct message *m);
-/* Works like waiting_ready_in_batch(), but removes the expired messages that it finds.
- * Also returns NULL if it reaches TICK_EXPIRED_MAX, in which case another dispatch is
- * scheduled. */
+/* Returns the next message to add to a RECEIVE reply, or NULL if none is ready. `last`
+ * is the message that was added before, or NULL. Expired messages that are found on the
+ * way are removed. If that reaches TICK_EXPIRED_MAX removals in this iteration, returns
+ * NULL and leaves the rest to a scheduled dispatch. */
 struct message *expiry_next_ready(struct broker *b,
                                   struct leader_queue *lq,
                                   const struct message *last);
 /* Deletes the queue if it has been unused for delete-unused-secs. Returns true if it
  * did, in which case lq is freed. */
 bool expiry_delete_unused(struct broker *b, struct leader_queue *lq);
-/* Removes a bounded number of deduplication ids whose message id is at most *last.
- * Returns false if more may remain. */
+/* Removes the deduplication ids of the messages with ids up to and including *last, at
+ * most LIMIT_BULK_MESSAGES per call. Returns false if more may remain. */
 bool expiry_forget(struct broker *b, struct leader_queue *lq, const struct uuid *last);
 
 #endif

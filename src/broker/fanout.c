@@ -1,6 +1,8 @@
 /* Publishes to topics. The PUBLISH record does not list the receiving subscriptions,
- * because every node derives them from the filters. Only the leader knows which
- * subscriptions are full, so it marks them as behind in preceding records. */
+ * because every node derives them from the subscriptions' filters. Only the leader
+ * knows which subscriptions are full. It marks those as behind in separate records
+ * before the PUBLISH, so that they skip the message and later catch up from the
+ * archive. */
 #include "broker/fanout.h"
 
 #include "broker/archive.h"
@@ -50,8 +52,10 @@ fanout_max_bytes(const struct queue *topic)
            (BATCH_RECORD_FIXED_BYTES + LIMIT_KINDS_BYTES + LIMIT_PATH_BYTES);
 }
 
-/* Marks the full matching subscriptions as behind. Returns an order number that none of
- * the receiving subscriptions has used. */
+/* Finds the subscriptions whose filter matches `labels`, and marks the full ones as
+ * behind, so that they catch up from the archive later. Returns the message's position
+ * in the delivery order, which is after all earlier messages of the subscriptions that
+ * receive it now. */
 static uint64_t
 leave_full_ones_behind(struct broker *b,
                        const struct topic *t,

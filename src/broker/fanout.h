@@ -8,8 +8,9 @@ struct broker;
 struct leader_queue;
 struct queue;
 
-/* Returns the maximum size in bytes of the subscription records that one request to this topic
- * can cause, however many messages it has. */
+/* Returns an upper bound in bytes on the SUBSCRIPTION_SET records that one publish
+ * request to this topic can add to the log. These records mark full subscriptions as
+ * behind. The bound does not depend on the number of messages. */
 uint64_t fanout_max_bytes(const struct queue *topic);
 /* Performs the topic-specific checks of publish_check(). Returns 0, FAILURE_LABELS,
  * FAILURE_NO_DISK_SPACE, or FAILURE_QUEUE_FULL if the topic has no archive and a

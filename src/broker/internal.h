@@ -33,10 +33,11 @@
 #include "queue/waiting.h"
 
 #define QUEUE_TYPE_COUNT 2
-/* The required batch of output that need not wait for any commit. */
+/* Used in place of a batch number for output that need not wait for any commit. */
 #define BATCH_NONE       0
 /* Limits on the work of each kind in one event loop iteration. */
-/* Messages assigned to consumers. Each request or signal allows one more. */
+/* The maximum number of messages assigned to consumers in one iteration. Each request
+ * or signal that the broker handles allows one more. */
 #define TICK_ASSIGNS_MAX 4096
 #define TICK_DUE_MAX     4096 /* Delayed messages that become due, per queue. */
 #define TICK_RELEASES_MAX                                                              \
@@ -57,11 +58,13 @@ struct leader_queue {
     struct queue *queue;
     struct list clients;          /* All clients of this queue, in any phase. */
     struct list copy_subscribers; /* Logged-in copy subscribers. */
-    /* The consumers that can accept a message, ordered by (round_robin_seq, session
-     * number). */
+    /* The consumers that can accept a message, in the order in which they are served:
+     * by consumer.round_robin_seq, and then by session number. */
     struct tree ready_consumers;
     struct list draining; /* AMQP links with a drain in progress. */
-    /* The last consumer.round_robin_seq given to an AMQP link. */
+    /* A counter for serving AMQP links round-robin. A link that receives a message gets
+     * the next value as its consumer.round_robin_seq, which moves it behind the other
+     * consumers. */
     uint64_t round_robin_seq;
     uint64_t used_ms; /* When the queue last had a client, request or message. */
     /* The consumers whose disconnected sessions are saved for a resume, ordered by
@@ -82,8 +85,11 @@ struct leader_queue {
     struct uuid dead_seen;
     /* The last message id that the scan for expired TTLs has examined. */
     struct uuid ttl_seen;
-    struct uuid browsed; /* The last message that API_BROWSES returned. */
-    /* The node in broker.dirty while a dispatch is scheduled. */
+    /* The id of the last message that a receive with API_BROWSES examined. The next
+     * such receive continues after it. */
+    struct uuid browsed;
+    /* Links the queue into the list broker.dirty while a dispatch is scheduled for
+     * it. */
     struct list_node in_dirty;
     struct timer timers[LEADER_QUEUE_TIMERS];
     /* The runner of each kind of task, or NULL if no task of that kind is running. */
@@ -91,7 +97,8 @@ struct leader_queue {
     struct backfill backfill; /* The catch-up state of a subscription. */
     uint64_t logged_in[QUEUE_TYPE_COUNT][ROLE_COUNT];
     uint64_t tasks; /* The number of logged-in clients, which max-tasks limits. */
-    /* The sum of client.presettled_bytes over the queue's clients. */
+    /* The unsent bytes of presettled (at-most-once) deliveries to all of the queue's
+     * clients. They count towards the queue's memory limit. */
     uint64_t presettled_bytes;
     uint64_t delayed;
     /* True while the scan for delays that have ended is unfinished. */
@@ -122,8 +129,8 @@ struct consumer {
     uint64_t assign_batch;
     /* If set, messages that were sent before the session's resume are sent again. */
     bool is_replay;
-    /* True if the session was resumed under this leader, which then rejects its
-     * previous id. */
+    /* True if the session was resumed under this leader. A resume gives the session a
+     * new id, and the old id is then no longer accepted. */
     bool is_resumed_here;
     /* True if the saved session cannot be resumed, so it ends as soon as possible. */
     bool expires_at_once;
@@ -149,14 +156,15 @@ enum client_phase {
 struct client {
     struct map_node in_clients;
     struct list_node in_leader_queue;
-    /* The node in broker.verify, until broker_take_verify() returns the client's
-     * password. */
+    /* Links the client into the list broker.verify until its password check starts
+     * (broker_take_verify()). */
     struct list_node in_verify;
     struct list_node in_copy;
     struct list_node in_listeners;
     uint64_t id;
     uint16_t origin;
-    /* The offset of the first needed byte in buffered_replies. */
+    /* The offset in buffered_replies of the first reply that the client's gateway may
+     * not have received yet. The bytes before it are obsolete. */
     uint32_t buffered_from;
     struct bytes
         buffered_replies; /* Replies that are not logged yet (broker/reply_log.h). */
@@ -171,11 +179,12 @@ struct client {
     uint64_t delivered; /* The number of deliveries so far. */
     /* The total size of all deliveries to this client (delivery.charge_bytes). */
     uint64_t charged;
-    /* The part of `charged` that the network thread has passed to TLS. */
+    /* How many of the bytes counted in `charged` the network thread has passed to
+     * TLS. */
     uint64_t sent;
     uint64_t frames_sent;
-    /* The unsent bytes of presettled deliveries, whose messages have already left the
-     * queue. */
+    /* The unsent bytes of the client's presettled (at-most-once) deliveries. Their
+     * messages have already left the queue, but still use memory. */
     uint64_t presettled_bytes;
     struct timer push;
     uint64_t push_ms;
@@ -193,7 +202,9 @@ struct broker {
     struct state *state;
     struct clock clock;
     struct batches batches;
-    struct mail_list out; /* Released output, sent unless output is paused. */
+    /* Output that no longer waits for a commit. broker_take_rpcs() returns it unless
+     * output is paused. */
+    struct mail_list out;
     struct map clients;
     /* Caches the result of the last client_find(). May be NULL. */
     struct client *last_client;
@@ -234,7 +245,8 @@ struct broker {
     uint32_t leases_ended;  /* Leases expired in this iteration. */
     uint64_t released;      /* Sessions ended in this iteration, plus their messages. */
     uint64_t links;
-    /* The sum of client.presettled_bytes over all clients. */
+    /* The unsent bytes of presettled (at-most-once) deliveries to all clients. They
+     * count towards messages_max. */
     uint64_t presettled_bytes;
     struct backfill_read_slot read_slots[ARCHIVE_READS];
     uint64_t reads; /* The id of the last archive read. */

@@ -16,7 +16,8 @@ struct leader_queue *leader_queue_new(struct broker *b, struct queue *q);
  * must have no clients. */
 void leader_queue_free(struct broker *b, struct leader_queue *lq);
 
-/* Finds a queue by name on the leader. Returns ST_NOTLEADER or ST_NOTFOUND. */
+/* Finds a queue by name and stores it in *ret_queue. Returns ST_NOTLEADER if this node
+ * is not the leader, or ST_NOTFOUND if there is no such queue. */
 enum status leader_queue_find(const struct broker *b,
                               struct slice name,
                               struct queue **ret_queue) MUST_USE;

@@ -175,8 +175,9 @@ lease_extend(struct broker *b, struct message *m, uint64_t secs, bool is_renewed
     return set_lease(b, m, RECORD_EXTEND, &lease);
 }
 
-/* Expires count leases of durability-0 messages without a record. Their order numbers
- * follow those of the durable messages. */
+/* Expires the first `count` leases of durability-0 messages, which needs no log record.
+ * In the delivery order, these messages are requeued behind the durable messages that
+ * expired in the same step. */
 static void
 expire_volatile(struct broker *b, struct queue *q, uint32_t count, struct requeue *how)
 {

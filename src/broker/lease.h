@@ -27,8 +27,8 @@ void leases_schedule(struct broker *b, struct leader_queue *lq);
  * count delayed messages, and schedule dispatches and dead-letter notifications. */
 struct requeue
 requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms);
-/* Completes a requeue from requeue_begin() by counting the messages that reached
- * max-deliveries in the queue's metrics. */
+/* Completes a requeue that used the parameters from requeue_begin(). Adds the number of
+ * messages that reached max-deliveries to the queue's metrics. */
 void requeue_end(struct queue *q, const struct requeue *how);
 /* Requeues an in-flight message that was never sent. `order` is its new place in the
  * delivery order. The delivery is not counted. */

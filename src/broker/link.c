@@ -61,8 +61,8 @@ find_lq(struct broker *b, const struct link_fields *link, struct leader_queue **
     const struct queue *q = state_queue_by_name(b->state, name);
     if (leader_queue_of(q)->tasks >= q->settings[SETTING_MAX_TASKS])
         return FAILURE_MAX_TASKS;
-    /* A global limit is needed, because one connection can have thousands of links to
-     * different queues. */
+    /* Limit the total number of AMQP links too. The per-queue limit is not enough,
+     * because one connection can have thousands of links to different queues. */
     if (b->links >= LIMIT_LINKS || b->links >= b->messages_max / LIMIT_LINK_SHARE_BYTES)
         return FAILURE_NO_MEMORY;
     *ret_lq = leader_queue_of(q);

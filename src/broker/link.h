@@ -27,8 +27,10 @@ void link_attach(struct broker *b, struct request *login);
 /* Sets the link's credit and drain request, and dispatches. Takes ownership of r and
  * replies to it. */
 void link_credit(struct broker *b, struct client *c, struct request *r);
-/* Ends the session of a consuming link. c->frames_sent must be final, because later
- * deliveries count as never sent. The caller must call dispatch(). */
+/* Ends the session of a consuming AMQP link and requeues its unacked messages.
+ * c->frames_sent must be the final number of deliveries that were sent to the link,
+ * because the deliveries beyond that number are treated as never sent. The caller must
+ * call dispatch(). */
 void link_detach(struct broker *b, struct client *c);
 
 #endif

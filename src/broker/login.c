@@ -1,9 +1,12 @@
-/* Handles logins. The checks run in the order of their error codes. max-tasks is
- * checked directly after the password, and closes the connection without a reply
- * (holdfast-protocol(7), CLOSING).
+/* Handles logins. The checks run in ascending order of their error codes, so that the
+ * lowest code is reported.
  *
- * A session resume is checked after the password is verified. If two clients resume the
- * same session, the first to be verified succeeds. */
+ * The queue's limit on clients (max-tasks) is checked directly after the password. If
+ * it is reached, the connection is closed without a reply (holdfast-protocol(7),
+ * CLOSING).
+ *
+ * A request to resume a session is checked after the password too. If two clients
+ * resume the same session, the one whose password is verified first succeeds. */
 #include "broker/login.h"
 
 #include "broker/authz.h"
@@ -126,8 +129,9 @@ open_client(struct broker *b, struct client *c, struct request *r)
     if (c->role == ROLE_SUBSCRIBER && c->type == QUEUE_DISTRIBUTE) {
         open_subscriber(b, c, r);
     } else if (c->role == ROLE_PUBLISHER && r->login->publish.body != NULL) {
-        /* The login's success depends on state that may be uncommitted, so the reply
-         * waits for that too. */
+        /* The login carries a message, and gets a single reply. That reply must wait
+         * not only for the message, but also for any uncommitted change on which the
+         * login's success depends. */
         c->last_required_batch = batch_required_for_read(b);
         publish_accept(b, c, r, &r->login->publish);
     } else {

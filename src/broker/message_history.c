@@ -9,7 +9,9 @@
 #include <assert.h>
 #include <string.h>
 
-#define BY_LEASE "lease" /* The reason shown for a delivery without a session. */
+/* The text that a history report shows as the reason of a delivery if the message was
+ * leased (SQS or SMQ) and not assigned to a consumer session. */
+#define BY_LEASE "lease"
 
 _Static_assert(HISTORY_REPORT_MAX == MSG_HISTORY_MAX + 2,
                "a history report must fit a complete message history");
@@ -66,8 +68,9 @@ message_dead_letter_info(const struct message *m)
         m->delivery.deliveries_before};
 }
 
-/* Adds the current state if the history lacks it. The first delivery is never recorded,
- * and a message of durability 0 has no history. */
+/* Adds an event for the message's current state to the report if the stored history has
+ * none. This is needed because a first delivery is never stored, and a durability-0
+ * message has no stored history. */
 static void
 add_present(struct history_report *history_report, const struct message *m)
 {

@@ -292,8 +292,9 @@ broker_admin_request(struct broker *b, struct slice name, struct request *r)
         rpc_free(&r->rpc);
         return st;
     }
-    /* A temporary client is sufficient, because only a subscription to pushes would
-     * outlive this call. */
+    /* The admin handlers need a client. One on the stack is sufficient, because the
+     * broker keeps a pointer to a client only if it subscribes to pushes, which is
+     * disabled below. */
     struct client temporary = {
         .id = r->rpc.conn,
         .lq = leader_queue_of(q),
@@ -307,7 +308,8 @@ broker_admin_request(struct broker *b, struct slice name, struct request *r)
     }
     r->admin->has_subscribe = false;
     if (request_is_remote(r))
-        /* holdfastctl commands are rejected here, because an operator runs them
+        /* Reject a holdfastctl command that is wrapped in an admin request
+         * (ADMIN_REMOTE). The caller is an operator, who can run such commands
          * directly. */
         r->code = FAILURE_COMMAND;
     admin_handle(b, &temporary, r);

@@ -1,5 +1,5 @@
-/* Implements bulk operations on messages, and other operations of operators
- * (holdfastctl) and admin clients. */
+/* Declares the operations that operators (holdfastctl) and admin clients use to redrive
+ * or purge messages in bulk, and to manage queues, sessions and connections. */
 #ifndef HF_BROKER_OPERATE_H
 #define HF_BROKER_OPERATE_H
 
@@ -32,7 +32,8 @@ struct bulk {
 
 struct bulk_result {
     uint32_t count; /* The messages affected, or matched in a dry run. */
-    /* True if the step ended early. To continue, pass `seen` as bulk.after. */
+    /* True if the step stopped before the end of the id range. To continue, run another
+     * step with bulk.after set to this result's `seen`. */
     bool has_more;
     struct uuid seen; /* The last id that was examined. */
     /* The end of the id range: bulk.last if it was set, or else the greatest current
@@ -41,9 +42,12 @@ struct bulk_result {
     uint64_t batch; /* The batch that the reply must wait for. */
 };
 
-/* Runs one atomic step of a bulk operation, which examines at most LIMIT_BULK_MESSAGES
- * messages. If is_dry is true, it only counts them. A subscription's dead letters are
- * counted and purged in its NAME.dlq, and only a task can redrive them.
+/* Runs one atomic step of a bulk redrive or purge, which examines at most
+ * LIMIT_BULK_MESSAGES messages, and stores the outcome in *ret_result. If is_dry is
+ * true, the matching messages are only counted.
+ *
+ * A subscription's dead letters are in its queue NAME.dlq, where this function counts
+ * or purges them. Redriving them requires a task (broker/task.h).
  *
  * Returns ST_NOTLEADER, ST_NOTFOUND if the queue does not exist, or ST_FULL for a
  * redrive when the disks are full. */
@@ -69,8 +73,9 @@ enum status bulk_execute(struct broker *b,
 enum status
 broker_admin_request(struct broker *b, struct slice name, struct request *r) MUST_USE;
 
-/* Audits, applies and adds a record that changes queues, credentials, settings or
- * access keys. Returns its batch. Private to src/broker. */
+/* Executes a record that changes queues, credentials, settings or access keys: adds its
+ * audit event, applies it to the state and adds it to the open batch. Returns the
+ * number of that batch. Private to src/broker. */
 uint64_t operate_apply(struct broker *b, const struct record *record);
 /* Returns true if count more queue ids can be assigned. An id is never reused. */
 bool operate_has_queue_ids(const struct broker *b, uint32_t count);
@@ -93,17 +98,18 @@ enum status broker_end_session(struct broker *b,
                                struct slice name,
                                uint64_t number,
                                uint64_t *ret_batch) MUST_USE;
-/* Closes the queue's connections that are logged in with a role, except AMQP links, and
- * returns their number. Their sessions are saved as after any disconnect. Call it after
- * broker_set_login(), with the batch from that call. */
+/* Closes the connections that are logged in to the named queue with the given role,
+ * except AMQP links, and returns their number. Their sessions are saved as after any
+ * disconnect. Call it after broker_set_login(), and pass the batch from that call, so
+ * that the connections close when the new credentials are committed. */
 uint32_t broker_close_role(struct broker *b,
                            struct slice name,
                            enum login_role role,
                            uint64_t batch);
 /* Returns true if this node leads and the session has a connection. */
 bool broker_session_is_live(const struct session *x);
-/* Returns the number of distribute and copy clients that are logged in with a role, or
- * 0 on a follower. */
+/* Returns the number of clients that are logged in to q with the given role, in either
+ * distribute or copy mode. Returns 0 on a follower. */
 uint64_t broker_logged_in(const struct queue *q, enum login_role role);
 
 #endif

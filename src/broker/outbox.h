@@ -1,9 +1,10 @@
 /* Holds outgoing RPC messages until the batches that they depend on are committed.
  *
- * Each message has a required batch, or BATCH_NONE, and waits in that batch's list. On
- * one connection, the required batch is raised so that it never decreases. The lists
- * are released in batch order, so the output of a connection keeps its order. All
- * operations take constant time. */
+ * Each message names the batch that must commit before it is sent, or BATCH_NONE, and
+ * waits in that batch's list. If an earlier message for the same client waits for a
+ * later batch, the new message waits for that batch instead. The lists are released in
+ * batch order, so each client's output keeps its order. All operations take constant
+ * time. */
 #ifndef HF_BROKER_OUTBOX_H
 #define HF_BROKER_OUTBOX_H
 
@@ -28,7 +29,8 @@ void outbox_close(struct broker *b, struct client *c, uint64_t required_batch);
 void outbox_close_unknown(struct broker *b,
                           const struct rpc_msg *from,
                           uint64_t required_batch);
-/* Posts r as a successful reply of the given shape. Takes ownership of r. */
+/* Queues a success reply to the request r, to be sent once required_batch is committed.
+ * `shape` selects the fields of the reply. Takes ownership of r. */
 void reply_ok(struct broker *b,
               struct client *c,
               struct request *r,

@@ -1,11 +1,11 @@
 /* Publishes messages. The reply for a durable message waits for the commit of its
  * record.
  *
- * A durability-0 message has no record. However, clients must not see an id that is
- * more than LIMIT_ID_AHEAD_MS ahead of the last committed timestamp, because a new
- * leader's ids start there. If the log is idle, the broker therefore adds a NOOP to
- * advance the timestamp. It normally does so early enough that no reply waits, and a
- * reply waits only if that commit is late. */
+ * A durability-0 message has no record, but its id must still be lower than the ids of
+ * any later leader. A new leader's ids start LIMIT_ID_AHEAD_MS after the last committed
+ * timestamp, so clients must not see an id with a later time. If the log is idle, the
+ * broker therefore commits a NOOP record to advance that timestamp. It normally does so
+ * early enough that no reply has to wait for the NOOP. */
 #include "broker/publish.h"
 
 #include "broker/copy.h"
@@ -28,9 +28,10 @@
 _Static_assert(BATCH_GROUP_MAX_BYTES == 15u << 19,
                "the text of FAILURE_REQUEST_SIZE and the man pages specify 7.5 MiB");
 
-/* Validates the fields again. The protocols reject invalid messages with their own
- * errors, but the state asserts these conditions and must not depend on the
- * protocols. */
+/* Returns true if the message's fields are valid. The protocols have already rejected
+ * invalid messages with their own errors. The broker checks again, because a message
+ * that a protocol let through by mistake would fail an assertion in the replicated
+ * state. */
 static bool
 has_valid_fields(const struct publish_fields *publish)
 {

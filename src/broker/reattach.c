@@ -1,11 +1,13 @@
 /* Restores the clients of the previous leader after a failover, and pauses or ends the
  * clients of a gateway.
  *
- * A gateway delivers all logged replies to a client before it reattaches that client.
- * The gateway's list of the client's received but unsettled messages is therefore
- * accurate. If a listed message is no longer in the session, it was deleted or
- * dead-lettered, and the client is notified. If an unacked message is not listed, it
- * never reached the client. */
+ * For each consumer, the gateway sends a list of the messages that the consumer has
+ * received but not settled. The list is accurate, because the gateway first gives the
+ * client all replies that the previous leader stored in the log. The broker compares
+ * the list with the session's unacked messages:
+ * - A message that is only in the list was deleted or dead-lettered, and the client is
+ *   notified.
+ * - A message that is only in the session never reached the client. */
 #include "broker/gateways.h"
 
 #include "base/mem.h"
@@ -27,8 +29,9 @@ has_session(const struct reattach_state *s)
     return s->role == ROLE_SUBSCRIBER && s->type == QUEUE_DISTRIBUTE;
 }
 
-/* Returns true if the client's credentials are still valid. The previous leader may
- * have closed the client for revoked credentials, and that close may have been lost. */
+/* Returns true if the credentials with which the client logged in are still valid. They
+ * may have been revoked, and the previous leader's command to close the connection may
+ * have been lost in the failover. */
 static bool
 is_still_valid(const struct broker *b, struct client *c, const struct reattach *a)
 {
@@ -90,12 +93,13 @@ mark_sent(struct broker *b, struct client *c, const struct reattach *a)
     }
 }
 
-/* Handles the unacked messages that the client never received. A link's messages are
- * requeued, because its credit may have changed. A WebSocket session's messages are
- * sent.
+/* Handles the unacked messages that a reattached consumer never received. For an AMQP
+ * link they are requeued, because its credit may have changed. For a WebSocket session
+ * they are sent now.
  *
- * sent_seq must increase along the unacked list (B3). Messages from a leadership
- * transfer can violate that order, so their marks are cleared. */
+ * The delivery numbers (sent_seq) must increase along the unacked list (invariant B3 in
+ * internal.h). Messages that were forwarded in a leadership transfer can be out of
+ * order, so their numbers are reset to 0. */
 static void
 continue_emitting(struct broker *b, struct consumer *consumer)
 {
@@ -140,8 +144,9 @@ restore_client(struct broker *b, struct leader_queue *lq, const struct reattach 
 {
     const struct reattach_state *s = &a->state;
     struct consumer *consumer = has_session(s) ? find_consumer(lq->queue, s) : NULL;
-    /* Closing the connection is the only way to report missed copy messages to a
-     * subscriber. */
+    /* A copy-mode subscriber has missed any message that this leader broadcast before
+     * the subscriber was reattached. The only way to report that is to close its
+     * connection. */
     bool has_missed =
         s->role == ROLE_SUBSCRIBER && s->type == QUEUE_COPY && lq->has_copied;
     if (has_missed || (has_session(s) && consumer == NULL))
@@ -181,8 +186,9 @@ broker_await_gateways(struct broker *b, bool is_awaiting)
                        is_awaiting);
 }
 
-/* Dispatch is deferred until all of the gateway's clients are removed. The unacked
- * messages of an AMQP link count as delivered. */
+/* Requeued messages are dispatched only after all of the gateway's clients are removed,
+ * so that none of them receives one. Every delivery to an AMQP link is assumed to have
+ * been sent, and counts as a delivery attempt. */
 void
 broker_close_origin(struct broker *b, uint16_t origin)
 {

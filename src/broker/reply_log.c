@@ -12,9 +12,10 @@
 #define SPARE_BUFFER_BYTES                                                             \
     256 /* A client's buffer of unlogged replies is freed when it becomes empty if it is larger than this. */
 
-/* A client's buffered replies are logged as soon as they reach this size, because a
- * later request would add all of them to its own log entry. One atomic group
- * (broker/batch.h) logs the buffered replies of at most two clients: the one that sent
+/* The maximum size of the replies that are buffered with one client and not yet in the
+ * log. At this size they are logged immediately, because a later request would have to
+ * fit all of them into its own log entry. One request logs the buffers of at most two
+ * clients, which must fit into BATCH_REPLIES_MAX_BYTES together: the client that sent
  * the request, and the consumer of a presettled delivery. */
 #define DEFERRED_MAX_BYTES (BATCH_REPLIES_MAX_BYTES / 8 * 3)
 
@@ -98,8 +99,9 @@ free_origin(struct origin *o)
     o->number = 0;
 }
 
-/* The collected replies are still logged, because the gateway may learn of the next
- * leader before it learns that this leader has dropped it. */
+/* The replies that were collected for the gateway are still written to the log. If the
+ * leader changes before the gateway learns that it was dropped, it looks for them
+ * there, and would otherwise retry requests that have already taken effect. */
 void
 reply_log_close_origin(struct broker *b, uint16_t origin)
 {
@@ -150,8 +152,9 @@ clear_buffered(struct client *c)
     bytes_clear(&c->buffered_replies);
 }
 
-/* Discards the buffered replies that the gateway has received. These precede the oldest
- * request that was pending when the gateway sent r. */
+/* Discards those of the client's buffered replies that its gateway has already
+ * received. The request r names the client's oldest request that had no reply when r
+ * was sent, so the replies to all earlier requests have arrived. */
 static void
 trim_buffered(struct client *c, const struct request *r)
 {

@@ -1,22 +1,26 @@
-/* Logs the reply to a request in the same entry as the records that the request caused.
+/* Stores the reply to a request in the Raft log, in the same entry as the records that
+ * the request caused. Such a reply is called a logged reply.
  *
- * After a gateway has applied the next leader's EPOCH, it can therefore resolve each
- * pending request. If the log contains a reply, the gateway returns that reply.
- * Otherwise the request had no effect on the log, and the gateway retries it.
+ * After a failover, the gateway on the client's node can therefore resolve each pending
+ * request, once it has applied the new leader's first entry (EPOCH). If the log
+ * contains a reply, the gateway returns that reply. Otherwise the request had no effect
+ * on the log, and the gateway retries it.
+ *
+ * From its first record until its reply, a request is tied to the open batch, which
+ * cannot close in that time:
  *
  *   reply_log_begin() ── first record ──► tied ── reply is posted ──► reply_log_end()
  *
- * A batch cannot close while a request is tied to it.
+ * A reply that needed no record, such as a rejection or the confirmation of a
+ * durability-0 message, is not logged immediately. However, its request must not be
+ * retried once a later request of the same client has a logged reply, because that
+ * would reorder the two. The reply is therefore buffered with the client. It is logged
+ * before the client's next logged reply, unless the gateway has received it by then.
+ * Large read results are not buffered, so in that situation their client is
+ * disconnected instead.
  *
- * A reply that needed no record, such as a rejection or a durability-0 confirmation, is
- * not logged immediately. However, its request must not be retried after a later
- * request of the same client has a logged reply. The reply is therefore buffered with
- * the client, and is logged before the client's next logged reply unless the gateway
- * has received it by then. Large read results are not buffered, and their client is
- * closed instead.
- *
- * Logged replies are encoded messages (rpc/encoding.h) without bodies. A batch has one
- * record for each gateway. */
+ * Logged replies are encoded RPC messages (rpc/encoding.h) without message bodies. A
+ * batch has one record of them for each gateway. */
 #ifndef HF_BROKER_REPLY_LOG_H
 #define HF_BROKER_REPLY_LOG_H
 
@@ -28,8 +32,8 @@ struct client;
 struct current_request {
     /* The request, or NULL if there is none or its reply is not logged. */
     const struct rpc_msg *rpc;
-    /* True if the request needs a batch whose timestamp is the current time, because
-     * its records might depend on that timestamp. It cannot join an older batch. */
+    /* If set, the request's records must go into a batch whose timestamp is the current
+     * time, because their effect can depend on that timestamp. */
     bool needs_now;
     bool is_tied;
 };
@@ -55,14 +59,18 @@ void origin_set_paused(struct broker *b, uint16_t origin, bool is_paused);
 struct current_request
 reply_log_begin(struct broker *b, const struct rpc_msg *rpc, bool needs_now);
 
-/* Makes `outer`, the result of reply_log_begin(), the current request again. */
+/* Ends the handling of a request, and makes the previous request current again. `outer`
+ * is the value that reply_log_begin() returned. */
 void reply_log_end(struct broker *b, struct current_request outer);
-/* Logs or buffers a reply that is about to be posted. reply is borrowed, and c may be
+/* Handles a reply that is about to be queued for sending. If its request added records,
+ * the reply is stored in the same log entry. Otherwise a small reply is buffered with
+ * the client c, to be logged later if necessary. `reply` is borrowed, and c may be
  * NULL. */
 void reply_log_add(struct broker *b, struct client *c, struct rpc_msg *reply);
-/* Logs a presettled delivery in a separate record. Call it before adding the record
- * that removes the message, so that the gateway can still find the message when it
- * applies the logged delivery. */
+/* Stores a presettled (at-most-once) delivery in its own log record, so that the
+ * client's gateway can send it after a failover. That record has only the message id.
+ * Call this function before adding the record that removes the message, so that the
+ * gateway can still look up the body. */
 void reply_log_add_presettled(struct broker *b, struct client *c, struct delivery *d);
 /* Records where the current publish's body is in the open batch, so that the body need
  * not be sent back to the publisher's node (gateway/body_ref.h). Does nothing for a
@@ -73,8 +81,10 @@ void reply_log_add_body_ref(struct broker *b,
                             uint32_t body_bytes);
 /* Writes the collected replies into the open batch, just before it closes. */
 void reply_log_write(struct broker *b);
-/* Logs the buffered replies of all clients. A leadership transfer needs this, because
- * it also transfers the durability-0 messages. */
+/* Writes to the log the replies that are buffered with clients because their
+ * requests added no record. A leadership transfer needs this. It forwards the
+ * durability-0 messages to the next leader, so the requests that published them must
+ * not be retried. */
 void reply_log_write_buffered(struct broker *b);
 
 /* Writes the replies collected for the gateway with this origin number into the open

@@ -1,6 +1,9 @@
-/* Manages consumer sessions. Records that end or save a session take their time from
- * the batch timestamp, so they use batch_begin_now(). Requeued messages then follow all
- * earlier publishes, and a session timeout is not shortened. */
+/* Manages consumer sessions.
+ *
+ * The records that end or save a session have no time field, and use the timestamp of
+ * their batch. They are therefore added after batch_begin_now(), which makes that
+ * timestamp current. With an older timestamp, requeued messages could overtake earlier
+ * publishes, and a saved session would expire too early. */
 #include "broker/session.h"
 
 #include "base/mem.h"
@@ -87,8 +90,9 @@ session_find_saved(struct broker *b, struct leader_queue *lq, const struct uuid 
     if (x == NULL || !x->is_saved || session_deadline_ms(x) <= b->clock.time_ms)
         return NULL;
     struct consumer *consumer = consumer_of(x);
-    /* The id from before the last resume is accepted only if the reply with the new id
-     * may have been lost in a failover. */
+    /* Each resume gives the session a new id. The previous id is accepted only if that
+     * resume happened under an earlier leader, because the reply with the new id may
+     * have been lost in the failover. */
     if (uuid_compare(&x->id, id) != 0 && consumer->is_resumed_here)
         return NULL;
     return consumer;
@@ -218,12 +222,13 @@ return_all_unseen(struct broker *b, const struct session *x)
     }
 }
 
-/* Ends a session and requeues its messages as of the batch timestamp.
+/* Ends a session and requeues its unacked messages, using the timestamp of the open
+ * batch as the current time.
  *
- * If the session has durability-0 messages, their redelivery waits for this record to
- * commit, although such deliveries normally wait for nothing. The reason is that a
- * delivery to the ending session may still be pending, and no other consumer may ack
- * the message before that delivery is released. */
+ * Durability-0 messages are normally delivered without waiting for a commit. Those that
+ * are requeued here wait until the session's end is committed. The reason is that their
+ * delivery to the ending session may itself still wait for a commit, and no other
+ * consumer may ack a message before that delivery is sent. */
 static void
 consumer_end(struct broker *b, struct consumer *consumer, enum record_type type)
 {

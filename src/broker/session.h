@@ -30,12 +30,14 @@ void session_begin(struct broker *b, struct client *c, uint32_t capacity);
  * if the session is unknown, connected or expired. */
 struct consumer *
 session_find_saved(struct broker *b, struct leader_queue *lq, const struct uuid *id);
-/* Starts a keepalive check of the client that has this session, if the session is
- * connected. Call it after rejecting a resume. */
+/* Call this after rejecting a login that tried to resume the session with this id. If
+ * the session still has a connection, starts a keepalive check of that connection, so
+ * that a dead one is closed and the next attempt to resume can succeed. */
 void session_probe(struct broker *b, struct leader_queue *lq, const struct uuid *id);
-/* Resumes a saved session on c with a new session id. A capacity of 0 keeps the
- * previous capacity. If is_replay is true, messages that were already sent are sent
- * again. Does not emit, because the login reply must be posted first. */
+/* Resumes a saved session on the client c, and gives it a new session id. A capacity of
+ * 0 keeps the previous capacity. If is_replay is true, unacked messages that were
+ * already sent are sent again. This function sends no messages itself, because the
+ * login reply must be queued first. */
 void session_continue(struct broker *b,
                       struct client *c,
                       struct consumer *consumer,
@@ -48,9 +50,10 @@ void session_reattach(struct broker *b, struct client *c, struct consumer *consu
 void sessions_await(struct broker *b, struct leader_queue *lq, bool is_awaiting);
 /* Ends the client's session and requeues its unacked messages. */
 void session_logout(struct broker *b, struct client *c);
-/* Ends an AMQP link's session. One connection can end thousands of links at once. Once
- * an iteration has reached TICK_RELEASES_MAX, the session is therefore saved as already
- * expired, and sessions_expire() ends it later. */
+/* Ends an AMQP link's session and requeues its unacked messages. This work is limited
+ * to TICK_RELEASES_MAX per iteration, because a closing connection can end thousands of
+ * links at once. Beyond that limit, the session is saved as already expired, and
+ * sessions_expire() ends it later. */
 void session_end_link(struct broker *b, struct client *c);
 /* Ends a connected or saved session at an operator's request, and requeues its unacked
  * messages. The caller must close the connection and call dispatch(). */

@@ -1,6 +1,7 @@
-/* Settles messages. An ack has the durability of its message. It is synced for
- * durability 2. For durability 0 it has no record, and its reply waits only for
- * volatile_batch. */
+/* Handles acks and the other requests of subscribers. An ack is as durable as its
+ * message: it is logged for durability 1, and also fsynced for durability 2. For
+ * durability 0 it has no log record, and its reply waits only for the commit of
+ * b->volatile_batch. */
 #include "broker/settle.h"
 
 #include "broker/client.h"

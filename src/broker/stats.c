@@ -126,9 +126,10 @@ trim(struct broker *b, struct leader_queue *lq, bool is_usage)
     add(b, &record);
 }
 
-/* Returns true if the row may be written in this iteration, and otherwise postpones it.
- * The rows of all queues are due in the same second, so they are spread over several
- * milliseconds. */
+/* Returns true if a statistics or usage row may be written in this iteration, which
+ * allows TICK_ROWS_MAX rows. Otherwise sets the row's timer to a slightly later time.
+ * The rows of all queues are due at the same moment, and this spreads the work over
+ * several milliseconds. */
 static bool
 admit_row(struct broker *b, struct leader_queue *lq, enum timer_kind kind)
 {

@@ -28,8 +28,9 @@ void stats_row(struct broker *b, struct leader_queue *lq);
 /* Writes the usage row that is due, trims old rows and schedules the next row. */
 void usage_row(struct broker *b, struct leader_queue *lq);
 
-/* Returns all statistics or usage rows of a day in an array that the caller must free.
- * Sets NULL and 0 if there are none. Returns ST_NOMEM if the allocation fails. */
+/* Reads all statistics rows of a day, or all usage rows if is_usage is true. Stores an
+ * array that the caller must free in *ret_rows, and its length in *ret_count. These are
+ * NULL and 0 if there are no rows. Returns ST_NOMEM if the allocation fails. */
 enum status stats_read(const struct broker *b,
                        const struct leader_queue *lq,
                        bool is_usage,

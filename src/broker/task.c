@@ -180,9 +180,10 @@ check_capacity(const struct broker *b, const struct message *m, const struct que
     return is_full && to != m->queue ? FAILURE_TARGET_FULL : 0;
 }
 
-/* Moves one message. Every step is synced, because its batch begins before it is known
- * whether the step has a durability-2 message. Dispatch is deferred so that assignments
- * follow the step's record. */
+/* Moves the message m to the queue `to`, as part of a task step. The step's batch is
+ * always fsynced, because it begins before it is known whether the step includes a
+ * durability-2 message. Dispatch is deferred, so that the records that assign the moved
+ * messages to consumers come after the step's record. */
 static void
 move(struct broker *b, struct message *m, struct queue *to, struct step *step)
 {
@@ -346,8 +347,10 @@ move_some(struct broker *b,
     end(b, task_runner, is_done ? TASK_FINISHED : TASK_FAILED, is_done ? 0 : failure);
 }
 
-/* Counts the task towards the subscription's daily limit. Returns 0, or an error code
- * if the task may not start. The caller passes a move out of NAME.dlq as a redrive. */
+/* Counts a new task towards the subscription's daily limit of replays or redrives, in
+ * *fields. Returns 0, or an error code if the task may not start. A task that moves
+ * messages out of the subscription's NAME.dlq counts as a redrive, so the caller passes
+ * TASK_REDRIVE for it. */
 static unsigned
 admit(const struct broker *b,
       const struct queue *sub,

@@ -1,12 +1,14 @@
-/* Runs tasks (queue/task.h) on the leader. Each running task has one runner, which is
- * created when the task starts or a leader epoch begins. */
+/* Runs tasks on the leader. A task is a long redrive, move or replay of messages
+ * (queue/task.h). Each running task has one runner, which holds its leader-only state.
+ * The runner is created when the task starts or when this node becomes the leader. */
 #ifndef HF_BROKER_TASK_H
 #define HF_BROKER_TASK_H
 
 #include "queue/task.h"
 
 #define TASK_STALL_TIMEOUT_MS 300000 /* A task that is stalled for this long fails. */
-/* The maximum number of dead letters that a redrive with task_spec.max examines. */
+/* The maximum number of dead letters that a redrive examines if it is limited to a
+ * number of messages (task_spec.max). */
 #define TASK_SCAN_MAX         50000
 
 struct broker;
@@ -26,14 +28,15 @@ struct task_spec {
     uint8_t reasons;
     uint64_t before_ms; /* The end of the time range, or 0 for now. */
     uint64_t from_ms;   /* Replays: the earliest acceptance time. */
-    /* For TASK_REDRIVE. If not 0, only this many of the oldest dead letters are
-     * redriven, at most TASK_STEP_MESSAGES. Such a task has ended when
-     * broker_start_task() returns. */
+    /* For TASK_REDRIVE, the maximum number of dead letters to redrive, oldest first, or
+     * 0 for all. Must not exceed TASK_STEP_MESSAGES. A task with such a limit runs to
+     * completion within broker_start_task(). */
     uint32_t max;
     /* If `max` is set, the only dead letter to redrive, or NULL. */
     struct message *only;
-    /* If `max` is set, a filter on the consumer's failure reason as in struct bulk. It
-     * is not stored in any record. */
+    /* If not NULL, selects only dead letters whose last failure reason from a consumer
+     * equals this text. It requires `max` to be set, because the text is not stored in
+     * the log and a new leader could not continue the task. */
     const struct slice *text;
 };
 
@@ -56,8 +59,9 @@ unsigned broker_cancel_task(struct broker *b,
                             const struct queue *q,
                             const struct uuid *id) MUST_USE;
 
-/* Returns a static description of why a replay has made no progress for a second.
- * Returns NULL for all other tasks. */
+/* If `task` is a running replay that has made no progress for at least a second,
+ * returns a static text that names what it waits for. Returns NULL otherwise, or if the
+ * cause is unknown. */
 const char *broker_task_waits_for(const struct broker *b,
                                   const struct queue *q,
                                   const struct queue_task *task);

@@ -62,8 +62,10 @@ subscription_defaults(uint64_t *settings)
     settings[SETTING_KEY_MODE] = KEY_MODE_ORDERED;
 }
 
-/* Returns the definition of NAME.dlq. It has the subscription's limits but not its
- * policies, so it neither dead-letters messages nor blocks them by key. */
+/* Returns the definition of a subscription's dead-letter queue, NAME.dlq. That queue
+ * gets the subscription's limits but not its delivery policies. It therefore never
+ * dead-letters messages, and messages with the same message key do not wait for each
+ * other. */
 static struct queue_spec
 spec_of_dlq(const struct queue_spec *of, char name[LIMIT_QUEUE_NAME_BYTES])
 {

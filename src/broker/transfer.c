@@ -32,8 +32,10 @@ forward_lease(struct broker *b, const struct message *m)
     batch_add(b, leader_queue_of(m->queue), &record);
 }
 
-/* Forwards an unacked message's consumer. If the message had a lease earlier, that lease
- * has already been forwarded to preserve its number, and it must end first. */
+/* Adds the records that assign a forwarded unacked message to its session on the next
+ * leader. If the message was ever leased, forward_lease() has just added a lease
+ * record, only to preserve the lease number. That lease must be ended before the
+ * assignment. */
 static void
 forward_assignment(struct broker *b, struct leader_queue *lq, const struct message *m)
 {

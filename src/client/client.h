@@ -24,7 +24,9 @@ struct holdfast {
     /* The username is empty if the role has no credentials. */
     struct client_login publisher_login;
     struct client_login subscriber_login;
-    bool has_flags; /* See struct connect_options. */
+    /* True if error messages should name holdfastctl flags instead of library
+     * options. */
+    bool has_flags;
 
     /* The deadline for closing. CLIENT_NEVER until holdfast_stop(). */
     _Atomic uint64_t close_by_ms;
@@ -35,9 +37,10 @@ struct holdfast {
     bool has_left_undone;        /* True if work was still pending at close_by_ms. */
     /* The index of the address that a new connection tries first. */
     size_t next_address;
-    /* An open WebSocket for the first connection to use, or NULL. */
+    /* A WebSocket that holdfastctl has already opened, or NULL. The client's first
+     * connection uses it instead of connecting. */
     struct wsclient *adopted;
-    /* The status of the last failure, as defined by connect_any(). */
+    /* The status of the last connection failure. connect_any() documents the values. */
     enum status last_status;
     struct holdfast_error last_failure;
 };

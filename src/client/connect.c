@@ -28,7 +28,8 @@ struct attempt {
     struct dial_address url;
     struct sockaddr_storage address;
     socklen_t address_size;
-    size_t number;               /* The index in the order of the URLs. */
+    /* The index of this address among all addresses, in the order of the URLs. */
+    size_t number;
     struct handshake *handshake; /* NULL unless the attempt is in progress. */
     uint64_t begun_ms;
     uint64_t due_ms;
@@ -178,7 +179,8 @@ begin_attempt(struct race *r, struct attempt *a, uint64_t now)
     a->begun_ms = now;
     a->due_ms = NEVER;
     if (handshake_fd(a->handshake) < 0)
-        step_attempt(r, a, now); /* Records the error. */
+        /* Connecting failed immediately. This call records the error. */
+        step_attempt(r, a, now);
 }
 
 /* Starts the next new attempt if it is due. Returns the start time of the following
@@ -378,7 +380,9 @@ find_winner(struct race *r, struct bytes *reason)
 static void
 race_fini(struct race *r)
 {
-    for (size_t i = 0; i < TRIES_MAX; i++) { /* r->count may have been reduced. */
+    /* Visit every slot, because r->count may have been reduced to the attempts that
+     * started. */
+    for (size_t i = 0; i < TRIES_MAX; i++) {
         handshake_free(r->attempts[i].handshake);
         bytes_fini(&r->attempts[i].reason);
     }

@@ -22,12 +22,14 @@
 
 #define PAUSE_FIRST_MS  100
 #define PAUSE_MAX_MS    3000
-/* The retry delay while the server probes the session's old connection. */
+/* The delay before retrying a rejected session resume. Meanwhile the server checks
+ * whether the session's old connection is still alive. */
 #define PAUSE_RESUME_MS 500
 #define STEADY_MS       5000 /* A connection that lasts this long ends the outage. */
 /* The connection is dead after this many silent heartbeat intervals. */
 #define HEARTBEATS      3
-/* The timeout for trying all addresses, or HEARTBEATS intervals if that is longer. */
+/* The timeout for trying all addresses once. If HEARTBEATS heartbeat intervals are
+ * longer, they apply instead. */
 #define ATTEMPT_MS      6000
 #define FRAMES_PER_READ 256 /* The frames to read before writing again. */
 
@@ -91,7 +93,8 @@ int
 connection_read_refusal(const struct fields *reply, struct holdfast_error *error)
 {
     int code = (int)MIN(fields_number(reply, "code"), INT_MAX);
-    /* FAILURE_NOT_SYNCED means that the operation was performed. */
+    /* FAILURE_NOT_SYNCED counts as success, because the server did perform the
+     * operation. */
     if (code == 0 || code == FAILURE_NOT_SYNCED)
         return 0;
     (void)client_fail(error, code, "the queue rejected the request");
@@ -206,8 +209,9 @@ handle_frame(struct connection *l, const struct fields *frame)
             return set_failure(l, "the server sent an invalid frame");
         return false;
     }
-    /* A request with a context is housekeeping. Like a login, it does not prove that
-     * the node is serving. */
+    /* Only the reply to a publish or an acknowledgement proves that the node is
+     * serving, and ends an outage. Capacity changes and logouts do not. Their replies
+     * have a "context" member. */
     if (is_reply && fields_find(frame, "context", JSON_STRING) == NULL)
         end_outage(l);
     l->reply_by_ms = now_monotonic_ms() + l->client->options.answer_timeout_ms;
@@ -239,9 +243,9 @@ receive(struct connection *l)
     return true;
 }
 
-/* Sends pings and enforces the heartbeat and reply timeouts. It counts heartbeats
- * instead of measuring time, so a process that was suspended sends a ping before it
- * gives up. */
+/* Sends pings and enforces the heartbeat and reply timeouts. It counts the heartbeat
+ * intervals without input instead of measuring the time since the last input. A process
+ * that was suspended therefore sends a ping before it declares the connection dead. */
 static bool
 check_keepalive(struct connection *l)
 {
@@ -286,13 +290,15 @@ run_socket(struct connection *l)
             st = flush(l);
         }
         if (st == ST_CLOSED && !l->is_full)
-            continue; /* receive() determines the cause. */
+            /* The socket has closed. The next receive() determines the cause. */
+            continue;
         if (l->pending > 0)
             due_ms = MIN(due_ms, l->reply_by_ms);
         else if (now_monotonic_ms() >= steady_at_ms)
             end_outage(l);
         else
-            l->fail_at_ms = 0; /* No request is pending. */
+            /* Suspend the outage timeout, because no request is waiting for a reply. */
+            l->fail_at_ms = 0;
         int events = (l->is_full ? 0 : POLLIN) | (st == ST_AGAIN ? POLLOUT : 0);
         sleep_until(l, (short)events, MIN(due_ms, l->heartbeat_at_ms));
     }
@@ -306,7 +312,9 @@ is_final(const struct connection *l)
     int code = l->reason.code;
     if (l->is_adopted)
         return true;
-    /* If the certificate was valid earlier, it is probably being replaced. */
+    /* These errors are permanent only for the initial check in holdfast_connect(),
+     * whose role has no name. A certificate that passed that check and fails later is
+     * probably being replaced. */
     if (code == HOLDFAST_CERTIFICATE || code == HOLDFAST_INVALID)
         return l->role->name == NULL;
     return code != HOLDFAST_CONNECTION && code != HOLDFAST_TOO_LARGE &&
@@ -350,7 +358,8 @@ use_connection(struct connection *l)
     client_lock(l->client);
     if (l->is_over)
         return;
-    /* The message caused the failure, and the node is healthy. */
+    /* An oversized message caused this close. The node is healthy, so this is not an
+     * outage. */
     if (close_code == WSCLIENT_TOO_LONG) {
         l->reason.code = HOLDFAST_TOO_LARGE;
         end_outage(l);

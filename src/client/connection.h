@@ -25,9 +25,9 @@ struct connection_role {
     /* The role name in the login request. If it is NULL, the connection does not log
      * in, calls only fail_cb, and ends when it has reached the queue. */
     const char *name;
-    /* Performs scheduled work, even while disconnected. Returns the latest time for the
-     * next call. Also called after incoming frames, connection_wake() and
-     * holdfast_stop(). */
+    /* Performs the role's scheduled work, even while disconnected. Returns the time by
+     * which it must be called again. It is also called after incoming frames,
+     * connection_wake() and holdfast_stop(). */
     uint64_t (*tick_cb)(struct connection *l, uint64_t now_ms);
     /* Adds members to the login request. May be NULL. */
     void (*put_login_cb)(struct connection *l, struct json_writer *w);
@@ -64,8 +64,10 @@ struct connection {
     int wake_fd;
     bool is_woken;
     bool has_seen_stop;
-    bool is_adopted;     /* True until the login on client->adopted succeeds. */
-    size_t next_address; /* See struct connect_options. */
+    /* True if this connection uses the WebSocket from client->adopted and has not
+     * logged in yet. */
+    bool is_adopted;
+    size_t next_address; /* The index of the address to try first when connecting. */
     uint64_t pause_ms;   /* The next backoff delay, before jitter. */
     uint64_t retry_at_ms;
     /* The deadline of the current outage, or 0 if there is none. */
@@ -93,8 +95,8 @@ bool connection_await(struct connection *l, uint64_t deadline_ms);
 void connection_announce(struct connection *l);
 /* Queues a request. The server must reply within answer_timeout_ms. */
 void connection_request(struct connection *l, struct slice request);
-/* Calls the application's listener, if there is one. Releases the lock during the
- * call. */
+/* Reports an event to the application's `listener` callback, if there is one. Releases
+ * the client's lock during the call. */
 void connection_notify(struct connection *l,
                        enum holdfast_event event,
                        const struct holdfast_error *reason);

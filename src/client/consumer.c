@@ -1,10 +1,11 @@
-/* Implements holdfast_consume(). The caller's thread runs the handler. The connection's
- * thread maintains the session (holdfast-protocol(7), "Sessions") and sends the
- * verdicts. The threads exchange messages through the set in unacked.h.
+/* Implements holdfast_consume(). The caller's thread runs the application's handler,
+ * which returns a verdict (ack, retry, reject or keep) for each message. The
+ * connection's thread maintains the session (holdfast-protocol(7), "Sessions") and
+ * sends the verdicts. The threads exchange messages through the set in unacked.h.
  *
- * To finish, the consumer lowers its capacity to 1 to stop further deliveries. It
- * handles the messages that it has received, and sends the logout immediately after the
- * last verdict. */
+ * To finish, the consumer lowers its capacity (its limit of in-flight messages) to 1 to
+ * stop further deliveries. It handles the messages that it has received, and sends the
+ * logout immediately after the last verdict. */
 #include "base/now.h"
 #include "client/connection.h"
 #include "client/message.h"
@@ -23,7 +24,8 @@ struct client_consumer {
     struct holdfast_consume_options options;
     struct unacked_set unacked_set;
     uint64_t handled;
-    uint64_t settled; /* The handled messages whose verdict was not HOLDFAST_KEEP. */
+    /* The number of handled messages whose verdict was not HOLDFAST_KEEP. */
+    uint64_t settled;
     uint64_t busy_ms; /* The time of the last activity or login. */
     bool is_finishing;
     /* If true, even messages that have already arrived are not handled. */
@@ -114,8 +116,9 @@ put_login_cb(struct connection *l, struct json_writer *w)
     }
 }
 
-/* Sends the desired capacity. Requests other than verdicts have a context, which
- * identifies their replies. */
+/* Sends the desired capacity, which is the limit of in-flight messages. The request has
+ * a "context" member, which the server echoes. That distinguishes its reply from the
+ * replies to acks and other verdicts. */
 static void
 send_capacity(struct client_consumer *c)
 {
@@ -173,7 +176,9 @@ handle_login_cb(struct connection *l, const struct fields *reply)
     c->busy_ms = now_monotonic_ms();
     c->is_catching_up = c->unacked_set.count[UNACKED_SETTLED] > 0;
     if (c->is_catching_up)
-        send_capacity(c); /* Its reply follows the redelivered messages. */
+        /* The reply to this request arrives after the redelivered messages, and so
+         * marks their end. */
+        send_capacity(c);
 }
 
 static void
@@ -276,8 +281,8 @@ handle_reply(struct client_consumer *c, const struct fields *reply)
         return false;
     unacked_set_handle_reply(&c->unacked_set, code);
     c->busy_ms = now_monotonic_ms();
-    /* FAILURE_NO_MESSAGE means that an earlier verdict succeeded or that the message
-     * was removed. */
+    /* FAILURE_NO_MESSAGE is not an error here. It means that an earlier ack or other
+     * verdict for the message succeeded, or that the message was removed. */
     if (code != 0 && code != FAILURE_NO_MESSAGE && code != FAILURE_NACK) {
         c->error = error;
         stop_handling(c);
@@ -347,8 +352,8 @@ handle(struct client_consumer *c,
     c->settled += verdict != HOLDFAST_KEEP;
     if (++c->handled == c->options.max_messages)
         stop_handling(c);
-    /* If the handler has stopped the client, lower the capacity before its verdict can
-     * trigger another delivery. */
+    /* If the handler has called holdfast_stop(), lower the capacity now. Otherwise
+     * acknowledging this message could trigger another delivery. */
     if (client_is_stopping(c->connection.client))
         begin_finishing(c);
     c->busy_ms = now_monotonic_ms();

@@ -234,7 +234,8 @@ handshake_step(struct handshake *o, struct bytes *reason)
 struct wsclient *
 handshake_take(struct handshake *o)
 {
-    /* The app data points into o, which will be freed. */
+    /* Clear the SSL object's app data, because it points into the handshake, which will
+     * be freed. */
     (void)SSL_set_app_data(o->ssl, NULL);
     struct wsclient *c = wsclient_new(o->fd, o->ssl, slice_of(o->in.data, o->in.size));
     o->fd = -1;

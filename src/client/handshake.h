@@ -31,7 +31,9 @@ struct handshake_target {
     const char *ca;    /* The CA file, or NULL for the system store. */
     struct ssl_ctx_st *tls; /* A context from client_tls_new(). */
     bool is_https;          /* True for an admin port, which needs no upgrade. */
-    bool has_flags;         /* See struct client_tls_target. */
+    /* True if error messages should name holdfastctl flags instead of library
+     * options. */
+    bool has_flags;
 };
 
 /* Starts connecting. The strings in target must outlive the handshake. handshake_step()

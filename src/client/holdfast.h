@@ -29,9 +29,11 @@ enum holdfast_code {
     HOLDFAST_CLOSED = 902, /* The client was closed before the operation completed. */
     HOLDFAST_TIMEOUT = 903,
     HOLDFAST_CERTIFICATE = 904, /* The server's certificate is not trusted. */
-    /* The message may have been stored, and it is too old to retry safely. */
+    /* The message may or may not have been stored. The deduplication window has almost
+     * passed, so a retry could store it twice. */
     HOLDFAST_UNCERTAIN = 905,
-    HOLDFAST_CONNECTION = 906, /* A connection failed. Reported to the listener. */
+    /* A connection failed. This code is reported to the `listener` callback. */
+    HOLDFAST_CONNECTION = 906,
     /* A thread, a descriptor or random bytes could not be obtained. */
     HOLDFAST_SYSTEM = 907,
 };
@@ -73,7 +75,8 @@ struct holdfast_options {
     const char *ca; /* A PEM file of trusted CAs. Default: the system store. */
     /* The queue's host name, if it differs from the host in the URLs. */
     const char *host;
-    /* Selects copy mode, which broadcasts messages without storing them. */
+    /* If true, the client uses copy mode, which broadcasts messages without storing
+     * them. */
     bool is_copy;
 
     uint32_t connect_timeout_ms; /* The timeout of holdfast_connect(). Default: 15 s. */
@@ -85,7 +88,8 @@ struct holdfast_options {
     uint32_t close_timeout_ms;
     /* The ping interval. Three silent intervals end the connection. Default: 2 s. */
     uint32_t heartbeat_ms;
-    /* The queue's dedup-window-secs setting. Default: 300. */
+    /* Set this to the queue's dedup-window-secs. It limits how long a publish is
+     * retried. Default: 300. */
     uint32_t dedup_window_secs;
     /* Publishing blocks at this many unconfirmed messages. Default: 1000. */
     uint32_t max_pending;
@@ -110,8 +114,10 @@ int holdfast_close(struct holdfast *client, struct holdfast_error *error);
 
 /* --- Publishing --- */
 
-#define HOLDFAST_ID_SIZE 37   /* Includes the terminating NUL. */
-#define HOLDFAST_ZERO    (-1) /* An explicit 0 for durability and retry_delay_secs. */
+#define HOLDFAST_ID_SIZE 37 /* Includes the terminating NUL. */
+/* Sets durability or retry_delay_secs to 0. A plain 0 in those fields selects the
+ * default. */
+#define HOLDFAST_ZERO    (-1)
 
 struct holdfast_attribute {
     const char *name;
@@ -182,7 +188,7 @@ struct holdfast_message {
     size_t size;
     bool is_binary;
     uint32_t deliveries; /* 1 for the first delivery. */
-    /* The time at which the queue received the message, since 1970. */
+    /* The time at which the queue received the message, in seconds since 1970. */
     uint64_t received_at_secs;
     const char *key;
     const char *traceparent;
@@ -222,7 +228,8 @@ enum holdfast_verdict holdfast_reject(struct holdfast_message *message,
 
 struct holdfast_consume_options {
     uint32_t capacity; /* The maximum number of in-flight messages. Default: 1. */
-    /* The first retry delay, which doubles per delivery up to 300. Default: 1. */
+    /* The delay before a message is redelivered after its first HOLDFAST_RETRY. It
+     * doubles with each delivery, up to 300 s. Default: 1. */
     int retry_delay_secs;
     uint64_t max_messages; /* Return after this many messages. Default: no limit. */
     /* Return if no message arrives for this long. Default: never. */

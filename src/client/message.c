@@ -14,7 +14,9 @@
 #include <unistd.h>
 
 #define FRAME_MAX_BYTES (1u << 20) /* The highest value of max-ws-msg-len. */
-#define DEDUPID_BYTES   18         /* The random bytes before base64 encoding. */
+/* The number of random bytes in a generated deduplication id, before base64
+ * encoding. */
+#define DEDUPID_BYTES   18
 #define TYPE_BINARY     2
 #define TRACEPARENT     "traceparent"
 
@@ -185,7 +187,7 @@ store_attributes(struct client_delivery *d, struct slice object)
     struct json_walk walk;
     struct json_item item;
     json_walk_begin(&walk, object);
-    (void)json_walk_next(&walk, &item);    /* Open the object. */
+    (void)json_walk_next(&walk, &item);    /* Skip the object's opening brace. */
     while (json_walk_next(&walk, &item)) { /* Bounded by the number of members. */
         if (item.type == JSON_OBJECT || item.type == JSON_ARRAY)
             json_walk_skip(&walk);

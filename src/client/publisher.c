@@ -19,8 +19,9 @@
 #include <sys/param.h>
 
 #define PENDING_MAX_BYTES (64u << 20)
-#define FEED_BYTES        (64u << 10) /* The bytes that one feed_cb() call queues. */
-#define FITS_BYTES        1024        /* The lowest value of max-ws-msg-len. */
+/* One feed_cb() call stops sending publishes after this many bytes. */
+#define FEED_BYTES        (64u << 10)
+#define FITS_BYTES        1024 /* The lowest value of max-ws-msg-len. */
 
 struct publish {
     struct list_node node;
@@ -163,7 +164,8 @@ tick_cb(struct connection *l, uint64_t now_ms)
     return p->deadline_ms;
 }
 
-/* Returns true if the publish's dedupid may expire before a retry arrives. */
+/* Returns true if the server may forget the publish's deduplication id before a retry
+ * arrives, so that the retry could store a duplicate. */
 static bool
 is_too_old(const struct publisher *p, const struct publish *x, uint64_t now_ms)
 {
@@ -172,9 +174,10 @@ is_too_old(const struct publisher *p, const struct publish *x, uint64_t now_ms)
     return x->has_dedupid && now_ms - x->first_sent_ms > window_ms / 10 * 9;
 }
 
-/* Returns true while the last request that was sent may exceed the queue's size limit.
- * Nothing is sent after such a request. A close then reveals the limit, so a series of
- * oversized messages does not need one reconnection each. */
+/* Returns true if the last publish that was sent has no reply yet and is larger than
+ * any that the queue has accepted. Nothing is sent after such a publish. If the server
+ * then closes the connection, that size is known to be too large. A series of oversized
+ * messages therefore does not need one reconnection each. */
 static bool
 is_trying_size(const struct publisher *p)
 {
@@ -219,7 +222,8 @@ take_cb(struct connection *l, const struct fields *frame)
     struct holdfast_error error;
     if (fields_find(frame, "status", JSON_STRING) == NULL)
         return true; /* Ignore unknown frames from newer servers. */
-    /* The connection rejects replies without a pending request. */
+    /* `sent` is not empty here, because connection.c rejects a reply if no request is
+     * pending. */
     struct publish *x = publish_of(list_first(&p->sent));
     struct holdfast_publish_result result = {
         .subscribers = (uint32_t)fields_number(frame, "subscribers")};
@@ -248,9 +252,10 @@ refuse_from_size(struct publisher *p, struct list *list, size_t size_bytes)
     }
 }
 
-/* Fails all publishes that are at least as large as the largest request sent. The
- * server does not identify the oversized request or reply to the earlier ones, but the
- * largest request must have exceeded the limit. */
+/* Handles a close for an oversized message. Fails all pending publishes that are at
+ * least as large as the largest unconfirmed publish that was sent. The server does not
+ * identify the oversized publish or reply to the earlier ones, but the largest must
+ * have exceeded the queue's size limit. */
 static void
 refuse_longest(struct publisher *p)
 {
@@ -259,7 +264,8 @@ refuse_longest(struct publisher *p)
         longest = MAX(longest, publish_of(node)->request.size);
     refuse_from_size(p, &p->sent, longest);
     refuse_from_size(p, &p->unsent, longest);
-    if (p->fits_bytes >= longest) /* The limit has been lowered. */
+    /* The queue accepted this size before, so its size limit has been lowered. */
+    if (p->fits_bytes >= longest)
         p->fits_bytes = FITS_BYTES;
 }
 

@@ -9,16 +9,17 @@ struct ssl_st;
 
 /* The details of a certificate verification failure. */
 struct client_tls_error {
-    long error;        /* An X509_V_ERR_* code, or 0. */
-    char signer[128];  /* The issuer's common name. */
-    char names[128];   /* The certificate's host names. */
-    bool is_of_a_node; /* True if the certificate belongs to a cluster port. */
+    long error;       /* An X509_V_ERR_* code, or 0. */
+    char signer[128]; /* The issuer's common name. */
+    char names[128];  /* The certificate's host names. */
+    /* True if the certificate is one that nodes use for their peer links. */
+    bool is_of_a_node;
 };
 
 /* The server that the client expected, for error messages. */
 struct client_tls_target {
     const char *host;
-    const char *ca;   /* See client_tls_new(). */
+    const char *ca;   /* The file of trusted CAs, or NULL for the system store. */
     const char *port; /* A description of the expected port. */
     /* True if error messages should name holdfastctl flags instead of library
      * options. */

@@ -117,7 +117,8 @@ unacked_set_withdraw(struct unacked_set *h, const char *id)
         unacked_set_forget(h, x);
 }
 
-/* Returns true if x is a new delivery that results from the retry verdict on known. */
+/* Returns true if x is a later delivery of the message `known`, and the handler
+ * returned HOLDFAST_RETRY for `known`. */
 static bool
 is_next_attempt(const struct unacked *known, const struct unacked *x)
 {
@@ -132,11 +133,14 @@ unacked_set_add(struct unacked_set *h, const struct fields *frame)
     if (known == NULL) {
         insert(h, x);
     } else if (known->state == UNACKED_SETTLED && is_next_attempt(known, x)) {
-        /* Resending the old verdict would consume this delivery. */
+        /* The server has already applied the retry verdict. Discard it, because
+         * resending it would apply it to this new delivery. */
         unacked_set_forget(h, known);
         insert(h, x);
     } else if (known->state == UNACKED_SENT) {
-        mem_free(known->again); /* The reply shows whether this is a new delivery. */
+        /* Save this delivery until the reply to the sent verdict shows whether it is
+         * new or a duplicate. */
+        mem_free(known->again);
         known->again = x;
     } else {
         mem_free(x);
@@ -149,13 +153,15 @@ unacked_set_handle_reply(struct unacked_set *h, int code)
     struct unacked *x = unacked_set_first(h, UNACKED_SENT);
     assert(x != NULL);
     if (code == FAILURE_NACK && x->verdict == HOLDFAST_REJECT) {
-        /* A message with durability 0 cannot become a dead letter. */
+        /* A message with durability 0 cannot become a dead letter, so acknowledge it
+         * instead. */
         x->verdict = HOLDFAST_ACK;
         unacked_set_move(h, x, UNACKED_SETTLED);
         return;
     }
-    /* A delivery can overtake a reply. If the verdict did not apply to that delivery,
-     * the message is still in flight. */
+    /* The message may have been delivered again (x->again) before this reply arrived.
+     * If the verdict did not apply to that delivery, the delivery is still in flight
+     * and must be handled. */
     struct unacked *again = x->again;
     bool is_new =
         again != NULL && (code == FAILURE_NO_MESSAGE || is_next_attempt(x, again));
@@ -172,7 +178,8 @@ unacked_set_requeue_sent(struct unacked_set *h)
     size_t later = h->count[UNACKED_SETTLED];
     while (h->count[UNACKED_SENT] > 0)
         unacked_set_move(h, unacked_set_first(h, UNACKED_SENT), UNACKED_SETTLED);
-    /* Move the later verdicts behind the requeued verdicts. */
+    /* Restore the original order: move the verdicts that were never sent behind those
+     * that must be resent. */
     for (; later > 0; later--)
         unacked_set_move(h, unacked_set_first(h, UNACKED_SETTLED), UNACKED_SETTLED);
 }

@@ -25,7 +25,9 @@ enum unacked_state {
 
 struct unacked {
     struct list_node in_state;
-    struct tree_node by_id; /* Unlinked if the message has no id, as in copy mode. */
+    /* The node in the tree of messages by id. It is not in that tree if the message has
+     * no id, as in copy mode. */
+    struct tree_node by_id;
     enum unacked_state state;
     char id[HOLDFAST_ID_SIZE];
     char *json; /* The delivery frame. */
@@ -66,7 +68,8 @@ void unacked_set_forget_all(struct unacked_set *h, enum unacked_state state);
 /* Frees a message that an administrator has removed from the queue, if it is WAITING or
  * KEPT. */
 void unacked_set_withdraw(struct unacked_set *h, const char *id);
-/* Applies the server's reply code to the oldest SENT message, which must exist. */
+/* Handles the server's reply to the oldest verdict (ack, retry or reject) that was
+ * sent. `code` is the reply's error code, or 0. A message in state SENT must exist. */
 void unacked_set_handle_reply(struct unacked_set *h, int code);
 /* Moves all SENT messages to the front of the SETTLED list after the connection was
  * lost. */

@@ -199,8 +199,8 @@ options_read(struct options *o,
     size_t count = 0;
     for (size_t i = 0, used; i < argc; i += used) {
         const char *word = argv[i];
-        /* On a terminal, "-x" is probably a mistyped option. In a request, it is a
-         * name. */
+        /* holdfastctl treats "-x" as an option, because the user probably mistyped one.
+         * The server treats it as an ordinary argument, such as a name. */
         bool is_option = !is_over && word[0] == '-' &&
                          (program == SCOPE_CLI ? word[1] != '\0' : word[1] == '-');
         used = 1;

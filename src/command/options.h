@@ -36,7 +36,8 @@ enum parameter_type {
 enum option_scope {
     SCOPE_CLI,    /* holdfastctl handles the option itself. */
     SCOPE_SHARED, /* holdfastctl passes the option to the server. */
-    SCOPE_SERVER, /* holdfastctl does not accept the option from a user. */
+    /* Only the server knows the option. holdfastctl does not accept it from a user. */
+    SCOPE_SERVER,
 };
 
 /* Describes an option or a positional argument. */
@@ -60,7 +61,8 @@ struct parameter {
     const char *api_help; /* Replaces help in the OpenAPI document, if it is set. */
     const char *schema;   /* The OpenAPI schema that replaces the type, or NULL. */
     enum option_scope scope;
-    /* Every command with one of these transports accepts the option. */
+    /* A mask of ON_ flags. Every command that supports one of these transports accepts
+     * the option. */
     unsigned transports;
     size_t offset; /* The offset of the option's field in struct options. */
 };
@@ -71,7 +73,7 @@ struct parameter {
 #define OPTION_VALUE_NUMBER uint64_t
 
 /* The options of one command line. The field of an absent option keeps its initial
- * value. Texts point into the command line or into lists. */
+ * value. String values point into the command line or into the field `lists`. */
 struct options {
     bool given[OPTION_IDS];
 #define OPTION(id, type, field, ...) OPTION_VALUE_##type field;

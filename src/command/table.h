@@ -9,7 +9,8 @@
 #define COMMAND_NODE_ID_MAX 1000000
 #define COMMAND_NUMBER_MAX  ((UINT64_C(1) << 53) - 1)
 
-/* The handlers that a command has. */
+/* Flags for the kinds of handler that a command has. commands.def describes each
+ * kind. */
 #define HAS_SERVER (1u << 0)
 #define HAS_CLIENT (1u << 1)
 #define HAS_WSS    (1u << 2)
@@ -19,7 +20,8 @@
 enum command_routing {
     COMMAND_HERE,
     COMMAND_AT_LEADER,
-    COMMAND_AT_LEADER_IF_ANY, /* Runs locally if there is no leader. */
+    /* Runs on the leader, or locally if there is no leader. */
+    COMMAND_AT_LEADER_IF_ANY,
     COMMAND_ABOUT_LEADER, /* Runs on the leader, even during a leadership transfer. */
 };
 
@@ -28,7 +30,8 @@ enum permission_scope {
     /* The caller needs the admin permission on all names. This is the default, so that
      * a forgotten permission cannot expose a command. */
     PERMISSION_CLUSTER_ADMIN,
-    /* The caller needs one of the permissions on all names. */
+    /* The caller needs one of the permissions in any_of on all queue names (the pattern
+     * "*"). */
     PERMISSION_ON_ALL,
     /* command_find() requires one of the permissions on the queue, and command_list()
      * omits the queues on which the caller has none. */
@@ -40,8 +43,9 @@ enum permission_scope {
 
 struct command_permission {
     enum permission_scope scope;
-    uint8_t any_of;   /* A mask of the ACCESS_ values in rpc/access.h. */
-    const char *text; /* Describes the checks of the handler, or is NULL. */
+    uint8_t any_of; /* A mask of the ACCESS_ values in rpc/access.h. */
+    /* A description of the permission checks that the handler makes itself, or NULL. */
+    const char *text;
 };
 
 /* Describes one field of a JSON reply. */
@@ -92,9 +96,9 @@ unsigned command_transports(const struct command_def *c);
 /* Returns the positional argument of c at this index, or NULL. */
 const struct parameter *command_argument(const struct command_def *c, size_t index);
 
-/* Returns true if c accepts the option in the given program, which is SCOPE_CLI or
- * SCOPE_SERVER. In that case, ret_option receives the option's definition with the
- * command's overrides, unless it is NULL. */
+/* Returns true if the command c accepts the option in the given program, which is
+ * SCOPE_CLI or SCOPE_SERVER. In that case, stores the option's definition in
+ * ret_option, including any fields that c overrides. ret_option may be NULL. */
 bool command_option(const struct command_def *c,
                     enum option_id id,
                     enum option_scope program,

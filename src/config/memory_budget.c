@@ -29,7 +29,8 @@
 /* The address space that never becomes resident: program text, stacks and free space in
  * allocator arenas. */
 #define ADDRESS_OVERHEAD (384 * MIB)
-/* Per network thread, counting at least PARTS_MIN threads. */
+/* The caps on pending output and pending requests, per network thread. A node with
+ * fewer than PARTS_MIN threads gets the caps of PARTS_MIN threads. */
 #define OUTPUT_MAX       (32 * MIB)
 #define PENDING_MAX      (8 * MIB)
 #define PARTS_MIN        4

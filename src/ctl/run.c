@@ -34,7 +34,8 @@ check_arguments(const struct options *o,
 {
     char error[OPTIONS_ERROR_BYTES];
     struct options checked = *o;
-    /* choose_transport() gives a more helpful error for this option. */
+    /* Do not reject --key-file here, because choose_transport() gives a more helpful
+     * error for it. */
     if (command_transports(c) == ON_WSS)
         checked.given[OPTION_KEY_FILE] = false;
     return command_check(c, SCOPE_CLI, &checked, (size_t)argc, argv, error)
@@ -64,9 +65,12 @@ is_client(const struct options *o, const struct command_def *c, bool has_target)
         return (command_transports(c) & ON_WSS) != 0;
     if (has_remote_option(o))
         return true;
-    if (o->queue != NULL) /* A WebSocket login is bound to one queue. */
+    /* --queue rules out WebSocket, because a WebSocket login is bound to one queue. */
+    if (o->queue != NULL)
         return false;
-    /* Without a WSS() handler, the command is not specific to the target's queue. */
+    /* A command without a WSS() handler is not specific to the queue that the
+     * environment or context names, so prefer the control socket if it is
+     * accessible. */
     if ((c->handlers & HAS_WSS) == 0)
         return has_target && !control_socket_exists(o);
     return has_target || !control_socket_exists(o);
@@ -132,7 +136,8 @@ confirm_command(const struct options *o, const struct command_def *c, const char
                        c->question, first != NULL ? first : "", at + 2);
     else
         (void)snprintf(question, sizeof question, "%s", c->question);
-    /* Name the cluster, because the current context is easy to forget. */
+    /* Show which cluster is affected, because users easily forget which context is
+     * selected. */
     if (o->state->https != NULL)
         ctl_note(o, "this command affects the cluster at %s", o->state->https->urls);
     return ctl_confirm(o, question) ? CTL_DONE : CTL_USAGE;
@@ -150,8 +155,8 @@ call(const struct options *o,
                       (command_transports(c) & ON_SOCKET) != 0;
     if (o->state->is_client && h->wss_cb != NULL && !needs_task) {
         enum ctl_exit code = h->wss_cb(o, argc - used, argv + used);
-        /* If request_cb is set, admin_send_request() found that the operation needs a
-         * task. */
+        /* If the handler has set request_cb, the server replied that the operation must
+         * run as a background task. Run the command again below in that case. */
         if (o->state->request_cb == NULL)
             return code;
     }
@@ -248,7 +253,8 @@ ctl_run(int argc, char **argv)
     enum ctl_exit code = options_parse(argc, argv, &state, &o, &count);
     if (code == CTL_DONE) {
         c = state.command = table_find(count, argv, &used);
-        /* "pub help" is a valid command that publishes the text "help". */
+        /* Treat "NOUN help" as a request for help only if it matches no command. "pub
+         * help" publishes the text "help". */
         bool is_noun_help = c == NULL && count == 2 && strcmp(argv[1], "help") == 0;
         if (o.is_version)
             code = run_version(&o);

@@ -5,9 +5,11 @@
 #include "command/table.h"
 #include "ctl/cli/handlers.h"
 
-/* Each of these may be NULL. commands.def describes them. */
+/* The holdfastctl handlers of one command. Each may be NULL. commands.def describes
+ * them. */
 struct ctl_handlers {
-    ctl_handler_cb *run_cb; /* CLIENT() or LOCAL(). */
+    /* The function that CLIENT() or LOCAL() names in commands.def. */
+    ctl_handler_cb *run_cb;
     ctl_handler_cb *wss_cb;
     enum ctl_exit (*question_cb)(const struct options *o,
                                  bool is_wss,

@@ -134,8 +134,10 @@ session_by_number_cb(const void *key, const struct tree_node *node)
     return (a > b) - (a < b);
 }
 
-/* Updates the session with the oldest in-flight message. Rechecks the previous slowest
- * session and up to max others, in round-robin order across scans. */
+/* Finds the queue's slowest consumer session, which has the oldest in-flight message,
+ * and stores it in sq->sample. To bound the cost, it checks only the previous slowest
+ * session and up to `max` others. Successive scans take those others in round-robin
+ * order. */
 static void
 find_slowest(struct monitored_queue *sq,
              const struct queue *q,

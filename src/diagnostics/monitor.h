@@ -21,8 +21,10 @@ struct monitored_queue {
     struct queue_sample sample;
     struct rates rates;
     struct problems problems;
-    uint64_t delivered;    /* The queue's delivery total at the last scan. */
-    uint64_t last_session; /* The number of the session that was checked last. */
+    uint64_t delivered; /* The queue's delivery total at the last scan. */
+    /* The number of the last consumer session that was checked for being slow. The next
+     * scan continues after it. */
+    uint64_t last_session;
     /* The time and the number of waiting messages, recorded once a minute to detect a
      * growing backlog. The previous pair becomes sample.earlier_ms and
      * sample.earlier_waiting. */

@@ -15,8 +15,8 @@ struct problem_subject {
     const struct node_sample *node;
     const struct queue_sample *queue;
     const struct state *state;
-    /* The queue, if the caller may read its message keys and reasons. Otherwise
-     * NULL. */
+    /* The affected queue if the caller may read its message keys and dead-letter
+     * reasons, and NULL otherwise. */
     const struct queue *readable;
 };
 

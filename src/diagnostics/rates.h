@@ -30,7 +30,9 @@ struct rates {
     struct rates_reading last;
     struct rates_reading base;      /* The start of the window for the current rates. */
     struct rates_reading next_base; /* The reading that will replace `base`. */
-    struct rates_minute *minutes;   /* A ring indexed by minutes since 1970, or NULL. */
+    /* The per-minute history, as a ring indexed by minutes since 1970. NULL until the
+     * queue has traffic. */
+    struct rates_minute *minutes;
 };
 
 /* Initializes t. Rates are measured from the given reading. */

@@ -387,8 +387,8 @@ report_queue(struct report *r, const struct queue *q)
 
 /* --- One topic --- */
 
-/* Writes the number of messages published in each hour. Segments end on the hour, so
- * the manifest gives exact counts. */
+/* Writes the number of messages published to a topic in each hour. Archive segments end
+ * on the hour, so the topic's list of segments gives exact counts. */
 static void
 put_hours(struct report *r, const struct topic *t)
 {

@@ -43,11 +43,14 @@ struct queue_sample {
      * scans. */
     uint64_t dead_lettered_ms; /* The time of the last dead letter, or 0 if unknown. */
     uint64_t delivered_ms;     /* No message has been delivered since this time. */
-    uint64_t caught_up_ms;     /* The last time at which the lag was 0. */
-    uint64_t earlier_ms;       /* A time between one and two minutes ago. */
-    uint64_t earlier_waiting;  /* The value of `waiting` at earlier_ms. */
-    uint64_t slowest_session;  /* The session with the oldest in-flight message. */
-    uint64_t slowest_age_ms;   /* How long that message has been in flight. */
+    /* The last time at which the subscription had no lag behind its topic. */
+    uint64_t caught_up_ms;
+    /* The time of an earlier scan, one to two minutes ago. It is used to detect a
+     * growing backlog. */
+    uint64_t earlier_ms;
+    uint64_t earlier_waiting; /* The value of `waiting` at earlier_ms. */
+    uint64_t slowest_session; /* The session with the oldest in-flight message. */
+    uint64_t slowest_age_ms;  /* How long that message has been in flight. */
 };
 
 /* The values that each node measures locally and reports to the leader. */
@@ -60,12 +63,13 @@ enum health {
     HEALTH_MEMORY_BYTES,
     HEALTH_MEMORY_PRESSURE, /* 1 if memory is short, otherwise 0. */
     HEALTH_MEMORY_PERCENT,  /* The percentage of the message memory budget in use. */
-    HEALTH_CLIENT_CERTIFICATE_MS, /* The expiry time, or 0 if unknown. */
+    /* The expiry time of the certificate that clients see, or 0 if it is unknown. */
+    HEALTH_CLIENT_CERTIFICATE_MS,
     HEALTH_CLUSTER_CERTIFICATE_MS,
     HEALTH_SEGMENTS_MISSING,
     HEALTH_SEGMENTS_LOST,
-    /* The wall clock's offset from the majority of the clocks. At most one of AHEAD
-     * and BEHIND is nonzero. */
+    /* How far this node's wall clock is ahead of or behind the time on a majority of
+     * the nodes. At most one of the two values is nonzero. */
     HEALTH_CLOCK_AHEAD_MS,
     HEALTH_CLOCK_BEHIND_MS,
     HEALTH_COUNT
@@ -83,10 +87,11 @@ struct node_sample {
 
 /* One node's view of the cluster. */
 struct cluster_sample {
-    uint64_t node;        /* The id of the observing node. */
-    bool is_serving;      /* True if the observing node is serving as the leader. */
-    bool has_disk_space;  /* True if a quorum has free disk space. */
-    int64_t time_skew_ms; /* Cluster time minus the time of a majority of the clocks. */
+    uint64_t node;       /* The id of the observing node. */
+    bool is_serving;     /* True if the observing node is serving as the leader. */
+    bool has_disk_space; /* True if a quorum has free disk space. */
+    /* Cluster time minus the wall clock time on a majority of the nodes. */
+    int64_t time_skew_ms;
     uint32_t voters;
     uint32_t voters_connected;
     uint32_t node_count;

@@ -12,7 +12,8 @@ struct body_ref_entry {
     struct list_node in_entries;
     struct blob *blob; /* An owned reference. */
     size_t count;
-    /* Sorted by offset. Origin 0 marks a used reference. */
+    /* The references to the entry's message bodies, sorted by offset. The `origin` of a
+     * reference is set to 0 once it has been sent, so that it is not used again. */
     struct body_ref body_refs[];
 };
 

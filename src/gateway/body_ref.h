@@ -1,10 +1,13 @@
-/* Avoids sending a message body back to the node that supplied it.
+/* Avoids replicating a message body to the follower whose own client published it.
  *
- * That node's gateway retains the body until the publish has its reply, which is after
- * the commit. While an entry is uncommitted, the leader therefore sends it to that node
- * with holes, and names the request that fills each hole. The follower restores the
- * original frame, and its log verifies the checksums as usual. A follower that lacks a
- * body drops the frame, and Raft resends the entry with its bodies inline.
+ * That follower's gateway retains the body until the publish has its reply, which is
+ * after the commit. The leader therefore cuts such bodies out of the Raft frames with
+ * uncommitted entries that it sends to this follower. For each resulting hole, it sends
+ * a reference to the request that has the body (struct body_ref).
+ *
+ * The follower fills the holes to restore the original frame, and its log verifies the
+ * checksums as usual. A follower that lacks a body drops the frame, and Raft resends
+ * the entry with its bodies inline.
  *
  * A GATEWAY_BODY_REF_FRAME has this layout, with all numbers in LEB128:
  *
@@ -12,8 +15,7 @@
  *   for each hole: bytes since the previous hole, size, conn, number, message_index
  *   the bytes of the original frame, without the holes
  *
- * struct body_ref defines the fields of a hole. The module does no I/O. Core thread
- * only. */
+ * The module does no I/O. Core thread only. */
 #ifndef HF_GATEWAY_BODY_REF_H
 #define HF_GATEWAY_BODY_REF_H
 
@@ -38,8 +40,9 @@ void body_refs_add(struct body_refs *l, const struct batch *batch);
 /* Discards the body references of a log entry that was committed. If entry is NULL,
  * discards all references, as is needed when this node stops leading. */
 void body_refs_end(struct body_refs *l, const struct blob *entry);
-/* Sends a Raft frame to a peer, omitting the bodies that the peer's gateway supplied.
- * Each reference is used only once, so a resent entry is complete. */
+/* Sends a Raft frame to a peer. Message bodies that the peer's own clients published
+ * are replaced by references. Each body is replaced only the first time, so an entry
+ * that Raft resends is complete. */
 void body_refs_send(struct body_refs *l,
                     const struct gateway_leader *h,
                     const struct gateway_sender *sender,

@@ -11,9 +11,10 @@
 #define PART_BYTES (4 * LIMIT_CHANNEL_FRAME_BYTES)
 #define BODIES_HEARTBEATS                                                              \
     5 /* After a follower has asked for full message bodies, it gets them for this many heartbeats, because its log will probably keep lagging. */
-/* If SMALL_FRAMES frames are unacknowledged, the link is slow and another small frame
- * would only queue behind them. The sender then waits until it has SMALL_ITEMS
- * messages, because each frame costs the leader an iteration and a log entry. */
+/* A channel with SMALL_FRAMES unacknowledged frames is on a slow link, where another
+ * small frame would only queue behind them. The sender then waits until it has
+ * SMALL_ITEMS messages to send, because each frame costs the leader an event loop
+ * iteration and a log entry. */
 #define SMALL_FRAMES 8
 #define SMALL_ITEMS  64
 
@@ -108,7 +109,9 @@ static void
 on_acknowledged(struct channel *ch, uint64_t taken)
 {
     size_t done = 0;
-    /* The receiver consumed messages that were sent before the last rewind. */
+    /* The receiver has consumed messages that the sender was about to resend, so the
+     * resend skips them. The two ends may now disagree about the previous delivery's
+     * body, so the next delivery must not refer to it. */
     if (taken > ch->sent)
         forget_last_body(ch);
     while (ch->acked < taken)
@@ -179,10 +182,13 @@ send_fragments(struct channel *ch, struct gateway_header *header)
     release(&ch->frame);
 }
 
-/* Returns the gateway_header.delivered_index to report while messages are still queued,
- * or 0 for none. The current value is not true yet, so it is saved and reported once
- * all messages that are queued now have been sent. A gateway can therefore discard its
- * stored logged replies even if the sender never catches up. */
+/* Returns the value for a frame's delivered_index while some messages are still unsent,
+ * or 0 for none. That field promises the gateway all replies and deliveries up to a log
+ * index, so the current index cannot be reported yet.
+ *
+ * The index is saved instead, and returned once the messages that are queued now have
+ * been sent. The gateway can therefore discard its copies of old replies even if the
+ * send queue never becomes empty. */
 static uint64_t
 delivered_so_far(struct channel *ch, uint64_t delivered_index)
 {

@@ -1,24 +1,27 @@
-/* Delivers RPC messages exactly once and in order over a peer link that may drop
- * frames.
+/* Implements the channel between a node's gateway and the leader. It delivers RPC
+ * messages exactly once and in order over a peer link that may drop frames.
  *
  * Both ends run the same code. Messages are numbered from 0, and the sender retains
- * each message until the receiver has consumed it:
+ * each message until the receiver has consumed it. struct channel counts the messages
+ * at each stage:
  *
- *   acked ≤ sent ≤ put          at the sender
- *   taken ≤ received            at the receiver
+ *   acked ≤ sent ≤ put     at the sender: acknowledged, sent, queued
+ *   taken ≤ received       at the receiver: consumed, received
  *
  * There is no retransmission timer. Every frame, including the empty heartbeat frames,
- * has the number of its first message. A receiver that detects a gap requests a resend.
- * The sender then rewinds and starts a new round. The request names its round, so each
- * gap causes only one resend.
+ * has the number of its first message, so the receiver detects any gap and requests a
+ * resend. The sender then goes back to the first missing message and increments its
+ * `round`, a counter that every frame carries. A resend request names the round in
+ * which the gap was seen, so each gap causes only one resend.
  *
  * At most LIMIT_CHANNEL_BYTES plus one frame are sent but not consumed. This limits the
  * receiver's buffers, and the time that a Raft frame waits on the same link.
  *
  * Every frame is also a heartbeat. It carries the sender's clock and echoes the other
  * end's, so each end knows when the link last worked in both directions (confirmed_ms).
- * A clock value is only ever compared with the clock that it came from. The module does
- * no I/O. */
+ * A clock value is only ever compared with the clock that it came from.
+ *
+ * The module does no I/O. */
 #ifndef HF_GATEWAY_CHANNEL_H
 #define HF_GATEWAY_CHANNEL_H
 
@@ -51,9 +54,12 @@ struct channel {
     /* The unacknowledged messages, numbered from `acked` up to `put` and linked by
      * in_queue. */
     struct list rpcs;
-    struct list_node *unsent; /* The next message to send, or the list head. */
+    /* The next message in `rpcs` to send, or the head of that list if all are sent. */
+    struct list_node *unsent;
     uint64_t acked, sent, put;
-    uint64_t sent_max; /* Messages from this number on were never sent in any round. */
+    /* The highest value that `sent` has reached. Messages with this or a higher number
+     * have never been sent. */
+    uint64_t sent_max;
     uint64_t round;
     struct {
         uint64_t end; /* The number of the first message after the frame. */
@@ -64,24 +70,28 @@ struct channel {
     /* Until this time, deliveries include their message bodies instead of referring to
      * the receiver's replicated state. */
     uint64_t bodies_until_ms;
-    /* An earlier value of gateway_header.delivered_index, which may be reported once
-     * all messages numbered below late_put are sent. */
+    /* A saved value of gateway_header.delivered_index, the log index up to which all
+     * replies and deliveries are sent. The value becomes true, and may be sent to the
+     * gateway, once all messages numbered below late_put are sent. */
     uint64_t late_delivered_index;
     uint64_t late_put;
     struct codec writer;
     struct bytes frame;
 
     struct list arrivals;
-    /* Positioned after the message from channel_peek(). */
+    /* The read position just after the message that channel_peek() last returned. */
     struct encoded_reader past_peek;
     uint64_t taken, received;
     /* The size of the frames that were consumed but not yet acknowledged to the
      * sender. */
     size_t unreported_bytes;
     size_t unreported_frames;
-    /* The gateway_header.delivered_index of the last completely consumed frame. */
+    /* The log index up to which this gateway has consumed all replies and deliveries,
+     * as reported in the header of the last completely consumed frame. */
     uint64_t delivered_index;
-    /* The values to send as resend_round and wants_bodies in struct gateway_header. */
+    /* The resend request that outgoing frames carry. `again` is the value for
+     * gateway_header.resend_round, or 0 if no resend is needed. If wants_bodies is set,
+     * the resent deliveries must include their message bodies. */
     uint64_t again;
     bool wants_bodies;
     struct bytes parts; /* The fragments of a large frame received so far. */
@@ -107,8 +117,9 @@ void channel_fini(struct channel *ch);
 
 /* Queues a message for sending and takes ownership of it. */
 void channel_put(struct channel *ch, struct rpc_msg *rpc);
-/* Removes and returns the oldest queued message, or NULL. The caller owns it. A channel
- * within one node uses this instead of frames. */
+/* Removes and returns the oldest queued message, which the caller then owns, or returns
+ * NULL. When a gateway's own node is the leader, its messages are passed on this way
+ * instead of in frames. */
 struct rpc_msg *channel_pop(struct channel *ch);
 /* Sends as many queued messages as the limit on unacknowledged data allows, or a
  * heartbeat if one is due. `header` is a template of type UP or DOWN, in which the
@@ -119,9 +130,9 @@ channel_flush(struct channel *ch, const struct gateway_header *header, uint64_t 
 /* Returns the monotonic time at which channel_flush() next has work, or 0 for
  * immediately. */
 uint64_t channel_deadline(const struct channel *ch);
-/* Returns the oldest message that was never sent, or the list head of ch->rpcs if there
- * is none. No later message in that list was sent either, and the caller may still
- * change them. */
+/* Returns the list node of the oldest message in ch->rpcs that has never been sent, or
+ * the head of that list if there is none. The caller may still change that message and
+ * all later ones. */
 struct list_node *channel_first_unsent(struct channel *ch);
 
 /* Records the heartbeat of a frame from the other end. channel_receive() calls this itself. */

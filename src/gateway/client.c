@@ -1,6 +1,6 @@
-/* Tracks each gateway client's pending requests and reattach state. All requests
- * pass through gateway_handle(), and all output passes through gateway_deliver() or
- * reply(). */
+/* Tracks each client of this node: its pending requests, and the state that a new
+ * leader needs to restore it after a failover. All requests pass through
+ * gateway_handle(), and all output passes through gateway_deliver() or reply(). */
 #include "gateway/internal.h"
 
 #include "base/mem.h"
@@ -72,8 +72,9 @@ gateway_client_free(struct gateway *g, struct gateway_client *client)
     mem_free(client);
 }
 
-/* Closes the entire connection, even for one AMQP link, because the protocol is waiting
- * for replies that will never arrive. */
+/* Closes the client's entire connection. This applies even if the client is only one of
+ * several AMQP links on it, because the connection is waiting for replies that will
+ * never arrive. */
 static void
 close_connection(struct gateway *g, uint64_t conn)
 {
@@ -158,8 +159,9 @@ record_signal(struct gateway_client *client, const struct signal *signal)
 void
 gateway_handle(struct gateway *g, struct rpc_msg *rpc)
 {
-    /* A request that returns undelivered leased messages has no client and gets no
-     * reply. */
+    /* A request from api_new_release() only requeues leased messages that never
+     * reached their client. It gets no reply, so the gateway forwards it without
+     * tracking it. */
     if (api_is_release(rpc)) {
         channel_put(&g->channel, rpc);
         return;
@@ -233,8 +235,8 @@ gateway_client_find_request(struct gateway_client *client, uint32_t number)
     return NULL;
 }
 
-/* A client's publishes are consecutive in an entry, so the request after the previous
- * match is tried first. */
+/* A client's publishes are consecutive in a log entry, so the request after the one
+ * that the previous call found is tried first. */
 struct slice
 gateway_body(struct gateway *g, uint64_t conn, uint32_t number, uint8_t part)
 {
@@ -356,8 +358,9 @@ record_reply(struct gateway_client *client,
         client->phase = GATEWAY_CLIENT_ENDED;
 }
 
-/* Completes a pending request. replied is either the pending request itself, or the
- * copy that this node's own broker handled. */
+/* Completes the request `pending` and passes its reply to the network thread. `replied`
+ * is the RPC message that contains the reply. It is `pending` itself if the reply was
+ * decoded into it, or a copy if this node's own broker handled the request. */
 static void
 reply(struct gateway *g,
       struct gateway_client *client,
@@ -431,8 +434,9 @@ gateway_find_message_cb(void *ctx, const struct uuid *id)
     return (struct codec_message){m->body, &m->fields};
 }
 
-/* Returns the client's queue, or NULL. The log may contain a delivery for a link that
- * has not received its login reply yet. */
+/* Returns the client's queue, or NULL. An AMQP link that is still logging in has its
+ * queue looked up by name, because the log may contain a delivery for the link before
+ * the gateway has seen its login reply. */
 static const struct queue *
 queue_of(const struct gateway *g, const struct gateway_client *client)
 {
@@ -456,8 +460,9 @@ gateway_client_decode_push(struct gateway *g,
     return decode_push(&g->reader, item, ret_rpc);
 }
 
-/* Removes messages from a logged RECEIVE reply if their leases have ended. The old leader may have
- * released them because it never sent this reply, and another consumer may have them now. */
+/* Removes the messages whose leases have ended from a RECEIVE reply that was recovered
+ * from the log after a failover. The old leader may have requeued them because it could
+ * not send this reply, and another consumer may have them now. */
 static void
 drop_ended_leases(const struct queue *q, struct api_request *api_request)
 {

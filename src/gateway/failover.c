@@ -1,7 +1,8 @@
-/* Moves a gateway's clients to a new leader epoch.
+/* Moves a gateway's clients to a new leader after a failover.
  *
- * Replies normally arrive through the channel, and their logged copies are never read.
- * The gateway stores logged replies as it applies them, and discards them when the
+ * The leader sends each reply directly to the gateway, and also stores a copy in the
+ * Raft log if the request changed the log. The gateway saves these copies as its node
+ * applies the entries, but uses them only after a failover. It discards them when the
  * leader reports that it has sent all output up to their entry. */
 #include "gateway/internal.h"
 
@@ -15,8 +16,9 @@
 struct logged_reply {
     struct list_node in_logged_replies;
     uint64_t index;
-    /* The record's presettled delivery, or NULL. It is decoded early, before the next
-     * record removes the message from the state. */
+    /* The presettled (at-most-once) delivery that the log record contains, or NULL. It
+     * is decoded as soon as the record is applied, because it refers to a message that
+     * the next record removes from the state. */
     struct rpc_msg *presettled;
     size_t size_bytes;
     uint8_t items[];
@@ -63,8 +65,10 @@ gateway_read_entry(struct gateway *g, uint64_t index, struct slice entry)
         store_record(g, index, &logged_replies);
 }
 
-/* Attaches d to the first logged delivery for its client that still lacks its message.
- * Deliveries and their logged copies are in the same order. */
+/* A presettled delivery in the log has only a message id, and the leader has already
+ * removed that message from its state. d has the body, so it is attached to the first
+ * such delivery for the same client that still lacks one. The calls to this function
+ * are in the same order as the deliveries in the log. */
 void
 gateway_save_unsent(struct gateway *g, struct delivery *d)
 {
@@ -127,8 +131,10 @@ deliver_presettled(struct gateway *g,
     return true;
 }
 
-/* Sends a logged reply. Returns false if it cannot be decoded, or if an earlier request
- * has no reply. Retrying that earlier request would reorder the two. */
+/* Passes a reply that was recovered from the log to its client. Returns false if the
+ * reply cannot be decoded, or if an earlier request of the client still has no reply.
+ * The caller then disconnects the client, because retrying that earlier request would
+ * reorder the two. */
 static bool
 deliver_reply(struct gateway *g,
               struct gateway_client *client,
@@ -192,9 +198,10 @@ disconnect_unresolved(struct gateway *g)
     g->missed_replies_index = 0;
 }
 
-/* Asks the new leader to restore each logged-in client. If a client has closed
- * meanwhile, its close is also sent now, ahead of the retried requests, because it may
- * have reconnected to another node. */
+/* Asks the new leader to restore each logged-in client. If a client has disconnected
+ * meanwhile and has no pending request, its RPC_CLOSED is also sent now, ahead of all
+ * retried requests. The client may have reconnected to another node, and can resume its
+ * session only after that close. */
 static void
 attach_all(struct gateway *g)
 {

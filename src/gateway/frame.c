@@ -4,7 +4,8 @@
 
 #include "rpc/codec.h"
 
-/* The sum of two such numbers cannot overflow. */
+/* The maximum value of a number in a frame header. It is low enough that the sum of two
+ * such numbers cannot overflow. */
 #define NUMBER_MAX (UINT64_C(1) << 62)
 
 static void

@@ -16,7 +16,7 @@
 
 #include "raft/rlog.h"
 
-/* The kinds that identify gateway frames on a peer link. */
+/* The values of a peer link's frame kind that mark a frame as a gateway frame. */
 #define GATEWAY_FRAME          70
 #define GATEWAY_BODY_REF_FRAME 71 /* See gateway/body_ref.h. */
 
@@ -37,12 +37,15 @@ enum gateway_frame_type {
 /* The header of a frame. Fields that its type does not use are 0. */
 struct gateway_header {
     enum gateway_frame_type type;
-    /* The leader epoch, identified by state->epoch_floor_ms, which increases with each
-     * EPOCH. A node ignores frames of any epoch other than the last one that it
-     * applied. */
+    /* Identifies the leader epoch, which is one period of leadership and starts with an
+     * EPOCH record in the log. The value is state->epoch_floor_ms, which increases with
+     * each such record. A node ignores frames of any epoch other than the last one that
+     * it applied. */
     uint64_t epoch;
     uint64_t serial; /* The channel's serial number within the epoch. */
-    uint64_t nonce;  /* Matches a WELCOME to its HELLO. In UP, the gateway id. */
+    /* In HELLO, a number that the WELCOME repeats so that the two can be matched. In
+     * UP, the id of the sending gateway. */
+    uint64_t nonce;
 
     /* The heartbeat in HELLO, WELCOME, UP and DOWN (gateway/channel.h). */
     uint64_t clock_ms; /* The sender's monotonic clock. */
@@ -55,8 +58,9 @@ struct gateway_header {
     uint64_t total_bytes; /* The size of the messages, across all fragments. */
     uint64_t offset;      /* The offset of this fragment. */
     uint64_t taken;       /* How many of the other end's messages were consumed. */
-    /* If not 0, asks the other end to resend. The value is 1 plus the `round` in which
-     * the gap was detected. */
+    /* If not 0, asks the other end to resend messages. The value is 1 plus the `round`
+     * field of the frame that revealed the gap, so that the other end can ignore
+     * repeats of the request. */
     uint64_t resend_round;
     uint64_t resend_from; /* The first message to resend. */
     /* If set, the resent deliveries must include their message bodies. */

@@ -8,18 +8,20 @@
 
 #include <stdio.h>
 
-/* The following time limits are given as divisors of the election timeout. HELLO_PART
- * sets the interval between HELLO frames. */
+/* Each of the following constants defines a time as the election timeout divided by
+ * that constant. HELLO_PART defines the interval between the HELLO frames that request
+ * a channel to the leader. */
 #define HELLO_PART   10
-/* How long a delivery waits for this node to apply the log entry that contains its
- * message. */
+/* A delivery waits at most the election timeout divided by this for the node to apply
+ * the log entry that contains its message. */
 #define LACKING_PART 20
-/* How long this node still accepts new clients while it has not applied the latest
- * configuration change. */
+/* A node that has not applied the latest configuration change still accepts new clients
+ * for the election timeout divided by this. */
 #define BEHIND_PART  2
 
-/* The node takes no new clients if no heartbeat that it sent within this time was echoed. A healthy
- * round trip takes two heartbeat intervals at most, which is 0.4 election timeouts. */
+/* Returns the time within which the leader must echo one of this node's heartbeats.
+ * Otherwise the node accepts no new clients. A healthy round trip takes at most two
+ * heartbeat intervals, which is 0.4 election timeouts. */
 static uint64_t
 echo_timeout_ms(const struct gateway *g)
 {
@@ -117,9 +119,10 @@ disconnect_all(struct gateway *g, const char *cause)
 
 /* --- Event loop iterations --- */
 
-/* Handles a delivery whose message is not in this node's state. Either this node's log
- * lags, or the message was already removed. Waits briefly for the log, and then
- * requests the bodies inline. */
+/* Handles a delivery that refers to its message by id, if this node's state does not
+ * contain that message. Either this node's log lags, or the message was already
+ * removed. Waits briefly for the log, and then asks the leader to resend the deliveries
+ * with their message bodies. */
 static void
 on_missing_body(struct gateway *g, const struct gateway_header *header, uint64_t now_ms)
 {
@@ -193,7 +196,9 @@ watch_service(struct gateway *g, struct gateway_view view, uint64_t now_ms)
     g->status.accepts_clients =
         view.is_leading ||
         (is_responsive && is_current && g->orphaned_bytes < LIMIT_ORPHANED_BYTES);
-    /* After an outage, it is unknown how long a change has been missing. */
+    /* A node that has been unavailable must apply the latest configuration change
+     * before it serves clients again, because it cannot know how long it has been
+     * missing that change. */
     bool has_keys = g->is_unavailable ? g->state->applied >= g->awaited : !is_behind;
     if (view.is_leading || (is_responsive && has_keys)) {
         g->served_ms = now_ms;
@@ -296,7 +301,8 @@ gateway_receive(struct gateway *g,
                 struct blob *frame,
                 uint64_t now_ms)
 {
-    /* Ignore frames from any leader other than the current one (invariant W3). */
+    /* Ignore frames from any leader other than the current one (invariant W3 in
+     * gateway.h). */
     if (peer != g->leader || header->epoch != g->epoch)
         return ST_OK;
     if (header->type == GATEWAY_WELCOME && g->serial == 0 &&

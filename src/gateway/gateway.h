@@ -40,8 +40,8 @@
 struct gateway;
 
 struct gateway_options {
-    /* The gateway id, which is unique per process. The leader tags the replies that it
-     * logs for this gateway with it. */
+    /* The gateway id, which is unique per process. When the leader stores replies in
+     * the Raft log, it marks them with this id so that the gateway can find its own. */
     uint64_t id;
     uint64_t node;
     uint64_t election_ms;
@@ -54,8 +54,9 @@ struct gateway *gateway_new(const struct gateway_options *options, struct state 
 
 /* Frees the gateway and its pending requests. g may be NULL. */
 void gateway_free(struct gateway *g);
-/* Replaces the borrowed state after a snapshot was installed. The gateway has then
- * missed the logged replies in the entries that the snapshot covers. */
+/* Replaces the borrowed state after a snapshot was installed. The node has skipped the
+ * log entries that the snapshot covers, so the gateway also records that it may have
+ * missed replies that were stored in them. */
 void gateway_set_state(struct gateway *g, struct state *state);
 
 /* Returns the id from the gateway's options. */
@@ -73,8 +74,9 @@ struct gateway_view {
 void gateway_tick(struct gateway *g, struct gateway_view view, uint64_t now_ms);
 /* Forwards a request or signal from a network thread, and takes ownership of it. */
 void gateway_handle(struct gateway *g, struct rpc_msg *rpc);
-/* Queues a queue's network byte counts for the usage rows of a remote leader. The
- * counts are dropped if there is no channel. */
+/* Records network traffic of a queue's clients, to be sent to the leader on another
+ * node for its usage statistics. The byte counts are dropped if the gateway has no
+ * channel to such a leader. */
 void
 gateway_add_usage(struct gateway *g, uint32_t queue, uint64_t sent, uint64_t received);
 /* Sends frames to the leader and appends the output for the network threads to out.
@@ -92,7 +94,8 @@ enum status gateway_receive(struct gateway *g,
                             struct blob *frame,
                             uint64_t now_ms) MUST_USE;
 
-/* Schedules an immediate frame if the peer that has connected is the leader. */
+/* Reports that the link to a peer has come up. If that peer is the leader, the gateway
+ * sends it a frame at the next flush, so that lost frames are detected quickly. */
 void gateway_peer_up(struct gateway *g, uint64_t peer);
 /* Returns the body of a message in a pending request, or an empty slice if there is
  * none (gateway/body_ref.h). `number` is the request's sequence number, and `part` is
@@ -110,15 +113,17 @@ struct rpc_msg *gateway_next(struct gateway *g, bool is_reattaches_only);
 bool gateway_has_next(const struct gateway *g, bool is_reattaches_only);
 /* Passes the broker's output to a client of this node, and takes ownership of it. */
 void gateway_deliver(struct gateway *g, struct rpc_msg *rpc);
-/* Stores the logged replies of a committed entry that this node proposed. The leader
- * does not apply its own entries again, so the state does not report those replies. */
+/* Extracts and saves the replies for this gateway from a committed log entry that this
+ * node proposed as the leader. A follower's gateway gets such replies when the entry is
+ * applied, but the leader does not apply its own entries again. */
 void gateway_read_entry(struct gateway *g, uint64_t index, struct slice entry);
 /* Saves a delivery that was committed but not sent before this node lost leadership.
  * Takes ownership of d. A presettled delivery has already removed its message from the
  * state, so d holds the only copy that can be sent after the failover. */
 void gateway_save_unsent(struct gateway *g, struct delivery *d);
-/* Records that all output for entries up to index was delivered, and discards their
- * logged replies. */
+/* Records that the gateway has received all replies and deliveries for the log entries
+ * up to `index`. Discards the copies of those replies that it had saved from the log
+ * for a failover. */
 void gateway_set_delivered_index(struct gateway *g, uint64_t index);
 
 /* --- Inspection --- */
@@ -137,8 +142,9 @@ struct gateway_status {
     uint64_t reattached_total; /* Clients reattached to a new leader. */
     uint64_t recovered_total;  /* Replies recovered from the log. */
     uint64_t retried_total;    /* Requests retried on a new leader. */
-    /* Clients that the gateway closed because it could not serve them correctly
-     * (invariant W4). */
+    /* The number of clients that the gateway closed because it had no usable leader, or
+     * could not determine the outcome of their requests (invariant W4 at the top of
+     * this file). */
     uint64_t closed_total;
 };
 

@@ -18,7 +18,8 @@ enum gateway_client_phase {
     GATEWAY_CLIENT_ENDED,
 };
 
-/* A client of this node. It exists until the leader has sent back its RPC_CLOSED. */
+/* A client of this node. After its connection closes, the struct remains until the
+ * leader has confirmed the close by sending the client's RPC_CLOSED back. */
 struct gateway_client {
     struct map_node in_map;
     struct list_node in_clients;
@@ -54,27 +55,31 @@ struct gateway {
     uint64_t leader;
     struct channel channel;
     uint64_t reattaches;
-    uint64_t nonce; /* The nonce of this channel's HELLO. */
+    /* The number in this gateway's HELLO frames, which the leader's WELCOME must
+     * repeat. It changes for each new channel. */
+    uint64_t nonce;
     /* The channel's serial number, or 0 until the leader's WELCOME frame arrives. */
     uint64_t serial;
     uint64_t hello_ms;
     uint64_t served_ms; /* When a leader last responded. */
     /* True if the node has had no usable leader for too long, so that all clients are
-     * closed (W4). */
+     * closed (invariant W4 in gateway.h). */
     bool is_unavailable;
     /* The log index of the latest configuration change, as the leader reported it. */
     uint64_t awaited;
     /* The last time at which the leader was responsive and this node had applied the
-     * index `awaited`, or 0. */
+     * latest configuration change, or 0. */
     uint64_t current_ms;
-    /* An earlier value of `awaited` that this node has not applied yet. */
+    /* The log index of the configuration change that this node is waiting to apply. It
+     * stays fixed when the leader reports newer changes, so that the length of the wait
+     * can be measured. */
     uint64_t missed;
     uint64_t missed_ms; /* When this node began to wait for the log index `missed`. */
     /* The memory of the pending requests of all closed clients. */
     uint64_t orphaned_bytes;
     uint64_t reported_applied;
-    /* When the next received delivery began to wait for its message to reach this
-     * node's state, or 0. */
+    /* The time since which the next delivery from the leader has been waiting for this
+     * node to apply the log entry with its message. 0 if no delivery is waiting. */
     uint64_t body_wait_since_ms;
     struct bytes usage;
     /* The state for decoding messages. */
@@ -109,34 +114,41 @@ struct gateway_client *gateway_client_find(struct gateway *g, uint64_t conn);
 /* Returns the client's pending request with this sequence number, or NULL. */
 struct rpc_msg *gateway_client_find_request(struct gateway_client *client,
                                             uint32_t number);
-/* Puts a copy of a pending request into the channel. */
+/* Queues a copy of a pending request in the channel to the leader. The original is
+ * retained for a retry. */
 void gateway_client_forward(struct gateway *g,
                             struct gateway_client *client,
                             struct rpc_msg *pending);
 
-/* Puts the client's reattach state and unacked deliveries into the channel. */
+/* Queues an RPC_REATTACH message for a new leader. It contains the client's login state
+ * and unacked deliveries, from which the leader restores the client. */
 void gateway_client_put_reattach(struct gateway *g,
                                  const struct gateway_client *client);
 
-/* Puts an RPC_CLOSED for the client into the channel. */
+/* Queues an RPC_CLOSED for the leader, which reports that the client's connection has
+ * ended. */
 void gateway_client_put_closed(struct gateway *g, const struct gateway_client *client);
-/* Decodes a reply or push and passes it to the client, which may be freed as a result.
- * is_final is true for a reply from the log, which cannot be requested again.
+/* Decodes a reply or unsolicited message from the leader and passes it to the client,
+ * which may be freed as a result. Set is_final for a reply that was recovered from the
+ * log, because the leader cannot be asked to resend it.
  *
- * Returns ST_AGAIN if a referenced message is not in this node's state. If is_final is
- * true, a reply is sent without that message instead. Returns ST_INVALID if the
- * encoding is malformed. */
+ * Returns ST_AGAIN if `item` refers by id to a queue message that is not in this node's
+ * state. If is_final is true, the reply is sent without that message instead. Returns
+ * ST_INVALID if the encoding is malformed. */
 enum status gateway_client_deliver(struct gateway *g,
                                    struct gateway_client *client,
                                    const struct encoded_msg *item,
                                    bool is_final) MUST_USE;
-/* Decodes a push without delivering it. The caller owns ret_rpc. Returns ST_AGAIN if a
- * referenced message is missing, or ST_INVALID. */
+/* Decodes an unsolicited message from the leader, such as a delivery, without passing
+ * it to the client. Stores it in *ret_rpc, which the caller owns. Returns ST_AGAIN if
+ * it refers to a queue message that is not in this node's state, or ST_INVALID if it is
+ * malformed. */
 enum status gateway_client_decode_push(struct gateway *g,
                                        const struct gateway_client *client,
                                        const struct encoded_msg *item,
                                        struct rpc_msg **ret_rpc) MUST_USE;
-/* Closes the client's connection (W4) and frees the client. */
+/* Closes the connection of a client that the gateway cannot serve correctly (invariant
+ * W4 in gateway.h), and frees the client. */
 void gateway_client_disconnect(struct gateway *g, struct gateway_client *client);
 
 /* Frees the client and its pending requests. */
@@ -146,16 +158,19 @@ void gateway_client_free(struct gateway *g, struct gateway_client *client);
  * or corrupt. ctx is the gateway. */
 struct codec_message gateway_find_message_cb(void *ctx, const struct uuid *id);
 
-/* Stores this gateway's logged replies while the state applies their record. ctx is the
- * gateway. */
+/* Saves the replies in a LOGGED_REPLIES record if they are for this gateway, which
+ * needs them after a failover. The state calls this function when it applies the
+ * record. ctx is the gateway. */
 void gateway_save_replies_cb(void *ctx,
                              const struct record_logged_replies *logged_replies);
 
-/* Discards the stored logged replies of entries up to index. */
+/* Discards the replies that the gateway has saved from the log entries up to
+ * `index`. */
 void gateway_forget_replies(struct gateway *g, uint64_t index);
-/* Delivers the logged replies, reattaches the clients and retries the remaining
- * requests. Call it when a new leader epoch has begun, after opening the new
- * channel. */
+/* Moves the clients to a new leader. Passes them the replies that the previous leader
+ * stored in the log, asks the new leader to restore them, and retries the requests that
+ * still have no reply. Call it when a new leader epoch has begun, after opening the
+ * channel to the new leader. */
 void gateway_failover(struct gateway *g);
 
 #endif

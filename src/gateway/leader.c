@@ -1,6 +1,9 @@
-/* Implements the leader's side of the gateways. A channel is opened by its first UP
- * frame, not by the HELLO. Serial numbers only increase, so a late frame from an
- * earlier channel or process opens no channel and is never executed twice. */
+/* Implements the leader's side of the gateways.
+ *
+ * The leader replies to a gateway's HELLO frame with a new serial number, but opens the
+ * channel only when the first UP frame with that number arrives (gateway/frame.h).
+ * Serial numbers only increase. A delayed frame from an earlier channel or process
+ * therefore opens no channel, and its requests are never executed twice. */
 #include "gateway/leader.h"
 
 #include "base/mem.h"
@@ -180,10 +183,13 @@ log_peer(const struct gateway_leader *h,
     h->options.sender.event_cb(h->options.sender.ctx, event, fields);
 }
 
-/* Requeues the messages in replies and deliveries that were queued for this peer but
- * never left this node. Output that was sent is never revoked, because a suspended peer
- * still delivers it when it continues. Deliveries to a consumer are numbered, so they
- * can be revoked only if the channel is closing. */
+/* Requeues the messages in the RECEIVE replies and deliveries that were queued for this
+ * peer but never left this node.
+ *
+ * Output that was sent is never taken back, because a peer whose process was only
+ * suspended still delivers it when it continues. Deliveries to a consumer are taken
+ * back only if is_closing is true. They are numbered consecutively, so none can be
+ * removed from a channel that stays open. */
 static void
 revoke_unsent(struct gateway_leader *h, struct gateway_peer *s, bool is_closing)
 {
@@ -274,8 +280,8 @@ gateway_leader_receive(struct gateway_leader *h,
     }
     s->heard_ms = now_ms;
     s->doubt_ms = 0;
-    /* The peer is alive, so it runs the pending keepalive checks of its clients
-     * itself. */
+    /* The peer is alive and runs the requested keepalive checks of its clients itself,
+     * so the leader no longer needs to time those checks out. */
     bytes_clear(&s->probed);
     if (header->applied > s->applied)
         s->applied = header->applied;
@@ -324,9 +330,9 @@ update_pause(struct gateway_leader *h, struct gateway_peer *s, uint64_t now_ms)
     }
 }
 
-/* Ends those clients of an unresponsive node that have a keepalive check pending,
- * because they are trying to resume their sessions elsewhere. The node's other clients
- * remain. */
+/* Ends the clients of an unresponsive node for which a keepalive check is pending. Such
+ * a check means that the client is trying to resume its session on a new connection,
+ * which requires the old one to end. The node's other clients remain. */
 static void
 end_probed(struct gateway_leader *h, struct gateway_peer *s)
 {
@@ -491,8 +497,8 @@ gateway_leader_deliver(struct gateway_leader *h, struct rpc_msg *rpc)
             continue;
         if (rpc->kind == RPC_PROBE)
             record_probe(h, s, rpc->conn);
-        /* The reply was created before the gateway was paused, so take back any
-         * messages that it leases. */
+        /* The broker created this output before the gateway was paused. If it is a
+         * RECEIVE reply, requeue its messages so that other consumers can have them. */
         if (s->is_paused)
             gateway_leader_revoke_reply(h, rpc);
         channel_put(&s->channel, rpc);

@@ -72,8 +72,9 @@ enum status gateway_leader_receive(struct gateway_leader *h,
                                    struct blob *frame,
                                    uint64_t now_ms) MUST_USE;
 
-/* The following functions are used during a leader epoch. The first three send events
- * to the broker, so they must not be called while the broker accepts no events. */
+/* The following functions are used only while this node leads. gateway_leader_tick()
+ * and the two forward functions send events to the broker, so they must not be called
+ * while it accepts none, as during a leadership transfer. */
 
 /* Drops, pauses or resumes gateways according to their heartbeats, and stops waiting
  * for gateways that have reattached their clients or timed out. Call it at the start of
@@ -83,15 +84,18 @@ void gateway_leader_tick(struct gateway_leader *h, uint64_t now_ms);
  * none. */
 bool gateway_leader_forward_local(struct gateway_leader *h);
 
-/* Passes one request to the broker: either one that returns undelivered leased
- * messages, or one from another node's gateway. Returns false if there is none. */
+/* Passes one request to the broker, and returns false if there is none. Requests that
+ * requeue the messages of unsent RECEIVE replies come first. Otherwise the request is
+ * from another node's gateway. */
 bool gateway_leader_forward_remote(struct gateway_leader *h);
 
 /* Returns true if a message is ready for the broker or a gateway must be dropped. */
 bool gateway_leader_has_requests(const struct gateway_leader *h);
-/* Routes the broker's output to the gateways at the end of an iteration. Output without
- * a gateway, and commands that the node must run (admin/json_request.h), are appended
- * to out. committed is the broker's commit index, or 0 while its output is paused. */
+/* Routes the broker's output to the gateways at the end of an iteration. Two kinds of
+ * output are appended to `out` for the caller instead: replies to operator commands,
+ * which have no gateway, and admin commands that the node must run outside the broker
+ * (admin/json_request.h). `committed` is the broker's commit index, or 0 while its
+ * output is paused. */
 void gateway_leader_flush(struct gateway_leader *h,
                           uint64_t committed,
                           uint64_t now_ms,

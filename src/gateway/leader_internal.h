@@ -24,13 +24,17 @@ struct gateway_peer {
     /* The number by which the broker knows this gateway, or 0 if the channel is
      * closed. */
     uint16_t origin;
-    /* If set, the gateway is dropped as soon as the broker accepts events. */
+    /* If set, the gateway and its clients are dropped at the next
+     * gateway_leader_tick(). */
     bool is_over;
     /* True if the gateway has missed its heartbeats and gets no new deliveries. */
     bool is_paused;
-    uint64_t grace_ms; /* Heartbeats before this time do not count as missed. */
-    /* True if the peer applies configuration changes in time. Output waits only for
-     * such peers. */
+    /* The last time at which the leader's own process recovered from a stall.
+     * Heartbeats that are missing from before this time do not cause the gateway to be
+     * paused. */
+    uint64_t grace_ms;
+    /* True if the peer has been applying configuration changes in time. After such a
+     * change, the leader delays its output only for these peers. */
     bool keeps_up;
     uint64_t gateway;
     uint64_t reattaches;
@@ -77,13 +81,14 @@ struct gateway_leader {
     struct output_position held_to;
     struct output_position delivered_index;
     uint64_t committed;
-    /* Requests that return undelivered leased messages (api_new_release()), not yet
-     * passed to the broker. */
+    /* Requests from api_new_release() that have not been passed to the broker yet. Each
+     * requeues the leased messages of a RECEIVE reply that was never sent. */
     struct list releases;
 };
 
-/* If rpc is a reply with leased messages, makes it an empty reply and queues their
- * release. rpc is borrowed, and must never have been sent. */
+/* If rpc is a RECEIVE reply with leased messages, removes them from the reply and
+ * queues a request that makes the broker requeue them. rpc is borrowed, and must never
+ * have been sent. */
 void gateway_leader_revoke_reply(struct gateway_leader *h, struct rpc_msg *rpc);
 
 #define EACH_PEER(s, h)                                                                \

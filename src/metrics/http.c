@@ -27,7 +27,7 @@
 #define TICK_MS           100
 #define BACKLOG           128
 #define SEND_BUFFER_BYTES (128 << 10)
-/* The total input of a connection. */
+/* The maximum number of bytes that a connection may send in total. */
 #define INPUT_BYTES       ((size_t)LIMIT_METRICS_HEADER_BYTES + LIMIT_METRICS_BODY_BYTES)
 /* A connection is not evicted before this age, so that it can send its request. */
 #define EVICT_AGE_MS      4
@@ -45,7 +45,9 @@ struct connection {
     uint64_t active_ms; /* The time of the last byte sent or received. */
     /* The page that waits for a snapshot, or NULL. */
     const struct metrics_http_page *page;
-    uint64_t snapshot_seq; /* The first snapshot that is recent enough. */
+    /* The sequence number of the first metrics snapshot that is recent enough for this
+     * connection's request. */
+    uint64_t snapshot_seq;
 };
 
 struct metrics_http {
@@ -57,10 +59,13 @@ struct metrics_http {
     uint64_t accept_ms; /* Accepting is paused until this time. */
     struct http_context context;
     struct connection connections[SLOTS]; /* The index is the connection's id. */
-    /* The handler returns this empty request to suspend an exchange. It never leaves
-     * this thread, and delivering it resumes the exchange. */
+    /* A placeholder that the HTTP handler returns to suspend an HTTP request until a
+     * metrics snapshot arrives. It never leaves this thread. Passing it to
+     * http_conn_deliver() resumes the HTTP request. */
     struct admin_request suspend;
-    struct mail_list to_core; /* The HTTP server's messages, which are not sent. */
+    /* Receives the messages that the HTTP server addresses to the core thread. They are
+     * never sent. */
+    struct mail_list to_core;
     /* The rendered page for the exchanges that are being resumed. */
     struct http_response rendered;
     uint64_t snapshot_seq; /* The sequence number of the latest snapshot request. */
@@ -152,7 +157,7 @@ static const struct http_handler HANDLER = {
     .refuse = refuse,
 };
 
-/* Prepares a call of the HTTP server. */
+/* Returns the clock values and output buffers for one call into the HTTP server. */
 static struct http_io
 io_of(struct metrics_http *o, struct connection *c)
 {
@@ -165,8 +170,9 @@ io_of(struct metrics_http *o, struct connection *c)
 
 /* --- Snapshots --- */
 
-/* Responds to the waiting requests that need snapshot seq or an earlier one, and that
- * arrived no later than until_ms. snapshot can be NULL. Renders each page at most once. */
+/* Responds to the waiting HTTP requests that need the metrics snapshot number `seq` or
+ * an earlier one, and that arrived no later than until_ms. `snapshot` is NULL if none
+ * is available. Renders each page at most once. */
 static void
 resume(struct metrics_http *o, const void *snapshot, uint64_t seq, uint64_t until_ms)
 {
@@ -209,7 +215,8 @@ serve_waiting(struct metrics_http *o)
     atomic_store(&o->is_snapshot_requested, true);
     if (o->options.request_cb(o->options.ctx))
         return;
-    /* Withdraw the request, unless the core thread has just accepted it. */
+    /* The core thread cannot reply at present. Withdraw the snapshot request, unless
+     * the core thread has just accepted it. */
     o->is_snapshot_pending = !atomic_exchange(&o->is_snapshot_requested, false);
     resume(o, NULL, UINT64_MAX, UINT64_MAX);
 }
@@ -242,7 +249,8 @@ static void
 accept_connection(struct metrics_http *o)
 {
     struct connection *c = o->connections;
-    for (size_t i = 1; i < SLOTS; i++) /* A free slot has the time 0. */
+    /* A free slot has an accepted_ms of 0, so it counts as the oldest. */
+    for (size_t i = 1; i < SLOTS; i++)
         if (o->connections[i].accepted_ms < c->accepted_ms)
             c = &o->connections[i];
     o->accept_ms = c->accepted_ms + EVICT_AGE_MS;
@@ -306,7 +314,7 @@ wait_for_events(struct metrics_http *o, struct pollfd fds[SLOTS + 2])
     }
     fds[SLOTS] = (struct pollfd){.fd = is_paused ? -1 : o->listener, .events = POLLIN};
     fds[SLOTS + 1] = (struct pollfd){.fd = o->wakeup, .events = POLLIN};
-    /* After a failure, no event is set and the next iteration tries again. */
+    /* If poll() fails, no event is set and the next iteration tries again. */
     (void)poll(fds, SLOTS + 2, is_paused ? (int)(o->accept_ms - o->now_ms) : TICK_MS);
     /* Reset the eventfd before reading the shared fields, so that no wakeup is lost. */
     if (fds[SLOTS + 1].revents != 0)

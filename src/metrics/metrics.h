@@ -66,7 +66,8 @@ struct metrics_queue {
     uint64_t tasks; /* The number of running tasks. */
     /* The maximum number of messages that the tasks have yet to move. */
     uint64_t tasks_left;
-    /* The first index is 0 for distribute mode and 1 for copy mode. */
+    /* The number of connections by mode and role. The first index is 0 for distribute
+     * mode and 1 for copy mode. */
     uint64_t connections[2][ROLE_COUNT];
     enum metrics_kind kind;
     struct {
@@ -87,7 +88,9 @@ struct metrics {
     uint64_t node_id;
     uint64_t started_ms; /* The start of the process, in UNIX time. */
     struct replica_status replica;
-    uint64_t verified_index; /* See replica_verified_index(). */
+    /* The log index up to which a majority is known to have applied the same entries as
+     * this node, or 0. */
+    uint64_t verified_index;
     struct disk_status disk;
     struct archive_status archive;
     uint64_t archive_trimmed_bytes;
@@ -98,8 +101,9 @@ struct metrics {
     struct rlog_members members;
     bool accepts_clients;
     bool is_stopping;
-    const char *membership;       /* The static string from node_membership(). */
-    int64_t client_certificate_s; /* The expiry, in UNIX time. */
+    const char *membership; /* The static string from node_membership(). */
+    /* The expiry time of the certificate that clients see, in seconds since 1970. */
+    int64_t client_certificate_s;
     int64_t cluster_certificate_s;
     uint64_t refusals[FAILURE_END - FAILURE_FIRST];
     struct event_totals events;

@@ -31,7 +31,8 @@
 #define FIELD_THREADS   17
 #define FIELD_START     19
 #define FIELDS          20
-#define START_OF_FIELDS 2 /* The length of ") ". */
+/* The length of the ") " that follows the process name in /proc/self/stat. */
+#define START_OF_FIELDS 2
 /* The cap on the descriptor limit. Some containers have a hard limit that is a thousand
  * times higher. */
 #define DESCRIPTORS_MAX (1u << 20)

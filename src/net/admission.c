@@ -19,7 +19,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#define PHASE_AT  LOGIN_SOURCE_BYTES /* The offset of the phase in a key. */
+/* A key consists of the source address and one byte for the handshake phase. This is
+ * the offset of that byte. */
+#define PHASE_AT  LOGIN_SOURCE_BYTES
 #define KEY_BYTES (LOGIN_SOURCE_BYTES + 1)
 #define OVER_MAX  32
 #define OVER_MS   5
@@ -38,7 +40,7 @@ struct admission_entry {
     unsigned thread;
     uint64_t since_ms;
     uint8_t key[KEY_BYTES];
-    /* Only the owner accesses the following fields. */
+    /* Only the connection's network thread accesses the following fields. */
     /* True if the connection was evicted, which can happen before admission_own() has
      * set the callback. */
     bool is_gone;
@@ -233,7 +235,8 @@ admission_advance(struct admission *a,
                   enum admission_phase phase)
 {
     uint8_t key[KEY_BYTES];
-    /* Only the owner changes the key, so no lock is needed. */
+    /* Only the connection's own thread changes entry->key, so that thread can read it
+     * without the lock. */
     memcpy(key, entry->key, KEY_BYTES);
     key[PHASE_AT] = (uint8_t)phase;
     (void)pthread_mutex_lock(&a->lock);
@@ -276,7 +279,7 @@ void
 admission_run_evictions(struct admission *a, unsigned thread)
 {
     struct admission_entry *e;
-    /* Bounded by the number of accepted connections. */
+    /* The loop ends, because it runs at most once for each accepted connection. */
     while ((e = pop_evicted(a, thread)) != NULL) {
         e->is_gone = true;
         if (e->evict_cb != NULL)

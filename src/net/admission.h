@@ -48,11 +48,14 @@ enum admission_phase {
 struct admission {
     pthread_mutex_t lock; /* Protects by_key, by_count, evictions and their contents. */
     struct map by_key;
-    struct heap by_count;   /* The sources, with the most connections first. */
-    struct list *evictions; /* For each thread, the entries that it must close. */
+    /* The source addresses, ordered so that the one with the most unauthenticated
+     * connections is first. */
+    struct heap by_count;
+    /* For each network thread, the evicted connections that it must close. */
+    struct list *evictions;
     admission_notify_cb *notify_cb;
     void *ctx;
-    _Atomic uint64_t count; /* The number of tracked connections. */
+    _Atomic uint64_t count; /* The number of connections that have not logged in yet. */
     /* The descriptors of all clients, including authenticated clients. */
     _Atomic uint64_t sockets;
     _Atomic uint64_t evicted_total;
@@ -87,11 +90,12 @@ struct admission_entry *admission_enter(struct admission *a,
                                         uint64_t now_ms);
 /* Sets the callback that admission_run_evictions() calls to evict the connection.
  * Returns false if the connection has already been evicted. The caller must then close
- * it, because evict_cb is not called. Owner only. */
+ * it, because evict_cb is not called. Only the connection's network thread may call
+ * this function. */
 bool
 admission_own(struct admission_entry *entry, admission_evict_cb *evict_cb, void *ctx);
-/* Moves a connection to a later phase. Returns false without a change if memory runs
- * out. Owner only. */
+/* Moves a connection to a later handshake phase. Returns false without a change if
+ * memory runs out. Only the connection's network thread may call this function. */
 bool admission_advance(struct admission *a,
                        struct admission_entry *entry,
                        enum admission_phase phase);
@@ -99,15 +103,17 @@ bool admission_advance(struct admission *a,
  * be NULL. */
 void admission_copy_key(const struct admission_entry *entry,
                         uint8_t out[LOGIN_SOURCE_BYTES]);
-/* Removes and frees an entry. Accepts a NULL entry. Owner only. */
+/* Stops tracking a connection that has logged in or closed, and frees its entry.
+ * Accepts a NULL entry. Only the connection's network thread may call this function. */
 void admission_leave(struct admission *a, struct admission_entry *entry);
 /* Calls evict_cb for each evicted connection of `thread`. Must run on that thread. */
 void admission_run_evictions(struct admission *a, unsigned thread);
 
 /* Closes a socket that admission_enter() counted. */
 void admission_close(struct admission *a, int fd);
-/* Returns how many ms to wait before accepting another connection, or 0. The wait lets
- * pending evictions finish and lets the next candidate use its grace period. */
+/* Returns how many ms to wait before accepting another connection, or 0. The wait gives
+ * evicted connections time to close, and gives the connection that would be evicted
+ * next its ADMISSION_GRACE_MS to log in. */
 uint64_t admission_wait_ms(struct admission *a, uint64_t now_ms);
 
 #endif

@@ -15,8 +15,10 @@
  * client. */
 struct backlog {
     struct mail_list rpcs;
-    size_t output_bytes; /* Their estimated encoded size. */
-    size_t memory_bytes; /* Their memory, excluding the bodies. */
+    /* The estimated size of the RPC messages once they are encoded. */
+    size_t output_bytes;
+    /* The memory that the RPC messages use, excluding message bodies. */
+    size_t memory_bytes;
 };
 
 struct thread_budget {
@@ -30,10 +32,13 @@ struct thread_budget {
     /* Reservations for large replies (conn_reserve.c), which pending_output_bytes includes. */
     uint64_t reserved_reply_bytes;
     struct list reply_waiters;
-    /* Connections that wait for output budget to convert a message (conn_copy.c). */
+    /* Connections that wait for output memory so that they can convert a message that
+     * was published with another protocol (conn_copy.c). */
     struct list copies;
-    struct conn *copier; /* The waiting connection that may convert next, or NULL. */
-    uint64_t copied_ms;  /* The last time at which the budget allowed a conversion. */
+    /* The connection that has been taken from `copies` and is allowed to convert a
+     * message next, or NULL. */
+    struct conn *copier;
+    uint64_t copied_ms; /* The last time at which the budget allowed a conversion. */
     struct timer copy_timer;
     /* The bytes of pending requests and of reservations for long incomplete messages
      * (conn_input_limit.c). */
@@ -48,13 +53,15 @@ struct thread_budget {
      * iteration. */
     uint64_t sent_before;
     uint64_t received_before;
-    /* The bytes of API replies and protocol conversions in this iteration. */
+    /* The bytes of SQS and SMQ replies, and of messages converted from another
+     * protocol, that the thread has produced in this event loop iteration. */
     uint64_t converted_bytes;
 };
 
-/* Returns true if the request budget has space for the number of bytes in `more`. That
- * number counts as at most half of the budget. Otherwise, with a small budget, a long
- * message would have to wait until nothing else is pending. */
+/* Returns true if the thread's memory budget for requests has space for `more`
+ * additional bytes. `more` is capped at half of the budget for this check. Without the
+ * cap, a message that is long compared with the budget would have to wait until no
+ * other request is pending. */
 static inline bool
 budget_has_capacity(const struct thread_budget *s, size_t more)
 {

@@ -144,8 +144,8 @@ create_conn(struct arrival *a)
     result = event_assign(&c->write_event, w->base, c->fd, EV_WRITE | EV_PERSIST,
                           on_writable, c);
     assert(result == 0);
-    /* This cannot fail, because route_arrival() has already checked that the connection
-     * was not evicted. */
+    /* admission_own() fails only for an evicted connection, and route_arrival() has
+     * already checked that this one was not evicted. */
     (void)admission_own(c->admission, on_evicted, c);
     a->fd = -1;
     a->admission = NULL;

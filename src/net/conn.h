@@ -44,7 +44,8 @@ enum conn_due {
     /* The pending output has reached half of its limit, and the socket has accepted
      * nothing for LIMIT_STUCK_WRITE_MS. */
     CONN_DUE_STUCK,
-    CONN_DUE_PROBE,    /* The time to respond to conn_probe() has ended. */
+    /* The client had to respond to a liveness probe (conn_probe()) by now. */
+    CONN_DUE_PROBE,
     CONN_DUE_PROTOCOL, /* The protocol's stream.due_ms has arrived. */
 };
 
@@ -73,7 +74,8 @@ struct conn {
     bool wants_write : 1; /* True if write_event is registered. */
     bool is_stalled : 1;  /* True while reading is paused for back-pressure. */
     bool is_blocked : 1;  /* True if the socket did not accept all output. */
-    /* True if a write has failed. Input is still processed until ends_ms. */
+    /* True if a write to the socket has failed. The client's remaining input is still
+     * processed until the time in ends_ms. */
     bool is_broken : 1;
     bool is_counted : 1; /* True if the close was counted in closes_total. */
     bool has_slot : 1;   /* True if the connection is counted in queue->connections. */
@@ -85,18 +87,23 @@ struct conn {
     /* The last time that the socket accepted output or none was pending. */
     uint64_t last_write_ms;
     uint64_t stalled_ms; /* The time at which is_stalled was set. */
-    uint64_t login_ms;   /* The arrival of the first login request, or 0. */
+    /* The time at which the first login request arrived, or 0 if none has. */
+    uint64_t login_ms;
     /* The deadline in CONN_FLUSH, in CONN_LINGER or if is_broken is set. */
     uint64_t ends_ms;
-    uint64_t probed_ms; /* The time of the pending liveness probe, or 0. */
+    /* The time at which the unanswered liveness probe was sent, or 0 if there is
+     * none. */
+    uint64_t probed_ms;
     /* The entry in admission control, or NULL from CONN_OPEN onwards. */
     struct admission_entry *admission;
-    /* The first queue that the protocol looked up, or NULL. */
+    /* The first queue that the protocol looked up, whose limits apply to the
+     * connection. NULL until then. */
     struct cached_queue *queue;
     struct list logins;
 
-    /* Input that the protocol has not consumed yet. In CONN_SNIFF, the header that
-     * requests TLS. */
+    /* Input that the protocol has not consumed yet. In CONN_SNIFF, it holds the bytes
+     * read so far of the header with which a client can request TLS
+     * (protocol.tls_header). */
     struct bytes rest;
     /* The value of stream.pending_bytes that was last added to the thread's request
      * budget. */

@@ -13,8 +13,9 @@
 #define POLL_INTERVAL_MS 5
 #define PATIENCE_MS      5000
 
-/* The last third of the budget is reserved for the output that is encoded from the
- * copies. */
+/* Returns true if the thread's output budget has space for another converted copy of a
+ * message. The last third of the budget is left free for the output that is encoded
+ * from the copies. */
 static bool
 has_capacity(const struct thread_budget *s)
 {

@@ -65,7 +65,9 @@ begin_plain(struct conn *c)
         return;
     conn_set_state(c, CONN_PREAUTH);
     c->rest.is_secret = true;
-    if (c->rest.size > 0) /* These bytes were read as a possible TLS request header. */
+    /* These bytes were read to check for the header that requests TLS. They are
+     * ordinary input, so the protocol must parse them. */
+    if (c->rest.size > 0)
         conn_parse_rest(c);
 }
 

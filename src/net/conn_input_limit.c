@@ -74,7 +74,8 @@ conn_wake_wait_list(struct worker *w)
         if (!budget_has_capacity(&w->budget, c->wanted_bytes))
             return;
         if (conn_is_drained(c))
-            /* Reserve now, before another connection uses the capacity. */
+            /* Reserve the memory for this connection's long message now, before another
+             * connection can use it. */
             (void)conn_reserve_input(c);
         list_remove(&c->in_wait_list);
         conn_mark_ready(c);

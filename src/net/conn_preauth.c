@@ -28,7 +28,7 @@ conn_check_login(struct conn *c, struct request *r)
         return;
     blob_put(publish->body);
     publish->body = NULL;
-    /* This overwrites no earlier failure, because a request with an invalid body has no
-     * blob. */
+    /* This assignment cannot hide an earlier failure code for an invalid body. Such a
+     * request has no body in memory, so it never exceeds the limit. */
     r->code = FAILURE_NO_MEMORY;
 }

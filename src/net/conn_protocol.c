@@ -132,7 +132,8 @@ conn_probe(struct conn *c)
     c->probed_ms = worker_now_ms(c->worker);
     conn_deliver(c, probe);
     if (output_end(&c->stream.out) == start)
-        c->probed_ms = 0; /* The protocol has no probe that clients must respond to. */
+        /* The protocol wrote no probe, so no response from the client is expected. */
+        c->probed_ms = 0;
     if (c->state != CONN_DEAD)
         conn_set_deadline(c);
 }
@@ -154,7 +155,8 @@ conn_flush_all(struct worker *w)
 static void
 join(struct conn *c, struct cached_queue *q)
 {
-    /* Also attribute the earlier traffic to the queue. */
+    /* Bring the connection's byte counters up to date, so that its traffic before the
+     * queue was known is also added to the queue's counters. */
     conn_account(c);
     c->queue = q;
     c->stream.max_message_bytes = &q->max_message_bytes;

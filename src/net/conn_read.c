@@ -54,12 +54,12 @@ end_stall(struct conn *c)
 
 /* --- Parsing --- */
 
-/* Passes data to the protocol until the connection stalls, and returns the number of
- * bytes consumed.
+/* Passes data to the protocol until the connection stalls (pauses reading for
+ * back-pressure), and returns the number of bytes consumed.
  *
- * Limits can change at any time, so one check must both end the loop and start the
- * stall. Otherwise the remaining input would not be parsed until the client sent
- * more. */
+ * The limits can change at any time, so the same check that ends the loop must also
+ * start the stall. With two checks, the loop could end without a stall, and the
+ * remaining input would not be parsed until the client sent more. */
 static size_t
 feed(struct conn *c, uint8_t *data, size_t size)
 {
@@ -176,8 +176,8 @@ has_read_much(const struct worker *w)
     return w->counts.received_bytes_total - w->budget.received_before >= TICK_MAX_BYTES;
 }
 
-/* Reads into the worker's buffer and returns the size. Sets ret_is_empty if no more
- * input is available. */
+/* Reads input into the worker's shared buffer and returns the number of bytes read.
+ * Sets *ret_is_empty to true if no more input is available. */
 static size_t
 fill(struct conn *c, bool *ret_is_empty, const char **ret_end)
 {
@@ -215,7 +215,9 @@ end_of_input(struct conn *c, const char *cause)
         ((c->stream.is_busy || c->stream.large_reply_bytes != 0) && c->is_stalled))
         return;
     if (c->is_stalled && c->rest.size > 0 && strcmp(cause, END_OF_STREAM) == 0)
-        return; /* The end is detected again after c->rest has been parsed. */
+        /* Stay open to parse the input in c->rest. The next read after that reports the
+         * end of the stream again. */
+        return;
     /* Reply with close_notify if that does not block. Queued output is discarded. */
     if (!c->is_blocked && c->ssl != NULL &&
         (SSL_get_shutdown(c->ssl) & SSL_RECEIVED_SHUTDOWN) != 0)
@@ -258,7 +260,9 @@ conn_read(struct conn *c)
             break;
     }
     if (!is_empty && conn_is_reading(c) && !c->is_stalled)
-        conn_mark_ready(c); /* Continue after the other connections. */
+        /* More input may be available. Read it after the other connections have been
+         * served. */
+        conn_mark_ready(c);
     /* Check the thread's output budget now, because a protocol may allocate many times
      * the size of its input. Tolerate a small excess, because eviction scans all
      * connections. */

@@ -1,4 +1,4 @@
-/* Reserves output budget for large replies.
+/* Reserves memory in the output budget for large replies.
  *
  * A request of a few bytes can cause a reply of a megabyte. That reply passes through
  * the broker's outbox, the channel from the leader to this node and a mailbox, none of
@@ -6,12 +6,14 @@
  * (conn_output_limit.c) before the request is sent. When the reply arrives, the
  * reservation ends and the reply counts as pending output.
  *
- * A connection has at most one such request. Its socket is not read meanwhile, so a
- * client cannot free the reservation by disconnecting. A connection whose socket is
- * full gets no reservation. The others are served in order of arrival.
+ * A connection has at most one request with a reservation. Its socket is not read
+ * meanwhile, so a client cannot free the reservation by disconnecting. A connection
+ * whose socket is full gets no reservation. The other connections get theirs in order
+ * of arrival.
  *
- * Reservations use at most a fixed fraction of the budget, and their release depends
- * only on the core. Clients that do not read therefore never delay a request. */
+ * Reservations use at most a fixed fraction of the budget. A reservation ends when the
+ * core replies, whether or not the client reads that reply. Clients that do not read
+ * therefore never delay the requests of other clients. */
 #include "net/conn_steps.h"
 
 #define BUDGET_DIVISOR 8 /* Reservations take at most an eighth of the budget. */
@@ -24,7 +26,8 @@ conn_request_reservation(struct conn *c)
         list_push_back(&c->worker->budget.reply_waiters, &c->in_reply_waiters);
 }
 
-/* A single reply always fits, so that a small budget cannot block it forever. */
+/* Returns true if size_bytes can be reserved for a reply. If nothing else is reserved,
+ * any size is allowed, so that a small budget cannot block a request forever. */
 static bool
 can_reserve(const struct thread_budget *s, size_t size_bytes)
 {
@@ -42,7 +45,9 @@ conn_grant_reservations(struct worker *w)
             return;
         list_remove(node);
         if (conn_is_congested(c))
-            continue; /* conn_flush() puts it back on the wait list. */
+            /* Skip a connection whose socket is full. conn_flush() adds it to
+             * reply_waiters again later. */
+            continue;
         c->reserved_reply_bytes = c->stream.large_reply_bytes;
         s->reserved_reply_bytes += c->reserved_reply_bytes;
         s->pending_output_bytes += c->reserved_reply_bytes;

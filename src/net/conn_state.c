@@ -39,7 +39,8 @@
 
 #define FLUSH_MS         10000 /* The time allowed for sending the remaining output. */
 #define MS_A_SECOND      1000u
-/* A stall ends when usage falls to the limit divided by this number. */
+/* A connection that paused reading at a limit resumes when its usage has fallen to that
+ * limit divided by this number. */
 #define DRAINED_FRACTION 2
 
 #define BIT(state) (1u << (state))
@@ -320,8 +321,9 @@ count_close(struct conn *c, enum ending ending)
     c->is_counted = true;
 }
 
-/* Discards the backlog. A client that is not reading would not receive the close
- * message behind it either. */
+/* Discards the backlog, which holds the RPC messages that are not encoded yet. They are
+ * not sent before the close, because a client that is not reading would receive neither
+ * them nor the close message that follows them. */
 static void
 forget_backlog(struct conn *c)
 {

@@ -6,8 +6,12 @@
 
 #include "net/conn.h"
 
-#define CONN_NO_QUEUE_BYTES (1u << 20) /* The output limit until the queue is known. */
-#define CONN_NO_QUEUE_SECS  30 /* The message timeout until the queue is known. */
+/* The limit on a connection's unsent output until its queue, and thus the queue's
+ * max-write-queue-bytes, is known. */
+#define CONN_NO_QUEUE_BYTES (1u << 20)
+/* The time allowed for receiving one message until the connection's queue, and thus the
+ * queue's message-timeout-secs, is known. */
+#define CONN_NO_QUEUE_SECS  30
 
 /* --- conn_handshake.c --- */
 
@@ -66,7 +70,8 @@ void conn_wait_list_init(struct worker *w);
 /* Reserves request budget if c is receiving a long message, and releases the
  * reservation otherwise. Returns false if c must wait for budget. */
 bool conn_reserve_input(struct conn *c);
-/* Appends the stalled connection c to the wait list. */
+/* Adds c, which has paused reading, to the end of the list of connections that wait for
+ * request memory. */
 void conn_join_wait_list(struct conn *c);
 /* Resumes the first connections in the wait list while the budget allows. Called at the
  * end of an iteration. */
@@ -74,8 +79,8 @@ void conn_wake_wait_list(struct worker *w);
 
 /* --- conn_copy.c --- */
 
-/* Returns true if a long message may be converted for c now. Otherwise adds c to
- * budget.copies. */
+/* Returns true if there is memory for c to convert a long message from another protocol
+ * now. Otherwise adds c to the wait list budget.copies and returns false. */
 bool conn_may_copy(struct conn *c);
 /* Returns the next waiting connection that may convert a message, or NULL. The callback
  * of budget.copy_timer calls this until it returns NULL. Pass has_time as false if this
@@ -97,8 +102,9 @@ void conn_flush(struct conn *c);
 /* Accounts for the buffered input of an unauthenticated connection. Returns false if it
  * exceeds the limit. */
 bool conn_check_preauth(struct conn *c);
-/* Accounts for the message in a login request. If it exceeds the limit, discards the
- * body and sets r->code to FAILURE_NO_MEMORY. */
+/* Counts the message that a login request carries against the memory limit for
+ * unauthenticated connections. If the limit is exceeded, discards the message's body
+ * and sets r->code to FAILURE_NO_MEMORY. */
 void conn_check_login(struct conn *c, struct request *r);
 
 /* --- conn_output_limit.c --- */
@@ -108,7 +114,9 @@ void conn_update_output_bytes(struct conn *c);
 /* Drops the connections with the most pending output until the thread's total is at
  * most max_bytes. */
 void conn_evict(struct worker *w, uint64_t max_bytes);
-/* Drops, counts and logs a slow consumer. reason must be a quoted log value. */
+/* Closes the connection of a client that reads too slowly, and counts and logs the
+ * event. `reason` is written to the log as it is, so it must include its own double
+ * quotes. */
 void conn_drop_slow(struct conn *c, const char *reason);
 
 /* --- conn_reserve.c --- */
@@ -169,7 +177,8 @@ enum conn_due conn_next_due(const struct conn *c, uint64_t now_ms);
  * expected output. Also updates the stream's limits, which the protocol checks while
  * parsing. */
 bool conn_is_over_limit(struct conn *c);
-/* Returns true if usage has fallen enough to end a stall. */
+/* Returns true if the connection's pending requests and output have fallen far enough
+ * for it to resume reading. */
 bool conn_is_drained(const struct conn *c);
 /* Adds socket bytes to the traffic counters of the connection, the thread and the
  * queue. */
@@ -192,9 +201,9 @@ conn_unsent_bytes(const struct conn *c)
     return output_unsent_bytes(&c->stream.out);
 }
 
-/* Returns the unsent bytes, minus any growth through encoding that the broker did not
- * count (c->grown_bytes). The broker keeps this amount within the client's output
- * limit. */
+/* Returns the unsent bytes as the broker counts them. An encoded delivery can be larger
+ * than the size that the broker counted for it, so that difference (c->grown_bytes) is
+ * subtracted. The broker keeps the result within the client's output limit. */
 static inline size_t
 conn_charged_bytes(const struct conn *c)
 {

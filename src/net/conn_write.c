@@ -36,7 +36,9 @@ report_progress(struct conn *c, struct login *login)
         return;
     struct signal *s = mem_try_calloc(1, sizeof(*s));
     if (s == NULL)
-        return; /* The report after the next write will include this progress. */
+        /* Without memory, skip this report. It carries running totals, so the report
+         * after the next write makes up for it. */
+        return;
     s->rpc.kind = RPC_PROGRESS;
     s->rpc.conn = login->account.rpc.conn;
     s->frames_sent = login->account.frames_sent;
@@ -45,8 +47,8 @@ report_progress(struct conn *c, struct login *login)
     worker_send(c->worker, &s->rpc);
 }
 
-/* Counts the deliveries that TLS has accepted completely. Reports progress once for
- * each sequence of deliveries to the same login. */
+/* Counts the deliveries whose last byte TLS has accepted, and reports them to the core
+ * as sent. Consecutive deliveries to the same login share one report. */
 static void
 count_sent(struct conn *c)
 {
@@ -160,7 +162,8 @@ shut_down(struct conn *c)
     conn_account(c);
     conn_report_closed(c);
     conn_set_state(c, CONN_LINGER);
-    /* Wait for the client's end of stream, even if it was seen before. */
+    /* Read again to detect the client's end of stream, even if an earlier read has
+     * already reported it. */
     conn_want_read(c, true);
     if (c->state == CONN_DEAD)
         return;
@@ -208,7 +211,8 @@ conn_after_append(struct conn *c, uint64_t start)
 {
     if (c->is_blocked) {
         conn_update_output_bytes(c);
-        /* CONN_DUE_STUCK applies if the output is now half full. */
+        /* Recompute the deadline, because the timeout for a stuck client
+         * (CONN_DUE_STUCK) applies once the output reaches half of its limit. */
         conn_set_deadline(c);
     } else {
         conn_mark_dirty(c);
@@ -221,7 +225,8 @@ conn_after_append(struct conn *c, uint64_t start)
     if (!c->is_blocked)
         conn_flush(c);
     if (c->state >= CONN_FLUSH || c->stream.out.base + c->stream.out.at >= start)
-        /* All older output is sent, and a single message may exceed the limit. */
+        /* Do not check the output limit if all older output has been sent, because a
+         * single message is allowed to exceed it. */
         return;
     if (conn_charged_bytes(c) <= conn_max_unsent_bytes(c))
         return;

@@ -218,7 +218,8 @@ forget_bytes(struct conn *c, struct request *r)
     r->charged_bytes = 0;
     conn_account_pending(c);
     if (r->expected_bytes >= STREAM_LARGE_REPLY_BYTES)
-        /* From here on, the reply's memory is counted in the connection's backlog. */
+        /* End the reservation for this large reply, because its memory is now counted
+         * in the connection's backlog. */
         conn_end_reservation(c);
 }
 
@@ -236,11 +237,14 @@ push_backlog(struct conn *c, struct rpc_msg *rpc)
     if (!conn_is_congested(c))
         conn_mark_drained(c);
     if (is_too_much(c))
-        deliver_backlog(c); /* Does nothing if the socket is congested. */
+        /* Try to send the backlog before dropping the connection. The call does nothing
+         * if the socket is congested. */
+        deliver_backlog(c);
     if (is_too_much(c))
         conn_drop_slow(c, "\"over max-write-queue-bytes, closing\"");
     else if (c->state != CONN_DEAD)
-        /* CONN_DUE_STUCK applies if the output is now half full. */
+        /* Recompute the deadline, because the timeout for a stuck client
+         * (CONN_DUE_STUCK) applies once the output reaches half of its limit. */
         conn_set_deadline(c);
 }
 
@@ -288,7 +292,8 @@ deliver_rpcs(struct worker *w, struct mail *mail)
         mail = mail->next;
         struct conn *c = find(w, rpc->conn);
         if (c != NULL && rpc->kind == RPC_CLOSE) {
-            deliver_backlog(c); /* First send as much as the socket accepts. */
+            /* Before the close, send as much of the backlog as the socket accepts. */
+            deliver_backlog(c);
             c = find(w, rpc->conn);
         }
         if (c == NULL)
@@ -297,7 +302,8 @@ deliver_rpcs(struct worker *w, struct mail *mail)
             push_backlog(c, rpc);
         else
             deliver(c, rpc);
-        /* Flush before the end of the iteration. */
+        /* Much new output has accumulated, so write it now instead of at the end of the
+         * iteration. */
         if (w->fresh_bytes >= FRESH_MAX_BYTES)
             conn_flush_all(w);
         if (w->budget.pending_output_bytes > w->budget.pending_output_max)

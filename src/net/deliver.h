@@ -10,15 +10,16 @@ void deliver_init(struct worker *w);
 /* Delivers the RPC messages that are linked by mail.next, in order, and takes ownership
  * of them. Messages for closing or closed connections go to deliver_discard(). */
 void deliver_rpcs(struct worker *w, struct mail *mail);
-/* Delivers the backlogs of the connections in the worker's drained list, until the
- * iteration's output limit is reached. */
+/* Delivers the waiting RPC messages (the backlog) of each connection whose socket
+ * accepts output again (worker.drained). Stops when the output limit of this event loop
+ * iteration is reached. */
 void deliver_backlogs(struct worker *w);
 /* Returns true if this iteration has reached its limit on written or converted
  * bytes. */
 bool deliver_is_over_budget(const struct worker *w);
 /* Frees an RPC message whose connection closed before any of it was written. If it is a
- * reply with leased messages, requests their release from the core. Takes ownership of
- * rpc. */
+ * reply that carries leased queue messages, asks the core to release those messages,
+ * because no client will receive them. Takes ownership of rpc. */
 void deliver_discard(struct worker *w, struct rpc_msg *rpc);
 
 #endif

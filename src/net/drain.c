@@ -1,5 +1,6 @@
-/* Every TICK_MS, closes enough connections to keep the remaining number proportional to
- * the remaining time. */
+/* Closes a thread's connections gradually before the node stops. Every TICK_MS, it
+ * closes enough of them to keep the remaining number proportional to the remaining
+ * time. */
 #include "net/drain.h"
 
 #include "net/conn_steps.h"

@@ -4,7 +4,7 @@
 
 #include "net/worker.h"
 
-#define LISTEN_MAX 64 /* The addresses of all listeners together. */
+#define LISTEN_MAX 64 /* The maximum number of addresses, summed over all listeners. */
 
 struct acceptor;
 

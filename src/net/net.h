@@ -23,7 +23,8 @@ struct net_queue {
     uint32_t login_timeout_secs; /* The setting no-reply-timeout-secs. */
     uint32_t max_write_queue_bytes;
     uint32_t message_timeout_secs;
-    /* max-tasks: the limit on authenticated connections, or 0 for none. */
+    /* The setting max-tasks, which limits the queue's authenticated connections. 0
+     * means no limit. */
     uint32_t max_connections;
 };
 
@@ -39,8 +40,10 @@ struct net_listener {
     const char *name; /* The name in log events. */
     const struct protocol *protocol;
     const void *options; /* Passed to the protocol's thread_new(). */
-    bool is_plain;       /* True if TLS is not required. */
-    bool is_local;       /* True if connections are served even without a leader. */
+    bool is_plain;       /* If true, the listener accepts plaintext connections. */
+    /* If true, the listener serves new connections even while the node cannot reach a
+     * leader. */
+    bool is_local;
     /* If true and client_ca_file is set, the server asks clients for an optional
      * certificate. */
     bool asks_certificate;
@@ -116,8 +119,10 @@ struct net_counts {
     uint64_t dropped_slow_total;
     /* Memory used by output that clients have not read. */
     uint64_t pending_output_bytes;
-    uint64_t pending_request_bytes;          /* Memory used by pending requests. */
-    uint64_t closes_total[ENDING_COUNT - 1]; /* Indexed by enum ending minus 1. */
+    uint64_t pending_request_bytes; /* Memory used by pending requests. */
+    /* The number of closed connections for each reason. The index is the value of enum
+     * ending minus 1. */
+    uint64_t closes_total[ENDING_COUNT - 1];
 };
 
 /* Returns the current counters in ret_counts. */

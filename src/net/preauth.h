@@ -4,10 +4,12 @@
  * (net/admission.h). This module counts the memory that the client controls: an
  * incomplete header or message, and the body in a login request.
  *
- * An address may not use more memory than remains free. One greedy address therefore
- * leaves half for the others, and several greedy addresses still leave some for the
- * next client (Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory
- * packet switches", 1998). Thread-safe. */
+ * All addresses share one total limit, and an address may not use more memory than is
+ * still free under that limit. One greedy address therefore leaves half for the others,
+ * and several greedy addresses still leave some for the next client (Choudhury and
+ * Hahne, "Dynamic queue length thresholds for shared-memory packet switches", 1998).
+ *
+ * All functions are thread-safe. */
 #ifndef HF_NET_PREAUTH_H
 #define HF_NET_PREAUTH_H
 
@@ -16,7 +18,8 @@
 
 #include <pthread.h>
 
-/* A connection that uses at most this much is not counted. */
+/* The memory of a connection that uses at most this many bytes does not count against
+ * the limit. */
 #define PREAUTH_FREE_BYTES 4096
 
 struct preauth {

@@ -39,7 +39,8 @@ struct queue_cache {
     /* The longest login timeout of any queue. It applies until a connection's queue is
      * known. */
     _Atomic uint32_t longest_login_secs;
-    /* The number of queues with each login timeout. */
+    /* For each login timeout in seconds, the number of queues that have that
+     * timeout. */
     uint32_t login_secs[LOGIN_SECS_MAX + 1];
 };
 

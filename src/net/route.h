@@ -5,7 +5,8 @@
 
 #include "net/worker.h"
 
-/* Starts serving the arrival, or lets it wait for a leader. Takes ownership of a. */
+/* Starts serving the newly accepted connection `a`, or makes it wait until the node can
+ * reach a leader. Takes ownership of `a`. */
 void route_arrival(struct arrival *a);
 /* Sets whether new connections are served. If is_serving is true, starts all waiting
  * connections. */

@@ -27,9 +27,9 @@ enum status socket_resolve(const char *host,
                            struct socket_address *ret_addresses,
                            size_t max,
                            size_t *ret_count) MUST_USE;
-/* Creates a non-blocking listening socket for a numeric address and port. Logs a
- * failure and returns ST_EXISTS if the port is in use, ST_INVALID if text is malformed,
- * or ST_IO. */
+/* Creates a non-blocking listening socket for the numeric address and port in `text`,
+ * and stores it in *ret_fd. A failure is logged. Returns ST_EXISTS if the port is in
+ * use, ST_INVALID if `text` is malformed, and ST_IO for any other failure. */
 enum status socket_listen(const char *text, int *ret_fd) MUST_USE;
 /* Sets the TCP options of a client socket: no delay, keepalive, user timeout and a
  * limit on unsent data. */

@@ -31,7 +31,8 @@
 static void
 close_everything(struct worker *w)
 {
-    w->is_draining = true; /* Rejects connections that arrive later. */
+    /* With this flag set, connections that arrive later are rejected. */
+    w->is_draining = true;
     conn_drop_all(w, "the node is stopping");
     route_close_waiting(w);
 }
@@ -153,7 +154,9 @@ end_tick(struct worker *w)
     /* Publish the counters before the core receives the related messages. */
     worker_publish_counts(w);
     if (!w->is_stopping)
-        send_mail(w); /* When stopping, worker_fini() frees the messages. */
+        /* A thread that is stopping sends nothing more to the core. worker_fini() frees
+         * its unsent RPC messages. */
+        send_mail(w);
     w->handshakes = 0;
     w->tick.now_ms = 0;
 }

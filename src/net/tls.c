@@ -229,7 +229,9 @@ tls_reload(struct tls *t)
     t->context = fresh;
     (void)pthread_mutex_unlock(&t->lock);
     atomic_store(&t->expires_secs, expires);
-    SSL_CTX_free(old); /* Connections have their own references. */
+    /* Open connections hold their own references to the old context, so they can
+     * continue to use it. */
+    SSL_CTX_free(old);
     log_event(LOG_INFO, "certificate.loaded", "use=client file=%s",
               log_quote(t->cert_file));
     return ST_OK;

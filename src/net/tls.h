@@ -50,8 +50,10 @@ enum status tls_check(const char *cert_file,
                       const char *key_file,
                       const char *ca_file,
                       struct tls_fault *ret_fault) MUST_USE;
-/* Creates the server side of a TLS connection on fd, which the caller still owns. pace
- * limits the peer's non-data records. Returns NULL if memory runs out. Any thread. */
+/* Creates the server side of a TLS connection on fd, which the caller still owns.
+ * `pace` is the rate limiter for the client's TLS records that carry no application
+ * data (base/tls_pace.h). Returns NULL if memory runs out. May be called on any
+ * thread. */
 SSL *tls_accept(struct tls *t, int fd, struct tls_pace *pace, bool asks_certificate);
 /* Returns the common name of the client's verified certificate, borrowed from ssl.
  * Returns an empty slice unless there is exactly one such name. */

@@ -63,7 +63,8 @@ struct worker {
     pthread_t thread;
     struct event_base *base;
 
-    /* Other threads post to the mailboxes and write to wakeup. */
+    /* Other threads may access the next three fields: they post to the two mailboxes
+     * and write to `wakeup`. */
     int wakeup; /* An eventfd. */
     struct mailbox rpcs;
     struct mailbox controls;
@@ -75,12 +76,15 @@ struct worker {
 
     struct map by_number; /* The connections by id. */
     struct list conns;    /* All connections that are not dead. */
-    struct list waiting;  /* Arrivals that wait for a leader. */
-    struct list ready;    /* Connections to resume at the end of the iteration. */
-    struct list dirty;    /* Connections with new output. */
-    struct list drained;  /* Connections whose backlog can be delivered. */
-    struct list dead;     /* Connections to free at the end of the iteration. */
-    /* The new arrivals for each thread. Only the acceptor uses these. */
+    /* Accepted connections (struct arrival) that wait until the node can reach a
+     * leader. */
+    struct list waiting;
+    struct list ready;   /* Connections to resume at the end of the iteration. */
+    struct list dirty;   /* Connections with new output. */
+    struct list drained; /* Connections whose backlog can be delivered. */
+    struct list dead;    /* Connections to free at the end of the iteration. */
+    /* For each network thread, the newly accepted connections that are about to be
+     * passed to it. Only the accepting thread uses this field. */
     struct mail_list *hand_out;
     uint64_t next_conn;
     struct acceptor *acceptor; /* NULL unless this thread accepts connections. */
@@ -126,8 +130,8 @@ void worker_wake(struct worker *w); /* Wakes the event loop of w. Any thread. */
 /* Copies the worker's counters to w->published for other threads. */
 void worker_publish_counts(struct worker *w);
 
-/* Closes the socket of an arrival, removes it from admission control and frees it.
- * Accepts NULL. */
+/* Discards an accepted connection that has not been served: closes its socket, removes
+ * it from admission control and frees it. Accepts NULL. */
 void arrival_free(struct arrival *a);
 
 #endif

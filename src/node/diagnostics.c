@@ -137,8 +137,8 @@ diagnostics_read_health(struct node *n, uint64_t peer, struct slice json)
 
 /* --- The cluster --- */
 
-/* Returns how long the leader's log has been ahead of match_index, to the resolution of
- * one scan. */
+/* Returns a follower's lag in ms, which is how long the leader's log has been ahead of
+ * the follower's match_index. The resolution is the interval between two scans. */
 static uint64_t
 lag_ms(const struct diagnostics *r, uint64_t match_index, uint64_t now_ms)
 {

@@ -25,7 +25,8 @@ struct diagnostics {
     struct {
         uint64_t at_ms;
         uint64_t last_index;
-        /* A ring that is indexed by the scan counter `count`. */
+        /* The last log index at each recent scan. This is a ring, indexed by the scan
+         * counter `count`. */
     } log_ends[DIAGNOSTICS_SAMPLES];
     struct reported_health {
         uint64_t node;

@@ -8,7 +8,8 @@ keyring_init(struct keyring *k)
     (void)pthread_mutex_init(&k->lock, NULL);
     k->keys = access_keys_new(0);
     k->keys->may_be_old = true;
-    k->version = 0; /* Matches the access_version of a new state. */
+    /* A newly created replicated state also has no keys and an access_version of 0. */
+    k->version = 0;
 }
 
 void

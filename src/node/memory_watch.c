@@ -61,7 +61,9 @@ node_watch_memory(struct node *n, uint64_t now_ms)
     bool has_pressure = memory_has_pressure(&n->memory, &use, n->has_memory_pressure);
     if (has_pressure && now_ms >= n->memory_trim_ms) {
         n->memory_trim_ms = now_ms + TRIM_EVERY_MS;
-        mem_trim(); /* The allocator may be holding a lot of free memory. */
+        /* Release the allocator's free memory and measure again, because that may end
+         * the pressure. */
+        mem_trim();
         use = memory_use_now();
         has_pressure = memory_has_pressure(&n->memory, &use, n->has_memory_pressure);
     }

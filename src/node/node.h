@@ -75,9 +75,10 @@ struct node {
     uint64_t members_at_ms; /* When to check next whether this node was removed. */
     bool is_removed;        /* True if the peers reject this node as a non-member. */
     uint64_t queue_cache_version;
-    struct queue_cache_row *queue_cache; /* The queues that the network threads know. */
+    /* The queue names and limits as they were last sent to the network threads. */
+    struct queue_cache_row *queue_cache;
     size_t queue_cache_count;
-    struct keyring keyring; /* The access keys. */
+    struct keyring keyring; /* The access keys, shared with the network threads. */
     uint64_t traffic_at_ms; /* When to collect the per-queue byte counts next. */
     uint64_t traffic_bytes; /* The total client traffic at the last collection. */
     uint64_t started_ms;    /* The start of the process, in UNIX time. */

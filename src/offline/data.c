@@ -183,8 +183,9 @@ print_verdict(const struct disk_verdict *v, const struct log_trial *trial)
         (void)printf("ok\n");
 }
 
-/* Applies the log of a directory whose files are intact, and puts a failure into the
- * verdict. Returns an error, with its text in v->error, if that could not be done. */
+/* Checks that every log record can be applied, without changing the data directory.
+ * Call it only if the files are intact. Records a failure in the verdict `v`. Returns
+ * an error, with its text in v->error, if the check itself could not be run. */
 static enum status
 check_log(const struct disk_options *disk,
           bool shows_progress,

@@ -13,7 +13,9 @@ struct data_options {
     bool is_json;
     bool is_confirmed; /* --yes: skip the confirmation prompt. */
     uint64_t index;    /* For skip-record: the log entry that fails. */
-    /* For skip-record: quarantine the data if its snapshot includes that entry. */
+    /* For skip-record --rejoin. If set, and the node's snapshot already includes entry
+     * `index`, the node's data is quarantined so that it fetches all data from the
+     * other nodes. */
     bool is_rejoin;
 };
 
@@ -25,14 +27,16 @@ int data_check(const struct data_options *options);
  * Returns the exit code: 0 if it was repaired or needs no repair, 1 if the repair is
  * impossible or fails, 2 if it was not confirmed, and 4 or 5 as for data_check(). */
 int data_repair(const struct data_options *options);
-/* Skips the failing records of the log from entry options->index on. options->config must
- * be set. Returns the exit code: 0 if it is done or not needed, 1 on failure, 2 if it was not
- * confirmed, 4 and 5 as above, and 7 if that entry cannot be skipped on this node. */
+/* Marks the log records that cannot be applied as skipped, starting at entry
+ * options->index. options->config must be set. Returns the exit code: 0 if it is done
+ * or not needed, 1 on failure, 2 if it was not confirmed, 4 or 5 as for data_check(),
+ * and 7 if that entry cannot be skipped on this node. */
 int data_skip_record(const struct data_options *options);
 
-/* Returns the options for opening o->dir. They refer to boot_id, a buffer of
- * DISK_BOOT_ID_MAX + 1 bytes that is filled in. If the machine's boot id cannot be read, it
- * is empty, and a process that was killed counts as a machine that crashed. */
+/* Returns the options for opening the data directory o->dir. Stores the machine's boot
+ * id in boot_id, a buffer of DISK_BOOT_ID_MAX + 1 bytes to which the options point. If
+ * the boot id cannot be read, it is left empty. A process that was killed is then
+ * treated as if its machine had crashed. */
 struct disk_options data_disk_options(const struct data_options *o, char *boot_id);
 
 /* If the process runs as root, permanently switches to the owner of dir, or of its

@@ -36,11 +36,13 @@ find_fault(const struct archive_files *files, const struct listed_segment *s)
     return fault;
 }
 
-/* Returns true if the node has none of the bytes that the snapshot lists for the segment.
+/* Returns true if the node has none of the bytes that the snapshot lists for an archive
+ * segment. Either the file is missing, or those bytes are all zeros.
  *
- * The file of a dropped segment can exist again for a moment. At a start, log recovery
- * appends the messages that are newer than the snapshot before it reaches the drop. The
- * bytes that the snapshot lists are then a hole, which reads as zeros. */
+ * The zeros occur if the segment was dropped after the snapshot. At startup, log
+ * recovery appends the messages that are newer than the snapshot, which recreates the
+ * file until recovery reaches the drop. The part of the file before those messages is a
+ * hole. */
 static bool
 is_absent(const struct archive_files *files, const struct listed_segment *s)
 {

@@ -21,7 +21,9 @@ struct skip {
     struct disk_options disk;
     struct disk_entries *entries;
     struct log_trial trial;
-    const char *outcome; /* For --json. NULL if the command failed or was rejected. */
+    /* The "outcome" member of the --json output. NULL if the command failed or was
+     * rejected. */
+    const char *outcome;
     char quarantine[DISK_QUARANTINE_NAME_BYTES];
 };
 
@@ -103,7 +105,9 @@ rejoin(struct skip *s)
                   "get all data from the other nodes.\n");
     if (!data_is_confirmed(s->options->is_confirmed))
         return EXIT_USAGE;
-    disk_entries_close(s->entries); /* The quarantine takes the lock itself. */
+    /* Close the log first, because disk_quarantine() locks the data directory
+     * itself. */
+    disk_entries_close(s->entries);
     s->entries = NULL;
     (void)snprintf(reason, sizeof reason,
                    "data skip-record: the snapshot includes entry %" PRIu64,
@@ -117,7 +121,8 @@ rejoin(struct skip *s)
     return EXIT_DONE;
 }
 
-/* Handles a node on which the whole log applies. */
+/* Handles a node on which every log record can be applied, so that there is nothing to
+ * skip. */
 static int
 report_no_failure(struct skip *s)
 {
@@ -181,8 +186,8 @@ skip_or_explain(struct skip *s)
 {
     uint64_t index = s->options->index;
     struct disk_error error;
-    /* The trial runs first, so that a mistyped index never leads to --rejoin on a node
-     * that has a record to skip. */
+    /* Search the log for failing records first. Otherwise a mistyped index could lead
+     * to --rejoin on a node that has a record to skip. */
     enum status st =
         log_trial_run(&s->trial, s->disk.dir, s->entries, !s->options->is_json, &error);
     if (s->trial.is_snapshot_corrupt &&

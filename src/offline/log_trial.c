@@ -23,7 +23,7 @@
 /* The result that a child passes to its parent through shared memory. */
 struct child_report {
     bool is_finished;
-    bool has_failures; /* The trial has found a failing record, in any process. */
+    bool has_failures; /* True if the parent or any child has found a failing record. */
     /* failed.index is 0 unless applying an entry failed. */
     struct apply_position failed;
     char reason[TRIAL_REASON_BYTES];
@@ -58,7 +58,8 @@ log_trial_load_snapshot(const char *dir, uint64_t index, struct state **ret_stat
     return st;
 }
 
-/* Returns the modified copy of the entry at next_index, or NULL if there is none. */
+/* Returns the copy of log entry a->next_index in which failing records are marked as
+ * skipped, or NULL if there is no such copy. */
 static struct rlog_entry *
 next_replacement(const struct applier *a)
 {
@@ -89,7 +90,8 @@ grow(void *array, size_t count, size_t element_bytes)
     return mem_realloc(array, (count == 0 ? 1 : 2 * count) * element_bytes);
 }
 
-/* Adds an entry to the replacements, which take over one reference to its blob. */
+/* Appends a modified log entry to t->replacements. Takes ownership of one reference to
+ * the entry's blob. */
 static void
 add_replacement(struct log_trial *t, const struct rlog_entry *entry)
 {
@@ -154,8 +156,10 @@ describe(const struct state *s,
     }
 }
 
-/* Skips the next record if something that it refers to is missing. Also replaces a skipped
- * publish with its placeholder, which needs the state directly before that record. */
+/* Called before each record is applied. Marks the record as skipped if something that
+ * it refers to, such as its queue, is missing. Also replaces an already skipped publish
+ * to a topic with a placeholder (queue/topic.h). That happens here because it needs the
+ * state directly before the record. */
 static void
 before_record_cb(void *ctx, const struct entry_reader *next)
 {
@@ -205,7 +209,8 @@ apply_through(struct applier *a, uint64_t last_index)
 
 /* --- The child --- */
 
-static struct applier *child_applier; /* For the signal handler. */
+/* This is a global variable so that the child's signal handler can use it. */
+static struct applier *child_applier;
 
 static void
 child_failed_cb(void *ctx, const char *assertion)
@@ -404,7 +409,8 @@ log_trial_run(struct log_trial *trial,
     /* Each iteration skips one more record, so the size of the log bounds this loop. */
     while (st == ST_OK && (st = try_remaining(&a)) == ST_OK && !a.report->is_finished)
         st = skip_failed(&a);
-    /* The last child changed only its own copies of the entries, so repeat its work. */
+    /* The last child marked records as skipped only in its own memory, so apply the
+     * same entries again in the parent. */
     if (st == ST_OK && a.report->has_failures)
         st = apply_through(&a, disk_entries_info(entries)->last_index);
     if (trial->failure_count > 0)

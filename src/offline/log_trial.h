@@ -27,7 +27,9 @@ struct failed_record {
     uint32_t position;
     uint32_t size_bytes;
     const char *type;
-    char queue[LIMIT_QUEUE_NAME_BYTES + 1]; /* The queue's name, "#NUMBER" or empty. */
+    /* The name of the record's queue, "#NUMBER" if only its number is known, or
+     * empty. */
+    char queue[LIMIT_QUEUE_NAME_BYTES + 1];
     char id[LIMIT_QUEUE_NAME_BYTES + 1]; /* A message id, an access key id or empty. */
     char reason[TRIAL_REASON_BYTES];
 };

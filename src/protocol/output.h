@@ -26,8 +26,8 @@ struct login {
     struct list_node in_conn;
     /* The value of account.bytes_sent at the last report to the broker. */
     uint64_t reported_bytes;
-    /* If true, every sent delivery is reported to the broker. Otherwise only large
-     * amounts are. */
+    /* If true, every sent delivery is reported to the broker. Otherwise a report is
+     * sent only after many bytes have accumulated. */
     bool reports_all;
 };
 
@@ -47,7 +47,8 @@ struct output {
     /* A range of a message body that is sent without copying. It is sent directly
      * before the buffered byte at position `place`. */
     struct {
-        struct blob *blob; /* NULL if nothing is borrowed. */
+        /* The blob that contains the range, or NULL if the output has no such range. */
+        struct blob *blob;
         size_t at;
         size_t end;
         uint64_t place;
@@ -87,7 +88,8 @@ output_is_sent(const struct output *o, uint64_t place)
     return place <= o->base + o->at;
 }
 
-/* Counts one delivery of charge_bytes as sent to the login. */
+/* Adds one sent delivery to the login's counters. charge_bytes is the size that the
+ * broker counted for the delivery against the client's output limit. */
 static inline void
 output_count(struct login *login, uint32_t charge_bytes)
 {
@@ -103,8 +105,9 @@ struct bytes *output_begin(struct output *o);
  * The caller must then call output_end_delivery(). */
 struct bytes *output_begin_delivery(struct output *o) MUST_USE;
 
-/* Marks the end of a delivery. Once its last byte is sent, the delivery and
- * charge_bytes are counted for the login. */
+/* Marks the end of a delivery. Once its last byte is sent, the login's counters
+ * increase by one delivery and by charge_bytes, which is the size that the broker
+ * counted for it. */
 void output_end_delivery(struct output *o, struct login *login, uint32_t charge_bytes);
 /* Makes the next appended byte start a new TLS record. This is for clients that must
  * process the preceding output separately. */

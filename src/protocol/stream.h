@@ -11,7 +11,8 @@
 #include <assert.h>
 #include <stdatomic.h>
 
-/* Copying a body of at least this size may have to wait for memory. */
+/* A message body of at least this size counts as long. A connection may have to wait
+ * for memory before it can copy such a body. */
 #define STREAM_LONG_BYTES        (3 * OUTPUT_RECORD_BYTES)
 /* The memory overhead that is charged for each request. */
 #define STREAM_REQUEST_BYTES     256
@@ -28,7 +29,7 @@ enum ending {
     ENDING_REFUSED,   /* The client did something forbidden, or was too slow. */
     ENDING_TOO_LONG,  /* A message exceeded its size limit. */
     ENDING_FAILED,    /* An internal error occurred. */
-    ENDING_SILENT,    /* The connection closes without a reason. */
+    ENDING_SILENT,    /* The connection closes without sending the client a reason. */
     /* The connection ends with the protocol's normal close sequence. */
     ENDING_CLOSE_HANDSHAKE,
     ENDING_COUNT,
@@ -47,8 +48,9 @@ struct stream_ops {
     enum status (*find_queue)(struct stream *s,
                               struct slice name,
                               uint32_t *ret_number);
-    /* Sends a login request to the broker and takes ownership of it. Returns the new
-     * broker client, to which its deliveries are charged, or NULL if out of memory. */
+    /* Sends a login request to the broker and takes ownership of the request. Returns
+     * the struct that represents the new client of the broker and counts the deliveries
+     * sent to it. Returns NULL if out of memory. */
     struct login *(*log_in)(struct stream *s, struct request *request);
     /* Ends one broker client while the connection stays open. When a connection ends,
      * all its clients end automatically. */
@@ -91,12 +93,16 @@ struct stream {
     /* The incomplete incoming message, excluding any input that parse() left
      * unconsumed. */
     struct {
-        /* The time at which the message began, or 0 if there is none. */
+        /* The time at which the message began to arrive, or 0 if no message is
+         * incomplete. */
         uint64_t since_ms;
-        size_t max_bytes;  /* The maximum size that the message can reach. */
-        size_t held_bytes; /* The buffer memory in use, also between messages. */
-        /* True if the same message is still incomplete after this parse() call. Any
-         * requests that the call sent arrived between the parts of that message. */
+        size_t max_bytes; /* The maximum size that the message can reach. */
+        /* The memory of the protocol's input buffers, which can be nonzero even if no
+         * message is incomplete. */
+        size_t held_bytes;
+        /* True if the message that was incomplete before the latest parse() call is
+         * still incomplete. If that call sent requests to the broker, the client sent
+         * them between the parts of this message. */
         bool continues;
     } partial;
     /* Other memory that the protocol holds. If memory is short, the connection that
@@ -120,9 +126,11 @@ struct stream {
     size_t pending_bytes_max; /* Input pauses when pending_bytes reaches this limit. */
     /* Input pauses when expected_bytes plus the unsent output reaches this limit. */
     size_t expected_bytes_max;
-    /* An owned request that waits for its reservation, or NULL. */
+    /* A request that waits until memory has been reserved for its large reply, or NULL.
+     * The stream owns the request. */
     struct rpc_msg *large_request;
-    /* Nonzero from stream_send_large_request() until the reply arrives. */
+    /* The expected size of the large reply, from stream_send_large_request() until that
+     * reply arrives. 0 at other times. */
     size_t large_reply_bytes;
     struct output out;
 };

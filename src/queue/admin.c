@@ -152,8 +152,9 @@ state_raise_format_version(struct state *s, uint32_t version)
     s->format_version = version;
 }
 
-/* Saves the session, because its connection may survive the failover. The new leader
- * ends the session if the connection does not reattach. */
+/* Marks the session as saved (disconnected but resumable) instead of ending it, because
+ * its client's connection may survive the failover. The new leader ends the session if
+ * that connection does not reattach. */
 static void
 epoch_session(struct state *s, struct session *x, uint64_t now_ms)
 {

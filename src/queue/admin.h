@@ -16,8 +16,8 @@ struct queue *queue_create(struct state *s,
  * restores the queue without them. */
 void queue_delete(struct state *s, struct queue *q);
 
-/* Replaces the credentials of one role. The old credentials remain valid until
- * set->keep_until_ms, if that is not 0. */
+/* Replaces the queue's credentials for the role set->role. The old credentials remain
+ * valid until set->keep_until_ms, or are revoked immediately if that is 0. */
 void
 queue_set_login(struct state *s, struct queue *q, const struct record_login_set *set);
 

@@ -38,9 +38,9 @@ need_session(const struct queue *q, uint64_t number)
     return x;
 }
 
-/* Marks a message whose body is corrupt. This happens only when a single node has
- * salvaged its log (queue/salvage.h). Later records still apply to the message, so a
- * later ack removes it. */
+/* Marks a message whose body is corrupt. This happens only when a single node applies a
+ * log entry that was damaged on its disk (queue/salvage.h). Later records still apply
+ * to the message, so a later ack removes it. */
 static void
 mark_damaged_cb(void *ctx, struct message *m)
 {
@@ -332,10 +332,13 @@ message_id_of(const struct record *record)
     return type == RECORD_REASON ? &record->reason.id : NULL;
 }
 
-/* Returns true if the record belongs to the leadership transfer in progress: it
- * transfers another durability-0 message, or it is the EPOCH of this node as the
- * transfer target. Any other record means that the old leader continued or a different
- * node took over, which invalidates the transferred messages. */
+/* Returns true if the record continues the leadership transfer in progress, in which
+ * the old leader passes its unreplicated (durability-0) messages to the new one through
+ * the log. That is the case if the record transfers another such message, or if it is
+ * the EPOCH record with which this node takes over.
+ *
+ * Any other record means that the old leader continued or a different node took over,
+ * so the transferred messages must be dropped. */
 static bool
 continues_transfer(const struct state *s, const struct record *record)
 {
@@ -402,7 +405,8 @@ state_apply_record(struct state *s, const struct record *record, uint64_t timest
     apply_in_queue(s, q, record, timestamp_ms);
 }
 
-/* Advances s->applied. If there is an undo log, each advance adds a mark to it. */
+/* Sets the index and timestamp of the last applied log entry. If there is an undo log,
+ * also marks the end of that entry in it. */
 static void
 advance(struct state *s, uint64_t index, uint64_t timestamp_ms)
 {

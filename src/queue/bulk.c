@@ -37,7 +37,8 @@ bulk_matches(const struct record_bulk *fields, const struct message *m)
 struct message *
 bulk_next(struct bulk_iterator *bulk)
 {
-    while (bulk->next != NULL) { /* Bounded by the id range. */
+    /* The loop ends at the last message id of the selection rule's range. */
+    while (bulk->next != NULL) {
         struct message *m = CONTAINER_OF(bulk->next, struct message, in_ids);
         if (uuid_compare(&m->id, &bulk->fields->last) > 0)
             break;

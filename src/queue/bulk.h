@@ -14,7 +14,8 @@
 #include "queue/state.h"
 
 #define BULK_STATE_WAITING   (1u << MESSAGE_WAITING)
-#define BULK_STATE_IN_FLIGHT (1u << MESSAGE_UNACKED) /* Includes leased messages. */
+/* Selects both unacknowledged and leased messages. */
+#define BULK_STATE_IN_FLIGHT (1u << MESSAGE_UNACKED)
 #define BULK_STATE_DEAD      (1u << MESSAGE_DEAD)
 
 struct bulk_iterator {

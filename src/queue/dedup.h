@@ -11,7 +11,7 @@
 
 /* The maximum number of deduplication ids per queue. */
 #define DEDUPS_MAX       1000000
-#define DEDUP_COST_BYTES 256 /* The maximum memory use of one id. */
+#define DEDUP_COST_BYTES 256 /* The maximum memory use of one deduplication id. */
 
 struct dedup {
     struct map_node in_dedups;
@@ -19,7 +19,8 @@ struct dedup {
     struct tree_node in_order;
     struct uuid id;
     uint64_t received_ms;
-    /* The last snapshot that has written or must skip this entry. */
+    /* The generation number of the last snapshot that has written this entry or must
+     * skip it. */
     uint32_t snapshot_generation;
     uint8_t size;
     uint8_t bytes[];

@@ -1,12 +1,14 @@
-/* Computes the state digest. Equal states have equal digests.
+/* Computes the state digest, a hash of the replicated state. Equal states have equal
+ * digests.
  *
  * The digest is a multiply-and-fold hash, similar to wyhash, over fields in a fixed
  * order. It detects bugs and diverged replicas, but does not resist deliberate
  * collisions.
  *
  * The digest must not depend on pointers or on the order of hash maps, which are seeded
- * per process. It must also exclude leader-only data: next_order, durability-0
- * messages, the sent flags of messages, and is_prev_forgotten. */
+ * per process. It must also exclude data that can differ between the leader and its
+ * followers: queue.next_order, durability-0 messages, the flags that record whether a
+ * message was sent, and session.is_prev_forgotten. */
 #include "queue/digest.h"
 
 #include "queue/access.h"

@@ -108,19 +108,21 @@ struct record_event {
     uint32_t topic;    /* The topic id if the queue is a subscription, otherwise 0. */
     struct slice name; /* The name of the queue or access key. */
     struct slice topic_name;
-    struct slice details; /* The members of a JSON object, without the braces. */
+    /* The action's details, as the members of a JSON object without the braces. */
+    struct slice details;
 };
 
 #define EVENTS_PAGE_COUNT 1000
-/* A page of events ends once it reaches this size, so its last event may exceed it. */
+/* The reply to an event query gets no further events once it reaches this size. Its
+ * last event may take it over this size. */
 #define EVENTS_PAGE_BYTES (64u << 10)
 
 /* Selects the events that a query returns. */
 struct event_query {
     enum events_list list;
     uint32_t count; /* The maximum number of events, 1 to EVENTS_PAGE_COUNT. */
-    /* Selects events numbered above this. UINT64_MAX stands for the number of the
-     * newest event. */
+    /* Selects the events whose number is above this value. UINT64_MAX means the number
+     * of the newest event, so that only future events match. */
     uint64_t after;
     uint64_t from_ms; /* The start of the time range, inclusive. */
     uint64_t to_ms;   /* The end of the time range, exclusive. 0 means no limit. */

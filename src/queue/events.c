@@ -14,14 +14,15 @@
 
 /* Every node must evict the same events. Changing these constants or the limits in
  * events.h therefore requires a new format version. */
-/* Each event counts this much more than its size towards EVENTS_CAPACITY_BYTES. */
+/* The fixed overhead that is added to each event's size when it is counted towards
+ * EVENTS_CAPACITY_BYTES. */
 #define OVERHEAD_BYTES 192
 #define AGED_AT_ONCE   64
 
 struct series {
     struct tree_node in_by_actor;
     struct tree_node in_by_size;
-    struct list events; /* Oldest first. */
+    struct list events; /* The events of this series, oldest first. */
     uint64_t size_bytes;
 };
 
@@ -311,7 +312,8 @@ evict_for(struct state *s, const struct stored_event *e)
         drop(s, oldest);
     }
     for (; !has_capacity(s->events, e);
-         dropped++) /* Bounded by the event's cost divided by OVERHEAD_BYTES. */
+         /* Each eviction frees at least OVERHEAD_BYTES, which bounds this loop. */
+         dropped++)
         drop(s,
              oldest_of(CONTAINER_OF(tree_first(by_size), struct series, in_by_size)));
     return dropped;

@@ -29,7 +29,7 @@ struct stored_event {
     uint64_t ordinal;
     struct record_event fields; /* The slices point into bytes[]. */
     uint32_t size_bytes;
-    uint8_t bytes[]; /* The contents of the event's snapshot frame. */
+    uint8_t bytes[]; /* The encoded event, exactly as a snapshot stores it. */
 };
 
 /* Returns the static name of an action, such as "queue.create". */
@@ -58,11 +58,12 @@ uint64_t events_dropped_before(const struct stored_event *e);
 /* --- State operations --- */
 
 /* Adds a copy of an event, and returns the number of older events that were evicted to
- * stay within the budget. A notification about dead letters or missed messages also
- * updates the queue's struct notified. */
+ * stay within EVENTS_CAPACITY_BYTES. If the event is a notification about dead letters
+ * or about messages that a subscription missed, also records in the queue's `notified`
+ * field that they have been reported. */
 uint32_t events_add(struct state *s, const struct record_event *fields);
-/* Counts a new dead letter of q for the next notification, whether the message stays in
- * q or moves to another queue. */
+/* Counts a new dead letter of q, so that the next notification about dead letters
+ * reports it. The message counts whether it stays in q or moves to another queue. */
 void events_count_dead_letter(struct state *s, struct queue *q);
 
 /* --- Internal to src/queue. man/holdfast-files.5 defines the encodings --- */

@@ -4,10 +4,12 @@
  * release that changes either format therefore increments FORMAT_VERSION_CURRENT, and
  * writes the new encoding only if state.format_version is high enough.
  *
- * Each node announces the highest version that it supports in its peer hello. When all
- * members support a new version, the operator raises the cluster's version, which the
- * leader logs as a RECORD_FORMAT_VERSION. Until then every node can be downgraded. The
- * version never decreases. Only one version exists so far. */
+ * Each node announces the highest version that it supports when it connects to a peer.
+ * When all members support a new version, the operator raises the cluster's version,
+ * which the leader logs as a RECORD_FORMAT_VERSION. Until then every node can be
+ * downgraded.
+ *
+ * The version never decreases. Only one version exists so far. */
 #ifndef HF_QUEUE_FORMAT_VERSION_H
 #define HF_QUEUE_FORMAT_VERSION_H
 

@@ -32,7 +32,8 @@ message_position(const struct message *m)
         .queue = m->queue,
         .order = m->order,
         .ready_ms = m->ready_ms,
-        /* This also copies dead_ms or until_ms, which share a union with it. */
+        /* Copying this field also copies dead_ms and until_ms, because the three share
+         * a union. */
         .since = m->unacked_order,
         .consumer = m->consumer,
         .delivery = m->delivery,
@@ -314,12 +315,13 @@ index_remove_session(struct session *x)
 
 /* --- Queues ---
  *
- * A queue stays allocated while it has a pin. The state holds a pin until the queue is
- * deleted, the undo log holds a pin until the deletion commits, and a snapshot in
- * progress holds a pin while it reads messages. Deleting a large queue therefore
- * neither stalls nor breaks a snapshot. */
+ * A queue stays allocated while it has a reference, which is called a pin. The state
+ * holds a pin until the queue is deleted, the undo log holds a pin until the deletion
+ * commits, and a snapshot in progress holds a pin while it reads messages. Deleting a
+ * large queue therefore neither stalls nor breaks a snapshot. */
 
-/* The number of columns in a stored usage row. The last column is has_ipv4. */
+/* The number of columns in a stored usage row. The extra last column stores the
+ * record's has_ipv4 flag. */
 #define USAGE_HISTORY_COLUMNS (USAGE_COLUMNS + 1)
 
 static int

@@ -17,7 +17,9 @@ struct message_position {
     struct queue *queue;
     uint64_t order;
     uint64_t ready_ms;
-    uint64_t since; /* dead_ms, unacked_order or until_ms, depending on the state. */
+    /* Holds the message's dead_ms if it is dead, its unacked_order if it is
+     * unacknowledged, or its until_ms if it is leased. */
+    uint64_t since;
     struct session *consumer;
     struct delivery_info delivery;
     uint32_t deliveries;
@@ -75,9 +77,12 @@ raise_max_id(struct uuid *max, const struct uuid *id)
     if (uuid_compare(id, max) > 0)
         *max = *id;
 }
-/* Moves a message to a new position and updates all indexes. Either state may be
- * MESSAGE_NONE. An unacknowledged message is inserted into its session's list by
- * unacked_order, which is at the end except during a rollback or a snapshot load. */
+/* Sets a message's queue, state and other mutable fields to those in `to`, and updates
+ * all indexes. The old state is MESSAGE_NONE for a new message, and the new state is
+ * MESSAGE_NONE for a removal.
+ *
+ * A session's list of unacknowledged messages stays sorted by unacked_order. A message
+ * is added at the end of that list except during a rollback or a snapshot load. */
 void index_move_message(struct message *m, const struct message_position *to);
 
 /* Returns the list node of the session's last unacknowledged message whose
@@ -92,8 +97,9 @@ void index_add_session(struct session *x);
 /* Removes a session from its queue's indexes without freeing it. The session must have
  * no unacknowledged messages. */
 void index_remove_session(struct session *x);
-/* Changes the fields of an indexed session. If its ids change, is_prev_forgotten is
- * cleared. */
+/* Changes the fields of a session that is in its queue's indexes. If the session's id
+ * or previous id changes, a resume may use the previous id again (is_prev_forgotten is
+ * cleared). */
 void session_set_fields(struct session *x, const struct session_fields *fields);
 /* Indexes the session under its previous id, so that a resume may use that id. */
 void session_link_prev(struct session *x);

@@ -1,13 +1,15 @@
-/* Implements the message key index. A map leads from each key to its sub-queues, and a
- * tree orders the sub-queues that are eligible for delivery.
+/* Implements the index with which a queue delivers its messages by message key
+ * (queue/keys.h). A map leads from each key to its sub-queues, which are sorted sets of
+ * that key's messages. A tree orders the sub-queues that are eligible for delivery.
  *
- * In `ordered` mode, a key has one sub-queue with all its waiting and in-flight
- * messages, sorted by order. The sub-queue is eligible if its first message is waiting.
- * In the other modes, a key has one sub-queue per priority, which contains only waiting
- * messages.
+ * If key-mode is `ordered`, a key has one sub-queue with all its waiting and in-flight
+ * messages, sorted by order number. The sub-queue is eligible if its first message is
+ * waiting. In the other modes, a key has one sub-queue per priority, which contains
+ * only waiting messages.
  *
- * Each sub-queue caches its sort key. A search of the tree therefore accesses no
- * messages, and a sub-queue is reinserted only if its sort key changes. */
+ * Each sub-queue caches the values by which the tree sorts it. A search of the tree
+ * therefore accesses no messages, and a sub-queue is reinserted only if those values
+ * change. */
 #include "queue/keys.h"
 
 #include "base/mem.h"
@@ -18,7 +20,9 @@
 struct keys {
     enum key_mode mode;
     struct map by_name;
-    struct tree eligible; /* The eligible sub-queues, ordered by sort key. */
+    /* The sub-queues whose first message may be delivered once it is ready, ordered by
+     * their sort_key. */
+    struct tree eligible;
     uint64_t members;
 };
 
@@ -35,7 +39,9 @@ struct sort_key {
 struct subqueue {
     struct subqueue *next; /* The next sub-queue of the same key. */
     struct tree_node in_eligible;
-    struct sort_key sort_key; /* Valid while the sub-queue is eligible. */
+    /* The values that determine the sub-queue's place in the `eligible` tree. Valid
+     * only while it is in that tree. */
+    struct sort_key sort_key;
     struct tree members; /* The sub-queue's messages. There is always at least one. */
 };
 
@@ -370,7 +376,8 @@ keys_leave(struct queue *q, struct message *m, enum message_state to)
     }
 }
 
-/* Only keys with in-flight messages are affected. */
+/* A change of key-limit affects only the message keys that have messages in flight, so
+ * only those keys are visited. */
 void
 keys_limit_changed(struct queue *q)
 {
@@ -420,9 +427,9 @@ keys_free(struct keys *keys)
 
 /* --- Message selection --- */
 
-/* Checks only the first sub-queue of each rank, because it has the earliest message.
- * There is one rank per priority, or in `fair` mode one per combination of priority and
- * in-flight count. */
+/* The eligible sub-queues are sorted by rank and then by ready time, so only the first
+ * sub-queue of each rank has to be checked. A rank is a priority, or in `fair` mode a
+ * combination of a priority and the key's number of in-flight messages. */
 struct message *
 keys_ready(const struct queue *q, uint64_t now_ms)
 {

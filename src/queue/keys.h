@@ -52,9 +52,10 @@ void keys_free(struct keys *keys);
 /* Returns the next message to deliver at now_ms, or NULL if no message is
  * deliverable. */
 struct message *keys_ready(const struct queue *q, uint64_t now_ms);
-/* In `ordered` mode, returns the next message with the same key as m if it is ready, or
- * NULL. That message may be delivered only in the same reply as m, which has just been
- * delivered. */
+/* Supports receive replies with several messages. If key-mode is `ordered`, returns the
+ * next message with the same key as m if it is ready, and otherwise NULL. m must have
+ * just been added to such a reply, and the returned message may be delivered only in
+ * that same reply. */
 struct message *
 keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now_ms);
 

@@ -1,6 +1,6 @@
 /* Orders the leased messages of a queue by the end of their lease. Leases that end in
- * the same millisecond are sorted by message order. Only this module depends on that
- * ordering. */
+ * the same millisecond are sorted by the message's order number (message.order). Only
+ * this module depends on that ordering. */
 #ifndef HF_QUEUE_LEASED_H
 #define HF_QUEUE_LEASED_H
 

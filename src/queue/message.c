@@ -66,9 +66,10 @@ queue_replay(struct state *s,
     struct message_position position = message_waiting_position(
         m, publish->order, ready_ms > now_ms ? ready_ms : now_ms);
     position_renew(&position, &m->fields, now_ms);
-    /* A consumer may still have a receipt handle for an earlier copy with the same id.
-     * To avoid a collision, the lease numbers start at one of 2^30 values, derived from
-     * the order. */
+    /* A consumer may still have a receipt handle (message id and lease number) for an
+     * earlier copy of this message. So that the old handle does not match the replayed
+     * copy, its lease numbers start at one of 2^30 values, chosen by hashing its order
+     * number. */
     position.delivery.lease =
         1u << 30 | (uint32_t)(publish->order * UINT64_C(0x9e3779b97f4a7c15) >> 34);
     message_move(s, m, &position, NULL);
@@ -86,13 +87,17 @@ count_delivery(const struct message *m,
     position->deliveries++;
     if (position->delivery.first_ms != 0)
         return;
-    /* The entry's timestamp can be slightly earlier than received_ms. */
+    /* The log entry's timestamp (now_ms) can be slightly earlier than the time at which
+     * the message was received. The first delivery must not appear to precede that
+     * time. */
     position->delivery.first_ms =
         now_ms > m->fields.received_ms ? now_ms : m->fields.received_ms;
 }
 
-/* Only a durable message consumes an unacked_order value. A durability-0 message shares
- * the value of the next durable message, so the values are identical on all nodes. */
+/* unacked_order numbers the messages that are delivered to a session. Only a durable
+ * message advances that counter, because followers never see durability-0 messages and
+ * must assign the same numbers. A durability-0 message gets the same number as the next
+ * durable message. */
 void
 message_assign(struct state *s, struct message *m, struct session *to, uint64_t now_ms)
 {

@@ -14,9 +14,9 @@
 #include <assert.h>
 #include <string.h>
 
-/* Optional fields numbered from here on are byte strings. They follow the LATE_FIELDS
- * and are encoded only if they are not empty. The value of such a field is the number
- * of bytes that follow it. */
+/* Optional fields with this field number or above are byte strings instead of integers.
+ * Each is encoded as its field number, its size and its bytes, and is omitted if it is
+ * empty. They follow the integer fields (LATE_FIELDS). */
 #define LATE_BLOCKS     128
 #define LATE_ATTRIBUTES 128
 /* The deduplication id, which only log records contain. Snapshots have separate frames
@@ -28,8 +28,8 @@
 #define LOCATION_BYTES 12
 /* The size of a publish record from the message id to the CRC of the body. */
 #define FIXED_BYTES    48
-/* The offsets of the number of optional fields and (LATE_AT) of the first one, from a
- * record's queue number. */
+/* Offsets in a PUBLISH record, counted from its queue number. The count of optional
+ * fields is at LATE_COUNT_AT, and the first optional field is at LATE_AT. */
 #define LATE_COUNT_AT  43
 #define LATE_AT        56
 
@@ -374,7 +374,8 @@ snapshot_message_get(struct reader *r,
     ret_rest->body_and_key = read_slice(r, reader_left(r));
     m->is_damaged = ret_position->dead_reason == DEAD_DAMAGED;
     if (m->is_damaged && ret_rest->state != MESSAGE_DEAD)
-        /* The message is corrupt but not dead yet. The next leader dead-letters it. */
+        /* The message's body is corrupt, but the message is not a dead letter yet. The
+         * next leader dead-letters it. */
         ret_position->dead_reason = 0;
     if (r->bad || zero != 0 || blocks.dedup.size > 0 || blocks.location.size > 0 ||
         f->key_size > ret_rest->body_and_key.size)

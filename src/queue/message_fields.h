@@ -16,7 +16,7 @@
 /* The encoding of a message body. */
 enum body_type {
     BODY_TEXT = 1,   /* The contents of a JSON string, without the quotes. */
-    BODY_BINARY = 2, /* Base64. */
+    BODY_BINARY = 2, /* Binary data, encoded as base64. */
     BODY_AMQP = 3,   /* All sections of an AMQP 1.0 message, as received. */
 };
 
@@ -91,12 +91,14 @@ bool message_fields_are_valid(const struct message_fields *f);
 /* The location of a topic's PUBLISH record in the archive (queue/topic.h). */
 struct archive_location {
     bool is_archived;
-    uint32_t offset;  /* The byte offset within the segment. */
-    uint64_t segment; /* The archive position at which the segment starts. */
+    uint32_t offset; /* The byte offset within the segment. */
+    /* The byte offset in the topic's archive at which the segment starts. */
+    uint64_t segment;
 };
 
-/* The fields of a PUBLISH record. All slices are borrowed. A durability-0 message has a
- * record only during a leadership transfer. */
+/* The fields of a PUBLISH record. All slices are borrowed. A durability-0 message is
+ * not replicated, so it has a PUBLISH record only when a leadership transfer passes it
+ * to the next leader. */
 struct record_publish {
     struct uuid id;
     uint64_t order; /* A unique number that orders messages with the same ready time. */
@@ -108,7 +110,8 @@ struct record_publish {
     struct slice dedup;    /* The deduplication id, or empty. */
     struct slice envelope; /* Empty unless this is a topic message. */
     struct archive_location location;
-    /* The entire record from its type byte on. Set by decoding. */
+    /* The entire encoded record, starting at its type byte. The decoder sets this
+     * field. */
     struct slice encoded;
 };
 
@@ -118,7 +121,8 @@ void record_publish_set_body(struct record_publish *publish,
                              struct slice key,
                              struct slice body);
 
-/* Sets the attributes with their size and enum attributes_kind. Borrows attributes. */
+/* Sets the attributes of a publish, and records their size and their encoding `kind`
+ * (an enum attributes_kind). Borrows `attributes`. */
 void record_publish_set_attributes(struct record_publish *publish,
                                    uint8_t kind,
                                    struct slice attributes);

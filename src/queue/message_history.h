@@ -2,12 +2,14 @@
  *
  * A message has no history until it is first requeued, dead-lettered or redriven, so
  * the normal path has no overhead. From then on, each event is recorded with the
- * timestamp of its log entry. The history holds at most MSG_HISTORY_MAX events and
- * retains the oldest and the newest.
+ * timestamp of its log entry. The history holds at most MSG_HISTORY_MAX events. When it
+ * is full, the first few events and the newest events are kept.
  *
  * Deliveries and requeues of a topic message in a dead-letter queue are not recorded,
- * because they would evict the dead-letter event. The history is replicated and
- * included in snapshots. Durability-0 messages have no history. */
+ * because they would evict the event that says why it was dead-lettered.
+ *
+ * The history is replicated and included in snapshots. Durability-0 messages have no
+ * history. */
 #ifndef HF_QUEUE_MESSAGE_HISTORY_H
 #define HF_QUEUE_MESSAGE_HISTORY_H
 
@@ -19,18 +21,21 @@
 enum msg_history_kind {
     MSG_HISTORY_DELIVERED = 1, /* Delivered to a session, or leased. */
     MSG_HISTORY_ENDED = 2,     /* Requeued because its session ended. */
-    MSG_HISTORY_EXPIRED = 3,   /* Requeued because its saved session expired. */
-    MSG_HISTORY_CLOSED = 4,    /* Requeued because an operator ended its session. */
+    /* Requeued because its session was disconnected and was not resumed in time. */
+    MSG_HISTORY_EXPIRED = 3,
+    MSG_HISTORY_CLOSED = 4, /* Requeued because an operator ended its session. */
     /* Requeued on its own, for example after a nack with a retry, and not because its
      * session or lease ended. */
     MSG_HISTORY_RELEASED = 5,
-    MSG_HISTORY_NACKED = 6,     /* Dead-lettered because it was rejected. */
-    MSG_HISTORY_MOVED = 7,      /* Dead-lettered by an administrator. */
-    MSG_HISTORY_DAMAGED = 8,    /* Dead-lettered because its body is corrupt. */
-    MSG_HISTORY_REDRIVEN = 9,   /* Redriven. */
-    MSG_HISTORY_OVERDUE = 10,   /* Requeued because its lease expired. */
-    MSG_HISTORY_EXHAUSTED = 11, /* Dead-lettered at max-deliveries. */
-    MSG_HISTORY_DETACHED = 12,  /* Requeued because its AMQP link ended. */
+    MSG_HISTORY_NACKED = 6,  /* Dead-lettered because it was rejected. */
+    MSG_HISTORY_MOVED = 7,   /* Dead-lettered by an administrator. */
+    MSG_HISTORY_DAMAGED = 8, /* Dead-lettered because its body is corrupt. */
+    /* Redriven from the dead letters, or moved to another queue by a task. */
+    MSG_HISTORY_REDRIVEN = 9,
+    MSG_HISTORY_OVERDUE = 10, /* Requeued because its lease expired. */
+    /* Dead-lettered because it reached the queue's max-deliveries. */
+    MSG_HISTORY_EXHAUSTED = 11,
+    MSG_HISTORY_DETACHED = 12, /* Requeued because its AMQP link ended. */
     MSG_HISTORY_KIND_COUNT
 };
 
@@ -43,7 +48,8 @@ struct msg_history_event {
 
 struct msg_history {
     struct blob *text; /* The last failure reason from a consumer, or NULL. */
-    /* The number of events evicted after the first MSG_HISTORY_FIRST. */
+    /* The number of events that were evicted because the history was full. They came
+     * directly after the first MSG_HISTORY_FIRST events. */
     uint32_t dropped;
     uint8_t count;
     uint8_t capacity;

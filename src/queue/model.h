@@ -34,16 +34,17 @@ enum message_state {
 /* The delivery details of a message, in addition to its delivery count. */
 struct delivery_info {
     uint64_t first_ms; /* The time of the first delivery, or 0 if there was none. */
-    /* The number of the last lease, or 0. The message id and this number form a receipt
-     * handle. */
+    /* The number of the message's last lease, or 0. The message id and this number form
+     * the receipt handle with which an SQS or SMQ consumer identifies the delivery. */
     uint32_t lease;
     /* The number of the queue that dead-lettered the message, or 0. */
     uint32_t source_queue;
-    /* The delivery count when the message left source_queue. */
+    /* The message's delivery count at the time when it was dead-lettered out of
+     * source_queue. */
     uint32_t deliveries_before;
-    /* The seconds, rounded up, from the message's acceptance to the last restart of its
-     * retention period, or 0. A redrive, a replay and dead-lettering by a subscription
-     * restart it. */
+    /* When the message's retention period last restarted, in seconds (rounded up) after
+     * the message was accepted. 0 if it never restarted. It restarts when the message
+     * is redriven, is replayed or moves to a subscription's dead-letter queue. */
     uint32_t renewed_secs;
 };
 
@@ -61,30 +62,37 @@ struct message {
     uint64_t ready_ms;
     union {
         uint64_t dead_ms; /* For MESSAGE_DEAD, the time of dead-lettering. */
-        /* For MESSAGE_UNACKED, the ascending position in session->unacked. A
-         * durability-0 message shares the value of the next durable message. */
+        /* For MESSAGE_UNACKED, the number by which session->unacked is sorted. It
+         * increases with each delivery of a durable message. A durability-0 message
+         * gets the same number as the next durable message. */
         uint64_t unacked_order;
         uint64_t until_ms; /* For MESSAGE_LEASED, the end of the lease. */
     };
     struct queue *queue;
-    struct session *consumer; /* Set only for MESSAGE_UNACKED. */
-    /* Leader only. The delivery's sequence number on its connection, or 0. */
+    /* The session to which the message is delivered. Set only for MESSAGE_UNACKED. */
+    struct session *consumer;
+    /* Leader only. The sequence number of this delivery among all deliveries on the
+     * consumer's connection, or 0 if the message has not been sent on that
+     * connection. */
     uint64_t sent_seq;
     /* The body, message key, attributes and envelope, in that order. */
     struct blob *body;
-    struct msg_history *history; /* See queue/message_history.h. May be NULL. */
-    struct message_key_group
-        *key; /* The message's group in the key index (queue/keys.h), or NULL. */
+    /* The message's requeues, dead-letterings and other events
+     * (queue/message_history.h), or NULL if it has none. */
+    struct msg_history *history;
+    /* The group of messages that have the same message key (queue/keys.h), or NULL. */
+    struct message_key_group *key;
     uint32_t deliveries; /* The number of times that the message was delivered. */
     struct delivery_info delivery;
-    /* The last snapshot that has written or must skip this message. */
+    /* The generation number of the last snapshot that has written this message or must
+     * skip it. */
     uint32_t snapshot_generation;
     enum message_state state : 8;
     uint8_t dead_reason;
     /* True if the body is corrupt, so that the message must not be delivered. */
     bool is_damaged : 1;
-    /* Leader only. True if the message's complete frame was passed to TLS for its
-     * current consumer. */
+    /* Leader only. True if the message is known to have been written completely to the
+     * connection of its current consumer. */
     bool was_sent : 1;
     /* Leader only. True if neither this leader nor an earlier one has sent any part of
      * the message to its current consumer. */
@@ -102,14 +110,18 @@ struct session {
     struct list unacked; /* The unacknowledged messages in delivery order. */
     struct queue *queue;
     struct uuid id;
-    struct uuid prev_id; /* The id before the last resume. */
+    /* The id that the session had before it was last resumed. Each resume assigns a new
+     * id. */
+    struct uuid prev_id;
     /* The session's number in its queue. Sessions with lower numbers are offered
      * messages first. */
     uint64_t number;
     /* If is_saved is set, the time at which the session lost its connection and its
      * resume timeout began. */
     uint64_t saved_ms;
-    uint64_t next_unacked; /* The unacked_order of the next durable message. */
+    /* The unacked_order value for the next durable message that is delivered to this
+     * session. */
+    uint64_t next_unacked;
     uint32_t capacity;
     uint32_t unacked_count;
     bool has_prev;
@@ -117,9 +129,11 @@ struct session {
     /* True for an AMQP link, which ends with its connection and cannot be resumed. */
     bool is_link;
     bool has_received; /* True if the session has received at least one message. */
-    /* Leader only. If set, a resume may no longer use prev_id. */
+    /* Leader only. If set, a client can no longer resume the session with its previous
+     * id (prev_id). */
     bool is_prev_forgotten;
-    void *leader; /* The broker's consumer state. NULL on followers. */
+    /* The broker's leader-only state for this session's consumer. NULL on followers. */
+    void *leader;
 };
 
 struct queue_counts {
@@ -129,21 +143,26 @@ struct queue_counts {
     uint64_t in_flight;
     uint64_t leased;
     uint64_t dead;
-    uint64_t dead_for[DEAD_REASONS]; /* Dead letters, indexed by enum dead_reason. */
+    /* The number of dead letters for each enum dead_reason. */
+    uint64_t dead_for[DEAD_REASONS];
     uint64_t durable;  /* Messages with durability 1 or 2, including dead letters. */
     uint64_t with_ttl; /* Messages that have their own time to live. */
-    uint64_t memory_bytes; /* The sum of message_cost_bytes(). */
-    /* The portion of memory_bytes in shared blobs (queue/shared.h). */
+    /* The memory use of all messages, as message_cost_bytes() counts it. */
+    uint64_t memory_bytes;
+    /* The portion of memory_bytes that is topic message data, which the subscriptions
+     * of a topic share (queue/shared.h). */
     uint64_t shared_bytes;
     uint64_t saved_sessions;
 };
 
-/* Counters for metrics. They count this node's decisions as leader, including decisions
- * that were rolled back. */
+/* A queue's counters for metrics. They count what this node did while it was the
+ * leader, including changes that were rolled back because they did not commit. */
 struct queue_totals {
     uint64_t received;
     uint64_t received_bytes; /* The size of the received bodies. */
-    uint64_t copy_received;  /* Publishes in copy mode, which are not stored. */
+    /* Publishes in copy mode, which broadcasts a message to the connected consumers
+     * without storing it. */
+    uint64_t copy_received;
     uint64_t copy_delivered;
     uint64_t delivered;   /* Deliveries to consumers. */
     uint64_t redelivered; /* Deliveries other than a message's first. */
@@ -157,14 +176,16 @@ struct queue_totals {
     uint64_t dead_for[DEAD_REASONS];
 };
 
-/* Tracks the notifications about a queue (queue/events.h). It is replicated so that a
- * new leader neither omits nor repeats a notification. */
+/* Tracks what the notifications about a queue (queue/events.h) have already reported.
+ * It is replicated so that a new leader neither omits nor repeats a notification. */
 struct notified {
     uint64_t dead_ms;    /* The time of the last notification about dead letters. */
     uint64_t dead_since; /* The number of new dead letters since dead_ms. */
-    uint64_t missed_ms;  /* The time of the last notification about missed messages. */
-    /* The value of subscription_fields.missed at the last notification about missed
-     * messages. */
+    /* The time of the last notification that this subscription missed messages, because
+     * they were trimmed from the archive before it read them. */
+    uint64_t missed_ms;
+    /* The subscription's count of missed messages (subscription_fields.missed) at the
+     * time missed_ms. */
     uint64_t missed;
 };
 
@@ -205,18 +226,26 @@ struct queue {
      * exceeds every value that this queue has used. */
     uint64_t next_order;
     uint64_t next_session;
-    struct uuid max_moved_id; /* See queue_may_have_moved(). Not replicated. */
+    /* The highest id of a message that has moved from this queue to another, for
+     * queue_may_have_moved(). Not replicated. */
+    struct uuid max_moved_id;
     struct queue_counts counts;
     struct notified notified;
-    uint64_t *all_bytes;        /* Points to state->messages_bytes. */
-    struct queue_totals totals; /* Leader only. */
+    /* Points to the total message memory of all queues, state->messages_bytes. */
+    uint64_t *all_bytes;
+    struct queue_totals totals; /* The counters for metrics. Leader only. */
     struct stats_history *stats;
     struct stats_history *usage;
-    uint32_t snapshot_generation; /* The last snapshot that includes this queue. */
+    /* The generation number of the last snapshot that includes this queue. */
+    uint32_t snapshot_generation;
     /* True if the queue was removed from the state but is still referenced (`pins`). */
     bool is_deleted;
-    uint64_t changed; /* state->queue_cache_version at the queue's last change. */
-    void *leader;     /* The leader queue state of the broker. NULL on followers. */
+    /* The value of state->queue_cache_version when the queue was added or its settings
+     * last changed. It shows which entries of the network threads' queue cache are
+     * outdated. */
+    uint64_t changed;
+    /* The broker's leader-only state for this queue. NULL on followers. */
+    void *leader;
 };
 
 /* Returns the body, borrowed from the message. */
@@ -234,7 +263,8 @@ struct slice message_envelope(const struct message *m);
 /* Returns the fields of a PUBLISH record for the message. The slices borrow from the
  * message. */
 struct record_publish message_publish(const struct message *m);
-/* The memory charged per message in addition to its blob. */
+/* The fixed overhead that each message counts towards memory limits, in addition to the
+ * size of its contents. */
 #define MESSAGE_COST_BYTES 256
 
 static inline uint64_t
@@ -243,7 +273,8 @@ message_cost_bytes(const struct message *m)
     return (uint64_t)m->body->size + MESSAGE_COST_BYTES;
 }
 
-/* Returns the portion of message_cost_bytes() that is in a shared blob. */
+/* Returns how many of the message's bytes are shared with its copies in other
+ * subscriptions (queue/shared.h). Returns 0 unless it is a topic message. */
 static inline uint64_t
 message_shared_bytes(const struct message *m)
 {

@@ -1,8 +1,8 @@
-/* Moves a message in four steps:
+/* Changes a message's state or queue in four steps:
  *
  * 1. If a snapshot in progress has not yet written the message, it writes the old
  *    version.
- * 2. The undo log saves the old position.
+ * 2. The undo log saves the message's old state, queue and other mutable fields.
  * 3. The indexes are updated.
  * 4. A removed message is freed, unless a rollback may still restore it.
  *

@@ -1,10 +1,13 @@
-/* Declares the state operations on messages and sessions. Include queue/state.h instead
- * of this header.
+/* Declares the state operations, which are the functions that change the messages and
+ * sessions of the replicated state. Include queue/state.h instead of this header.
  *
- * state_apply() calls these operations for each record. The broker calls them directly,
- * which avoids a second lookup, and encodes the record separately. Each operation first
- * updates a snapshot in progress, and adds undo records if there is an undo log. now_ms
- * is always the timestamp of the log entry. */
+ * state_apply() calls these operations for each record of a log entry. On the leader,
+ * the broker calls them directly and encodes the record separately, which avoids
+ * looking up the message or session a second time.
+ *
+ * Before it changes an object, an operation lets a snapshot in progress write the old
+ * version, and adds undo records if there is an undo log. now_ms is always the
+ * timestamp of the log entry. */
 #ifndef HF_QUEUE_OPS_H
 #define HF_QUEUE_OPS_H
 
@@ -27,9 +30,11 @@ struct message *queue_replay(struct state *s,
                              const struct record_publish *publish,
                              struct blob *body,
                              uint64_t now_ms);
-/* Assigns a waiting message to a session, as its newest unacknowledged message. A
- * durable message also sets the session's has_received. For a durability-0 message, the
- * leader calls session_received() instead and logs a record for it. */
+/* Delivers a waiting message to a session, as its newest unacknowledged message.
+ *
+ * If the message is durable, also sets the session's has_received flag. The delivery of
+ * a durability-0 message is not replicated, so the leader must set that flag with
+ * session_received() and log a separate record for it. */
 void
 message_assign(struct state *s, struct message *m, struct session *to, uint64_t now_ms);
 /* Leases a waiting message. No other consumer receives it until the lease ends or the
@@ -71,12 +76,15 @@ struct requeue {
     uint64_t now_ms;
     /* The earliest time of redelivery, or 0 to use the queue's retry delay. */
     uint64_t ready_ms;
-    /* The order number for the next requeued message. Incremented on use. */
+    /* The order number (message.order) that the next requeued message gets. It is
+     * incremented for each message that uses it. */
     uint64_t order;
     /* The order number for the next message that moves to the dead-letter queue.
      * Incremented on use. */
     uint64_t dead_order;
-    uint8_t kind; /* An enum msg_history_kind. */
+    /* The event to add to the history of each requeued message, as an enum
+     * msg_history_kind. */
+    uint8_t kind;
     /* Output: incremented for each message that has reached max-deliveries. */
     uint32_t exhausted;
     /* If set, the message was never sent, so the delivery does not count. */
@@ -120,8 +128,9 @@ void session_resume(struct state *s,
 /* Reconnects a saved session without changing its id. */
 void session_connect(struct state *s, struct session *x);
 
-/* Stops accepting the session's previous id after a resume under the same leader.
- * Leader only and not replicated. */
+/* Stops accepting the id that the session had before its last resume. The change
+ * affects only the leader, is not replicated, and lasts until the next leader's EPOCH
+ * record. */
 void session_forget_prev(struct session *x);
 
 /* Sets the maximum number of unacknowledged messages, 1 to LIMIT_CAPACITY. */

@@ -131,8 +131,9 @@ put_settings(struct bytes *out, const struct record_settings_set *set)
     }
 }
 
-/* Appends a record's optional last field, dead_order. It is omitted if no dead letter
- * moves to another queue. */
+/* Appends a record's optional last field, dead_order, which is the order number for
+ * messages that move to a separate dead-letter queue. The field is omitted if there are
+ * no such messages. */
 static void
 put_dead_order(struct bytes *out, uint64_t order)
 {
@@ -469,7 +470,8 @@ get_create(struct reader *r, struct record_queue_create *create)
     uint8_t tier = read_u8(r);
     uint8_t name_size = read_u8(r);
     create->name = read_slice(r, name_size);
-    /* Check the tier now, because it selects the defaults for decoding the settings. */
+    /* Validate the queue's tier first, because decoding the settings uses the defaults
+     * of that tier. */
     if (r->bad || tier > TIER_DEV)
         return ST_CORRUPT;
     create->tier = (enum queue_tier)tier;

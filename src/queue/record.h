@@ -26,7 +26,8 @@
 
 #define RECORD_VERSION      1
 #define ENTRY_HEADER_BYTES  16
-#define RECORD_HEADER_BYTES 5 /* The type and size. */
+/* The size of a record's header, which is a u8 type and a u32 size. */
+#define RECORD_HEADER_BYTES 5
 /* This bit in a record's type byte means that an operator has skipped the record. */
 #define RECORD_SKIPPED      0x80
 
@@ -61,7 +62,9 @@ struct record {
         struct {
             /* For HISTORY_TRIM, the first day to keep, in days since 1970. */
             uint64_t before_day;
-            uint8_t trim_usage; /* 1 trims usage rows, and 0 trims statistics rows. */
+            /* For HISTORY_TRIM, 1 to trim the usage rows, or 0 to trim the statistics
+             * rows. */
+            uint8_t trim_usage;
         };
     };
 };
@@ -132,7 +135,9 @@ enum status entry_next(struct entry_reader *r, struct record *ret_record) MUST_U
 bool entry_next_of(struct entry_reader *r,
                    enum record_type type,
                    struct slice *ret_fields) MUST_USE;
-/* Works like entry_next_of() for RECORD_LOGGED_REPLIES, and decodes the record. */
+/* Finds the entry's next RECORD_LOGGED_REPLIES record, which carries replies to client
+ * requests (broker/reply_log.h), and decodes it. The entry must be known to be valid.
+ * Returns false if there is no such record. */
 bool
 entry_next_logged_replies(struct entry_reader *r,
                           struct record_logged_replies *ret_logged_replies) MUST_USE;

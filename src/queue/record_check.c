@@ -1,5 +1,6 @@
-/* The bounds on times and numbers keep the arithmetic in state_apply() from overflowing. The
- * bounds on sizes also guarantee that each size fits the field that encodes it. */
+/* Checks that the fields of log records are within their ranges. The bounds on times
+ * and numbers keep the arithmetic in state_apply() from overflowing. The bounds on
+ * sizes also guarantee that each size fits the field that encodes it. */
 #include "queue/record_check.h"
 
 #include "queue/bulk.h"

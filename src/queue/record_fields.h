@@ -32,13 +32,13 @@ enum record_type {
     RECORD_SESSION_CAPACITY = 16,
     RECORD_SESSION_SAVE = 17,
     RECORD_SESSION_END = 18, /* Ends a session and requeues its messages. */
-    /* Records that a session has received a message, when its first one had durability
-     * 0 and so no ASSIGN record. */
+    /* Records that a session has received its first message. It is needed only if that
+     * message had durability 0, because such a delivery has no ASSIGN record. */
     RECORD_SESSION_RECEIVED = 19,
     RECORD_STATS_ROW = 20,
     RECORD_USAGE_ROW = 21,
     RECORD_RELEASE = 22, /* Requeues one unacknowledged message. */
-    RECORD_REDRIVE = 23, /* Requeues one dead letter with the same id. */
+    RECORD_REDRIVE = 23, /* Requeues one dead letter. The message keeps its id. */
     /* Deletes the statistics or usage rows before a given day. */
     RECORD_HISTORY_TRIM = 24,
     RECORD_FORMAT_VERSION = 25, /* Raises the cluster's format version. */
@@ -54,8 +54,10 @@ enum record_type {
     RECORD_DEDUPS_FORGET = 37,  /* Removes the oldest deduplication ids. */
     RECORD_ACCESS_SET = 40,     /* Creates or replaces an access key. */
     RECORD_ACCESS_DELETE = 41,
-    RECORD_TASK_SET = 43,  /* Starts or ends a task. */
-    RECORD_TASK_STEP = 44, /* Moves some of a task's messages. */
+    /* Starts or ends a task, which is a background redrive, move or replay. */
+    RECORD_TASK_SET = 43,
+    /* Moves the next batch of messages for a running redrive or move task. */
+    RECORD_TASK_STEP = 44,
     /* Turns a queue that the same log entry created into a topic. */
     RECORD_TOPIC_CREATE = 45,
     RECORD_TOPIC_TRIM = 46, /* Drops the oldest archive segments. */
@@ -64,9 +66,11 @@ enum record_type {
     RECORD_SUBSCRIPTION_SET = 47,
     RECORD_FEED = 48,  /* Adds archived messages to a subscription. */
     RECORD_EVENT = 50, /* Adds an audit event or a notification. */
-    RECORD_LOGGED_REPLIES =
-        51, /* Carries replies for a gateway. Does not change the state. */
-    /* Reconnects a saved session whose connection survived a failover. */
+    /* Carries replies to client requests, so that they survive a leader change
+     * (broker/reply_log.h). Does not change the state. */
+    RECORD_LOGGED_REPLIES = 51,
+    /* Marks a session as connected again after a failover that its client's connection
+     * survived. */
     RECORD_SESSION_REATTACH = 52,
     RECORD_TYPE_COUNT
 };
@@ -78,7 +82,9 @@ struct record_queue_create {
     struct login_secret logins[ROLE_COUNT];
 };
 
-#define RECORD_LOGIN_KEEPS 0x80 /* Set in the role byte if keep_until_ms follows. */
+/* In an encoded LOGIN_SET record, this bit of the role byte is set if the record
+ * includes keep_until_ms. */
+#define RECORD_LOGIN_KEEPS 0x80
 
 struct record_login_set {
     enum login_role role;
@@ -105,11 +111,12 @@ struct record_settings_set {
 };
 
 struct record_session {
-    /* The session number, which is unique in the queue and defines the consumer
-     * order. */
+    /* The session number, which is unique in the queue. Sessions with lower numbers are
+     * offered messages first. */
     uint64_t session;
-    struct uuid id;    /* For OPEN and RESUME, the new session id. */
-    uint32_t capacity; /* For OPEN, RESUME and CAPACITY. */
+    struct uuid id; /* For OPEN and RESUME, the new session id. */
+    /* For OPEN, RESUME and CAPACITY, the maximum number of unacknowledged messages. */
+    uint32_t capacity;
     /* For END and CLOSE, the order number (message.order) of the first requeued
      * message. Further messages get consecutive numbers in delivery order. */
     uint64_t order;
@@ -131,12 +138,14 @@ struct record_message {
 
 struct record_lease {
     struct uuid id;
-    uint32_t lease;    /* The lease number. */
+    /* The lease number, which distinguishes successive leases of the same message. */
+    uint32_t lease;
     uint64_t until_ms; /* The end of the lease. */
 };
 
 /* The fields of a LEASES_OVER record, which requeues the `count` durable messages whose
- * leases end first. `order` and dead_order are as in struct record_session. */
+ * leases end first. The requeued messages get consecutive order numbers from `order`.
+ * Messages that move to the dead-letter queue instead get theirs from dead_order. */
 struct record_leases_over {
     uint32_t count;
     uint64_t order;
@@ -154,10 +163,14 @@ struct record_return {
 
 struct record_reason {
     struct uuid id;
-    struct slice text; /* 1 to LIMIT_REASON_BYTES of UTF-8. */
+    /* The consumer's explanation of why it failed to process the message, 1 to
+     * LIMIT_REASON_BYTES of UTF-8. */
+    struct slice text;
 };
 
-/* The encoded replies for the clients of one gateway. See broker/reply_log.h. */
+/* The encoded replies to the requests that one node's gateway forwarded to the
+ * leader. They are stored in the log so that they survive a leader change
+ * (broker/reply_log.h). */
 struct record_logged_replies {
     uint64_t gateway;
     struct slice items;
@@ -181,7 +194,9 @@ struct record_bulk {
     /* Either BULK_STATE_DEAD, or one or both of BULK_STATE_WAITING and
      * BULK_STATE_IN_FLIGHT. */
     uint8_t states;
-    uint8_t reasons; /* A bit mask of enum dead_reason. 0 matches any reason. */
+    /* Matches dead letters with one of these reasons, as a bit mask of enum
+     * dead_reason. 0 matches any reason. */
+    uint8_t reasons;
     bool is_redrive; /* True if the record type is REDRIVE_SOME. */
     /* Matches messages dead-lettered before this time. 0 matches any time. */
     uint64_t before_ms;
@@ -192,12 +207,14 @@ struct record_bulk {
 };
 
 enum task_kind {
-    /* Requeues the queue's own dead letters, or the messages in NAME.dlq. */
+    /* Requeues the queue's dead letters. For a subscription, they are in the separate
+     * queue NAME.dlq. */
     TASK_REDRIVE,
     TASK_MOVE, /* Moves waiting messages to another queue. */
     /* Only for subscriptions: */
-    TASK_REPLAY,     /* Delivers archived messages again. */
-    TASK_DRY_REPLAY, /* Only counts the messages of a replay. */
+    TASK_REPLAY, /* Delivers archived messages again. */
+    /* Counts the messages that a replay would deliver, without delivering them. */
+    TASK_DRY_REPLAY,
     TASK_KINDS
 };
 
@@ -208,7 +225,8 @@ enum task_state {
     TASK_FAILED,
 };
 
-/* A task (queue/task.h). Records, the state and replies all use this struct. */
+/* A task, which is a background redrive, move or replay (queue/task.h). Log records,
+ * the replicated state and replies to clients all use this struct. */
 struct queue_task {
     struct uuid id;
     enum task_kind kind;
@@ -218,22 +236,27 @@ struct queue_task {
     uint64_t started_ms;
     uint64_t ended_ms; /* 0 while the task is running. */
     uint64_t moved;
-    /* The number of dead letters or ready messages at the start, ignoring the key and
-     * reason filters. For a replay, this is the number of messages in the segments to
-     * read, and equals moved once the replay has finished. */
+    /* The expected number of messages, for showing the task's progress.
+     *
+     * For a redrive or move, it is the number of dead letters or ready messages at the
+     * start, ignoring the key and reason filters. For a replay, it is the number of
+     * messages in the archive segments to read, and equals `moved` once the replay has
+     * finished. */
     uint64_t total;
-    /* Selects messages that were dead-lettered (redrive), ready (move) or accepted
-     * (replay) before this time. */
+    /* The task selects only messages from before this time. A redrive compares the time
+     * of dead-lettering, a move the ready time, and a replay the time at which the
+     * message was accepted. */
     uint64_t before_ms;
-    uint64_t from_ms;     /* For a replay, the earliest acceptance time. */
+    /* For a replay, messages that were accepted before this time are skipped. */
+    uint64_t from_ms;
     struct cursor cursor; /* For a replay, the progress in the archive. */
     /* `reasons` and `key` select messages by dead-letter reason and message key, as in
      * struct record_bulk. */
     uint8_t reasons;
     uint8_t key_size;
     uint8_t key[LIMIT_KEY_BYTES];
-    /* For TASK_MOVE, the target queue's number. 0 moves each message to its source
-     * queue. */
+    /* For TASK_MOVE, the target queue's number. If it is 0, each message moves back to
+     * the queue that dead-lettered it. */
     uint32_t target;
     /* The target's name for display, even after the queue is deleted. */
     char target_name[LIMIT_QUEUE_NAME_BYTES + 1];

@@ -43,7 +43,8 @@ is_placeholder(struct slice record)
 {
     struct record_publish publish;
     struct reader r = reader_of(record);
-    (void)read_slice(&r, RECORD_HEADER_BYTES + sizeof(uint32_t)); /* Up to the id. */
+    /* Skip the record header and the queue number, which precede the message id. */
+    (void)read_slice(&r, RECORD_HEADER_BYTES + sizeof(uint32_t));
     read_copy(&r, publish.id.b, UUID_SIZE);
     return record.data[0] == RECORD_PUBLISH && !r.bad && topic_is_placeholder(&publish);
 }
@@ -119,8 +120,9 @@ entry_skip_all(struct blob *entry, uint64_t timestamp_ms)
 
 /* --- Placeholders --- */
 
-/* Returns true if both the sequence number and the archive position show that earlier
- * publishes are missing. A placeholder would then be at the wrong position. */
+/* Returns true if the PUBLISH record's sequence number and archive offset are both
+ * beyond the end of the topic, which shows that earlier publishes are missing. A
+ * placeholder for the record would then be at the wrong offset in the archive. */
 static bool
 follows_gap(const struct topic *t, struct slice fields)
 {
@@ -133,8 +135,11 @@ follows_gap(const struct topic *t, struct slice fields)
            envelope_read(publish.envelope).sequence > t->end.sequence;
 }
 
-/* The start of a new segment depends on the acceptance time, which the skipped record may
- * have lost. Its own location is therefore preferred if that is the end of the archive. */
+/* Returns the archive location for the placeholder of a skipped publish. Whether a
+ * message starts a new segment depends on the time at which it was accepted, and
+ * that field of the skipped record may be corrupt. The location stored in the record
+ * is therefore preferred to a computed one, provided that it is at the end of the
+ * archive. */
 static struct archive_location
 placeholder_location(const struct queue *q, struct slice fields, uint64_t timestamp_ms)
 {
@@ -165,7 +170,9 @@ encode_placeholder(struct bytes *out,
     struct record_publish *publish = &record.publish;
     put_u64(envelope, q->topic->end.sequence);
     record_publish_set_body(publish, slice_of(NULL, 0), padding);
-    publish->fields.received_ms = q->topic->last_ms; /* No later record can be older. */
+    /* Use the time of the topic's last message, because times must not decrease and no
+     * later record is older than that. */
+    publish->fields.received_ms = q->topic->last_ms;
     publish->fields.envelope_size = sizeof envelope;
     publish->envelope = slice_of(envelope, sizeof envelope);
     publish->location = location;

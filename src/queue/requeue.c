@@ -8,8 +8,9 @@
  *            ──► waiting in the dead-letter-queue, if that queue exists
  *            ──► a dead letter in its own queue
  *
- * Every node derives the outcome from the same settings. A record therefore contains
- * only the new message orders, which the leader alone can determine. */
+ * Every node derives the outcome from the same queue settings. A log record therefore
+ * does not contain the outcome. It contains the messages' new order numbers (their
+ * places in the delivery order), which only the leader can determine. */
 #include "queue/state.h"
 
 #include "base/limits.h"
@@ -49,7 +50,7 @@ retry_delay_ms(const struct message *m)
     if (secs == 0)
         return 0;
     for (uint32_t times = 1; times < own_deliveries(m) && secs < max; times++)
-        secs *= 2; /* At most 20 iterations. */
+        secs *= 2; /* The delay reaches its maximum after at most 20 doublings. */
     return 1000 * (secs < max ? secs : max);
 }
 
@@ -91,9 +92,10 @@ message_dead_letter(struct state *s,
     enum setting_id policy =
         reason == DEAD_ATTEMPTS ? SETTING_ON_EXHAUSTED : SETTING_ON_REJECT;
     bool is_discarded = reason != DEAD_MOVED && q->settings[policy] == POLICY_DISCARD;
-    /* Only a topic message can already be in the target queue. If a replayed message
-     * fails a second time, the duplicate is removed. If the existing copy came from
-     * another subscription, this message becomes a dead letter in its own queue. */
+    /* The dead-letter queue can already have a message with this id, but only if it is
+     * a topic message. If that copy came from this subscription, this message is a
+     * replay that has failed again, and it is removed. If the copy came from another
+     * subscription, this message becomes a dead letter in its own queue. */
     const struct message *copy = to == NULL ? NULL : queue_message(to, &m->id);
     bool is_dead_already = copy != NULL && copy->delivery.source_queue == q->number;
     if (m->fields.durability == 0 || is_dead_already ||

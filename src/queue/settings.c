@@ -91,9 +91,10 @@ setting_info(enum setting_id id)
     return &table[id];
 }
 
-/* Two reasons set the maxima. A number of seconds below 2^32 cannot overflow when it is
- * converted to milliseconds. A WebSocket message can grow sixfold by escaping, and must
- * still fit in a frame between nodes. */
+/* The hard maximum of a base protocol setting is normally UINT32_MAX, because that many
+ * seconds cannot overflow when they are converted to milliseconds. The WebSocket
+ * message size has a lower maximum, because a message can grow sixfold by escaping and
+ * must still fit in a frame between nodes. */
 uint64_t
 setting_hard_max(enum setting_id id)
 {

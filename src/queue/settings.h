@@ -2,8 +2,10 @@
  * SETTINGS).
  *
  * All values are integers, and are stored in the replicated state when the queue is
- * created. messages-memory-used is not a setting, because getcfg computes it. log-level
- * is stored as an enum log_level and shown to clients as text. */
+ * created. log-level is stored as an enum log_level and shown to clients as text.
+ *
+ * The protocol's getcfg request also reports messages-memory-used. That value is
+ * computed for each request and is not a setting. */
 #ifndef HF_QUEUE_SETTINGS_H
 #define HF_QUEUE_SETTINGS_H
 
@@ -18,18 +20,25 @@ enum setting_id {
     SETTING_STATS_RETENTION_YRS,
     SETTING_USAGE_FREQUENCY_SECS,
     SETTING_USAGE_RETENTION_YRS,
-    /* setcfg cannot change the settings from here on. */
+    /* Clients cannot change this setting or any later one with a setcfg request. */
     SETTING_MAX_TASKS,
     SETTING_MAX_MESSAGES,
     SETTING_MAX_MESSAGES_MEMORY,
     SETTING_MAX_WRITE_QUEUE_BYTES,
     SETTING_MESSAGE_TIMEOUT_SECS,
     SETTING_LOG_LEVEL,
-    /* The base protocol defines the settings above, and getcfg shows only those. */
+    /* The number of settings that the base WebSocket protocol defines, which are those
+     * above. A getcfg request shows only those settings. */
     SETTING_BASE_COUNT,
-    SETTING_MAX_DELIVERIES = SETTING_BASE_COUNT, /* 0 means no limit. */
-    SETTING_ON_EXHAUSTED,                        /* An enum dead_letter_policy. */
-    SETTING_ON_REJECT,                           /* An enum dead_letter_policy. */
+    /* The number of deliveries after which a message is no longer retried. 0 means no
+     * limit. */
+    SETTING_MAX_DELIVERIES = SETTING_BASE_COUNT,
+    /* The action for a message that reaches max-deliveries, as an enum
+     * dead_letter_policy. */
+    SETTING_ON_EXHAUSTED,
+    /* The action for a message that a consumer rejects, as an enum
+     * dead_letter_policy. */
+    SETTING_ON_REJECT,
     /* The number of the queue that receives dead letters. With 0, they stay in their
      * own queue. */
     SETTING_DEAD_LETTER_QUEUE,
@@ -43,17 +52,22 @@ enum setting_id {
     SETTING_DEFAULT_DURABILITY,
     SETTING_CONTENT_DEDUP,
     SETTING_DEDUP_WINDOW_SECS,
-    SETTING_RETENTION_SECS,     /* 0 means no limit. */
-    SETTING_DLQ_RETENTION_SECS, /* 0 means no limit. */
-    SETTING_KEY_MODE,           /* An enum key_mode. */
+    /* How long the queue retains a message. 0 means no limit. */
+    SETTING_RETENTION_SECS,
+    /* How long the queue retains a dead letter. 0 means no limit. */
+    SETTING_DLQ_RETENTION_SECS,
+    SETTING_KEY_MODE, /* An enum key_mode. */
     SETTING_KEY_LIMIT,
     /* Deletes a queue that was empty and had no clients for this long. 0 means
      * never. */
     SETTING_DELETE_UNUSED_SECS,
-    SETTING_ARCHIVE_DAYS,         /* Topics only. */
-    SETTING_ARCHIVE_MAX_BYTES,    /* Topics only. 0 disables the archive. */
-    SETTING_MAX_REPLAYS_PER_DAY,  /* Subscriptions only. 0 means no limit. */
-    SETTING_MAX_REDRIVES_PER_DAY, /* Subscriptions only. 0 means no limit. */
+    SETTING_ARCHIVE_DAYS, /* How many days of messages a topic's archive retains. */
+    /* The maximum size of a topic's archive. 0 disables the archive. */
+    SETTING_ARCHIVE_MAX_BYTES,
+    /* The maximum number of replays of a subscription per day. 0 means no limit. */
+    SETTING_MAX_REPLAYS_PER_DAY,
+    /* The maximum number of redrives of a subscription per day. 0 means no limit. */
+    SETTING_MAX_REDRIVES_PER_DAY,
     /* The minimum time between notifications about new dead letters. */
     SETTING_NOTIFICATION_INTERVAL_SECS,
     SETTING_COUNT
@@ -86,9 +100,9 @@ struct setting_info {
      * setting is read-only. */
     uint64_t min;
     uint64_t max;
-    /* The defaults for the two tiers, or 0 if the default depends on memory. A stored
-     * queue that lacks the setting also gets this default, so the value must never
-     * change. */
+    /* The defaults for queues of the standard and dev tiers, or 0 if the default
+     * depends on the machine's memory. A queue that was stored before the setting
+     * existed also gets this default, so the value must never change. */
     uint64_t standard;
     uint64_t dev;
 };
@@ -107,8 +121,9 @@ setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value) MUST_U
 /* Writes to ret_text why setting_parse() rejects a value of this setting, as a phrase
  * that completes the sentence "VALUE is ...". */
 void setting_describe(enum setting_id id, char ret_text[SETTING_RANGE_BYTES]);
-/* Returns the largest value that a queue can have for the setting. A configuration file may
- * exceed the usual range of a base protocol setting up to this value. */
+/* Returns the largest value that a queue can have for the setting. For a setting of the
+ * base WebSocket protocol, this can be above the maximum that clients may set, because
+ * the server's configuration file may specify larger values. */
 uint64_t setting_hard_max(enum setting_id id);
 /* Returns the id of the setting with this name, or SETTING_COUNT if there is none. */
 enum setting_id setting_find(struct slice name);

@@ -1,10 +1,13 @@
 /* Lets the copies of a topic message in all subscriptions share one blob. Internal to
  * src/queue.
  *
- * Each queue counts the full size against its own limit. The node counts the blob once,
- * and a snapshot stores it once. The bookkeeping (struct shared_body) is stored beyond
- * blob->size, and only the core thread accesses it. A message has a shared blob if and
- * only if it has an envelope. */
+ * Each queue counts the blob's full size against its own memory limit. The node's total
+ * counts the blob once, and a snapshot stores it once.
+ *
+ * The bookkeeping (struct shared_body) is stored in the blob's allocation after its
+ * blob->size bytes of data, and only the core thread accesses it. Every topic message
+ * has a shared blob, and no other message does. A topic message is recognized by its
+ * envelope (queue/envelope.h). */
 #ifndef HF_QUEUE_SHARED_H
 #define HF_QUEUE_SHARED_H
 
@@ -16,9 +19,11 @@ struct shared_body {
     /* The number of messages that use the blob, including messages that only the undo
      * log retains. */
     uint32_t message_count;
-    uint32_t snapshot_generation; /* The last snapshot that wrote the blob. */
-    /* The queue whose copy of the message carries the blob in that snapshot. Later
-     * copies refer to that queue. */
+    /* The generation number of the last snapshot that wrote the blob. */
+    uint32_t snapshot_generation;
+    /* The number of the queue with whose copy of the message the last snapshot wrote
+     * the blob. The snapshot's other copies refer to that queue instead of repeating
+     * the data. */
     uint32_t snapshot_queue;
 };
 

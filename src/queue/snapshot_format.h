@@ -11,13 +11,18 @@
 #define SNAPSHOT_MAGIC_BYTES 8
 
 #define SNAPSHOT_HEADER_BYTES         48
-#define SNAPSHOT_FRAME_HEADER_BYTES   5 /* u8 type, u32 size of the contents. */
+/* The size of a frame's header, which is a u8 type and the u32 size of the contents. */
+#define SNAPSHOT_FRAME_HEADER_BYTES   5
 #define SNAPSHOT_MESSAGE_HEADER_BYTES 80
 #define SNAPSHOT_FRAME_BYTES_MAX      (LIMIT_ENTRY_BYTES + 1024)
 
-/* Frames appear in this order: access keys; each queue with its previous logins, tasks,
- * sessions and statistics; all messages in any order, mixed with dedupids; the trailer.
- * A message's history and delivery information follow the message. */
+/* The types of the frames that make up a snapshot. Frames appear in this order:
+ *
+ * 1. The access keys, and then the events.
+ * 2. Each queue, followed by its previous credentials, tasks, sessions and statistics.
+ * 3. All messages and deduplication ids, in any order. A message's history and delivery
+ *    details follow that message.
+ * 4. The trailer. */
 enum snapshot_frame {
     SNAPSHOT_QUEUE = 1,
     SNAPSHOT_SESSION = 2,
@@ -30,15 +35,18 @@ enum snapshot_frame {
     SNAPSHOT_ACCESS = 10,
     SNAPSHOT_DEDUP = 11,
     SNAPSHOT_TASK = 12,
-    /* This and the next two frame types directly follow the frame of their queue. */
+    /* TOPIC, SEGMENT and SUBSCRIPTION frames directly follow the frame of their
+     * queue. */
     SNAPSHOT_TOPIC = 13,
     SNAPSHOT_SEGMENT = 14,
     SNAPSHOT_SUBSCRIPTION = 15,
     /* A subscription's copy of a topic message, which shares its fields and blob with a
      * copy earlier in the snapshot. */
     SNAPSHOT_COPY = 16,
-    SNAPSHOT_EVENT = 18, /* Events follow the access keys. */
-    /* A queue's struct notified, which follows its previous logins. */
+    /* An audit event or a notification. These frames follow the access keys. */
+    SNAPSHOT_EVENT = 18,
+    /* What the notifications about a queue have already reported (struct notified).
+     * This frame follows the queue's previous credentials. */
     SNAPSHOT_NOTIFIED = 19,
 };
 

@@ -93,7 +93,8 @@ load_blob(struct state *s, const struct snapshot_message *in, struct message *m)
     return ST_OK;
 }
 
-/* Makes m share the fields and blob of the message with the same id in q. */
+/* Makes m, a subscription's copy of a topic message, share the fields and contents of
+ * the already loaded copy in q. */
 static enum status
 share_blob(struct state *s, const struct queue *q, struct message *m)
 {
@@ -142,7 +143,8 @@ struct snapshot_loader {
     uint64_t expected_bytes; /* The size of the snapshot, or 0 if it is unknown. */
     uint64_t fed_bytes;
     uint64_t message_bytes; /* The total size of the message frames so far. */
-    enum status status;     /* The first error, which is permanent. */
+    /* The first error. Once it is set, every later call of the loader returns it. */
+    enum status status;
     bool has_header;
     bool has_trailer;
     /* The bytes of a snapshot header or frame that is not completely received yet. */

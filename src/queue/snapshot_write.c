@@ -6,10 +6,11 @@
  * steps. snapshot_touch() writes an object that is about to change before the cursor
  * reaches it.
  *
- * A message that was already written, or is newer than the snapshot, has the snapshot's
- * generation. No message is therefore written twice, even if it becomes a dead letter
- * after the cursor has passed it. The included queues also have the generation, which
- * distinguishes them from a queue that a rollback restores later.
+ * Each snapshot has a generation number. A message is marked with that number when it
+ * is written, or if it is newer than the snapshot, and marked messages are skipped. No
+ * message is therefore written twice, even if it becomes a dead letter after the cursor
+ * has passed it. The queues in the snapshot are marked too, which distinguishes them
+ * from a deleted queue that a rollback restores later.
  *
  * The output goes directly into blobs of LIMIT_SNAPSHOT_CHUNK bytes, so a frame may
  * span chunks. */
@@ -55,7 +56,9 @@ struct snapshot {
     struct queue **queues;
     uint32_t queue_count;
     uint32_t at_queue;
-    enum walk at;     /* The tree of queues[at_queue] that the cursor is in. */
+    /* Which tree of queues[at_queue] the cursor is in: the messages, the dead letters
+     * or the deduplication ids. */
+    enum walk at;
     bool has_last;    /* True if last_id is valid for the tree that the cursor is in. */
     bool is_complete; /* True once the trailer has been written. */
     struct uuid last_id;
@@ -313,8 +316,9 @@ snapshot_touch(struct snapshot *snapshot, struct message *m)
     if (m->fields.durability == 0 || m->state == MESSAGE_NONE ||
         m->snapshot_generation == generation)
         return;
-    /* A rollback can restore a queue that the snapshot lacks. Its messages must stay out
-     * of the snapshot even if they move to a queue that the snapshot has. */
+    /* A rollback can restore a deleted queue after the snapshot began, so the snapshot
+     * does not include that queue. Mark its messages as written, so that they stay out
+     * of the snapshot even if they move to an included queue. */
     if (m->queue->snapshot_generation != generation)
         m->snapshot_generation = generation;
     else

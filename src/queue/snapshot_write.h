@@ -26,7 +26,8 @@ struct snapshot *snapshot_begin(struct state *s);
 /* Returns the log index of the snapshot, which is state->applied at
  * snapshot_begin(). */
 uint64_t snapshot_index(const struct snapshot *snapshot);
-/* The blob size that counts as one additional object in snapshot_step(). */
+/* In the work limit of snapshot_step(), a message counts as one additional object for
+ * each this many bytes of its contents. */
 #define SNAPSHOT_OBJECT_BYTES 512
 
 /* Visits at most `objects` more messages and deduplication ids. Large messages count as

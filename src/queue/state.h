@@ -6,16 +6,17 @@
  * exhausted, or if an entry does not match the state, which indicates a bug or diverged
  * replicas.
  *
- * The leader applies its entries when it proposes them, so it bases its decisions on a
- * single state without an overlay. Its undo log (queue/undo.h) can roll back the
- * uncommitted changes if it loses leadership. Followers have no undo log.
+ * The leader applies its entries when it proposes them, before they commit, so each
+ * decision takes all earlier decisions into account. Its undo log (queue/undo.h) can
+ * roll back the uncommitted changes if it loses leadership. Followers have no undo log.
  *
  * Durability-0 messages use the same structures, but exist only on the leader.
- * Snapshots and the digest exclude them, and state_drop_volatile() removes them. During
- * a leadership transfer, the leader logs each of them as a PUBLISH record, with an
- * ASSIGN or LEASE record if it is in flight. A follower drops these messages at the
- * next unrelated record. Only the node that writes the following EPOCH retains them
- * (state_accept_transfer()).
+ * Snapshots and state_digest() exclude them, and state_drop_volatile() removes them.
+ *
+ * During a leadership transfer, the leader logs each durability-0 message as a PUBLISH
+ * record, with an ASSIGN or LEASE record if it is in flight. Only the new leader, which
+ * writes the following EPOCH record, retains these messages (state_accept_transfer()).
+ * Other followers drop them at the next unrelated record.
  *
  * Invariants, which state_check() verifies:
  *
@@ -29,17 +30,17 @@
  *   I3 Every message is in q->by_id. Every session is in q->session_order and
  *      q->by_session, and in q->by_prev if its previous id is still accepted.
  *   I4 The counters of a queue match its contents.
- *   I5 A saved session has no connection. Message orders are below q->next_order,
- *      session numbers are below q->next_session, and the positions of durable
- *      messages in a session are below its next_unacked.
+ *   I5 A saved (resumable) session has no connection. The order numbers of messages
+ *      are below q->next_order, and session numbers are below q->next_session. The
+ *      unacked_order of a session's durable messages is below its next_unacked.
  *
- * Durability-0 messages consume orders, so q->next_order may be higher on the leader.
- * It only has to exceed every order in use. Snapshots include it, the digest excludes
- * it, and a rollback does not change it.
+ * Durability-0 messages also use up order numbers, so q->next_order may be higher on
+ * the leader than on followers. It only has to exceed every order number in use.
+ * Snapshots include it, the digest excludes it, and a rollback does not change it.
  *
  * next_session, next_queue, next_unacked and a session's previous id change only
  * through records, so they are identical on all nodes. session_forget_prev() affects
- * only the leader and lasts until the next EPOCH. */
+ * only the leader and lasts until the next EPOCH record. */
 #ifndef HF_QUEUE_STATE_H
 #define HF_QUEUE_STATE_H
 
@@ -73,41 +74,53 @@ struct state {
     struct tree access; /* The access keys (queue/access.h). */
     struct message_pool pool;
     uint32_t queue_count;
-    /* The message memory of all queues, without shared blobs. */
+    /* The memory that the messages of all queues use, except for the topic message data
+     * that shared_bytes counts. */
     uint64_t messages_bytes;
-    uint64_t shared_bytes;   /* The size of all shared blobs, each counted once. */
+    /* The size of the topic message data that subscriptions share (queue/shared.h).
+     * Each message counts once. */
+    uint64_t shared_bytes;
     uint64_t dedups;         /* The number of deduplication ids in all queues. */
     uint32_t format_version; /* See queue/format_version.h. */
     uint32_t next_queue;     /* The number for the next new queue. */
-    /* Increases when queues, settings or credentials change, including by a rollback.
+    /* A counter that shows when the network threads' cache of queues is outdated. It
+     * increases when queues, settings or credentials change, including by a rollback.
      * Not replicated. */
     uint64_t queue_cache_version;
-    uint64_t access_version; /* Like queue_cache_version, for access keys. */
+    /* A counter that increases when the access keys change, including by a rollback.
+     * Not replicated. */
+    uint64_t access_version;
     /* The index of the last applied entry. On the leader, it may be uncommitted. */
     uint64_t applied;
     uint64_t timestamp_ms; /* The timestamp of the last applied entry. */
     /* The id of the leader that wrote the last EPOCH record, or 0 if there was none. */
     uint64_t epoch_leader;
-    /* The timestamp of the log entry before the last EPOCH record. It identifies the
+    /* The timestamp of the log entry before the last EPOCH record, which is the record
+     * that a new leader writes first. Together with epoch_leader, it identifies the
      * current leader's tenure. */
     uint64_t epoch_floor_ms;
-    struct undo_log *undo_log; /* NULL except on the leader. */
+    /* The undo log for rolling back uncommitted changes (queue/undo.h). NULL except on
+     * the leader. */
+    struct undo_log *undo_log;
     struct snapshot *snapshot; /* The snapshot in progress, or NULL. */
     struct events *events; /* The audit events and notifications (queue/events.h). */
-    /* Called for each RECORD_LOGGED_REPLIES after all earlier records have been
-     * applied. May be NULL. */
+    /* Called for each RECORD_LOGGED_REPLIES record, which carries replies to client
+     * requests (broker/reply_log.h). All earlier records have been applied by then. May
+     * be NULL. */
     void (*logged_replies_cb)(void *ctx,
                               const struct record_logged_replies *logged_replies);
     void *logged_replies_ctx;
     struct apply_position applying;
-    /* The highest id that may have moved without raising the max_moved_id of an existing
-     * queue: before the snapshot was loaded, or out of a deleted queue. Not replicated. */
+    /* For queue_may_have_moved(): a message with an id up to this one may have moved
+     * between queues although no queue's max_moved_id shows it. This covers moves
+     * before the snapshot was loaded, and moves out of queues that have been deleted.
+     * Not replicated. */
     struct uuid max_untracked_id;
     uint32_t snapshot_generation;
     /* True if this follower has durability-0 messages from a leadership transfer. */
     bool has_transferred;
-    /* True if the next EPOCH record is this node's own, so that it keeps the
-     * transferred messages. */
+    /* True if this node wrote the next EPOCH record and is thus the new leader. It then
+     * keeps the durability-0 messages that the old leader transferred. */
     bool is_transfer_target;
     /* True if a topic exists or once existed, so that entries may contain archive
      * data. */
@@ -127,20 +140,22 @@ void state_free(struct state *s);
  * has been freed. */
 bool state_free_step(struct state *s, uint32_t messages) MUST_USE;
 
-/* Applies all records of a log entry. index must be above s->applied, and may leave a
- * gap for entries that are not commands. Aborts with a message on stderr if the entry
- * cannot be decoded or does not match the state. */
+/* Applies all records of a log entry. `index` must be above s->applied. It may skip the
+ * indexes of Raft's own entries, which contain no records. Aborts with a message on
+ * stderr if the entry cannot be decoded or does not match the state. */
 void state_apply(struct state *s, uint64_t index, struct slice entry);
-/* Works like state_apply(), and calls before_cb before it decodes each record. next is
- * positioned at that record. The callback may rewrite the record with the same size. */
+/* Works like state_apply(), and calls before_cb before it decodes each record. The
+ * callback's `next` argument is a reader that is positioned at that record. The
+ * callback may rewrite the record but must keep its size. */
 void state_apply_with(struct state *s,
                       uint64_t index,
                       struct slice entry,
                       void (*before_cb)(void *ctx, const struct entry_reader *next),
                       void *ctx);
-/* Returns a static description if applying the record is certain to abort because its
- * queue, session or message is missing or its message is not in flight. Otherwise returns
- * NULL, and the record can still abort for another reason. */
+/* Checks whether applying the record is certain to abort the process, because its
+ * queue, session or message is missing or its message is not in flight. If so, returns
+ * the reason as a static string. Otherwise returns NULL, although applying the record
+ * can still abort for another reason. */
 const char *state_missing_dependency(const struct state *s,
                                      const struct record *record);
 /* Returns false if an entry raised the format version above FORMAT_VERSION_CURRENT. No
@@ -179,9 +194,11 @@ struct queue *state_queue_next(const struct queue *q);
 
 /* Returns the message with this id in any state, or NULL. */
 struct message *queue_message(const struct queue *q, const struct uuid *id);
-/* Returns false if the message with this id has certainly never moved from q, or from an
- * earlier queue with the same name, to another queue. Takes constant time. The result is
- * an upper bound that can differ between nodes, so it may only be used to avoid a search. */
+/* Returns false if the message with this id has certainly never moved to another queue
+ * from q, or from an earlier queue with the same name. Takes constant time.
+ *
+ * A result of true can be a false positive and can differ between nodes, so the
+ * function may only be used to avoid searching other queues. */
 bool queue_may_have_moved(const struct state *s,
                           const struct queue *q,
                           const struct uuid *id);
@@ -209,9 +226,10 @@ uint64_t state_digest(const struct state *s);
 /* Verifies invariants I1 to I5 by traversing the entire state. Returns false and
  * describes the first violation in ret_fault. */
 bool state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES]) MUST_USE;
-/* Checks that a leader can continue from a state that came from outside the cluster: settings
- * are within their hard limits, times and counters are far from overflow, and no statistics row
- * is in the future. Returns false and describes the first violation in ret_fault. */
+/* Checks that a state from outside the cluster, such as a backup, is safe for a leader
+ * to use. Its settings must be within their hard limits, its times and counters must be
+ * far from overflow, and no statistics row may be in the future. Returns false and
+ * describes the first violation in ret_fault. */
 bool state_check_ranges(const struct state *s,
                         char ret_fault[STATE_FAULT_BYTES]) MUST_USE;
 

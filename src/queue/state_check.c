@@ -24,8 +24,8 @@ struct walk {
 
 static bool fails(const struct walk *walk, const char *format, ...) PRINTF_LIKE(2, 3);
 
-/* Writes the fault text with a prefix such as "queue 3 (orders): ", and returns
- * false. */
+/* Writes the description of a violation to walk->fault, with a prefix such as "queue 3
+ * (orders): ". Returns false. */
 static bool
 fails(const struct walk *walk, const char *format, ...)
 {
@@ -41,7 +41,8 @@ fails(const struct walk *walk, const char *format, ...)
     return false;
 }
 
-/* Writes a fault text that identifies a message, and returns false. */
+/* Writes the description of a violation that concerns a message, and identifies that
+ * message in it. Returns false. */
 static bool
 fails_message(const struct walk *walk, const struct message *m, const char *text)
 {
@@ -324,8 +325,9 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
            check_count(&walk, "queue numbers", s->by_number.count, count);
 }
 
-/* Checks that a value is below half of its limit. No real cluster reaches that point,
- * and the other half lasts for thousands of years. */
+/* Checks that a time or counter is below half of its limit, so that it cannot overflow
+ * later. No real cluster reaches the halfway point, and the remaining half lasts for
+ * thousands of years. */
 static bool
 check_headroom(const struct walk *walk,
                const char *name,

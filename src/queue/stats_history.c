@@ -68,7 +68,8 @@ unzigzag(uint64_t v)
     return v >> 1 ^ (0 - (v & 1));
 }
 
-/* Returns the base for the first delta of a block. */
+/* Returns the row against which the first row of a block is delta-encoded: the start of
+ * the block's day, with all columns 0. */
 static struct stats_history_row
 day_start(uint64_t day)
 {

@@ -83,9 +83,9 @@ subscription_state_name(const struct subscription *sub)
 
 /* --- State operations --- */
 
-/* Returns true if fields are consistent with the state. A topic must have a lower
- * number than its subscriptions, because snapshots and state_free() process queues by
- * number. */
+/* Returns true if the given subscription fields for q are consistent with the state. A
+ * topic must have a lower queue number than its subscriptions, because snapshots and
+ * state_free() process queues by number. */
 static bool
 fits(const struct state *s,
      const struct queue *q,

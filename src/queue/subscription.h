@@ -32,8 +32,8 @@ struct subscription {
     struct subscription_fields fields;
 };
 
-/* Returns true if the prefix and each listed kind are valid labels, and no listed kind
- * is empty. */
+/* Returns true if the filter's subject prefix and each of its message kinds pass
+ * label_is_valid(), and none of the kinds is empty. */
 bool filter_is_valid(const struct filter *filter);
 
 /* Returns true if the labels match both the subject prefix and the kinds of the
@@ -58,8 +58,9 @@ struct queue *subscription_of_dlq(const struct state *s, const struct queue *q);
 void subscription_set(struct state *s,
                       struct queue *q,
                       const struct subscription_fields *fields);
-/* Applies a FEED record, which adds its messages and advances the cursor of the
- * subscription or replay. Calls waits_cb, which may be NULL, for each message. */
+/* Applies a FEED record, which adds messages from the topic's archive to a subscription
+ * and advances the archive cursor of the subscription or replay. Calls waits_cb, which
+ * may be NULL, for each added message. */
 void subscription_feed(struct state *s,
                        const struct record *record,
                        uint64_t now_ms,

@@ -19,7 +19,8 @@
 #include "queue/state.h"
 
 #define TASKS_RETAINED     10
-#define TASK_STEP_MESSAGES 1000 /* The maximum number of messages in one record. */
+/* The maximum number of messages that one TASK_STEP record moves. */
+#define TASK_STEP_MESSAGES 1000
 #define TASK_MOVE_BYTES    (UUID_SIZE + 8)
 
 /* An immutable list of tasks. Each operation allocates a new list, and the undo log
@@ -30,8 +31,8 @@ struct task_list {
     struct queue_task all[]; /* Oldest first. */
 };
 
-/* Returns the queue's task with this age rank, where 0 is the newest, or NULL if there
- * is none. */
+/* Returns the queue's newest task if `age` is 0, the second newest if it is 1, and so
+ * on. Returns NULL if there is no such task. */
 const struct queue_task *task_by_age(const struct queue *q, uint32_t age);
 
 /* Returns the task with this id, or NULL. */

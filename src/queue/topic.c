@@ -13,8 +13,8 @@
 #include <assert.h>
 
 #define HOUR_MS      3600000u
-/* A small archive uses smaller segments, so that it has at least this many and trimming
- * one retains most of the data. */
+/* A topic with a low archive size limit uses smaller segments, so that a full archive
+ * has at least this many. Trimming the oldest segment then retains most of the data. */
 #define SEGMENTS_MIN 8
 
 static uint64_t
@@ -97,8 +97,8 @@ entry_next_archived(struct entry_reader *r, struct archived_record *ret_record)
 
 /* --- State operations --- */
 
-/* This needs no undo record. The same entry creates the queue, so a rollback removes it
- * entirely. */
+/* Creating a topic needs no undo record. The same log entry creates the topic's queue,
+ * so a rollback removes it entirely. */
 void
 topic_create(struct state *s, struct queue *q)
 {
@@ -190,8 +190,9 @@ topic_publish(struct state *s,
     }
 }
 
-/* The body is at the end of the segment and a CRC is linear, so an XOR corrects the
- * checksum. */
+/* The corrupt body is the last part of the segment, and a CRC is linear. XORing the
+ * segment's CRC with the CRCs of the corrupt and the original body therefore gives the
+ * CRC of the intact segment. */
 void
 topic_record_damage(struct topic *t, const struct record_publish *publish)
 {

@@ -2,17 +2,19 @@
  *
  * A topic is a struct queue without messages. It has a queue's name, credentials,
  * settings and deduplication ids. A publish to a topic is one PUBLISH record. Every
- * node copies the message to each live subscription whose filter matches.
+ * node copies the message to each subscription whose filter matches, unless that
+ * subscription is paused or behind (queue/subscription.h).
  *
- * The archive is a byte stream that consists of those PUBLISH records, exactly as
- * they appear in the log. A position is a byte offset since the creation of the
- * topic. A new segment of the stream starts at ARCHIVE_SEGMENT_BYTES and at each
- * full hour.
+ * The archive is a byte stream that consists of those PUBLISH records, exactly as they
+ * appear in the log. A position is a byte offset in that stream. The stream is stored
+ * in segments of one file each. A new segment starts when the last one reaches
+ * ARCHIVE_SEGMENT_BYTES, and at each full hour. Each record contains its own location
+ * in the archive.
  *
- * The state contains the manifest but not the archived bytes. Every node therefore
- * knows the expected size and checksum of each segment file, and each record
- * contains its own location. A TOPIC_TRIM record removes the oldest segments from
- * the manifest. */
+ * The manifest is the list of a topic's segments with their sizes and checksums. The
+ * replicated state contains the manifest but not the archived bytes, and every node can
+ * verify its files against it. A TOPIC_TRIM record removes the oldest segments from the
+ * manifest. */
 #ifndef HF_QUEUE_TOPIC_H
 #define HF_QUEUE_TOPIC_H
 
@@ -42,8 +44,9 @@ struct topic {
     uint64_t last_ms; /* The acceptance time of the last message. It never decreases. */
     /* The archive has every message accepted at or after this time. */
     uint64_t since_ms;
-    /* The manifest is segments[first] to segments[count - 1], without gaps. The
-     * segments before `first` were trimmed by entries that have not yet committed. */
+    /* The manifest, which is the list of the archive's segments, is segments[first] to
+     * segments[count - 1]. The elements before `first` were trimmed by log entries that
+     * have not yet committed, and are kept for a rollback. */
     struct archive_segment *segments;
     uint32_t first;
     uint32_t count;
@@ -98,7 +101,8 @@ bool entry_next_archived(struct entry_reader *r, struct archived_record *ret_rec
 
 /* Turns a newly created queue into a topic. */
 void topic_create(struct state *s, struct queue *q);
-/* Adds a message to the manifest and copies it to the matching subscriptions.
+/* Applies a publish to a topic. Updates the size and checksum of the last archive
+ * segment in the manifest, and copies the message to the matching subscriptions.
  * publish->encoded must be set. Calls waits_cb, which may be NULL, for each copy. */
 void topic_publish(struct state *s,
                    struct queue *q,
@@ -116,7 +120,8 @@ void topic_trim(struct state *s, struct queue *q, uint32_t count);
 void topic_record_damage(struct topic *t, const struct record_publish *publish);
 struct undo_record;
 
-/* Commits an UNDO_TOPIC record by discarding the segments that it trimmed. */
+/* Makes the change in an UNDO_TOPIC undo record final, by discarding the trimmed
+ * segments that were kept for a rollback. */
 void topic_commit_undo(const struct undo_record *undo);
 
 /* Rolls back an UNDO_TOPIC record. */

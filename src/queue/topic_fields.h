@@ -37,21 +37,27 @@ struct subscription_fields {
     /* The number of topic messages that were trimmed from the archive before the
      * subscription reached them, whether or not they match its filter. */
     uint64_t missed;
-    /* The UTC day (since 1970) for which replays and redrives are counted. */
+    /* The UTC day (since 1970) to which the `replays` and `redrives` counts apply. They
+     * enforce the subscription's daily limits. */
     uint32_t day;
     uint32_t replays;
     uint32_t redrives;
     struct filter filter;
 };
 
-/* Adds archived messages to one subscription. */
+/* The fields of a FEED record, which adds messages from a topic's archive to one
+ * subscription. */
 struct record_feed {
-    /* The id of a replay, or zero if the subscription is catching up. */
+    /* The id of the replay task that adds the messages, or zero if the subscription is
+     * catching up with its topic. */
     struct uuid task;
-    struct cursor cursor; /* The new cursor of the replay or subscription. */
+    /* The point in the archive at which the replay or subscription continues after
+     * these messages. */
+    struct cursor cursor;
     /* The order number of the first message. The others get consecutive numbers. */
     uint64_t order;
-    /* The number of messages. A dry replay has a count but no messages. */
+    /* The number of messages. A dry replay only counts messages, so its record has a
+     * count but `messages` is empty. */
     uint32_t count;
     struct slice messages; /* The PUBLISH records, copied from the archive. */
 };

@@ -23,7 +23,9 @@
 
 struct undo_log {
     struct undo_record *ring;
-    size_t capacity; /* A power of two, or 0. */
+    /* The number of undo records that the ring buffer can hold, which is a power of two
+     * or 0. */
+    size_t capacity;
     size_t first;
     size_t count;
     uint64_t base_index;

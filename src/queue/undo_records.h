@@ -55,7 +55,9 @@ struct undo_record {
         struct {
             struct session *session;
             struct session_fields old;
-        } session; /* For UNDO_SESSION. UNDO_SESSION_GONE uses only the pointer. */
+            /* For UNDO_SESSION. UNDO_SESSION_GONE uses only the session pointer and not
+         * `old`. */
+        } session;
         struct {
             struct session *session;
             uint64_t old_next;
@@ -66,7 +68,9 @@ struct undo_record {
         } queue; /* For UNDO_QUEUE_NEW and UNDO_QUEUE_GONE. */
         struct {
             struct queue *queue;
-            /* An owned array of the old current [0] and previous [1] credentials. */
+            /* The role's credentials before the change, in an array that the undo
+             * record owns. Element 0 was the current credentials, and element 1 the
+             * previous ones that were in their grace period. */
             struct previous_login *old;
             enum login_role role;
         } login;
@@ -88,7 +92,8 @@ struct undo_record {
         struct {
             uint32_t old;
         } format_version;
-        /* Borrowed for UNDO_EVENT_NEW, owned for UNDO_EVENT_GONE. */
+        /* The added or removed event. The undo record borrows it for UNDO_EVENT_NEW and
+         * owns it for UNDO_EVENT_GONE. */
         struct stored_event *event;
         struct {
             struct queue *queue;
@@ -117,7 +122,8 @@ struct undo_record {
             struct cursor end;
             uint64_t last_ms;
             uint64_t since_ms;
-            uint32_t crc;     /* The CRC of the last segment. */
+            /* The CRC that the topic's last archive segment had before the change. */
+            uint32_t crc;
             uint32_t dropped; /* The number of trimmed segments. */
         } topic;
         struct {

@@ -78,8 +78,8 @@ waiting_remove(struct queue *q, struct message *m)
     tree_remove(&q->waiting, &m->in_waiting);
 }
 
-/* A snapshot stores most messages in delivery order, so when one is loaded, a
- * comparison with the tree's last node is usually enough. */
+/* A snapshot stores most messages in delivery order. While a snapshot is loaded, a
+ * comparison with the tree's last node is therefore usually enough. */
 bool
 waiting_is_taken(const struct queue *q, const struct message *m)
 {

@@ -21,9 +21,9 @@ bool waiting_is_taken(const struct queue *q, const struct message *m);
 
 /* Returns the next message to deliver at now_ms, or NULL. */
 struct message *waiting_ready(const struct queue *q, uint64_t now_ms);
-/* Works like waiting_ready() for a reply that contains several messages. m is the last
- * message added to the reply, or NULL. In `ordered` mode, the reply may also include
- * the next message of the key of m. */
+/* Works like waiting_ready(), but for a receive request whose reply contains several
+ * messages. m is the last message added to that reply, or NULL. If key-mode is
+ * `ordered`, the reply may also include the next message with the same key as m. */
 struct message *
 waiting_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now_ms);
 /* Iterates over all messages that are ready at now_ms, ignoring message keys. Returns

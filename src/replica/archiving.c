@@ -9,18 +9,20 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A write job is sent to the store when it reaches this number of entries, WRITE_BYTES
- * or the age WRITE_MS. */
+/* A write job is sent to the archive store when it has WRITE_ENTRIES entries or
+ * WRITE_BYTES bytes, or is WRITE_MS old. */
 #define WRITE_ENTRIES 1024
 #define WRITE_BYTES   (1u << 20)
 #define WRITE_MS      100
 #define ENTRY_BYTES   128 /* The memory overhead of an entry. */
 #define POLL_MS       500
 #define REPORT_MS     3000
-/* The store counts as stalled after this long. It exceeds REPORT_MS, so that a stalled
- * node's last report has expired and no peer relies on it. */
+/* The archive store counts as stalled if it has not responded or has failed to write
+ * for this long. The value exceeds REPORT_MS, the lifetime of an archive report, so the
+ * peers have stopped relying on this node's archives by then. */
 #define STALLED_MS    5000
-/* The limit on queued peer frames. Peers retry dropped frames. */
+/* The maximum number of peer frames that can wait for the archive store. Further frames
+ * are dropped, and the peers retry them. */
 #define FRAMES        32
 
 static void
@@ -201,7 +203,9 @@ begin_listing(struct replica *r, bool is_from_install)
                                             &a->listing->listing);
     a->listing->listing.is_from_install = is_from_install;
     a->listing->listing.is_from_startup = !r->restore.is_open;
-    /* A topic may have been created and deleted since the last listing. */
+    /* Send the store no new copy of the manifest if nothing has changed. next_queue is
+     * compared too, because a topic may have been created and deleted again since the
+     * last copy. */
     if (!is_from_install && !has_changed &&
         a->reported_next_queue == r->state->next_queue) {
         drop_listing(a);
@@ -263,9 +267,9 @@ find_peer(const struct replica *r, uint64_t node)
     return NULL;
 }
 
-/* Returns true if a majority of the voters, not counting this node, has had intact
- * archives for STALLED_MS. A fault that also affected those nodes would be visible by
- * then. */
+/* Returns true if the peers alone form a majority of the voters that has reported
+ * intact archives for at least STALLED_MS. If the fault that stalled this node's store
+ * also affected those peers, their reports would show it within that time. */
 static bool
 is_majority_complete(const struct replica *r)
 {
@@ -336,14 +340,16 @@ archiving_needs(const struct replica *r, uint64_t node)
 
 /* Returns the largest archive size that a majority of the voters can store.
  *
- * A node without a recent report counts as unlimited, and so does a node with space for
- * another segment. Its files may be missing only temporarily, for example on an
- * unmounted file system, and trimming is irreversible. */
+ * A node limits the result only if it has recently reported that it has no space for
+ * another segment. All other nodes count as unlimited. This is deliberately cautious,
+ * because trimming is irreversible, and a node can appear too small just because its
+ * archive file system is temporarily unmounted. */
 static uint64_t
 majority_capacity(const struct replica *r)
 {
     struct rlog_members members;
-    uint64_t capacities[RLOG_MEMBERS_MAX] = {UINT64_MAX}; /* In descending order. */
+    /* The voters' archive capacities in bytes, in descending order. */
+    uint64_t capacities[RLOG_MEMBERS_MAX] = {UINT64_MAX};
     uint32_t count = 0;
     rlog_get_members(r->rlog, &members);
     for (uint32_t i = 0; i < members.count; i++) {
@@ -362,8 +368,9 @@ majority_capacity(const struct replica *r)
     return capacities[count / 2];
 }
 
-/* Trims the archives to the capacity of a majority. A node's capacity does not change
- * when it deletes a file, so a late report cannot cause a second trim. */
+/* Drops the oldest archive segments until the archives fit on the disks of a majority
+ * of the voters. A node's reported capacity does not change when it deletes a file, so
+ * an outdated report cannot cause a second trim. */
 static void
 trim_to_capacity(struct replica *r)
 {
@@ -387,8 +394,9 @@ trim_to_capacity(struct replica *r)
 static bool
 has_replayed(const struct replica *r, const struct rlog_status *log)
 {
-    /* A snapshot from the current term also counts, because in an idle cluster no entry
-     * may follow it for a long time. */
+    /* The node must have applied an entry of the current term. Having loaded a snapshot
+     * from that term also counts, because in an idle cluster no entry may follow the
+     * snapshot for a long time. */
     bool has_term =
         r->has_own_term || (log->leader != 0 && r->restore.term == log->term &&
                             log->applied_index == log->last_index);
@@ -407,8 +415,8 @@ archiving_poll(struct replica *r)
     struct archive_job *job = archive_job_new(ARCHIVE_STATUS);
     struct archive_view *view = &job->poll.view;
     rlog_get_status(r->rlog, &log);
-    /* The store fetches from the last peer first. The leader is the busiest node, so it
-     * is listed first. */
+    /* List the connected peers with the leader first. The store fetches missing
+     * segments starting from the end of this list, so it asks the busy leader last. */
     for (int round = 0; round < 2; round++)
         for (uint32_t i = 0; i < log.peer_count; i++)
             if (log.peers[i].is_connected &&
@@ -463,7 +471,8 @@ void
 archiving_end_iteration(struct replica *r)
 {
     struct archive_read read;
-    while (broker_take_archive_read(r->broker, &read)) { /* bound: ARCHIVE_READS */
+    /* The broker has at most ARCHIVE_READS reads waiting, which bounds this loop. */
+    while (broker_take_archive_read(r->broker, &read)) {
         struct archive_job *job = archive_job_new(ARCHIVE_READ);
         job->read = read;
         post(&r->archiving, job);

@@ -1,17 +1,21 @@
-/* Connects a replica to the archive store (archive/store.h). It passes the committed
- * entries, the committed manifest, the broker's reads and the peers' frames to the
- * store. On the leader, it also trims the archives to the size that a majority of the
+/* Connects a replica to the archive store (archive/store.h), which writes the topics'
+ * archive files. The store receives the committed entries, the committed manifest (the
+ * list of archive segments), the broker's read requests and the peers' archive frames.
+ * On the leader, this module also trims the archives to the size that a majority of the
  * disks can store.
  *
- * Entries wait for the store in memory. Above ARCHIVING_BUSY_BYTES, a leader accepts no
- * requests. Above ARCHIVING_MAX_BYTES, the core thread blocks. Only the recovery of a
- * long log or a hung disk can cause that.
+ * Entries wait in memory until the store has written them. If more than
+ * ARCHIVING_BUSY_BYTES are waiting, a leader accepts no requests. Above
+ * ARCHIVING_MAX_BYTES, the core thread waits for the store. Only the recovery of a long
+ * log or a hung disk can cause that.
  *
  * A store is stalled if it has not responded or has failed to write for several
  * seconds. The node's disk then counts as slow, so a leader transfers its leadership.
- * While a majority of the voters has intact archives, the node relies on those peers.
- * It finishes snapshots without its store, and as a follower it skips the entries above
- * ARCHIVING_BUSY_BYTES. The store fetches them from peers later.
+ *
+ * A node with a stalled store relies on its peers, provided that a majority of the
+ * voters has intact archives. It then finishes snapshots without waiting for the store.
+ * As a follower, it also stops queueing entries while ARCHIVING_BUSY_BYTES are waiting,
+ * and the store later fetches the missing data from the peers.
  *
  * The module is inactive until a topic or an archive file exists. Core thread only. */
 #ifndef HF_REPLICA_ARCHIVING_H
@@ -28,19 +32,21 @@ struct replica;
 /* Returns the store's latest status, which is refreshed twice a second. The result is
  * borrowed. */
 const struct archive_status *archiving_status(const struct replica *r);
-/* Returns the latest archive report of any node, or NULL if there is no recent report.
- * The result is borrowed. */
+/* Returns the given node's latest report on the condition of its archive files, or NULL
+ * if there is no recent report. `node` can be a peer or this node. The result is
+ * borrowed. */
 const struct archive_report *archiving_report(const struct replica *r, uint64_t node);
 /* Returns true if the given node may have the only copy of an archive segment. That is
  * the case if another connected member has a missing or suspect segment, or has not
  * reported recently. */
 bool archiving_needs(const struct replica *r, uint64_t node);
 
-/* Returns the bytes that this node has trimmed as the leader to free disk space. */
+/* Returns the total size in bytes of the old archive segments that this node, as the
+ * leader, has dropped to free disk space. */
 uint64_t archiving_trimmed_bytes(const struct replica *r);
-/* Requests the store's status now and returns the number of that poll, or 0 if
- * archiving is inactive. When the poll completes, the store has attempted to write all
- * entries that were applied before it. */
+/* Asks the archive store for its status now. Returns a number that identifies this poll
+ * for archiving_has_polled(), or 0 if archiving is inactive. When the poll completes,
+ * the store has attempted to write all entries that were applied before it. */
 uint64_t archiving_poll(struct replica *r);
 
 /* Returns true if the poll with this number has completed. */
@@ -59,13 +65,16 @@ struct archiving {
     uint64_t waiting_bytes;
     /* The number of peer frames that the store has not processed. */
     uint32_t waiting_frames;
-    uint64_t syncs; /* The number of syncs requested. synced counts those completed. */
+    /* The number of archive fsyncs that were requested from the store. The field
+     * `synced` counts those that have completed. */
+    uint64_t syncs;
     uint64_t synced;
     uint64_t polls;
     uint64_t polled;
     uint64_t poll_at_ms;
-    /* When the core thread began to wait for a status without write failures from the
-     * store, or 0. It is used to detect a stalled store. */
+    /* The time since which the core thread has been waiting for the archive store to
+     * report a status without write failures, or 0 if it is not waiting. After a long
+     * wait, the store counts as stalled. */
     uint64_t awaited_ms;
     bool relies_on_peers;
     /* True once the Raft log has been replayed after startup (see struct
@@ -81,8 +90,9 @@ struct archiving {
         struct archive_report report;
     } peers[RLOG_MEMBERS_MAX];
     uint64_t trimmed_bytes;
-    /* The job with a copy of the manifest that is not posted yet, or NULL. A leader's
-     * manifest includes uncommitted changes, so the job waits until `batch` commits. */
+    /* A job that will pass the archive store a copy of the manifest (the list of
+     * archive segments), or NULL. A leader's manifest includes uncommitted changes, so
+     * the job is held here until the batch with the number `batch` commits. */
     struct archive_job *listing;
     uint64_t lead_count;
     uint64_t batch;
@@ -105,21 +115,24 @@ void archiving_restored(struct replica *r);
  * malformed. */
 enum status
 archiving_receive(struct replica *r, uint64_t peer, struct blob *body) MUST_USE;
-/* Collects finished jobs and detects a stalled store. Call it before broker_tick().
- * This function and the next two are called only while archiving is active. */
+/* Collects the archive store's finished jobs and detects a stalled store. Call it
+ * before broker_tick(), and only while archiving is active. */
 void archiving_begin_iteration(struct replica *r);
 
-/* Periodically trims the archives on the leader, sends the manifest and polls the
- * store. Call it after broker_tick(). */
+/* Does the periodic archive work: trims the archives if this node leads, sends the
+ * manifest to the store, and polls the store's status. Call it after broker_tick(), and
+ * only while archiving is active. */
 void archiving_watch(struct replica *r);
 
-/* Posts the broker's archive reads at the end of an iteration. */
+/* Passes the broker's requests for archive reads to the store. Call it at the end of an
+ * event loop iteration, and only while archiving is active. */
 void archiving_end_iteration(struct replica *r);
 /* Requests an fsync of the archives when a snapshot begins. */
 void archiving_sync(struct replica *r);
 
-/* Returns true if a snapshot may be finished, because the requested fsync is complete
- * or the node relies on its peers. */
+/* Returns true if the running snapshot can be finished without endangering archived
+ * messages. Either the fsync from archiving_sync() is complete, or the local store is
+ * stalled and a majority of the voters has intact archives. */
 bool archiving_is_safe(const struct replica *r);
 
 #endif

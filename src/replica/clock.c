@@ -26,8 +26,9 @@ extrapolate(struct clock_sample sample, uint64_t now_ms)
     return sample.ms == 0 ? 0 : sample.ms + elapsed_ms(sample.at_ms, now_ms);
 }
 
-/* Extrapolates a clock that runs at half speed. Halving each monotonic time, and not
- * their difference, loses nothing to rounding when the calls are 1 ms apart. */
+/* Returns what the sampled clock shows now if it runs at half speed. The two monotonic
+ * times are halved before they are subtracted. Halving their difference would round
+ * every step of 1 ms down to 0. */
 static uint64_t
 extrapolate_slowly(struct clock_sample sample, uint64_t now_ms)
 {
@@ -88,8 +89,9 @@ wall_ms_of(const struct cluster_clock *t, uint64_t id, uint64_t now_ms)
     return extrapolate(t->peers[i].wall, now_ms);
 }
 
-/* Returns the majority interval. If fewer than a majority of the clocks are known, the
- * interval is 0 to UINT64_MAX, which contains every time. */
+/* Returns the range in which the clocks of a majority of the voters place the current
+ * time (see clock.h). If fewer than a majority of the clocks are known, the range is 0
+ * to UINT64_MAX, which contains every time. */
 static struct clock_interval
 majority_interval(const struct cluster_clock *t, uint64_t now_ms)
 {
@@ -136,8 +138,9 @@ adopt_time(struct cluster_clock *t,
         t->term = term;
         t->time = (struct clock_sample){time_ms, now_ms};
     } else if (term == t->term && is_from_leader && !t->is_leader) {
-        /* The leader's time advances at half speed or faster, so a frame that shows
-         * less than that was delayed. */
+        /* The leader's cluster time advances at half speed or faster. If the frame
+         * shows less progress than that since the last reading, it was delayed, so use
+         * that minimum instead. */
         uint64_t min_ms = extrapolate_slowly(t->time, now_ms);
         t->time = (struct clock_sample){later(time_ms, min_ms), now_ms};
     }
@@ -251,9 +254,10 @@ correct_time(struct cluster_clock *t, uint64_t now_ms)
     return (struct clock_event){NULL, 0};
 }
 
-/* Returns a log event if this node's wall clock has become skewed or correct again. The
- * change must persist for CLUSTER_CLOCK_SAMPLE_MS, because a follower's cluster time is
- * briefly late after a pause. */
+/* Returns a log event if this node's wall clock has started or ceased to differ from
+ * cluster time by more than CLUSTER_CLOCK_SKEW_MS. The change must persist for
+ * CLUSTER_CLOCK_SAMPLE_MS, because a follower's cluster time is briefly late after its
+ * process was suspended. */
 static struct clock_event
 check_own_clock(struct cluster_clock *t, uint64_t now_ms)
 {

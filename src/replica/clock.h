@@ -1,4 +1,5 @@
-/* The cluster clock: computes cluster time from the voters' wall clocks (decision 88).
+/* Computes cluster time, the time on which all nodes agree, from the voters' wall
+ * clocks (decision 88 in docs/internals/decisions.md).
  *
  * Every node sends its wall clock to every peer. From the voters' clocks the leader
  * derives the majority interval: a majority agrees that the time is at least min_ms, and a
@@ -10,13 +11,13 @@
  * it is outside the interval:
  *
  *   behind by at most CLUSTER_CLOCK_SKEW_MS    steps forward at once
- *   behind by more                          steps forward after CLUSTER_CLOCK_CONFIRM_MS
- *   ahead by more than CLUSTER_CLOCK_AHEAD_MS  runs at half speed after
- *                                           CLUSTER_CLOCK_CONFIRM_MS, until it is inside
+ *   behind by more                             steps forward after CLUSTER_CLOCK_CONFIRM_MS
+ *   ahead by more than CLUSTER_CLOCK_AHEAD_MS  after CLUSTER_CLOCK_CONFIRM_MS, runs at half
+ *                                              speed until it is inside
  *
- * Followers copy the leader's cluster time, so that the next leader can continue from it
- * when the wall clocks disagree or are behind it. The time of the newest term wins, also
- * if a follower reports it.
+ * Followers copy the leader's cluster time, so that the next leader can continue
+ * from it when the wall clocks disagree or are behind it. A node adopts any cluster
+ * time that comes from a newer term than its own, even if a follower reports it.
  *
  * Invariants:
  *  T1 A leader's cluster time never decreases, and starts at or after the last timestamp
@@ -43,26 +44,28 @@
 #include "base/status.h"
 #include "raft/rlog.h"
 
-/* The kind that identifies clock frames on a peer link. Kinds 64 and 65 are for control
- * frames. */
+/* The kind that identifies clock frames on a peer link. Kinds 64 and 65 are
+ * CONTROL_REQUEST and CONTROL_REPLY (admin/socket.h). */
 #define CLUSTER_CLOCK_FRAME       66
 #define CLUSTER_CLOCK_FRAME_BYTES 32
 /* The interval between clock frames to each peer. */
 #define CLUSTER_CLOCK_EVERY_MS    1000
 /* A peer's clock reading is ignored once it is this old. */
 #define CLUSTER_CLOCK_SAMPLE_MS   3000
-/* How long a large difference must last before it is corrected. This outlasts any
- * single clock reading. */
+/* How long a large difference between cluster time and the voters' clocks must last
+ * before the leader corrects it. This exceeds CLUSTER_CLOCK_SAMPLE_MS, so a single
+ * wrong clock reading expires before it can cause a correction. */
 #define CLUSTER_CLOCK_CONFIRM_MS  5000
 /* A larger difference between clocks is logged as skew. */
 #define CLUSTER_CLOCK_SKEW_MS     2000
-/* Cluster time is not slowed for a smaller lead, which may be only network delay. */
+/* Cluster time is slowed only if it is ahead of the voters' clocks by more than this. A
+ * smaller difference may be only network delay. */
 #define CLUSTER_CLOCK_AHEAD_MS    250
 
 /* A reading of a clock, which is extrapolated with the monotonic clock. */
 struct clock_sample {
     uint64_t ms;    /* The time that the clock showed, or 0 if there is no reading. */
-    uint64_t at_ms; /* the monotonic time of the reading */
+    uint64_t at_ms; /* The monotonic time of the reading. */
 };
 
 /* The range of UNIX times in which a majority of the voters' clocks place the current
@@ -74,28 +77,34 @@ struct clock_interval {
 
 /* The state of the cluster clock. To initialize it, zero it and set id. */
 struct cluster_clock {
-    uint64_t id; /* this node's id */
+    uint64_t id; /* This node's id. */
     uint64_t voters[RLOG_MEMBERS_MAX];
     uint32_t voter_count;
     struct {
         uint64_t id;
         struct clock_sample wall;
-    } peers[RLOG_MEMBERS_MAX]; /* the connected peers */
+    } peers[RLOG_MEMBERS_MAX]; /* The connected peers. */
     uint32_t count;
-    struct clock_sample wall; /* this node's wall clock */
-    struct clock_sample time; /* cluster time */
-    uint64_t term;            /* the term of the leader that supplied cluster time */
+    struct clock_sample wall; /* The latest reading of this node's wall clock. */
+    struct clock_sample time; /* The latest reading of cluster time. */
+    /* The term of the leader from which the cluster time in `time` comes. */
+    uint64_t term;
     bool is_leader;
     bool is_slowed; /* True while cluster time runs at half speed. */
-    /* -1 if cluster time is far behind the majority interval, 1 if it is ahead of it,
+    /* Where cluster time is relative to the clocks of a majority (struct
+     * clock_interval). It is -1 if cluster time is behind by more than
+     * CLUSTER_CLOCK_SKEW_MS, 1 if it is ahead by more than CLUSTER_CLOCK_AHEAD_MS, and
      * otherwise 0. */
     int side;
     uint64_t side_since_ms; /* The monotonic time at which `side` last changed. */
     /* True if the last log event about this node's clock reported it as skewed. */
     bool is_skewed;
-    /* The last monotonic time at which is_skewed matched the measured skew. */
+    /* The last monotonic time at which the measured state of this node's clock agreed
+     * with is_skewed. A change is logged only after they have disagreed for
+     * CLUSTER_CLOCK_SAMPLE_MS. */
     uint64_t skew_checked_ms;
-    uint64_t sent_ms; /* the monotonic time of the last periodic frames */
+    /* The monotonic time at which the periodic clock frames were last sent. */
+    uint64_t sent_ms;
 };
 
 /* A change that the operator should see in the log. */
@@ -129,23 +138,29 @@ enum status cluster_clock_receive(struct cluster_clock *t,
 struct clock_event
 cluster_clock_tick(struct cluster_clock *t, uint64_t now_ms, uint64_t wall_ms);
 
-/* Returns true if this node knows the clocks of a majority. A new leader waits for that,
- * because its own clock may be wrong, and because its copy of cluster time may come from
- * a node that was suspended and read a frame late. */
+/* Returns true if this node knows the wall clocks of a majority of the voters. A new
+ * leader must wait for that before it sets cluster time. Its own clock may be wrong,
+ * and its copy of cluster time may be outdated if it came from a node that was
+ * suspended. */
 bool cluster_clock_can_lead(const struct cluster_clock *t, uint64_t now_ms);
-/* Makes this node the source of cluster time for term, and returns cluster time: the
- * latest of the time that it knows, the start of the majority interval and floor_ms. */
+/* Makes this node, as the leader of `term`, the source of cluster time. Sets cluster
+ * time to the latest of these values, and returns it:
+ * - The cluster time that this node already knows.
+ * - The latest time that the clocks of a majority of the voters have reached.
+ * - floor_ms. */
 uint64_t cluster_clock_lead(struct cluster_clock *t,
                             uint64_t term,
                             uint64_t floor_ms,
                             uint64_t now_ms);
-/* Stops correcting cluster time, which continues at normal speed. */
+/* Ends this node's role as the source of cluster time. The node no longer corrects
+ * cluster time, and its copy continues at normal speed. */
 void cluster_clock_follow(struct cluster_clock *t);
 
 /* Returns cluster time, or 0 if this node does not know it. */
 uint64_t cluster_clock_time_ms(const struct cluster_clock *t, uint64_t now_ms);
-/* Returns how far cluster time is ahead of (positive) or behind (negative) the majority
- * interval. Returns 0 if it is inside, or if either is unknown. */
+/* Returns how many milliseconds cluster time is ahead of (positive) or behind
+ * (negative) the range of the majority's clocks (struct clock_interval). Returns 0 if
+ * it is within that range, or if cluster time or the range is unknown. */
 int64_t cluster_clock_cluster_skew_ms(const struct cluster_clock *t, uint64_t now_ms);
 /* Returns this node's wall clock minus cluster time, or 0 if that is unknown. */
 int64_t cluster_clock_node_skew_ms(const struct cluster_clock *t, uint64_t now_ms);

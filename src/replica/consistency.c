@@ -1,4 +1,6 @@
-/* Compares the applied hashes that peers report with this node's own (rule CHAIN). */
+/* Detects diverging logs by comparing the peers' applied hashes, the running checksums
+ * of their applied entries, with this node's own (rule CHAIN in
+ * docs/internals/raft.md). */
 #include "replica/consistency.h"
 
 #include "raft/members.h"
@@ -39,7 +41,8 @@ enum status
 consistency_receive(struct consistency *a, uint64_t peer, struct slice body)
 {
     struct reader r = reader_of(body);
-    uint64_t version = read_u64(&r); /* Includes the seven zero bytes. */
+    /* The version byte and the seven zero bytes after it are read as one number. */
+    uint64_t version = read_u64(&r);
     uint64_t index = read_u64(&r);
     uint64_t applied_hash = read_u64(&r);
     uint64_t majority_index = read_u64(&r);
@@ -88,10 +91,12 @@ compare(struct consistency *a,
         return;
     p->index = 0;
     if (!rlog_applied_hash_at(log, index, &applied_hash))
-        return; /* The hash is no longer stored, so wait for the next report. */
+        /* This node no longer has its own hash for that index, so wait for the peer's
+         * next report. */
+        return;
     if (applied_hash == p->applied_hash) {
-        /* An earlier mismatch is resolved, because either node may have replaced its
-         * data. */
+        /* The hashes match, so forget any earlier mismatch. One of the two nodes may
+         * have replaced its data since then. */
         p->differs_index = 0;
         if (index > p->same_index)
             p->same_index = index;

@@ -32,8 +32,8 @@
 #include "base/status.h"
 #include "raft/rlog.h"
 
-/* The kind that identifies consistency frames on a peer link. Kind 67 is used for known
- * logins. */
+/* The kind that identifies consistency frames on a peer link. The previous kind, 67, is
+ * KNOWN_LOGINS_FRAME (auth/known_logins.h). */
 #define CONSISTENCY_FRAME       68
 #define CONSISTENCY_FRAME_BYTES 32
 #define CONSISTENCY_EVERY_MS    1000
@@ -49,14 +49,15 @@ enum consistency_verdict {
 
 struct consistency_peer {
     uint64_t id;
-    /* The log index of the peer's report that is waiting to be compared, or 0. */
+    /* The log index at which the peer reported the hash in applied_hash, or 0 if no
+     * report is waiting to be compared. */
     uint64_t index;
     uint64_t applied_hash;
     uint64_t same_index;    /* The highest index with a matching hash, or 0. */
     uint64_t differs_index; /* The first index found with a different hash, or 0. */
     uint64_t differs_at_ms; /* When the mismatch was found. */
-    /* The log index up to which a majority has the peer's hash, according to the
-     * peer. */
+    /* According to the peer's last report, the log index up to which a majority of the
+     * voters has the same applied hash as the peer. */
     uint64_t majority_index;
     bool is_unlogged; /* True if the mismatch has not been logged yet. */
 };
@@ -82,7 +83,9 @@ consistency_receive(struct consistency *a, uint64_t peer, struct slice body) MUS
 void consistency_put(const struct consistency *a,
                      const struct rlog *log,
                      uint8_t out[CONSISTENCY_FRAME_BYTES]);
-/* Compares the reported hashes whose indexes this node has applied. */
+/* Compares the applied hash that each peer has reported with this node's hash at the
+ * same log index. A report for an index that this node has not applied yet waits for a
+ * later call. */
 void
 consistency_compare(struct consistency *a, const struct rlog *log, uint64_t now_ms);
 /* Copies a peer with a new hash mismatch to ret_peer, or returns false if there is

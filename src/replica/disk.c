@@ -8,11 +8,12 @@
 
 /* The delay after a snapshot failed for lack of space. */
 #define SNAPSHOT_RETRY_MS 5000
-/* On a full disk, the minimum time before another snapshot whose purpose is to free the
- * log entries retained after the last one. */
+/* On a full disk, an extra snapshot is taken to free the old log entries that the
+ * previous snapshot left in place. This is the minimum time between the two
+ * snapshots. */
 #define SNAPSHOT_AGAIN_MS 10000
-/* On a full disk, the log growth that triggers a snapshot (snapshotter.min_bytes) is
- * divided by this. */
+/* On a full disk, snapshots are taken earlier: the log growth that triggers one is
+ * snapshotter.min_bytes divided by this number. */
 #define SNAPSHOT_PART     16
 #define MOVE_RETRY_MS     5000
 
@@ -98,8 +99,9 @@ replica_is_snapshot_due(const struct replica *r)
     if (m->snapshot != NULL || !rlog_is_full(r->rlog) ||
         rlog_snapshot_is_running(r->rlog))
         return false;
-    /* On a full disk the log retains fewer entries from before a snapshot, so another
-     * snapshot frees space. */
+    /* The log normally retains some entries that a snapshot already covers. A snapshot
+     * on a full disk retains fewer of them, so taking another one frees space even if
+     * the log has hardly grown. */
     bool keeps_much = rlog_log_bytes(r->rlog) > 0 &&
                       r->now_ms >= r->snapshot_again_ms &&
                       rlog_retained_bytes(r->rlog) >= min;

@@ -1,4 +1,5 @@
-# Connects the log, state, broker and gateway. The simulator compiles these files again.
+# Connects the Raft log, the replicated state, the broker and the gateway. The simulator builds its own copy of these
+# files.
 noinst_LIBRARIES += src/replica/libreplica.a
 src_replica_libreplica_a_SOURCES = \
 	src/replica/archiving.c src/replica/archiving.h \

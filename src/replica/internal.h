@@ -10,11 +10,14 @@
 #include "replica/snapshot.h"
 #include "replica/transfer.h"
 
-/* replica.h has the diagram of the phases. */
+/* The phases through which a node passes from follower to serving leader. replica.h has
+ * the diagram. */
 enum phase {
     PHASE_FOLLOWING,
     PHASE_CLAIMING, /* Elected, and waiting until all earlier entries are applied. */
-    PHASE_CLAIMED,  /* The EPOCH entry is submitted. */
+    /* The node has submitted the EPOCH entry, which starts its period as the serving
+     * leader, and waits for that entry to be applied. */
+    PHASE_CLAIMED,
     PHASE_LEADING,
     PHASE_COUNT,
 };
@@ -37,7 +40,9 @@ struct replica {
     struct gateway_leader *gateway_leader;
     struct body_refs body_refs;
     struct gateway_sender sender;
-    /* The newest commit index from a gateway frame. */
+    /* The newest commit index that the leader has reported in a frame to this node's
+     * gateway. It lets a follower apply entries before the next Raft heartbeat
+     * arrives. */
     struct rlog_commit reported_commit;
     struct snapshotter snapshotter;
     struct restore restore;
@@ -57,21 +62,29 @@ struct replica {
     uint64_t leader;
     uint64_t last_applied; /* The last index that the log has applied. */
     uint64_t last_submitted;
-    uint64_t epoch_index;  /* The index of this node's EPOCH entry, in PHASE_CLAIMED. */
+    /* In PHASE_CLAIMED, the log index of the EPOCH entry that this node has submitted.
+     * The node starts to serve clients when that entry is applied. */
+    uint64_t epoch_index;
     uint64_t opened_index; /* The log's last index at startup. */
-    /* The index of the last log entry that carried durability-0 messages in a
-     * leadership transfer. */
+    /* The index of the last log entry in which a departing leader passed its
+     * durability-0 messages to its successor. Such messages otherwise exist only in the
+     * leader's memory. */
     uint64_t transferred_index;
     uint64_t lead_count;
-    /* A fenced leader may send output again once this batch commits (P3 in
-     * replica.h). */
+    /* The number of the batch whose commit will prove that this node still leads, or 0
+     * if there is none yet. A fenced leader, which doubts its leadership, sends no
+     * output until that commit (P3 in replica.h). */
     uint64_t unfence_batch;
-    struct batch waiting; /* A batch that the log has temporarily refused. */
+    /* If has_waiting is set, a batch that must be submitted again because the log had
+     * too many uncommitted entries. */
+    struct batch waiting;
     bool has_waiting;
     /* The earliest time at which leadership may be transferred to a node with a better
      * disk. */
     uint64_t move_at_ms;
-    uint64_t snapshot_floor; /* The minimum index of a requested snapshot, or 0. */
+    /* The log index that the snapshot requested by replica_request_snapshot() must at
+     * least cover, or 0 if there is no request. */
+    uint64_t snapshot_floor;
     uint64_t snapshots_failed;
     uint64_t snapshot_again_ms;
     uint64_t snapshot_retry_ms; /* The earliest retry after a snapshot failed. */
@@ -85,7 +98,8 @@ struct replica {
     enum rlog_role role;
 };
 
-/* Logs an event with the current term, and with number in the field "index". */
+/* Logs the event `name`, with the current term and the given log index as its
+ * fields. */
 void replica_event(struct replica *r, const char *name, uint64_t index);
 /* Starts loading the newest snapshot, as rlog_callbacks.restore_cb. At startup it loads
  * the snapshot completely. Later it returns ST_AGAIN, and replica_continue_restoring()
@@ -98,32 +112,39 @@ void replica_continue_restoring(struct replica *r);
 
 /* Returns the monotonic time of the next restore step, or UINT64_MAX. */
 uint64_t replica_restore_deadline(const struct replica *r);
-/* Creates this node's gateway, the leader's side of the gateways (gateway/leader.h) and
- * the set of body references (gateway/body_ref.h). */
+/* Creates the objects that carry clients' requests between the nodes: this node's
+ * gateway, and the leader's side of all gateways (gateway/leader.h). Also creates the
+ * record of which gateway supplied each message body (gateway/body_ref.h). */
 void serving_open(struct replica *r, const struct replica_options *options);
 
 /* Frees the objects that serving_open() created. */
 void serving_close(struct replica *r);
 
-/* Switches the gateway to this node as the new leader, and starts the leader's side of
- * the gateways. */
+/* Starts to serve clients after this node has become the leader. It points the local
+ * gateway at this node, and starts to accept requests from all nodes' gateways
+ * (gateway/leader.h). */
 void serving_begin_epoch(struct replica *r);
 
-/* Stops the leader's side of the gateways and discards the body references
- * (gateway/body_ref.h). */
+/* Stops accepting requests from the nodes' gateways when this node ceases to lead. Also
+ * forgets which gateway supplied each uncommitted message body (gateway/body_ref.h). */
 void serving_end_epoch(struct replica *r);
 
-/* Releases the body references and stores the logged replies of a committed entry that
- * this leader proposed. */
+/* Handles the commit of an entry that this leader proposed. It forgets which gateways
+ * supplied the entry's message bodies (gateway/body_ref.h). It also passes the local
+ * gateway the replies to clients that are recorded in the entry, so that they survive a
+ * failover. */
 void serving_committed(struct replica *r, const struct rlog_entry *entry);
 
-/* Ticks the gateway and the leader side, and passes waiting requests to the broker. */
+/* Runs the timers of this node's gateway and, on the leader, those for all connected
+ * gateways (gateway/leader.h). Passes the waiting client requests to the broker. */
 void serving_begin_iteration(struct replica *r);
 
-/* Sends the gateway frames and appends the output for this node to out. */
+/* Sends the pending gateway frames to the other nodes, and appends the RPC messages for
+ * this node's own clients to `out`. */
 void serving_flush(struct replica *r, uint64_t now_ms, struct mail_list *out);
 
-/* Returns the monotonic time at which the gateway or the leader side next has work. */
+/* Returns the monotonic time at which this node's gateway, or the leader's side of the
+ * gateways (gateway/leader.h), next has work. */
 uint64_t serving_deadline(const struct replica *r);
 
 /* Processes a GATEWAY_FRAME or GATEWAY_BODY_REF_FRAME. body is borrowed. Returns
@@ -148,8 +169,9 @@ bool replica_is_snapshot_due(const struct replica *r);
 /* Advances the cluster clock to r->now_ms, logs its events, and sends the periodic time
  * frames. wall_ms is this node's UNIX time. */
 void replica_tick_clock(struct replica *r, uint64_t wall_ms);
-/* Compares applied hashes, acts on the verdict and sends the periodic consistency
- * frames. Call it at the end of each iteration. */
+/* Compares this node's applied hash with those of its peers, and calls fatal_cb if this
+ * node must stop (consistency.h). Also sends the hash to the peers periodically. Call
+ * it at the end of each event loop iteration. */
 void replica_watch_consistency(struct replica *r);
 
 #endif

@@ -87,7 +87,8 @@ replica_watch_consistency(struct replica *r)
     if (r->is_inconsistent)
         return;
     consistency_compare(a, r->rlog, r->now_ms);
-    while (consistency_take_mismatch(a, &peer)) /* bound: the peers */
+    /* Each peer has at most one unreported mismatch, which bounds this loop. */
+    while (consistency_take_mismatch(a, &peer))
         log_mismatch(r, &peer);
     switch (consistency_verdict(a, r->rlog, r->now_ms)) {
     case CONSISTENCY_CONTINUES:
@@ -145,7 +146,8 @@ replica_receive(
         return archiving_receive(r, peer, body);
     if (kind == GATEWAY_FRAME || kind == GATEWAY_BODY_REF_FRAME)
         return serving_receive(r, peer, kind, body, now_ms);
-    /* A candidate needs the voters' clock readings before it can lead. */
+    /* Send this node's clock reading before replying to a vote request. The candidate
+     * cannot serve as the leader until it knows the clocks of a majority. */
     if (kind == RLOG_FRAME_VOTE)
         send_time(r, peer, now_ms);
     return rlog_receive(r->rlog, peer, kind, body, now_ms);

@@ -39,7 +39,8 @@ enter(struct replica *r, enum phase next)
         [PHASE_FOLLOWING] = {[PHASE_CLAIMING] = true},
         [PHASE_CLAIMING] = {[PHASE_CLAIMED] = true, [PHASE_FOLLOWING] = true},
         [PHASE_CLAIMED] = {[PHASE_LEADING] = true,
-                           /* The log rejected the EPOCH entry. */
+                           /* A node returns to CLAIMING if the log rejects its EPOCH
+                            * entry. */
                            [PHASE_CLAIMING] = true,
                            [PHASE_FOLLOWING] = true},
         [PHASE_LEADING] = {[PHASE_FOLLOWING] = true},
@@ -67,15 +68,18 @@ stop_leading(struct replica *r)
     if (was_leading) {
         serving_end_epoch(r);
         broker_stop_leading(r->broker);
-        state_skip(r->state, r->last_applied); /* Skip entries that are not commands. */
+        /* Advance the state's applied index past any entries that contain no commands,
+         * such as configuration changes. */
+        state_skip(r->state, r->last_applied);
         assert(r->state->applied == r->last_applied && r->state->undo_log == NULL);
         replica_event(r, "leader.ended", r->last_applied);
     }
 }
 
-/* Submits the EPOCH entry once an entry of this term and all of this node's earlier
- * submissions are applied (rule EPOCH). The state then has the log's last timestamp, so
- * the new entry can get a later one. */
+/* Submits the EPOCH entry, which starts this node's period as the serving leader. It
+ * first waits until an entry of this term and all of this node's earlier submissions
+ * are applied (rule EPOCH in docs/internals/raft.md). The state then has the log's last
+ * timestamp, so the new entry can get a later one. */
 static void
 try_epoch(struct replica *r)
 {
@@ -112,7 +116,8 @@ begin_leading(struct replica *r)
     broker_lead(
         r->broker, r->now_ms,
         cluster_clock_lead(&r->time, r->term, r->state->timestamp_ms, r->now_ms));
-    r->time.sent_ms = 0; /* Send the time to the peers in the next iteration. */
+    /* Make the next iteration send the new cluster time to the peers. */
+    r->time.sent_ms = 0;
     replica_event(r, "leader.serving", r->last_applied);
     serving_begin_epoch(r);
     send_route(r);
@@ -135,7 +140,8 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
     if (entry->term == r->term)
         r->has_own_term = true;
     if (r->phase == PHASE_LEADING) {
-        /* The leader applied its own entry when it proposed it. */
+        /* Do not apply the entry to the state, because the leader already did so when
+         * it proposed the entry. */
         broker_committed(r->broker, entry->index);
         serving_committed(r, entry);
         archiving_applied(r, entry);
@@ -145,8 +151,9 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
         state_skip(r->state, entry->index);
         return;
     }
-    /* Inherit durability-0 messages only from a transfer that this process received. A
-     * transfer that was read from disk at startup is outdated. */
+    /* Adopt the durability-0 (memory-only) messages that the previous leader passed on
+     * in a leadership transfer, but only if they arrived after this process started.
+     * Messages from a transfer that was read from disk at startup are outdated. */
     if (r->phase == PHASE_CLAIMED && entry->index == r->epoch_index &&
         r->transferred_index > r->opened_index)
         state_accept_transfer(r->state);
@@ -176,8 +183,8 @@ role_cb(void *ctx, enum rlog_role role, uint64_t term, uint64_t leader)
         if (r->phase != PHASE_FOLLOWING)
             stop_leading(r);
         enter(r, PHASE_CLAIMING);
-        /* Earlier submissions need no tracking, because they all precede the first
-         * entry of this term. */
+        /* Forget the entries that this node submitted in earlier terms. They all
+         * precede the first entry of this term, for which try_epoch() waits anyway. */
         r->last_submitted = 0;
         replica_event(r, "leader.elected", r->last_applied);
     } else if (role != RLOG_LEADER && r->phase != PHASE_FOLLOWING) {
@@ -261,8 +268,9 @@ replica_close(struct replica *r)
     mem_free(r);
 }
 
-/* Fences a leader that was suspended or has lost its quorum, so that it sends nothing
- * until it has confirmed its leadership (P3, rule FENCED). */
+/* Fences a leader that was suspended or has lost contact with its quorum, and so may
+ * have been replaced. A fenced leader sends no output to clients until a new commit has
+ * confirmed its leadership (rule FENCED in docs/internals/raft.md). */
 static void
 check_fenced(struct replica *r, uint64_t now_ms)
 {
@@ -374,7 +382,9 @@ submit_one(struct replica *r)
     blob_put(batch.entry);
     if (st != ST_OK) {
         stop_leading(r);
-        enter(r, PHASE_CLAIMING); /* The node is still the Raft leader. */
+        /* The submit failed, but the node is still the Raft leader, so it prepares to
+         * serve again with a new EPOCH entry. */
+        enter(r, PHASE_CLAIMING);
         send_route(r);
         return false;
     }
@@ -384,7 +394,7 @@ submit_one(struct replica *r)
 }
 
 /* Begins a snapshot if one is due and the state contains only committed changes
- * (P4). */
+ * (invariant P4 in replica.h). */
 static void
 try_begin_snapshot(struct replica *r)
 {
@@ -408,15 +418,18 @@ replica_end_iteration(struct replica *r, uint64_t now_ms)
     r->now_ms = now_ms;
     check_unfenced(r);
     while (r->phase == PHASE_LEADING && submit_one(r))
-        ; /* bound: the batches of one iteration */
+        /* The broker has a finite number of batches per iteration, which bounds this
+         * loop. */
+        ;
     if (r->phase == PHASE_LEADING)
         transfer_advance(&r->transfer, r->rlog, r->broker,
                          !r->has_waiting && broker_is_settled(r->broker), now_ms);
     try_epoch(r);
     replica_continue_restoring(r);
     try_begin_snapshot(r);
-    /* A snapshot lets the log be trimmed, so it may finish only once the archives are
-     * durable (P5, rule TRIM). */
+    /* Finish the snapshot only once the archives are durable. A finished snapshot lets
+     * the log be trimmed, and until then the log is the only durable copy of newly
+     * archived messages (rule TRIM in docs/internals/raft.md). */
     bool is_archived = archiving_is_safe(r);
     if (snapshotter_step(&r->snapshotter, r->rlog, is_archived))
         replica_event(r, "snapshot.encoded", r->snapshotter.index);

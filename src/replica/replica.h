@@ -1,13 +1,18 @@
 /* A replica connects one node's Raft log, replicated state, broker and gateway.
  *
  * The replica applies the log's committed entries to the state. On the leader, the
- * broker decides first and the replica submits its decisions as entries. A reply is
- * sent when its entry is committed.
+ * broker changes the state first and collects its changes in batches. The replica
+ * submits each batch as a log entry. A client's reply is sent when that entry is
+ * committed.
  *
- * The server and the simulator run the same code, so it uses no socket, thread, clock
- * or file. Its inputs are the time, peer frames and RPC messages, and its outputs are
- * frames (through callbacks) and RPC messages. The RPC messages belong to this node's
- * own clients, regardless of which node leads. gateway/gateway.h describes their path.
+ * The server and the simulator both run this module, so it uses no socket, thread,
+ * clock or file. Its inputs are the time, peer frames and RPC messages, and its outputs
+ * are frames (through callbacks) and RPC messages. The RPC messages belong to this
+ * node's own clients, regardless of which node leads. gateway/gateway.h describes their
+ * path.
+ *
+ * An elected node passes through these phases before it serves clients. The EPOCH
+ * record marks in the log where its period as the serving leader begins.
  *
  *   FOLLOWING
  *       |  the node is elected
@@ -81,12 +86,15 @@ enum status replica_open(const struct replica_options *options,
 /* Stops leading, closes the log and frees the replica. r may be NULL. */
 void replica_close(struct replica *r);
 
-/* Starts a leadership transfer to target, or to the best peer if target is 0. The
- * durability-0 messages are transferred too. The broker accepts no requests until the
- * transfer completes or fails. Returns the errors of rlog_transfer(). */
+/* Starts a leadership transfer to the node `target`, or to the best peer if `target` is
+ * 0. Durability-0 messages, which exist only in the leader's memory, are passed to the
+ * new leader through the log. The broker accepts no requests until the transfer
+ * completes or fails. Returns the errors of rlog_transfer(). */
 enum status
 replica_transfer(struct replica *r, uint64_t target, uint64_t now_ms) MUST_USE;
-/* Returns true during a leadership transfer, when no event may reach the broker. */
+/* Returns true during a leadership transfer. The broker must then receive no
+ * requests or ticks, because the messages that it is passing to the next leader must
+ * not change. */
 bool replica_is_transferring(const struct replica *r);
 
 /* Reports that a peer link is up (cluster.h), and sends the initial frames to that
@@ -116,21 +124,27 @@ void replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms);
  * leadership transfer. */
 bool replica_accepts_requests(const struct replica *r);
 
-/* Handles a request or signal from a client of this node, and takes ownership of it. */
+/* Handles an RPC message from a client of this node, and takes ownership of it. The
+ * message is a request or a signal about the client's connection (rpc/rpc.h). */
 void replica_handle(struct replica *r, struct rpc_msg *rpc);
-/* Sends the reply to an admin command that replica_take_rpcs() returned. rpc may
- * instead be an RPC_CLOSE for that client, with rpc->origin copied from the command.
- * Takes ownership of rpc. */
+/* Sends the reply to an admin command that replica_take_rpcs() returned. To close the
+ * client's connection instead, pass an RPC_CLOSE message. Its field `origin`, which
+ * identifies the gateway of the client's node, must be copied from the command. Takes
+ * ownership of `rpc`. */
 void replica_reply(struct replica *r, struct rpc_msg *rpc);
-/* Works like broker_add_usage(), but on any node. */
+/* Adds the bytes that a queue's clients have sent and received to the queue's usage
+ * statistics. Unlike broker_add_usage(), it also works on a follower, which forwards
+ * the numbers to the leader. */
 void
 replica_add_usage(struct replica *r, uint32_t queue, uint64_t sent, uint64_t received);
 /* Submits the broker's batches, and advances snapshots and transfers. Call it at the
  * end of each iteration. */
 void replica_end_iteration(struct replica *r, uint64_t now_ms);
-/* Appends the output that may be sent now to out. The caller owns it. now_ms must be
- * read just before the call, so that a leader that was suspended in the meantime is
- * fenced (P3). */
+/* Appends the RPC messages that can now be sent to `out`. The caller owns them.
+ *
+ * The caller must read now_ms just before the call. The replica uses it to detect that
+ * the process was suspended, in which case a leader withholds its output because it may
+ * have been replaced (P3 in the file comment). */
 void replica_take_rpcs(struct replica *r, uint64_t now_ms, struct mail_list *out);
 /* Returns the monotonic time in ms by which the next iteration must start. */
 uint64_t replica_deadline(const struct replica *r);
@@ -138,7 +152,10 @@ uint64_t replica_deadline(const struct replica *r);
 struct replica_status {
     struct rlog_status log;
     struct gateway_status gateway;
-    bool is_serving; /* True if the node is the leader and is not fenced (P3). */
+    /* True if the node serves clients as the leader. It is false while the leader is
+     * fenced, which means that it withholds output until it has confirmed its
+     * leadership (P3 in the file comment). */
+    bool is_serving;
     bool is_fenced;
     uint64_t digest_index;
     uint64_t snapshots_total;  /* Snapshots that were completely encoded. */
@@ -146,8 +163,10 @@ struct replica_status {
     /* A value that grows with the bytes that the running snapshot has encoded, or 0 if
      * none is running. */
     uint64_t snapshot_bytes;
-    uint64_t restores_total;   /* Snapshots from peers installed since startup. */
-    uint64_t mismatches_total; /* Applied hash mismatches with peers. */
+    uint64_t restores_total; /* Snapshots from peers installed since startup. */
+    /* How many times this node's checksum of the applied entries (the applied hash) was
+     * found to differ from a peer's. */
+    uint64_t mismatches_total;
     /* How far cluster time is ahead of (positive) or behind (negative) the clocks of a
      * majority. */
     int64_t cluster_skew_ms;
@@ -162,8 +181,9 @@ bool replica_accepts_clients(const struct replica *r);
  * this node, or 0. */
 uint64_t replica_verified_index(const struct replica *r);
 
-/* Requests a snapshot at index or later as soon as possible, regardless of the log
- * size. The request is dropped if a snapshot fails (snapshots_failed). */
+/* Requests a snapshot that covers the log at least up to `index`. It is taken as soon
+ * as possible, regardless of the log size. If a snapshot fails, the request is dropped
+ * and replica_status.snapshots_failed increases. */
 void replica_request_snapshot(struct replica *r, uint64_t index);
 
 /* Returns the replica's log, which is borrowed. */
@@ -175,10 +195,13 @@ struct state *replica_state(struct replica *r);
 
 /* Returns the replica's broker, which is borrowed. */
 struct broker *replica_broker(struct replica *r);
-/* Returns ST_OK if a batch from a function such as broker_create_queue() is committed
- * and its result may be reported. lead_count is replica_lead_count() at the time of
- * that call. Returns ST_AGAIN if the batch is pending, or ST_CLOSED if that leader
- * epoch has ended. */
+/* Checks whether the result of a broker call such as broker_create_queue() can be
+ * reported to the client. `batch` is the batch number that the call returned, and
+ * lead_count is the value that replica_lead_count() had at that time.
+ *
+ * Returns ST_OK if the batch is committed and its result can be reported, and ST_AGAIN
+ * if the caller must wait. Returns ST_CLOSED if this node has stopped leading since the
+ * call. */
 enum status replica_batch_status(const struct replica *r,
                                  uint64_t lead_count,
                                  uint64_t batch) MUST_USE;

@@ -9,7 +9,8 @@
 
 /* The pause between steps, which leaves CPU time for other processes. */
 #define PAUSE_MS     2
-#define FREE_OBJECTS 1000 /* The objects of the old state that one step frees. */
+/* The number of objects of the replaced state that are freed in one step. */
+#define FREE_OBJECTS 1000
 
 static void
 install_state(struct replica *r, struct state *fresh)
@@ -58,7 +59,8 @@ replica_restore_cb(void *ctx, uint64_t index, uint64_t term)
         replica_event(r, "snapshot.restoring", index);
         return ST_AGAIN;
     }
-    while (st == ST_AGAIN) { /* bound: the snapshot's size */
+    /* Each step loads one chunk, so the snapshot's size bounds this loop. */
+    while (st == ST_AGAIN) {
         if (r->callbacks.progress_cb != NULL)
             r->callbacks.progress_cb(r->callbacks.ctx, r->snapshotter.load_offset,
                                      rlog_snapshot_bytes(r->rlog));

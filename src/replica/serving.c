@@ -85,7 +85,8 @@ static void
 forward_all(struct replica *r)
 {
     for (bool has_more = true;
-         has_more && broker_accepts_events(r);) { /* bound: the requests received */
+         /* The number of waiting requests bounds this loop. */
+         has_more && broker_accepts_events(r);) {
         has_more = gateway_leader_forward_local(r->gateway_leader);
         has_more = gateway_leader_forward_remote(r->gateway_leader) || has_more;
     }
@@ -97,8 +98,9 @@ serving_begin_iteration(struct replica *r)
     if (r->reported_commit.index > r->last_applied)
         rlog_learn_commit(r->rlog, &r->reported_commit, r->now_ms);
     tick_gateway(r);
-    /* Forward reattach messages before the tick, which then sees which gateways it need
-     * no longer wait for. */
+    /* Forward the waiting messages before gateway_leader_tick(). After a leader change,
+     * they include those with which the gateways reattach their clients, so the tick
+     * can stop waiting for those gateways. */
     forward_all(r);
     if (broker_accepts_events(r))
         gateway_leader_tick(r->gateway_leader, r->now_ms);

@@ -45,8 +45,9 @@ snapshotter_step(struct snapshotter *m, struct rlog *rlog, bool may_finish)
         rlog_snapshot_backlog_bytes(rlog) > SNAPSHOT_BACKLOG_BYTES)
         return false;
     snapshot_step(m->snapshot, SNAPSHOT_STEP_OBJECTS);
-    while ((chunk = snapshot_next(m->snapshot)) !=
-           NULL) { /* bound: the chunks of one step */
+    /* One snapshot_step() produces a limited number of chunks, which bounds this
+     * loop. */
+    while ((chunk = snapshot_next(m->snapshot)) != NULL) {
         m->bytes += chunk->size;
         rlog_snapshot_write(rlog, chunk);
     }
@@ -103,7 +104,8 @@ finish_load(struct snapshotter *m, struct state **ret_state)
         state_free(fresh);
         return ST_CORRUPT;
     }
-    /* The next snapshot is due when the log is this large. */
+    /* Record the size of the loaded snapshot. The next snapshot is not due until the
+     * log has grown by at least as much. */
     m->bytes = m->load_offset;
     *ret_state = fresh;
     return ST_OK;

@@ -27,8 +27,11 @@ struct snapshotter {
 
 /* Initializes the snapshotter. A min_bytes of 0 selects the default of 64 MiB. */
 void snapshotter_init(struct snapshotter *m, uint64_t min_bytes);
-/* Returns true if no snapshot is being encoded, and either is_wanted is set or the log
- * has grown by both min_bytes and the size of the last snapshot. */
+/* Returns true if a snapshot should begin. That requires that none is being encoded,
+ * and one of these conditions:
+ * - m->is_wanted is set.
+ * - The log has grown since the last snapshot by at least m->min_bytes, and by at least
+ *   the size of that snapshot. */
 bool snapshotter_is_due(const struct snapshotter *m, const struct rlog *rlog);
 /* Begins a snapshot. state must be at the log's last applied entry. Returns false if
  * the log cannot start a snapshot now. */

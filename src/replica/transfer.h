@@ -1,13 +1,15 @@
-/* Runs a planned leadership transfer.
+/* Runs a planned leadership transfer. In the step FORWARDING, the leader writes its
+ * durability-0 messages, which exist only in its memory, to the log for the next
+ * leader. In the step MOVING, Raft transfers the leadership.
  *
  *         begin             all is submitted           another node leads
  *   NONE ───────► FORWARDING ────────────────► MOVING ────────────────────► NONE
  *    ▲                │ rejected                 │ failed
  *    └────────────────┴──────────────────────────┘ the broker keeps its messages
  *
- * Invariant: no event reaches the broker in FORWARDING or MOVING. The messages that
- * broker_begin_transfer() forwards therefore do not change after they are proposed, and
- * this leader produces no further output about them. */
+ * Invariant: no request or tick reaches the broker in FORWARDING or MOVING. The
+ * messages that broker_begin_transfer() has written to the log therefore do not change
+ * afterwards, and this leader produces no further output about them. */
 #ifndef HF_REPLICA_TRANSFER_H
 #define HF_REPLICA_TRANSFER_H
 
@@ -27,9 +29,10 @@ struct transfer {
     uint64_t target;
 };
 
-/* Starts a leadership transfer on a serving leader. Stores in ret_dropped the number of
- * durability-0 messages that exceed the transfer limit and are not transferred. Returns
- * ST_AGAIN if a transfer is in progress, or the errors of rlog_can_transfer(). */
+/* Starts a leadership transfer on a serving leader. The durability-0 (memory-only)
+ * messages are passed to the next leader, up to LIMIT_TRANSFER_BYTES. ret_dropped
+ * receives the number of messages that exceed that limit. Returns ST_AGAIN if a
+ * transfer is in progress, or the errors of rlog_can_transfer(). */
 enum status transfer_begin(struct transfer *h,
                            struct rlog *rlog,
                            struct broker *b,

@@ -35,8 +35,8 @@ enum access_permission {
     ACCESS_ADMIN = 1 << 4,
 };
 
-/* Any of these permissions reveals that a name exists, with its counters and
- * settings. */
+/* A client with any of these permissions on a queue may see that the queue exists, and
+ * may read its counters and settings. */
 #define ACCESS_TO_SEE  (ACCESS_INSPECT | ACCESS_MANAGE | ACCESS_ADMIN)
 #define ACCESS_TO_SET  (ACCESS_MANAGE | ACCESS_ADMIN)
 #define ACCESS_TO_READ (ACCESS_INSPECT | ACCESS_MANAGE) /* Allows reading messages. */
@@ -55,7 +55,8 @@ struct access_key {
     /* The sizes of the current and the previous secret. 0 if that secret is absent. */
     uint8_t secret_size[2];
     uint8_t rule_count;
-    uint64_t until_ms; /* The cluster time at which the second secret expires. */
+    /* The cluster time at which the previous secret, secret[1], expires. */
+    uint64_t until_ms;
     char id[ACCESS_ID_BYTES];
     char secret[2][ACCESS_SECRET_BYTES];
     struct access_rule rules[ACCESS_RULES];
@@ -118,14 +119,16 @@ bool access_is_same_secret(struct slice a, struct slice b);
 struct access_verdict {
     bool denies_queue;
     bool denies_dlq;
-    /* If set and the queue is a subscription's NAME.dlq, a denied receive returns
-     * messages without leasing them instead of failing. */
+    /* If set and the queue is a subscription's dead-letter queue (NAME.dlq), a receive
+     * request without the permission to consume does not fail. It returns messages
+     * without leasing them. */
     bool may_browse;
 };
 
-/* Checks whether the key has any of the permissions in `needed` on the queue name, and
- * fills in ret_verdict. Returns false if access is denied whether or not the queue is a
- * subscription's dead-letter queue. */
+/* Checks whether the access key has any of the permissions in `needed` on the named
+ * queue. *ret_verdict receives two results: one for an ordinary queue, and one for the
+ * case that the name is a subscription's dead-letter queue. Returns false if access is
+ * denied in both cases. */
 bool access_check(const struct access_key *key,
                   struct slice queue,
                   uint8_t needed,

@@ -47,23 +47,25 @@ enum api_operation {
 };
 
 enum api_flag {
-    /* Accepts an expired lease if no other consumer has received the message since,
-     * unless the queue's key-mode is ordered. */
+    /* If set, the receipt handle of an expired lease is still accepted if no other
+     * consumer has received the message since. This does not apply if the queue's
+     * key-mode is ordered. */
     API_ACCEPTS_OVERDUE = 1 << 0,
     /* For EXTEND. The lease gets a new number, which invalidates the old handle. */
     API_RENEWS = 1 << 1,
     /* For SEND. If any message is invalid, for example with FAILURE_BODY_SIZE, no
      * message is accepted and the request fails with that code. */
     API_IS_ATOMIC = 1 << 2,
-    /* For RECEIVE. The core thread sets this if the client may only inspect. Messages
-     * are not leased, and their handles are invalid. */
+    /* For RECEIVE. The broker sets this flag if the client may inspect a subscription's
+     * dead-letter queue but not consume from it. The messages are then returned without
+     * being leased, and their receipt handles are invalid. */
     API_BROWSES = 1 << 3,
-    /* For EXTEND, set only by api_new_release(). No client has seen these handles, so
-     * the leases end and do not count as deliveries. This is the only API request
-     * without a reply. */
+    /* For EXTEND, set only by api_new_release(). The request lists the receipt handles
+     * of a RECEIVE reply that never reached its client. Their leases end and do not
+     * count as deliveries. This is the only API request without a reply. */
     API_UNDELIVERED = 1 << 4,
-    /* DELETE: the handle of an expired lease or of an earlier delivery also deletes the
-     * message. broker/api_settle.c lists the exceptions. */
+    /* For DELETE. If set, the receipt handle of an expired lease or of an earlier
+     * delivery also deletes the message. broker/api_settle.c lists the exceptions. */
     API_ACCEPTS_OLD_HANDLE = 1 << 5,
 };
 
@@ -145,10 +147,13 @@ struct api_result {
     uint32_t lease;    /* The new lease number, for EXTEND with API_RENEWS. */
 };
 
-/* An API request and its reply. For RECEIVE, handles, handle_secs, settings and results
- * are NULL to save memory, because thousands of long polls may be waiting. */
+/* An API request and its reply. In a RECEIVE request, the arrays `handles`,
+ * `handle_secs`, `settings` and `results` are not allocated and are NULL. This saves
+ * memory, because thousands of long polls may be waiting. */
 struct api_request {
-    struct rpc_msg rpc; /* The kind is RPC_API_REQUEST, and conn receives the reply. */
+    /* The common RPC header. Its kind is RPC_API_REQUEST, and the reply goes to the
+     * connection rpc.conn. */
+    struct rpc_msg rpc;
     enum api_operation operation;
     uint8_t flags;   /* A mask of enum api_flag. */
     uint8_t entries; /* The number of elements used in send, handles and results. */
@@ -201,7 +206,8 @@ struct api_request {
     bool is_new;   /* For CREATE, true if the queue did not exist before. */
     /* The outcome for each message or receipt handle. Has API_ENTRIES elements. */
     struct api_result *results;
-    /* For RECEIVE and PEEK, an owned array of message_count. */
+    /* For RECEIVE and PEEK, the returned messages. The request owns the array, which
+     * has message_count elements. */
     struct api_message *messages;
     uint32_t message_count;
     struct api_queue *info; /* For GET. Owned. */
@@ -223,13 +229,13 @@ struct api_request *api_request_new(enum api_operation verb,
                                     uint64_t conn,
                                     struct slice queue,
                                     uint8_t entries) MUST_USE;
-/* Creates a request (API_UNDELIVERED) that returns the leased messages in a RECEIVE
- * reply to their queue. The caller must know that the reply has not reached its client,
- * and must not send it afterwards.
+/* Creates a request with the flag API_UNDELIVERED, which requeues the messages that a
+ * RECEIVE reply has leased. The caller must know that the reply has not reached its
+ * client, and must not send it afterwards. `reply` is borrowed and may be any RPC
+ * message. Any thread.
  *
- * `reply` is borrowed and may be any RPC message. Any thread. Returns NULL if it
- * contains no leased message, or if there is no memory. In the second case the leases
- * expire normally. */
+ * Returns NULL if `reply` contains no leased message. Also returns NULL if memory is
+ * exhausted, in which case the leases expire normally. */
 struct api_request *api_new_release(const struct rpc_msg *reply) MUST_USE;
 /* Returns true if api_new_release() created the RPC message. */
 bool api_is_release(const struct rpc_msg *rpc);

@@ -13,9 +13,9 @@
 #define CODEC_WORDS      64
 #define CODEC_WORD_BYTES 32
 
-/* A table of decoded strings. Some fields of RPC messages, such as reasons and states,
- * normally point to static strings, and after decoding they point into this table. It
- * must outlive those messages. A zeroed table is empty. */
+/* Storage for decoded strings. Some fields of RPC messages, such as reasons and states,
+ * normally point to static strings. In a decoded message they point into this struct
+ * instead, so it must outlive the message. A zeroed struct is empty. */
 struct codec_words {
     char words[CODEC_WORDS][CODEC_WORD_BYTES];
 };
@@ -33,9 +33,9 @@ struct codec {
     /* If set, a durable message is encoded as only its id (a body reference), and the
      * receiver looks it up in its own state. */
     bool uses_body_refs;
-    /* True if the encoding is for a reply in the Raft log. Presettled deliveries and
-     * the messages of RECEIVE replies then also use body references, and last_body is
-     * not updated. */
+    /* True if the encoded reply is stored in the Raft log and not sent over a peer
+     * link. Presettled deliveries and all messages of RECEIVE replies are then also
+     * encoded as a message id without the body, and last_body is not updated. */
     bool is_for_log;
     /* An owned reference to the previous delivery's body. Consecutive deliveries of the
      * same body encode it only once. */
@@ -44,8 +44,8 @@ struct codec {
     struct codec_words *words;
     struct codec_message (*find_cb)(void *ctx, const struct uuid *id);
     void *ctx;
-    /* Set by decoding if find_cb did not find a referenced message, whose body is then
-     * NULL. */
+    /* The decoder sets this to true if a queue message was encoded as only its id and
+     * find_cb did not find it. The decoded body is then NULL. */
     bool lacks_body;
 };
 

@@ -1,8 +1,8 @@
 /* Encodes and decodes the RPC messages that a gateway sends to the leader.
  *
- * A request's context is not encoded and stays on the client's node. The decoder checks
- * only the ranges that are needed for memory safety. The broker rejects other invalid
- * values. */
+ * A request's context, the client-supplied value that the reply echoes, is not encoded
+ * and stays on the client's node. The decoder checks only the ranges that are needed
+ * for memory safety. The broker rejects other invalid values. */
 #include "rpc/encoding.h"
 
 #include "base/mem.h"
@@ -208,7 +208,8 @@ code_about_queues(struct codec *c, struct api_request *api_request)
 {
     code_actor(c, &api_request->actor);
     CODE(c, api_request->has_dead_letter_queue);
-    /* Leave room for dead-letter-queue, which the broker may add. */
+    /* Allow one setting fewer than the array holds, because the broker may append the
+     * dead-letter-queue setting. */
     CODE_UP_TO(c, api_request->setting_count, SETTING_COUNT - 1);
     for (unsigned i = 0; i < api_request->setting_count; i++) {
         CODE_UP_TO(c, api_request->settings[i].id, SETTING_COUNT - 1);

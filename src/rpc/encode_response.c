@@ -34,9 +34,10 @@ code_dead_letter(struct codec *c, struct dead_letter_info *dead_letter)
     CODE(c, dead_letter->deliveries);
 }
 
-/* Encodes or decodes a reference to a message in the receiver's state. A replayed
- * message reuses its id, so is_replayed is compared in case a lagging node still has
- * the original message. */
+/* Encodes or decodes a message whose body is not sent, because the receiver looks it up
+ * by id in its own replicated state. A message that is replayed from a topic's archive
+ * has the same id as the original. The is_replayed flag is therefore sent and compared,
+ * so that a lagging node does not use the original by mistake. */
 static void
 code_named(struct codec *c,
            const struct uuid *id,
@@ -356,7 +357,8 @@ void
 encode_response(struct codec *c, struct rpc_msg *rpc)
 {
     size_t begin = encoded_begin(c->out, (uint8_t)rpc->kind);
-    /* This flag comes first because it determines the allocation size. */
+    /* has_dead_letter is encoded first, because the decoder needs it to choose between
+     * allocating a struct delivery and the larger struct dead_delivery. */
     if (rpc->kind == RPC_DELIVERY)
         CODE(c, ((struct delivery *)(void *)rpc)->has_dead_letter);
     code_down(c, rpc);

@@ -1,18 +1,22 @@
-/* Encodes RPC messages for peer links, and for the replies that are stored in the Raft
- * log (broker/reply_log.h).
+/* Encodes RPC messages for the links between nodes, and for the replies that are stored
+ * in the Raft log (broker/reply_log.h). Each encoded message has this layout. The long
+ * form is used if the fields exceed 255 bytes.
  *
  *   offset size
  *   0      1    enum rpc_kind or ENCODED_CLIENT, plus 128 for the long form
  *   1      1    size of the fields (4 bytes in the long form)
  *   ...    ...  fields, see encode_request.c and encode_response.c
  *
- * An ENCODED_CLIENT message contains a client id, which applies to all following
- * messages up to the next ENCODED_CLIENT. In requests (see rpc_is_request()) and their
- * replies, the first field is rpc_msg.seq, which takes 4 bytes.
+ * Messages do not contain their client's id. Instead, an ENCODED_CLIENT message sets
+ * the client id for all following messages, up to the next ENCODED_CLIENT.
  *
- * A reply does not repeat its request. The gateway retains the request and decodes the
- * reply into it. The format version ensures that both nodes use the same fields. This
- * module does no I/O. */
+ * In a request (see rpc_is_request()) and in its reply, the first field is the
+ * request's 4-byte sequence number, rpc_msg.seq. A reply does not repeat the other
+ * fields of its request, because the gateway retains the request and decodes the reply
+ * into it.
+ *
+ * The cluster's format version ensures that both nodes use the same fields. This module
+ * does no I/O. */
 #ifndef HF_RPC_ENCODING_H
 #define HF_RPC_ENCODING_H
 
@@ -62,9 +66,11 @@ void encode_response(struct codec *c, struct rpc_msg *rpc);
  * for its kind. */
 uint32_t encoded_seq(const struct encoded_msg *item);
 /* Decodes a reply into `asked`, the original request that the gateway has retained.
- * Returns ST_AGAIN if c->find_cb does not find a referenced message. That message is
- * then omitted, and the reply may be decoded again later. Returns ST_INVALID if the
- * reply is malformed or of a different kind. */
+ * Returns ST_INVALID if the reply is malformed, or if its kind differs from that of the
+ * request.
+ *
+ * Returns ST_AGAIN if the reply refers by id to a queue message that c->find_cb does
+ * not find. That message is then omitted, and the reply may be decoded again later. */
 enum status decode_reply(struct codec *c,
                          const struct encoded_msg *item,
                          struct rpc_msg *asked) MUST_USE;

@@ -1,11 +1,12 @@
-/* Defines all errors with which a request can fail. Each entry has a constant, the code
- * that clients receive, a kind and a human-readable text.
+/* Defines all errors with which a request can fail. Each error has a constant, the
+ * numeric code that clients receive, a kind (enum failure_kind) and a human-readable
+ * text. holdfast-protocol(7) lists the errors for authors of clients.
  *
- * Programs depend on the code, so its meaning never changes and a new error gets a new
- * code. The texts may change unless the base protocol defines them. If a request has
- * several errors, the lowest code is reported. Protocols with their own error codes
- * derive them from the kind. holdfast-protocol(7) lists the errors for authors of
- * clients. */
+ * Programs depend on a code, so its meaning never changes and a new error gets a new
+ * code. The texts may change unless the base protocol defines them.
+ *
+ * If a request has several errors, the lowest code is reported. A protocol with its own
+ * error codes, such as AMQP, derives them from the kind. */
 #ifndef HF_RPC_ERROR_H
 #define HF_RPC_ERROR_H
 

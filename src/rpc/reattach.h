@@ -29,8 +29,8 @@ struct reattach_state {
      * sum of their charge_bytes. */
     uint64_t delivered;
     uint64_t charged_bytes;
-    /* The number and total charge_bytes of the deliveries that were passed to TLS, as
-     * in struct signal. */
+    /* The number of deliveries that the network thread has passed to TLS, and the sum
+     * of their charge_bytes, from its latest report (struct signal). */
     uint64_t frames_sent;
     uint64_t bytes_sent;
 };

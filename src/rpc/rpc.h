@@ -4,13 +4,16 @@
  *
  * A network thread sends a struct request for each client request, and a struct signal
  * for connection events. The core thread returns each request exactly once with its
- * reply filled in. It also sends deliveries, revocations, pushes and close commands.
- * The thread that removes a message from a mailbox owns it and frees it with
- * rpc_free().
+ * reply filled in. It also sends the unsolicited messages listed in enum rpc_kind, such
+ * as deliveries. The thread that removes a message from a mailbox owns it and frees it
+ * with rpc_free().
  *
  * A client has an id that its node never reuses. The leader identifies a client by that
- * id and the gateway id (origin). The values of enum rpc_kind are part of the peer
- * protocol and the log format (rpc/encoding.h). */
+ * id and by rpc_msg.origin, the number that it has given to the gateway of the client's
+ * node.
+ *
+ * The values of enum rpc_kind are part of the peer protocol and the log format
+ * (rpc/encoding.h). */
 #ifndef HF_RPC_RPC_H
 #define HF_RPC_RPC_H
 
@@ -67,7 +70,8 @@ rpc_is_request(enum rpc_kind kind)
 struct rpc_msg {
     /* Must be first, so that a struct mail can be cast to an RPC message. */
     struct mail mail;
-    /* For the current owner's use, such as a wait list in the broker. */
+    /* A list node that the message's current owner may use, for example to keep it in a
+     * list of pending requests. */
     struct list_node in_queue;
     uint64_t conn; /* The client id. */
     enum rpc_kind kind : 8;
@@ -116,8 +120,9 @@ enum after_reply {
     AFTER_LOGOUT, /* Sends a close frame with code 1000. */
 };
 
-/* The message that a publish, a login or an addmsg request carries. The acceptance
- * time, body size and body CRC are zero until the broker sets them. */
+/* The message that a client sends in a publish request, with a login, or in the admin
+ * command addmsg. The acceptance time, body size and body CRC in `fields` are zero
+ * until the broker sets them. */
 struct publish_fields {
     struct blob *body; /* The body, message key and attributes, or NULL. */
     struct message_fields fields;
@@ -141,7 +146,8 @@ struct publish_parts {
     struct labels labels;    /* Not yet validated. */
 };
 
-/* An invalid label, which represents a client value that was not a string. */
+/* A label value that always fails validation. A protocol uses it if the client sent a
+ * message kind or subject that is not a string. */
 #define LABEL_BAD slice_of(" ", 1)
 
 /* Copies the message components in `parts` into a new blob, publish->body, and
@@ -150,15 +156,17 @@ struct publish_parts {
 bool publish_set_parts(struct publish_fields *publish,
                        const struct publish_parts *parts) MUST_USE;
 
-/* Returns the deduplication id, which may be empty. It is stored beyond blob->size
- * because it is not part of the stored message. */
+/* Returns the deduplication id, which may be empty. It is in the same allocation as
+ * publish->body, after the bytes that the blob's size covers, because it is not part of
+ * the stored message. */
 static inline struct slice
 publish_dedup(const struct publish_fields *publish)
 {
     return slice_of(publish->body->data + publish->body->size, publish->dedup_size);
 }
 
-/* Returns the labels, which are stored after the deduplication id. */
+/* Returns the message's labels, which are the kind and subject that subscriptions
+ * filter on. They are stored directly after the deduplication id. */
 static inline struct labels
 publish_labels(const struct publish_fields *publish)
 {
@@ -251,12 +259,14 @@ struct access_key;
 /* A holdfastctl command from a client with an admin login. */
 struct admin_remote {
     struct blob *request; /* The JSON object as received. */
-    /* The broker fills in the caller's permissions (owned), its identity for the audit
-     * log, and the queue that it logged in to: */
+    /* The broker fills in the next three fields: the client's permissions, which the
+     * request owns, the client's identity for the audit log, and the name of the queue
+     * that it logged in to. */
     struct access_key *caller;
     struct actor actor;
     char queue[LIMIT_QUEUE_NAME_BYTES + 1];
-    /* The node sets the reply, which may contain passwords: */
+    /* The node that runs the command stores its output in the next two fields. The
+     * output may contain passwords. */
     struct blob *result; /* A JSON object. */
     struct blob *text;   /* Human-readable output or the error text. May be NULL. */
 };
@@ -274,8 +284,9 @@ struct admin_fields {
     uint64_t day; /* Days since 1970. */
     /* If set, the requested page of messages is before `id` instead of after it. */
     bool is_before;
-    /* True if the request's before or after field was an empty string, which means the
-     * end or the start of the list. */
+    /* True if the request's "before" or "after" field was an empty string. An empty
+     * "before" requests the last page of messages, and an empty "after" requests the
+     * first. */
     bool is_open;
     /* If set, a page of dead letters includes reasons and times, and the filters in
      * `bulk` apply. */
@@ -299,10 +310,10 @@ struct admin_fields {
  * address or the first 64 bits of the IPv6 address. */
 #define LOGIN_SOURCE_BYTES 9
 
-/* The login of a link, which is a client that names its queue and has no password. Its
- * protocol has already checked the permissions. A link may send requests before the
- * login reply arrives, and they fail with FAILURE_NO_QUEUE if the login is rejected.
- * broker/link.h describes delivery to links. */
+/* The login of an AMQP link, which is a client that names its queue and has no
+ * password. The AMQP protocol code has already checked the permissions. A link may send
+ * requests before the login reply arrives, and they fail with FAILURE_NO_QUEUE if the
+ * login is rejected. broker/link.h describes delivery to links. */
 struct link_fields {
     /* The size of the queue name, or 0 if the client is not an AMQP link. */
     uint8_t name_size;
@@ -409,8 +420,9 @@ struct reply {
      * - FAILURE_FLAG and FAILURE_COUNT: set by the parser, and not 0 if the field was
      *   present but invalid. */
     uint64_t number;
-    /* The offending setting for FAILURE_SETTING and FAILURE_READ_ONLY. SETTING_COUNT
-     * stands for messages-memory-used. */
+    /* The offending setting for FAILURE_SETTING and FAILURE_READ_ONLY. The value
+     * SETTING_COUNT means messages-memory-used, which clients see as a read-only
+     * setting but which has no setting id. */
     enum setting_id setting;
     uint64_t live[STATS_COLUMNS];
     /* The number of elements in `rows` or `history`. The request owns both arrays. */
@@ -421,15 +433,16 @@ struct reply {
      * the queue's memory use. */
     uint64_t *config;
     struct history_report *history_report; /* For REPLY_MESSAGE_HISTORY. Owned. */
-    /* For REPLY_BULK and a detailed REPLY_LIST, true if more messages may match after
-     * `id`. For REPLY_BULK, `number` is the count of messages. */
+    /* For REPLY_BULK, and for a REPLY_LIST with is_detailed set, true if more messages
+     * may match after the message `id`. A REPLY_BULK also has the number of affected
+     * messages in `number`. */
     bool has_more;
     /* If set, a REPLY_LIST of dead letters includes reasons and times. */
     bool is_detailed;
 };
 
-/* A client request and its reply. The client's context value, which the reply echoes,
- * is stored in the same allocation. */
+/* A client request and its reply. A client may attach a JSON value, called the context,
+ * which the reply echoes. It is stored at the end of the same allocation. */
 struct request {
     struct rpc_msg rpc;
     /* The lowest error code found so far, or 0. The broker may find a lower code. */
@@ -443,8 +456,9 @@ struct request {
     /* The estimated size of the reply, which the network thread uses to limit its
      * pending output. */
     uint32_t expected_bytes;
-    /* rpc.seq minus the seq of the client's oldest pending request. The leader learns
-     * from it which replies the gateway already has. */
+    /* The distance from this request's sequence number (rpc.seq) back to that of the
+     * client's oldest request without a reply. The leader concludes from it that the
+     * gateway has the replies to all requests before that one. */
     uint32_t oldest_pending_delta;
     /* The parser fills in the member that corresponds to rpc.kind. */
     union {
@@ -497,16 +511,17 @@ struct delivery {
      * order. */
     struct blob *body;
     struct message_fields fields;
-    /* The delivery count including this delivery, or 0 to omit it. */
+    /* How often the message has been delivered, including this delivery. 0 if the count
+     * is not to be shown to the client. */
     uint32_t deliveries;
-    /* The amount charged to the client's unsent bytes, which is the blob size plus
-     * DELIVERY_EXTRA_BYTES. The network thread reports the same amount as sent when it
-     * passes the frame to TLS. */
+    /* The number of bytes that this delivery adds to the client's unsent output for
+     * flow control: the size of `body` plus DELIVERY_EXTRA_BYTES. The network thread
+     * reports the same number as sent when it passes the frame to TLS. */
     uint32_t charge_bytes;
 };
 
-/* Returns the number of body bytes that are in AMQP encoding, which the other protocols
- * must convert. */
+/* Returns the size of the message body if it is in AMQP encoding, which the other
+ * protocols must convert. Returns 0 for any other body. */
 static inline size_t
 delivery_foreign_bytes(const struct delivery *d)
 {

@@ -36,7 +36,9 @@ random_cb(void *context)
     uint64_t random;
     (void)context;
     if (RAND_bytes((unsigned char *)&random, (int)sizeof random) != 1)
-        abort(); /* Ids must not be predictable. */
+        /* Abort without random bytes, because the ids made from them must not be
+         * predictable. */
+        abort();
     return random;
 }
 

@@ -152,12 +152,14 @@ tick_cb(uv_prepare_t *prepare)
     struct node *n = prepare->data;
     if (n->is_failed)
         return;
-    uint64_t wall_ms = node_wall_ms(); /* Read first, as replica_tick() requires. */
+    /* Read the wall clock before the monotonic clock, as replica_tick() requires. */
+    uint64_t wall_ms = node_wall_ms();
     uint64_t now = node_now_ms();
     replica_tick(n->replica, now, wall_ms);
     handle_passwords(n, now);
     handle_mail(n);
-    handle_passwords(n, now); /* Handles the logins that were in the mail. */
+    /* Handle the login requests that handle_mail() has just received. */
+    handle_passwords(n, now);
     replica_end_iteration(n->replica, now);
     if (n->is_failed)
         return;

@@ -56,12 +56,14 @@ static void
 route_cb(void *ctx, bool is_serving, uint64_t leader)
 {
     struct node *n = ctx;
-    (void)is_serving; /* update_serving() queries the replica instead. */
+    /* Unused, because update_serving() gets this information from the replica. */
+    (void)is_serving;
     n->known_leader = leader;
 }
 
-/* Stores a corrupt or conflicting log in n->log_failure, together with the members, for
- * rejoin_try(). Returns false if the failure is of another kind. */
+/* If the Raft log is corrupt or conflicts with the cluster's log, stores the error and
+ * the member list in n->log_failure for rejoin_try(). Returns false for any other kind
+ * of failure. */
 static bool
 record_log_failure(struct node *n, enum status reason, const char *what)
 {
@@ -358,7 +360,8 @@ node_open(struct config *config, struct log_failure *failure, struct node **ret_
     notify_open(&n->notify);
     enum status st = open_loop(n);
     enum status endpoints_status = st;
-    /* A failure here is returned last, so that other startup errors are also logged. */
+    /* If the metrics listener fails to open, startup continues and returns that error
+     * at the end, so that other startup errors are also logged. */
     if (st == ST_OK)
         endpoints_status = endpoints_open(n, &n->endpoints);
     if (st == ST_OK)
@@ -406,7 +409,7 @@ node_close(struct node *n)
 {
     if (n == NULL)
         return;
-    /* First, because the metrics thread wakes the loop. */
+    /* Stop the metrics thread first, because it can wake the event loop. */
     endpoints_close(n->endpoints);
     if (n->net != NULL)
         net_close(n->net);
@@ -421,7 +424,8 @@ node_close(struct node *n)
     (void)uv_run(&n->loop, UV_RUN_NOWAIT);
     replica_close(n->replica);
     n->replica = NULL;
-    archive_thread_close(n->archive); /* The data directory must still be locked. */
+    /* Close the archive before the disk, while the data directory is still locked. */
+    archive_thread_close(n->archive);
     if (disk_close(n->disk, !n->is_failed) != ST_OK)
         log_event(
             LOG_ERROR, "disk.close_failed", "consequence=%s",

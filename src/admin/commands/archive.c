@@ -214,7 +214,8 @@ struct draft {
     struct bytes json;
     struct bytes text;
     struct json_writer w; /* Positioned inside the result array. */
-    struct bytes faults;  /* A description of the first FAULTS_NAMED faults. */
+    /* Text that names the first FAULTS_NAMED missing or corrupt segments. */
+    struct bytes faults;
     uint64_t fault_count;
 };
 
@@ -227,7 +228,8 @@ draft_begin(struct draft *d, const struct command *command, const char *array)
     json_array_begin(&d->w, array);
 }
 
-/* Records a missing or corrupt segment. Returns false if the finding is not a fault. */
+/* If the segment was found missing or corrupt, records that fault in the reply and
+ * returns true. Returns false if the segment is intact or was dropped. */
 static bool
 draft_fault(struct draft *d,
             const struct listed_segment *s,
@@ -243,8 +245,8 @@ draft_fault(struct draft *d,
     return true;
 }
 
-/* Sends the reply, or an error if there were faults. The caller must have closed the
- * result array. */
+/* Sends the reply, or an error if any segment was missing or corrupt. The caller must
+ * have closed the JSON array of results. */
 static void
 draft_reply(struct draft *d, struct command *command)
 {
@@ -407,8 +409,8 @@ struct search {
     bool has_key;
     uint32_t max;
     uint32_t count;
-    /* The sequence number after which the page starts. A time alone is ambiguous,
-     * because messages can share it. */
+    /* The page of results starts after the message with this sequence number. A time
+     * alone would be ambiguous, because several messages can have the same time. */
     uint64_t after;
     /* The time of the first match that did not fit on the page, or 0 if there is
      * none. */

@@ -10,8 +10,9 @@
 
 #include <stdio.h>
 
-/* The maximum number of concurrent reading scans, which is half of the thread pool. One
- * more is reserved for the control socket. */
+/* The maximum number of scans that read files at the same time, which is half of the
+ * libuv thread pool. One further scan is allowed if it comes from the control
+ * socket. */
 #define READING_TASKS 2
 #define PROGRESS_MS   500
 
@@ -30,8 +31,8 @@ struct archive_scan {
     struct archive_scan_callbacks callbacks;
     enum task_stage stage;
     uint64_t lead_count;
-    /* The awaited batch in TASK_COMMITTING, or the awaited archive poll in
-     * TASK_WRITING. */
+    /* In TASK_COMMITTING, the batch whose commit the scan waits for. In TASK_WRITING,
+     * the number of the archiving_poll() whose completion it waits for. */
     uint64_t awaited;
     struct archive_listing listing;
     size_t at; /* The index of the segment being read. */
@@ -173,7 +174,8 @@ list(struct archive_scan *t)
         }
     l->segment_count = count;
     t->lead_count = replica_lead_count(r);
-    t->awaited = broker_barrier(replica_broker(r)); /* This is 0 on a follower. */
+    /* broker_barrier() returns 0 on a follower, which then waits for no commit. */
+    t->awaited = broker_barrier(replica_broker(r));
     t->stage = TASK_COMMITTING;
 }
 

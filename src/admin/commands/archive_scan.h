@@ -1,6 +1,6 @@
 /* Scans this node's archive files for an admin command. A scan has four stages:
  *
- *   LISTING     Copy the manifest.
+ *   LISTING     Copy the manifest, which is the replicated list of archive segments.
  *   COMMITTING  On the leader, wait until the copied state is committed.
  *   WRITING     Wait until the archive store has written that data.
  *   READING     Read one segment at a time on the libuv thread pool.
@@ -23,7 +23,7 @@ struct archive_scope {
 
 enum segment_finding {
     FOUND_INTACT,
-    FOUND_DROPPED, /* The segment left the manifest after the scan began. */
+    FOUND_DROPPED, /* The segment was dropped from the archive after the scan began. */
     /* Missing and corrupt segments are reported to the archive store for repair. */
     FOUND_MISSING,
     FOUND_DAMAGED,
@@ -39,8 +39,8 @@ struct archive_scan_callbacks {
                      const struct listed_segment *segment,
                      enum segment_finding finding,
                      bool is_last);
-    /* Replies to the command. It is not called if the scan has failed. listing contains
-     * the segments in the scope. */
+    /* Replies to the command when the scan is complete. It is not called if the scan
+     * has failed. `listing` contains the segments that the scan's scope selected. */
     void (*reply_cb)(void *ctx,
                      struct command *command,
                      const struct archive_listing *listing);

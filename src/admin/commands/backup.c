@@ -25,8 +25,8 @@
 #define SNAPSHOT_MS    60000 /* The timeout if a snapshot makes no progress. */
 #define PROGRESS_MS    500
 #define CHUNK_CHUNKS   4
-/* Works like "stream", but marks the backup as one to which "backup archive" will be
- * appended. */
+/* The verb of the command "backup state". It works like "backup stream", but marks the
+ * backup as one to which the output of "backup archive" will be appended. */
 #define BEFORE_ARCHIVE "state"
 
 enum backup_stage {
@@ -289,8 +289,9 @@ handle_backup_stream(struct command *command)
                            b);
 }
 
-/* Replies with a log index that covers all changes confirmed so far. The commit of the
- * barrier proves that this node was still the leader. */
+/* Replies with a log index that covers all changes confirmed so far. The reply waits
+ * for a barrier, which is a batch that commits only if this node is still the
+ * leader. */
 void
 handle_backup_position(struct command *command)
 {

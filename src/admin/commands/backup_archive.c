@@ -47,9 +47,11 @@ fill_cb(void *ctx, struct bytes *out)
     return ST_OK;
 }
 
-/* Handles an unreadable segment on the core thread, where the manifest is available. If
- * the segment was dropped, its header is marked with topic 0. Otherwise the zeros that
- * replaced its data make the backup fail verification. */
+/* Corrects the last chunk of the stream if its archive segment could not be read. It
+ * runs on the core thread, where the manifest (the list of archive segments) is
+ * available. If the segment has been dropped from the archive, its header is marked
+ * with topic 0, so that readers skip it. Otherwise the zeros that replaced its data
+ * make the backup fail verification. */
 static void
 amend_cb(void *ctx, struct bytes *chunk)
 {

@@ -23,7 +23,8 @@ struct bulk_job {
     struct bulk_result result; /* The result of the last step. */
     uint64_t done;
     uint32_t records;
-    uint32_t left; /* The remainder of --count. Ignored if is_all. */
+    /* How many more messages --count allows. Ignored if is_all is set. */
+    uint32_t left;
     bool is_all;
     bool is_dry;
     char queue[LIMIT_QUEUE_NAME_BYTES + 1];
@@ -56,8 +57,8 @@ read_older(struct bulk *bulk, const char *value, uint64_t now_ms)
     return true;
 }
 
-/* Parses one NAME=VALUE term. Dead letters support all terms, and other messages
- * support only key. */
+/* Parses one NAME=VALUE term of --filter. All terms can select dead letters, but only
+ * `key=` can select other messages. */
 static bool
 read_filter(struct bulk *bulk, char *pair, uint64_t now_ms)
 {

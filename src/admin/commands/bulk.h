@@ -5,9 +5,9 @@
 
 #include "admin/commands/task.h"
 
-/* Returns a pointer to "text=" in a filter, or NULL if filter is NULL or has no such
- * term. The value is the entire rest of the filter, including commas. A task can use
- * this term only together with --count. */
+/* Returns a pointer to the term "text=" in the value of --filter, or NULL if `filter`
+ * is NULL or has no such term. The term's value is the entire rest of the filter,
+ * including commas. A background task accepts this term only together with --count. */
 const char *command_filter_text(const char *filter);
 /* Redrives or purges the messages that match the options. Takes ownership of the
  * command. Each record is committed before the next is proposed, and other work runs in

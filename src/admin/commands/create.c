@@ -21,8 +21,9 @@ struct creation {
     struct command *command;
     enum queue_kind kind;
     const char *name;
-    struct subscription_spec spec;       /* Queues and topics use only spec.queue. */
-    struct record_settings_set settings; /* The settings in the arguments. */
+    struct subscription_spec spec; /* Queues and topics use only spec.queue. */
+    /* The settings that were given in the command's arguments. */
+    struct record_settings_set settings;
     enum status status;
     struct login_secret logins[ROLE_COUNT];
     char names[ROLE_COUNT][LIMIT_USERNAME_BYTES + 1];

@@ -2,9 +2,10 @@
  * holdfast-diagnostics(7). This file parses arguments and checks permissions, and
  * src/diagnostics writes the replies.
  *
- * Commands that return statistics reply immediately. They are polled every second, and
- * waiting for a barrier would add a log entry each time. Commands that return messages
- * wait for a barrier. */
+ * Commands that return messages first wait for a barrier, which is a log entry whose
+ * commit proves that this node is still the leader. Commands that return statistics
+ * reply immediately, because they are polled every second and each barrier would add to
+ * the log. */
 #include "admin/authz.h"
 #include "admin/commands/settings.h"
 #include "admin/commands/table.h"
@@ -112,9 +113,9 @@ put_recent_tasks(struct command *command, struct report *r)
 
 /* --- The cluster --- */
 
-/* Writes the overview fields that require a pass over all queues. They depend only on
- * the caller's permissions and on match, so they are cached under that key until the
- * next health scan. */
+/* Writes the fields of the cluster overview that require a pass over all queues. They
+ * depend only on the caller's permissions and on the queue name filter `match`. They
+ * are therefore cached for each such pair until the health monitor's next scan. */
 static void
 put_monitored(struct command *command, struct report *r, const char *match)
 {
@@ -175,8 +176,8 @@ handle_node_health(struct command *command)
     command_done(command);
 }
 
-/* Stores a peer's health report. An older node that lacks the command is shown without
- * these values. */
+/* Stores a peer's reply to "node health". A peer with an older version does not know
+ * that command, and is shown without health values. */
 static void
 health_reported_cb(void *ctx, struct command *command)
 {
@@ -280,8 +281,8 @@ find_readable(struct command *command, const char *name)
                : NULL;
 }
 
-/* Fills in all of search except the queue. Returns NULL on success, or an error
- * message. */
+/* Fills in `search` from the command's options, except for the queue to search. Returns
+ * NULL on success, or an error message. */
 static const char *
 read_search(const struct options *o, struct search *search, struct uuid *after)
 {

@@ -39,8 +39,9 @@ handle_key_list(struct command *command)
     command_done(command);
 }
 
-/* Generates a secret and stores the key. The reply contains the secret and is sent
- * after the commit. old_secret is a sentence that precedes it. */
+/* Generates a secret and stores the access key with it. The reply contains the new
+ * secret and is sent after the commit. old_secret is text for the start of the reply,
+ * which explains whether the previous secret remains valid. */
 static void
 set_key(struct command *command, struct record_access *key, const char *old_secret)
 {
@@ -124,7 +125,8 @@ handle_key_rotate(struct command *command)
         return;
     struct record_access key = {.id = old->id, .rules = old->rules};
     struct bytes text = {0};
-    if (old->secrets[0].size == 0) { /* Restored from a backup without secrets. */
+    /* The key has no secret because it was restored from a backup without secrets. */
+    if (old->secrets[0].size == 0) {
         bytes_put_text(&text, "The key had no secret, so no old secret stays valid.\n");
     } else if (o->keep_secs > 0) {
         key.secrets[1] = old->secrets[0];

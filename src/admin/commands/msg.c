@@ -95,7 +95,8 @@ handle_msg_history(struct command *command)
     }
     message_history_report(q, m, broker_cluster_time_ms(b), &history_report);
     put_history_report(command, q, &history_report);
-    /* The barrier confirms that this node is still the leader. */
+    /* Wait for a barrier, a batch that commits only if this node is still the
+     * leader. */
     command_wait_batch(command, broker_barrier(b));
 }
 

@@ -16,7 +16,8 @@
 
 #define OF_ARCHIVES     (BIT(ARCHIVE_DAYS) | BIT(ARCHIVE_MAX_BYTES))
 #define OF_DAYS         (BIT(MAX_REPLAYS_PER_DAY) | BIT(MAX_REDRIVES_PER_DAY))
-/* These settings would separate a subscription from its dead letters or its topic. */
+/* The settings that only plain queues have. On a subscription, they would separate it
+ * from its dead letters or its topic. */
 #define OF_PLAIN_QUEUES (BIT(DEAD_LETTER_QUEUE) | BIT(DELETE_UNUSED_SECS))
 #define OF_CONNECTIONS                                                                 \
     (BIT(MAX_WS_MSG_LEN) | BIT(NO_REPLY_TIMEOUT_SECS) | BIT(MAX_TASKS) |               \
@@ -168,7 +169,8 @@ command_read_settings(struct command *command,
     return true;
 }
 
-/* Copies given to out unless it is NULL. Returns false if it does not fit. */
+/* Copies the string `given` to `out`, or does nothing if `given` is NULL. Returns false
+ * if the string does not fit. */
 static bool
 copy_given(const char *given, char *out, size_t size)
 {
@@ -234,8 +236,9 @@ describe_filter(struct command *command,
                  now->kinds, old->kinds, "prefix", now->prefix, old->prefix);
 }
 
-/* Writes the reply. It includes the old values, so this must run before the change.
- * filter is NULL if the filter does not change. */
+/* Writes the reply to a set command. The reply includes the old values, so call this
+ * before changing the settings. `filter` is the subscription's new filter, or NULL if
+ * it does not change. */
 static void
 describe(struct command *command,
          const struct queue *q,
@@ -289,8 +292,8 @@ command_setting_permission(const struct queue *q, enum setting_id id)
                                        owner->name};
 }
 
-/* Changes the settings first, because only that step can be rejected. The filter has
- * already been validated. */
+/* Changes the queue's settings and then the subscription's filter. The settings come
+ * first because only they can be rejected. The filter has already been validated. */
 static void
 change(struct command *command,
        const struct queue *q,

@@ -7,7 +7,8 @@
 
 /* Returns true if the setting applies to that kind of object. */
 bool command_has_setting(enum queue_kind kind, enum setting_id id);
-/* Changing a setting requires one of these permissions on this name. */
+/* The permissions needed to change a setting. The caller must have one of `permissions`
+ * on the queue or topic `name`. */
 struct setting_permission {
     uint8_t permissions;
     const char *name;

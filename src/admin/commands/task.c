@@ -66,7 +66,9 @@ command_put_task(struct command *command,
     json_put_u64(w, "started_ms", task->started_ms);
     if (task->state != TASK_RUNNING)
         json_put_u64(w, "ended_ms", task->ended_ms);
-    if (task->kind == TASK_REDRIVE) /* Every reply of dlq redrive has this field. */
+    /* Repeat the count as "redriven", because every reply of `dlq redrive` has that
+     * field. */
+    if (task->kind == TASK_REDRIVE)
         json_put_u64(w, "redriven", task->moved);
     if (task->rate != 0)
         json_put_u64(w, "rate", task->rate);
@@ -180,8 +182,8 @@ handle_task_cancel(struct command *command)
                      task_state_name(task_by_id(q, &id)->state));
 }
 
-/* Lists a queue's tasks. The reply must fit in LIMIT_CONTROL_LINE_BYTES, so only
- * running tasks are added once it is large. */
+/* Adds a queue's tasks to the reply, which must fit in LIMIT_CONTROL_LINE_BYTES. As the
+ * reply grows, tasks that have ended are omitted first, and then running tasks too. */
 static void
 list_of_queue(struct command *command, struct json_writer *w, const struct queue *q)
 {

@@ -14,11 +14,13 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-/* Writeback starts whenever a range of this size is full, so that an fsync has little
- * to do and barely delays the log's fsyncs. Earlier ranges are dropped from the page
- * cache, because they are rarely read. */
+/* Each time a file has grown by this many bytes, the kernel is asked to start writing
+ * them to disk. A later fsync then has little to do and barely delays the fsyncs of the
+ * Raft log. The file's earlier bytes are dropped from the page cache, because they are
+ * rarely read. */
 #define WRITE_BACK_BYTES (2u << 20)
-/* From this write size on, the page cache costs more CPU time than direct I/O. */
+/* The minimum size of a write that uses direct I/O. For writes this large, the page
+ * cache costs more CPU time than direct I/O. */
 #define DIRECT_BYTES     (128u << 10)
 
 struct path {
@@ -36,8 +38,8 @@ path_of(struct path *path, const char *data_dir, const struct segment_name *name
     return path->text;
 }
 
-/* Ends an operation and closes fd unless it is negative. If is_done is false, logs
- * errno and returns ST_FULL or ST_IO. */
+/* Finishes a file operation, and closes fd unless it is negative. `is_done` is true if
+ * the operation succeeded. If it failed, logs errno and returns ST_FULL or ST_IO. */
 static enum status
 finish(int fd, bool is_done, const char *doing, const char *path)
 {
@@ -107,9 +109,10 @@ read_file(void *ctx,
     return n == 0 ? ST_NOTFOUND : st;
 }
 
-/* Releases speculative preallocation. XFS reserves up to the file's size again past the
- * end of a growing file, for minutes, unless the file is truncated. That apparent usage
- * would cause archives to be trimmed. */
+/* Releases the disk space that the file system has preallocated past the end of a file.
+ * XFS reserves up to the file's size again for a growing file, and keeps it for minutes
+ * unless the file is truncated. The disk would then look fuller than it is, and
+ * archives would be trimmed needlessly. */
 static bool
 free_beyond_end(int fd)
 {

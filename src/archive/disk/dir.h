@@ -1,5 +1,5 @@
-/* Stores archive files in the archive/ subdirectory of a data directory, which is
- * created with the first file.
+/* Stores archive files in the archive/ subdirectory of a data directory. The
+ * subdirectory is created when the first file is written.
  *
  * Each operation opens and closes its file, which is cheap because operations are large
  * and infrequent. As a result, any number of topics need only one descriptor, a file

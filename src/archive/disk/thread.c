@@ -16,7 +16,9 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#define WAIT_MS 1 /* The polling interval of a core thread that is blocked on a job. */
+/* How long the core thread sleeps between checks while it waits for an archive job to
+ * complete. */
+#define WAIT_MS 1
 
 struct archive_thread {
     const char *data_dir;

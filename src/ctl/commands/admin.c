@@ -291,8 +291,8 @@ ctl_dlq_delete(const struct options *o, int argc, char **argv)
 
 /* --- settings --- */
 
-/* Formats a setting such as ["w",60] as "60", preceded by its access letter if
- * has_letter is set. */
+/* Formats a setting from a getcfg reply, such as ["w",60], as "60". If has_letter is
+ * set, the value is preceded by "w" (writable) or "r" (read-only). */
 static void
 put_setting(const struct json_member *m, bool has_letter, struct bytes *out)
 {
@@ -321,8 +321,8 @@ put_settings(const struct json_object *fields, struct bytes *out)
     }
 }
 
-/* Reports an unknown setting and suggests a correction. a must contain a getcfg
- * reply. */
+/* Reports an unknown setting and suggests the closest valid name. The latest reply in
+ * `a` must be the reply to getcfg, which lists the settings. */
 static enum ctl_exit
 refuse_setting(const struct admin *a, const char *name)
 {
@@ -373,7 +373,8 @@ ctl_cfg_get(const struct options *o, int argc, char **argv)
     return code;
 }
 
-/* Writes a NAME=VALUE argument as a JSON member, and truncates text to the name. */
+/* Writes the NAME=VALUE argument in `text` as a JSON member. Modifies `text` so that it
+ * ends after NAME. */
 static enum ctl_exit
 add_setting(const struct options *o, char *text, struct json_writer *w)
 {

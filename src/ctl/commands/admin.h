@@ -27,12 +27,14 @@ enum ctl_exit admin_begin(struct admin *a, const struct options *o) MUST_USE;
 
 /* Closes the connection and frees the reply. Call it even if admin_begin() failed. */
 void admin_end(struct admin *a);
-/* Sends a {"cmd":...} request and stores the reply in a. Returns CTL_DONE if the reply
- * reports success. On failure, prints an error and returns the exit code. A missing
- * message gives CTL_NOT_FOUND.
+/* Sends a {"cmd":...} request and stores the reply in `a`. Returns CTL_DONE if the
+ * reply reports success. On failure, prints an error and returns the exit code, which
+ * is CTL_NOT_FOUND if the requested message does not exist.
  *
- * FAILURE_NEEDS_TASK prints nothing. It sets state->request_cb and returns CTL_REFUSED,
- * so that the command restarts as a node command over WebSocket. */
+ * If the reply is FAILURE_NEEDS_TASK, the operation must run as a background task. The
+ * function then prints nothing, sets state->request_cb and returns CTL_REFUSED. That
+ * makes run.c send the command again over WebSocket, in the form that the control
+ * socket uses. */
 enum ctl_exit admin_send_request(struct admin *a, struct slice request) MUST_USE;
 /* Sends a request like admin_send_request(), but returns CTL_DONE for an error reply
  * too. The caller must check the reply's code. */

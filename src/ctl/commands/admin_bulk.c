@@ -17,16 +17,18 @@
 /* A bulk operation defined by --all, --count, --filter and --dry-run. */
 struct bulk {
     const struct options *o;
-    const char *cmd;     /* "redrive" or "purge". */
-    const char *target;  /* The state to purge, or NULL for a redrive. */
-    const char *done;    /* "redriven" or "purged". */
-    struct bytes filter; /* JSON members, each preceded by a comma. */
-    uint64_t left;       /* The remainder of --count, or 0 for no limit. */
+    const char *cmd;    /* "redrive" or "purge". */
+    const char *target; /* The state to purge, or NULL for a redrive. */
+    const char *done;   /* "redriven" or "purged". */
+    /* The terms of --filter as JSON members, each preceded by a comma. */
+    struct bytes filter;
+    uint64_t left; /* How many more messages --count allows, or 0 for no limit. */
     uint64_t count;
     uint64_t records;
 };
 
-/* Requests one step. It starts after the message id last, unless that is empty. */
+/* Requests one step of the bulk operation. The step starts after the message whose id
+ * is `last`, or at the beginning if `last` is empty. */
 static enum ctl_exit
 request_step(struct bulk *b, struct admin *a, const char *last)
 {

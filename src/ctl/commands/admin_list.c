@@ -187,8 +187,11 @@ add_csv_rows(struct listing *l, const struct json_object *fields, char *ret_last
 /* The position in a paged list of messages. */
 struct page_cursor {
     const char *cmd;
-    bool is_before; /* True to list the messages before edge instead of after it. */
-    char edge[ID_BYTES + 1]; /* The id next to the page, or an empty string. */
+    /* True to list the messages before the id in `edge` instead of after it. */
+    bool is_before;
+    /* The message id after or before which the next page is listed, or an empty
+     * string. */
+    char edge[ID_BYTES + 1];
     bool is_dead;
     /* The dead-letter filter as JSON members, each preceded by a comma. */
     struct bytes filter;
@@ -213,15 +216,17 @@ request_page(struct admin *a, const struct page_cursor *p, uint64_t count)
     return code;
 }
 
-/* Advances p and returns true if another page follows. got of the wanted messages were
- * on the current page. */
+/* Advances the cursor p and returns true if another page follows. `wanted` is the
+ * number of messages requested for the current page, and `got` is the number
+ * received. */
 static bool
 next_page(struct page_cursor *p, const struct admin *a, uint64_t got, uint64_t wanted)
 {
     struct slice seen = reply_text(&a->fields, "last");
     if (p->is_before)
         return false;
-    /* In a reply without details, add_csv_rows() has already advanced p. */
+    /* Only a reply with dead-letter details has the member "more". For any other reply,
+     * add_csv_rows() has already advanced the cursor. */
     if (json_find(&a->fields, "more") == NULL)
         return got == wanted;
     if (seen.size != ID_BYTES)

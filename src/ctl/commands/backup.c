@@ -216,7 +216,8 @@ download_archives(struct download *d)
     d->fd = open(d->partial, O_WRONLY | O_APPEND | O_NOFOLLOW | O_CLOEXEC);
     enum ctl_exit code = d->fd < 0 ? fail_file(d, d->partial) : CTL_DONE;
     if (code == CTL_DONE) {
-        /* This fails harmlessly if it is the same file, which is already locked. */
+        /* Lock the reopened file. If it was not replaced, this process has locked it
+         * already and the call fails harmlessly. */
         (void)flock(d->fd, LOCK_EX | LOCK_NB);
         ctl_progress_begin(&d->progress, "archives", PROGRESS_BYTES);
         code = download(d, d->o, (const char *[]){"backup", "archive"});
@@ -324,7 +325,9 @@ ctl_backup(const struct options *o, int argc, char **argv)
     enum ctl_exit code = open_partial(&d);
     bool is_ours = code == CTL_DONE;
     struct options plain = *o;
-    plain.given[OPTION_QUEUE] = false; /* The node always sends all queues. */
+    /* Do not send --queue. The node always sends all queues, and filter_backup()
+     * selects one afterwards. */
+    plain.given[OPTION_QUEUE] = false;
     ctl_progress_begin(&d.progress, "backup", PROGRESS_BYTES);
     if (code == CTL_DONE)
         code = download(&d, &plain,

@@ -122,8 +122,8 @@ fail_stalled(struct change *c)
         (int)c->reply.text.size, (const char *)c->reply.text.data, secs);
 }
 
-/* Repeats the request until the change is done. Prints the final reply if it is an
- * error or is_last is set. */
+/* Repeats the request until the membership change is done. Prints the final reply if it
+ * is an error, or if is_last marks this change as the command's last one. */
 static enum ctl_exit
 drive(struct change *c, bool is_last)
 {
@@ -190,8 +190,9 @@ ctl_cluster_replace(const struct options *o, int argc, char **argv)
 
 /* --- invite --- */
 
-/* Checks that --ca-cert is in the cluster-ca that the invitation contains. All nodes
- * use the same cluster-ca, and would reject a certificate from another CA. */
+/* Checks that the CA in --ca-cert is one of the trusted CAs (cluster-ca) in the
+ * invitation. All nodes trust the same CAs, and would reject a certificate from any
+ * other. */
 static enum ctl_exit
 check_authority(const struct options *o, const struct bytes *json)
 {

@@ -29,7 +29,7 @@ struct reading {
     uint64_t from_ms;
     uint64_t to_ms;
     int64_t after;
-    uint64_t left; /* The remainder of --count. */
+    uint64_t left; /* How many more events --count allows. */
 };
 
 static bool
@@ -203,7 +203,9 @@ next_page(const struct options *o, struct reading *r)
         code = try_page(o, r, true);
         if (code == CTL_DONE)
             return CTL_DONE;
-        if (code == CTL_FAILED) /* A stopping node returns CTL_FAILED. */
+        /* A node that is shutting down returns CTL_FAILED, so treat that code as
+         * temporary. */
+        if (code == CTL_FAILED)
             code = CTL_UNREACHABLE;
         if (!is_transient(code))
             return ctl_fail(o, code, "cannot reconnect: %s", o->state->silenced);

@@ -171,7 +171,8 @@ make_table(const struct list *l, struct control_reply *a)
     if (g.cells > l->count) {
         bytes_clear(&a->text);
         grid_write(&g, terminal_width(STDOUT_FILENO), &a->text);
-        /* The note contains no escapes. */
+        /* The reply's "note" never contains JSON escapes, so it can be printed as it
+         * is. */
         struct slice note = reply_text(&document, "note");
         if (note.size > 0)
             bytes_printf(&a->text, "\n%.*s", (int)note.size, (const char *)note.data);
@@ -192,7 +193,9 @@ find_list(const struct command_def *c)
         if (strcmp(lists[i]->words[0], c->noun) == 0 &&
             strcmp(lists[i]->words[1], c->verb) == 0)
             return lists[i];
-    abort(); /* commands.def names ctl_print_table() for a command without columns. */
+    /* Reached only if commands.def uses ctl_print_table() for a command that has no
+     * columns in this file. */
+    abort();
 }
 
 enum ctl_exit

@@ -53,7 +53,8 @@ poll_task(const struct options *o, const char *id, struct control_reply *a)
     uint64_t until_ms = now_monotonic_ms() + SILENCE_MS;
     struct options plain = *o;
     enum ctl_exit code;
-    /* The options applied only to the command that started the task. */
+    /* Send no options with "task show". They applied only to the command that started
+     * the task. */
     memset(plain.given, 0, sizeof plain.given);
     do {
         control_reply_fini(a);

@@ -67,8 +67,9 @@ check_name(const struct options *o, const char *name)
                     "underscores, and must not start with a dot");
 }
 
-/* Writes the configuration directory, normally ~/.config/holdfast, followed by under.
- * Writes an empty string if there is no home directory or the path is too long. */
+/* Writes the path of the configuration directory, normally ~/.config/holdfast, to `out`
+ * and appends the suffix `under`. Writes an empty string if there is no home directory
+ * or the path is too long. */
 static void
 dir_path(const char *under, char *out, size_t size)
 {

@@ -8,7 +8,8 @@
 #include "ctl/transport/login.h"
 
 #define CLOSE_MS   2000
-/* The duration of three heartbeats. See holdfast-protocol(7). */
+/* A connection is dead after this long without input, which is three heartbeat
+ * intervals. See holdfast-protocol(7). */
 #define SILENCE_MS 4000
 
 static void
@@ -45,7 +46,7 @@ adopt(struct library *l, const struct login_target *t, struct wsclient *ws)
         .publisher = login,
         .subscriber = login,
         .is_copy = o->is_copy,
-        /* The library treats 0 as no timeout. */
+        /* For --reconnect 0, pass 1 ms, because libholdfast treats 0 as no timeout. */
         .outage_timeout_ms =
             o->reconnect_secs != 0 ? (uint32_t)o->reconnect_secs * 1000 : 1,
         .answer_timeout_ms = (uint32_t)o->timeout_secs * 1000,

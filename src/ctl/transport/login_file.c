@@ -128,8 +128,9 @@ read_file(const struct options *o, const char *path, struct bytes *out)
     return code;
 }
 
-/* Writes the credentials in text to out, and uses old for the missing roles. Returns
- * false if text contains no credentials. */
+/* Writes the credentials of each role to `out` as a JSON object. They come from `text`,
+ * or from `old` if `text` lacks that role. Returns false if `text` contains no
+ * credentials. */
 static bool
 merge(struct slice text, struct slice old, struct bytes *out)
 {

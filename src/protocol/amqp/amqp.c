@@ -186,7 +186,9 @@ on_frame(struct amqp *a, const uint8_t *frame)
         a->is_detach_waiting = a->stream->is_busy = a->stream->pending_requests > 0;
         if (a->is_detach_waiting)
             return false;
-        a->is_due = !list_is_empty(&a->due); /* Resume sending on the other links. */
+        /* The detach, end or close no longer has to wait, so resume the transfers that
+         * were paused for it. */
+        a->is_due = !list_is_empty(&a->due);
     }
     if (a->phase == AMQP_PHASE_SASL)
         amqp_on_sasl(a, &performative);
@@ -265,7 +267,8 @@ on_reply(struct amqp *a, struct amqp_link *link, const struct request *r)
     else if (r->rpc.kind == RPC_LOGIN)
         amqp_attach_replied(a, link, &r->reply);
     if (amqp_link_has_failed(link))
-        /* A failed link detaches after its last reply. */
+        /* A failed link is detached only when the broker has replied to all its
+         * requests, so check again after each reply. */
         amqp_link_fail(a, link, link->error);
     if (r->rpc.kind == RPC_LOGIN || amqp_link_has_failed(link))
         amqp_account(a);
@@ -308,7 +311,9 @@ deliver(struct stream *s, struct rpc_msg *rpc)
     } else if (is_attached) {
         on_broker_event(a, link, rpc);
     } else if (rpc->kind == RPC_CLOSE && rpc_client(rpc->conn) == 0) {
-        s->ending = ENDING_SILENT; /* The pending replies will never arrive. */
+        /* Close silently, because the broker's replies to the pending requests will
+         * never arrive. */
+        s->ending = ENDING_SILENT;
     }
     rpc_free(rpc);
     set_due(a);

@@ -8,7 +8,9 @@
 #include "rpc/access.h"
 
 struct amqp_options {
-    bool needs_login; /* If false, anonymous clients may use every queue. */
+    /* If true, clients must authenticate. If false, anonymous clients may use every
+     * queue. */
+    bool needs_login;
     bool may_create;  /* If true, attaching to a missing queue creates it. */
     uint32_t idle_ms; /* The idle-time-out that is sent to clients. Must not be 0. */
     /* All network threads call these callbacks. */

@@ -178,9 +178,10 @@ read_our_end(const struct attach *attach, struct amqp_link *link)
     return read_address(address.data, link);
 }
 
-/* A permission check has one result for an ordinary queue and one for a subscription's
- * dead-letter queue (struct access_verdict). Only the broker knows which of them
- * applies, so the link fails when either becomes stricter. */
+/* A permission check gives two results (struct access_verdict): one applies if the name
+ * is an ordinary queue, and the other if it is a subscription's dead-letter queue. Only
+ * the broker knows which kind of queue it is. An attached link therefore fails if
+ * either result has become stricter since the link logged in. */
 struct amqp_error
 amqp_check_permission(const struct amqp *a, struct amqp_link *link)
 {
@@ -219,9 +220,9 @@ send_broker_login(struct amqp *a, struct amqp_link *link, struct slice performat
     fields->is_topic = link->is_topic;
     fields->may_create = a->context->options.may_create;
     fields->is_presettled = link->is_presettled;
-    /* A presettled message, which needs no acknowledgement, counts against its queue's
-     * limits until it is reported as sent. Such a link must therefore report every sent
-     * delivery. */
+    /* A presettled message needs no acknowledgement, so it counts against its queue's
+     * limits until the broker learns that it was sent. A link with presettled
+     * deliveries must therefore report each one that it sends. */
     link->login->reports_all = link->is_presettled;
     link->attach = blob_copy(performative);
     a->accounted_bytes += performative.size;

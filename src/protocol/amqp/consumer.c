@@ -32,12 +32,12 @@ count_as_sent(struct amqp *a, struct amqp_link *link, const struct delivery *d)
     link->sent_end = output_end(&a->stream->out);
 }
 
-/* Discards a waiting delivery and counts it as sent.
+/* Discards a delivery that waits at the link, and counts it as sent.
  *
- * The broker is informed when the socket's output passes a delivery mark (struct
- * output_mark). If the output still has a mark for this link, that mark also serves for
- * this delivery. Adding a new mark each time would let a client that does not read
- * accumulate marks without limit. */
+ * The broker learns of sent deliveries when the socket has accepted the output up to a
+ * marked position (struct output_mark). If the unsent output already has a mark for
+ * this link, the report for that mark also covers this delivery, so no mark is added.
+ * Otherwise a client that does not read could accumulate marks without limit. */
 static void
 skip_delivery(struct amqp *a, struct amqp_link *link, struct delivery *d)
 {
@@ -125,7 +125,8 @@ amqp_deliver(struct amqp *a, struct amqp_link *link, struct delivery *d)
 void
 amqp_drained(struct amqp *a, struct amqp_link *link, uint64_t drain)
 {
-    /* Ignore the report if a later flow frame has superseded its drain request. */
+    /* The link counts as drained only if the broker's report is for the latest drain
+     * request. A later flow frame from the client may have replaced the request. */
     link->is_drained = drain == link->reported.drain;
     update(a, link);
 }
@@ -149,7 +150,8 @@ amqp_revoke(struct amqp *a, struct amqp_link *link, const struct uuid *message)
         if (uuid_compare(&d->id, message) != 0)
             continue;
         skip_delivery(a, link, d);
-        /* The skipped delivery used no credit. */
+        /* The skipped delivery used none of the client's credit, although the broker
+         * counted it. Send the broker the corrected credit. */
         amqp_set_credit(a, link, link->credit, link->is_draining);
         return;
     }
@@ -223,7 +225,8 @@ begin_delivery(struct amqp *a, struct amqp_link *link)
     if (link->max_message_bytes != 0 &&
         AMQP_HEADER_BYTES + rest.size > link->max_message_bytes) {
         /* The message is too large for this client. Count it as delivered, because it
-         * would otherwise block the queue. */
+         * would otherwise stay at the front of the queue and hold up the messages
+         * behind it. */
         skip_delivery(a, link, d);
         amqp_link_fail(
             a, link,

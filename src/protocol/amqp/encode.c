@@ -7,7 +7,9 @@
 
 /* The bit that turns a short-form constructor into the long form. */
 #define LONG_FORM             0x10
-#define COMPOUND_HEADER_BYTES 8 /* The size and count fields. */
+/* The combined length of the size and count fields of a list or map in the long
+ * form. */
+#define COMPOUND_HEADER_BYTES 8
 
 /* Appends a constructor followed by a big-endian number of size bytes. */
 static inline void

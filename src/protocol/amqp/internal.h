@@ -86,9 +86,12 @@ struct amqp_link {
     uint32_t pending_requests;
     uint32_t delivery_count;
     uint32_t credit;
-    uint64_t max_message_bytes; /* The receiving end's size limit, or 0 for no limit. */
+    /* The maximum message size that the receiving end of the link accepts, or 0 for no
+     * limit. */
+    uint64_t max_message_bytes;
     char queue[LIMIT_QUEUE_NAME_BYTES + 1];
-    /* The permissions that were sent in the broker login. */
+    /* The result of the permission check that was sent to the broker when the link
+     * logged in. */
     struct access_verdict verdict;
 
     /* Producers only. */
@@ -102,7 +105,9 @@ struct amqp_link {
     /* In the session's list of consumers that can send, if a delivery is waiting and
      * the link has credit. */
     struct list_node in_ready;
-    uint64_t handled;  /* The number of deliveries removed from the waiting list. */
+    /* The total number of deliveries that have left the list `waiting`. The credit that
+     * is sent to the broker is this number plus the link's credit. */
+    uint64_t handled;
     uint64_t sent_end; /* The output position at which the last delivery ends. */
     struct credit_fields reported; /* The credit that was last sent to the broker. */
     bool is_draining;
@@ -165,7 +170,9 @@ struct amqp {
     bool is_logged_in;
     struct amqp_identity identity;
     uint32_t max_frame_bytes; /* The size limit for frames to the client. */
-    uint32_t heartbeat_ms;    /* 0 if the client does not want heartbeats. */
+    /* The interval between heartbeats to the client, or 0 if the client does not want
+     * any. */
+    uint32_t heartbeat_ms;
     uint64_t received_ms;
     uint64_t sent_ms;
     uint64_t sent_position; /* The value of output_end() at sent_ms. */
@@ -178,8 +185,9 @@ struct amqp {
     bool is_detach_waiting;
     /* The number of consecutive parse calls that ended with is_detach_waiting set. */
     uint32_t detach_wait_count;
-    /* Nonzero while a disposition is partly processed and will be parsed again. The
-     * value is the session's next_delivery when the disposition first arrived. */
+    /* Nonzero while a disposition frame is only partly processed and will be parsed
+     * again. The value is the session's next_delivery when the frame first arrived, so
+     * that the frame does not settle deliveries that were sent after it. */
     uint64_t settling_end;
     uint32_t logins; /* The number of links that are logged in at the broker. */
     uint32_t last_client;
@@ -243,7 +251,8 @@ struct amqp_error amqp_check_permission(const struct amqp *a, struct amqp_link *
 /* --- producer.c --- */
 
 /* Handles a transfer frame from a producer, and publishes the message when it is
- * complete. f is positioned after the handle field. */
+ * complete. `f` is the cursor over the transfer's fields, from which the caller has
+ * already read the handle. */
 void amqp_on_transfer(struct amqp *a,
                       struct amqp_link *link,
                       struct amqp_fields *f,
@@ -335,8 +344,9 @@ void amqp_link_unqueue(struct amqp_link *link, struct delivery *d);
 
 /* Removes an unsettled delivery from its session and link, and frees it. */
 void amqp_unsettled_free(struct amqp_unsettled *u);
-/* Reports the connection's memory to src/net in stream.stored_bytes. Memory that the
- * broker's link limit already covers is left out. */
+/* Reports the connection's memory to src/net in stream.stored_bytes. The structs of
+ * logged-in links and their sessions are left out, because the broker's limit on the
+ * number of links already bounds them. */
 void amqp_account(struct amqp *a);
 /* Adds the size of the message's body to this connection's memory if the link is
  * currently sending that message. Call it when the queue has released the body, so that
@@ -345,7 +355,7 @@ void amqp_account_sending(struct amqp *a,
                           const struct amqp_link *link,
                           const struct uuid *message);
 
-/* Frees the delivery that was being sent, and resets sending. */
+/* Frees the delivery that a session was sending, and clears *sending. */
 void amqp_sending_fini(struct amqp *a, struct amqp_sending *sending);
 
 /* Returns true if the link is failing or was detached with an error. */
@@ -405,8 +415,8 @@ void amqp_mark_due(struct amqp *a, struct amqp_session *session);
 /* Ends the connection, and sends a close frame if the AMQP headers have been exchanged.
  * Does nothing if the connection is already ending. */
 void amqp_close(struct amqp *a, enum ending ending, struct amqp_error error);
-/* Returns true if all fields read through f were valid. Otherwise closes the connection
- * and returns false. */
+/* Returns true if all fields that were read with the cursor `f` were valid. Otherwise
+ * closes the connection and returns false. */
 bool amqp_check_fields(struct amqp *a, const struct amqp_fields *f) MUST_USE;
 
 #endif

@@ -35,7 +35,9 @@ amqp_index_init(struct tree *index)
 struct amqp_entry *
 amqp_index_from(const struct tree *index, uint64_t number)
 {
-    struct tree_node *node = index->first; /* Usually the first entry matches. */
+    /* Check the tree's first entry before searching, because it is usually the
+     * result. */
+    struct tree_node *node = index->first;
     if (node != NULL && compare_number(&number, node) > 0)
         node = tree_lower(index, &number, false, compare_number);
     return node == NULL ? NULL : CONTAINER_OF(node, struct amqp_entry, node);

@@ -33,8 +33,9 @@ read_header(const struct amqp_value *section, struct amqp_header *ret_header)
 
 /* --- Incoming messages --- */
 
-/* Raises *delay_ms to the value of `time` minus from_ms, so that the longest of
- * several delays applies. Returns false if `time` is not an integer or the delay is
+/* Computes the delay from from_ms until `time`, and stores it in *delay_ms if it is
+ * longer than the delay already there. If a message specifies several delays, the
+ * longest therefore applies. Returns false if `time` is not an integer or the delay is
  * too long. */
 static bool
 read_delay(const struct amqp_value *time, uint64_t from_ms, uint64_t *delay_ms)

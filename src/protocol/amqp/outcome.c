@@ -8,8 +8,8 @@
 
 #include <string.h>
 
-/* Identifies the delivery in a settle request to the broker. It is used if the client
- * waits for the server to confirm the settlement. */
+/* Identifies a delivery whose settlement the client wants confirmed. The struct is sent
+ * to the broker as the context of the settle request, and comes back with the reply. */
 struct awaited {
     uint32_t id;
     uint8_t outcome;
@@ -91,8 +91,8 @@ amqp_on_disposition(struct amqp *a, struct amqp_session *session, struct amqp_fi
     bool is_settled = amqp_next_bool(f);
     struct amqp_value state = amqp_next(f);
     if (!amqp_check_fields(a, f) || !is_receiver)
-        /* Ignore a sender's disposition, because the server settles incoming deliveries
-         * first. */
+        /* Ignore a disposition that the client sends as a producer, because the server
+         * settles a producer's deliveries without waiting for the client. */
         return;
     if (!is_settled && (state.type == AMQP_NULL || state.descriptor == AMQP_RECEIVED))
         return; /* The client has no outcome yet. */
@@ -107,8 +107,8 @@ amqp_on_disposition(struct amqp *a, struct amqp_session *session, struct amqp_fi
     settle_range(a, session, range, &state, is_settled);
 }
 
-/* If the broker rejected the request, the message was not in flight on this link. The
- * delivery is then settled without an outcome. */
+/* If the broker rejected the settle request, the message was not in flight on this
+ * link. The delivery is then settled without an outcome. */
 void
 amqp_settle_replied(struct amqp *a, struct amqp_link *link, const struct request *r)
 {

@@ -43,7 +43,9 @@ publish(struct amqp *a, struct amqp_link *link, struct slice message)
     const struct amqp_transfer *transfer = &link->transfer;
     struct amqp_sections sections;
     struct publish_fields fields;
-    /* The server has no state from an earlier link to resume. */
+    /* The client resumes a delivery from an earlier link without resending the message.
+     * The server keeps no state from earlier links, so it reports the outcome
+     * "released". */
     if (transfer->is_resumed && message.size == 0) {
         if (!transfer->is_settled)
             amqp_settle(a, link, transfer->id, AMQP_RELEASED);

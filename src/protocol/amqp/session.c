@@ -108,9 +108,10 @@ need_link(struct amqp *a,
     return NULL;
 }
 
-/* Returns how much is left of a window or credit. The client granted the amount
- * `granted` when the transfer or delivery counter was at `seen`, and the counter is now
- * at `count`. */
+/* Returns how much is left of a session window or of link credit. `granted` is the
+ * amount that the client granted. `seen` is the value of the transfer or delivery
+ * counter on which the client based that grant, and `count` is the counter's current
+ * value. */
 static uint32_t
 left_of(uint32_t granted, uint32_t seen, uint32_t count)
 {

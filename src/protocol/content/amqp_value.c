@@ -6,8 +6,8 @@
  *   c to f   like a and b, but the data begins with a count of 1 or 4 bytes */
 #include "protocol/content/amqp_value.h"
 
-/* The table holds the type of each constructor plus one, or 0 if the standard does not
- * define the constructor. */
+/* The array `types` maps each constructor byte to its enum value plus one. An entry of
+ * 0 means that the standard does not define the constructor. */
 #define IS(type) (AMQP_##type + 1)
 static const uint8_t types[256] = {
     [0x40] = IS(NULL),     [0x41] = IS(BOOLEAN),  [0x42] = IS(BOOLEAN),
@@ -74,7 +74,8 @@ read_primitive(struct slice *rest, struct amqp_value *v)
         return false;
     v->number = get_big_endian(v->data.data, width, false);
     v->data = after(v->data, width);
-    /* Except in an array, each item occupies at least one byte. */
+    /* Each item of a list or map occupies at least one byte, so the count cannot exceed
+     * the size. This does not hold for an array. */
     return v->type == AMQP_OTHER ||
            (v->number <= v->data.size && (v->type == AMQP_LIST || v->number % 2 == 0));
 }

@@ -1,6 +1,7 @@
-/* Implements one reader for each stored encoding. Each reader reserves all of
- * text_buffer before it writes the first text, because a reallocation would invalidate
- * the slices that point into the buffer. */
+/* Converts stored messages to the protocol-neutral struct content, with one reader
+ * function for each stored encoding. Each reader reserves all the space that it needs
+ * in text_buffer before it writes the first text, because a reallocation would
+ * invalidate the slices that point into the buffer. */
 #include "protocol/content/content.h"
 
 #include "base/json_walk.h"
@@ -120,8 +121,8 @@ read_amqp_body(struct content *c, struct slice message, const struct amqp_value 
         set_encoded(c, body->encoded);
 }
 
-/* Formats a float or double, using the shorter precision if that preserves the value,
- * as for 0.1. Returns false if the number is not finite. */
+/* Formats a float or double as text. Uses fewer digits if they still parse to the same
+ * value, so that 0.1 is written as "0.1". Returns false if the number is not finite. */
 static bool
 format_float(const struct amqp_value *v, char out[NUMBER_BYTES])
 {

@@ -30,7 +30,8 @@ struct content {
     struct slice body;
     uint8_t type; /* BODY_TEXT or BODY_BINARY */
     struct slice key;
-    /* The stored attributes, if they already have the caller's encoding. */
+    /* The attributes as they are stored, if their encoding is the one that was passed
+     * to content_init() as `own`. They then need no conversion. */
     struct slice own;
     /* The converted attributes, sorted by name and without duplicates. */
     struct attribute *attributes;
@@ -47,9 +48,10 @@ void content_init(struct content *c,
                   const struct blob *message,
                   const struct message_fields *fields,
                   enum attributes_kind own);
-/* Adds a topic message's labels (its kind and subject) to the converted attributes
- * under the names "kind" and "topic", unless an attribute already has that name. Used
- * by protocols whose publishers set labels through these attributes. */
+/* Adds the labels of a message from a topic, which are its kind and its subject, to the
+ * converted attributes. The kind gets the attribute name "kind", and the subject gets
+ * the name "topic". An existing attribute with that name is not replaced. This is for
+ * protocols in which publishers set the labels through these two attributes. */
 void content_add_labels(struct content *c, const struct labels *labels);
 
 /* Frees the memory that the conversion allocated. */

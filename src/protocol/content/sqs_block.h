@@ -1,17 +1,26 @@
-/* Encodes and decodes the metadata that the SQS API stores with a message.
+/* Encodes and decodes the SQS block, which is the metadata that the SQS API stores with
+ * a message.
  *
- * The block follows the message's body and key, and has the kind ATTRIBUTES_SQS. The
- * SQS API returns its contents unchanged. Other protocols parse it with
- * sqs_block_read() and convert the attributes.
+ * The block is stored after the message's body and key, as attributes of the kind
+ * ATTRIBUTES_SQS. The SQS API returns its contents unchanged. Other protocols parse it
+ * with sqs_block_read() and convert the attributes.
  *
- *   0   16  MD5 of the body as text, so that a consumer can verify the body
- *   16  u8  size of the sender's access key id, then the id
- *       u8  size of MessageDeduplicationId (0 if absent), then the id
- *       u16 size of AWSTraceHeader (0 if absent), then the text
- *       u8  number of message attributes
- *       ... attributes sorted by name, encoded as for MD5OfMessageAttributes:
- *           u32 name size, name, u32 data type size, data type,
- *           1 (text) or 2 (binary), u32 value size, value (sizes are big-endian) */
+ * The block has these fields, in order:
+ *
+ *   16 bytes  MD5 of the unescaped body, with which a consumer verifies the body
+ *   u8        size of the sender's access key id, followed by the id
+ *   u8        size of MessageDeduplicationId (0 if absent), followed by the id
+ *   u16       size of AWSTraceHeader (0 if absent), followed by its text
+ *   u8        number of message attributes
+ *   the rest  the message attributes, sorted by name
+ *
+ * Each attribute is encoded as SQS specifies for computing MD5OfMessageAttributes, with
+ * big-endian sizes:
+ *
+ *   u32       size of the name, followed by the name
+ *   u32       size of the data type, followed by the data type
+ *   u8        1 for a text value, or 2 for a binary value
+ *   u32       size of the value, followed by the value */
 #ifndef HF_PROTOCOL_CONTENT_SQS_BLOCK_H
 #define HF_PROTOCOL_CONTENT_SQS_BLOCK_H
 

@@ -19,7 +19,7 @@
 #include "rpc/api_request.h"
 
 struct http_header {
-    struct slice name;  /* In its original case. */
+    struct slice name; /* The header's name, in the letter case that the client sent. */
     struct slice value; /* Without surrounding whitespace. */
 };
 
@@ -27,7 +27,8 @@ struct http_header {
  * during the handler call that receives the request. */
 struct http_request {
     struct slice method;
-    /* The raw target. path and query are its parts and are still percent-encoded. */
+    /* The request target as the client sent it. The fields `path` and `query` are its
+     * two parts, and are still percent-encoded. */
     struct slice target;
     struct slice path;
     struct slice query; /* Without the question mark. */
@@ -55,8 +56,10 @@ struct http_exchange {
     /* The wall clock in milliseconds since 1970, for detecting expired signatures. */
     uint64_t now_ms;
     uint64_t conn;
-    uint64_t random; /* A new number for each exchange, for request ids. */
-    void *state;     /* The handler's per-thread state from state_new(). */
+    /* A pseudorandom number that is new for each exchange. Handlers build request ids
+     * from it. */
+    uint64_t random;
+    void *state; /* The handler's per-thread state from state_new(). */
     struct http_response response;
     /* Opaque bytes that the handler saves for build_response(). */
     struct bytes saved_state;
@@ -84,17 +87,24 @@ struct http_handler {
     /* Builds the response from a completed API request. The function may take over the
      * message bodies in api_request. The server frees api_request. */
     void (*build_response)(struct http_exchange *x, struct api_request *api_request);
-    /* Replaces build_request() and build_response() in a handler that can stream its
-     * responses. Such a handler also receives HEAD and OPTIONS.
+    /* Performs one step of an exchange. A handler that can stream its responses
+     * implements this instead of build_request() and build_response(), and also
+     * receives HEAD and OPTIONS requests.
      *
-     * The first call has x->request set and a NULL admin_request. A returned admin
-     * request goes to the core thread. If x->is_delayed is set, the connection instead
-     * stores it until x->delay_ms has passed and the client has read its output. In
-     * both cases, the next call takes ownership of it. Returning NULL ends the
-     * exchange.
+     * In the first call, x->request is set and admin_request is NULL. The return value
+     * determines what happens next:
      *
-     * The response begins with the first call that sets a status, and the body of each
-     * call is one chunk. */
+     * - NULL ends the exchange.
+     * - An admin request normally goes to the core thread, and the next call follows
+     *   when it is complete.
+     * - If the handler has set x->is_delayed, the connection stores the admin request
+     *   instead. The next call follows when x->delay_ms has passed and the client has
+     *   read its output.
+     *
+     * The next call receives the returned admin request and takes ownership of it.
+     *
+     * The response begins with the first call that sets a status. The body that each
+     * call writes is sent as one chunk. */
     struct admin_request *(*step)(struct http_exchange *x,
                                   struct admin_request *admin_request);
     /* Builds this API's error response for a request that the server has rejected with

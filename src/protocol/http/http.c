@@ -13,7 +13,8 @@
 struct http_thread_context {
     struct http_options options;
     struct http_context context;
-    struct mail_list rpcs; /* RPC messages for options.put_cb. */
+    /* The RPC messages for the core thread that wait to be passed to options.put_cb. */
+    struct mail_list rpcs;
 };
 
 static void *

@@ -162,7 +162,8 @@ decide(const struct http_request *r, const struct seen *s, struct http_framing *
         return 501;
     if (s->has_other_expect)
         return 417;
-    /* Without a length, an HTTP/1.0 body could extend until the client disconnects. */
+    /* Reject an HTTP/1.0 POST or PUT request that has no Content-Length, because its
+     * body could extend until the client disconnects. */
     return framing->is_http_1_0 && s->lengths == 0 && has_body(r) ? 411 : 0;
 }
 

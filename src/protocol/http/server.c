@@ -23,8 +23,9 @@
 #include <string.h>
 
 #define SAVED_STATE_RETAINED_BYTES 256
-/* A response counts as one more request against LIMIT_HTTP_PREAUTH_REQUESTS for each
- * such amount of its body. */
+/* A large response uses up more of an unauthenticated connection's allowance of
+ * requests (LIMIT_HTTP_PREAUTH_REQUESTS). It counts as one extra request for every this
+ * many bytes of its body. */
 #define PREAUTH_UNIT_BYTES         1024
 #define NO_HANDLER                 HTTP_HANDLERS
 
@@ -60,8 +61,9 @@ struct http_conn {
     size_t header_size; /* The size of the header section in the buffer `partial`. */
     /* The size of the pending request if it is large, otherwise 0. */
     size_t pending_bytes;
-    /* The number of responses sent so far. LIMIT_HTTP_PREAUTH_REQUESTS limits it until
-     * has_requested is set. */
+    /* The number of responses sent so far. Until one of its requests has gone to the
+     * core thread (has_requested), the connection counts as unauthenticated and this
+     * number is limited to LIMIT_HTTP_PREAUTH_REQUESTS. */
     unsigned preauth_requests;
     uint64_t begun_ms;    /* The time at which the current request or state began. */
     struct bytes partial; /* The header section and the body received so far. */
@@ -122,8 +124,9 @@ exchange_of(struct http_conn *c, const struct http_request *request, struct http
     return x;
 }
 
-/* Writes the response, or one chunk of it if an admin request is delayed. Returns the
- * saved_state buffer to the connection. */
+/* Writes the exchange's response to the output. If the handler has delayed its next
+ * step, writes only one chunk, because more will follow. Moves the saved_state buffer
+ * from the exchange back to the connection. */
 static void
 finish(struct http_conn *c, struct http_exchange *x, struct http_io *io)
 {
@@ -203,8 +206,9 @@ reply_by_server(const struct http_context *context, struct http_exchange *x)
 }
 
 /* Returns the memory that a large API request occupies until its reply, or 0 for a
- * small request. A receive never counts as large, because a long poll would make other
- * requests wait for its memory. */
+ * small request. A request that receives messages never counts as large, because it
+ * may be a long poll, and other requests would have to wait for its memory all that
+ * time. */
 static size_t
 large_request_bytes(const struct api_request *api_request,
                     const struct bytes *saved_state)
@@ -301,7 +305,8 @@ has_tls(const struct http_conn *c, const struct http_request *r)
 static void
 skip(struct slice *data, size_t size)
 {
-    if (size > 0) /* data->data may be NULL. */
+    /* Avoid pointer arithmetic on an empty slice, whose pointer may be NULL. */
+    if (size > 0)
         *data = slice_of(data->data + size, data->size - size);
 }
 

@@ -10,7 +10,7 @@
 
 #include "protocol/http/context.h"
 
-/* The inputs and outputs of each call. */
+/* The inputs and outputs that the caller passes to the http_conn functions. */
 struct http_io {
     uint64_t now_ms;  /* The monotonic time, on which deadlines are based. */
     uint64_t wall_ms; /* The wall clock in milliseconds since 1970. */
@@ -33,8 +33,8 @@ struct http_memory {
 
 struct http_conn;
 
-/* Creates a connection with the id number. context must outlive the connection. Returns
- * NULL if out of memory. */
+/* Creates a connection whose id is `number`. `context` must outlive the connection.
+ * Returns NULL if out of memory. */
 struct http_conn *http_conn_new(struct http_context *context,
                                 uint64_t number,
                                 bool is_tls,

@@ -33,7 +33,8 @@ smq_query_read(struct slice query, struct bytes *text, struct smq_query *ret)
     struct slice name;
     struct slice value;
     bytes_clear(text);
-    /* A reallocation would invalidate the slices. */
+    /* Reserve all the space first, because a reallocation would invalidate the slices
+     * that point into `text`. */
     bytes_reserve(text, query.size + 1);
     while (http_next_item(&query, &name, &value)) {
         struct slice *item = item_of(&read, name);

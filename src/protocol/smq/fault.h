@@ -48,7 +48,9 @@ enum smq_code { SMQ_FAULTS(SMQ_FAULT_NAME) };
 
 struct smq_fault {
     enum smq_code code;
-    char text[160]; /* If empty, the code's default text is used. */
+    /* The error text for the client. If it is empty, the default text for `code` is
+     * used. */
+    char text[160];
 };
 
 /* Returns the code's name as it appears in responses, such as "QueueNotExist". */
@@ -64,7 +66,9 @@ struct smq_range {
     const char *name;
     uint32_t min;
     uint32_t max;
-    const char *unit; /* " seconds" or "". */
+    /* The unit for the error text, with a leading space, such as " seconds". Empty if
+     * there is no unit. */
+    const char *unit;
 };
 /* Returns an InvalidArgument fault with the text that SMQ uses: "The value of NAME
  * should between MIN and MAX UNIT." */

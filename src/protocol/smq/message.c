@@ -71,9 +71,9 @@ body_of(struct slice text, struct bytes *buffer)
     return slice_of(buffer->data, buffer->size);
 }
 
-/* Validates the body and copies the message into send. Saves the body's MD5 for the
- * response. Returns false on failure, and sets a->fault unless the cause is a lack of
- * memory. */
+/* Validates the MessageBody element `e` and copies the message into *send. Saves the
+ * body's MD5 for the response. Returns false on failure, and sets a->fault unless the
+ * cause is a lack of memory. */
 static bool
 use_body(struct smq_request_state *a,
          const struct xml_element *e,
@@ -99,7 +99,9 @@ use_body(struct smq_request_state *a,
     return publish_set_parts(&send->publish, parts);
 }
 
-/* Converts the Message element at the given index into send. Fails like use_body(). */
+/* Converts the Message element at the given index of the document, and stores the
+ * result in *send. Returns false on failure, and sets a->fault unless the cause is a
+ * lack of memory. */
 static bool
 use_message(struct smq_request_state *a,
             const struct xml_document *d,
@@ -374,9 +376,12 @@ request_by_handle(struct smq_request_state *a, enum api_operation operation)
     return api_request;
 }
 
-/* Parses one receipt handle of a batch and saves it for the response as: u8 whether it
- * is well formed, u8 size, text. A malformed handle stays zero in the API request, so
- * it matches no message. */
+/* Parses one receipt handle of a batch into *handle. A malformed handle leaves *handle
+ * zero, so it matches no message.
+ *
+ * Also appends three fields to the exchange's saved state, for use in the response: one
+ * byte that is 1 if the handle is well formed, one byte with the size of its text, and
+ * the text. */
 static void
 use_handle(struct smq_request_state *a,
            struct slice text,

@@ -23,7 +23,8 @@ static const struct {
 
 /* --- Creating and changing --- */
 
-/* Stores each attribute of the request in values and flags it in is_named. Returns
+/* Reads the queue attributes in the XML document. For each attribute that is present,
+ * stores its value in `values` and sets its element of `is_named` to true. Returns
  * false and sets a->fault if the XML or a value is invalid. */
 static bool
 read_attributes(struct smq_request_state *a,
@@ -67,8 +68,9 @@ read_body(struct smq_request_state *a,
     return is_valid;
 }
 
-/* CreateQueue sends all five settings, including defaults, so that an existing queue is
- * compared against all of them. */
+/* For CreateQueue, the API request carries all five settings, with defaults for those
+ * that the client omitted. If the queue already exists, its settings are thus compared
+ * with all five. */
 struct api_request *
 smq_queue_create_request(struct smq_request_state *a)
 {

@@ -14,8 +14,9 @@ struct sqs_error attributes_check(struct sqs_attributes *set);
 /* Returns the bytes that the attributes add to the message size. May be called before
  * attributes_check(). */
 size_t attributes_counted_size(const struct sqs_attributes *set);
-/* Returns the value of the named attribute for use as a label. Returns an empty slice
- * if there is no such attribute, and LABEL_BAD if it is binary. */
+/* Returns the value of the named attribute for use as a label, which is the kind or
+ * subject of a message that is published to a topic. Returns an empty slice if there is
+ * no such attribute, and LABEL_BAD if its value is binary. */
 struct slice attributes_label(const struct sqs_attributes *set, const char *name);
 /* Appends validated attributes in the encoding that MD5OfMessageAttributes is computed
  * from. */

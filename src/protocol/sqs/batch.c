@@ -81,8 +81,9 @@ is_delete(const struct response_state *b)
            b->saved.action == SQS_DELETE_MESSAGE_BATCH;
 }
 
-/* Returns the error for one entry's result. Deleting a message that no longer exists
- * succeeds, but a delete that leaves the message in place must fail. */
+/* Returns the SQS error for the failure code of one batch entry. Deleting a message
+ * that no longer exists counts as success. Deleting with an expired receipt handle is
+ * an error, because the message stays in the queue. */
 static struct sqs_error
 error_of_result(const struct response_state *b, uint16_t code)
 {

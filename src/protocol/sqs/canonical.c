@@ -83,8 +83,9 @@ compare_items(const void *a, const void *b)
     return order != 0 ? order : slice_compare(x->value, y->value);
 }
 
-/* Decodes part and appends its canonical encoding to text, which takes at most three
- * bytes per input byte. The caller has reserved that space, so text does not move. */
+/* Percent-decodes `part`, appends its canonical encoding to `text`, and returns the
+ * appended bytes. The encoding needs at most three bytes per input byte. The caller has
+ * reserved that space, so `text` is not reallocated. */
 static struct slice
 reencode(struct slice part, struct bytes *scratch, struct bytes *text)
 {
@@ -176,7 +177,8 @@ put_headers(const struct http_request *r, struct slice names, struct bytes *out)
         const uint8_t *end = memchr(names.data, ';', names.size);
         size_t size = end == NULL ? names.size : (size_t)(end - names.data);
         struct slice name = slice_of(names.data, size);
-        /* The output can exceed the header limit only if the list repeats a name. */
+        /* The canonical headers can exceed LIMIT_HTTP_HEADER_BYTES only if the client's
+         * list of signed headers repeats a name. Such a request is rejected. */
         if (size == 0 || !put_header(r, name, out) ||
             out->size - begin > LIMIT_HTTP_HEADER_BYTES)
             return false;

@@ -8,7 +8,8 @@
 
 /* The query parameter that holds the signature. It is excluded from the signed text. */
 #define CANONICAL_SIGNATURE "X-Amz-Signature"
-/* The maximum number of query parameters. The header section is at most 8 KiB. */
+/* The maximum number of query parameters in a signed request. The query is part of the
+ * HTTP header section, which is at most 8 KiB. */
 #define CANONICAL_ITEMS     512
 
 /* Appends the canonical request to out. signed_headers is the client's list, such as

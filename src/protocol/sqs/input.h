@@ -81,7 +81,8 @@ struct sqs_entry {
 
 struct sqs_names {
     uint8_t count;
-    struct slice items[SQS_NAMES]; /* Further names are ignored. */
+    /* The first SQS_NAMES names in the request. Any further names are ignored. */
+    struct slice items[SQS_NAMES];
 };
 
 struct sqs_input {
@@ -105,7 +106,8 @@ struct sqs_input {
     uint8_t entry_count;
     bool has_more_entries; /* True if the request had more than SQS_ENTRIES entries. */
     struct sqs_entry *entries[SQS_ENTRIES];
-    /* The storage for entries. The last slot holds the top-level parameters. */
+    /* The storage to which `entries` points. The extra last element holds the message
+     * parameters that appear outside any batch entry. */
     struct sqs_entry pool[SQS_ENTRIES + 1];
     struct bytes buffer; /* The storage for decoded texts. */
 };

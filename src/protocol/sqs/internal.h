@@ -66,9 +66,12 @@ struct request_state {
     struct access_verdict verdict;
     struct slice queue; /* The name of the queue, or empty for ListQueues. */
     bool is_fifo;       /* True if the queue's name ends in ".fifo". */
-    /* Selects what the response includes. It is copied to sqs_saved.wanted. */
+    /* The bit mask of the attributes that the response must include. It is copied to
+     * sqs_saved.wanted. */
     uint32_t wanted;
-    struct bytes more; /* Action-specific data to save. sqs.c frees the buffer. */
+    /* Action-specific data that is saved for writing the response. sqs.c frees the
+     * buffer. */
+    struct bytes more;
 };
 
 struct response_state {
@@ -108,8 +111,9 @@ bool sqs_is_in_range(struct sqs_number n, int64_t min, int64_t max);
 /* Appends the queue URL "http://host/000000000000/name", with the scheme and host that
  * the client used. */
 void sqs_put_url(const struct response_state *b, struct slice queue, struct bytes *out);
-/* Writes a SequenceNumber of 20 digits. If item is NULL, it is a plain member.
- * Otherwise it is a map entry with the XML element name item. */
+/* Writes a message's SequenceNumber as 20 digits. If `item` is NULL, writes it as a
+ * member of the current object. Otherwise writes it as a map entry, and `item` is the
+ * entry's element name in XML. */
 void sqs_put_sequence(struct sqs_output *o, const char *item, uint64_t sequence);
 
 /* Appends the queue's ARN, with the region from the client's signature. */
@@ -125,9 +129,10 @@ struct sqs_error batch_check(const struct sqs_input *in);
 void batch_save_entry(struct request_state *a,
                       struct saved_entry *saved,
                       const struct sqs_entry *e);
-/* Completes an API request that holds the count entries that passed validation. Takes
- * ownership of api_request, and frees it if count is 0. A single-message action then
- * returns its entry's error. */
+/* Completes the API request for a batch or single-message action, and takes ownership
+ * of api_request. `count` is the number of entries that passed validation. If it is 0,
+ * the API request is freed instead of sent, and the result of a single-message action
+ * is the error of its only entry. */
 struct sqs_request_result
 batch_request(struct request_state *a, struct api_request *api_request, uint8_t count);
 

@@ -18,18 +18,21 @@ enum member_kind {
 struct member {
     const char *name; /* The name in the JSON protocol. */
     uint8_t name_size;
-    /* If true, the offset "to" is in struct sqs_entry, otherwise in struct
-     * sqs_input. */
+    /* True if the parameter is stored in struct sqs_entry, and false if it is stored in
+     * struct sqs_input. The field `to` is its offset in that struct. */
     bool is_of_entry;
     enum member_kind kind;
     uint16_t to;
 };
 
-/* Returns the parameter with the given name, or NULL. If is_numbered is true, name is
- * the form that precedes an index in the query protocol, which lacks the final "s" of
- * the JSON name (AttributeName.1 and AttributeNames). */
+/* Returns the parameter with the given name, or NULL.
+ *
+ * Set is_numbered for a query protocol name that is followed by an index. Such a name
+ * lacks the final "s" of the JSON name. For example, "AttributeName" in
+ * "AttributeName.1" matches the parameter AttributeNames. */
 const struct member *member_find(struct slice name, bool is_numbered);
-/* Returns the address of the parameter's field, which is in e or in the input. */
+/* Returns the address at which the value of parameter `m` is stored. The address is in
+ * *e if the parameter belongs to a batch entry, and otherwise in *in. */
 void *member_address(const struct member *m, struct sqs_input *in, struct sqs_entry *e);
 
 /* Resets the input and reserves buffer_bytes for decoded texts. */

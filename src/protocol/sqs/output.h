@@ -12,12 +12,13 @@
 #include "base/bytes.h"
 
 struct sqs_output {
-    struct bytes *out; /* Borrowed. */
+    /* The buffer to which the response is appended. The caller owns it. */
+    struct bytes *out;
     bool is_xml;
     bool need_comma;
-    /* The state that is needed to remove the open map again if it stays empty:
-     * need_comma before the map, and the output offsets of the map and of its first
-     * item. */
+    /* These three fields let output_map_end() remove a map that has stayed empty. They
+     * hold the value of need_comma before the map began, the offset of the map in
+     * `out`, and the offset at which its first item would begin. */
     bool map_needs_comma;
     size_t map_begin;
     size_t map_inside;

@@ -7,7 +7,8 @@
 #include <string.h>
 
 #define RECEIVES_MAX   1000
-/* The SQS default. The queue's own default is unlimited retention. */
+/* The default message retention of SQS, which is four days. Holdfast's own default for
+ * a queue is unlimited retention. */
 #define RETENTION_SECS 345600
 #define FIFO           "FifoQueue"
 #define POLICY         "RedrivePolicy"
@@ -103,8 +104,9 @@ read_policy(struct request_state *a,
     *ret_arn = slice_of(NULL, 0);
     *ret_count = 0;
     bytes_clear(buffer);
-    bytes_reserve(buffer,
-                  text.size + 4); /* A reallocation would invalidate *ret_arn. */
+    /* Reserve all the space first, because a reallocation would invalidate *ret_arn,
+     * which points into `buffer`. */
+    bytes_reserve(buffer, text.size + 4);
     json_walk_begin(&walk, text);
     if (!utf8_is_valid(text) || !json_walk_next(&walk, &item) ||
         item.type != JSON_OBJECT)
@@ -168,7 +170,8 @@ set_bool(const struct request_state *a,
                           "Only FIFO queues have ContentBasedDeduplication.");
     if (!is_true && (to->setting == SETTING_KEY_MODE || !is_text(text, "false")))
         return sqs_refuse(FAULT_ATTRIBUTE_VALUE, NULL);
-    /* The key mode is derived from the queue name. */
+    /* FifoQueue adds no setting here, because the ".fifo" suffix of the queue's name
+     * determines its key mode. */
     if (to->setting != SETTING_KEY_MODE)
         add_setting(api_request, to->setting, is_true ? 1 : 0);
     return sqs_no_error();

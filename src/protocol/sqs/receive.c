@@ -27,8 +27,9 @@ enum sqs_system_attribute {
     WANT_ORIGIN = 1 << 7,
     WANT_TRACE = 1 << 8,
     WANT_ENCODING = 1 << 9, /* A Holdfast extension that marks a base64-encoded body. */
-    /* The bit for a topic message's system attribute is this value shifted left by its
-     * enum system_attribute_id. */
+    /* The first of the bits for the system attributes of a message from a topic. To get
+     * an attribute's bit, shift this value left by the attribute's enum
+     * system_attribute_id. */
     WANT_TOPIC_BASE = 1 << 10,
     WANT_ALL = (WANT_TOPIC_BASE << SYSTEM_ATTRIBUTE_COUNT) - 1,
     /* Selects all message attributes. */

@@ -173,7 +173,8 @@ set_dedup(struct request_state *a, struct sqs_entry *e, struct api_send *send)
     send->dedup_size = (uint8_t)e->dedup.size;
 }
 
-/* Converts a validated entry into send. Returns false if out of memory. */
+/* Fills in *send from the batch entry `e`, which has passed validation. Returns false
+ * if out of memory. */
 static bool
 fill_send(struct request_state *a,
           struct sqs_entry *e,

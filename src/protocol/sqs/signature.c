@@ -204,7 +204,8 @@ derive(struct signature_checker *c,
     struct hasher *h = c->hasher;
     struct slice key = slice_of(out, SHA256_BYTES);
     memcpy(first + 4, secret.data, secret.size);
-    /* RFC 2104 hashes a key that is longer than the block size of 64 bytes. */
+    /* HMAC (RFC 2104) requires that a key longer than the block size of 64 bytes is
+     * replaced by its hash. */
     struct slice start = slice_of(first, 4 + secret.size);
     uint8_t hashed[SHA256_BYTES];
     if (start.size > 64) {
@@ -246,8 +247,8 @@ find_slot(struct signature_checker *c,
     return &slot[c->derived_count % KEYS_PER_BUCKET];
 }
 
-/* Returns true if the claimed signature is that of to_sign with the given secret.
- * Caches the derived key on success. */
+/* Returns true if the signature that the client sent matches the one computed over
+ * `to_sign` with the given secret. Caches the derived key on success. */
 static bool
 is_signed_with(struct signature_checker *c,
                const struct claim *claim,

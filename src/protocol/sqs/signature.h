@@ -30,7 +30,8 @@ struct derived_key {
 
 /* The buffers and key cache of one thread. */
 struct signature_checker {
-    struct hasher *hasher;  /* Borrowed. */
+    /* The hasher that was passed to signature_checker_init(). The caller owns it. */
+    struct hasher *hasher;
     struct bytes canonical; /* The canonical request, followed by the string to sign. */
     struct bytes text;      /* The decoded query parameters. */
     uint64_t derived_count; /* The number of key derivations so far. */
@@ -40,7 +41,8 @@ struct signature_checker {
 /* The authenticated sender of a request. */
 struct signer {
     const struct access_key *key; /* Borrowed from the exchange's keys. */
-    /* Borrowed from the request or the checker, until the next check. */
+    /* The region that the client signed with. It points into the request or into the
+     * checker's buffer, and is valid until the next signature is checked. */
     struct slice region;
 };
 

@@ -342,7 +342,8 @@ write_saved(struct request_state *a, bool is_xml)
     saved.is_tls = r->is_tls;
     saved.wanted = a->wanted;
     saved.region_size = (uint8_t)a->signer.region.size;
-    /* The size fits, because the header section is at most 8 KiB. */
+    /* The host's length fits in 16 bits, because the HTTP header section is at most 8
+     * KiB. */
     saved.host_size = (uint16_t)host.size;
     memcpy(saved.region, a->signer.region.data, a->signer.region.size);
     bytes_clear(&a->x->saved_state);

@@ -31,7 +31,9 @@ static const uint8_t tail[TAIL_BYTES] = {0x00, 0x00, 0xff, 0xff};
 
 struct ws_codec {
     z_stream unpack;
-    z_stream pack[WINDOW_BITS_MAX + 1]; /* Indexed by window bits. */
+    /* One compression stream for each window size, indexed by the number of window
+     * bits. */
+    z_stream pack[WINDOW_BITS_MAX + 1];
     bool has_unpack;
     bool has_pack[WINDOW_BITS_MAX + 1];
     struct bytes unpacked;
@@ -160,7 +162,8 @@ ws_decompress(struct ws_codec *c,
     if (packed.size > UINT_MAX / 2 || max_bytes > UINT_MAX / 2)
         return ST_RANGE;
     bytes_clear(&c->unpacked);
-    if (packed.size == 0) { /* Some clients send an empty message in this form. */
+    /* Some clients send an empty message as a compressed payload of zero bytes. */
+    if (packed.size == 0) {
         *ret_message = slice_of(c->unpacked.data, 0);
         return ST_OK;
     }

@@ -97,7 +97,8 @@ delivery_format_around(const struct delivery *d, struct body_gap gap, struct byt
     }
     if (c.key.size > 0) {
         bytes_put_text(out, KEY_FIELD);
-        /* Other protocols allow key characters that need escaping. */
+        /* Escape the message key, because a key that was published with another
+         * protocol can contain characters that JSON must escape. */
         json_escape(out, c.key);
         bytes_put_text(out, NEXT);
     }

@@ -35,15 +35,15 @@
 #define STORED_IDLE_BYTES 4096 /* An empty buffer larger than this is freed. */
 #define PENDING_FIRST     64
 
-/* The amount by which a compressed message may exceed the size limit, for clients that
- * compress badly. It allows one eighth for nine-bit literals, plus space for block
- * headers. */
+/* The number of bytes by which a compressed message may exceed the size limit `max`,
+ * because poor compression can enlarge data. Deflate may use nine bits for a literal
+ * byte, which adds one eighth. The rest is for block headers. */
 #define PACKED_SLACK_BYTES(max) ((max) / 8 + 1024)
 
 struct header {
     uint8_t opcode;
     bool is_final;
-    bool is_packed; /* RSV1 */
+    bool is_packed; /* True if the RSV1 bit is set, which marks a compressed message. */
     /* True if the entire header was available. The other fields are valid only then. */
     bool is_complete;
     uint8_t size;
@@ -392,9 +392,9 @@ frame_event(struct ws_decoder *d,
     return fragment_event(d, in, h, slice_of(payload, size));
 }
 
-/* Moves input to d->pending until it holds want bytes. frame is the frame's size, which
- * limits the growth of the buffer. Returns ST_AGAIN if the input runs out first, or
- * ST_NOMEM. */
+/* Moves input to d->pending until that buffer holds `want` bytes. `frame` is the size
+ * of the entire frame, and the buffer does not grow beyond it. Returns ST_AGAIN if the
+ * input runs out first, and ST_NOMEM if out of memory. */
 static enum status
 fill_pending(struct ws_decoder *d, struct input *in, size_t want, size_t frame)
 {

@@ -127,8 +127,8 @@ size_t ws_encode_begin(struct bytes *out);
  * different size. */
 void ws_encode_end(struct bytes *out, size_t begin, enum ws_opcode opcode);
 /* Completes a frame like ws_encode_end() when part of its payload is sent from another
- * buffer. elsewhere is the size of that part. is_packed is true if the payload came
- * from ws_compress_payload(). */
+ * buffer. The parameter `elsewhere` is the size of that part in bytes. Pass is_packed
+ * as true if the payload was compressed with ws_compress_payload(). */
 void ws_encode_end_around(struct bytes *out,
                           size_t begin,
                           enum ws_opcode opcode,

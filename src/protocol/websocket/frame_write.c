@@ -7,7 +7,7 @@
 #include <string.h>
 
 #define FINAL           0x80
-#define PACKED          0x40 /* RSV1 */
+#define PACKED          0x40 /* The RSV1 bit, which marks a compressed message. */
 #define HEADER_RESERVED 4    /* The header size for a payload of 126 to 65535 bytes. */
 #define HEADER_MAX      10
 

@@ -35,7 +35,7 @@ put_begin(const struct request *r, struct bytes *out)
     bytes_put_u8(out, ',');
 }
 
-/* Writes an id between the literal texts before and after. */
+/* Appends the text `before`, then the id, then the text `after`. */
 static void
 put_id_field(struct bytes *out,
              const char *before,
@@ -85,8 +85,10 @@ put_column(uint8_t *at, uint64_t value)
     return put_decimal(at, value);
 }
 
-/* Writes the dead-letter columns of a list row. The consumer's text is the last column,
- * so it may contain commas. reason_new() has removed its line breaks. */
+/* Appends the dead-letter columns to a CSV row of a message list: the reason, the time,
+ * and any text with which the consumer rejected the message. That text is the last
+ * column, so commas in it are harmless. reason_new() has already removed its line
+ * breaks. */
 static void
 put_dead_letter(const struct message_view *view, struct bytes *out)
 {

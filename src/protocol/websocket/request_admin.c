@@ -45,7 +45,8 @@ read_date(struct request_parser *p, struct admin_fields *f, uint16_t *code)
     bool has_year =
         field_integer(json_find(&p->object, "year"), YEAR_MIN, YEAR_MAX, &year);
     bool has_month = field_integer(json_find(&p->object, "month"), 1, 12, &month);
-    /* The length of the month is checked only if the year and month are valid. */
+    /* Check the day against the length of the month only if the year and month are
+     * valid. Otherwise allow days up to 31. */
     uint32_t days = has_year && has_month ? calendar_month_days(year, month) : 31;
     bool has_day = field_integer(json_find(&p->object, "day"), 1, days, &day);
     if (!has_year)
@@ -115,8 +116,9 @@ read_addmsg(struct request_parser *p, struct request *r, uint16_t *code)
     return publish_read(p, QUEUE_DISTRIBUTE, &r->admin->publish, code);
 }
 
-/* Reads one field of a setcfg command. A failure reply names the first setting that has
- * the lowest failure code. */
+/* Reads one field of a setcfg command. If several settings are invalid, the reply
+ * reports the lowest failure code and names the first setting that failed with that
+ * code. */
 static void
 read_setting(const struct json_member *m, struct request *r, uint16_t *code)
 {
@@ -243,8 +245,9 @@ static const struct command {
 #define COMMAND_COUNT    (sizeof(commands) / sizeof(commands[0]))
 #define COMMAND_NAME_MAX 32
 
-/* Returns the command that the "cmd" field names, ADMIN_REMOTE for a name with several
- * words, or COMMAND_COUNT if the command is unknown. */
+/* Returns the command that the "cmd" field names. Returns ADMIN_REMOTE for a name with
+ * several words, which is a holdfastctl command such as "dlq redrive". Returns
+ * COMMAND_COUNT if the command is unknown. */
 static size_t
 find_command(struct request_parser *p)
 {
@@ -259,9 +262,10 @@ find_command(struct request_parser *p)
     return has_two_words ? ADMIN_REMOTE : COMMAND_COUNT;
 }
 
-/* Returns true if the two-word command is a query. Only queries have large replies.
- * Other commands, such as "dlq redrive", can run for hours and must not hold a
- * reservation in the output budget. */
+/* Returns true if the holdfastctl command in the "cmd" field is a query (list, show,
+ * inspect or search). Only queries have large replies, so only they reserve memory in
+ * the output budget. Other commands, such as "dlq redrive", can run for hours and must
+ * not hold a reservation that long. */
 static bool
 is_query(struct request_parser *p)
 {
@@ -275,8 +279,8 @@ is_query(struct request_parser *p)
     return false;
 }
 
-/* Stores a copy of the entire JSON request for an ADMIN_REMOTE command. Returns false
- * if out of memory. */
+/* Stores a copy of the entire JSON request for a holdfastctl command (ADMIN_REMOTE).
+ * Returns false if out of memory. */
 static bool
 copy_payload(struct request *r, struct slice payload)
 {

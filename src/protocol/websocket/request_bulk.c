@@ -91,8 +91,8 @@ request_read_details(struct request_parser *p, struct request *r, uint16_t *code
     read_filters(p, &f->bulk, code);
     if (f->is_before &&
         (f->bulk.reasons != 0 || f->bulk.key_size != 0 || f->bulk.older_secs != 0))
-        /* The page that precedes a given id is found by counting messages backwards,
-         * which does not work with filters. */
+        /* Reject filters in a request for the page before a given id. That page is
+         * found by counting messages backwards, which does not work with filters. */
         code_add(code, FAILURE_FILTER);
 }
 

@@ -75,7 +75,9 @@ read_login(struct request_parser *p, struct login_fields *f, uint16_t *code)
     if (type < 0)
         code_add(code, FAILURE_QUEUE_TYPE);
     if (role < 0 || type < 0)
-        return true; /* No other field has a lower failure code. */
+        /* Skip the remaining fields. Only the lowest failure code is reported, and none
+         * of them can give a lower one. */
+        return true;
     f->role = (enum login_role)role;
     f->type = (enum queue_type)type;
     switch (f->role) {

@@ -223,8 +223,9 @@ copy_text(struct request_parser *p,
     return slice_of(memcpy(buffer, text.data, text.size), text.size);
 }
 
-/* Copies a label. An invalid label becomes LABEL_BAD instead of a failure, because only
- * topics check labels. */
+/* Copies a label (a message's kind or subject) to `buffer`. Returns LABEL_BAD for an
+ * invalid label instead of failing the request, because labels are checked only if the
+ * message is published to a topic. */
 static struct slice
 copy_label(struct request_parser *p,
            const struct json_member *m,

@@ -47,9 +47,10 @@ begin(struct stream *s, const struct http_upgrade *upgrade)
     ws->phase = WEBSOCKET_LOGIN;
 }
 
-/* Returns true for the first input, after a new line has ended, and when the size limit
- * is exceeded. This avoids parsing the entire request again for each byte that a slow
- * client sends. */
+/* Returns true if the incomplete upgrade request should be parsed now. That is the case
+ * if this is the first input, if the new input contains the end of a line, or if the
+ * request exceeds the size limit. The check avoids parsing the entire request again for
+ * each byte that a slow client sends. */
 static bool
 is_worth_parsing(const struct websocket *ws, const uint8_t *data, size_t size)
 {

@@ -100,9 +100,9 @@ on_request(struct stream *s, const struct ws_event *e)
     /* The reply will close the connection, so later input is ignored. */
     if (r->ends || (r->rpc.kind == RPC_LOGOUT && r->code == 0))
         s->is_input_closed = true;
-    /* Replies must arrive in request order, but the broker orders only its own replies.
-     * It does not produce the reply to an ADMIN_REMOTE command, so input pauses until
-     * that reply arrives. */
+    /* Replies must reach the client in request order, but the broker orders only the
+     * replies that it produces itself. It does not produce the reply to a holdfastctl
+     * command (ADMIN_REMOTE), so input pauses until that reply arrives. */
     s->is_busy = request_is_remote(r);
     size_t fields_bytes = r->rpc.kind == RPC_ADMIN ? sizeof(*r->admin) : 0;
     stream_send_request(s, r, e->payload.size + fields_bytes, expected_reply(s, r));
