@@ -40,8 +40,8 @@ struct attempt {
     enum status verdict;
 };
 
-/* Creates an attempt on which the connection verify->conn waits. Copies the credentials
- * from `verify`. */
+/* Creates a pending login attempt with a copy of the credentials in `verify`. The
+ * connection verify->conn waits for the result. */
 struct attempt *attempt_new(const struct verify *verify,
                             const struct login_attempt_key *attempt_key) MUST_USE;
 

@@ -219,8 +219,7 @@ bool broker_is_settled(const struct broker *b);
  * also appear committed. */
 uint64_t broker_committed_batch(const struct broker *b);
 /* Returns the size in bytes of the batches that broker_take_batch() has not returned
- * yet. A fixed amount is added for each copy of a topic message to a subscription, to
- * account for that work. The caller stops passing requests to the broker when the
+ * yet. Copying a topic message to a subscription takes time too, so each copy counts as a fixed number of bytes. The caller stops passing requests to the broker when the
  * result reaches LIMIT_ENTRY_BYTES. */
 size_t broker_open_bytes(const struct broker *b);
 

@@ -288,7 +288,8 @@ static bool
 fit_task(const struct queue *q, struct queue_task *task)
 {
     fit_id(&task->id);
-    task->moved %= UINT32_MAX; /* Keeps later task steps from overflowing the count. */
+    /* Later records add to the number of moved messages, which must not overflow. */
+    task->moved %= UINT32_MAX;
     return (q->subscription != NULL || !task_is_replay(task->kind)) &&
            (task->state != TASK_RUNNING ||
             task_running(q, task->kind) == task_by_id(q, &task->id));

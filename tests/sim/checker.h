@@ -74,8 +74,9 @@ struct known {
     uint32_t dlq_tries;
     enum gone gone : 8;
     bool has_id;
-    bool is_uncertain;    /* True if a redrive of the message has an unknown outcome. */
-    uint64_t redriven_us; /* When the checker learned of its redrive, or 0. */
+    bool is_uncertain; /* True if a redrive of the message has an unknown outcome. */
+    /* The time at which the checker learned that the message was redriven, or 0. */
+    uint64_t redriven_us;
     bool is_seen;    /* True if the scan of the final state has found the message. */
     bool is_refused; /* True if the publish was rejected for lack of disk space. */
 };

@@ -20,7 +20,7 @@
 
 struct tracked_output {
     struct list_node in_conn;
-    /* The node in sim.unchecked, which lists the unchecked outputs in the order in
+    /* The link in the list sim.unchecked, which has the unchecked outputs in the order in
      * which brokers produced them. */
     struct list_node in_unchecked;
     struct sim_conn *conn;
