@@ -168,7 +168,7 @@ begin_attempt(struct race *r, struct attempt *a, uint64_t now)
         .address = (const struct sockaddr *)&a->address,
         .address_size = a->address_size,
         .host = host,
-        .queue = a->url.queue,
+        .queue = r->options->queue != NULL ? r->options->queue : a->url.queue,
         .ca = r->options->ca,
         .tls = r->tls,
         .is_https = a->url.is_https,

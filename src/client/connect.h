@@ -13,9 +13,10 @@ struct ssl_st;
 struct wsclient;
 
 struct connect_options {
-    const char *urls; /* URLs as in dial.h, separated by commas or spaces. */
-    const char *ca;   /* A PEM file of trusted CAs, or NULL for the system store. */
-    const char *host; /* The queue's host name, or NULL to use the host of each URL. */
+    const char *urls;  /* URLs as in dial.h, separated by commas or spaces. */
+    const char *ca;    /* A PEM file of trusted CAs, or NULL for the system store. */
+    const char *host;  /* The queue's host name, or NULL to use the host of each URL. */
+    const char *queue; /* Replaces the path of each URL, unless it is NULL. */
     uint64_t timeout_ms;
     /* On input, the index of the address to try first. On output, the index of the
      * address that succeeded or was tried last. If NULL, the first address is tried

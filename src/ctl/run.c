@@ -68,10 +68,10 @@ is_client(const struct options *o, const struct command_def *c, bool has_target)
     /* --queue rules out WebSocket, because a WebSocket login is bound to one queue. */
     if (o->queue != NULL)
         return false;
-    /* A command without a WSS() handler is not specific to the queue that the
-     * environment or context names, so prefer the control socket if it is
-     * accessible. */
-    if ((c->handlers & HAS_WSS) == 0)
+    /* The queue commands take the queue's name as an argument. Like the commands without
+     * a WSS() handler, they are not specific to the queue that the environment or
+     * context names, so prefer the control socket if it is accessible. */
+    if ((c->handlers & HAS_WSS) == 0 || strcmp(c->noun, "queue") == 0)
         return has_target && !control_socket_exists(o);
     return has_target || !control_socket_exists(o);
 }

@@ -33,7 +33,7 @@ class Side {
     side.leader = side.cluster.info.nodes.find(({ id }) => id === side.cluster.leader());
     // The frame of a 64 KiB body exceeds the default limit.
     const file = join(side.cluster.dir, "logins.json");
-    await ctl("cfg", "set", "max-ws-msg-len=131072", "--url", side.leader.url, "--ca", side.cluster.info.ca, "--login-file", file);
+    await ctl("queue", "set", "demo", "max-ws-msg-len=131072", "--url", side.leader.url, "--ca", side.cluster.info.ca, "--login-file", file);
     side.queues = [{ host: undefined, file }];
     return side;
   }

@@ -69,7 +69,7 @@ const name = (c) => words(c).join(" ");
 const table = () => JSON.parse(ctl(["help", "--json"]).stdout).commands;
 const anyArguments = (c) => {
   const required = c.arguments.replace(/\[[^\]]*\]+/g, "").trim();
-  return required === "" ? [] : required.split(" ").map((w) => ({ "NAME=VALUE...": "a=1", "SETTING=VALUE...": "max-tasks=9", "HOST:PORT": "127.0.0.1:1", ROLE: "admin", DATE: "2026-11-30" })[w] ?? "9");
+  return required === "" ? [] : required.split(" ").map((w) => ({ "SETTING=VALUE...": "max-tasks=9", "HOST:PORT": "127.0.0.1:1", ROLE: "admin", DATE: "2026-11-30" })[w] ?? "9");
 };
 
 before(async () => {
@@ -140,7 +140,7 @@ test("an unknown command, unknown option or extra argument prints one JSON error
     [["queue", "list", "--sokcet", "x"], /no option --sokcet \(--socket\?\): add --help/],
     [["queue", "list", "more"], /usage: holdfastctl queue list/], [["queue", "show"], /usage: holdfastctl queue show NAME/], [["--nonsense"], /no option --nonsense/],
     [["queue", "list", "--timeout", "0"], /--timeout takes an integer from 1 to 86400/], [["queue", "create", "a", "--tier", "gold"], /--tier takes standard\|dev/],
-    [["help", "nonsense"], /no command 'nonsense'/], [["completion", "csh"], /usage: holdfastctl completion/], [["cfg", "set", "a", ...wss()], /not of the form NAME=VALUE/],
+    [["help", "nonsense"], /no command 'nonsense'/], [["completion", "csh"], /usage: holdfastctl completion/], [["queue", "set", "demo", "a", ...wss()], /not of the form SETTING=VALUE/],
     [["queue", "show", "\xff".repeat(3), "--socket"], /--socket needs a value/], [["stats", "day", "yesterday", ...wss()], /invalid date/],
   ]) {
     const r = ctl(["--json", ...args]);
@@ -182,8 +182,8 @@ function calls() {
     ["queue create", ["second", "--tier", "dev"]], ["queue list"], ["queue show", ["demo"]],
     ["queue set", ["demo", "max-messages=100000"]],
     ["msg list", ["--count", "10", ...demo]], ["msg get", [id, ...demo]], ["msg add", ["three", ...demo]], ["dlq move", [dead, ...demo]], ["dlq list", demo],
-    ["dlq get", [dead, ...demo]], ["dlq delete", [dead, "--yes", ...demo]], ["msg delete", [id, "--yes", ...demo]], ["cfg get", demo],
-    ["cfg set", ["stats-frequency-secs=300", ...demo]], ["stats live", demo], ["stats day", ["--average", ...demo]], ["usage day", ["--totals", ...demo]],
+    ["dlq get", [dead, ...demo]], ["dlq delete", [dead, "--yes", ...demo]], ["msg delete", [id, "--yes", ...demo]],
+    ["stats live", demo], ["stats day", ["--average", ...demo]], ["usage day", ["--totals", ...demo]],
     ["context set", ["json", ...wss()]], ["context list"], ["context use", ["json"]], ["context show"], ["context delete", ["json", "--yes"]],
     ["bench", ["--yes", "--count", "20", "--publishers", "1", "--subscribers", "1", "--seconds", "5"]], ["help"],
     ["data check", [join(cluster.dir, "node1", "data")], EXIT.exists], ["data repair", [join(cluster.dir, "node1", "data"), "--yes"], EXIT.exists],
@@ -251,8 +251,8 @@ test("commands behave the same over the control socket and over wss", () => {
   const added = transports.map((transport) => json("msg", "add", `"quoted" \\ and ü`, "--key", "k", "--delay", "60", ...transport).id);
   const dead = publish("dead");
   assert.equal(ctl(["dlq", "move", dead, ...transports[0]]).status, 0);
-  const asked = [["msg", "list"], ["msg", "get", added[0]], ["dlq", "list"], ["dlq", "get", dead], ["cfg", "get"], ["cfg", "get", "max-tasks"], ["stats", "day"], ["usage", "day", "--totals"],
-    ["msg", "get", dead], ["dlq", "get", "nonsense"], ["cfg", "set", "max-tasks=7"], ["cfg", "set", "stats-frequency-secs=1"], ["stats", "day", "1999-01-01"]];
+  const asked = [["msg", "list"], ["msg", "get", added[0]], ["dlq", "list"], ["dlq", "get", dead], ["stats", "day"], ["usage", "day", "--totals"],
+    ["msg", "get", dead], ["dlq", "get", "nonsense"], ["stats", "day", "1999-01-01"]];
   for (const args of asked) {
     const [here, there] = transports.map((transport) => ctl([...args, ...transport]));
     assert.deepEqual([here.status, here.stdout, here.stderr], [there.status, there.stdout, there.stderr], args.join(" "));
@@ -264,6 +264,41 @@ test("commands behave the same over the control socket and over wss", () => {
   assert.equal(ctl(["msg", "purge", "--yes", ...transports[0]]).status, 0);
   assert.match(ctl(["msg", "list", ...node(), ...wss()]).stderr, /--socket cannot be combined with --url/);
   assert.equal(ctl(["msg", "purge", "--queue", "demo", "--yes", ...wss()]).status, EXIT.usage);
+});
+
+test("queue show and queue set work over wss with the permissions of getcfg and setcfg", () => {
+  const json = (...args) => document(ctl(["queue", ...args, "--json"]), args.join(" "));
+  const settings = (queue) => json("show", queue, ...node()).settings;
+  const original = settings("demo");
+  const shown = json("show", "demo", ...wss());
+  assert.equal(shown.settings["max-tasks"], original["max-tasks"]);
+  assert.equal(shown.settings["log-level"], original["log-level"]);
+  assert.deepEqual(["max-ws-msg-len", "max-tasks"].map((setting) => shown.writable.includes(setting)), [true, false]);
+  assert.match(ctl(["queue", "show", "demo", ...wss()]).stdout, /^max-ws-msg-len +\d+\n[^]*^max-tasks +\d+ \(read-only\)$/m);
+
+  // Both transports print the same result for the same change.
+  for (const format of [[], ["--json"]]) {
+    const [here, there] = [node(), wss()].map((transport) => {
+      json("set", "demo", "stats-frequency-secs=600", "usage-frequency-secs=1800", ...node());
+      return ctl(["queue", "set", "demo", "stats-frequency-secs=300", "usage-frequency-secs=3600", ...transport, ...format]);
+    });
+    assert.deepEqual([there.status, there.stdout], [0, here.stdout]);
+  }
+  const changed = { ...original, "stats-frequency-secs": 300, "usage-frequency-secs": 3600 };
+  assert.deepEqual(settings("demo"), changed);
+
+  for (const [setting, exit] of [["max-tasks=7", EXIT.refused], ["log-level=debug", EXIT.refused], ["retention-secs=1", EXIT.usage], ["cmd=1", EXIT.usage],
+    ["max-ws-msg-len=big", EXIT.usage], ["max-ws-msg-len=1", EXIT.refused], ["stats-frequency-secs=400", EXIT.usage]])
+    assert.equal(json("set", "demo", "stats-frequency-secs=900", setting, ...wss()).exit, exit, setting);
+
+  // The argument selects the queue, so the credentials of demo change neither queue.
+  json("create", "other", ...node());
+  const other = settings("other");
+  for (const url of [cluster.info.url, `${cluster.info.url}demo`])
+    assert.equal(json("set", "other", "stats-frequency-secs=900", "--url", url, ...wss().slice(2)).exit, EXIT.denied);
+  for (const invalid of ["", "demo HTTP/1.1\r\n", "demo?x"]) assert.equal(json("show", invalid, ...wss()).exit, EXIT.usage);
+  assert.deepEqual([settings("demo"), settings("other")], [changed, other]);
+  json("delete", "other", "--yes", ...node());
 });
 
 test("dlq list shows the reason and time, and accepts the same filters as a purge", async () => {
@@ -359,7 +394,6 @@ test("each kind of failure has its exit code", async () => {
     [EXIT.usage, ["queue", "delete", "demo", ...node()]],
     [EXIT.notFound, ["queue", "show", "nowhere", ...node()]],
     [EXIT.notFound, ["msg", "get", "01a1c09f-62da-7000-a30b-0817c9a42e3f", ...wss()]],
-    [EXIT.notFound, ["cfg", "get", "no-such-setting", ...wss()]],
     [EXIT.notFound, ["data", "check", home]],
     ...["data init --config", "cluster join --config", "cluster recover --yes --config", "cert show", "backup verify", "data check"].map((c) => [EXIT.notFound, [...c.split(" "), join(home, "nowhere")]]),
     [EXIT.notFound, ["restore", program, "--config", join(home, "nowhere")]],
@@ -377,8 +411,8 @@ test("each kind of failure has its exit code", async () => {
     [EXIT.usage, ["msg", "history", "zz", ...node()]],
     [EXIT.usage, ["top", "--count", "0", ...node()]],
     [EXIT.usage, ["dlq", "list", "--count", "0", ...wss()]],
-    [EXIT.notFound, ["cfg", "set", "no-such-setting=1", ...wss()]],
-    [EXIT.notFound, ["cfg", "set", "stats-frequency-secs=300", "no-such-setting=1", ...wss()]],
+    [EXIT.usage, ["queue", "set", "demo", "no-such-setting=1", ...wss()]],
+    [EXIT.usage, ["queue", "set", "demo", "stats-frequency-secs=300", "no-such-setting=1", ...wss()]],
     [EXIT.notFound, ["cluster", "step-down", "--to", "9", ...node()]],
     [EXIT.refused, ["cluster", "format-version", "99", ...node()]],
     [EXIT.noLeader, ["stats", "live", "--timeout", "1", "--url", `wss://127.0.0.1:${mute.address().port}/`, "--login-file", logins]],
@@ -386,7 +420,7 @@ test("each kind of failure has its exit code", async () => {
     [EXIT.unreachable, ["queue", "list", "--socket", join(home, "none.sock")]],
     [EXIT.unreachable, ["stats", "live", "--url", "wss://127.0.0.1:1/", "--login-file", logins]],
     [EXIT.unreachable, ["stats", "live", "--url", cluster.info.url, "--login-file", logins]], // The server's CA is not trusted.
-    [EXIT.refused, ["cfg", "set", "stats-frequency-secs=1", ...wss()]],
+    [EXIT.refused, ["queue", "set", "demo", "stats-frequency-secs=1", ...wss()]],
     [EXIT.denied, ["stats", "live", "--url", cluster.info.url, "--ca", cluster.info.ca, "--login-file", wrong]],
     [EXIT.denied, ["pub", "x", "--url", cluster.info.url, "--ca", cluster.info.ca, "--login-file", wrong]],
     [EXIT.timeout, ["queue", "list", "--timeout", "1", "--socket", silent.path]],
@@ -430,7 +464,7 @@ test("an error names its cause and the fix", () => {
   assert.match(error("stats", "live", "--context", "nowhere"), /there is no context 'nowhere'/);
   assert.match(error("stats", "live", ...wss(), "--login-file", cluster.info.ca), /ca\.pem: the file contains no login/);
   assert.match(error("cluster", "format-version", "2", ...node()), /every member must be running a release that supports it/);
-  assert.match(error("cfg", "get", "stats-frequency", ...node()), /no setting stats-frequency \(stats-frequency-secs\?\)/);
+  assert.match(error("queue", "set", "demo", "stats-frequency=300", ...wss()), /no setting 'stats-frequency' \(stats-frequency-secs\?\)/);
   assert.match(error("queue", "list", "--socket", join(home, "none.sock")), /check that holdfastd is running.*--socket.*none\.sock: No such file or directory$/);
   const typed = join(home, "typed.json");
   for (const [text, why] of [[{ publisher: { username: "a", pasword: "b" } }, /unknown field 'pasword': use username and password/], [{ logins: { publihser: {} } }, /'publihser' is not a role/],

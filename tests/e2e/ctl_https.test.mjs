@@ -56,7 +56,7 @@ after(() => cluster?.down());
 
 test("output and exit codes match those of the control socket", async () => {
   const { id } = await json(`msg add hello ${remote}`);
-  for (const line of ["cluster leader", "queue list", "queue show absent", "queue create demo", "key list", "topic list", "task list", "cfg get", "audit",
+  for (const line of ["cluster leader", "queue list", "queue show absent", "queue create demo", "key list", "topic list", "task list", "queue show demo", "audit",
     `msg get ${id} --json`, "msg list --json --queue demo", "msg purge --dry-run", "session list", "cluster add x", "cluster invite 4 127.0.0.1:1"])
     assert.deepEqual(await ctl(`${line} ${remote}`), await ctl(`${line} --socket ${follower.socket}`), line);
 });

@@ -5,6 +5,7 @@ src_ctl_commands_libctl_commands_a_SOURCES = \
 	src/ctl/commands/admin_bulk.c \
 	src/ctl/commands/admin_list.c \
 	src/ctl/commands/admin_remote.c \
+	src/ctl/commands/admin_settings.c \
 	src/ctl/commands/backup.c \
 	src/ctl/commands/bench.c \
 	src/ctl/commands/cert.c src/ctl/commands/cert.h \

@@ -24,7 +24,8 @@ void login_put_target(const struct options *o, struct bytes *out);
  *
  * The address and credentials come from the first of these sources that has them: the
  * options, --context, the environment (HOLDFAST_URL, _CA, _HOST, _USERNAME and
- * _PASSWORD), the current context, and a prompt. */
+ * _PASSWORD), the current context, and a prompt. If o->queue is set, it selects the
+ * queue instead of the URL. It must then be a valid URL path segment. */
 enum ctl_exit login_connect(const struct options *o,
                             const char *role,
                             const char *extra,

@@ -1,0 +1,226 @@
+/* Implements queue show and queue set over WebSocket, with the getcfg and setcfg
+ * requests of the base protocol. The server therefore allows exactly what it allows for
+ * those requests. The output uses the field names of the server's own commands. */
+#include "base/nearest.h"
+#include "base/text.h"
+#include "ctl/commands/admin.h"
+#include "ctl/transport/login.h"
+
+#include <string.h>
+
+#define NAME_CHARACTERS                                                                \
+    "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_."
+
+/* The length of the prefix ["w", of a setting in a getcfg reply. */
+#define PREFIX_BYTES 5
+
+/* Returns true if a member of a getcfg reply is a setting, such as ["w",60]. */
+static bool
+is_setting(const struct json_member *m)
+{
+    return m != NULL && m->type == JSON_ARRAY && m->value.size > PREFIX_BYTES + 1;
+}
+
+static bool
+is_writable(const struct json_member *m)
+{
+    return m->value.data[2] == 'w';
+}
+
+/* Returns a setting's value as JSON. */
+static struct slice
+value_of(const struct json_member *m)
+{
+    return slice_of(m->value.data + PREFIX_BYTES, m->value.size - PREFIX_BYTES - 1);
+}
+
+/* Logs in to the named queue and stores its getcfg reply in `a`. The name overrides the
+ * URL, so the command never applies to a different queue. Call admin_end() afterwards,
+ * also on failure. */
+static enum ctl_exit
+fetch_settings(struct admin *a, const struct options *o, const char *queue)
+{
+    struct options login = *o;
+    login.queue = queue;
+    *a = (struct admin){.options = o};
+    json_object_init(&a->fields);
+    if (queue[0] == '\0' || queue[strspn(queue, NAME_CHARACTERS)] != '\0' ||
+        strlen(queue) > LIMIT_QUEUE_NAME_BYTES)
+        return ctl_fail(o, CTL_USAGE, "'%s' is not a valid queue name", queue);
+    enum ctl_exit code = login_connect(&login, "admin", "", &a->client);
+    if (code != CTL_DONE)
+        return code;
+    return admin_send_request(a, slice_from_text("{\"cmd\":\"getcfg\"}"));
+}
+
+static void
+print_settings(const struct admin *a, const char *queue)
+{
+    const struct json_member *end = a->fields.members + a->fields.count;
+    struct bytes json = {0};
+    struct bytes text = {0};
+    struct json_writer w;
+    json_write_begin(&w, &json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "queue", queue);
+    bytes_printf(&text, "queue %s", queue);
+    json_object_begin(&w, "settings");
+    for (const struct json_member *m = a->fields.members; m < end; m++) {
+        struct bytes name = {0};
+        if (!is_setting(m))
+            continue;
+        struct slice value = value_of(m);
+        bytes_put_slice(&name, m->key);
+        bytes_put_u8(&name, 0);
+        json_put_raw(&w, (const char *)name.data, value);
+        if (value.size >= 2 && value.data[0] == '"')
+            value = slice_of(value.data + 1, value.size - 2);
+        bytes_printf(&text, "\n%-28s %.*s%s", (const char *)name.data, (int)value.size,
+                     (const char *)value.data, is_writable(m) ? "" : " (read-only)");
+        bytes_fini(&name);
+    }
+    json_object_end(&w);
+    json_array_begin(&w, "writable");
+    for (const struct json_member *m = a->fields.members; m < end; m++)
+        if (is_setting(m) && is_writable(m))
+            json_put_text(&w, NULL, m->key);
+    json_array_end(&w);
+    json_object_end(&w);
+    ctl_reply(a->options, slice_of(json.data, json.size),
+              slice_of(text.data, text.size));
+    bytes_fini(&json);
+    bytes_fini(&text);
+}
+
+enum ctl_exit
+ctl_queue_show(const struct options *o, int argc, char **argv)
+{
+    struct admin a;
+    (void)argc;
+    enum ctl_exit code = fetch_settings(&a, o, argv[0]);
+    if (code == CTL_DONE)
+        print_settings(&a, argv[0]);
+    admin_end(&a);
+    return code;
+}
+
+/* Splits each SETTING=VALUE argument in place, by replacing "=" with NUL. */
+static enum ctl_exit
+split_arguments(const struct options *o, int count, char **names)
+{
+    for (int i = 0; i < count; i++) {
+        char *equals = strchr(names[i], '=');
+        if (equals == NULL)
+            return ctl_fail(o, CTL_USAGE, "'%s' is not of the form SETTING=VALUE",
+                            names[i]);
+        *equals = '\0';
+        for (int j = 0; j < i; j++)
+            if (strcmp(names[j], names[i]) == 0)
+                return ctl_fail(o, CTL_USAGE, "%s is given twice", names[i]);
+    }
+    return CTL_DONE;
+}
+
+/* Returns the value of an argument that split_arguments() has split. */
+static const char *
+new_value(const char *name)
+{
+    return name + strlen(name) + 1;
+}
+
+/* Reports a name that is not in the getcfg reply, and suggests the closest one. */
+static enum ctl_exit
+refuse_unknown(const struct admin *a, const char *name)
+{
+    struct nearest n;
+    nearest_begin(&n, slice_from_text(name));
+    for (size_t i = 0; i < a->fields.count; i++)
+        if (is_setting(&a->fields.members[i]))
+            nearest_consider(&n, a->fields.members[i].key);
+    return ctl_fail(a->options, CTL_USAGE,
+                    "there is no setting '%s'%s%s%s over wss: 'queue show' lists the "
+                    "settings, and all others require --socket or an https URL",
+                    name, n.best[0] != '\0' ? " (" : "", n.best,
+                    n.best[0] != '\0' ? "?)" : "");
+}
+
+/* Checks one argument against the getcfg reply in `a`. This check is necessary because
+ * setcfg silently ignores unknown names. */
+static enum ctl_exit
+check_change(const struct admin *a, const char *name)
+{
+    const struct json_member *m = json_find(&a->fields, name);
+    int64_t number;
+    if (!is_setting(m))
+        return refuse_unknown(a, name);
+    if (!is_writable(m))
+        return ctl_fail(a->options, CTL_REFUSED,
+                        "%s is read-only over wss: use --socket or an https URL", name);
+    if (json_plain_integer(slice_from_text(new_value(name)), &number) != ST_OK)
+        return ctl_fail(a->options, CTL_USAGE, "%s: '%s' is not an integer", name,
+                        new_value(name));
+    return CTL_DONE;
+}
+
+static void
+put_new_values(struct json_writer *w, int argc, char **argv)
+{
+    for (int i = 1; i < argc; i++)
+        json_put_raw(w, argv[i], slice_from_text(new_value(argv[i])));
+}
+
+/* Sends setcfg, and prints the new values with the old ones from the getcfg reply in
+ * `a`. argv contains the queue's name and then the checked arguments. */
+static enum ctl_exit
+change_settings(struct admin *a, int argc, char **argv)
+{
+    struct bytes request = {0};
+    struct bytes json = {0};
+    struct bytes text = {0};
+    struct json_writer w;
+    json_write_begin(&w, &json);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "queue", argv[0]);
+    json_object_begin(&w, "settings");
+    put_new_values(&w, argc, argv);
+    json_object_end(&w);
+    json_object_begin(&w, "before");
+    for (int i = 1; i < argc; i++) {
+        struct slice old = value_of(json_find(&a->fields, argv[i]));
+        json_put_raw(&w, argv[i], old);
+        bytes_printf(&text, "%s%-28s %s, was %.*s", i > 1 ? "\n" : "", argv[i],
+                     new_value(argv[i]), (int)old.size, (const char *)old.data);
+    }
+    json_object_end(&w);
+    json_object_end(&w);
+
+    json_write_begin(&w, &request);
+    json_object_begin(&w, NULL);
+    json_put_string(&w, "cmd", "setcfg");
+    put_new_values(&w, argc, argv);
+    json_object_end(&w);
+    enum ctl_exit code = admin_send_request(a, slice_of(request.data, request.size));
+    if (code == CTL_DONE)
+        ctl_reply(a->options, slice_of(json.data, json.size),
+                  slice_of(text.data, text.size));
+    bytes_fini(&request);
+    bytes_fini(&json);
+    bytes_fini(&text);
+    return code;
+}
+
+enum ctl_exit
+ctl_queue_set(const struct options *o, int argc, char **argv)
+{
+    struct admin a;
+    enum ctl_exit code = split_arguments(o, argc - 1, argv + 1);
+    if (code != CTL_DONE)
+        return code;
+    code = fetch_settings(&a, o, argv[0]);
+    for (int i = 1; i < argc && code == CTL_DONE; i++)
+        code = check_change(&a, argv[i]);
+    if (code == CTL_DONE)
+        code = change_settings(&a, argc, argv);
+    admin_end(&a);
+    return code;
+}
