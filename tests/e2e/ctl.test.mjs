@@ -7,6 +7,7 @@ import net from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
+import tls from "node:tls";
 import { Cluster, program as programOf, root, sleep, until } from "./lib.mjs";
 
 const program = programOf("ctl", "holdfastctl");
@@ -240,6 +241,8 @@ test("commands behave the same over the control socket and over wss", () => {
     assert.equal(ctl(["dlq", "redrive", ...transport]).status, EXIT.usage);
     const history = json("msg", "history", ids[0], ...transport);
     assert.deepEqual(history.events.map((e) => [e.event, e.reason]), [["received", undefined], ["dead", "moved"], ["redriven", undefined]]);
+    assert.equal(history.queue, "demo");
+    assert.equal(json("msg", "history", "01a1c09f-62da-7000-a30b-0817c9a42e3f", ...transport).exit, EXIT.notFound);
     assert.match(ctl(["msg", "history", ids[0], ...transport]).stdout, /waiting, deliveries 0\n\S+Z +received\n\S+Z +dead \(moved\)\n\S+Z +redriven/);
     assert.equal(json("dlq", "purge", "--filter", "reason=nack", "--yes", ...transport).purged, 0);
     assert.equal(ctl(["dlq", "purge", "--filter", "nonsense=1", "--yes", ...transport]).status, EXIT.usage);
@@ -299,6 +302,28 @@ test("queue show and queue set work over wss with the permissions of getcfg and 
   for (const invalid of ["", "demo HTTP/1.1\r\n", "demo?x"]) assert.equal(json("show", invalid, ...wss()).exit, EXIT.usage);
   assert.deepEqual([settings("demo"), settings("other")], [changed, other]);
   json("delete", "other", "--yes", ...node());
+});
+
+test("msg history over wss is repeated if the connection closes before the reply", async () => {
+  const id = ctl(["pub", "x", ...wss()]).stdout.trim();
+  const config = readFileSync(join(cluster.dir, "node1", "holdfast.conf"), "utf8");
+  const file = (key) => readFileSync(config.match(new RegExp(`^tls-${key} = (\\S+)$`, "m"))[1]);
+  const url = new URL(cluster.info.url);
+  const port = Number(url.port);
+  let replies = 0;
+  // The proxy closes the connection instead of forwarding the first reply to the command, as a failover does.
+  const proxy = tls.createServer({ cert: file("cert"), key: file("key") }, (client) => {
+    const server = tls.connect({ host: "127.0.0.1", port, rejectUnauthorized: false });
+    client.pipe(server);
+    server.on("data", (data) => (data.includes(id) && ++replies === 1 ? client.destroy() : client.write(data)));
+    for (const [one, other] of [[client, server], [server, client]]) one.on("error", () => {}).on("close", () => other.destroy());
+  });
+  await new Promise((done) => proxy.listen(0, "127.0.0.1", done));
+  url.port = proxy.address().port;
+  const r = await ctlAsync(["msg", "history", id, "--json", "--url", url.href, ...wss().slice(2)]);
+  proxy.close();
+  assert.deepEqual([r.status, r.stderr, replies, document(r, "msg history").id], [0, "", 2, id]);
+  assert.equal(ctl(["msg", "delete", id, "--yes", ...wss()]).status, 0);
 });
 
 test("dlq list shows the reason and time, and accepts the same filters as a purge", async () => {

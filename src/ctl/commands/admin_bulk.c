@@ -1,4 +1,4 @@
-/* Implements redrive, purge and history over WebSocket. A bulk operation is a single
+/* Implements redrive and purge over WebSocket. A bulk operation is a single
  * command on the control socket, but here it needs one request per step. */
 #include "base/limits.h"
 #include "base/text.h"
@@ -9,10 +9,7 @@
 #include "ctl/transport/login.h"
 #include "ctl/transport/socket.h"
 
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 /* A bulk operation defined by --all, --count, --filter and --dry-run. */
 struct bulk {
@@ -263,134 +260,4 @@ enum ctl_exit
 ctl_dlq_purge_question(const struct options *o, bool is_wss, struct bytes *ret_question)
 {
     return build_purge_prompt(o, is_wss, "dlq", "dlq", "dead letter", ret_question);
-}
-
-/* --- history --- */
-
-/* Returns the next cell of a CSV line and advances *rest past it. */
-static struct slice
-next_cell(struct slice *rest)
-{
-    const uint8_t *comma = rest->size > 0 ? memchr(rest->data, ',', rest->size) : NULL;
-    struct slice cell =
-        comma != NULL ? slice_of(rest->data, (size_t)(comma - rest->data)) : *rest;
-    size_t used = cell.size + (comma != NULL);
-    *rest = slice_of(used > 0 ? rest->data + used : rest->data, rest->size - used);
-    return cell;
-}
-
-static void
-put_time(struct slice ms_text, struct bytes *out)
-{
-    int64_t ms = 0;
-    struct tm t;
-    char text[32] = "-";
-    if (json_plain_integer(ms_text, &ms) == ST_OK) {
-        time_t secs = (time_t)(ms / 1000);
-        if (gmtime_r(&secs, &t) != NULL)
-            (void)strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &t);
-        size_t size = strlen(text);
-        (void)snprintf(text + size, sizeof text - size, ".%03dZ", (int)(ms % 1000));
-    }
-    bytes_printf(out, "\n%-24s  ", text);
-}
-
-/* Formats a CSV line with the cells time, event, reason and session. Unknown values are
- * empty. */
-static void
-put_event(struct slice line, struct json_writer *w, struct bytes *text)
-{
-    struct slice at = next_cell(&line);
-    struct slice event = next_cell(&line);
-    struct slice reason = next_cell(&line);
-    struct slice session = next_cell(&line);
-    json_object_begin(w, NULL);
-    if (at.size > 0)
-        json_put_raw(w, "at_ms", at);
-    json_put_text(w, "event", event);
-    if (reason.size > 0)
-        json_put_text(w, "reason", reason);
-    if (session.size > 0)
-        json_put_raw(w, "session", session);
-    json_object_end(w);
-    put_time(at, text);
-    bytes_put_slice(text, event);
-    if (reason.size > 0)
-        bytes_printf(text, " (%.*s)", (int)reason.size, (const char *)reason.data);
-    if (session.size > 0)
-        bytes_printf(text, ", session %.*s", (int)session.size,
-                     (const char *)session.data);
-}
-
-static void
-print_history(const struct admin *a)
-{
-    struct slice id = reply_text(&a->fields, "id");
-    struct slice target = reply_text(&a->fields, "state");
-    struct bytes csv = {0};
-    struct bytes json = {0};
-    struct bytes text = {0};
-    struct json_writer w;
-    json_write_begin(&w, &json);
-    json_object_begin(&w, NULL);
-    json_put_text(&w, "id", id);
-    json_put_text(&w, "state", target);
-    json_put_u64(&w, "deliveries", reply_u64(&a->fields, "deliveries"));
-    json_put_u64(&w, "dropped", reply_u64(&a->fields, "dropped"));
-    json_array_begin(&w, "events");
-    bytes_printf(&text, "message %.*s: %.*s, deliveries %llu", (int)id.size,
-                 (const char *)id.data, (int)target.size, (const char *)target.data,
-                 (unsigned long long)reply_u64(&a->fields, "deliveries"));
-    if (json_unescape(reply_text(&a->fields, "csv"), &csv) != ST_OK)
-        bytes_clear(&csv);
-    for (size_t at = 0; at < csv.size;) {
-        const uint8_t *end = memchr(csv.data + at, '\n', csv.size - at);
-        size_t size = end != NULL ? (size_t)(end - csv.data) - at : csv.size - at;
-        put_event(slice_of(csv.data + at, size), &w, &text);
-        at += size + 1;
-    }
-    json_array_end(&w);
-    const struct json_member *until = json_find(&a->fields, "leaseuntil");
-    if (until != NULL) {
-        json_put_u64(&w, "lease_until_ms", reply_u64(&a->fields, "leaseuntil"));
-        put_time(until->value, &text);
-        bytes_put_text(&text, "the lease will end");
-    }
-    char reason[LIMIT_REASON_BYTES + 1] = "";
-    if (reply_copy_text(&a->fields, "text", reason, sizeof reason) &&
-        reason[0] != '\0') {
-        json_put_string(&w, "text", reason);
-        bytes_printf(&text, "\nlast reason given: %s", reason);
-    }
-    json_object_end(&w);
-    ctl_reply(a->options, slice_of(json.data, json.size),
-              slice_of(text.data, text.size));
-    bytes_fini(&csv);
-    bytes_fini(&json);
-    bytes_fini(&text);
-}
-
-enum ctl_exit
-ctl_msg_history(const struct options *o, int argc, char **argv)
-{
-    struct admin a;
-    struct bytes request = {0};
-    struct json_writer w;
-    (void)argc;
-    enum ctl_exit code = admin_check_id(o, argv[0]);
-    if (code != CTL_DONE)
-        return code;
-    json_write_begin(&w, &request);
-    json_object_begin(&w, NULL);
-    json_put_string(&w, "cmd", "history");
-    json_put_string(&w, "id", argv[0]);
-    json_object_end(&w);
-    code = admin_begin(&a, o);
-    if (code == CTL_DONE)
-        code = admin_send_request(&a, slice_of(request.data, request.size));
-    if (code == CTL_DONE)
-        print_history(&a);
-    admin_end(&a);
-    bytes_fini(&request);
-    return code;
 }

@@ -89,3 +89,25 @@ admin_request_remote(const struct options *o,
     bytes_fini(&request);
     return code;
 }
+
+/* Runs a read-only server command that has one argument. A failover closes the
+ * connection of a client that waits for a server command, so the command is repeated on
+ * a new connection in that case. */
+enum ctl_exit
+ctl_remote_query(const struct options *o, int argc, char **argv)
+{
+    const char *words[] = {o->state->command->noun, o->state->command->verb, argv[0]};
+    struct control_reply reply = {.exit = CTL_FAILED};
+    (void)argc;
+    ctl_silence(o, true);
+    enum ctl_exit code = admin_request_remote(o, 3, words, &reply);
+    ctl_silence(o, false);
+    if (code == CTL_UNREACHABLE)
+        code = admin_request_remote(o, 3, words, &reply);
+    else if (code != CTL_DONE)
+        (void)ctl_fail(o, code, "%s", o->state->silenced);
+    if (code == CTL_DONE)
+        code = control_print(o, &reply);
+    control_reply_fini(&reply);
+    return code;
+}
