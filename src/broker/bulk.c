@@ -5,9 +5,10 @@
  * the record, because it must also update its count of delayed messages and its
  * consumer state for each message.
  *
- * A request may select messages by the failure reason that a consumer gave, but the
- * record has no field for that text. Each consecutive range of matching messages then
- * gets its own record, and all of these records are in one log entry. */
+ * The record cannot express two conditions: a request may select messages by the
+ * failure reason that a consumer gave, and a redrive skips messages with a corrupt
+ * body. Each consecutive range of matching messages then gets its own record, and all
+ * of these records are in one log entry. */
 #include "broker/operate.h"
 
 #include "broker/admin.h"
@@ -40,6 +41,16 @@ static const struct message *
 message_of(const struct tree_node *node)
 {
     return CONTAINER_OF(node, struct message, in_ids);
+}
+
+/* Returns true if m meets the conditions that only the leader checks. Corruption is one
+ * of them, because a body can become corrupt between the time when a record is logged
+ * and the time when a node applies it after a restart. */
+static bool
+leader_selects(const struct found *found, const struct message *m)
+{
+    return !(found->fields.is_redrive && m->is_damaged) &&
+           msg_history_has_text(m, found->text);
 }
 
 static void
@@ -83,7 +94,7 @@ find_matches(const struct queue *q,
             return;
         }
         result->seen = m->id;
-        if (bulk_matches(&found->fields, m) && msg_history_has_text(m, bulk->text))
+        if (bulk_matches(&found->fields, m) && leader_selects(found, m))
             add_match(m, found, result);
     }
 }
@@ -172,9 +183,8 @@ decide_bulk(struct broker *b,
         batch_add(b, lq, &record);
 }
 
-/* With a filter on the consumer's failure reason, each consecutive range of matching
- * messages needs its own record. The worst case is that every second message
- * matches. */
+/* Each consecutive range of messages that leader_selects() accepts needs its own
+ * record. The worst case is that every second message matches. */
 BATCH_ASSERT_BOUNDED(LIMIT_BULK_MESSAGES / 2, LIMIT_KEY_BYTES);
 
 static void
@@ -190,13 +200,12 @@ decide_stretches(struct broker *b,
         struct record_bulk stretch = found->fields;
         stretch.first = m->id;
         stretch.count = 0;
-        for (; m != NULL && msg_history_has_text(m, found->text);
-             m = bulk_next(&bulk)) {
+        for (; m != NULL && leader_selects(found, m); m = bulk_next(&bulk)) {
             stretch.last = m->id;
             stretch.count += m->fields.durability > 0;
         }
         decide_bulk(b, lq, &stretch, timestamp_ms);
-        while (m != NULL && !msg_history_has_text(m, found->text))
+        while (m != NULL && !leader_selects(found, m))
             m = bulk_next(&bulk);
     }
 }
@@ -210,7 +219,7 @@ decide(struct broker *b,
     uint64_t timestamp_ms = b->clock.time_ms;
     if (found->fields.count > 0 || is_audited)
         timestamp_ms = batch_begin_now(b, found->is_sync || is_audited);
-    if (found->text == NULL)
+    if (found->text == NULL && !found->fields.is_redrive)
         decide_bulk(b, lq, &found->fields, timestamp_ms);
     else
         decide_stretches(b, lq, found, timestamp_ms);

@@ -29,8 +29,6 @@ bulk_matches(const struct record_bulk *fields, const struct message *m)
             (fields->before_ms != 0 && dead_ms >= fields->before_ms))
             return false;
     }
-    if (fields->is_redrive && m->is_damaged)
-        return false;
     return fields->key.size == 0 || slice_equal(fields->key, message_key(m));
 }
 

@@ -37,7 +37,7 @@ struct message *bulk_next(struct bulk_iterator *bulk);
 bool bulk_matches(const struct record_bulk *fields, const struct message *m);
 
 /* Applies a REDRIVE_SOME record, which requeues the matching dead letters in id order.
- * Messages with a corrupt body remain dead letters. */
+ * That includes a message whose body became corrupt after the record was logged. */
 void queue_redrive_some(struct state *s,
                         struct queue *q,
                         const struct record_bulk *fields,

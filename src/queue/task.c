@@ -57,7 +57,6 @@ task_matches(const struct queue_task *task, const struct message *m)
     struct record_bulk rule = {
         .states = task->kind == TASK_REDRIVE ? BULK_STATE_DEAD | BULK_STATE_WAITING
                                              : BULK_STATE_WAITING,
-        .is_redrive = true,
         .key = slice_of(task->key, task->key_size),
     };
     uint64_t since_ms = m->ready_ms;
@@ -65,7 +64,7 @@ task_matches(const struct queue_task *task, const struct message *m)
         (task->reasons >> msg_history_dead_reason(m, &since_ms) & 1) == 0 &&
         task->reasons != 0)
         return false;
-    return m->fields.durability > 0 && since_ms < task->before_ms &&
+    return m->fields.durability > 0 && !m->is_damaged && since_ms < task->before_ms &&
            bulk_matches(&rule, m);
 }
 

@@ -5,11 +5,13 @@
 
 #include "base/crc32c.h"
 #include "broker/internal.h"
+#include "broker/operate.h"
+#include "queue/bulk.h"
 
 #include <string.h>
 
 static struct world w;
-static struct uuid ids[4];
+static struct uuid ids[6];
 
 /* Applies the entry on both nodes as if it came from the log. */
 static void
@@ -146,6 +148,68 @@ START_TEST(a_corrupt_dead_letter_cannot_be_redriven)
 }
 END_TEST
 
+static void
+apply_move_to_dlq(int i)
+{
+    struct bytes entry = {0};
+    struct record r = {.type = RECORD_MOVE_TO_DLQ, .queue = world_queue(&w)->number};
+    r.message.id = ids[i];
+    entry_begin(&entry, w.state->timestamp_ms);
+    entry_add(&entry, &r);
+    apply(&entry);
+}
+
+/* The body was intact when the leader logged the redrive, and is corrupt when the node
+ * reads its log again. */
+START_TEST(a_logged_redrive_applies_to_a_body_that_became_corrupt)
+{
+    struct bytes entry = {0};
+    struct queue *q = world_queue(&w);
+    struct record r = {.type = RECORD_REDRIVE_SOME, .queue = q->number};
+    apply_move_to_dlq(0);
+    r.bulk = (struct record_bulk){.first = ids[0],
+                                  .last = ids[0],
+                                  .count = 1,
+                                  .states = BULK_STATE_DEAD,
+                                  .is_redrive = true,
+                                  .order = q->next_order};
+    entry_begin(&entry, w.state->timestamp_ms);
+    entry_add(&entry, &r);
+    apply(&entry);
+    ck_assert_int_eq(queue_message(world_queue(&w), &ids[0])->state, MESSAGE_WAITING);
+    world_lead(&w);
+    world_commit(&w);
+    ck_assert_int_eq(queue_message(world_queue(&w), &ids[0])->state, MESSAGE_DEAD);
+    ck_assert_ptr_null(world_check(&w));
+    world_fini(&w);
+}
+END_TEST
+
+START_TEST(a_bulk_redrive_skips_corrupt_dead_letters_on_every_node)
+{
+    struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD};
+    struct bulk_result result;
+    apply_publish(4, 0, true);
+    apply_publish(5, 0, false);
+    apply_move_to_dlq(3);
+    apply_move_to_dlq(5);
+    world_lead(&w);
+    ck_assert_int_eq(broker_bulk(w.b, slice_from_text("demo"), &bulk, false, &result),
+                     ST_OK);
+    ck_assert_uint_eq(result.count, 2);
+    world_commit(&w);
+    for (int k = 0; k < 2; k++) {
+        struct queue *q =
+            state_queue(k == 0 ? w.state : w.other, world_queue(&w)->number);
+        for (int i = 0; i < 6; i++)
+            ck_assert_int_eq(queue_message(q, &ids[i])->state,
+                             i == 3 || i == 5 ? MESSAGE_WAITING : MESSAGE_DEAD);
+    }
+    ck_assert_ptr_null(world_check(&w));
+    world_fini(&w);
+}
+END_TEST
+
 Suite *
 suite_corrupt(void)
 {
@@ -155,6 +219,8 @@ suite_corrupt(void)
     tcase_add_test(t, a_new_leader_dead_letters_corrupt_messages_on_every_node);
     tcase_add_test(t, the_next_leader_repeats_an_uncommitted_dead_lettering);
     tcase_add_test(t, a_corrupt_dead_letter_cannot_be_redriven);
+    tcase_add_test(t, a_logged_redrive_applies_to_a_body_that_became_corrupt);
+    tcase_add_test(t, a_bulk_redrive_skips_corrupt_dead_letters_on_every_node);
     suite_add_tcase(s, t);
     return s;
 }
