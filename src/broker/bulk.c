@@ -1,4 +1,4 @@
-/* Redrives or purges many messages with one log record.
+/* Redrives or purges one or many messages with one log record.
  *
  * A first pass finds the matching messages. A second pass changes them, iterating
  * exactly as followers do when they apply the record. The leader does not simply apply
@@ -72,8 +72,10 @@ find_matches(const struct queue *q,
              struct bulk_result *result)
 {
     const struct tree *ids = bulk->states == BULK_STATE_DEAD ? &q->dead : &q->messages;
-    struct tree_node *node =
-        bulk->has_after ? message_ids_lower(ids, &bulk->after, true) : tree_first(ids);
+    const struct uuid *start = bulk->has_after ? &bulk->after : bulk->first;
+    struct tree_node *node = start != NULL
+                                 ? message_ids_lower(ids, start, bulk->has_after)
+                                 : tree_first(ids);
     uint32_t max = bulk->max == 0 ? UINT32_MAX : bulk->max;
     uint32_t seen = 0;
     found->fields = (struct record_bulk){.states = bulk->states,
@@ -153,7 +155,7 @@ init_bulk_record(const struct queue *q,
                  const struct record_bulk *fields,
                  struct record *record)
 {
-    record->type = fields->is_redrive ? RECORD_REDRIVE_SOME : RECORD_PURGE;
+    record->type = fields->is_redrive ? RECORD_REDRIVE : RECORD_PURGE;
     record->queue = q->number;
     record->bulk = *fields;
     if (fields->is_redrive)
@@ -281,4 +283,28 @@ broker_bulk(struct broker *b,
     enum status st = leader_queue_find(b, name, &q);
     return st == ST_OK ? bulk_execute(b, leader_queue_of(q), bulk, is_dry, ret_result)
                        : st;
+}
+
+enum status
+broker_redrive(struct broker *b,
+               struct slice name,
+               const struct uuid *id,
+               uint64_t *ret_batch)
+{
+    struct queue *q = NULL;
+    enum status st = leader_queue_find(b, name, &q);
+    if (st != ST_OK)
+        return st;
+    const struct message *m = queue_message(q, id);
+    if (m == NULL || m->state != MESSAGE_DEAD)
+        return ST_NOTFOUND;
+    if (m->is_damaged)
+        return ST_CORRUPT;
+    struct bulk bulk = {
+        .is_redrive = true, .states = BULK_STATE_DEAD, .first = id, .max = 1};
+    struct bulk_result result;
+    st = bulk_execute(b, leader_queue_of(q), &bulk, false, &result);
+    if (st == ST_OK)
+        *ret_batch = result.batch;
+    return st;
 }

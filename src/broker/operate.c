@@ -13,7 +13,6 @@
 #include "broker/broker.h"
 #include "broker/client.h"
 #include "broker/dead_letters.h"
-#include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
@@ -374,34 +373,4 @@ broker_logged_in(const struct queue *q, enum login_role role)
     return lq == NULL ? 0
                       : lq->logged_in[QUEUE_DISTRIBUTE][role] +
                             lq->logged_in[QUEUE_COPY][role];
-}
-
-enum status
-broker_redrive(struct broker *b,
-               struct slice name,
-               const struct uuid *id,
-               uint64_t *ret_batch)
-{
-    struct queue *q = NULL;
-    enum status st = leader_queue_find(b, name, &q);
-    if (st != ST_OK)
-        return st;
-    struct message *m = queue_message(q, id);
-    if (m == NULL || m->state != MESSAGE_DEAD)
-        return ST_NOTFOUND;
-    if (m->is_damaged)
-        return ST_CORRUPT;
-    if (b->is_full)
-        return ST_FULL;
-    struct leader_queue *lq = leader_queue_of(q);
-    uint64_t timestamp_ms = batch_begin_now(b, true); /* Audit events must be synced. */
-    struct record_message fields = {.id = m->id, .order = q->next_order};
-    message_release(b->state, m, fields.order, timestamp_ms);
-    q->totals.redriven++;
-    batch_add_message(b, lq, RECORD_REDRIVE, &fields);
-    audit_bulk(b, q, &(struct record_bulk){.is_redrive = true}, false, 1);
-    *ret_batch = batch_open_number(b);
-    delay_message_waits(b, lq, m);
-    dispatch(b, lq);
-    return ST_OK;
 }

@@ -22,6 +22,8 @@ struct bulk {
     bool has_last;
     struct uuid after;
     struct uuid last;
+    /* If not NULL, the smallest id to select. It is ignored if has_after is true. */
+    const struct uuid *first;
     uint64_t before_ms; /* Selects messages dead-lettered before this time. */
     struct slice key;
     /* If not NULL, selects messages whose last failure reason from a consumer equals

@@ -107,14 +107,10 @@ apply_message(struct state *s,
         assert(m->state == MESSAGE_DEAD &&
                "a DLQ_DELETE record refers to a message that is not a dead letter");
         message_remove(s, m);
-    } else if (type == RECORD_RELEASE) {
+    } else {
+        assert(type == RECORD_RELEASE);
         assert(m->state == MESSAGE_UNACKED &&
                "the record releases a message that is not delivered to a session");
-        message_release(s, m, fields->order, now_ms);
-    } else {
-        assert(type == RECORD_REDRIVE);
-        assert(m->state == MESSAGE_DEAD &&
-               "the record redrives a message that is not a dead letter");
         message_release(s, m, fields->order, now_ms);
     }
 }
@@ -170,8 +166,8 @@ apply_to_many(struct state *s,
               const struct record *record,
               uint64_t now_ms)
 {
-    if (record->type == RECORD_REDRIVE_SOME) {
-        queue_redrive_some(s, q, &record->bulk, now_ms);
+    if (record->type == RECORD_REDRIVE) {
+        queue_redrive(s, q, &record->bulk, now_ms);
     } else if (record->type == RECORD_PURGE) {
         queue_purge(s, q, &record->bulk);
     } else if (record->type == RECORD_LEASES_OVER) {
@@ -244,7 +240,6 @@ apply_in_queue(struct state *s,
     case RECORD_MOVE_TO_DLQ:
     case RECORD_DLQ_DELETE:
     case RECORD_RELEASE:
-    case RECORD_REDRIVE:
         apply_message(s, q, record, now_ms);
         break;
     case RECORD_REASON:
@@ -269,7 +264,7 @@ apply_in_queue(struct state *s,
     case RECORD_RETURN:
         apply_return(s, q, &record->back, now_ms);
         break;
-    case RECORD_REDRIVE_SOME:
+    case RECORD_REDRIVE:
     case RECORD_PURGE:
     case RECORD_LEASES_OVER:
     case RECORD_DEDUPS_FORGET:
@@ -317,14 +312,16 @@ apply_in_queue(struct state *s,
 }
 
 /* Returns the id of the one existing message that the record changes, or NULL if the
- * record has another type. */
+ * record does not name exactly one. */
 static const struct uuid *
 message_id_of(const struct record *record)
 {
     enum record_type type = record->type;
-    if ((type >= RECORD_ASSIGN && type <= RECORD_DLQ_DELETE) ||
-        type == RECORD_RELEASE || type == RECORD_REDRIVE)
+    if ((type >= RECORD_ASSIGN && type <= RECORD_DLQ_DELETE) || type == RECORD_RELEASE)
         return &record->message.id;
+    if (type == RECORD_REDRIVE &&
+        uuid_compare(&record->bulk.first, &record->bulk.last) == 0)
+        return &record->bulk.first;
     if (type == RECORD_LEASE || type == RECORD_EXTEND)
         return &record->lease.id;
     if (type == RECORD_RETURN)

@@ -58,10 +58,10 @@ next_durable(struct bulk_iterator *bulk)
 }
 
 void
-queue_redrive_some(struct state *s,
-                   struct queue *q,
-                   const struct record_bulk *fields,
-                   uint64_t now_ms)
+queue_redrive(struct state *s,
+              struct queue *q,
+              const struct record_bulk *fields,
+              uint64_t now_ms)
 {
     struct bulk_iterator bulk;
     struct message *m;

@@ -36,12 +36,12 @@ struct message *bulk_next(struct bulk_iterator *bulk);
  * the id range. */
 bool bulk_matches(const struct record_bulk *fields, const struct message *m);
 
-/* Applies a REDRIVE_SOME record, which requeues the matching dead letters in id order.
+/* Applies a REDRIVE record, which requeues the matching dead letters in id order.
  * That includes a message whose body became corrupt after the record was logged. */
-void queue_redrive_some(struct state *s,
-                        struct queue *q,
-                        const struct record_bulk *fields,
-                        uint64_t now_ms);
+void queue_redrive(struct state *s,
+                   struct queue *q,
+                   const struct record_bulk *fields,
+                   uint64_t now_ms);
 
 /* Applies a PURGE record, which removes the matching durable messages. */
 void queue_purge(struct state *s, struct queue *q, const struct record_bulk *fields);

@@ -42,10 +42,9 @@ record_type_name(enum record_type type)
         [RECORD_STATS_ROW] = "stats-row",
         [RECORD_USAGE_ROW] = "usage-row",
         [RECORD_RELEASE] = "release",
-        [RECORD_REDRIVE] = "redrive",
         [RECORD_HISTORY_TRIM] = "history-trim",
         [RECORD_FORMAT_VERSION] = "format-version",
-        [RECORD_REDRIVE_SOME] = "redrive-some",
+        [RECORD_REDRIVE] = "redrive",
         [RECORD_PURGE] = "purge",
         [RECORD_SESSION_CLOSE] = "session-close",
         [RECORD_LEASE] = "lease",
@@ -166,7 +165,7 @@ put_message(struct bytes *out,
     memcpy(bytes_extend(out, UUID_SIZE), message->id.b, UUID_SIZE);
     if (type == RECORD_ASSIGN)
         bytes_put_u64(out, message->session);
-    if (type == RECORD_RELEASE || type == RECORD_REDRIVE)
+    if (type == RECORD_RELEASE)
         bytes_put_u64(out, message->order);
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
         put_dead_order(out, message->dead_order);
@@ -208,7 +207,7 @@ put_bulk(struct bytes *out, enum record_type type, const struct record_bulk *bul
     bytes_put_u8(out, bulk->reasons);
     bytes_put_u8(out, (uint8_t)bulk->key.size);
     bytes_put_u64(out, bulk->before_ms);
-    if (type == RECORD_REDRIVE_SOME)
+    if (type == RECORD_REDRIVE)
         bytes_put_u64(out, bulk->order);
     bytes_put_slice(out, bulk->key);
 }
@@ -277,7 +276,6 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
     case RECORD_MOVE_TO_DLQ:
     case RECORD_DLQ_DELETE:
     case RECORD_RELEASE:
-    case RECORD_REDRIVE:
         put_message(out, record->type, &record->message);
         break;
     case RECORD_SESSION_OPEN:
@@ -297,7 +295,7 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
         bytes_put(out, record->reason.id.b, UUID_SIZE);
         bytes_put_slice(out, record->reason.text);
         break;
-    case RECORD_REDRIVE_SOME:
+    case RECORD_REDRIVE:
     case RECORD_PURGE:
         put_bulk(out, record->type, &record->bulk);
         break;
@@ -548,7 +546,7 @@ get_message(struct reader *r, enum record_type type, struct record_message *mess
     read_id(r, &message->id);
     if (type == RECORD_ASSIGN)
         message->session = read_u64(r);
-    if (type == RECORD_RELEASE || type == RECORD_REDRIVE)
+    if (type == RECORD_RELEASE)
         message->order = read_u64(r);
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
         message->dead_order = get_dead_order(r);
@@ -583,7 +581,7 @@ get_return(struct reader *r, struct record_return *back)
 static void
 get_bulk(struct reader *r, enum record_type type, struct record_bulk *bulk)
 {
-    bulk->is_redrive = type == RECORD_REDRIVE_SOME;
+    bulk->is_redrive = type == RECORD_REDRIVE;
     read_id(r, &bulk->first);
     read_id(r, &bulk->last);
     bulk->count = read_u32(r);
@@ -685,7 +683,6 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
     case RECORD_MOVE_TO_DLQ:
     case RECORD_DLQ_DELETE:
     case RECORD_RELEASE:
-    case RECORD_REDRIVE:
         get_message(r, record->type, &record->message);
         return ST_OK;
     case RECORD_SESSION_OPEN:
@@ -705,7 +702,7 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
         read_id(r, &record->reason.id);
         record->reason.text = read_slice(r, reader_left(r));
         return ST_OK;
-    case RECORD_REDRIVE_SOME:
+    case RECORD_REDRIVE:
     case RECORD_PURGE:
         get_bulk(r, record->type, &record->bulk);
         return ST_OK;

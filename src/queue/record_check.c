@@ -148,7 +148,7 @@ bulk_is_valid(enum record_type type, const struct record_bulk *bulk)
     bool may_be_dlq = bulk->states == (BULK_STATE_WAITING | BULK_STATE_IN_FLIGHT);
     if (!is_dead && !may_be_dlq && (bulk->reasons != 0 || bulk->before_ms != 0))
         return false;
-    return bulk->is_redrive == (type == RECORD_REDRIVE_SOME) &&
+    return bulk->is_redrive == (type == RECORD_REDRIVE) &&
            (!bulk->is_redrive || is_number(bulk->order)) && is_time(bulk->before_ms) &&
            is_bulk_count(bulk->count) && bulk->reasons < 1u << DEAD_REASONS &&
            bulk->key.size <= LIMIT_KEY_BYTES &&
@@ -236,7 +236,6 @@ fields_are_valid(const struct record *record)
     case RECORD_MOVE_TO_DLQ:
         return is_number(record->message.dead_order);
     case RECORD_RELEASE:
-    case RECORD_REDRIVE:
         return is_number(record->message.order);
     case RECORD_LINK_OPEN:
     case RECORD_SESSION_OPEN:
@@ -250,7 +249,7 @@ fields_are_valid(const struct record *record)
         return session_is_valid(record->type, &record->session);
     case RECORD_REASON:
         return msg_history_is_text(record->reason.text);
-    case RECORD_REDRIVE_SOME:
+    case RECORD_REDRIVE:
     case RECORD_PURGE:
         return bulk_is_valid(record->type, &record->bulk);
     case RECORD_LEASE:

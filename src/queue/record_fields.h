@@ -38,11 +38,10 @@ enum record_type {
     RECORD_STATS_ROW = 20,
     RECORD_USAGE_ROW = 21,
     RECORD_RELEASE = 22, /* Requeues one unacknowledged message. */
-    RECORD_REDRIVE = 23, /* Requeues one dead letter. The message keeps its id. */
     /* Deletes the statistics or usage rows before a given day. */
     RECORD_HISTORY_TRIM = 24,
     RECORD_FORMAT_VERSION = 25, /* Raises the cluster's format version. */
-    RECORD_REDRIVE_SOME = 26,   /* Requeues the dead letters that match a rule. */
+    RECORD_REDRIVE = 26,        /* Requeues the dead letters that match a rule. */
     RECORD_PURGE = 27,          /* Removes the messages that match a rule. */
     RECORD_SESSION_CLOSE = 28,  /* Like SESSION_END, but by an operator. */
     RECORD_LEASE = 29,          /* Leases a waiting message until a deadline. */
@@ -128,7 +127,7 @@ struct record_session {
 struct record_message {
     struct uuid id;
     uint64_t session; /* For ASSIGN, the number of the receiving session. */
-    /* For RELEASE and REDRIVE, the message's new order number. Its ready time is the
+    /* For RELEASE, the message's new order number. Its ready time is the
      * entry's timestamp. */
     uint64_t order;
     /* For NACK and MOVE_TO_DLQ, the message's order number in the dead-letter queue, or
@@ -197,11 +196,11 @@ struct record_bulk {
     /* Matches dead letters with one of these reasons, as a bit mask of enum
      * dead_reason. 0 matches any reason. */
     uint8_t reasons;
-    bool is_redrive; /* True if the record type is REDRIVE_SOME. */
+    bool is_redrive; /* True if the record type is REDRIVE. */
     /* Matches messages dead-lettered before this time. 0 matches any time. */
     uint64_t before_ms;
     struct slice key; /* The message key. An empty slice matches any key. */
-    /* For REDRIVE_SOME, the order number of the first requeued message. The others get
+    /* For REDRIVE, the order number of the first requeued message. The others get
      * consecutive numbers. */
     uint64_t order;
 };

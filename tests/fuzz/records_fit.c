@@ -158,7 +158,7 @@ state_fits(enum record_type type, enum message_state state)
         return state == MESSAGE_WAITING;
     if (type == RECORD_DELETE || type == RECORD_MOVE_TO_DLQ)
         return state != MESSAGE_DEAD;
-    if (type == RECORD_DLQ_DELETE || type == RECORD_REDRIVE)
+    if (type == RECORD_DLQ_DELETE)
         return state == MESSAGE_DEAD;
     if (type == RECORD_ACK)
         return state == MESSAGE_UNACKED || state == MESSAGE_LEASED;
@@ -190,7 +190,7 @@ fit_message(const struct state *s,
         /* A follower has a durability-0 message only during a leadership transfer, and
          * drops it before any other record applies. */
         return false;
-    if (type == RECORD_RELEASE || type == RECORD_REDRIVE)
+    if (type == RECORD_RELEASE)
         return fit_order(q, &fields->order);
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
         return fit_dead_order(s, q, &fields->dead_order);
@@ -369,7 +369,6 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_MOVE_TO_DLQ:
     case RECORD_DLQ_DELETE:
     case RECORD_RELEASE:
-    case RECORD_REDRIVE:
         return fit_message(fit->state, q, record->type, &record->message);
     case RECORD_SESSION_OPEN:
     case RECORD_SESSION_RESUME:
@@ -384,7 +383,7 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
         return fit_session(fit->state, q, RECORD_SESSION_OPEN, &record->session);
     case RECORD_REASON:
         return fit_reason(q, &record->reason);
-    case RECORD_REDRIVE_SOME:
+    case RECORD_REDRIVE:
     case RECORD_PURGE:
         return fit_bulk(q, &record->bulk);
     case RECORD_LEASE:

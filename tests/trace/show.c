@@ -122,7 +122,7 @@ show_record(struct show *show, const struct record *record)
                type == RECORD_SESSION_CLOSE) {
         show_session(show, record);
     } else if ((type >= RECORD_ASSIGN && type <= RECORD_DLQ_DELETE) ||
-               type == RECORD_RELEASE || type == RECORD_REDRIVE) {
+               type == RECORD_RELEASE) {
         bytes_printf(out, "%s %s", record_type_name(type),
                      name_of(&show->messages, &record->message.id));
         if (type == RECORD_ASSIGN)
@@ -135,7 +135,7 @@ show_record(struct show *show, const struct record *record)
         put_columns(out, record->usage.columns, USAGE_COLUMNS);
     } else if (type == RECORD_HISTORY_TRIM) {
         bytes_printf(out, "history-trim before=%" PRIu64, record->before_day);
-    } else if (type == RECORD_REDRIVE_SOME || type == RECORD_PURGE) {
+    } else if (type == RECORD_REDRIVE || type == RECORD_PURGE) {
         show_bulk(show, record);
     } else {
         bytes_put_text(out, record_type_name(type));

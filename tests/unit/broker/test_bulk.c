@@ -188,8 +188,13 @@ dead_letter_again(uint32_t i, uint64_t timestamp_ms)
     struct bytes entry = {0};
     struct record redrive = {.type = RECORD_REDRIVE, .queue = q->number};
     struct record dead_letter = {.type = RECORD_MOVE_TO_DLQ, .queue = q->number};
-    redrive.message.id = dead_letter.message.id = id_of(i);
-    redrive.message.order = q->next_order;
+    dead_letter.message.id = id_of(i);
+    redrive.bulk = (struct record_bulk){.first = id_of(i),
+                                        .last = id_of(i),
+                                        .count = 1,
+                                        .states = BULK_STATE_DEAD,
+                                        .is_redrive = true,
+                                        .order = q->next_order};
     entry_begin(&entry, timestamp_ms);
     entry_add(&entry, &redrive);
     entry_add(&entry, &dead_letter);

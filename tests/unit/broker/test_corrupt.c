@@ -165,7 +165,7 @@ START_TEST(a_logged_redrive_applies_to_a_body_that_became_corrupt)
 {
     struct bytes entry = {0};
     struct queue *q = world_queue(&w);
-    struct record r = {.type = RECORD_REDRIVE_SOME, .queue = q->number};
+    struct record r = {.type = RECORD_REDRIVE, .queue = q->number};
     apply_move_to_dlq(0);
     r.bulk = (struct record_bulk){.first = ids[0],
                                   .last = ids[0],

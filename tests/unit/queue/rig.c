@@ -262,7 +262,7 @@ fill_sample_bulk(struct record *record)
     bulk->reasons = 1u << DEAD_NACK | 1u << DEAD_MOVED;
     bulk->before_ms = 1796000007777u;
     bulk->key = slice_from_text("k-1");
-    if (record->type == RECORD_REDRIVE_SOME) {
+    if (record->type == RECORD_REDRIVE) {
         bulk->is_redrive = true;
         bulk->order = 4711;
     }
@@ -335,7 +335,7 @@ rig_sample(enum record_type type)
     } else if ((type >= RECORD_SESSION_OPEN && type <= RECORD_SESSION_RECEIVED) ||
                type == RECORD_SESSION_CLOSE || type == RECORD_SESSION_REATTACH) {
         fill_sample(&record);
-    } else if (type == RECORD_REDRIVE_SOME || type == RECORD_PURGE) {
+    } else if (type == RECORD_REDRIVE || type == RECORD_PURGE) {
         fill_sample_bulk(&record);
     } else if (type == RECORD_STATS_ROW) {
         record.stats.at_secs = 1796000000;
@@ -380,8 +380,7 @@ rig_sample(enum record_type type)
     } else if (type != RECORD_NOOP && type != RECORD_QUEUE_DELETE) {
         record.message.id = uuid7_make(1796000000123u, 5, 77);
         record.message.session = type == RECORD_ASSIGN ? 3 : 0;
-        record.message.order =
-            type == RECORD_RELEASE || type == RECORD_REDRIVE ? 1234567 : 0;
+        record.message.order = type == RECORD_RELEASE ? 1234567 : 0;
     }
     return record;
 }

@@ -144,9 +144,14 @@ act_dead(struct rig *rig, struct queue *q)
         message_remove(rig->a, m);
         return;
     }
-    uint64_t order = q->next_order;
-    log_message(rig, RECORD_REDRIVE, m, order);
-    message_release(rig->a, m, order, rig->now_ms);
+    struct record record = {.type = RECORD_REDRIVE, .queue = q->number};
+    record.bulk = (struct record_bulk){.first = m->id,
+                                       .last = m->id,
+                                       .count = 1,
+                                       .states = BULK_STATE_DEAD,
+                                       .is_redrive = true,
+                                       .order = q->next_order};
+    rig_apply(rig, &record);
 }
 
 static void
@@ -408,7 +413,7 @@ act_bulk(struct rig *rig, struct queue *q)
     struct record_bulk *fields = &record.bulk;
     fields->states = states[rig_random(rig, 5)];
     fields->is_redrive = fields->states == BULK_STATE_DEAD && rig_random(rig, 2) == 0;
-    record.type = fields->is_redrive ? RECORD_REDRIVE_SOME : RECORD_PURGE;
+    record.type = fields->is_redrive ? RECORD_REDRIVE : RECORD_PURGE;
     record.queue = q->number;
     struct message *from =
         pick_message(rig, fields->states == BULK_STATE_DEAD ? &q->dead : &q->messages);

@@ -56,7 +56,7 @@ bulk_of(enum record_type type, uint8_t states)
     record.type = type;
     record.queue = q->number;
     record.bulk.states = states;
-    record.bulk.is_redrive = type == RECORD_REDRIVE_SOME;
+    record.bulk.is_redrive = type == RECORD_REDRIVE;
     record.bulk.order = q->next_order;
     memset(&record.bulk.last, 0xff, sizeof record.bulk.last);
     return record;
@@ -76,7 +76,7 @@ count_matches(const struct record_bulk *fields)
 START_TEST(a_redrive_appends_messages_in_id_order)
 {
     dead_letter_all();
-    struct record record = bulk_of(RECORD_REDRIVE_SOME, BULK_STATE_DEAD);
+    struct record record = bulk_of(RECORD_REDRIVE, BULK_STATE_DEAD);
     record.bulk.count = 9;
     uint64_t first = q->next_order;
     state_apply_record(rig.a, &record, 20000);
@@ -96,7 +96,7 @@ END_TEST
 START_TEST(filters_select_by_reason_time_key_and_id_range)
 {
     dead_letter_all();
-    struct record record = bulk_of(RECORD_REDRIVE_SOME, BULK_STATE_DEAD);
+    struct record record = bulk_of(RECORD_REDRIVE, BULK_STATE_DEAD);
     record.bulk.reasons = 1u << DEAD_NACK;
     ck_assert_uint_eq(count_matches(&record.bulk), 4);
     record.bulk.before_ms = 10006;
@@ -116,11 +116,22 @@ START_TEST(corruption_does_not_change_which_messages_match)
 {
     dead_letter_all();
     m[2]->is_damaged = true;
-    struct record record = bulk_of(RECORD_REDRIVE_SOME, BULK_STATE_DEAD);
+    struct record record = bulk_of(RECORD_REDRIVE, BULK_STATE_DEAD);
     ck_assert_uint_eq(count_matches(&record.bulk), 9);
     record = bulk_of(RECORD_PURGE, BULK_STATE_DEAD);
     ck_assert_uint_eq(count_matches(&record.bulk), 9);
     m[2]->is_damaged = false;
+}
+END_TEST
+
+/* `data skip-record` relies on this to skip the redrive of a skipped publish. */
+START_TEST(the_redrive_of_one_message_depends_on_that_message)
+{
+    struct record record = bulk_of(RECORD_REDRIVE, BULK_STATE_DEAD);
+    record.bulk.first = record.bulk.last = m[0]->id;
+    ck_assert_ptr_null(state_missing_dependency(rig.a, &record));
+    message_remove(rig.a, m[0]);
+    ck_assert_ptr_nonnull(state_missing_dependency(rig.a, &record));
 }
 END_TEST
 
@@ -154,7 +165,7 @@ START_TEST(a_count_mismatch_stops_the_node)
 {
     quiet();
     dead_letter_all();
-    struct record record = bulk_of(RECORD_REDRIVE_SOME, BULK_STATE_DEAD);
+    struct record record = bulk_of(RECORD_REDRIVE, BULK_STATE_DEAD);
     record.bulk.count = 8;
     state_apply_record(rig.a, &record, 20000);
 }
@@ -192,8 +203,8 @@ START_TEST(an_invalid_bulk_record_is_rejected)
     ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 20, 0), ST_CORRUPT);
     /* An invalid time. */
     ck_assert_int_eq(read_bulk_with(RECORD_PURGE, 49, 1), ST_CORRUPT);
-    ck_assert_int_eq(read_bulk_with(RECORD_REDRIVE_SOME, 58, 0x40), ST_CORRUPT);
-    ck_assert_int_eq(read_bulk_with(RECORD_REDRIVE_SOME, 40, BULK_STATE_IN_FLIGHT),
+    ck_assert_int_eq(read_bulk_with(RECORD_REDRIVE, 58, 0x40), ST_CORRUPT);
+    ck_assert_int_eq(read_bulk_with(RECORD_REDRIVE, 40, BULK_STATE_IN_FLIGHT),
                      ST_CORRUPT);
 }
 END_TEST
@@ -207,6 +218,7 @@ suite_bulk(void)
     tcase_add_test(tc, a_redrive_appends_messages_in_id_order);
     tcase_add_test(tc, filters_select_by_reason_time_key_and_id_range);
     tcase_add_test(tc, corruption_does_not_change_which_messages_match);
+    tcase_add_test(tc, the_redrive_of_one_message_depends_on_that_message);
     tcase_add_test(tc, a_purge_removes_the_selected_states_on_every_node);
     tcase_add_test_raise_signal(tc, a_count_mismatch_stops_the_node, 6);
     tcase_add_test(tc, an_invalid_bulk_record_is_rejected);
