@@ -32,14 +32,14 @@ SQS_LIBS = src/protocol/sqs/libsqs.a $(HTTP_LIBS)
 RLOG_LIBS = raft/librlog.a $(RAFT_LIBS) $(BASE_LIBS)
 DISK_LIBS = raft/offline/libraft_offline.a raft/disk/libraft_disk.a $(RLOG_LIBS)
 CLUSTER_LIBS = cluster/libcluster.a $(RLOG_LIBS) $(LIBUV_LIBS)
-ARCHIVE_LIBS = src/archive/disk/libarchive_disk.a src/archive/libarchive.a $(QUEUE_LIBS)
+STORE_LIBS = src/store/disk/libstore_disk.a src/store/libstore.a $(QUEUE_LIBS)
 GATEWAY_LIBS = src/gateway/libgateway.a $(BROKER_LIBS)
-REPLICA_LIBS = src/replica/libreplica.a src/gateway/libgateway.a src/archive/libarchive.a raft/librlog.a $(RAFT_LIBS) $(BROKER_LIBS)
+REPLICA_LIBS = src/replica/libreplica.a src/gateway/libgateway.a src/store/libstore.a raft/librlog.a $(RAFT_LIBS) $(BROKER_LIBS)
 DIAGNOSTICS_LIBS = src/diagnostics/libdiagnostics.a src/protocol/content/libcontent.a $(BROKER_LIBS)
 NET_LIBS = src/metrics/libmetrics.a src/net/libnet.a $(WEBSOCKET_LIBS) $(LIBEVENT_LIBS)
 SERVER_LIBS = src/server/libserver.a src/admin/commands/libadmin_commands.a src/admin/libadmin.a src/command/libcommand.a src/node/libnode.a src/offline/liboffline.a \
 	src/backup/libbackup.a src/metrics/libmetrics.a src/config/libconfig.a src/diagnostics/libdiagnostics.a src/auth/libauth.a \
-	src/net/libnet.a src/replica/libreplica.a src/gateway/libgateway.a src/archive/disk/libarchive_disk.a src/archive/libarchive.a cluster/libcluster.a \
+	src/net/libnet.a src/replica/libreplica.a src/gateway/libgateway.a src/store/disk/libstore_disk.a src/store/libstore.a cluster/libcluster.a \
 	raft/offline/libraft_offline.a raft/disk/libraft_disk.a raft/librlog.a $(RAFT_LIBS) \
 	src/protocol/websocket/libwebsocket.a src/protocol/sqs/libsqs.a src/protocol/smq/libsmq.a \
 	src/protocol/amqp/libamqp.a src/protocol/http/libhttp.a src/protocol/content/libcontent.a src/protocol/libprotocol.a \
@@ -65,8 +65,8 @@ include $(srcdir)/raft/files.mk
 include $(srcdir)/raft/disk/files.mk
 include $(srcdir)/raft/offline/files.mk
 include $(srcdir)/cluster/files.mk
-include $(srcdir)/src/archive/files.mk
-include $(srcdir)/src/archive/disk/files.mk
+include $(srcdir)/src/store/files.mk
+include $(srcdir)/src/store/disk/files.mk
 include $(srcdir)/src/gateway/files.mk
 include $(srcdir)/src/replica/files.mk
 include $(srcdir)/src/net/files.mk

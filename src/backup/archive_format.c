@@ -46,8 +46,8 @@ void
 backup_segment_header_put(uint8_t out[BACKUP_SEGMENT_HEADER_BYTES],
                           const struct listed_segment *s)
 {
-    put_u32(out, s->name.topic);
-    put_u64(out + 4, s->name.position);
+    put_u32(out, s->name.queue);
+    put_u64(out + 4, s->name.id);
     put_u32(out + 12, s->size_bytes);
     put_u32(out + 16, s->crc);
     seal(out, BACKUP_SEGMENT_HEADER_BYTES);

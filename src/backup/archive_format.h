@@ -6,7 +6,7 @@
 #ifndef HF_BACKUP_ARCHIVE_FORMAT_H
 #define HF_BACKUP_ARCHIVE_FORMAT_H
 
-#include "archive/job.h"
+#include "store/job.h"
 
 #define BACKUP_ARCHIVE_HEADER_BYTES 16
 #define BACKUP_SEGMENT_HEADER_BYTES 24

@@ -1,10 +1,10 @@
 /* Verifies the archive segments in a backup (archive_format.h) against the manifests in
  * its state, and copies them into a new data directory. */
-#include "archive/disk/dir.h"
-#include "archive/listing.h"
 #include "backup/archive_format.h"
 #include "backup/load.h"
 #include "base/crc32c.h"
+#include "store/disk/dir.h"
+#include "store/listing.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -44,10 +44,9 @@ static const char *
 check_segment(struct reading *r, const struct listed_segment *s)
 {
     struct loaded_backup *l = r->loaded;
-    const struct queue *q = state_queue(l->state, s->name.topic);
+    const struct queue *q = state_queue(l->state, s->name.queue);
     const struct archive_segment *wanted =
-        q == NULL || q->topic == NULL ? NULL
-                                      : topic_segment_at(q->topic, s->name.position);
+        q == NULL || q->topic == NULL ? NULL : topic_segment_at(q->topic, s->name.id);
     char file[SEGMENT_FILE_BYTES];
     if (segment_name_compare(r->last, s->name) >= 0)
         return "the segments are out of order";
@@ -62,8 +61,7 @@ check_segment(struct reading *r, const struct listed_segment *s)
     }
     if (wanted == NULL)
         return NULL;
-    if (wanted->start.position != s->name.position ||
-        wanted->size_bytes > s->size_bytes ||
+    if (wanted->start.position != s->name.id || wanted->size_bytes > s->size_bytes ||
         crc32c(0, r->bytes.data, wanted->size_bytes) != wanted->crc)
         return "this segment does not match the backup's manifest";
     bytes_put(&l->segment_offsets, &(struct carried){s->name, l->file_bytes},
@@ -89,7 +87,7 @@ read_all(struct reading *r, bool is_required)
         if (!backup_segment_header_get(r->bytes.data, &s))
             return "a segment header is corrupt";
         if ((reason = read_next(r, s.size_bytes)) != NULL ||
-            (s.name.topic != 0 && (reason = check_segment(r, &s)) != NULL))
+            (s.name.queue != 0 && (reason = check_segment(r, &s)) != NULL))
             return reason;
     }
     return read_next(r, 1) == NULL ? "unexpected data follows the last segment" : NULL;
@@ -151,7 +149,7 @@ static enum status
 copy(const struct loaded_backup *l,
      const struct queue *q,
      uint32_t index,
-     const struct archive_files *files)
+     const struct store_files *files)
 {
     const struct listed_segment s = archive_listed(q, &q->topic->segments[index]);
     struct blob *bytes = blob_new(s.size_bytes);
@@ -167,7 +165,7 @@ copy(const struct loaded_backup *l,
 int
 backup_restore_segments(const struct backup_options *o, struct loaded_backup *l)
 {
-    const struct archive_files files = archive_dir(o->config->data_dir);
+    const struct store_files files = store_dir(o->config->data_dir);
     enum status st = ST_OK;
     LIST_FOREACH (node, &l->state->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);

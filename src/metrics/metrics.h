@@ -92,7 +92,7 @@ struct metrics {
      * this node, or 0. */
     uint64_t verified_index;
     struct disk_status disk;
-    struct archive_status archive;
+    struct store_status archive;
     uint64_t archive_trimmed_bytes;
     struct net_counts net;
     struct memory memory;

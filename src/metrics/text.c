@@ -214,7 +214,7 @@ put_gateway(struct prom *p, const struct metrics *m)
 static void
 put_archives(struct prom *p, const struct metrics *m)
 {
-    const struct archive_status *a = &m->archive;
+    const struct store_status *a = &m->archive;
     prom_single(p, "holdfast_archive_file_bytes", PROM_GAUGE,
                 "Size of this node's archive files.", a->report.file_bytes);
     prom_single(

@@ -21,7 +21,7 @@
 #include <uv.h>
 
 struct archive_scan;
-struct archive_thread;
+struct store_thread;
 struct backup;
 struct command_handlers;
 struct control;
@@ -49,7 +49,7 @@ struct node {
     uv_async_t wakeup;
     uv_signal_t signals[3];
     struct disk *disk;
-    struct archive_thread *archive;
+    struct store_thread *archive;
     struct replica *replica;
     struct cluster *cluster;
     struct net *net;

@@ -2,15 +2,15 @@
  * segment. */
 #include "offline/data_archive.h"
 
-#include "archive/disk/dir.h"
-#include "archive/listing.h"
 #include "base/crc32c.h"
 #include "offline/log_trial.h"
+#include "store/disk/dir.h"
+#include "store/listing.h"
 
 #include <stdio.h>
 
 static enum status
-load_manifest(const char *dir, uint64_t index, struct archive_listing *ret_listing)
+load_manifest(const char *dir, uint64_t index, struct store_listing *ret_listing)
 {
     struct state *state = NULL;
     enum status st = log_trial_load_snapshot(dir, index, &state);
@@ -23,7 +23,7 @@ load_manifest(const char *dir, uint64_t index, struct archive_listing *ret_listi
 /* Returns a description of the defect in the segment's file, or NULL if the file is
  * intact. */
 static const char *
-find_fault(const struct archive_files *files, const struct listed_segment *s)
+find_fault(const struct store_files *files, const struct listed_segment *s)
 {
     struct blob *bytes = blob_new(s->size_bytes);
     const char *fault = NULL;
@@ -44,7 +44,7 @@ find_fault(const struct archive_files *files, const struct listed_segment *s)
  * file until recovery reaches the drop. The part of the file before those messages is a
  * hole. */
 static bool
-is_absent(const struct archive_files *files, const struct listed_segment *s)
+is_absent(const struct store_files *files, const struct listed_segment *s)
 {
     uint8_t first = 0;
     enum status st = files->read(files->ctx, s->name, 0, 1, &first);
@@ -78,12 +78,12 @@ data_check_archives(const char *dir,
                     void (*found_cb)(void *ctx, const struct disk_finding *finding),
                     void *ctx)
 {
-    const struct archive_files files = archive_dir(dir);
+    const struct store_files files = store_dir(dir);
     struct disk_finding rest = {.kind = DISK_FILE_ARCHIVE, .file = "archive"};
-    struct archive_listing listing;
+    struct store_listing listing;
     uint32_t begun_topic = 0; /* The topic of the last segment that was present. */
     uint32_t complete = 0, absent = 0, damaged = 0;
-    if (snapshot_index == 0 || !archive_dir_exists(dir))
+    if (snapshot_index == 0 || !store_dir_exists(dir))
         return 0;
     enum status st = load_manifest(dir, snapshot_index, &listing);
     if (st != ST_OK) {
@@ -95,11 +95,11 @@ data_check_archives(const char *dir,
     }
     for (size_t i = 0; i < listing.segment_count; i++) {
         const struct listed_segment *s = &listing.segments[i];
-        if (s->name.topic != begun_topic && is_absent(&files, s)) {
+        if (s->name.queue != begun_topic && is_absent(&files, s)) {
             absent++;
             continue;
         }
-        begun_topic = s->name.topic;
+        begun_topic = s->name.queue;
         const char *fault = find_fault(&files, s);
         if (fault == NULL) {
             complete++;
@@ -114,6 +114,6 @@ data_check_archives(const char *dir,
                    "absent and may have been trimmed",
                    complete, listing.segment_count, absent);
     found_cb(ctx, &rest);
-    archive_listing_fini(&listing);
+    store_listing_fini(&listing);
     return damaged;
 }

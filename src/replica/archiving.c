@@ -1,10 +1,10 @@
 /* Posts jobs to the archive store and processes their results. */
 #include "replica/archiving.h"
 
-#include "archive/frame.h"
-#include "archive/listing.h"
 #include "base/mem.h"
 #include "replica/internal.h"
+#include "store/frame.h"
+#include "store/listing.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -28,7 +28,7 @@
 static void
 post_write(struct archiving *a)
 {
-    struct archive_job *job = a->write;
+    struct store_job *job = a->write;
     if (job == NULL)
         return;
     a->write = NULL;
@@ -41,7 +41,7 @@ post_write(struct archiving *a)
 /* Posts a job to the store, after first posting the pending write job so that the order
  * is kept. */
 static void
-post(struct archiving *a, struct archive_job *job)
+post(struct archiving *a, struct store_job *job)
 {
     post_write(a);
     a->worker.post(a->worker.ctx, job);
@@ -51,7 +51,7 @@ void
 archiving_close(struct replica *r)
 {
     post_write(&r->archiving);
-    archive_job_free(r->archiving.listing);
+    store_job_free(r->archiving.listing);
     mem_free(r->archiving.reported);
 }
 
@@ -60,16 +60,16 @@ archiving_close(struct replica *r)
 static void
 send_frame(struct replica *r, uint64_t peer, const struct blob *body)
 {
-    const struct rlog_frame frame = {.kind = ARCHIVE_FRAME, .header = blob_slice(body)};
+    const struct rlog_frame frame = {.kind = STORE_FRAME, .header = blob_slice(body)};
     r->callbacks.send_cb(r->callbacks.ctx, peer, &frame);
 }
 
 static void
-on_poll_done(struct replica *r, const struct archive_job *job)
+on_poll_done(struct replica *r, const struct store_job *job)
 {
-    const struct archive_frame frame = {.type = ARCHIVE_FRAME_REPORT,
-                                        .report = job->poll.status.report};
-    struct blob *body = archive_frame_encode(&frame);
+    const struct store_frame frame = {.type = STORE_FRAME_REPORT,
+                                      .report = job->poll.status.report};
+    struct blob *body = store_frame_encode(&frame);
     r->archiving.polled = job->seq;
     r->archiving.status = job->poll.status;
     if (!job->poll.status.is_failing)
@@ -80,31 +80,31 @@ on_poll_done(struct replica *r, const struct archive_job *job)
 }
 
 static void
-on_job_done(struct replica *r, struct archive_job *job)
+on_job_done(struct replica *r, struct store_job *job)
 {
     struct archiving *a = &r->archiving;
     switch (job->kind) {
-    case ARCHIVE_WRITE:
+    case STORE_JOB_WRITE:
         a->waiting_bytes -= job->write.size_bytes;
         break;
-    case ARCHIVE_SYNC:
+    case STORE_JOB_SYNC:
         a->synced = job->seq;
         break;
-    case ARCHIVE_READ:
+    case STORE_JOB_READ:
         broker_archive_was_read(r->broker, job->read.id, job->bytes);
         job->bytes = NULL;
         break;
-    case ARCHIVE_STATUS:
+    case STORE_JOB_STATUS:
         on_poll_done(r, job);
         break;
-    case ARCHIVE_RECEIVE:
+    case STORE_JOB_RECEIVE:
         a->waiting_frames--;
         break;
-    case ARCHIVE_SEND:
+    case STORE_JOB_SEND:
         send_frame(r, job->peer, job->bytes);
         break;
-    case ARCHIVE_LIST:
-    case ARCHIVE_SUSPECT:
+    case STORE_JOB_LIST:
+    case STORE_JOB_SUSPECT:
         break;
     }
 }
@@ -114,8 +114,8 @@ collect_jobs(struct replica *r, bool is_waiting)
 {
     struct mail *first = r->archiving.worker.take(r->archiving.worker.ctx, is_waiting);
     for (struct mail *mail = first; mail != NULL; mail = mail->next)
-        on_job_done(r, CONTAINER_OF(mail, struct archive_job, mail));
-    archive_jobs_free(first);
+        on_job_done(r, CONTAINER_OF(mail, struct store_job, mail));
+    store_jobs_free(first);
 }
 
 /* --- Entries --- */
@@ -139,14 +139,13 @@ archiving_applied(struct replica *r, const struct rlog_entry *entry)
         a->waiting_bytes >= ARCHIVING_BUSY_BYTES)
         return;
     if (a->write == NULL) {
-        a->write = archive_job_new(ARCHIVE_WRITE);
-        a->write->write.entries =
-            mem_alloc(WRITE_ENTRIES * sizeof(struct archive_entry));
+        a->write = store_job_new(STORE_JOB_WRITE);
+        a->write->write.entries = mem_alloc(WRITE_ENTRIES * sizeof(struct store_entry));
         a->write_at_ms = r->now_ms + WRITE_MS;
     }
-    struct archive_job *job = a->write;
+    struct store_job *job = a->write;
     job->write.entries[job->write.count++] =
-        (struct archive_entry){blob_get(entry->blob), rlog_payload(entry)};
+        (struct store_entry){blob_get(entry->blob), rlog_payload(entry)};
     job->write.size_bytes += entry->size + ENTRY_BYTES;
     if (job->write.count == WRITE_ENTRIES || job->write.size_bytes >= WRITE_BYTES)
         post_write(a);
@@ -160,7 +159,7 @@ archiving_sync(struct replica *r)
     struct archiving *a = &r->archiving;
     if (!a->is_active)
         return;
-    struct archive_job *job = archive_job_new(ARCHIVE_SYNC);
+    struct store_job *job = store_job_new(STORE_JOB_SYNC);
     job->seq = ++a->syncs;
     post(a, job);
 }
@@ -176,7 +175,7 @@ archiving_is_safe(const struct replica *r)
 static void
 post_listing(struct archiving *a)
 {
-    const struct archive_listing *l = &a->listing->listing;
+    const struct store_listing *l = &a->listing->listing;
     mem_free(a->reported);
     a->reported = mem_alloc(l->topic_count * sizeof *a->reported);
     a->reported_count = l->topic_count;
@@ -189,7 +188,7 @@ post_listing(struct archiving *a)
 static void
 drop_listing(struct archiving *a)
 {
-    archive_job_free(a->listing);
+    store_job_free(a->listing);
     a->listing = NULL;
 }
 
@@ -197,7 +196,7 @@ static void
 begin_listing(struct replica *r, bool is_from_install)
 {
     struct archiving *a = &r->archiving;
-    a->listing = archive_job_new(ARCHIVE_LIST);
+    a->listing = store_job_new(STORE_JOB_LIST);
     bool has_changed = archive_listing_make(r->state, a->reported,
                                             is_from_install ? 0 : a->reported_count,
                                             &a->listing->listing);
@@ -240,7 +239,7 @@ archiving_restored(struct replica *r)
 /* --- Peers --- */
 
 static void
-record_report(struct replica *r, uint64_t peer, const struct archive_report *report)
+record_report(struct replica *r, uint64_t peer, const struct store_report *report)
 {
     struct archiving_peer *peers = r->archiving.peers;
     /* Use the peer's existing slot, or else the slot with the oldest report. */
@@ -292,13 +291,13 @@ enum status
 archiving_receive(struct replica *r, uint64_t peer, struct blob *body)
 {
     struct archiving *a = &r->archiving;
-    struct archive_frame frame;
-    if (archive_frame_decode(blob_slice(body), &frame) != ST_OK)
+    struct store_frame frame;
+    if (store_frame_decode(blob_slice(body), &frame) != ST_OK)
         return ST_INVALID;
-    if (frame.type == ARCHIVE_FRAME_REPORT) {
+    if (frame.type == STORE_FRAME_REPORT) {
         record_report(r, peer, &frame.report);
     } else if (a->is_active && a->waiting_frames < FRAMES) {
-        struct archive_job *job = archive_job_new(ARCHIVE_RECEIVE);
+        struct store_job *job = store_job_new(STORE_JOB_RECEIVE);
         job->peer = peer;
         job->bytes = blob_get(body);
         a->waiting_frames++;
@@ -307,7 +306,7 @@ archiving_receive(struct replica *r, uint64_t peer, struct blob *body)
     return ST_OK;
 }
 
-const struct archive_report *
+const struct store_report *
 archiving_report(const struct replica *r, uint64_t node)
 {
     const struct archiving *a = &r->archiving;
@@ -320,7 +319,7 @@ archiving_report(const struct replica *r, uint64_t node)
 static bool
 may_lack(const struct replica *r, uint64_t node)
 {
-    const struct archive_report *report = archiving_report(r, node);
+    const struct store_report *report = archiving_report(r, node);
     return report == NULL || report->missing > 0 || report->suspect > 0;
 }
 
@@ -353,8 +352,7 @@ majority_capacity(const struct replica *r)
     uint32_t count = 0;
     rlog_get_members(r->rlog, &members);
     for (uint32_t i = 0; i < members.count; i++) {
-        const struct archive_report *report =
-            archiving_report(r, members.members[i].id);
+        const struct store_report *report = archiving_report(r, members.members[i].id);
         bool is_full = report != NULL && report->capacity_bytes <
                                              report->file_bytes + ARCHIVE_SEGMENT_BYTES;
         uint64_t capacity = is_full ? report->capacity_bytes : UINT64_MAX;
@@ -412,8 +410,8 @@ archiving_poll(struct replica *r)
     struct rlog_status log;
     if (!a->is_active)
         return 0;
-    struct archive_job *job = archive_job_new(ARCHIVE_STATUS);
-    struct archive_view *view = &job->poll.view;
+    struct store_job *job = store_job_new(STORE_JOB_STATUS);
+    struct store_view *view = &job->poll.view;
     rlog_get_status(r->rlog, &log);
     /* List the connected peers with the leader first. The store fetches missing
      * segments starting from the end of this list, so it asks the busy leader last. */
@@ -473,7 +471,7 @@ archiving_end_iteration(struct replica *r)
     struct archive_read read;
     /* The broker has at most ARCHIVE_READS reads waiting, which bounds this loop. */
     while (broker_take_archive_read(r->broker, &read)) {
-        struct archive_job *job = archive_job_new(ARCHIVE_READ);
+        struct store_job *job = store_job_new(STORE_JOB_READ);
         job->read = read;
         post(&r->archiving, job);
     }
@@ -481,7 +479,7 @@ archiving_end_iteration(struct replica *r)
 
 /* --- Inspection --- */
 
-const struct archive_status *
+const struct store_status *
 archiving_status(const struct replica *r)
 {
     return &r->archiving.status;
@@ -504,7 +502,7 @@ archiving_mark_suspect(struct replica *r, struct segment_name name)
 {
     if (!r->archiving.is_active)
         return;
-    struct archive_job *job = archive_job_new(ARCHIVE_SUSPECT);
+    struct store_job *job = store_job_new(STORE_JOB_SUSPECT);
     job->suspect = name;
     post(&r->archiving, job);
 }

@@ -1,4 +1,4 @@
-/* Connects a replica to the archive store (archive/store.h), which writes the topics'
+/* Connects a replica to the archive store (store/store.h), which writes the topics'
  * archive files. The store receives the committed entries, the committed manifest (the
  * list of archive segments), the broker's read requests and the peers' archive frames.
  * On the leader, this module also trims the archives to the size that a majority of the
@@ -21,8 +21,8 @@
 #ifndef HF_REPLICA_ARCHIVING_H
 #define HF_REPLICA_ARCHIVING_H
 
-#include "archive/job.h"
 #include "raft/rlog.h"
+#include "store/job.h"
 
 #define ARCHIVING_BUSY_BYTES (32u << 20)
 #define ARCHIVING_MAX_BYTES  (96u << 20)
@@ -31,11 +31,11 @@ struct replica;
 
 /* Returns the store's latest status, which is refreshed twice a second. The result is
  * borrowed. */
-const struct archive_status *archiving_status(const struct replica *r);
+const struct store_status *archiving_status(const struct replica *r);
 /* Returns the given node's latest report on the condition of its archive files, or NULL
  * if there is no recent report. `node` can be a peer or this node. The result is
  * borrowed. */
-const struct archive_report *archiving_report(const struct replica *r, uint64_t node);
+const struct store_report *archiving_report(const struct replica *r, uint64_t node);
 /* Returns true if the given node may have the only copy of an archive segment. That is
  * the case if another connected member has a missing or suspect segment, or has not
  * reported recently. */
@@ -57,9 +57,9 @@ void archiving_mark_suspect(struct replica *r, struct segment_name name);
 /* --- Private to src/replica --- */
 
 struct archiving {
-    struct archive_worker worker;
+    struct store_worker worker;
     bool is_active;
-    struct archive_job *write; /* The write job being filled, or NULL. */
+    struct store_job *write; /* The write job being filled, or NULL. */
     uint64_t write_at_ms;
     /* The size of the write jobs that the store has not finished. */
     uint64_t waiting_bytes;
@@ -78,22 +78,22 @@ struct archiving {
     uint64_t awaited_ms;
     bool relies_on_peers;
     /* True once the Raft log has been replayed after startup (see struct
-     * archive_view). */
+     * store_view). */
     bool is_current;
-    struct archive_status status;
+    struct store_status status;
     struct archiving_peer {
         uint64_t id;
         uint64_t until_ms; /* The report is valid until this time. */
         /* The time since which the peer has continuously reported intact archives, or
          * 0. */
         uint64_t intact_ms;
-        struct archive_report report;
+        struct store_report report;
     } peers[RLOG_MEMBERS_MAX];
     uint64_t trimmed_bytes;
     /* A job that will pass the archive store a copy of the manifest (the list of
      * archive segments), or NULL. A leader's manifest includes uncommitted changes, so
      * the job is held here until the batch with the number `batch` commits. */
-    struct archive_job *listing;
+    struct store_job *listing;
     uint64_t lead_count;
     uint64_t batch;
     /* The topics in the last copy of the manifest that was sent to the store. */
@@ -111,7 +111,7 @@ void archiving_applied(struct replica *r, const struct rlog_entry *entry);
 /* Sends the new manifest to the store after a snapshot was installed. */
 void archiving_restored(struct replica *r);
 
-/* Processes an ARCHIVE_FRAME from a peer. body is borrowed. Returns ST_INVALID if it is
+/* Processes an STORE_FRAME from a peer. body is borrowed. Returns ST_INVALID if it is
  * malformed. */
 enum status
 archiving_receive(struct replica *r, uint64_t peer, struct blob *body) MUST_USE;

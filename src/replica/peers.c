@@ -1,10 +1,10 @@
 /* Routes frames from peers, and exchanges clock readings and applied hashes with
  * them. */
-#include "archive/frame.h"
 #include "broker/broker.h"
 #include "raft/rlog.h"
 #include "raft/wire.h"
 #include "replica/internal.h"
+#include "store/frame.h"
 
 #include <stdio.h>
 
@@ -142,7 +142,7 @@ replica_receive(
         return cluster_clock_receive(&r->time, peer, blob_slice(body), now_ms);
     if (kind == CONSISTENCY_FRAME)
         return consistency_receive(&r->consistency, peer, blob_slice(body));
-    if (kind == ARCHIVE_FRAME)
+    if (kind == STORE_FRAME)
         return archiving_receive(r, peer, body);
     if (kind == GATEWAY_FRAME || kind == GATEWAY_BODY_REF_FRAME)
         return serving_receive(r, peer, kind, body, now_ms);

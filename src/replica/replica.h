@@ -43,10 +43,10 @@
 #ifndef HF_REPLICA_REPLICA_H
 #define HF_REPLICA_REPLICA_H
 
-#include "archive/job.h"
 #include "broker/broker.h"
 #include "gateway/gateway.h"
 #include "raft/rlog.h"
+#include "store/job.h"
 
 struct replica;
 
@@ -68,7 +68,7 @@ struct replica_options {
     struct broker_options broker;
     /* The interface to the archive store, which must outlive the replica. If it is
      * zeroed, no archives are stored. */
-    struct archive_worker archive;
+    struct store_worker archive;
     /* The log size that triggers a snapshot, or 0 for 64 MiB. */
     uint64_t snapshot_bytes;
 };
@@ -108,7 +108,7 @@ replica_peer_down(struct replica *r, uint64_t peer, bool was_refused, uint64_t n
 
 /* Processes a Raft, clock, gateway, consistency or archive frame from a peer. body is
  * borrowed. Returns ST_INVALID if it is malformed. The transport must send
- * CONSISTENCY_FRAME and ARCHIVE_FRAME only to peers that support them. */
+ * CONSISTENCY_FRAME and STORE_FRAME only to peers that support them. */
 enum status replica_receive(struct replica *r,
                             uint64_t peer,
                             uint8_t kind,

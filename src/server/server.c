@@ -5,8 +5,6 @@
 #include "admin/commands/table.h"
 #include "admin/http_dispatch.h"
 #include "admin/socket.h"
-#include "archive/disk/thread.h"
-#include "archive/frame.h"
 #include "auth/known_logins.h"
 #include "base/mem.h"
 #include "metrics/process.h"
@@ -18,6 +16,8 @@
 #include "raft/rlog.h"
 #include "replica/consistency.h"
 #include "server/listeners.h"
+#include "store/disk/thread.h"
+#include "store/frame.h"
 
 #include <errno.h>
 #include <openssl/rand.h>
@@ -256,7 +256,7 @@ open_replica(struct node *n)
                 .has_ipv4 = has_ipv4(c),
                 .random_cb = random_cb,
             },
-        .archive = archive_thread_worker(n->archive),
+        .archive = store_thread_worker(n->archive),
         .snapshot_bytes = node_snapshot_bytes(n),
     };
     const struct replica_callbacks callbacks = {
@@ -369,7 +369,7 @@ node_open(struct config *config, struct log_failure *failure, struct node **ret_
     if (st == ST_OK)
         st = open_disk(n);
     if (st == ST_OK)
-        st = archive_thread_open(config->data_dir, wake_core, n, &n->archive);
+        st = store_thread_open(config->data_dir, wake_core, n, &n->archive);
     if (st == ST_OK)
         st = open_replica(n);
     if (st == ST_OK)
@@ -425,7 +425,7 @@ node_close(struct node *n)
     replica_close(n->replica);
     n->replica = NULL;
     /* Close the archive before the disk, while the data directory is still locked. */
-    archive_thread_close(n->archive);
+    store_thread_close(n->archive);
     if (disk_close(n->disk, !n->is_failed) != ST_OK)
         log_event(
             LOG_ERROR, "disk.close_failed", "consequence=%s",

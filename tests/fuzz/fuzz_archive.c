@@ -1,13 +1,13 @@
-/* Fuzzes src/archive. One of three archive stores receives arbitrary frames and suffers
+/* Fuzzes src/store. One of three archive stores receives arbitrary frames and suffers
  * arbitrary file damage. The input consists of four-byte steps: the operation, the
  * segment and two arguments.
  *
  * An accepted frame must encode to the same bytes, and no frame may make the store
  * return wrong data. At the end, the store must have repaired its files. */
-#include "archive/frame.h"
 #include "base/crc32c.h"
+#include "store/frame.h"
 #include "tests/fuzz/fuzz.h"
-#include "tests/unit/archive/stores.h"
+#include "tests/unit/store/stores.h"
 
 #define STEPS 64
 
@@ -29,9 +29,9 @@ enum step {
 static void
 send_raw(struct store_node *n, struct slice body)
 {
-    struct archive_frame frame;
-    if (archive_frame_decode(body, &frame) == ST_OK) {
-        struct blob *again = archive_frame_encode(&frame);
+    struct store_frame frame;
+    if (store_frame_decode(body, &frame) == ST_OK) {
+        struct blob *again = store_frame_encode(&frame);
         require(slice_equal(blob_slice(again), body));
         blob_put(again);
     }
@@ -49,14 +49,14 @@ take_step(struct stores *t, struct reader *r, bool *is_touched)
     struct bytes *file = memfiles_bytes(&n->files, s.name);
     uint8_t x = read_u8(r);
     uint8_t y = read_u8(r);
-    const struct archive_frame frame = {.type = (enum archive_frame_type)(1 + x % 4),
-                                        .segment = s,
-                                        .offset = x / 8u,
-                                        .chunk = slice_of(zeros, y)};
+    const struct store_frame frame = {.type = (enum store_frame_type)(1 + x % 4),
+                                      .segment = s,
+                                      .offset = x / 8u,
+                                      .chunk = slice_of(zeros, y)};
     if (step == RAW_FRAME)
         send_raw(n, read_slice(r, x));
     if (step == FRAME)
-        store_node_receive(n, 2 + x / 4u % 2, archive_frame_encode(&frame));
+        store_node_receive(n, 2 + x / 4u % 2, store_frame_encode(&frame));
     if (step == PUBLISH)
         stores_publish(t, 1 + x % 2u, y);
     if (step == TRIM && count > 1)

@@ -3,23 +3,23 @@
  * event loop, and an fsync keeps it busy for a random time. */
 #include "sim.h"
 
-#include "archive/store.h"
 #include "base/mem.h"
-#include "tests/unit/archive/memfiles.h"
+#include "store/store.h"
+#include "tests/unit/store/memfiles.h"
 
 #define SYNC_US           20000
 #define DISTURBED_SYNC_US 1000000
 
 struct sim_archive {
     struct memfiles files;
-    struct archive_store *store; /* NULL until the first job */
+    struct segment_store *store; /* NULL until the first job */
     struct mail_list jobs;
     struct mail_list done;
     uint64_t busy_until_us;
 };
 
 static void
-give_cb(void *ctx, struct archive_job *job)
+give_cb(void *ctx, struct store_job *job)
 {
     struct sim_node *n = ctx;
     mail_list_add(&n->archive->done, &job->mail);
@@ -33,16 +33,16 @@ event_cb(void *ctx, const char *event, const char *fields)
 }
 
 static void
-post(void *ctx, struct archive_job *job)
+post(void *ctx, struct store_job *job)
 {
     struct sim_node *n = ctx;
     struct sim_archive *a = n->archive;
-    const struct archive_files files = memfiles_table(&a->files);
+    const struct store_files files = memfiles_table(&a->files);
     if (a->store == NULL)
-        a->store = archive_store_new(
-            &files, &(struct archive_store_callbacks){give_cb, event_cb, n});
+        a->store = segment_store_new(
+            &files, &(struct segment_store_callbacks){give_cb, event_cb, n});
     mail_list_add(&a->jobs, &job->mail);
-    if (job->kind == ARCHIVE_SYNC && a->busy_until_us <= n->sim->now_us)
+    if (job->kind == STORE_JOB_SYNC && a->busy_until_us <= n->sim->now_us)
         a->busy_until_us =
             n->sim->now_us +
             sim_range(n->sim, 0,
@@ -66,12 +66,12 @@ take(void *ctx, bool is_waiting)
     return take_all(&n->archive->done);
 }
 
-struct archive_worker
+struct store_worker
 sim_archive_open(struct sim_node *n)
 {
     if (n->archive == NULL)
         n->archive = mem_calloc(1, sizeof *n->archive);
-    return (struct archive_worker){post, take, n, n->archive->files.first != NULL};
+    return (struct store_worker){post, take, n, n->archive->files.first != NULL};
 }
 
 uint64_t
@@ -85,10 +85,10 @@ sim_archive_work(struct sim *s, struct sim_node *n)
         return now_ms + (a->busy_until_us - s->now_us) / 1000;
     for (struct mail *mail = take_all(&a->jobs), *next; mail != NULL; mail = next) {
         next = mail->next;
-        archive_store_handle(a->store, CONTAINER_OF(mail, struct archive_job, mail),
+        segment_store_handle(a->store, CONTAINER_OF(mail, struct store_job, mail),
                              now_ms);
     }
-    uint64_t at_ms = archive_store_step(a->store, now_ms);
+    uint64_t at_ms = segment_store_step(a->store, now_ms);
     return a->done.first != NULL ? now_ms : at_ms;
 }
 
@@ -96,10 +96,10 @@ void
 sim_archive_stop(struct sim *s, struct sim_node *n, bool is_machine)
 {
     struct sim_archive *a = n->archive;
-    archive_store_free(a->store);
+    segment_store_free(a->store);
     a->store = NULL;
-    archive_jobs_free(take_all(&a->jobs));
-    archive_jobs_free(take_all(&a->done));
+    store_jobs_free(take_all(&a->jobs));
+    store_jobs_free(take_all(&a->done));
     if (is_machine && a->files.first != NULL)
         memfiles_power_cut(&a->files, sim_random(s));
 }

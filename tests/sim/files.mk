@@ -3,7 +3,7 @@
 # and queue mutants are linker wrappers (mutant_wrap.c).
 check_PROGRAMS += tests/sim/holdfast-sim
 tests_sim_holdfast_sim_SOURCES = \
-	tests/sim/archive.c tests/unit/archive/memfiles.c tests/unit/archive/memfiles.h \
+	tests/sim/archive.c tests/unit/store/memfiles.c tests/unit/store/memfiles.h \
 	tests/sim/checker.c tests/sim/checker.h \
 	tests/sim/checker_clock.c \
 	tests/sim/checker_sessions.c \
@@ -80,5 +80,5 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 tests_sim_holdfast_sim_LDADD = tests/sim/libsmall.a $(BROKER_LIBS) $(RAFT_LIBS)
 
 check_LIBRARIES += tests/sim/libsmall.a
-tests_sim_libsmall_a_SOURCES = $(src_replica_libreplica_a_SOURCES) $(src_gateway_libgateway_a_SOURCES) $(src_archive_libarchive_a_SOURCES) $(raft_librlog_a_SOURCES)
+tests_sim_libsmall_a_SOURCES = $(src_replica_libreplica_a_SOURCES) $(src_gateway_libgateway_a_SOURCES) $(src_store_libstore_a_SOURCES) $(raft_librlog_a_SOURCES)
 tests_sim_libsmall_a_CPPFLAGS = $(tests_sim_holdfast_sim_CPPFLAGS)

@@ -382,7 +382,7 @@ uint64_t sim_disk_members(const struct sim_disk *d, struct rlog_members *ret_mem
 /* archive.c */
 
 /* Opens the node's archive. Call it before each start of the node. */
-struct archive_worker sim_archive_open(struct sim_node *n);
+struct store_worker sim_archive_open(struct sim_node *n);
 /* Processes the node's archive jobs after an iteration of its event loop. Returns the
  * time, on the node's clock, at which this function must be called again. */
 uint64_t sim_archive_work(struct sim *s, struct sim_node *n);

@@ -16,7 +16,7 @@ include $(srcdir)/tests/unit/sqs.mk
 include $(srcdir)/tests/unit/websocket.mk
 include $(srcdir)/tests/unit/raft.mk
 include $(srcdir)/tests/unit/cluster.mk
-include $(srcdir)/tests/unit/archive.mk
+include $(srcdir)/tests/unit/store.mk
 include $(srcdir)/tests/unit/replica.mk
 include $(srcdir)/tests/unit/gateway.mk
 include $(srcdir)/tests/unit/net.mk

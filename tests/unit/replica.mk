@@ -9,7 +9,7 @@ tests_unit_test_replica_SOURCES = \
 	tests/unit/replica/test_replica.c \
 	tests/unit/replica/test_clock.c \
 	tests/unit/replica/three.c tests/unit/replica/three.h \
-	tests/unit/archive/memfiles.c tests/unit/archive/memfiles.h \
+	tests/unit/store/memfiles.c tests/unit/store/memfiles.h \
 	tests/unit/raft/memdisk.c \
 	tests/unit/raft/memdisk.h
 tests_unit_test_replica_LDADD = $(REPLICA_LIBS) $(UNIT_LIBS)

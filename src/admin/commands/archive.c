@@ -44,7 +44,7 @@ static void
 put_node(struct bytes *text,
          struct json_writer *w,
          uint64_t id,
-         const struct archive_report *report)
+         const struct store_report *report)
 {
     json_object_begin(w, NULL);
     json_put_u64(w, "node", id);
@@ -72,9 +72,9 @@ static void
 put_lost(struct command *command, struct json_writer *w, struct segment_name name)
 {
     const struct queue *q =
-        state_queue(replica_state(command->node->replica), name.topic);
+        state_queue(replica_state(command->node->replica), name.queue);
     const struct archive_segment *s =
-        q == NULL ? NULL : topic_segment_at(q->topic, name.position);
+        q == NULL ? NULL : topic_segment_at(q->topic, name.id);
     char file[SEGMENT_FILE_BYTES];
     char first[COMMAND_TIME_BYTES];
     char last[COMMAND_TIME_BYTES];
@@ -95,10 +95,10 @@ put_lost(struct command *command, struct json_writer *w, struct segment_name nam
 }
 
 static void
-status_cb(void *ctx, struct command *command, const struct archive_listing *listing)
+status_cb(void *ctx, struct command *command, const struct store_listing *listing)
 {
     struct replica *r = command->node->replica;
-    const struct archive_status *status = archiving_status(r);
+    const struct store_status *status = archiving_status(r);
     struct bytes *text = &command->text;
     struct rlog_members members = {.count = 0};
     struct json_writer w;
@@ -123,7 +123,7 @@ status_cb(void *ctx, struct command *command, const struct archive_listing *list
                  archiving_report(r, members.members[i].id));
     json_array_end(&w);
     json_array_begin(&w, "lost");
-    for (size_t i = 0; i < status->report.lost && i < ARCHIVE_LOST_NAMES; i++)
+    for (size_t i = 0; i < status->report.lost && i < STORE_LOST_NAMES; i++)
         put_lost(command, &w, status->lost[i]);
     json_array_end(&w);
     json_put_bool(&w, "failing", status->is_failing);
@@ -191,11 +191,10 @@ handle_archive_drop(struct command *command)
         return;
     }
     const struct queue *q =
-        state_queue(replica_state(command->node->replica), name.topic);
-    const struct archive_segment *s = q == NULL || q->topic == NULL
-                                          ? NULL
-                                          : topic_segment_at(q->topic, name.position);
-    if (s == NULL || s->start.position != name.position)
+        state_queue(replica_state(command->node->replica), name.queue);
+    const struct archive_segment *s =
+        q == NULL || q->topic == NULL ? NULL : topic_segment_at(q->topic, name.id);
+    if (s == NULL || s->start.position != name.id)
         command_fail(command, EXIT_NOT_FOUND, "no topic has a segment %s",
                      command->args[0]);
     else
@@ -331,19 +330,17 @@ verified_cb(void *ctx,
             bool is_last)
 {
     struct verification *v = ctx;
-    const struct queue *q = state_queue(replica_state(v->node->replica), s->name.topic);
+    const struct queue *q = state_queue(replica_state(v->node->replica), s->name.queue);
     (void)draft_fault(&v->draft, s, finding);
     if (is_last && finding == FOUND_INTACT && q != NULL)
-        put_hash(v, q, s->name.position + s->size_bytes);
+        put_hash(v, q, s->name.id + s->size_bytes);
     if (is_last || finding != FOUND_INTACT)
         begin_hash(v);
     return true;
 }
 
 static void
-reply_verify_cb(void *ctx,
-                struct command *command,
-                const struct archive_listing *listing)
+reply_verify_cb(void *ctx, struct command *command, const struct store_listing *listing)
 {
     struct verification *v = ctx;
     (void)listing;
@@ -494,7 +491,7 @@ searched_cb(void *ctx,
 }
 
 static void
-reply_find_cb(void *ctx, struct command *command, const struct archive_listing *listing)
+reply_find_cb(void *ctx, struct command *command, const struct store_listing *listing)
 {
     struct search *s = ctx;
     char next[COMMAND_TIME_BYTES];

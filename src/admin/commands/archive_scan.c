@@ -2,11 +2,11 @@
  * through as many stages as it can. */
 #include "admin/commands/archive_scan.h"
 
-#include "archive/disk/dir.h"
-#include "archive/listing.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "replica/archiving.h"
+#include "store/disk/dir.h"
+#include "store/listing.h"
 
 #include <stdio.h>
 
@@ -34,7 +34,7 @@ struct archive_scan {
     /* In TASK_COMMITTING, the batch whose commit the scan waits for. In TASK_WRITING,
      * the number of the archiving_poll() whose completion it waits for. */
     uint64_t awaited;
-    struct archive_listing listing;
+    struct store_listing listing;
     size_t at; /* The index of the segment being read. */
     uint64_t done_bytes;
     uint64_t total_bytes;
@@ -56,7 +56,7 @@ end(struct archive_scan *t)
     *at = t->next;
     if (t->callbacks.free_cb != NULL)
         t->callbacks.free_cb(t->callbacks.ctx);
-    archive_listing_fini(&t->listing);
+    store_listing_fini(&t->listing);
     bytes_fini(&t->buffer);
     mem_free(t);
     return command;
@@ -72,8 +72,8 @@ reply(struct archive_scan *t)
 static const struct archive_segment *
 in_manifest(const struct archive_scan *t, struct segment_name name)
 {
-    const struct queue *q = state_queue(replica_state(t->node->replica), name.topic);
-    return q == NULL ? NULL : topic_segment_at(q->topic, name.position);
+    const struct queue *q = state_queue(replica_state(t->node->replica), name.queue);
+    return q == NULL ? NULL : topic_segment_at(q->topic, name.id);
 }
 
 /* --- reading --- */
@@ -82,7 +82,7 @@ static void
 work_cb(uv_work_t *work)
 {
     struct archive_scan *t = work->data;
-    const struct archive_files files = archive_dir(t->node->config->data_dir);
+    const struct store_files files = store_dir(t->node->config->data_dir);
     const struct listed_segment *s = &t->listing.segments[t->at];
     uint8_t *data = t->buffer.data;
     enum status st = files.read(files.ctx, s->name, 0, s->size_bytes, data);
@@ -111,7 +111,7 @@ worked_cb(uv_work_t *work, int cancelled)
         archiving_mark_suspect(t->node->replica, s->name);
     t->done_bytes += s->size_bytes;
     bool is_last =
-        t->at == t->listing.segment_count || s[1].name.topic != s->name.topic;
+        t->at == t->listing.segment_count || s[1].name.queue != s->name.queue;
     if (t->callbacks.found_cb(t->callbacks.ctx, s, t->finding, is_last) &&
         !t->is_abandoned)
         read_next(t);
@@ -152,7 +152,7 @@ static bool
 is_in_scope(const struct archive_scan *t, const struct listed_segment *s)
 {
     const struct archive_scope *scope = &t->scope;
-    return (scope->topic == 0 || scope->topic == s->name.topic) &&
+    return (scope->topic == 0 || scope->topic == s->name.queue) &&
            s->last_ms >= scope->from_ms &&
            (scope->before_ms == 0 ||
             in_manifest(t, s->name)->first_ms < scope->before_ms);
@@ -162,9 +162,9 @@ static void
 list(struct archive_scan *t)
 {
     struct replica *r = t->node->replica;
-    struct archive_listing *l = &t->listing;
+    struct store_listing *l = &t->listing;
     size_t count = 0;
-    archive_listing_fini(l);
+    store_listing_fini(l);
     (void)archive_listing_make(replica_state(r), NULL, 0, l);
     t->total_bytes = 0;
     for (size_t i = 0; i < l->segment_count; i++)

@@ -12,7 +12,7 @@
 #define HF_ADMIN_COMMANDS_ARCHIVE_SCAN_H
 
 #include "admin/socket.h"
-#include "archive/job.h"
+#include "store/job.h"
 
 /* Selects the segments to scan. */
 struct archive_scope {
@@ -43,7 +43,7 @@ struct archive_scan_callbacks {
      * has failed. `listing` contains the segments that the scan's scope selected. */
     void (*reply_cb)(void *ctx,
                      struct command *command,
-                     const struct archive_listing *listing);
+                     const struct store_listing *listing);
     void (*free_cb)(void *ctx); /* Called once at the end. May be NULL. */
     void *ctx;
 };

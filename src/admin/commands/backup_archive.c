@@ -5,17 +5,17 @@
 #include "admin/commands/archive_scan.h"
 #include "admin/commands/table.h"
 #include "admin/stream.h"
-#include "archive/disk/dir.h"
 #include "backup/archive_format.h"
 #include "base/mem.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
 #include "replica/archiving.h"
+#include "store/disk/dir.h"
 
 #include <string.h>
 
 struct source {
-    struct archive_files files;
+    struct store_files files;
     struct node *node;
     bool has_header;
     /* True if the segment at the end of the last chunk could not be read. */
@@ -61,21 +61,21 @@ amend_cb(void *ctx, struct bytes *chunk)
         return;
     source->is_unread = false;
     struct listed_segment s = source->segments[source->at - 1];
-    const struct queue *q = state_queue(replica_state(r), s.name.topic);
-    if (q != NULL && topic_segment_at(q->topic, s.name.position) != NULL) {
+    const struct queue *q = state_queue(replica_state(r), s.name.queue);
+    if (q != NULL && topic_segment_at(q->topic, s.name.id) != NULL) {
         archiving_mark_suspect(r, s.name);
         return;
     }
-    s.name.topic = 0;
+    s.name.queue = 0;
     backup_segment_header_put(
         chunk->data + chunk->size - s.size_bytes - BACKUP_SEGMENT_HEADER_BYTES, &s);
 }
 
 static void
-reply_cb(void *ctx, struct command *command, const struct archive_listing *listing)
+reply_cb(void *ctx, struct command *command, const struct store_listing *listing)
 {
     struct node *n = command->node;
-    const struct archive_report *report = &archiving_status(n->replica)->report;
+    const struct store_report *report = &archiving_status(n->replica)->report;
     size_t count = listing->segment_count;
     (void)ctx;
     if (count > 0 && report->missing + report->lost > 0) {
@@ -89,7 +89,7 @@ reply_cb(void *ctx, struct command *command, const struct archive_listing *listi
     struct control_stream_source stream = {BACKUP_ARCHIVE_HEADER_BYTES, fill_cb,
                                            mem_free, source, amend_cb};
     source->node = n;
-    source->files = archive_dir(n->config->data_dir);
+    source->files = store_dir(n->config->data_dir);
     source->count = count;
     for (size_t i = 0; i < count; i++) {
         source->segments[i] = listing->segments[i];

@@ -1,22 +1,22 @@
 /* Tests replicas together with their archive stores. Each store runs synchronously
  * whenever its replica polls for completed jobs. */
-#include "archive/frame.h"
-#include "archive/listing.h"
-#include "archive/store.h"
 #include "base/crc32c.h"
 #include "broker/fanout.h"
 #include "broker/internal.h"
 #include "broker/topics.h"
 #include "replica/archiving.h"
+#include "store/frame.h"
+#include "store/listing.h"
+#include "store/store.h"
 #include "suites.h"
-#include "tests/unit/archive/memfiles.h"
 #include "tests/unit/replica/three.h"
+#include "tests/unit/store/memfiles.h"
 
 #define BODY_BYTES (128u << 10) /* Each message fills one segment. */
 
 struct worker {
     struct memfiles files;
-    struct archive_store *store;
+    struct segment_store *store;
     struct mailbox jobs;
     struct mailbox done;
     bool is_stuck;
@@ -29,7 +29,7 @@ static struct worker *leader_worker;
 static bool may_be_corrupt;
 
 static void
-put(void *box, struct archive_job *job)
+put(void *box, struct store_job *job)
 {
     struct mail_list list = {0};
     mail_list_add(&list, &job->mail);
@@ -37,7 +37,7 @@ put(void *box, struct archive_job *job)
 }
 
 static void
-post(void *ctx, struct archive_job *job)
+post(void *ctx, struct store_job *job)
 {
     put(&((struct worker *)ctx)->jobs, job);
 }
@@ -51,10 +51,10 @@ take(void *ctx, bool is_waiting)
         return NULL;
     for (struct mail *m = mailbox_take(&w->jobs), *next; m != NULL; m = next) {
         next = m->next;
-        archive_store_handle(w->store, CONTAINER_OF(m, struct archive_job, mail),
+        segment_store_handle(w->store, CONTAINER_OF(m, struct store_job, mail),
                              t.now_ms);
     }
-    (void)archive_store_step(w->store, t.now_ms);
+    (void)segment_store_step(w->store, t.now_ms);
     return mailbox_take(&w->done);
 }
 
@@ -71,10 +71,10 @@ static void
 start_store(struct three_node *n)
 {
     struct worker *w = &workers[n->id - 1];
-    const struct archive_files files = memfiles_table(&w->files);
-    w->store = archive_store_new(
-        &files, &(struct archive_store_callbacks){put, event_cb, &w->done});
-    n->archive = (struct archive_worker){post, take, w, false};
+    const struct store_files files = memfiles_table(&w->files);
+    w->store = segment_store_new(
+        &files, &(struct segment_store_callbacks){put, event_cb, &w->done});
+    n->archive = (struct store_worker){post, take, w, false};
     three_node_reopen(n);
 }
 
@@ -95,9 +95,9 @@ teardown(void)
 {
     three_end(&t);
     for (struct worker *w = workers; w < workers + NODES; w++) {
-        archive_store_free(w->store);
-        archive_jobs_free(mailbox_take(&w->jobs));
-        archive_jobs_free(mailbox_take(&w->done));
+        segment_store_free(w->store);
+        store_jobs_free(mailbox_take(&w->jobs));
+        store_jobs_free(mailbox_take(&w->done));
         memfiles_clear(&w->files);
     }
 }
@@ -230,7 +230,7 @@ START_TEST(a_follower_that_starts_from_a_snapshot_repairs_without_another_entry)
                              replica_state(follower->replica)->applied);
     three_run(&t, 2000);
     bytes_clear(memfiles_bytes(files, (struct segment_name){topic()->number, 0}));
-    archive_store_free(workers[follower->id - 1].store);
+    segment_store_free(workers[follower->id - 1].store);
     may_be_corrupt = true;
     start_store(follower);
     three_run(&t, 5000);
@@ -243,7 +243,7 @@ START_TEST(an_install_repairs_a_segment_that_was_listed_before)
 {
     struct three_node *follower = &t.nodes[leader->id % NODES];
     struct worker *w = &workers[follower->id - 1];
-    struct archive_job *job = archive_job_new(ARCHIVE_LIST);
+    struct store_job *job = store_job_new(STORE_JOB_LIST);
     publish(3);
     three_run(&t, 2000);
     (void)archive_listing_make(replica_state(follower->replica), NULL, 0,
@@ -282,7 +282,7 @@ START_TEST(a_malformed_frame_is_rejected)
 {
     struct blob *body = blob_copy(slice_from_text("\3 short"));
     ck_assert_int_eq(
-        replica_receive(t.nodes[0].replica, 2, ARCHIVE_FRAME, body, t.now_ms),
+        replica_receive(t.nodes[0].replica, 2, STORE_FRAME, body, t.now_ms),
         ST_INVALID);
     blob_put(body);
 }
@@ -340,8 +340,8 @@ END_TEST
 START_TEST(an_unmounted_archive_causes_no_trimming_while_the_disks_have_space)
 {
     const uint64_t capacity_bytes = 2 * ARCHIVE_SEGMENT_BYTES;
-    const struct archive_frame frame = {
-        .type = ARCHIVE_FRAME_REPORT,
+    const struct store_frame frame = {
+        .type = STORE_FRAME_REPORT,
         .report = {.capacity_bytes = capacity_bytes, .missing = 3}};
     const struct record_settings_set change = {
         .count = 1, .items = {{SETTING_ARCHIVE_MAX_BYTES, 2 * capacity_bytes}}};
@@ -357,7 +357,7 @@ START_TEST(an_unmounted_archive_causes_no_trimming_while_the_disks_have_space)
     for (int i = 0; i < NODES; i++)
         workers[i].is_stuck = &workers[i] != leader_worker;
     three_run(&t, 10);
-    struct blob *body = archive_frame_encode(&frame);
+    struct blob *body = store_frame_encode(&frame);
     for (int i = 0; i < NODES; i++)
         if (workers[i].is_stuck)
             ck_assert_int_eq(archiving_receive(leader->replica, t.nodes[i].id, body),

@@ -19,7 +19,7 @@ struct three_node {
     struct memdisk disk;
     struct replica *replica;
     /* The archive that the node uses from its next start on. */
-    struct archive_worker archive;
+    struct store_worker archive;
     int64_t skew_ms; /* The node's wall clock minus the true time. */
     bool is_serving;
     /* If set, a fatal error stops the node instead of failing the test. */

@@ -1,0 +1,264 @@
+/* Implements store/files.h with system calls. */
+#include "store/disk/dir.h"
+
+#include "base/log.h"
+#include "queue/topic.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+/* Each time a file has grown by this many bytes, the kernel is asked to start writing
+ * them to disk. A later fsync then has little to do and barely delays the fsyncs of the
+ * Raft log. The file's earlier bytes are dropped from the page cache, because they are
+ * rarely read. */
+#define WRITE_BACK_BYTES (2u << 20)
+/* The minimum size of a write that uses direct I/O. For writes this large, the page
+ * cache costs more CPU time than direct I/O. */
+#define DIRECT_BYTES     (128u << 10)
+
+struct path {
+    char text[PATH_MAX];
+};
+
+/* Returns the path of a segment file, or of the directory if name is NULL. */
+static const char *
+path_of(struct path *path, const char *data_dir, const struct segment_name *name)
+{
+    char file[SEGMENT_FILE_BYTES] = "";
+    if (name != NULL)
+        segment_name_format(*name, file);
+    (void)snprintf(path->text, sizeof path->text, "%s/archive/%s", data_dir, file);
+    return path->text;
+}
+
+/* Finishes a file operation, and closes fd unless it is negative. `is_done` is true if
+ * the operation succeeded. If it failed, logs errno and returns ST_FULL or ST_IO. */
+static enum status
+finish(int fd, bool is_done, const char *doing, const char *path)
+{
+    int error = errno;
+    if (fd >= 0)
+        (void)close(fd);
+    if (is_done)
+        return ST_OK;
+    log_limited(LOG_ERROR, "archive.failed", "doing=%s file=%s detail=%s", doing,
+                log_quote(path), log_quote(strerror(error)));
+    return error == ENOSPC || error == EDQUOT ? ST_FULL : ST_IO;
+}
+
+/* Opens a file without following a symbolic link or blocking on a FIFO. */
+static int
+open_file(const char *path, int flags)
+{
+    return open(path, flags | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK, 0600);
+}
+
+static void
+list_files(void *ctx,
+           void (*found_cb)(void *ctx, struct segment_name name),
+           void *found_ctx)
+{
+    struct path path;
+    struct segment_name name;
+    const struct dirent *entry;
+    DIR *dir = opendir(path_of(&path, ctx, NULL));
+    if (dir == NULL) {
+        (void)finish(-1, errno == ENOENT, "list", path.text);
+        return;
+    }
+    while ((entry = readdir(dir)) != NULL)
+        if (segment_name_parse(entry->d_name, &name))
+            found_cb(found_ctx, name);
+    (void)closedir(dir);
+}
+
+static uint64_t
+size_of(void *ctx, struct segment_name name)
+{
+    struct path path;
+    struct stat s;
+    bool is_file = lstat(path_of(&path, ctx, &name), &s) == 0 && S_ISREG(s.st_mode);
+    return is_file ? (uint64_t)s.st_size : 0;
+}
+
+static enum status
+read_file(void *ctx,
+          struct segment_name name,
+          uint32_t offset,
+          uint32_t size_bytes,
+          uint8_t *out)
+{
+    struct path path;
+    size_t done = 0;
+    int fd = open_file(path_of(&path, ctx, &name), O_RDONLY);
+    if (fd < 0 && errno == ENOENT)
+        return ST_NOTFOUND;
+    ssize_t n = fd < 0 ? -1 : 1;
+    while (n > 0 && done < size_bytes) {
+        n = pread(fd, out + done, size_bytes - done, (off_t)(offset + done));
+        done += n > 0 ? (size_t)n : 0;
+    }
+    enum status st = finish(fd, n >= 0, "read", path.text);
+    return n == 0 ? ST_NOTFOUND : st;
+}
+
+/* Releases the disk space that the file system has preallocated past the end of a file.
+ * XFS reserves up to the file's size again for a growing file, and keeps it for minutes
+ * unless the file is truncated. The disk would then look fuller than it is, and
+ * archives would be trimmed needlessly. */
+static bool
+free_beyond_end(int fd)
+{
+    struct stat s;
+    return fstat(fd, &s) == 0 &&
+           (s.st_blocks * S_BLKSIZE < s.st_size + (off_t)WRITE_BACK_BYTES ||
+            ftruncate(fd, s.st_size) == 0);
+}
+
+/* Returns the number of bytes written. If it is less than requested, errno has the
+ * cause. */
+static size_t
+write_all(int fd, struct slice bytes, size_t offset)
+{
+    size_t done = 0;
+    while (done < bytes.size) {
+        ssize_t n =
+            pwrite(fd, bytes.data + done, bytes.size - done, (off_t)(offset + done));
+        if (n <= 0)
+            break;
+        done += (size_t)n;
+    }
+    return done;
+}
+
+/* Writes a large, suitably aligned buffer up to its last page boundary, with O_DIRECT
+ * for the complete pages. Returns the number of bytes written, which is smaller if the
+ * file system does not support O_DIRECT. */
+static size_t
+write_pages(int fd, struct slice bytes, size_t offset)
+{
+    size_t header = -offset % STORE_PAGE_BYTES;
+    if (bytes.size < DIRECT_BYTES ||
+        ((uintptr_t)bytes.data - offset) % STORE_PAGE_BYTES != 0)
+        return 0;
+    size_t done = write_all(fd, slice_of(bytes.data, header), offset);
+    if (done < header || fcntl(fd, F_SETFL, O_DIRECT) != 0)
+        return done;
+    size_t size = (bytes.size - header) / STORE_PAGE_BYTES * STORE_PAGE_BYTES;
+    done += write_all(fd, slice_of(bytes.data + header, size), offset + header);
+    (void)fcntl(fd, F_SETFL, 0);
+    return done;
+}
+
+static enum status
+write_file(void *ctx, struct segment_name name, uint32_t offset, struct slice bytes)
+{
+    struct path path;
+    struct path dir;
+    size_t done = 0;
+    int fd = open_file(path_of(&path, ctx, &name), O_WRONLY | O_CREAT);
+    if (fd < 0 && errno == ENOENT && mkdir(path_of(&dir, ctx, NULL), 0700) == 0)
+        fd = open_file(path.text, O_WRONLY | O_CREAT);
+    bool is_cached = true;
+    if (fd >= 0) {
+        done = write_pages(fd, bytes, offset);
+        is_cached = done < STORE_PAGE_BYTES;
+        done += write_all(fd, slice_of(bytes.data + done, bytes.size - done),
+                          offset + done);
+    }
+    size_t full = (offset + done) / WRITE_BACK_BYTES * WRITE_BACK_BYTES;
+    if (done == bytes.size && full > offset && is_cached) {
+        (void)sync_file_range(fd, 0, (off_t)full, SYNC_FILE_RANGE_WRITE);
+        if (full > WRITE_BACK_BYTES)
+            (void)posix_fadvise(fd, 0, (off_t)(full - WRITE_BACK_BYTES),
+                                POSIX_FADV_DONTNEED);
+    }
+    if (done == bytes.size && offset + done >= ARCHIVE_SEGMENT_BYTES)
+        (void)free_beyond_end(fd);
+    return finish(fd, done == bytes.size, "write", path.text);
+}
+
+static enum status
+truncate_file(void *ctx, struct segment_name name, uint32_t size_bytes)
+{
+    struct path path;
+    (void)path_of(&path, ctx, &name);
+    if (size_bytes == 0)
+        return finish(-1, unlink(path.text) == 0 || errno == ENOENT, "remove",
+                      path.text);
+    int fd = open_file(path.text, O_WRONLY);
+    return finish(fd, fd >= 0 && ftruncate(fd, size_bytes) == 0, "cut", path.text);
+}
+
+static enum status
+sync_file(void *ctx, struct segment_name name)
+{
+    struct path path;
+    int fd = open_file(path_of(&path, ctx, &name), O_RDONLY);
+    bool is_done = fd >= 0 && fdatasync(fd) == 0;
+    /* Drop the cached pages even after a failure. Otherwise pages that never reached
+     * the disk would be read back as valid. */
+    if (fd >= 0)
+        (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+    return finish(fd, is_done, "sync", path.text);
+}
+
+static enum status
+sync_directory(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return finish(fd, fd >= 0 ? fsync(fd) == 0 : errno == ENOENT, "sync", path);
+}
+
+static enum status
+sync_names(void *ctx)
+{
+    struct path path;
+    enum status st = sync_directory(path_of(&path, ctx, NULL));
+    return st == ST_OK ? sync_directory(ctx) : st;
+}
+
+/* Returns the size and free space of the file system that holds the archive directory,
+ * which may differ from that of the data directory. */
+static struct store_space
+space_of(void *ctx)
+{
+    struct path path;
+    struct statvfs s;
+    if (statvfs(path_of(&path, ctx, NULL), &s) != 0 && statvfs(ctx, &s) != 0)
+        return (struct store_space){0, 0};
+    return (struct store_space){
+        .total_bytes = (uint64_t)s.f_blocks * s.f_frsize,
+        .free_bytes = (uint64_t)(geteuid() == 0 ? s.f_bfree : s.f_bavail) * s.f_frsize,
+    };
+}
+
+struct store_files
+store_dir(const char *data_dir)
+{
+    return (struct store_files){
+        .list = list_files,
+        .size = size_of,
+        .read = read_file,
+        .write = write_file,
+        .truncate = truncate_file,
+        .sync = sync_file,
+        .sync_names = sync_names,
+        .space = space_of,
+        .ctx = (void *)(uintptr_t)data_dir,
+    };
+}
+
+bool
+store_dir_exists(const char *data_dir)
+{
+    struct path path;
+    return access(path_of(&path, data_dir, NULL), F_OK) == 0;
+}

@@ -1,0 +1,312 @@
+/* Fetches missing archive segments from peers, and serves segments to them.
+ *
+ * A node requests one chunk of a segment at a time, so Raft traffic on the same
+ * connection waits behind at most one chunk. The request includes the segment's size
+ * and checksum, and the peer verifies its file before it sends the first chunk.
+ *
+ * If there is no local file, chunks are written directly to a new file. Messages from
+ * new log entries may be appended to that file at the same time. An existing file is
+ * overwritten only after the peer's entire copy has been received and verified, so one
+ * corrupt copy never replaces another.
+ *
+ * If no peer has an intact copy, the node requests the partial copies of all peers and
+ * merges them (merge.c). */
+#include "base/crc32c.h"
+#include "store/internal.h"
+
+#define REPLY_MS      1000
+/* After this many unanswered requests, the next peer is tried. */
+#define REQUESTS_MAX  3
+/* For this long after a peer failed to reply, fetches try all other peers first. */
+#define SILENT_MS     60000
+/* The pause between chunk requests, unless the broker is waiting to read the
+ * segment. */
+#define CHUNK_MS      3
+#define ROUND_MS      1000 /* The pause between passes over the missing segments. */
+/* The pause between passes over the missing segments if all of them are lost, which
+ * means that no node has an intact copy. */
+#define LOST_ROUND_MS 10000
+/* A segment counts as lost only after all peers have lacked it for this long, because a
+ * peer may only be lagging. */
+#define LOST_MS       2000
+/* The pause between attempts to rebuild a segment from partial copies (merge.c) doubles
+ * up to this limit. */
+#define MERGE_MAX_MS  3600000
+
+_Static_assert(STORE_CHUNK_BYTES <= STORE_BUFFER_BYTES,
+               "a chunk must fit in the read buffer");
+
+static void
+send_frame(struct segment_store *k, uint64_t peer, const struct store_frame *frame)
+{
+    struct store_job *job = store_job_new(STORE_JOB_SEND);
+    job->peer = peer;
+    job->bytes = store_frame_encode(frame);
+    k->callbacks.return_cb(k->callbacks.ctx, job);
+}
+
+/* --- Serving --- */
+
+static bool
+can_serve(struct segment_store *k, const struct store_frame *want)
+{
+    struct stored_segment *s = segment_find(k, want->segment.name);
+    if (s == NULL || s->file_bytes < want->segment.size_bytes)
+        return false;
+    if (want->offset > 0 || check_file(k, &want->segment))
+        return true;
+    if (s->end >= want->segment.size_bytes)
+        segment_mark_suspect(k, s, want->segment.size_bytes);
+    return false;
+}
+
+/* Reads the requested chunk into k->buffer. Returns false if it is unavailable. */
+static bool
+read_chunk(struct segment_store *k, const struct store_frame *want, uint32_t size)
+{
+    if (want->type == STORE_FRAME_WANT)
+        return can_serve(k, want) &&
+               k->files.read(k->files.ctx, want->segment.name, want->offset, size,
+                             k->buffer) == ST_OK;
+    const struct stored_segment *s = segment_find(k, want->segment.name);
+    if (s == NULL || s->file_bytes == 0)
+        return false;
+    merge_read(k, s, want->offset, size, k->buffer);
+    return true;
+}
+
+static void
+reply(struct segment_store *k, uint64_t peer, const struct store_frame *want)
+{
+    struct store_frame reply = *want;
+    uint32_t size = want->segment.size_bytes - want->offset;
+    if (size > STORE_CHUNK_BYTES)
+        size = STORE_CHUNK_BYTES;
+    reply.type = STORE_FRAME_NONE;
+    if (read_chunk(k, want, size)) {
+        reply.type = STORE_FRAME_CHUNK;
+        reply.chunk = slice_of(k->buffer, size);
+    }
+    send_frame(k, peer, &reply);
+}
+
+/* --- Fetching --- */
+
+void
+fetch_stop(struct segment_store *k, const struct stored_segment *s)
+{
+    if (k->fetch.segment != s)
+        return;
+    k->fetch.segment = NULL;
+    bytes_fini(&k->fetch.copy);
+}
+
+void
+fetch_later(struct segment_store *k, struct stored_segment *s)
+{
+    if (s->state != SEGMENT_LOST)
+        segment_enter(k, s, SEGMENT_MISSING);
+    list_remove(&s->in_work);
+    list_push_back(&k->tried, &s->in_work);
+    k->tried_ms = k->now_ms;
+    fetch_stop(k, s);
+}
+
+/* Ends a fetch after no peer could supply the segment, and declares the segment lost if
+ * all peers have lacked it for LOST_MS. A segment whose local write failed
+ * (has_failed_write) is not declared lost, because the Raft log still has its bytes. */
+static void
+abort_fetch(struct segment_store *k)
+{
+    struct stored_segment *s = k->fetch.segment;
+    if (k->fetch.may_exist || s->has_failed_write) {
+        s->refused_ms = 0;
+    } else if (s->refused_ms == 0) {
+        s->refused_ms = k->now_ms;
+    } else if (k->now_ms >= s->refused_ms + LOST_MS && s->state != SEGMENT_LOST) {
+        segment_enter(k, s, SEGMENT_LOST);
+        segment_event(k, s, "archive.lost",
+                      "no node has an intact copy, so replays stop at this segment; "
+                      "run: holdfastctl archive status");
+    }
+    fetch_later(k, s);
+}
+
+/* If it is time to try rebuilding the segment from the peers' partial copies (merge.c),
+ * switches the fetch to that mode and returns true. Such a merge transfers entire
+ * files, so its attempts back off exponentially. A merge is always tried before a
+ * segment is declared lost. */
+static bool
+begin_merging(struct segment_store *k)
+{
+    struct fetch *f = &k->fetch;
+    struct stored_segment *s = f->segment;
+    bool is_last_chance =
+        !f->may_exist && !s->has_failed_write && s->state != SEGMENT_LOST;
+    if (f->is_merging ||
+        (k->now_ms < s->merged_ms + s->merge_pause_ms && !is_last_chance))
+        return false;
+    s->merged_ms = k->now_ms;
+    if (s->merge_pause_ms < MERGE_MAX_MS / 2)
+        s->merge_pause_ms = 2 * s->merge_pause_ms + ROUND_MS;
+    f->is_merging = true;
+    f->peers_left = f->view.peer_count;
+    return true;
+}
+
+static void
+next_peer(struct segment_store *k, bool may_exist)
+{
+    struct fetch *f = &k->fetch;
+    f->may_exist = f->may_exist || may_exist;
+    f->offset = f->requests = 0;
+    f->request_at_ms = k->now_ms;
+    bytes_clear(&f->copy);
+    if (--f->peers_left == 0 && !begin_merging(k))
+        abort_fetch(k);
+}
+
+static enum status
+store_chunk(struct segment_store *k, struct slice chunk)
+{
+    struct fetch *f = &k->fetch;
+    uint64_t *total_bytes = &k->status.fetched_bytes_total;
+    if (!f->is_merging && !f->had_file)
+        return write_bytes(k, f->segment, f->offset, chunk, total_bytes);
+    bytes_put_slice(&f->copy, chunk);
+    if (f->copy.size < f->listed.size_bytes)
+        return ST_OK;
+    if (f->is_merging)
+        return merge_copy(k, f->segment, &f->copy);
+    if (crc32c(0, f->copy.data, f->copy.size) != f->listed.crc)
+        /* The peer's copy is corrupt and is not written. The caller's verification of
+         * the local file then fails, and it tries the next peer. */
+        return ST_OK;
+    return write_bytes(k, f->segment, 0, slice_of(f->copy.data, f->copy.size),
+                       total_bytes);
+}
+
+static void
+receive_chunk(struct segment_store *k, struct slice chunk)
+{
+    struct fetch *f = &k->fetch;
+    struct stored_segment *s = f->segment;
+    uint32_t end = f->offset + (uint32_t)chunk.size;
+    /* Bytes from a peer must not be read until the segment has been verified (invariant
+     * K1 in store.h). */
+    segment_mark_suspect(k, s, end);
+    if (store_chunk(k, chunk) != ST_OK) {
+        fetch_later(k, s);
+        return;
+    }
+    f->offset = end;
+    f->requests = 0;
+    f->request_at_ms = k->now_ms + (k->now_ms < s->wanted_until_ms ? 0 : CHUNK_MS);
+    if (end < f->listed.size_bytes)
+        return;
+    if (check_segment(k, s, &f->listed))
+        segment_event(k, s, "archive.fetched", "the segment is intact");
+    else
+        next_peer(k, !f->is_merging);
+}
+
+static bool
+is_awaited(const struct fetch *f, uint64_t peer, const struct store_frame *frame)
+{
+    return f->segment != NULL && peer == f->view.peers[f->peers_left - 1] &&
+           segment_name_compare(frame->segment.name, f->listed.name) == 0 &&
+           frame->segment.size_bytes == f->listed.size_bytes &&
+           frame->segment.crc == f->listed.crc && frame->offset == f->offset;
+}
+
+void
+fetch_receive(struct segment_store *k, uint64_t peer, struct slice body)
+{
+    struct store_frame frame;
+    if (store_frame_decode(body, &frame) != ST_OK)
+        return;
+    if (frame.type == STORE_FRAME_WANT || frame.type == STORE_FRAME_WANT_ANY)
+        reply(k, peer, &frame);
+    else if (frame.type == STORE_FRAME_CHUNK && is_awaited(&k->fetch, peer, &frame))
+        receive_chunk(k, frame.chunk);
+    else if (frame.type == STORE_FRAME_NONE && is_awaited(&k->fetch, peer, &frame))
+        next_peer(k, false);
+}
+
+static void
+deprioritize_peer(struct store_view *view, uint64_t peer)
+{
+    for (uint32_t i = view->peer_count; i-- > 1;)
+        if (view->peers[i] == peer) {
+            view->peers[i] = view->peers[i - 1];
+            view->peers[i - 1] = peer;
+        }
+}
+
+static void
+begin(struct segment_store *k, struct stored_segment *s)
+{
+    uint64_t needed_bytes = s->end > s->file_bytes ? s->end - s->file_bytes : 0;
+    bool may_use_space =
+        k->now_ms < s->wanted_until_ms || space_is_available(k, needed_bytes);
+    if (s->verified_from > s->listed.size_bytes || !may_use_space) {
+        fetch_later(k, s);
+        return;
+    }
+    if (check_segment(k, s, &s->listed))
+        /* The local file is intact again, for example because an operator has restored
+         * it. */
+        return;
+    k->fetch = (struct fetch){.segment = s,
+                              .listed = s->listed,
+                              .view = k->view,
+                              .peers_left = k->view.peer_count,
+                              .had_file = s->file_bytes > 0,
+                              .may_exist = !k->view.has_all_peers};
+    if (k->now_ms < k->silent_until_ms)
+        deprioritize_peer(&k->fetch.view, k->silent_peer);
+    if (k->view.peer_count == 0)
+        abort_fetch(k);
+}
+
+static uint64_t
+request_chunk(struct segment_store *k)
+{
+    struct fetch *f = &k->fetch;
+    if (k->now_ms < f->request_at_ms)
+        return f->request_at_ms;
+    if (f->requests++ == REQUESTS_MAX) {
+        k->silent_peer = f->view.peers[f->peers_left - 1];
+        k->silent_until_ms = k->now_ms + SILENT_MS;
+        next_peer(k, true);
+        return k->now_ms;
+    }
+    const struct store_frame want = {.type = f->is_merging ? STORE_FRAME_WANT_ANY
+                                                           : STORE_FRAME_WANT,
+                                     .segment = f->listed,
+                                     .offset = f->offset};
+    send_frame(k, f->view.peers[f->peers_left - 1], &want);
+    f->request_at_ms = k->now_ms + REPLY_MS;
+    return f->request_at_ms;
+}
+
+uint64_t
+fetch_step(struct segment_store *k)
+{
+    if (k->fetch.segment != NULL)
+        return request_chunk(k);
+    if (!k->view.is_current ||
+        k->counts[SEGMENT_MISSING] + k->counts[SEGMENT_LOST] == 0)
+        return STORE_NEVER;
+    if (list_is_empty(&k->to_fetch)) {
+        struct list_node *node;
+        uint64_t at_ms =
+            k->tried_ms + (k->counts[SEGMENT_MISSING] > 0 ? ROUND_MS : LOST_ROUND_MS);
+        if (k->now_ms < at_ms)
+            return at_ms;
+        while ((node = list_pop_front(&k->tried)) != NULL)
+            list_push_back(&k->to_fetch, node);
+    }
+    begin(k, CONTAINER_OF(list_first(&k->to_fetch), struct stored_segment, in_work));
+    return k->now_ms;
+}

@@ -1,0 +1,74 @@
+/* Defines the file operations that the archive store needs. store/disk implements
+ * them on disk, and the tests and the simulator implement them in memory.
+ *
+ * Each segment is one file that contains only the segment's bytes. An empty file is
+ * equivalent to a missing file. All operations block. A failed operation logs the cause
+ * and returns ST_FULL or ST_IO. */
+#ifndef HF_STORE_FILES_H
+#define HF_STORE_FILES_H
+
+#include "base/bytes.h"
+
+struct segment_name {
+    uint32_t queue; /* The queue number. */
+    /* The byte offset in the topic's archive at which the segment starts. */
+    uint64_t id;
+};
+
+/* Orders segments by topic and then by position. Returns -1, 0 or 1. */
+static inline int
+segment_name_compare(struct segment_name a, struct segment_name b)
+{
+    if (a.queue != b.queue)
+        return a.queue < b.queue ? -1 : 1;
+    return (a.id > b.id) - (a.id < b.id);
+}
+
+/* The size of a file name such as "0000000007-00000000000016777301.seg", including the
+ * NUL. */
+#define SEGMENT_FILE_BYTES 36
+
+/* Writes the file name of a segment to ret_text. */
+void segment_name_format(struct segment_name name, char ret_text[SEGMENT_FILE_BYTES]);
+
+/* Parses the file name of a segment. Returns false for any other name. */
+bool segment_name_parse(const char *text, struct segment_name *ret_name) MUST_USE;
+
+struct store_space {
+    uint64_t total_bytes; /* The size of the file system, or 0 if it is unknown. */
+    uint64_t free_bytes;
+};
+
+/* A large write is cheapest if its buffer has the same page alignment as its file
+ * offset. */
+#define STORE_PAGE_BYTES 4096
+
+struct store_files {
+    void (*list)(void *ctx,
+                 void (*found_cb)(void *ctx, struct segment_name name),
+                 void *found_ctx);
+    uint64_t (*size)(void *ctx, struct segment_name name);
+    /* Reads exactly size_bytes. Returns ST_NOTFOUND if the file is missing or too
+     * short. */
+    enum status (*read)(void *ctx,
+                        struct segment_name name,
+                        uint32_t offset,
+                        uint32_t size_bytes,
+                        uint8_t *out);
+    /* Writes bytes and creates the file if necessary. A gap before offset reads as
+     * zeros. */
+    enum status (*write)(void *ctx,
+                         struct segment_name name,
+                         uint32_t offset,
+                         struct slice bytes);
+    /* Truncates the file, or deletes it if size_bytes is 0. */
+    enum status (*truncate)(void *ctx, struct segment_name name, uint32_t size_bytes);
+    /* sync fsyncs a file, and sync_names fsyncs the directory. A new file is durable
+     * only after both. */
+    enum status (*sync)(void *ctx, struct segment_name name);
+    enum status (*sync_names)(void *ctx);
+    struct store_space (*space)(void *ctx);
+    void *ctx;
+};
+
+#endif

@@ -1,0 +1,15 @@
+# The archive store for topics. The simulator compiles these files again.
+noinst_LIBRARIES += src/store/libstore.a
+src_store_libstore_a_SOURCES = \
+	src/store/check.c \
+	src/store/fetch.c \
+	src/store/files.c src/store/files.h \
+	src/store/frame.c src/store/frame.h \
+	src/store/internal.h \
+	src/store/job.c src/store/job.h \
+	src/store/listing.c src/store/listing.h \
+	src/store/merge.c \
+	src/store/segments.c \
+	src/store/space.c \
+	src/store/store.c src/store/store.h \
+	src/store/write.c

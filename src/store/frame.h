@@ -1,0 +1,47 @@
+/* Encodes and decodes the archive frames between nodes, without side effects. All input
+ * is untrusted. man/holdfast-files.5 has the byte tables. */
+#ifndef HF_STORE_FRAME_H
+#define HF_STORE_FRAME_H
+
+#include "store/job.h"
+
+/* The frame kind that distinguishes archive frames from other traffic between nodes. It
+ * is above CLUSTER_FRAME_USER. */
+#define STORE_FRAME       69
+#define STORE_CHUNK_BYTES LIMIT_SNAPSHOT_CHUNK
+
+enum store_frame_type {
+    STORE_FRAME_REPORT = 1,
+    /* Requests a chunk of the segment with this size and checksum. */
+    STORE_FRAME_WANT = 2,
+    /* The replies to a chunk request. CHUNK carries the data, and NONE means that the
+     * peer cannot supply it. */
+    STORE_FRAME_CHUNK = 3,
+    STORE_FRAME_NONE = 4,
+    /* Requests a chunk of whatever copy of the segment the peer has, even if that copy
+     * is incomplete or corrupt. */
+    STORE_FRAME_WANT_ANY = 5,
+};
+
+struct store_frame {
+    enum store_frame_type type;
+    /* The sender's archive status. An STORE_FRAME_REPORT frame uses only this
+     * field. */
+    struct store_report report;
+    /* The manifest entry of the segment that is requested or sent. Its last_ms is not
+     * transmitted. */
+    struct listed_segment segment;
+    uint32_t offset; /* The chunk's offset, which is below the segment's size. */
+    /* For STORE_FRAME_CHUNK: the borrowed data, which is nonempty and within the
+     * segment. */
+    struct slice chunk;
+};
+
+/* Returns the encoded frame body, which the caller owns. */
+struct blob *store_frame_encode(const struct store_frame *frame);
+/* Decodes an archive frame. ret_frame->chunk points into `body`. Returns ST_INVALID
+ * unless `body` is exactly one valid frame. */
+enum status store_frame_decode(struct slice body,
+                               struct store_frame *ret_frame) MUST_USE;
+
+#endif

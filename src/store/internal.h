@@ -1,0 +1,292 @@
+/* Declares the structures and functions that the files of src/store share.
+ *
+ * Each *_step() function performs a bounded amount of work and returns the time at
+ * which it must next run, or STORE_NEVER. */
+#ifndef HF_STORE_INTERNAL_H
+#define HF_STORE_INTERNAL_H
+
+#include "base/list.h"
+#include "base/tree.h"
+#include "store/frame.h"
+#include "store/store.h"
+
+#define STORE_BUFFER_BYTES (256u << 10)
+#define STORE_NEVER        UINT64_MAX
+
+/* The condition of the local copy of a segment. store.h has the state diagram. */
+enum segment_state {
+    SEGMENT_INTACT,
+    SEGMENT_SUSPECT,
+    SEGMENT_MISSING,
+    SEGMENT_LOST,
+    SEGMENT_STATES,
+};
+
+struct stored_segment {
+    struct tree_node in_segments;
+    /* Links the segment into the store's `suspects`, `to_fetch` or `tried` list. An
+     * intact segment is in none of them. */
+    struct list_node in_work;
+    /* Links the segment into the store's `unsynced` or `syncing` list while it needs an
+     * fsync. */
+    struct list_node in_sync;
+    /* The segment's manifest entry. Its size is 0 until the core thread sends a copy of
+     * the manifest (struct store_listing) that includes the segment. */
+    struct listed_segment listed;
+    /* The bytes that the current write job has collected for this segment (write.c), or
+     * NULL. */
+    struct gather *gather;
+    uint64_t file_bytes;
+    /* The time until which the segment is fetched without pauses and evicted last. It
+     * is set whenever the broker tries to read the segment. */
+    uint64_t wanted_until_ms;
+    /* The time since which all peers have reported that they lack the segment, or 0. */
+    uint64_t refused_ms;
+    /* When the last attempt to rebuild the segment from partial copies (merge.c)
+     * began. */
+    uint64_t merged_ms;
+    /* The time to wait after merged_ms before the next attempt to rebuild the segment
+     * from partial copies. */
+    uint64_t merge_pause_ms;
+    /* The size that the segment should have according to the manifest and the log
+     * entries, or 0 if neither mentions its file. */
+    uint32_t end;
+    /* The file offset from which the bytes, up to `end`, are known to be correct.
+     * Earlier bytes must be verified before they are read (invariant K1 in store.h). */
+    uint32_t verified_from;
+    enum segment_state state;
+    /* True if messages from the Raft log could not be written or fsynced to this
+     * segment, for a reason other than a full disk. This delays sync jobs (invariant K2
+     * in store.h). */
+    bool has_failed_write;
+};
+
+/* The state of the fetch in progress. Only one segment is fetched at a time. */
+struct fetch {
+    /* The segment, or NULL if no fetch is in progress. */
+    struct stored_segment *segment;
+    /* The segment's manifest entry (size and checksum) at the start of the fetch. */
+    struct listed_segment listed;
+    /* The peers that were connected at the start of the fetch. */
+    struct store_view view;
+    /* The number of remaining peers. The current peer is view.peers[peers_left - 1]. */
+    uint32_t peers_left;
+    uint32_t offset;
+    uint32_t requests; /* The number of unanswered requests for this chunk. */
+    uint64_t request_at_ms;
+    /* True if some other node might have the segment, because not all nodes have
+     * confirmed that they lack it. */
+    bool may_exist;
+    /* True if no peer had an intact copy and partial copies are being requested. */
+    bool is_merging;
+    bool had_file;
+    /* The chunks received so far from the current peer. They are collected here,
+     * instead of being written directly to the file, if is_merging or had_file is
+     * set. */
+    struct bytes copy;
+};
+
+struct segment_store {
+    struct store_files files;
+    struct segment_store_callbacks callbacks;
+    struct store_view view;
+    /* The store's status. Only the cumulative counters and file_bytes are kept up to
+     * date here. */
+    struct store_status status;
+    uint64_t now_ms;
+    struct tree segments; /* The segments, ordered by name. */
+    uint64_t counts[SEGMENT_STATES];
+    uint8_t buffer[STORE_BUFFER_BYTES]; /* A scratch buffer for reads. */
+    /* The following fields belong to write.c, which writes and fsyncs segments. */
+    struct bytes gathered;
+    struct list unsynced;
+    struct list syncing;
+    /* The sync job that completes once all segments in `syncing` are fsynced, or
+     * NULL. */
+    struct store_job *sync;
+    uint64_t failed_write_count;
+    struct list retries; /* The failed writes that are waiting to be retried. */
+    size_t retry_bytes;  /* The memory that the `retries` list uses. */
+    uint64_t retry_at_ms;
+    /* The following fields belong to check.c, which verifies segments. */
+    struct list suspects;
+    /* The last segment that the current pass of the scrub (the periodic verification of
+     * all files) has visited. */
+    struct segment_name scrubbed;
+    bool is_scrubbing;
+    uint64_t scrub_at_ms;
+    /* The following fields belong to fetch.c, which fetches missing segments from
+     * peers. */
+    struct fetch fetch;
+    struct list to_fetch; /* The segments to fetch in this pass. */
+    struct list tried;    /* The segments to fetch in the next pass. */
+    uint64_t tried_ms;    /* When a segment was last added to the `tried` list. */
+    /* An unresponsive peer, which is tried last until silent_until_ms. */
+    uint64_t silent_peer;
+    uint64_t silent_until_ms;
+    /* The following fields belong to space.c, which limits disk usage. */
+    /* The disk's size and free space as last measured, adjusted for the store's later
+     * writes and deletions. */
+    struct store_space space;
+    uint64_t space_at_ms; /* The time at which the free disk space is next measured. */
+    /* True if a file was deleted or truncated since the last measurement. */
+    bool has_removed;
+};
+
+/* Returns the segment of a tree node, or NULL if node is NULL. */
+static inline struct stored_segment *
+segment_of(const struct tree_node *node)
+{
+    return node == NULL ? NULL : CONTAINER_OF(node, struct stored_segment, in_segments);
+}
+
+/* Initializes the segment tree from the existing files. */
+void segments_init(struct segment_store *k);
+
+/* Returns the first segment whose name sorts at or after the given name, or NULL. */
+struct stored_segment *segment_from(const struct segment_store *k,
+                                    struct segment_name name);
+
+/* Returns the segment with this name, or NULL. */
+struct stored_segment *segment_find(const struct segment_store *k,
+                                    struct segment_name name);
+
+/* Returns the segment with this name, and creates it if necessary. */
+struct stored_segment *segment_get(struct segment_store *k, struct segment_name name);
+
+/* Removes a segment from the store and frees it, without deleting its file. */
+void segment_free(struct segment_store *k, struct stored_segment *s);
+/* Sets the state of a segment. A suspect segment becomes the next to be verified, and a
+ * missing or lost segment becomes the next to be fetched. */
+void segment_enter(struct segment_store *k,
+                   struct stored_segment *s,
+                   enum segment_state state);
+/* Marks the first size_bytes of a segment as unverified. */
+void segment_mark_suspect(struct segment_store *k,
+                          struct stored_segment *s,
+                          uint32_t size_bytes);
+
+/* Updates s->file_bytes and the space accounting from the file's size. */
+void segment_measure(struct segment_store *k, struct stored_segment *s);
+
+/* Truncates the file of a segment, or deletes it if size_bytes is 0. */
+void segment_truncate(struct segment_store *k,
+                      struct stored_segment *s,
+                      uint32_t size_bytes);
+
+/* Reports a log event about a segment. */
+void segment_event(struct segment_store *k,
+                   const struct stored_segment *s,
+                   const char *event,
+                   const char *consequence);
+
+/* Updates the store from a listing, which is a copy of the manifest. Deletes the
+ * segments that the manifest has dropped, and records new sizes and checksums.
+ *
+ * If the listing is from a snapshot that a leader sent, the segments that differ from
+ * it must also be verified again (invariant K4 in store.h). */
+void segments_list(struct segment_store *k, const struct store_listing *listing);
+
+/* Deletes or truncates files so that they contain only bytes that the manifest or a log
+ * entry accounts for. */
+void segments_prune(struct segment_store *k);
+
+/* Writes the topic messages in committed entries to their segments. */
+void
+write_entries(struct segment_store *k, const struct store_entry *entries, size_t count);
+/* Writes `bytes` to the segment's file at offset, skipping a prefix that the file
+ * already contains (K3 in store.h). Adds the number of bytes written to *total_bytes.
+ * Returns ST_FULL or ST_IO on failure. */
+enum status write_bytes(struct segment_store *k,
+                        struct stored_segment *s,
+                        uint32_t offset,
+                        struct slice bytes,
+                        uint64_t *total_bytes) MUST_USE;
+
+/* Queues a segment for an fsync without waiting for a sync job. */
+void write_sync_soon(struct segment_store *k, struct stored_segment *s);
+
+/* Sets s->has_failed_write and updates the store's count of segments with a failed
+ * write. */
+void write_set_failed(struct segment_store *k, struct stored_segment *s, bool is_owed);
+
+/* Starts to fsync all modified segments. Takes ownership of job and frees any sync job
+ * that is still pending. */
+void write_begin_sync(struct segment_store *k, struct store_job *job);
+
+/* Fsyncs one modified segment. If none is left, completes the pending sync job
+ * (invariant K2 in store.h). */
+uint64_t write_sync_step(struct segment_store *k);
+
+/* Retries one failed write. */
+uint64_t write_retry_step(struct segment_store *k);
+
+/* Frees the failed writes without retrying them. */
+void write_drop_retries(struct segment_store *k);
+
+/* Frees the failed writes, the pending sync job and the write buffer. */
+void write_fini(struct segment_store *k);
+
+/* Returns true if the first listed->size_bytes bytes of the segment's file have the
+ * checksum listed->crc. */
+bool check_file(struct segment_store *k, const struct listed_segment *listed);
+/* Verifies a segment against a manifest entry and updates its state. Returns true if it
+ * is intact. */
+bool check_segment(struct segment_store *k,
+                   struct stored_segment *s,
+                   const struct listed_segment *listed);
+
+/* Reads a byte range of a segment for the broker, and verifies the segment first if
+ * necessary (K1 in store.h). Returns a blob that the caller owns, or NULL if the range
+ * is unavailable. */
+struct blob *check_and_read(struct segment_store *k, const struct archive_read *read);
+
+/* Verifies one suspect segment. If there is none, advances the scrub, which is the slow
+ * periodic verification of all files. */
+uint64_t check_step(struct segment_store *k);
+
+/* Handles a request or reply from a peer, and ignores a malformed frame. */
+void fetch_receive(struct segment_store *k, uint64_t peer, struct slice body);
+
+/* Stops any fetch of a segment, and queues the segment for the next pass over the
+ * missing segments. */
+void fetch_later(struct segment_store *k, struct stored_segment *s);
+
+/* Cancels the current fetch if it is for this segment. */
+void fetch_stop(struct segment_store *k, const struct stored_segment *s);
+
+/* Requests the next chunk, or starts to fetch the next missing segment. */
+uint64_t fetch_step(struct segment_store *k);
+
+/* Reads a byte range of a segment into `out` without verifying it, and fills missing or
+ * unreadable parts with zeros. */
+void merge_read(struct segment_store *k,
+                const struct stored_segment *s,
+                uint32_t offset,
+                uint32_t size_bytes,
+                uint8_t *out);
+/* Finds the intact messages in `copy`, a peer's copy of the segment, and writes those
+ * that the local file lacks. Modifies `copy`. Returns ST_FULL or ST_IO on failure. */
+enum status merge_copy(struct segment_store *k,
+                       struct stored_segment *s,
+                       struct bytes *copy) MUST_USE;
+
+/* Measures the free disk space if the last measurement has expired. */
+void space_refresh(struct segment_store *k);
+
+/* Returns true if the archives may grow by size_bytes. With 0, returns true if they may
+ * stay at their current size. */
+bool space_is_available(const struct segment_store *k, uint64_t size_bytes);
+
+/* Returns the total bytes that the archives may use, or UINT64_MAX if that is
+ * unknown. */
+uint64_t space_for_archives(const struct segment_store *k);
+/* Deletes the oldest segment file to free disk space, but never the file of the segment
+ * `spared`, which may be NULL. Returns the size of the deleted file, or 0 if none was
+ * deleted. */
+uint64_t space_evict(struct segment_store *k, const struct stored_segment *spared);
+
+/* Evicts one file if the disk is nearly full. */
+uint64_t space_step(struct segment_store *k);
+
+#endif

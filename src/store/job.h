@@ -1,0 +1,169 @@
+/* Defines the jobs through which the core thread (replica/archiving.h) communicates
+ * with the archive store (store/store.h). The store handles jobs in order and returns
+ * each one when it is done. */
+#ifndef HF_STORE_JOB_H
+#define HF_STORE_JOB_H
+
+#include "base/blob.h"
+#include "base/limits.h"
+#include "base/mailbox.h"
+#include "broker/archive.h"
+#include "store/files.h"
+
+/* A committed log entry that may contain topic messages. */
+struct store_entry {
+    struct blob *blob;    /* An owned reference. */
+    struct slice payload; /* The entry's contents, which point into `blob`. */
+};
+
+/* A segment's name, size and checksum, as the replicated manifest lists them. When
+ * the segment grows, these values remain valid for the first size_bytes bytes of its
+ * file. */
+struct listed_segment {
+    struct segment_name name;
+    uint32_t size_bytes;
+    uint32_t crc;
+    uint64_t last_ms;
+};
+
+struct listed_topic {
+    uint32_t number;
+    /* The topic's archive covers the byte offsets from `start` up to `end`. */
+    uint64_t start;
+    uint64_t end;
+};
+
+/* A listing, which is a copy of the committed manifest (the list of archive segments of
+ * all topics). When the archive store receives a listing, it has already received all
+ * log entries that the listing reflects, and possibly later ones. */
+struct store_listing {
+    struct listed_topic *topics; /* All topics, in ascending order of queue number. */
+    size_t topic_count;
+    /* The segments that are new or have grown since the previous listing. */
+    struct listed_segment *segments;
+    size_t segment_count;
+    /* Topics with this queue number or above were created after this copy of the
+     * manifest was made. */
+    uint32_t next_queue;
+    /* True if the listing is from the snapshot with which the node started. */
+    bool is_from_startup;
+    /* True if this copy of the manifest is from a snapshot that a leader sent. It then
+     * includes every segment, and the archive store has received no log entries that
+     * are newer than the snapshot. */
+    bool is_from_install;
+};
+
+/* The core thread's view of the cluster. */
+struct store_view {
+    uint64_t peers[LIMIT_PEERS]; /* The connected peers. */
+    uint32_t peer_count;
+    bool has_all_peers;
+    /* True once the node has replayed its Raft log after startup. Until then, the
+     * node's manifest may be outdated. A file may then be longer than the manifest
+     * says, and a segment that seems to be missing may have been deleted on purpose. */
+    bool is_current;
+};
+
+/* The archive status that a node reports to its peers. */
+struct store_report {
+    uint64_t file_bytes;
+    /* The total bytes that the node could store, including file_bytes. */
+    uint64_t capacity_bytes;
+    /* The numbers of suspect, missing and lost segments. store/store.h defines these
+     * states. */
+    uint64_t suspect;
+    uint64_t missing;
+    uint64_t lost;
+};
+
+#define STORE_LOST_NAMES 16
+
+struct store_status {
+    struct store_report report;
+    /* The names of up to STORE_LOST_NAMES lost segments, of which no node has an
+     * intact copy. */
+    struct segment_name lost[STORE_LOST_NAMES];
+    uint64_t written_bytes_total; /* The bytes written from log entries. */
+    uint64_t fetched_bytes_total;
+    uint64_t damaged_total; /* The number of files that failed verification. */
+    uint64_t evicted_total; /* The number of files deleted to free disk space. */
+    /* True if messages from the Raft log could not be written to the archive, for a
+     * reason other than a full disk. */
+    bool is_failing;
+};
+
+enum store_job_kind {
+    /* Writes the topic messages in the job's log entries to the archive files. */
+    STORE_JOB_WRITE,
+    STORE_JOB_LIST,
+    /* Makes all earlier writes durable. If an earlier sync job is still pending, this
+     * job replaces it. */
+    STORE_JOB_SYNC,
+    /* Reads a range of a segment into the job's `bytes`, which is NULL if the range is
+     * unavailable. */
+    STORE_JOB_READ,
+    /* Tells the store that another component has found the segment named in the job's
+     * `suspect` field to be corrupt. */
+    STORE_JOB_SUSPECT,
+    /* Gives the store the current struct store_view and returns the store's
+     * status. */
+    STORE_JOB_STATUS,
+    STORE_JOB_RECEIVE, /* Gives the store a frame from a peer, in the job's `bytes`. */
+    /* Created by the store. Asks the core thread to send the job's `bytes` to a
+     * peer. */
+    STORE_JOB_SEND,
+};
+
+struct store_job {
+    struct mail mail;
+    enum store_job_kind kind;
+    /* For STORE_JOB_SYNC and STORE_JOB_STATUS: a number that the core thread assigns, so
+     * that it can tell which of its jobs has completed. */
+    uint64_t seq;
+    /* The data that was read, or the frame from or for a peer. An owned reference, or
+     * NULL. */
+    struct blob *bytes;
+    union {
+        struct {
+            struct store_entry *entries;
+            size_t count;
+            /* The memory that stays allocated because this job references the log
+             * entries. */
+            size_t size_bytes;
+        } write;
+        struct store_listing listing;
+        struct archive_read read;
+        struct segment_name suspect;
+        struct {
+            struct store_view view;
+            struct store_status status;
+        } poll;
+        uint64_t peer;
+    };
+};
+
+/* Frees the arrays of a listing. */
+void store_listing_fini(struct store_listing *listing);
+
+/* Allocates a zeroed job of the given kind. */
+struct store_job *store_job_new(enum store_job_kind kind);
+
+/* Frees a job with the data that it owns. job may be NULL. */
+void store_job_free(struct store_job *job);
+
+/* Frees a linked list of jobs. */
+void store_jobs_free(struct mail *first);
+
+/* The core thread's interface to the thread or simulation that runs an archive
+ * store. */
+struct store_worker {
+    /* Submits a job and takes ownership of it. */
+    void (*post)(void *ctx, struct store_job *job);
+    /* Returns the completed jobs in order. If is_waiting is set, it first blocks until
+     * a job may have completed. */
+    struct mail *(*take)(void *ctx, bool is_waiting);
+    void *ctx;
+    bool has_files; /* True if archive files existed when the node started. */
+};
+
+#endif

@@ -1,0 +1,28 @@
+/* Copies the archive manifests (each topic's list of segments) out of the replicated
+ * state, for code that works on the archive files. Call these functions on the thread
+ * that owns the state. archive_listing_make() and archive_manifest_bytes() visit every
+ * queue. */
+#ifndef HF_STORE_LISTING_H
+#define HF_STORE_LISTING_H
+
+#include "queue/topic.h"
+#include "store/job.h"
+
+/* Builds a listing (a copy of the archive manifests of all topics) in ret_listing,
+ * which the caller releases with store_listing_fini(). `previous` contains the topics
+ * of the last listing. Segments that have not grown since that listing are omitted.
+ * Returns false if nothing has changed since then. */
+bool archive_listing_make(const struct state *s,
+                          const struct listed_topic *previous,
+                          size_t previous_count,
+                          struct store_listing *ret_listing);
+
+/* Returns the name, size and checksum of a segment of the topic q, in the form that the
+ * archive store uses. */
+struct listed_segment archive_listed(const struct queue *q,
+                                     const struct archive_segment *segment);
+
+/* Returns the total size of the archives of all topics. */
+uint64_t archive_manifest_bytes(const struct state *s);
+
+#endif

@@ -1,0 +1,118 @@
+/* Dispatches the jobs and background steps of the archive store. */
+#include "store/store.h"
+
+#include "base/mem.h"
+#include "store/internal.h"
+
+struct segment_store *
+segment_store_new(const struct store_files *files,
+                  const struct segment_store_callbacks *callbacks)
+{
+    struct segment_store *k = mem_calloc(1, sizeof *k);
+    k->files = *files;
+    k->callbacks = *callbacks;
+    list_init(&k->unsynced);
+    list_init(&k->syncing);
+    list_init(&k->retries);
+    list_init(&k->suspects);
+    list_init(&k->to_fetch);
+    list_init(&k->tried);
+    segments_init(k);
+    return k;
+}
+
+void
+segment_store_free(struct segment_store *k)
+{
+    if (k == NULL)
+        return;
+    while (k->segments.count > 0)
+        segment_free(k, segment_of(tree_first(&k->segments)));
+    write_fini(k);
+    mem_free(k);
+}
+
+static void
+name_lost(const struct segment_store *k, struct store_status *status)
+{
+    const struct tree_node *node = tree_first(&k->segments);
+    for (size_t n = 0; n < status->report.lost && n < STORE_LOST_NAMES;
+         node = tree_next(node))
+        if (segment_of(node)->state == SEGMENT_LOST)
+            status->lost[n++] = segment_of(node)->listed.name;
+}
+
+static void
+update_status(struct segment_store *k,
+              const struct store_view *view,
+              struct store_status *status)
+{
+    if (view->is_current && !k->view.is_current)
+        segments_prune(k);
+    k->view = *view;
+    space_refresh(k);
+    *status = k->status;
+    status->report.capacity_bytes = space_for_archives(k);
+    status->report.suspect = k->counts[SEGMENT_SUSPECT];
+    status->report.missing = k->counts[SEGMENT_MISSING];
+    status->report.lost = k->counts[SEGMENT_LOST];
+    status->is_failing = k->failed_write_count > 0;
+    name_lost(k, status);
+}
+
+static void
+mark_suspect(struct segment_store *k, struct segment_name name)
+{
+    struct stored_segment *s = segment_find(k, name);
+    if (s != NULL && s->end > 0)
+        segment_mark_suspect(k, s, s->end);
+}
+
+void
+segment_store_handle(struct segment_store *k, struct store_job *job, uint64_t now_ms)
+{
+    k->now_ms = now_ms;
+    switch (job->kind) {
+    case STORE_JOB_WRITE:
+        write_entries(k, job->write.entries, job->write.count);
+        break;
+    case STORE_JOB_LIST:
+        segments_list(k, &job->listing);
+        break;
+    case STORE_JOB_SYNC:
+        write_begin_sync(k, job);
+        return;
+    case STORE_JOB_READ:
+        job->bytes = check_and_read(k, &job->read);
+        break;
+    case STORE_JOB_SUSPECT:
+        mark_suspect(k, job->suspect);
+        break;
+    case STORE_JOB_STATUS:
+        update_status(k, &job->poll.view, &job->poll.status);
+        break;
+    case STORE_JOB_RECEIVE:
+        fetch_receive(k, job->peer, blob_slice(job->bytes));
+        break;
+    case STORE_JOB_SEND:
+        break;
+    }
+    k->callbacks.return_cb(k->callbacks.ctx, job);
+}
+
+uint64_t
+segment_store_step(struct segment_store *k, uint64_t now_ms)
+{
+    static uint64_t (*const steps[])(struct segment_store * k) = {
+        space_step, write_retry_step, write_sync_step, fetch_step, check_step};
+    uint64_t next_ms = STORE_NEVER;
+    k->now_ms = now_ms;
+    /* The steps are ordered by urgency. If a step needs to run again immediately, the
+     * later steps are skipped in this call. */
+    for (size_t i = 0; i < sizeof steps / sizeof steps[0] && next_ms > now_ms; i++) {
+        uint64_t at_ms = steps[i](k);
+        if (at_ms < next_ms)
+            next_ms = at_ms;
+    }
+    return next_ms;
+}

@@ -1,0 +1,330 @@
+/* Writes the topic messages of log entries to archive files and makes them durable. The
+ * consecutive messages of one job for one segment form a single write. */
+#include "base/mem.h"
+#include "queue/topic.h"
+#include "store/internal.h"
+
+#include <string.h>
+
+#define CACHE_LINE_BYTES    64
+#define RETRY_MS            1000
+#define RETRY_MAX_BYTES     (32u << 20)
+#define GATHERED_KEEP_BYTES (2u << 20)
+
+/* The consecutive bytes that one job writes to a segment. */
+struct gather {
+    struct gather *next;
+    struct stored_segment *segment;
+    uint32_t offset;
+    uint32_t size_bytes;
+    /* The records to write. The slices point into the job's log entries. */
+    struct slice *parts;
+    size_t count;
+    size_t capacity;
+};
+
+/* A failed write that will be retried. The cause may be temporary, such as a lack of
+ * file descriptors. Fetching the bytes from a peer is not enough, because the same
+ * write may have failed on all nodes. */
+struct retry {
+    struct list_node in_retries;
+    struct segment_name name;
+    uint32_t offset;
+    size_t size_bytes;
+    uint8_t data[];
+};
+
+void
+write_drop_retries(struct segment_store *k)
+{
+    LIST_FOREACH_SAFE (node, &k->retries)
+        mem_free(CONTAINER_OF(node, struct retry, in_retries));
+    list_init(&k->retries);
+    k->retry_bytes = 0;
+}
+
+void
+write_fini(struct segment_store *k)
+{
+    write_drop_retries(k);
+    store_job_free(k->sync);
+    bytes_fini(&k->gathered);
+}
+
+void
+write_sync_soon(struct segment_store *k, struct stored_segment *s)
+{
+    if (list_is_linked(&s->in_sync))
+        list_remove(&s->in_sync);
+    list_push_back(&k->syncing, &s->in_sync);
+}
+
+void
+write_set_failed(struct segment_store *k, struct stored_segment *s, bool is_owed)
+{
+    k->failed_write_count = k->failed_write_count - s->has_failed_write + is_owed;
+    s->has_failed_write = is_owed;
+}
+
+/* Returns how many leading bytes of `bytes` the segment's file already contains at
+ * `offset`, so that they are not written again (invariant K3 in store.h). The contents
+ * must be compared, because a power failure can leave arbitrary data within the file's
+ * size. */
+static uint32_t
+count_present(struct segment_store *k,
+              const struct stored_segment *s,
+              uint32_t offset,
+              struct slice bytes)
+{
+    uint64_t max = s->file_bytes > offset ? s->file_bytes - offset : 0;
+    uint32_t done = 0;
+    if (max > bytes.size)
+        max = bytes.size;
+    while (done < max) {
+        uint32_t size =
+            (uint32_t)(max - done < sizeof k->buffer ? max - done : sizeof k->buffer);
+        if (k->files.read(k->files.ctx, s->listed.name, offset + done, size,
+                          k->buffer) != ST_OK ||
+            memcmp(k->buffer, bytes.data + done, size) != 0)
+            break;
+        done += size;
+    }
+    return done;
+}
+
+enum status
+write_bytes(struct segment_store *k,
+            struct stored_segment *s,
+            uint32_t offset,
+            struct slice bytes,
+            uint64_t *total_bytes)
+{
+    uint32_t present = count_present(k, s, offset, bytes);
+    struct slice rest = slice_of(bytes.data + present, bytes.size - present);
+    /* Existing bytes also need an fsync, because a killed process may have left them
+     * unsynced. */
+    if (!list_is_linked(&s->in_sync))
+        list_push_back(&k->unsynced, &s->in_sync);
+    if (rest.size == 0)
+        return ST_OK;
+    enum status st =
+        k->files.write(k->files.ctx, s->listed.name, offset + present, rest);
+    segment_measure(k, s);
+    if (st == ST_OK)
+        *total_bytes += rest.size;
+    return st;
+}
+
+/* Records a failed write or fsync of a segment.
+ *
+ * If the disk is full, the unwritten bytes are abandoned, because waiting for them
+ * would prevent the snapshot that trims the Raft log. After any other failure, the Raft
+ * log is retained. The node can then write the bytes at its next start if neither a
+ * retry nor a fetch from a peer succeeds. */
+static void
+record_failure(struct segment_store *k, struct stored_segment *s, enum status reason)
+{
+    segment_mark_suspect(k, s, s->end);
+    if (reason != ST_FULL)
+        write_set_failed(k, s, true);
+}
+
+static void
+retry_later(struct segment_store *k,
+            struct segment_name name,
+            uint32_t offset,
+            struct slice bytes)
+{
+    size_t size = sizeof(struct retry) + bytes.size;
+    if (k->retry_bytes + size > RETRY_MAX_BYTES)
+        return;
+    struct retry *retry = mem_alloc(size);
+    *retry = (struct retry){.name = name, .offset = offset, .size_bytes = bytes.size};
+    memcpy(retry->data, bytes.data, bytes.size);
+    list_push_back(&k->retries, &retry->in_retries);
+    k->retry_bytes += size;
+}
+
+/* A successful retry does not clear has_failed_write. The flag stays set until the next
+ * verification finds the segment intact. */
+uint64_t
+write_retry_step(struct segment_store *k)
+{
+    if (list_is_empty(&k->retries))
+        return STORE_NEVER;
+    if (k->now_ms < k->retry_at_ms)
+        return k->retry_at_ms;
+    struct list_node *node = list_pop_front(&k->retries);
+    struct retry *retry = CONTAINER_OF(node, struct retry, in_retries);
+    struct stored_segment *s = segment_find(k, retry->name);
+    if (s != NULL && s->has_failed_write &&
+        write_bytes(k, s, retry->offset, slice_of(retry->data, retry->size_bytes),
+                    &k->status.written_bytes_total) != ST_OK) {
+        list_push_back(&k->retries, node);
+        k->retry_at_ms = k->now_ms + RETRY_MS;
+        return k->retry_at_ms;
+    }
+    k->retry_bytes -= sizeof *retry + retry->size_bytes;
+    mem_free(retry);
+    return k->now_ms;
+}
+
+static void
+append(struct segment_store *k,
+       struct stored_segment *s,
+       uint32_t offset,
+       struct slice bytes)
+{
+    segment_measure(k, s);
+    if (offset > s->end || offset > s->file_bytes)
+        segment_mark_suspect(k, s, offset);
+    if (s->end < offset + bytes.size)
+        s->end = offset + (uint32_t)bytes.size;
+    enum status st = write_bytes(k, s, offset, bytes, &k->status.written_bytes_total);
+    for (uint64_t freed = 0; st == ST_FULL && freed < 2 * bytes.size;) {
+        uint64_t size = space_evict(k, s);
+        if (size == 0)
+            break;
+        freed += size;
+        st = write_bytes(k, s, offset, bytes, &k->status.written_bytes_total);
+    }
+    if (st != ST_OK)
+        record_failure(k, s, st);
+    if (st == ST_IO)
+        retry_later(k, s->listed.name, offset, bytes);
+}
+
+static void
+flush(struct segment_store *k, struct gather *g)
+{
+    bytes_clear(&k->gathered);
+    uint8_t *space = bytes_extend(&k->gathered, STORE_PAGE_BYTES + g->size_bytes);
+    uint8_t *begin = space + (g->offset - (uintptr_t)space) % STORE_PAGE_BYTES;
+    uint8_t *end = begin;
+    for (size_t i = 0; i < g->count; i++)
+        end = mempcpy(end, g->parts[i].data, g->parts[i].size);
+    append(k, g->segment, g->offset, slice_of(begin, g->size_bytes));
+    g->count = g->size_bytes = 0;
+    if (k->gathered.capacity > GATHERED_KEEP_BYTES)
+        bytes_fini(&k->gathered);
+}
+
+static void
+add(struct segment_store *k, struct gather *g, uint32_t offset, struct slice record)
+{
+    if (g->count > 0 && offset != g->offset + g->size_bytes)
+        flush(k, g);
+    if (g->count == 0)
+        g->offset = offset;
+    g->size_bytes += (uint32_t)record.size;
+    if (g->count > 0 && slice_end(g->parts[g->count - 1]) == record.data) {
+        g->parts[g->count - 1].size += record.size;
+        return;
+    }
+    if (g->count == g->capacity) {
+        g->capacity = 2 * g->capacity + 8;
+        g->parts = mem_realloc(g->parts, g->capacity * sizeof *g->parts);
+    }
+    g->parts[g->count++] = record;
+}
+
+static struct gather *
+gather_for(struct segment_store *k, struct gather **all, struct segment_name name)
+{
+    if (*all != NULL && segment_name_compare((*all)->segment->listed.name, name) == 0)
+        return *all;
+    struct stored_segment *s = segment_get(k, name);
+    if (s->gather == NULL) {
+        s->gather = mem_alloc(sizeof *s->gather);
+        *s->gather = (struct gather){.next = *all, .segment = s};
+        *all = s->gather;
+    }
+    return s->gather;
+}
+
+/* Returns true if the record's body is corrupt and the file already has bytes at the
+ * record's location. A record from a damaged Raft log (queue/salvage.h) must not
+ * overwrite the file's copy, which may be intact. */
+static bool
+would_corrupt(const struct stored_segment *s, const struct archived_record *record)
+{
+    struct slice bytes = record->encoded;
+    struct record_publish publish;
+    return record->location.offset + bytes.size <= s->file_bytes &&
+           topic_read_message(&bytes, &publish) == ST_OK &&
+           !record_publish_is_intact(&publish);
+}
+
+static void
+gather_entry(struct segment_store *k, struct gather **all, struct slice entry)
+{
+    struct entry_reader reader;
+    struct archived_record record;
+    if (entry_open(&reader, entry) != ST_OK)
+        return;
+    /* Prefetch the log entry into the CPU cache. Another thread wrote it some time ago,
+     * and the CPU cannot read ahead by itself, because each record's address depends on
+     * the size of the previous record. */
+    for (size_t at = 0; at < entry.size; at += CACHE_LINE_BYTES)
+        __builtin_prefetch(entry.data + at);
+    while (entry_next_archived(&reader, &record)) {
+        struct gather *g = gather_for(
+            k, all, (struct segment_name){record.topic, record.location.segment});
+        g->segment->listed.last_ms = reader.timestamp_ms;
+        if (!would_corrupt(g->segment, &record))
+            add(k, g, record.location.offset, record.encoded);
+    }
+}
+
+void
+write_entries(struct segment_store *k, const struct store_entry *entries, size_t count)
+{
+    struct gather *all = NULL;
+    for (size_t i = 0; i < count; i++)
+        gather_entry(k, &all, entries[i].payload);
+    while (all != NULL) {
+        struct gather *g = all;
+        all = g->next;
+        if (g->count > 0)
+            flush(k, g);
+        g->segment->gather = NULL;
+        mem_free(g->parts);
+        mem_free(g);
+    }
+}
+
+void
+write_begin_sync(struct segment_store *k, struct store_job *job)
+{
+    store_job_free(k->sync);
+    k->sync = job;
+    LIST_FOREACH_SAFE (node, &k->unsynced)
+        write_sync_soon(k, CONTAINER_OF(node, struct stored_segment, in_sync));
+}
+
+/* Each step fsyncs only one file, so that writes continue in between when there are
+ * many topics. */
+uint64_t
+write_sync_step(struct segment_store *k)
+{
+    struct list_node *node = list_pop_front(&k->syncing);
+    if (node != NULL) {
+        struct stored_segment *s = CONTAINER_OF(node, struct stored_segment, in_sync);
+        enum status st =
+            s->file_bytes == 0 ? ST_OK : k->files.sync(k->files.ctx, s->listed.name);
+        if (st != ST_OK) {
+            record_failure(k, s, st);
+            fetch_later(k, s); /* Do not retry a failing disk immediately. */
+        }
+        return k->now_ms;
+    }
+    if (k->sync == NULL)
+        return STORE_NEVER;
+    bool is_durable =
+        k->failed_write_count == 0 && k->files.sync_names(k->files.ctx) == ST_OK;
+    if (!is_durable && space_is_available(k, 0))
+        return k->now_ms + RETRY_MS;
+    k->callbacks.return_cb(k->callbacks.ctx, k->sync);
+    k->sync = NULL;
+    return STORE_NEVER;
+}

@@ -1,9 +1,0 @@
-#ifndef HF_TESTS_ARCHIVE_SUITES_H
-#define HF_TESTS_ARCHIVE_SUITES_H
-
-#include <check.h>
-
-Suite *store_suite(void);
-Suite *archive_disk_suite(void);
-
-#endif
