@@ -25,7 +25,6 @@
 /* The maximum size of an archive read plus the messages that are appended to it while
  * it is pending. */
 #define READING_BYTES  (1u << 20)
-#define DRY_READINGS   2
 #define AGAIN_MAX_MS   200
 /* A requested start time may be this far in the future, because the client's clock may
  * be ahead. */
@@ -139,93 +138,44 @@ topic_reaches_back(const struct broker *b, const struct queue *topic, uint64_t f
 /* --- Reads --- */
 
 void
-backfill_fini(struct backfill *f)
+backfill_fini(struct broker *b, struct backfill *f)
 {
-    if (f->reading == NULL)
+    if (f->read.state == READ_IDLE)
         return;
-    blob_put(f->reading->bytes);
-    bytes_fini(&f->reading->tail);
-    *f->reading = (struct backfill_read_slot){.backfill = NULL};
-    f->reading = NULL;
+    read_release(b, &f->read);
+    list_remove(&f->in_backfills);
+    bytes_fini(&f->tail);
 }
 
-/* The range of indexes in broker.read_slots that a backfill may use for an archive
- * read. Dry-run replays are confined to a few slots, because neither a consumer nor a
- * daily limit slows them down. Reading ahead occupies a slot continuously, so it may
- * use only half of the backfill's range. */
-struct share {
-    unsigned first;
-    unsigned end;
-};
-
-static struct share
-share_of(bool is_dry, bool is_ahead)
-{
-    unsigned first = is_dry ? ARCHIVE_READS - DRY_READINGS : 0;
-    unsigned count = ARCHIVE_READS - first;
-    return (struct share){first, first + (is_ahead ? count / 2 : count)};
-}
-
-/* Requests a read of the topic's archive at this byte position, if a read slot is
- * free. */
+/* Requests a read of the topic's archive at this byte position, if a read slot is free.
+ * Reading ahead occupies a slot continuously, so it never takes the last one. */
 static void
-request_read(struct broker *b,
-             struct backfill *f,
-             uint64_t position,
-             struct share share)
+request_read(
+    struct broker *b, struct backfill *f, uint64_t position, bool is_dry, bool is_ahead)
 {
+    enum read_class class = is_dry ? READ_DRY_REPLAY : READ_BACKFILL;
+    if (reads_free_slots(b, class) <= (is_ahead ? 1 : 0))
+        return;
     const struct queue *topic = f->lq->queue->subscription->topic;
     const struct archive_segment *segment = topic_segment_at(topic->topic, position);
-    for (unsigned i = share.first; i < share.end && f->reading == NULL; i++)
-        if (b->read_slots[i].backfill == NULL)
-            f->reading = &b->read_slots[i];
-    if (f->reading == NULL)
-        return;
     uint32_t offset = (uint32_t)(position - segment->start.position);
     uint32_t wanted =
         f->need_bytes > ARCHIVE_READ_BYTES ? f->need_bytes : ARCHIVE_READ_BYTES;
-    f->reading->backfill = f;
-    f->reading->batch = segment->last_ms < b->batches.committed_ms
-                            ? BATCH_NONE
-                            : batch_required_for_read(b);
-    f->reading->read = (struct archive_read){
-        .id = ++b->reads,
-        .topic = topic->number,
+    f->read.class = class;
+    f->read.timer = f->timer;
+    f->read.batch = segment->last_ms < b->batches.committed_ms
+                        ? BATCH_NONE
+                        : batch_required_for_read(b);
+    f->read.request = (struct segment_read){
+        .store = STORE_ARCHIVE,
+        .queue = topic->number,
         .segment = segment->start.position,
         .offset = offset,
         .size_bytes = (uint32_t)min(wanted, segment->size_bytes - offset),
         .is_suspect = f->is_suspect,
     };
-}
-
-bool
-broker_take_archive_read(struct broker *b, struct archive_read *ret_read)
-{
-    for (struct backfill_read_slot *r = b->read_slots;
-         r < b->read_slots + ARCHIVE_READS; r++) {
-        if (r->backfill == NULL || r->is_taken || r->batch >= b->batches.first)
-            continue;
-        r->is_taken = true;
-        *ret_read = r->read;
-        return true;
-    }
-    return false;
-}
-
-void
-broker_archive_was_read(struct broker *b, uint64_t id, struct blob *bytes)
-{
-    for (struct backfill_read_slot *r = b->read_slots;
-         r < b->read_slots + ARCHIVE_READS; r++) {
-        if (r->backfill == NULL || r->read.id != id)
-            continue;
-        assert(!r->is_replied && (bytes == NULL || bytes->size == r->read.size_bytes));
-        r->is_replied = true;
-        r->bytes = bytes;
-        timer_set(b, r->backfill->timer, 0);
-        return;
-    }
-    blob_put(bytes);
+    read_start(b, &f->read);
+    list_push_back(&b->backfills, &f->in_backfills);
 }
 
 void
@@ -233,14 +183,15 @@ backfills_on_publish(struct broker *b,
                      const struct queue *topic,
                      const struct record_publish *publish)
 {
-    for (struct backfill_read_slot *r = b->read_slots;
-         r < b->read_slots + ARCHIVE_READS; r++) {
-        size_t size = r->read.size_bytes + r->tail.size;
-        if (r->read.topic == topic->number &&
-            r->read.segment == publish->location.segment &&
-            r->read.offset + size == publish->location.offset &&
+    LIST_FOREACH (node, &b->backfills) {
+        struct backfill *f = CONTAINER_OF(node, struct backfill, in_backfills);
+        const struct segment_read *read = &f->read.request;
+        size_t size = read->size_bytes + f->tail.size;
+        if (read->queue == topic->number &&
+            read->segment == publish->location.segment &&
+            read->offset + size == publish->location.offset &&
             size + publish->encoded.size <= READING_BYTES)
-            bytes_put_slice(&r->tail, publish->encoded);
+            bytes_put_slice(&f->tail, publish->encoded);
     }
 }
 
@@ -372,14 +323,14 @@ decide(struct broker *b, struct backfill *f, const struct step *step)
 static enum status
 use_reading(struct broker *b, struct backfill *f, struct step *step)
 {
-    const struct backfill_read_slot *r = f->reading;
+    const struct read *r = &f->read;
     uint64_t position = step->cursor.position;
     bool had_asked_complete =
-        f->need_bytes != 0 || r->read.size_bytes < ARCHIVE_READ_BYTES;
+        f->need_bytes != 0 || r->request.size_bytes < ARCHIVE_READ_BYTES;
     enum status status =
         r->bytes == NULL ? ST_NOTFOUND : scan(f, step, blob_slice(r->bytes));
     if (status == ST_OK)
-        status = scan(f, step, slice_of(r->tail.data, r->tail.size));
+        status = scan(f, step, slice_of(f->tail.data, f->tail.size));
     if (step->cursor.position != position)
         decide(b, f, step);
     else if (status == ST_AGAIN && had_asked_complete)
@@ -387,7 +338,7 @@ use_reading(struct broker *b, struct backfill *f, struct step *step)
          * is corrupt. */
         status = ST_CORRUPT;
     bytes_fini(&step->messages);
-    backfill_fini(f);
+    backfill_fini(b, f);
     return status;
 }
 
@@ -406,12 +357,12 @@ advance(struct broker *b, struct backfill *f, struct step *step)
         return 0;
     if (b->is_full || b->has_memory_pressure)
         return AGAIN_MAX_MS;
-    if (f->reading == NULL && step->may_read &&
+    if (f->read.state == READ_IDLE && step->may_read &&
         !is_in_queue(f->lq->queue, &f->awaited)) {
         f->awaited = (struct uuid){{0}};
-        request_read(b, f, step->cursor.position, share_of(step->is_dry, false));
+        request_read(b, f, step->cursor.position, step->is_dry, false);
     }
-    if (f->reading == NULL || !f->reading->is_replied)
+    if (f->read.state != READ_DONE)
         return pause_ms;
 
     enum status status = use_reading(b, f, step);
@@ -423,7 +374,7 @@ advance(struct broker *b, struct backfill *f, struct step *step)
     f->failing_ms = 0;
     /* Read ahead while the step is being committed. */
     if (status == ST_AGAIN && (step->task == NULL || step->task->rate == 0))
-        request_read(b, f, step->cursor.position, share_of(step->is_dry, true));
+        request_read(b, f, step->cursor.position, step->is_dry, true);
     return 0;
 }
 
@@ -502,7 +453,7 @@ backfill_catch_up(struct broker *b, struct leader_queue *lq)
     struct subscription_fields fields = q->subscription->fields;
     struct backfill *f = &lq->backfill;
     if (!fields.is_behind || fields.is_paused) {
-        backfill_fini(f);
+        backfill_fini(b, f);
         return;
     }
     struct step step = {
@@ -519,7 +470,7 @@ backfill_catch_up(struct broker *b, struct leader_queue *lq)
     fields.is_behind = step.cursor.sequence < t->end.sequence;
     if (missed == 0 && fields.is_behind)
         return;
-    backfill_fini(f);
+    backfill_fini(b, f);
     fields.cursor = step.cursor;
     fields.missed += missed;
     subscription_apply(b, q, &fields, false);

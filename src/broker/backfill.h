@@ -5,7 +5,7 @@
 #define HF_BROKER_BACKFILL_H
 
 #include "broker/archive.h"
-#include "broker/timer.h"
+#include "broker/reads.h"
 #include "queue/state.h"
 
 /* A replay pauses while the subscription has this many ready messages, or
@@ -21,7 +21,12 @@ struct leader_queue;
 struct backfill {
     struct leader_queue *lq; /* The subscription. */
     struct timer *timer;     /* The owner's timer, which runs the next step. */
-    struct backfill_read_slot *reading;
+    struct read read;
+    /* Links the backfill into broker.backfills while its read is not idle. */
+    struct list_node in_backfills;
+    /* The encoded messages that were published to the topic while the read was pending.
+     * In the archive, they directly follow the range that is being read. */
+    struct bytes tail;
     /* The batch that contains the previous step's record. The next step waits for its
      * commit. */
     uint64_t batch;
@@ -35,21 +40,6 @@ struct backfill {
     /* The id of the next message to copy if the subscription still contains a message
      * with the same id. The backfill waits until that message has left. */
     struct uuid awaited;
-};
-
-/* Tracks one archive read in progress. The broker has ARCHIVE_READS such slots. */
-struct backfill_read_slot {
-    struct backfill *backfill; /* NULL if the slot is free. */
-    struct archive_read read;
-    /* The read may start only after this batch commits, because the data is not in the
-     * archive file until then. */
-    uint64_t batch;
-    bool is_taken;
-    bool is_replied;
-    struct blob *bytes; /* The data that was read. */
-    /* The encoded messages that were published to the topic while the read was pending.
-     * In the archive, they directly follow the range that is being read. */
-    struct bytes tail;
 };
 
 struct backfill_result {
@@ -68,7 +58,7 @@ struct backfill_result backfill_replay(struct broker *b,
 
 /* Releases the backfill's archive read and its data, if it has one. The backfill
  * remains usable. */
-void backfill_fini(struct backfill *f);
+void backfill_fini(struct broker *b, struct backfill *f);
 /* If the backfill has made no progress for at least a second, returns a static text
  * that names what it waits for. Returns NULL otherwise, or if the cause is unknown. */
 const char *backfill_waits_for(const struct broker *b, const struct backfill *f);

@@ -53,6 +53,8 @@ broker_new(struct state *state, const struct broker_options *options)
     list_init(&b->verify);
     list_init(&b->listeners);
     list_init(&b->dirty);
+    list_init(&b->backfills);
+    reads_init(&b->reads);
     heap_init(&b->timers);
     return b;
 }

@@ -28,6 +28,12 @@ struct broker;
 struct broker_options {
     uint64_t seed;           /* Seeds the random bits of ids if random_cb is NULL. */
     uint64_t messages_bytes; /* The memory limit for all queues, or 0 for none. */
+    /* The memory that messages may use before the leader pages some of them out to
+     * disk, for all queues together. 0 turns page-out off. */
+    uint64_t resident_bytes;
+    /* The size at which a backlog segment is full, or 0 for BACKLOG_SEGMENT_BYTES. Only
+     * tests lower it. */
+    uint32_t segment_bytes;
     /* 1 if clients can reach the queues at an IPv4 address, otherwise 0. The broker
      * only reports this value in its usage statistics. */
     uint8_t has_ipv4;

@@ -38,8 +38,10 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/operate.c src/broker/operate.h \
 	src/broker/outbox.c src/broker/outbox.h \
 	src/broker/publish.c src/broker/publish.h \
+	src/broker/reads.c src/broker/reads.h \
 	src/broker/reattach.c \
 	src/broker/reply_log.c src/broker/reply_log.h \
+	src/broker/segments.h \
 	src/broker/session.c src/broker/session.h \
 	src/broker/settle.c src/broker/settle.h \
 	src/broker/stats.c src/broker/stats.h \

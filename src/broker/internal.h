@@ -248,8 +248,8 @@ struct broker {
     /* The unsent bytes of presettled (at-most-once) deliveries to all clients. They
      * count towards messages_max. */
     uint64_t presettled_bytes;
-    struct backfill_read_slot read_slots[ARCHIVE_READS];
-    uint64_t reads; /* The id of the last archive read. */
+    struct reads reads;
+    struct list backfills; /* The backfills that have a read. */
 };
 
 /* Returns the message memory of all queues, including unsent presettled deliveries. */

@@ -96,7 +96,7 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
     polls_drop(b, lq);
     purge_drop(lq);
     task_runners_drop(b, lq);
-    backfill_fini(&lq->backfill);
+    backfill_fini(b, &lq->backfill);
     delays_end(b, lq);
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
          n = tree_next(n)) {

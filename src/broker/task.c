@@ -91,7 +91,7 @@ task_runner_free(struct broker *b, struct task_runner *task_runner)
     if (task_runner == NULL)
         return;
     timer_cancel(b, &task_runner->timer);
-    backfill_fini(&task_runner->backfill);
+    backfill_fini(b, &task_runner->backfill);
     task_runner->lq->task_runners[task_runner->kind] = NULL;
     mem_free(task_runner);
 }

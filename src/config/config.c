@@ -92,6 +92,7 @@ static const struct key KEYS[] = {
     NUMBER_KEY("recovery-grace-secs", recovery_grace_secs, 1, 86400, false),
     NUMBER_KEY("drain-secs", drain_secs, 0, 600, false),
     NUMBER_KEY("snapshot-min-bytes", snapshot_min_bytes, 4096, 1ull << 40, false),
+    NUMBER_KEY("resident-bytes", resident_bytes, 0, 1ull << 40, false),
     {"log-level", KEY_LEVEL, offsetof(struct config, log_level), 0, 0, false},
     {"log-format", KEY_FORMAT, offsetof(struct config, log_format), 0, 0, false},
     LISTENERS(LISTEN_KEY)};
@@ -414,6 +415,7 @@ config_read(const char *path,
     c->heartbeat_ms = 100;
     c->recovery_grace_secs = 30;
     c->drain_secs = 5;
+    c->resident_bytes = 64u << 20;
     c->amqp_idle_secs = 60;
     c->auto_create = true;
     c->log_level = LOG_INFO;

@@ -89,6 +89,7 @@ struct config {
     uint64_t recovery_grace_secs;
     uint64_t drain_secs;
     uint64_t snapshot_min_bytes; /* If 0, the default of replica_options applies. */
+    uint64_t resident_bytes;     /* If 0, no message is paged out. */
     enum log_level log_level;
     enum log_format log_format;
     /* Initial settings for queues that are created on this node. */

@@ -2,6 +2,7 @@
 #include "replica/archiving.h"
 
 #include "base/mem.h"
+#include "broker/archive.h"
 #include "replica/internal.h"
 #include "store/frame.h"
 #include "store/listing.h"
@@ -91,7 +92,7 @@ on_job_done(struct replica *r, struct store_job *job)
         a->synced = job->seq;
         break;
     case STORE_JOB_READ:
-        broker_archive_was_read(r->broker, job->read.id, job->bytes);
+        broker_segment_was_read(r->broker, job->read.id, job->bytes);
         job->bytes = NULL;
         break;
     case STORE_JOB_STATUS:
@@ -468,9 +469,9 @@ archiving_watch(struct replica *r)
 void
 archiving_end_iteration(struct replica *r)
 {
-    struct archive_read read;
-    /* The broker has at most ARCHIVE_READS reads waiting, which bounds this loop. */
-    while (broker_take_archive_read(r->broker, &read)) {
+    struct segment_read read;
+    /* The broker has at most SEGMENT_READS reads waiting, which bounds this loop. */
+    while (broker_take_segment_read(r->broker, &read)) {
         struct store_job *job = store_job_new(STORE_JOB_READ);
         job->read = read;
         post(&r->archiving, job);

@@ -253,6 +253,7 @@ open_replica(struct node *n)
             {
                 .seed = seed,
                 .messages_bytes = n->memory.messages_bytes,
+                .resident_bytes = c->resident_bytes,
                 .has_ipv4 = has_ipv4(c),
                 .random_cb = random_cb,
             },

@@ -67,7 +67,7 @@ check_segment(struct segment_store *k,
 static bool
 may_read(struct segment_store *k,
          struct stored_segment *s,
-         const struct archive_read *read)
+         const struct segment_read *read)
 {
     if (read->is_suspect && s->state < SEGMENT_MISSING &&
         s->verified_from <= read->offset)
@@ -85,9 +85,9 @@ may_read(struct segment_store *k,
 }
 
 struct blob *
-check_and_read(struct segment_store *k, const struct archive_read *read)
+check_and_read(struct segment_store *k, const struct segment_read *read)
 {
-    struct segment_name name = {read->topic, read->segment};
+    struct segment_name name = {read->queue, read->segment};
     struct stored_segment *s = segment_find(k, name);
     if (s == NULL || read->size_bytes == 0 ||
         (uint64_t)read->offset + read->size_bytes > s->end)

@@ -239,7 +239,7 @@ bool check_segment(struct segment_store *k,
 /* Reads a byte range of a segment for the broker, and verifies the segment first if
  * necessary (K1 in store.h). Returns a blob that the caller owns, or NULL if the range
  * is unavailable. */
-struct blob *check_and_read(struct segment_store *k, const struct archive_read *read);
+struct blob *check_and_read(struct segment_store *k, const struct segment_read *read);
 
 /* Verifies one suspect segment. If there is none, advances the scrub, which is the slow
  * periodic verification of all files. */

@@ -7,7 +7,7 @@
 #include "base/blob.h"
 #include "base/limits.h"
 #include "base/mailbox.h"
-#include "broker/archive.h"
+#include "broker/segments.h"
 #include "store/files.h"
 
 /* A committed log entry that may contain topic messages. */
@@ -132,7 +132,7 @@ struct store_job {
             size_t size_bytes;
         } write;
         struct store_listing listing;
-        struct archive_read read;
+        struct segment_read read;
         struct segment_name suspect;
         struct {
             struct store_view view;

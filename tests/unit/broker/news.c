@@ -85,13 +85,13 @@ news_publish_many(struct news *n, int count)
 static void
 serve_reads(struct news *n)
 {
-    struct archive_read read;
-    while (broker_take_archive_read(n->w.b, &read)) {
+    struct segment_read read;
+    while (broker_take_segment_read(n->w.b, &read)) {
         size_t at = read.segment + read.offset;
         ck_assert_uint_le(at + read.size_bytes, n->w.archive.size);
         n->read_bytes += read.size_bytes;
         n->suspects += read.is_suspect;
-        broker_archive_was_read(
+        broker_segment_was_read(
             n->w.b, read.id,
             n->is_lost ? NULL
                        : blob_copy(slice_of(n->w.archive.data + at, read.size_bytes)));

@@ -383,15 +383,15 @@ END_TEST
 START_TEST(dry_replays_do_not_starve_real_replays_of_reads)
 {
     const struct task_spec dry = {.kind = TASK_DRY_REPLAY, .from_ms = WORLD_WALL_MS};
-    struct archive_read read;
+    struct segment_read read;
     archive(1);
-    for (char name[] = "dry-a"; name[4] < 'a' + ARCHIVE_READS; name[4]++) {
+    for (char name[] = "dry-a"; name[4] < 'a' + 16; name[4]++) {
         ck_assert_uint_eq(news_subscribe(&n, name, (struct filter){"", ""}, 0), 0);
         ck_assert_uint_eq(broker_start_task(n.w.b, news_queue(&n, name), &dry), 0);
     }
     world_tick(&n.w, 100);
     world_commit(&n.w);
-    while (broker_take_archive_read(n.w.b, &read))
+    while (broker_take_segment_read(n.w.b, &read))
         ; /* These reads remain pending. */
     ck_assert_uint_eq(news_start(&n, REPLAY), 0);
     ck_assert_str_eq(news_consume(&n), "r1");

@@ -113,9 +113,13 @@ store_node_read(struct store_node *n,
                 bool is_suspect)
 {
     struct store_job *job = store_job_new(STORE_JOB_READ);
-    job->read =
-        (struct archive_read){1,      segment.name.queue,          segment.name.id,
-                              offset, segment.size_bytes - offset, is_suspect};
+    job->read = (struct segment_read){1,
+                                      STORE_ARCHIVE,
+                                      segment.name.queue,
+                                      segment.name.id,
+                                      offset,
+                                      segment.size_bytes - offset,
+                                      is_suspect};
     handle(n, job);
     return n->read;
 }
