@@ -180,6 +180,17 @@ take_rpc(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
     }
 }
 
+/* Returns true if the client must pause because the plan forces a durability below 2.
+ * The requests of these clients need an fsync, which would make all earlier entries
+ * durable, and which would stall all later commits on a slow disk. */
+static bool
+must_avoid_sync(const struct sim *s, const struct sim_client *c)
+{
+    bool needs_sync =
+        c->kind == CLIENT_PULL || c->kind == CLIENT_LINK || c->kind == CLIENT_TOPIC;
+    return needs_sync && sim_durability(s, 2) < 2;
+}
+
 static void
 wake(struct sim *s, struct sim_client *c)
 {
@@ -188,6 +199,8 @@ wake(struct sim *s, struct sim_client *c)
     if (client_has_timed_out(s, c)) {
         sim_log_client(s, "c%u timed out", c->id);
         away(s, c);
+    } else if (must_avoid_sync(s, c)) {
+        client_wake_in(s, c, 100000);
     } else if (c->kind == CLIENT_PUBLISHER) {
         publisher_wake(s, c);
     } else if (c->kind == CLIENT_SUBSCRIBER) {

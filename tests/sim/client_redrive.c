@@ -115,7 +115,8 @@ client_redrive(struct sim *s, struct sim_client *c)
 {
     struct redrive *x = &c->redrive;
     if (x->message == NULL) {
-        if (!s->is_stopping)
+        /* The changes of credentials that come with a redrive need an fsync. */
+        if (!s->is_stopping && sim_durability(s, 2) == 2)
             begin(s, c);
         return;
     }
