@@ -10,6 +10,7 @@
 
 #include "base/limits.h"
 #include "base/mem.h"
+#include "queue/backlog_internal.h"
 #include "queue/index.h"
 #include "queue/stats_history.h"
 #include "queue/undo_records.h"
@@ -50,11 +51,13 @@ queue_delete(struct state *s, struct queue *q)
     queue_drop_volatile(s, q);
     struct undo_record *undo = undo_log_add(s, UNDO_QUEUE_GONE);
     index_remove_queue(s, q);
-    if (undo != NULL)
+    if (undo != NULL) {
         /* The undo record now owns the state's reference to the queue. */
         undo->queue.queue = q;
-    else
-        queue_unpin(s, q);
+        return;
+    }
+    backlog_report_deleted(s, q);
+    queue_unpin(s, q);
 }
 
 void

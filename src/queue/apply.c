@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "queue/access.h"
 #include "queue/admin.h"
+#include "queue/backlog_internal.h"
 #include "queue/bulk.h"
 #include "queue/dedup.h"
 #include "queue/events.h"
@@ -288,6 +289,15 @@ apply_in_queue(struct state *s,
     case RECORD_FEED:
         subscription_feed(s, record, now_ms, NULL, NULL);
         break;
+    case RECORD_PAGE_OUT:
+        backlog_apply_page_out(s, q, &record->page_out);
+        break;
+    case RECORD_PAGE_IN:
+        backlog_page_in(s, q, &record->page_in, NULL, NULL);
+        break;
+    case RECORD_SEGMENT_DROP:
+        backlog_drop(s, q, record->segments);
+        break;
     case RECORD_STATS_ROW:
         queue_add_stats(s, q, &record->stats);
         break;
@@ -437,6 +447,8 @@ state_missing_dependency(const struct state *s, const struct record *record)
     const struct queue *q = state_queue(s, record->queue);
     if (q == NULL)
         return "the record refers to an unknown queue";
+    if (type >= RECORD_PAGE_OUT && type <= RECORD_SEGMENT_DROP)
+        return backlog_mismatch(q, record);
     if (refers_to_session(type) &&
         queue_session_by_number(q, record->session.session) == NULL)
         return "the record refers to an unknown session";

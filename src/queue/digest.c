@@ -12,6 +12,7 @@
 #include "queue/digest.h"
 
 #include "queue/access.h"
+#include "queue/backlog_internal.h"
 #include "queue/dedup.h"
 #include "queue/events.h"
 #include "queue/stats_history.h"
@@ -135,6 +136,16 @@ sum_dedups(const struct queue *q)
     return sum;
 }
 
+static uint64_t
+sum_segments(const struct queue *q)
+{
+    uint64_t sum = 0;
+    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n))
+        sum += digest_backlog_segment(
+            CONTAINER_OF(n, struct backlog_segment, in_segments));
+    return sum;
+}
+
 uint64_t
 digest_join(uint64_t frame, uint64_t messages)
 {
@@ -147,7 +158,8 @@ state_digest(const struct state *s)
     uint64_t sum = 0;
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        sum += sum_messages(&q->messages) + sum_messages(&q->dead) + sum_dedups(q);
+        sum += sum_messages(&q->messages) + sum_messages(&q->dead) + sum_dedups(q) +
+               sum_segments(q);
     }
     return digest_join(digest_frame(s), sum);
 }

@@ -36,11 +36,11 @@ digest_mix_and_free(uint64_t h, struct bytes *bytes)
     return h;
 }
 
-/* Returns the digest of the state without its messages and deduplication ids, which
- * digest_message() and digest_dedup() cover. */
+/* Returns the digest of the state without its messages, deduplication ids and backlog
+ * segments, which digest_message(), digest_dedup() and digest_backlog_segment() cover. */
 uint64_t digest_frame(const struct state *s);
 /* Returns the state digest, given the result of digest_frame() and the sum of the
- * digests of all messages and deduplication ids. */
+ * digests of all messages, deduplication ids and backlog segments. */
 uint64_t digest_join(uint64_t frame, uint64_t messages);
 
 #endif

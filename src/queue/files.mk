@@ -4,6 +4,11 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/access.c src/queue/access.h \
 	src/queue/admin.c src/queue/admin.h \
 	src/queue/apply.c \
+	src/queue/backlog.c src/queue/backlog.h \
+	src/queue/backlog_fields.h \
+	src/queue/backlog_format.c \
+	src/queue/backlog_internal.h \
+	src/queue/backlog_ops.c \
 	src/queue/bulk.c src/queue/bulk.h \
 	src/queue/dedup.c src/queue/dedup.h \
 	src/queue/digest.c src/queue/digest.h \
@@ -38,6 +43,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/state.c src/queue/state.h \
 	src/queue/state_check.c \
 	src/queue/stats_history.c src/queue/stats_history.h \
+	src/queue/stored_message.c src/queue/stored_message.h \
 	src/queue/subscription.c src/queue/subscription.h \
 	src/queue/task.c src/queue/task.h \
 	src/queue/topic.c src/queue/topic.h \

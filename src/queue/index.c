@@ -14,6 +14,7 @@
 #include "queue/index.h"
 
 #include "base/mem.h"
+#include "queue/backlog_internal.h"
 #include "queue/dedup.h"
 #include "queue/keys.h"
 #include "queue/leased.h"
@@ -365,6 +366,7 @@ queue_new(uint32_t number)
     waiting_init(&q->waiting);
     leased_init(&q->leased);
     dedups_init(q);
+    backlog_init(q);
     tree_init(&q->session_order, compare_sessions);
     q->next_order = 1;
     q->next_session = 1;
@@ -395,7 +397,9 @@ index_add_queue(struct state *s, struct queue *q)
     q->all_bytes = &s->messages_bytes;
     if (q->subscription != NULL)
         index_add_subscription(q->subscription);
-    s->messages_bytes += q->counts.memory_bytes - q->counts.shared_bytes;
+    s->messages_bytes += queue_resident_bytes(q) - q->counts.shared_bytes;
+    s->backlog_segments += q->segments.count;
+    s->backlog_bytes += q->counts.segment_bytes;
     s->dedups += q->dedups.count;
     q->pins++;
     s->queue_count++;
@@ -419,7 +423,9 @@ index_remove_queue(struct state *s, struct queue *q)
         list_remove(&q->subscription->in_topic);
         q->subscription->topic->topic->subscription_count--;
     }
-    s->messages_bytes -= q->counts.memory_bytes - q->counts.shared_bytes;
+    s->messages_bytes -= queue_resident_bytes(q) - q->counts.shared_bytes;
+    s->backlog_segments -= q->segments.count;
+    s->backlog_bytes -= q->counts.segment_bytes;
     s->dedups -= q->dedups.count;
     s->queue_cache_version++;
 }
@@ -475,6 +481,7 @@ queue_unpin(struct state *s, struct queue *q)
     free_messages(s, &q->dead);
     free_sessions(q);
     dedups_fini(q);
+    backlog_fini(q);
     mem_free(q->tasks);
     mem_free(q->topic == NULL ? NULL : q->topic->segments);
     mem_free(q->topic);

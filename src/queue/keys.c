@@ -9,10 +9,16 @@
  *
  * Each sub-queue caches the values by which the tree sorts it. A search of the tree
  * therefore accesses no messages, and a sub-queue is reinserted only if those values
- * change. */
+ * change.
+ *
+ * A sub-queue may also have to wait for paged-out messages (the dispatch rule in
+ * queue/backlog.h). The search for a ready message takes such a sub-queue out of the tree when
+ * it first meets it, so that later searches do not visit it again. Paging therefore adds no work
+ * to the other updates of the index. */
 #include "queue/keys.h"
 
 #include "base/mem.h"
+#include "queue/backlog.h"
 
 #include <assert.h>
 #include <string.h>
@@ -23,6 +29,9 @@ struct keys {
     /* The sub-queues whose first message may be delivered once it is ready, ordered by
      * their sort_key. */
     struct tree eligible;
+    /* The sub-queues of an `ordered` queue that wait for a shared segment, by the order number
+     * of their first message. */
+    struct tree parked;
     uint64_t members;
 };
 
@@ -36,11 +45,19 @@ struct sort_key {
     struct uuid id;
 };
 
+enum subqueue_state {
+    SUBQUEUE_BLOCKED,  /* Its key has too many messages in flight. It is in no tree. */
+    SUBQUEUE_ELIGIBLE, /* It is in the `eligible` tree. */
+    SUBQUEUE_PARKED,   /* It waits for a shared segment, in the `parked` tree. */
+    SUBQUEUE_PAGED,    /* It waits for one of its key's segments. It is in no tree. */
+};
+
 struct subqueue {
     struct subqueue *next; /* The next sub-queue of the same key. */
-    struct tree_node in_eligible;
-    /* The values that determine the sub-queue's place in the `eligible` tree. Valid
-     * only while it is in that tree. */
+    enum subqueue_state state;
+    struct tree_node in_eligible; /* The node in the `eligible` or the `parked` tree. */
+    /* The values that determine the sub-queue's position in those trees. Valid unless the state
+     * is SUBQUEUE_BLOCKED. */
     struct sort_key sort_key;
     struct tree members; /* The sub-queue's messages. There is always at least one. */
 };
@@ -148,6 +165,15 @@ compare_subqueues(const struct tree_node *a, const struct tree_node *b)
 }
 
 static int
+compare_parked(const struct tree_node *x, const struct tree_node *y)
+{
+    const struct sort_key *a = &subqueue_of(x)->sort_key;
+    const struct sort_key *b = &subqueue_of(y)->sort_key;
+    return a->order != b->order ? compare_u64(a->order, b->order)
+                                : uuid_compare(&a->id, &b->id);
+}
+
+static int
 compare_with_rank(const void *rank, const struct tree_node *node)
 {
     return compare_u64(*(const uint64_t *)rank, subqueue_of(node)->sort_key.rank);
@@ -174,9 +200,8 @@ has_name(const void *wanted, const struct map_node *node)
 }
 
 static struct message_key_group *
-find_key(const struct keys *keys, const struct message *m)
+find_key(const struct keys *keys, struct name name)
 {
-    struct name name = name_of(m);
     uint64_t hash = map_hash(name.text.data, name.text.size);
     struct map_node *node = map_find(&keys->by_name, hash, &name, has_name);
     return node == NULL ? NULL : CONTAINER_OF(node, struct message_key_group, in_keys);
@@ -233,11 +258,19 @@ add_member(struct keys *keys, struct message_key_group *key, struct message *m)
     keys->members++;
 }
 
+/* Changes the state of a sub-queue and moves it to the tree for that state. */
 static void
-remove_eligible(struct keys *keys, struct subqueue *subqueue)
+set_state(struct keys *keys, struct subqueue *subqueue, enum subqueue_state state)
 {
-    if (tree_is_linked(&subqueue->in_eligible))
+    if (subqueue->state == SUBQUEUE_ELIGIBLE)
         tree_remove(&keys->eligible, &subqueue->in_eligible);
+    else if (subqueue->state == SUBQUEUE_PARKED)
+        tree_remove(&keys->parked, &subqueue->in_eligible);
+    subqueue->state = state;
+    if (state == SUBQUEUE_ELIGIBLE)
+        tree_insert(&keys->eligible, &subqueue->in_eligible);
+    else if (state == SUBQUEUE_PARKED)
+        tree_insert(&keys->parked, &subqueue->in_eligible);
 }
 
 static void
@@ -253,7 +286,7 @@ remove_member(struct keys *keys, struct message_key_group *key, const struct mes
     keys->members--;
     if (subqueue->members.count > 0)
         return;
-    remove_eligible(keys, subqueue);
+    set_state(keys, subqueue, SUBQUEUE_BLOCKED);
     *at = subqueue->next;
     mem_free(subqueue);
 }
@@ -290,9 +323,9 @@ is_indexed_correctly(const struct queue *q,
                      const struct subqueue *subqueue)
 {
     if (!is_eligible(q, key, subqueue))
-        return !tree_is_linked(&subqueue->in_eligible);
+        return subqueue->state == SUBQUEUE_BLOCKED;
     struct sort_key sort_key = sort_key_of(q, key, subqueue);
-    return tree_is_linked(&subqueue->in_eligible) &&
+    return subqueue->state != SUBQUEUE_BLOCKED &&
            compare_sort_keys(&sort_key, &subqueue->sort_key) == 0;
 }
 
@@ -303,10 +336,10 @@ update_eligible(const struct queue *q, struct message_key_group *key)
          subqueue = subqueue->next) {
         if (is_indexed_correctly(q, key, subqueue))
             continue;
-        remove_eligible(q->keys, subqueue);
+        set_state(q->keys, subqueue, SUBQUEUE_BLOCKED);
         subqueue->sort_key = sort_key_of(q, key, subqueue);
         if (is_eligible(q, key, subqueue))
-            tree_insert(&q->keys->eligible, &subqueue->in_eligible);
+            set_state(q->keys, subqueue, SUBQUEUE_ELIGIBLE);
     }
 }
 
@@ -332,6 +365,7 @@ keys_of(struct queue *q)
         q->keys = mem_calloc(1, sizeof *q->keys);
         map_init(&q->keys->by_name);
         tree_init(&q->keys->eligible, compare_subqueues);
+        tree_init(&q->keys->parked, compare_parked);
     }
     assert((q->keys->mode == mode || q->keys->by_name.count == 0) &&
            "key-mode can change only while the queue is empty");
@@ -345,7 +379,8 @@ keys_enter(struct queue *q, struct message *m)
     if (!is_live(m->state))
         return;
     struct keys *keys = keys_of(q);
-    struct message_key_group *key = m->key != NULL ? m->key : find_key(keys, m);
+    struct message_key_group *key =
+        m->key != NULL ? m->key : find_key(keys, name_of(m));
     if (key == NULL)
         key = add_key(keys, m);
     m->key = key;
@@ -393,6 +428,17 @@ keys_limit_changed(struct queue *q)
     }
 }
 
+void
+keys_segment_changed(struct queue *q, struct slice key)
+{
+    struct message_key_group *group =
+        q->keys == NULL ? NULL : find_key(q->keys, (struct name){false, key});
+    for (struct subqueue *subqueue = group == NULL ? NULL : group->subqueues;
+         subqueue != NULL; subqueue = subqueue->next)
+        if (subqueue->state == SUBQUEUE_PAGED)
+            set_state(q->keys, subqueue, SUBQUEUE_ELIGIBLE);
+}
+
 static void
 free_subqueue(struct subqueue *subqueue)
 {
@@ -427,22 +473,63 @@ keys_free(struct keys *keys)
 
 /* --- Message selection --- */
 
+/* Returns true if one of the key segments of m's message key precedes m. */
+static bool
+is_behind_key_segment(const struct queue *q, const struct message *m, uint64_t now_ms)
+{
+    return q->counts.paged > 0 && m->fields.key_size > 0 &&
+           backlog_precedes(backlog_first_due(q, message_key(m), now_ms), m);
+}
+
+/* Returns the shared segment that holds messages back at now_ms, or NULL. */
+static const struct backlog_segment *
+first_shared_segment(const struct queue *q, uint64_t now_ms)
+{
+    return q->counts.paged == 0 ? NULL
+                                : backlog_first_due(q, slice_of(NULL, 0), now_ms);
+}
+
+/* Makes the parked sub-queues eligible that no longer wait for the shared segment. */
+static void
+unpark(struct keys *keys, const struct backlog_segment *shared)
+{
+    while (keys->parked.count > 0) {
+        struct subqueue *subqueue = subqueue_of(tree_first(&keys->parked));
+        if (backlog_precedes(shared, first_of(subqueue)))
+            return;
+        set_state(keys, subqueue, SUBQUEUE_ELIGIBLE);
+    }
+}
+
 /* The eligible sub-queues are sorted by rank and then by ready time, so only the first
  * sub-queue of each rank has to be checked. A rank is a priority, or in `fair` mode a
- * combination of a priority and the key's number of in-flight messages. */
+ * combination of a priority and the key's number of in-flight messages.
+ *
+ * If a shared segment precedes a sub-queue, it also precedes the rest of that rank. The
+ * exception is `ordered` mode, in which segments are compared by order number alone. */
 struct message *
 keys_ready(const struct queue *q, uint64_t now_ms)
 {
     if (q->keys == NULL)
         return NULL;
     const struct tree *eligible = &q->keys->eligible;
+    const struct backlog_segment *shared = first_shared_segment(q, now_ms);
+    unpark(q->keys, shared);
     const struct tree_node *node = tree_first(eligible);
     while (node != NULL) {
-        struct message *m = first_of(subqueue_of(node));
-        if (m->ready_ms <= now_ms)
+        struct subqueue *subqueue = subqueue_of(node);
+        struct message *m = first_of(subqueue);
+        bool is_behind_shared = shared != NULL && backlog_precedes(shared, m);
+        if (m->ready_ms > now_ms || (is_behind_shared && !keys_keep_order(q))) {
+            node =
+                tree_lower(eligible, &subqueue->sort_key.rank, true, compare_with_rank);
+            continue;
+        }
+        if (!is_behind_shared && !is_behind_key_segment(q, m, now_ms))
             return m;
-        node = tree_lower(eligible, &subqueue_of(node)->sort_key.rank, true,
-                          compare_with_rank);
+        node = tree_next(node);
+        set_state(q->keys, subqueue,
+                  is_behind_shared ? SUBQUEUE_PARKED : SUBQUEUE_PAGED);
     }
     return NULL;
 }
@@ -455,10 +542,10 @@ keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now
     const struct tree_node *next =
         tree_next(find_member(q->keys, m->key->subqueues, m));
     struct message *beside = next == NULL ? NULL : message_of(next);
-    return beside != NULL && beside->state == MESSAGE_WAITING &&
-                   beside->ready_ms <= now_ms
-               ? beside
-               : NULL;
+    if (beside == NULL || beside->state != MESSAGE_WAITING || beside->ready_ms > now_ms)
+        return NULL;
+    bool is_behind_shared = backlog_precedes(first_shared_segment(q, now_ms), beside);
+    return is_behind_shared || is_behind_key_segment(q, beside, now_ms) ? NULL : beside;
 }
 
 bool
@@ -472,7 +559,7 @@ keys_have_capacity(const struct message *m)
 static const char *
 check_message(const struct queue *q, const struct message *m)
 {
-    struct message_key_group *key = find_key(q->keys, m);
+    struct message_key_group *key = find_key(q->keys, name_of(m));
     if (key == NULL || key != m->key)
         return "a message's key is missing from the key index";
     const struct subqueue *subqueue = *find_subqueue(q->keys, key, m);
@@ -499,7 +586,7 @@ keys_check(const struct queue *q)
                    : "the key index should be empty";
     if (q->keys == NULL || q->keys->mode != q->settings[SETTING_KEY_MODE])
         return "the key index does not match key-mode";
-    if (!tree_check(&q->keys->eligible))
+    if (!tree_check(&q->keys->eligible) || !tree_check(&q->keys->parked))
         return "the tree of eligible sub-queues is corrupt";
     struct tree_node *n = tree_first(&q->messages);
     for (; n != NULL && fault == NULL; n = tree_next(n)) {

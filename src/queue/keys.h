@@ -46,11 +46,15 @@ void keys_enter(struct queue *q, struct message *m);
  * messages). */
 void keys_limit_changed(struct queue *q);
 
+/* Updates the queue's message key index after a key segment of this message key
+ * (queue/backlog.h) was created, changed or removed. */
+void keys_segment_changed(struct queue *q, struct slice key);
+
 /* Frees a message key index without accessing its messages. `keys` may be NULL. */
 void keys_free(struct keys *keys);
 
 /* Returns the next message to deliver at now_ms, or NULL if no message is
- * deliverable. */
+ * deliverable. The call may reorganize the index, but that never changes a later result. */
 struct message *keys_ready(const struct queue *q, uint64_t now_ms);
 /* Supports receive replies with several messages. If key-mode is `ordered`, returns the
  * next message with the same key as m if it is ready, and otherwise NULL. m must have

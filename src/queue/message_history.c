@@ -244,15 +244,42 @@ msg_history_encode(struct bytes *out, const struct msg_history *msg_history)
         bytes_put_slice(out, blob_slice(msg_history->text));
 }
 
+static struct msg_history_event
+read_event(struct reader *r)
+{
+    struct msg_history_event event = {.at_ms = read_u64(r)};
+    event.session = read_u64(r);
+    event.kind = read_u8(r);
+    return event;
+}
+
+bool
+msg_history_is_valid(struct slice encoded)
+{
+    struct reader r = reader_of(encoded);
+    uint32_t dropped = read_u32(&r);
+    uint8_t count = read_u8(&r);
+    if (r.bad || count == 0 || count > MSG_HISTORY_MAX ||
+        (dropped > 0 && count < MSG_HISTORY_MAX))
+        return false;
+    for (uint8_t i = 0; i < count; i++) {
+        struct msg_history_event e = read_event(&r);
+        if (r.bad || e.at_ms >= RECORD_TIME_LIMIT || e.session >= RECORD_NUMBER_LIMIT ||
+            e.kind == 0 || e.kind >= MSG_HISTORY_KIND_COUNT)
+            return false;
+    }
+    struct slice text = read_slice(&r, reader_left(&r));
+    return text.size == 0 || msg_history_is_text(text);
+}
+
 enum status
 msg_history_decode(struct reader *r, struct message *m)
 {
+    if (r->bad || !msg_history_is_valid(slice_of(r->at, reader_left(r))))
+        return ST_CORRUPT;
     uint32_t dropped = read_u32(r);
     uint8_t count = read_u8(r);
     uint8_t capacity = MIN_CAPACITY;
-    if (r->bad || count == 0 || count > MSG_HISTORY_MAX ||
-        (dropped > 0 && count < MSG_HISTORY_MAX))
-        return ST_CORRUPT;
     while (capacity < count)
         capacity = (uint8_t)(capacity * 2);
     struct msg_history *t = mem_try_calloc(1, msg_history_size(capacity));
@@ -261,21 +288,9 @@ msg_history_decode(struct reader *r, struct message *m)
     t->capacity = capacity;
     t->dropped = dropped;
     t->count = count;
-    bool is_valid = true;
-    for (uint8_t i = 0; is_valid && i < t->count; i++) {
-        struct msg_history_event *e = &t->events[i];
-        e->at_ms = read_u64(r);
-        e->session = read_u64(r);
-        e->kind = read_u8(r);
-        is_valid = !r->bad && e->at_ms < RECORD_TIME_LIMIT &&
-                   e->session < RECORD_NUMBER_LIMIT && e->kind > 0 &&
-                   e->kind < MSG_HISTORY_KIND_COUNT;
-    }
+    for (uint8_t i = 0; i < count; i++)
+        t->events[i] = read_event(r);
     struct slice text = read_slice(r, reader_left(r));
-    if (!is_valid || (text.size > 0 && !msg_history_is_text(text))) {
-        mem_free(t);
-        return ST_CORRUPT;
-    }
     t->text = text.size > 0 ? blob_copy(text) : NULL;
     m->history = t;
     return ST_OK;

@@ -105,6 +105,8 @@ void msg_history_undo_text(struct state *s, struct message *m, struct blob *old)
 
 /* Appends the contents of a SNAPSHOT_MSG_HISTORY frame. */
 void msg_history_encode(struct bytes *out, const struct msg_history *msg_history);
+/* Returns true if `encoded` is a valid output of msg_history_encode(). */
+bool msg_history_is_valid(struct slice encoded);
 /* Decodes a history and attaches it to m, which must have none. Returns ST_CORRUPT for
  * invalid input, and ST_NOMEM if the allocation fails. */
 enum status msg_history_decode(struct reader *r, struct message *m) MUST_USE;

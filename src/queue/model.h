@@ -136,6 +136,7 @@ struct session {
     void *leader;
 };
 
+/* A queue's counters. They include the messages that are paged out (queue/backlog.h). */
 struct queue_counts {
     uint64_t messages; /* All messages, including dead letters. */
     /* Messages that are leased or unacknowledged, including those of disconnected
@@ -149,9 +150,15 @@ struct queue_counts {
     uint64_t with_ttl; /* Messages that have their own time to live. */
     /* The memory use of all messages, as message_cost_bytes() counts it. */
     uint64_t memory_bytes;
-    /* The portion of memory_bytes that is topic message data, which the subscriptions
-     * of a topic share (queue/shared.h). */
+    /* The portion of memory_bytes that is resident topic message data, which the
+     * subscriptions of a topic share (queue/shared.h). */
     uint64_t shared_bytes;
+    uint64_t paged;      /* Messages that are paged out, including dead letters. */
+    uint64_t paged_dead; /* Dead letters that are paged out. */
+    /* The portion of memory_bytes that belongs to paged-out messages, and that is therefore
+     * not in use. */
+    uint64_t paged_bytes;
+    uint64_t segment_bytes; /* The total size of the queue's segment files. */
     uint64_t saved_sessions;
 };
 
@@ -174,6 +181,8 @@ struct queue_totals {
     uint64_t tasks_failed;
     uint64_t deleted; /* Messages deleted by administrators, purges and expiry. */
     uint64_t dead_for[DEAD_REASONS];
+    uint64_t paged_out; /* Messages moved from memory to segment files. */
+    uint64_t paged_in;  /* Messages moved from segment files to memory. */
 };
 
 /* Tracks what the notifications about a queue (queue/events.h) have already reported.
@@ -205,15 +214,20 @@ struct queue {
     uint64_t settings[SETTING_COUNT];
     struct login_secret logins[ROLE_COUNT];
     struct previous_login previous_logins[ROLE_COUNT];
-    struct map by_id;
     struct map by_session; /* Sessions by id. */
     struct map by_prev;    /* Sessions by previous id. */
-    struct tree messages;  /* Waiting and in-flight messages by id. */
-    struct tree dead;      /* Dead letters by id. */
-    struct tree waiting;   /* Waiting messages in delivery order (queue/waiting.h). */
+    /* The following indexes of messages contain only resident messages. */
+    struct map by_id;
+    struct tree messages; /* Waiting and in-flight messages by id. */
+    struct tree dead;     /* Dead letters by id. */
+    struct tree waiting;  /* Waiting messages in delivery order (queue/waiting.h). */
     /* Leased messages by the end of their lease (queue/leased.h). */
     struct tree leased;
     struct keys *keys; /* The index of message keys (queue/keys.h). May be NULL. */
+    /* The manifest of the segments that contain the queue's paged-out messages
+     * (queue/backlog.h). `segments` is ordered by id, and `streams` by delivery order. */
+    struct tree segments;
+    struct tree streams;
     struct tree session_order; /* Sessions by number. */
     struct map dedups; /* The deduplication ids of recent publishes (queue/dedup.h). */
     struct tree dedup_order;
@@ -281,18 +295,37 @@ message_shared_bytes(const struct message *m)
     return m->fields.envelope_size == 0 ? 0 : m->body->size;
 }
 
+/* Returns the memory that the queue's resident messages use. */
+static inline uint64_t
+queue_resident_bytes(const struct queue *q)
+{
+    return q->counts.memory_bytes - q->counts.paged_bytes;
+}
+
+/* Returns the time at which the message's retention period and time to live started. */
+static inline uint64_t
+message_retained_since_ms(const struct message *m)
+{
+    return m->fields.received_ms + (uint64_t)1000 * m->delivery.renewed_secs;
+}
+
+/* Returns true if the message has a time to live and is not in a dead-letter queue. */
+static inline bool
+message_has_ttl(const struct message *m)
+{
+    return m->fields.ttl_ms != 0 && m->delivery.source_queue == 0;
+}
+
 /* Returns true if the queue's retention period or the message's time to live has
  * elapsed. A redrive restarts both. Always returns false for MESSAGE_DEAD, and ignores
  * the time to live of a message in a dead-letter queue. */
 static inline bool
 message_is_expired(const struct message *m, uint64_t now_ms)
 {
-    uint64_t since_ms =
-        m->fields.received_ms + (uint64_t)1000 * m->delivery.renewed_secs;
+    uint64_t since_ms = message_retained_since_ms(m);
     uint64_t keep_ms = 1000 * m->queue->settings[SETTING_RETENTION_SECS];
-    bool has_ttl = m->fields.ttl_ms != 0 && m->delivery.source_queue == 0;
     return ((keep_ms != 0 && since_ms + keep_ms < now_ms) ||
-            (has_ttl && since_ms + m->fields.ttl_ms <= now_ms)) &&
+            (message_has_ttl(m) && since_ms + m->fields.ttl_ms <= now_ms)) &&
            m->state != MESSAGE_DEAD;
 }
 

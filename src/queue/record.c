@@ -7,6 +7,7 @@
 
 #include "base/limits.h"
 #include "queue/access.h"
+#include "queue/backlog_internal.h"
 #include "queue/events.h"
 #include "queue/record_check.h"
 #include "queue/subscription.h"
@@ -65,6 +66,9 @@ record_type_name(enum record_type type)
         [RECORD_EVENT] = "event",
         [RECORD_LOGGED_REPLIES] = "logged-replies",
         [RECORD_SESSION_REATTACH] = "session-reattach",
+        [RECORD_PAGE_OUT] = "page-out",
+        [RECORD_PAGE_IN] = "page-in",
+        [RECORD_SEGMENT_DROP] = "segment-drop",
     };
     return type < RECORD_TYPE_COUNT && names[type] != NULL ? names[type] : "unknown";
 }
@@ -329,6 +333,15 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
         bytes_put_u64(out, record->feed.order);
         bytes_put_u32(out, record->feed.count);
         bytes_put_slice(out, record->feed.messages);
+        break;
+    case RECORD_PAGE_OUT:
+        record_page_out_put(out, &record->page_out);
+        break;
+    case RECORD_PAGE_IN:
+        record_page_in_put(out, &record->page_in);
+        break;
+    case RECORD_SEGMENT_DROP:
+        bytes_put_slice(out, record->segments);
         break;
     case RECORD_STATS_ROW:
         put_row(out, record->stats.at_secs, record->stats.columns, STATS_COLUMNS);
@@ -732,6 +745,15 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
         return ST_OK;
     case RECORD_FEED:
         get_feed(r, &record->feed);
+        return ST_OK;
+    case RECORD_PAGE_OUT:
+        record_page_out_get(r, &record->page_out);
+        return ST_OK;
+    case RECORD_PAGE_IN:
+        record_page_in_get(r, &record->page_in);
+        return ST_OK;
+    case RECORD_SEGMENT_DROP:
+        record->segments = read_slice(r, reader_left(r));
         return ST_OK;
     case RECORD_STATS_ROW:
         record->stats.at_secs = get_row(r, record->stats.columns, STATS_COLUMNS);

@@ -57,6 +57,9 @@ struct record {
         struct record_task_step step;
         struct subscription_fields subscription;
         struct record_feed feed;
+        struct record_page_out page_out;
+        struct record_page_in page_in;
+        struct slice segments; /* For SEGMENT_DROP, the segment ids of 8 bytes each. */
         struct record_stats_row stats;
         struct record_usage_row usage;
         struct {

@@ -3,6 +3,7 @@
  * sizes also guarantee that each size fits the field that encodes it. */
 #include "queue/record_check.h"
 
+#include "queue/backlog_internal.h"
 #include "queue/bulk.h"
 #include "queue/envelope.h"
 #include "queue/events.h"
@@ -182,6 +183,13 @@ feed_is_valid(const struct record_feed *feed)
 }
 
 static bool
+segment_ids_are_valid(struct slice ids)
+{
+    return ids.size > 0 && ids.size % sizeof(uint64_t) == 0 &&
+           ids.size <= BACKLOG_PAGE_MESSAGES * sizeof(uint64_t);
+}
+
+static bool
 session_is_valid(enum record_type type, const struct record_session *session)
 {
     if (!is_number(session->session))
@@ -271,6 +279,12 @@ fields_are_valid(const struct record *record)
         return record_subscription_is_valid(&record->subscription);
     case RECORD_FEED:
         return feed_is_valid(&record->feed);
+    case RECORD_PAGE_OUT:
+        return record_page_out_is_valid(&record->page_out);
+    case RECORD_PAGE_IN:
+        return record_page_in_is_valid(record->queue, &record->page_in);
+    case RECORD_SEGMENT_DROP:
+        return segment_ids_are_valid(record->segments);
     case RECORD_STATS_ROW:
         return is_time(record->stats.at_secs);
     case RECORD_USAGE_ROW:

@@ -5,6 +5,7 @@
 
 #include "base/limits.h"
 #include "base/uuid.h"
+#include "queue/backlog_fields.h"
 #include "queue/event_fields.h"
 #include "queue/login.h"
 #include "queue/message_fields.h"
@@ -71,6 +72,10 @@ enum record_type {
     /* Marks a session as connected again after a failover that its client's connection
      * survived. */
     RECORD_SESSION_REATTACH = 52,
+    RECORD_PAGE_OUT = 53, /* Moves resident messages to a segment file. */
+    RECORD_PAGE_IN = 54,  /* Makes messages from a segment file resident. */
+    /* Deletes segments with all the messages that remain in them. */
+    RECORD_SEGMENT_DROP = 55,
     RECORD_TYPE_COUNT
 };
 

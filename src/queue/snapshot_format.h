@@ -20,8 +20,8 @@
  *
  * 1. The access keys, and then the events.
  * 2. Each queue, followed by its previous credentials, tasks, sessions and statistics.
- * 3. All messages and deduplication ids, in any order. A message's history and delivery
- *    details follow that message.
+ * 3. All backlog segments, messages and deduplication ids, in any order. A message's
+ *    history and delivery details follow that message.
  * 4. The trailer. */
 enum snapshot_frame {
     SNAPSHOT_QUEUE = 1,
@@ -48,6 +48,7 @@ enum snapshot_frame {
     /* What the notifications about a queue have already reported (struct notified).
      * This frame follows the queue's previous credentials. */
     SNAPSHOT_NOTIFIED = 19,
+    SNAPSHOT_BACKLOG = 20, /* The manifest entry of one backlog segment. */
 };
 
 struct snapshot_counts {

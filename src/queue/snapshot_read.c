@@ -14,6 +14,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "queue/access.h"
+#include "queue/backlog_internal.h"
 #include "queue/dedup.h"
 #include "queue/digest.h"
 #include "queue/events.h"
@@ -464,6 +465,8 @@ load_frame(struct snapshot_loader *l, struct slice unit)
         return load_access(l, &r);
     case SNAPSHOT_DEDUP:
         return snapshot_dedup_get(l->state, &r, &l->messages_digest);
+    case SNAPSHOT_BACKLOG:
+        return snapshot_backlog_get(l->state, &r, &l->messages_digest);
     case SNAPSHOT_TASK:
         return snapshot_task_get(l->state, l->queue, &r);
     }

@@ -12,6 +12,9 @@
  * has passed it. The queues in the snapshot are marked too, which distinguishes them
  * from a deleted queue that a rollback restores later.
  *
+ * The manifest entries of backlog segments never change, so the snapshot takes a reference to
+ * each of them at the start and writes them in its first steps.
+ *
  * The output goes directly into blobs of LIMIT_SNAPSHOT_CHUNK bytes, so a frame may
  * span chunks. */
 #include "queue/snapshot_write.h"
@@ -19,6 +22,7 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "queue/access.h"
+#include "queue/backlog_internal.h"
 #include "queue/dedup.h"
 #include "queue/digest.h"
 #include "queue/events.h"
@@ -56,6 +60,10 @@ struct snapshot {
     struct queue **queues;
     uint32_t queue_count;
     uint32_t at_queue;
+    /* The backlog segments that are not written yet. The snapshot holds a reference to
+     * each. */
+    struct backlog_segment **segments;
+    size_t segment_count;
     /* Which tree of queues[at_queue] the cursor is in: the messages, the dead letters
      * or the deduplication ids. */
     enum walk at;
@@ -286,6 +294,17 @@ write_trailer(struct snapshot *snapshot)
     snapshot->is_complete = true;
 }
 
+static void
+hold_segments(struct snapshot *snapshot, const struct queue *q)
+{
+    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
+        struct backlog_segment *g =
+            CONTAINER_OF(n, struct backlog_segment, in_segments);
+        g->refs++;
+        snapshot->segments[snapshot->segment_count++] = g;
+    }
+}
+
 struct snapshot *
 snapshot_begin(struct state *s)
 {
@@ -295,6 +314,8 @@ snapshot_begin(struct state *s)
     snapshot->index = s->applied;
     snapshot->frame_digest = digest_frame(s);
     snapshot->queues = mem_calloc(s->queue_count, sizeof(struct queue *));
+    snapshot->segments =
+        mem_calloc(s->backlog_segments, sizeof(struct backlog_segment *));
     list_init(&snapshot->ready);
     s->snapshot = snapshot;
     s->snapshot_generation++;
@@ -305,6 +326,7 @@ snapshot_begin(struct state *s)
         q->pins++;
         q->snapshot_generation = s->snapshot_generation;
         write_queue(snapshot, q);
+        hold_segments(snapshot, q);
     }
     return snapshot;
 }
@@ -395,9 +417,25 @@ step_dedups(struct snapshot *snapshot, uint32_t objects)
     return objects;
 }
 
+static uint32_t
+step_segments(struct snapshot *snapshot, uint32_t objects)
+{
+    while (snapshot->segment_count > 0 && objects > 0) {
+        struct backlog_segment *g = snapshot->segments[--snapshot->segment_count];
+        uint32_t weight = 1 + g->gone_bytes / SNAPSHOT_OBJECT_BYTES;
+        objects -= weight < objects ? weight : objects;
+        snapshot_backlog_put(&snapshot->scratch, g);
+        write_frame(snapshot, SNAPSHOT_BACKLOG, slice_of(NULL, 0));
+        snapshot->messages_digest += digest_backlog_segment(g);
+        backlog_segment_put(g);
+    }
+    return objects;
+}
+
 void
 snapshot_step(struct snapshot *snapshot, uint32_t objects)
 {
+    objects = step_segments(snapshot, objects);
     while (objects > 0 && snapshot->at_queue < snapshot->queue_count)
         objects = snapshot->at == WALK_DEDUPS ? step_dedups(snapshot, objects)
                                               : step_messages(snapshot, objects);
@@ -442,6 +480,9 @@ snapshot_end(struct snapshot *snapshot)
     for (uint32_t i = 0; i < snapshot->queue_count; i++)
         queue_unpin(snapshot->state, snapshot->queues[i]);
     mem_free(snapshot->queues);
+    while (snapshot->segment_count > 0)
+        backlog_segment_put(snapshot->segments[--snapshot->segment_count]);
+    mem_free(snapshot->segments);
     bytes_fini(&snapshot->scratch);
     mem_free(snapshot);
 }

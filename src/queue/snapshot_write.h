@@ -30,7 +30,7 @@ uint64_t snapshot_index(const struct snapshot *snapshot);
  * each this many bytes of its contents. */
 #define SNAPSHOT_OBJECT_BYTES 512
 
-/* Visits at most `objects` more messages and deduplication ids. Large messages count as
+/* Visits at most `objects` more backlog segments, messages and deduplication ids. Large messages count as
  * several objects, so a step is also bounded in bytes. */
 void snapshot_step(struct snapshot *snapshot, uint32_t objects);
 /* Returns the next chunk, or NULL if none is ready. Only the final chunk can be partly

@@ -18,6 +18,9 @@
  * writes the following EPOCH record, retains these messages (state_accept_transfer()).
  * Other followers drop them at the next unrelated record.
  *
+ * Waiting messages and dead letters can be paged out to files (queue/backlog.h). The state
+ * then has only a manifest of those files, and I1 to I3 apply to the resident messages.
+ *
  * Invariants, which state_check() verifies:
  *
  *   I1 A message is in exactly one state: waiting, unacknowledged in one session of
@@ -29,7 +32,7 @@
  *      are in q->dead. Both trees are ordered by id.
  *   I3 Every message is in q->by_id. Every session is in q->session_order and
  *      q->by_session, and in q->by_prev if its previous id is still accepted.
- *   I4 The counters of a queue match its contents.
+ *   I4 The counters of a queue match its resident messages and its segments.
  *   I5 A saved (resumable) session has no connection. The order numbers of messages
  *      are below q->next_order, and session numbers are below q->next_session. The
  *      unacked_order of a session's durable messages is below its next_unacked.
@@ -47,6 +50,7 @@
 #include "queue/model.h"
 #include "queue/ops.h"
 
+struct backlog_change;
 struct undo_log;
 struct snapshot;
 struct message_chunk;
@@ -74,15 +78,17 @@ struct state {
     struct tree access; /* The access keys (queue/access.h). */
     struct message_pool pool;
     uint32_t queue_count;
-    /* The memory that the messages of all queues use, except for the topic message data
+    /* The memory that the resident messages of all queues use, except for the topic message data
      * that shared_bytes counts. */
     uint64_t messages_bytes;
     /* The size of the topic message data that subscriptions share (queue/shared.h).
      * Each message counts once. */
     uint64_t shared_bytes;
-    uint64_t dedups;         /* The number of deduplication ids in all queues. */
-    uint32_t format_version; /* See queue/format_version.h. */
-    uint32_t next_queue;     /* The number for the next new queue. */
+    uint64_t backlog_segments; /* The number of segments of all queues. */
+    uint64_t backlog_bytes;    /* The total size of those segments' files. */
+    uint64_t dedups;           /* The number of deduplication ids in all queues. */
+    uint32_t format_version;   /* See queue/format_version.h. */
+    uint32_t next_queue;       /* The number for the next new queue. */
     /* A counter that shows when the network threads' cache of queues is outdated. It
      * increases when queues, settings or credentials change, including by a rollback.
      * Not replicated. */
@@ -110,6 +116,11 @@ struct state {
     void (*logged_replies_cb)(void *ctx,
                               const struct record_logged_replies *logged_replies);
     void *logged_replies_ctx;
+    /* Called in log order for each committed change of a segment file (queue/backlog.h). A
+     * follower calls it while it applies the record, and the leader calls it when the record
+     * commits. It must not change the state. May be NULL. */
+    void (*backlog_cb)(void *ctx, const struct backlog_change *change);
+    void *backlog_ctx;
     struct apply_position applying;
     /* For queue_may_have_moved(): a message with an id up to this one may have moved
      * between queues although no queue's max_moved_id shows it. This covers moves
@@ -153,7 +164,8 @@ void state_apply_with(struct state *s,
                       void (*before_cb)(void *ctx, const struct entry_reader *next),
                       void *ctx);
 /* Checks whether applying the record is certain to abort the process, because its
- * queue, session or message is missing or its message is not in flight. If so, returns
+ * queue, session or message is missing, its message is not in flight, or it does not match
+ * its segment. If so, returns
  * the reason as a static string. Otherwise returns NULL, although applying the record
  * can still abort for another reason. */
 const char *state_missing_dependency(const struct state *s,
@@ -192,7 +204,7 @@ struct queue *state_queue_from(const struct state *s, struct slice name, bool st
 /* Returns the next queue in name order, or NULL. */
 struct queue *state_queue_next(const struct queue *q);
 
-/* Returns the message with this id in any state, or NULL. */
+/* Returns the resident message with this id in any state, or NULL. */
 struct message *queue_message(const struct queue *q, const struct uuid *id);
 /* Returns false if the message with this id has certainly never moved to another queue
  * from q, or from an earlier queue with the same name. Takes constant time.
@@ -202,7 +214,7 @@ struct message *queue_message(const struct queue *q, const struct uuid *id);
 bool queue_may_have_moved(const struct state *s,
                           const struct queue *q,
                           const struct uuid *id);
-/* Returns true if no message in q has this id. If the id is above all others, as new
+/* Returns true if no resident message in q has this id. If the id is above all others, as new
  * ids are, this avoids the cache misses of a hash lookup. */
 bool queue_id_is_free(const struct queue *q, const struct uuid *id);
 /* Returns the first node of the tree `ids` (q->messages or q->dead) whose message id is

@@ -2,6 +2,7 @@
  * The check traverses all objects and recomputes every counter. */
 #include "queue/state.h"
 
+#include "queue/backlog_internal.h"
 #include "queue/dedup.h"
 #include "queue/keys.h"
 #include "queue/leased.h"
@@ -240,6 +241,33 @@ check_keys(const struct walk *walk)
 }
 
 static bool
+check_segments(struct walk *walk)
+{
+    const struct queue *q = walk->queue;
+    if (!tree_check(&q->segments) || !tree_check(&q->streams))
+        return fails(walk, "a tree of backlog segments is corrupt");
+    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
+        const struct backlog_segment *g =
+            CONTAINER_OF(n, struct backlog_segment, in_segments);
+        if (g->queue != q->number || g->refs == 0 || !backlog_segment_is_valid(g) ||
+            !backlog_stream_fits(q, &g->stream) || g->last_order >= q->next_order)
+            return fails(walk, "the manifest entry of segment %" PRIu64 " is invalid",
+                         g->id);
+        backlog_count(&walk->counts, g);
+    }
+    const struct queue_counts *is = &walk->counts;
+    return check_count(walk, "segments in streams", q->streams.count,
+                       q->segments.count) &&
+           check_count(walk, "paged-out messages", q->counts.paged, is->paged) &&
+           check_count(walk, "paged-out dead letters", q->counts.paged_dead,
+                       is->paged_dead) &&
+           check_count(walk, "paged-out bytes", q->counts.paged_bytes,
+                       is->paged_bytes) &&
+           check_count(walk, "segment bytes", q->counts.segment_bytes,
+                       is->segment_bytes);
+}
+
+static bool
 check_counts(const struct walk *walk)
 {
     const struct queue *q = walk->queue;
@@ -259,7 +287,7 @@ check_counts(const struct walk *walk)
            check_count(walk, "shared bytes", stored->shared_bytes, is->shared_bytes) &&
            check_count(walk, "saved sessions", stored->saved_sessions,
                        is->saved_sessions) &&
-           check_count(walk, "message ids", q->by_id.count, is->messages);
+           check_count(walk, "message ids", q->by_id.count, is->messages - is->paged);
 }
 
 static bool
@@ -293,7 +321,7 @@ check_queue(const struct state *s, const struct queue *q, char *fault)
     return check_messages(&walk, &q->messages, false) &&
            check_messages(&walk, &q->dead, true) && check_waiting(&walk) &&
            check_leased(&walk) && check_keys(&walk) && check_sessions(&walk) &&
-           check_dedups(&walk) && check_counts(&walk);
+           check_dedups(&walk) && check_segments(&walk) && check_counts(&walk);
 }
 
 bool
@@ -304,6 +332,8 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
     uint32_t last = 0;
     uint64_t bytes = 0;
     uint64_t dedups = 0;
+    uint64_t segments = 0;
+    uint64_t segment_bytes = 0;
     ret_fault[0] = '\0';
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
@@ -312,7 +342,9 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
                          q->number, last);
         last = q->number;
         count++;
-        bytes += q->counts.memory_bytes - q->counts.shared_bytes;
+        bytes += queue_resident_bytes(q) - q->counts.shared_bytes;
+        segments += q->segments.count;
+        segment_bytes += q->counts.segment_bytes;
         dedups += q->dedups.count;
         if (!check_queue(s, q, ret_fault))
             return false;
@@ -320,6 +352,10 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
     return check_count(&walk, "queues", s->queue_count, count) &&
            check_count(&walk, "bytes of all queues", s->messages_bytes, bytes) &&
            check_count(&walk, "deduplication ids of all queues", s->dedups, dedups) &&
+           check_count(&walk, "segments of all queues", s->backlog_segments,
+                       segments) &&
+           check_count(&walk, "segment bytes of all queues", s->backlog_bytes,
+                       segment_bytes) &&
            check_count(&walk, "queue names", s->by_name.count, count) &&
            check_count(&walk, "queues in the name tree", s->names.count, count) &&
            check_count(&walk, "queue numbers", s->by_number.count, count);

@@ -9,6 +9,7 @@
 #include "queue/undo.h"
 
 #include "base/mem.h"
+#include "queue/backlog_internal.h"
 #include "queue/events.h"
 #include "queue/index.h"
 #include "queue/snapshot_write.h"
@@ -183,7 +184,11 @@ forget(struct state *s, const struct undo_record *undo)
         mem_free(undo->session.session);
         break;
     case UNDO_QUEUE_GONE:
+        backlog_report_deleted(s, undo->queue.queue);
         queue_unpin(s, undo->queue.queue);
+        break;
+    case UNDO_BACKLOG:
+        backlog_commit_undo(s, undo);
         break;
     case UNDO_EVENT_GONE:
         mem_free(undo->event);
@@ -344,6 +349,9 @@ undo_one(struct state *s, const struct undo_record *undo)
         break;
     case UNDO_TOPIC:
         topic_undo(undo);
+        break;
+    case UNDO_BACKLOG:
+        backlog_undo(s, undo);
         break;
     case UNDO_SUBSCRIPTION:
         *undo->subscription.fields = *undo->subscription.old;

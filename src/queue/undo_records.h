@@ -37,6 +37,7 @@ enum undo_kind {
     UNDO_TASKS,        /* A queue's task list was replaced. */
     UNDO_TOPIC,        /* A topic received a message or was trimmed. */
     UNDO_SUBSCRIPTION, /* A subscription's fields changed. */
+    UNDO_BACKLOG, /* A segment's manifest entry was created, replaced or removed. */
 };
 
 struct undo_record {
@@ -131,6 +132,14 @@ struct undo_record {
             /* A copy of the previous fields, which the undo record owns. */
             struct subscription_fields *old;
         } subscription;
+        struct {
+            struct queue *queue;
+            /* The previous and the new manifest entry, and the bytes that were appended to
+             * the segment. Each may be NULL, and the undo record owns a reference to each. */
+            struct backlog_segment *old;
+            struct backlog_segment *now;
+            struct blob *appended;
+        } backlog;
         struct {
             struct message *message;
             struct msg_history_event lost;

@@ -9,6 +9,7 @@
  * lookups. */
 #include "queue/waiting.h"
 
+#include "queue/backlog.h"
 #include "queue/keys.h"
 
 static struct message *
@@ -100,7 +101,13 @@ waiting_due(const struct queue *q, const struct message *after, uint64_t now_ms)
 struct message *
 waiting_ready(const struct queue *q, uint64_t now_ms)
 {
-    return keys_are_used(q) ? keys_ready(q, now_ms) : waiting_due(q, NULL, now_ms);
+    if (keys_are_used(q))
+        return keys_ready(q, now_ms);
+    struct message *m = waiting_due(q, NULL, now_ms);
+    if (m == NULL || q->counts.paged == 0)
+        return m;
+    return backlog_precedes(backlog_first_due(q, slice_of(NULL, 0), now_ms), m) ? NULL
+                                                                                : m;
 }
 
 struct message *

@@ -1,6 +1,7 @@
 /* Determines the delivery order of a queue's waiting messages. A message is deliverable
- * when its ready time has passed and its message key permits it (queue/keys.h).
- * waiting.c defines the order, and only keys.c must be kept consistent with it. */
+ * when its ready time has passed, its message key permits it (queue/keys.h), and no paged-out
+ * message precedes it (queue/backlog.h). waiting.c defines the order, and keys.c and backlog.c
+ * must be kept consistent with it. All functions here return only resident messages. */
 #ifndef HF_QUEUE_WAITING_H
 #define HF_QUEUE_WAITING_H
 
@@ -26,7 +27,7 @@ struct message *waiting_ready(const struct queue *q, uint64_t now_ms);
  * `ordered`, the reply may also include the next message with the same key as m. */
 struct message *
 waiting_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now_ms);
-/* Iterates over all messages that are ready at now_ms, ignoring message keys. Returns
+/* Iterates over all messages that are ready at now_ms, ignoring message keys and paged-out messages. Returns
  * the message that follows `after`, or the first message if after is NULL. Returns NULL
  * at the end. */
 struct message *

@@ -360,6 +360,10 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
         return q->topic != NULL && record->count <= q->topic->count - q->topic->first;
     case RECORD_SUBSCRIPTION_SET:
         return fit_subscription(fit->state, q, &record->subscription);
+    case RECORD_PAGE_OUT:
+    case RECORD_PAGE_IN:
+    case RECORD_SEGMENT_DROP:
+        return state_missing_dependency(fit->state, record) == NULL;
     case RECORD_FEED:
         return fit_feed(fit, q, &record->feed);
     case RECORD_ASSIGN:

@@ -4,6 +4,8 @@ tests_unit_test_queue_SOURCES = \
 	tests/unit/queue/main.c tests/unit/queue/suites.h \
 	tests/unit/queue/rig.c tests/unit/queue/rig.h \
 	tests/unit/queue/rig_actions.c \
+	tests/unit/queue/rig_backlog.c \
+	tests/unit/queue/test_backlog.c \
 	tests/unit/queue/test_access.c \
 	tests/unit/queue/test_apply.c \
 	tests/unit/queue/test_epoch.c \

@@ -13,6 +13,7 @@ main(void)
     srunner_add_suite(runner, suite_record());
     srunner_add_suite(runner, suite_stats_history());
     srunner_add_suite(runner, suite_apply());
+    srunner_add_suite(runner, suite_backlog());
     srunner_add_suite(runner, suite_epoch());
     srunner_add_suite(runner, suite_model());
     srunner_add_suite(runner, suite_undo_log());

@@ -42,6 +42,7 @@ rig_fini(struct rig *rig)
     for (int i = 0; i < RIG_IN_FLIGHT_MAX; i++)
         bytes_fini(&rig->in_flight[i].bytes);
     bytes_fini(&rig->entry);
+    rig_free_files(rig);
 }
 
 void
@@ -87,12 +88,14 @@ rig_commit(struct rig *rig, uint32_t count)
     ck_assert(count <= rig->in_flight_count);
     if (count == 0)
         return;
+    rig_watch_files(rig);
     for (uint32_t i = 0; i < count; i++) {
         struct slice entry =
             slice_of(rig->in_flight[i].bytes.data, rig->in_flight[i].bytes.size);
         state_apply(rig->b, rig->in_flight[i].index, entry);
     }
     undo_log_commit(rig->a, rig->in_flight[count - 1].index);
+    ck_assert_uint_eq(rig->leader_changes, rig->follower_changes);
     for (uint32_t i = 0; i < count; i++)
         bytes_fini(&rig->in_flight[i].bytes);
     rig->in_flight_count -= count;
@@ -278,6 +281,25 @@ fill_sample_access(struct record_access *access)
     access->rules = slice_from_text("orders*:publish,consume *:inspect");
 }
 
+static void
+fill_sample_paging(struct record *record)
+{
+    if (record->type == RECORD_PAGE_OUT)
+        record->page_out = (struct record_page_out){
+            .segment = 77,
+            .offset = 120,
+            .size_bytes = 240,
+            .crc = 0x12345678,
+            .stream = {BACKLOG_WAITING, 8, 3, "k-1"},
+            .ids = slice_from_text("id of 16 letters"),
+        };
+    else if (record->type == RECORD_PAGE_IN)
+        record->page_in = (struct record_page_in){
+            .segment = 77, .front = {120, 1, 1796000030123u, 4711, {{0}}}};
+    else
+        record->segments = slice_from_text("8 bytes.");
+}
+
 bool
 rig_is_type(int type)
 {
@@ -363,6 +385,8 @@ rig_sample(enum record_type type)
             .topic = 3, .is_behind = true, .filter = {"a,b", "news/"}};
     } else if (type == RECORD_FEED) {
         record.feed = (struct record_feed){.cursor = {4711, 12}, .count = 3};
+    } else if (type >= RECORD_PAGE_OUT && type <= RECORD_SEGMENT_DROP) {
+        fill_sample_paging(&record);
     } else if (type == RECORD_TASK_SET) {
         record.task =
             (struct queue_task){.total = 9, .key_size = 1, .target_name = "to"};

@@ -11,6 +11,9 @@
 
 #define RIG_IN_FLIGHT_MAX 8
 
+struct backlog_segment;
+struct rig_file;
+
 struct rig {
     struct state *a;
     struct state *b;
@@ -26,6 +29,10 @@ struct rig {
     uint64_t index;  /* The index of the last proposed entry. */
     uint64_t now_ms; /* Cluster time. */
     uint64_t next_id;
+    struct rig_file *files; /* The leader's segment files. */
+    /* Hashes of all changes to segment files that each of the two states has reported. */
+    uint64_t leader_changes;
+    uint64_t follower_changes;
 };
 
 /* Creates two empty states. */
@@ -83,6 +90,36 @@ void rig_assign(struct rig *rig, struct message *m, struct session *x);
 /* Performs one random action on the leader. The action does nothing if it finds no
  * target. */
 void rig_act(struct rig *rig);
+
+/* Connects both states to the in-memory segment files. rig_commit() calls this. */
+void rig_watch_files(struct rig *rig);
+
+/* Frees the segment files. rig_fini() calls this. */
+void rig_free_files(struct rig *rig);
+
+/* Returns the committed bytes of a segment, or an empty slice if it has no file. */
+struct slice rig_file(struct rig *rig, uint64_t segment);
+
+/* Sorts messages of one stream and pages them out, to an existing segment if possible. Returns
+ * the segment. */
+const struct backlog_segment *
+rig_page_out(struct rig *rig, struct message **messages, size_t count, bool is_keyed);
+
+/* Pages out a random selection of the queue's messages, if it has any that can be paged out. */
+void rig_page_out_random(struct rig *rig, struct queue *q);
+
+/* Pages in at most max committed messages of a segment. Each message is chosen with a
+ * probability of 1 / one_in. */
+void rig_page_in(struct rig *rig,
+                 const struct backlog_segment *g,
+                 uint32_t max,
+                 uint64_t one_in);
+
+/* Returns a random segment of the queue, or NULL if it has none. */
+const struct backlog_segment *rig_pick_segment(struct rig *rig, const struct queue *q);
+
+/* Deletes a segment with its remaining messages. */
+void rig_drop_segment(struct rig *rig, const struct backlog_segment *g);
 
 /* Returns false for the unassigned numbers between record types. */
 bool rig_is_type(int type);

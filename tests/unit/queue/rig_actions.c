@@ -435,6 +435,19 @@ act_bulk(struct rig *rig, struct queue *q)
         rig_apply(rig, &record);
 }
 
+static void
+act_page(struct rig *rig, struct queue *q)
+{
+    const struct backlog_segment *g = rig_pick_segment(rig, q);
+    uint64_t choice = rig_random(rig, 30);
+    if (g == NULL || choice < 10)
+        rig_page_out_random(rig, q);
+    else if (choice == 10)
+        rig_drop_segment(rig, g);
+    else
+        rig_page_in(rig, g, (uint32_t)rig_random(rig, 12), 1 + rig_random(rig, 2));
+}
+
 void
 rig_act(struct rig *rig)
 {
@@ -447,8 +460,10 @@ rig_act(struct rig *rig)
         act_api(rig, q);
         return;
     }
-    uint64_t choice = rig_random(rig, 200);
-    if (choice < 70)
+    uint64_t choice = rig_random(rig, 220);
+    if (choice >= 200)
+        act_page(rig, q);
+    else if (choice < 70)
         act_publish(rig, q);
     else if (choice < 120)
         act_assign(rig, q);

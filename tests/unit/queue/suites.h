@@ -18,5 +18,6 @@ Suite *suite_salvage(void);
 Suite *suite_format_version(void);
 Suite *suite_msg_history(void);
 Suite *suite_bulk(void);
+Suite *suite_backlog(void);
 
 #endif

@@ -1,0 +1,316 @@
+/* Maintains the indexes of the backlog manifest, and evaluates the dispatch rule.
+ *
+ * Each entry is in two trees of its queue. q->segments is ordered by id. q->streams is ordered
+ * by stream and then by front, so the first entry of a stream is the only one that the
+ * dispatch rule has to compare with a message. */
+#include "queue/backlog.h"
+
+#include "base/mem.h"
+#include "queue/backlog_internal.h"
+#include "queue/keys.h"
+
+#include <string.h>
+
+/* A search key for q->streams, which avoids copying the message key. */
+struct stream_key {
+    uint8_t kind;
+    uint8_t priority;
+    struct slice key;
+};
+
+static int
+compare_u64(uint64_t a, uint64_t b)
+{
+    return (a > b) - (a < b);
+}
+
+static struct backlog_segment *
+segment_of(const struct tree_node *in_segments)
+{
+    return in_segments == NULL
+               ? NULL
+               : CONTAINER_OF(in_segments, struct backlog_segment, in_segments);
+}
+
+static struct backlog_segment *
+stream_segment_of(const struct tree_node *in_streams)
+{
+    return in_streams == NULL
+               ? NULL
+               : CONTAINER_OF(in_streams, struct backlog_segment, in_streams);
+}
+
+static int
+compare_with_id(const void *id, const struct tree_node *node)
+{
+    return compare_u64(*(const uint64_t *)id, segment_of(node)->id);
+}
+
+static int
+compare_ids(const struct tree_node *a, const struct tree_node *b)
+{
+    return compare_with_id(&segment_of(a)->id, b);
+}
+
+static struct stream_key
+stream_key_of(const struct backlog_stream *stream)
+{
+    return (struct stream_key){stream->kind, stream->priority,
+                               backlog_stream_key(stream)};
+}
+
+static int
+compare_with_stream(const void *wanted, const struct tree_node *node)
+{
+    const struct stream_key *a = wanted;
+    const struct backlog_stream *b = &stream_segment_of(node)->stream;
+    int c = compare_u64(a->kind, b->kind);
+    if (c == 0)
+        c = slice_compare(a->key, backlog_stream_key(b));
+    return c != 0 ? c : compare_u64(a->priority, b->priority);
+}
+
+static int
+compare_fronts(const struct tree_node *x, const struct tree_node *y)
+{
+    const struct backlog_segment *a = stream_segment_of(x);
+    const struct backlog_segment *b = stream_segment_of(y);
+    struct stream_key key = stream_key_of(&a->stream);
+    int c = compare_with_stream(&key, y);
+    if (c == 0 && key.kind == BACKLOG_WAITING)
+        c = compare_u64(a->front.ready_ms, b->front.ready_ms);
+    if (c == 0)
+        c = key.kind == BACKLOG_DEAD ? uuid_compare(&a->min_id, &b->min_id)
+                                     : compare_u64(a->front.order, b->front.order);
+    return c != 0 ? c : compare_u64(a->id, b->id);
+}
+
+/* --- Changes --- */
+
+void
+backlog_init(struct queue *q)
+{
+    tree_init(&q->segments, compare_ids);
+    tree_init(&q->streams, compare_fronts);
+}
+
+void
+backlog_fini(struct queue *q)
+{
+    struct tree_node *node;
+    while ((node = tree_first(&q->segments)) != NULL) {
+        tree_remove(&q->segments, node);
+        backlog_segment_put(segment_of(node));
+    }
+}
+
+void
+backlog_segment_put(struct backlog_segment *g)
+{
+    if (g != NULL && --g->refs == 0)
+        mem_free(g);
+}
+
+/* Adds the segment's messages to the counters if sign is 1. If sign is UINT64_MAX, the
+ * unsigned arithmetic subtracts them. */
+static void
+add_counts(struct queue_counts *counts, const struct backlog_segment *g, uint64_t sign)
+{
+    uint64_t dead = g->stream.kind == BACKLOG_DEAD ? g->left.messages : 0;
+    counts->messages += sign * g->left.messages;
+    counts->durable += sign * g->left.messages;
+    counts->paged += sign * g->left.messages;
+    counts->with_ttl += sign * g->left.with_ttl;
+    counts->dead += sign * dead;
+    counts->paged_dead += sign * dead;
+    for (int reason = 0; reason < DEAD_REASONS; reason++)
+        counts->dead_for[reason] += sign * g->left.dead_for[reason];
+    counts->memory_bytes += sign * g->left.memory_bytes;
+    counts->paged_bytes += sign * g->left.memory_bytes;
+    counts->segment_bytes += sign * g->size_bytes;
+}
+
+void
+backlog_count(struct queue_counts *counts, const struct backlog_segment *g)
+{
+    add_counts(counts, g, 1);
+}
+
+void
+backlog_swap(struct state *s,
+             struct queue *q,
+             struct backlog_segment *old,
+             struct backlog_segment *now)
+{
+    if (old != NULL) {
+        tree_remove(&q->segments, &old->in_segments);
+        tree_remove(&q->streams, &old->in_streams);
+        add_counts(&q->counts, old, UINT64_MAX);
+        s->backlog_segments--;
+        s->backlog_bytes -= old->size_bytes;
+    }
+    if (now != NULL) {
+        tree_insert(&q->segments, &now->in_segments);
+        tree_insert(&q->streams, &now->in_streams);
+        add_counts(&q->counts, now, 1);
+        s->backlog_segments++;
+        s->backlog_bytes += now->size_bytes;
+    }
+    const struct backlog_segment *changed = now != NULL ? now : old;
+    if (changed != NULL && changed->stream.key_size > 0)
+        keys_segment_changed(q, backlog_stream_key(&changed->stream));
+}
+
+/* --- Lookups --- */
+
+struct backlog_segment *
+backlog_find(const struct queue *q, uint64_t id)
+{
+    return segment_of(tree_find(&q->segments, &id, compare_with_id));
+}
+
+struct backlog_segment *
+backlog_after(const struct queue *q, uint64_t after)
+{
+    return segment_of(tree_lower(&q->segments, &after, true, compare_with_id));
+}
+
+struct backlog_segment *
+backlog_from_stream(const struct queue *q,
+                    const struct backlog_stream *stream,
+                    bool strictly)
+{
+    struct stream_key key = stream_key_of(stream);
+    return stream_segment_of(
+        tree_lower(&q->streams, &key, strictly, compare_with_stream));
+}
+
+struct backlog_segment *
+backlog_next_in_order(const struct backlog_segment *g)
+{
+    return stream_segment_of(tree_next(&g->in_streams));
+}
+
+bool
+backlog_is_same_stream(const struct backlog_stream *a, const struct backlog_stream *b)
+{
+    return a->kind == b->kind && a->priority == b->priority &&
+           slice_equal(backlog_stream_key(a), backlog_stream_key(b));
+}
+
+static enum backlog_kind
+waiting_kind(const struct queue *q)
+{
+    return keys_keep_order(q) ? BACKLOG_ORDERED : BACKLOG_WAITING;
+}
+
+struct backlog_stream
+backlog_stream_of(const struct message *m, bool is_keyed)
+{
+    struct backlog_stream stream = {.kind = BACKLOG_DEAD};
+    if (m->state == MESSAGE_DEAD)
+        return stream;
+    stream.kind = (uint8_t)waiting_kind(m->queue);
+    stream.priority = stream.kind == BACKLOG_WAITING ? m->fields.priority : 0;
+    if (is_keyed && keys_are_used(m->queue)) {
+        stream.key_size = m->fields.key_size;
+        memcpy(stream.key, message_key(m).data, stream.key_size);
+    }
+    return stream;
+}
+
+bool
+backlog_stream_fits(const struct queue *q, const struct backlog_stream *stream)
+{
+    if (q->topic != NULL || q->subscription != NULL)
+        return false;
+    return stream->kind == BACKLOG_DEAD ||
+           (stream->kind == waiting_kind(q) &&
+            (stream->key_size == 0 || keys_are_used(q)));
+}
+
+bool
+backlog_has_message(const struct backlog_segment *g, uint32_t number)
+{
+    if (number < g->front.number || number >= g->count)
+        return false;
+    return number / 8 >= g->gone_bytes || (g->gone[number / 8] >> number % 8 & 1) == 0;
+}
+
+bool
+backlog_may_have_id(const struct backlog_segment *g, const struct uuid *id)
+{
+    return uuid_compare(id, &g->min_id) >= 0 && uuid_compare(id, &g->max_id) <= 0;
+}
+
+/* Estimates how many of a segment's remaining messages are not due at now_ms, by linear
+ * interpolation between the two samples around that time. */
+static uint64_t
+estimate_delayed(const struct backlog_segment *g, uint64_t now_ms)
+{
+    if (g->last_ready_ms <= now_ms)
+        return 0;
+    if (g->front.ready_ms > now_ms)
+        return g->left.messages;
+    struct backlog_sample due = {g->front.number, g->front.ready_ms};
+    struct backlog_sample delayed = {g->count - 1, g->last_ready_ms};
+    for (uint8_t i = 0; i < g->sample_count; i++) {
+        if (g->samples[i].number < g->front.number)
+            continue;
+        if (g->samples[i].ready_ms > now_ms) {
+            delayed = g->samples[i];
+            break;
+        }
+        due = g->samples[i];
+    }
+    double fraction =
+        (double)(now_ms - due.ready_ms) / (double)(delayed.ready_ms - due.ready_ms);
+    uint32_t between = delayed.number - due.number;
+    /* The two samples are the same message if the front is only a lower bound. */
+    uint32_t first_delayed =
+        between == 0 ? delayed.number : due.number + 1 + (uint32_t)(fraction * between);
+    return (uint64_t)(g->count - first_delayed) * g->left.messages /
+           (g->count - g->front.number);
+}
+
+uint64_t
+backlog_count_delayed(const struct queue *q, uint64_t now_ms)
+{
+    uint64_t delayed = 0;
+    for (const struct backlog_segment *g = stream_segment_of(tree_first(&q->streams));
+         g != NULL && g->stream.kind != BACKLOG_DEAD; g = backlog_next_in_order(g))
+        delayed += estimate_delayed(g, now_ms);
+    return delayed;
+}
+
+/* --- The dispatch rule --- */
+
+struct backlog_segment *
+backlog_first_due(const struct queue *q, struct slice key, uint64_t now_ms)
+{
+    struct stream_key wanted = {(uint8_t)waiting_kind(q), 0, key};
+    /* Shared segments sort first, so they need no search. */
+    struct backlog_segment *g = stream_segment_of(
+        key.size == 0 ? tree_first(&q->streams)
+                      : tree_lower(&q->streams, &wanted, false, compare_with_stream));
+    /* The loop visits the first segment of each priority. */
+    while (g != NULL && g->stream.kind == wanted.kind &&
+           slice_equal(backlog_stream_key(&g->stream), key)) {
+        if (g->stream.kind == BACKLOG_ORDERED || g->front.ready_ms <= now_ms)
+            return g;
+        g = backlog_from_stream(q, &g->stream, true);
+    }
+    return NULL;
+}
+
+bool
+backlog_precedes(const struct backlog_segment *g, const struct message *m)
+{
+    if (g == NULL || g->stream.kind == BACKLOG_DEAD)
+        return false;
+    if (g->stream.kind == BACKLOG_WAITING && g->stream.priority != m->fields.priority)
+        return g->stream.priority < m->fields.priority;
+    if (g->stream.kind == BACKLOG_WAITING && g->front.ready_ms != m->ready_ms)
+        return g->front.ready_ms < m->ready_ms;
+    return g->front.order < m->order;
+}

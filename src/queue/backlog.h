@@ -1,0 +1,243 @@
+/* Implements the replicated part of paging, which lets a queue keep its backlog on disk.
+ *
+ * A message is either resident (a struct message in memory) or paged out (a stored
+ * message in a segment file, see queue/stored_message.h). The leader decides which
+ * messages move (broker/pager.h), and three records carry its decisions:
+ *
+ *   PAGE_OUT      lists resident messages. Every node encodes them from its own state,
+ *                 removes them, and appends the same bytes to the same segment file.
+ *   PAGE_IN       contains stored messages. Every node makes them resident again, with
+ *                 the id, order, delivery count and history that they had.
+ *   SEGMENT_DROP  deletes everything that remains in some segments.
+ *
+ * The state contains only the manifest, which has one entry for each segment. A segment
+ * leaves the manifest when its last message has left.
+ *
+ * The dispatch rule keeps the delivery order: a resident message is not delivered while a
+ * segment's front sorts before it. A shared segment holds back all messages of its queue,
+ * and a key segment holds back only the messages with its key. A BACKLOG_WAITING segment
+ * holds nothing back until its front is due, and dead letters never do. The rule needs only
+ * the manifest, so it is correct whatever the leader has paged out or in.
+ *
+ * Invariants:
+ *
+ *   P1 A message is resident or in one segment, and this is the same on every node. All
+ *      other records concern only resident messages. A queue's counters include both
+ *      kinds.
+ *   P2 Applying a record never reads a file. A node without any segment file is still a
+ *      correct follower.
+ *   P3 The bytes of a segment follow from the replicated state, so they are equal on all
+ *      nodes. A file receives only committed bytes.
+ *   P4 Only the leader that created a segment appends to it, and only during the same
+ *      leader epoch. A segment's id is random. A file therefore never contains a valid
+ *      message that contradicts the manifest, even after the cluster has lost committed
+ *      entries in a power failure.
+ *   P5 A node never gives up its copy of a message. It finishes a snapshot only when all
+ *      earlier appends are synced, and it never evicts a segment.
+ *   P6 A file is deleted only after the record that emptied or dropped its segment is
+ *      committed. That record is synced.
+ *
+ * All functions run on the core thread. */
+#ifndef HF_QUEUE_BACKLOG_H
+#define HF_QUEUE_BACKLOG_H
+
+#include "queue/stored_message.h"
+
+#define BACKLOG_SAMPLES 8
+
+/* Counters for the messages that remain in a segment. */
+struct backlog_counts {
+    uint32_t messages;
+    uint32_t with_ttl; /* Messages that have their own time to live. */
+    /* Messages that were once leased, so that a consumer may have a receipt handle. */
+    uint32_t with_handle;
+    uint32_t dead_for[DEAD_REASONS];
+    uint32_t stored_bytes; /* The size of the messages in the file. */
+    uint32_t memory_bytes; /* The memory that they would use (message_cost_bytes()). */
+};
+
+/* The leader's own notes about a segment. They are not replicated, but they survive changes
+ * of the segment's manifest entry. Only the broker uses them, and it must clear them when it
+ * starts to lead. */
+struct backlog_leader_fields {
+    /* True if this leader created the segment in its current leader epoch and may append
+     * to it (invariant P4). */
+    bool is_open;
+    uint64_t append_batch; /* The batch that contains the last append. */
+};
+
+/* A segment's entry in the manifest.
+ *
+ * An operation replaces the entry with a new object, so a pointer to it is valid only until
+ * the next paging operation on its queue. Keep the id to find it again. */
+struct backlog_segment {
+    struct tree_node in_segments; /* The node in q->segments. */
+    struct tree_node in_streams;  /* The node in q->streams. */
+    /* The reference count. The manifest, the undo log and a snapshot in progress can each
+     * hold a reference. */
+    uint32_t refs;
+    struct backlog_leader_fields leader;
+    uint32_t queue; /* The queue number. */
+    uint64_t id;
+    struct backlog_stream stream;
+    /* The next three fields describe the whole file, including messages that have left. */
+    uint32_t size_bytes;
+    uint32_t crc;
+    uint32_t count;
+    struct backlog_front front;
+    uint64_t last_ready_ms; /* The ready time and order number of the last message. */
+    uint64_t last_order;
+    struct backlog_counts left;
+    /* The following ranges include every remaining message. They can be wider than
+     * necessary, because they do not shrink when messages leave. The exception is min_id,
+     * which follows the front if ids_ascend is set. */
+    struct uuid min_id;
+    struct uuid max_id;
+    bool ids_ascend; /* True if the file is also sorted by message id. */
+    /* When the retention periods started. For a dead letter, that is the time of
+     * dead-lettering. */
+    uint64_t min_retained_ms;
+    uint64_t max_retained_ms;
+    /* When the times to live end. A message to which none applies counts as UINT64_MAX. */
+    uint64_t min_ttl_end_ms;
+    uint64_t max_ttl_end_ms;
+    /* The ready times of some messages in file order, for backlog_count_delayed(). */
+    uint8_t sample_count;
+    struct backlog_sample {
+        uint32_t number;
+        uint64_t ready_ms;
+    } samples[BACKLOG_SAMPLES];
+    /* A bitmap, indexed by message number, of the messages behind the front that have
+     * left. Its size is 0 if there are none. */
+    uint32_t gone_bytes;
+    uint8_t gone[];
+};
+
+/* A committed change of a segment, which the node must apply to its file
+ * (state.backlog_cb). */
+struct backlog_change {
+    uint32_t queue;
+    uint64_t segment;
+    /* The bytes to write at `offset`, or NULL if the file must be deleted. The reference is
+     * borrowed for the duration of the callback. */
+    struct blob *bytes;
+    uint32_t offset;
+    uint32_t crc; /* The CRC-32C of the file up to the end of `bytes`. */
+};
+
+/* --- Lookups (backlog.c) --- */
+
+/* Returns the queue's segment with this id, or NULL. */
+struct backlog_segment *backlog_find(const struct queue *q, uint64_t id);
+
+/* Returns the queue's segment with the lowest id above `after`, or NULL. Pass 0 to get the
+ * first one. An iteration by id can continue across paging operations. */
+struct backlog_segment *backlog_after(const struct queue *q, uint64_t after);
+
+/* Returns the segment of `stream`, or else of the next stream, whose front sorts first, or
+ * NULL. Streams are ordered by kind, then by message key with shared segments first, and
+ * then by priority. If `strictly` is true, skips the segments of `stream` itself. */
+struct backlog_segment *backlog_from_stream(const struct queue *q,
+                                            const struct backlog_stream *stream,
+                                            bool strictly);
+
+/* Returns the segment that follows g in the order of backlog_from_stream(), or NULL. The
+ * segments of one stream are ordered by their fronts. */
+struct backlog_segment *backlog_next_in_order(const struct backlog_segment *g);
+
+/* Returns true if both streams have the same kind, priority and message key. */
+bool backlog_is_same_stream(const struct backlog_stream *a,
+                            const struct backlog_stream *b);
+
+/* Returns the stream of a waiting message or a dead letter. If is_keyed is true, returns
+ * the stream of its key segments, and otherwise the stream of the shared segments. */
+struct backlog_stream backlog_stream_of(const struct message *m, bool is_keyed);
+
+/* Returns true if the message with this number has not left the segment. */
+bool backlog_has_message(const struct backlog_segment *g, uint32_t number);
+
+/* Returns true if id is within the segment's range of message ids. */
+bool backlog_may_have_id(const struct backlog_segment *g, const struct uuid *id);
+
+/* Returns how many paged-out messages are not yet due at now_ms. The result is interpolated
+ * for a segment in which only some messages are due. O(segments of the queue). */
+uint64_t backlog_count_delayed(const struct queue *q, uint64_t now_ms);
+
+/* --- The dispatch rule (backlog.c) --- */
+
+/* Returns the segment that must be read first to deliver waiting messages at now_ms, or NULL
+ * if no segment holds anything back at that time. Considers the key segments of `key`, or the
+ * shared segments if `key` is empty. */
+struct backlog_segment *
+backlog_first_due(const struct queue *q, struct slice key, uint64_t now_ms);
+
+/* Returns true if the segment's front sorts before the waiting message m. g may be NULL, and
+ * the result is then false. */
+bool backlog_precedes(const struct backlog_segment *g, const struct message *m);
+
+/* --- State operations (backlog_ops.c) --- */
+
+/* Returns true if the format allows m to be paged out. It must be a durable waiting message
+ * or dead letter that is not in a subscription and not larger than BACKLOG_MESSAGE_BYTES. */
+bool backlog_can_page_out(const struct message *m);
+
+/* Returns true if a PAGE_OUT record may append `first`, a message of the segment's stream, to
+ * the segment. The segment must have space, and `first` must not sort before its last
+ * message. The caller must also check invariant P4. */
+bool backlog_can_append(const struct backlog_segment *g, const struct message *first);
+
+/* Moves the resident messages that page->ids lists to a segment, and creates the segment if
+ * page->offset is 0. The messages must belong to page->stream and be in its order. Their
+ * total stored_message_size() must not exceed BACKLOG_PAGE_BYTES.
+ *
+ * This is the leader's form of the operation. It fills in page->size_bytes and page->crc, so
+ * that *page can then be logged. Returns the segment's new manifest entry. */
+struct backlog_segment *
+backlog_page_out(struct state *s, struct queue *q, struct record_page_out *page);
+
+/* Makes the stored messages of a PAGE_IN record resident, and calls resident_cb for each of
+ * them. resident_cb may be NULL, and it must not change the state.
+ *
+ * A message whose body is corrupt gets is_damaged. If the queue already has a resident
+ * message with the same id, which only a replay can cause, the stored copy is discarded. */
+void backlog_page_in(struct state *s,
+                     struct queue *q,
+                     const struct record_page_in *page,
+                     void (*resident_cb)(void *ctx, struct message *m),
+                     void *ctx);
+
+/* Deletes segments with all their remaining messages. `ids` is the content of a SEGMENT_DROP
+ * record: 1 to BACKLOG_PAGE_MESSAGES different segment ids of 8 bytes each. */
+void backlog_drop(struct state *s, struct queue *q, struct slice ids);
+
+/* --- Building a PAGE_IN record on the leader (backlog_ops.c) --- */
+
+struct page_in_builder {
+    struct record_page_in page; /* The record so far. It borrows from `messages`. */
+    struct bytes messages;
+    uint32_t count;        /* The number of messages that the record takes. */
+    uint64_t memory_bytes; /* The memory that those messages will use. */
+};
+
+/* Starts a record for the segment that takes no message and leaves the front unchanged. The
+ * caller frees builder->messages. */
+void page_in_begin(struct page_in_builder *builder, const struct backlog_segment *g);
+
+/* Passes the next stored message that was read from the segment to the builder. Messages must
+ * be passed in file order, starting anywhere. If is_wanted is true and the message has not
+ * left the segment, the record takes it. The front advances as far as possible.
+ *
+ * Also pass the message after the last wanted one if it was read, because that makes the new
+ * front exact. Returns false, and leaves the message in the segment, if it is wanted but the
+ * record is full. */
+bool page_in_add(struct page_in_builder *builder,
+                 const struct backlog_segment *g,
+                 const struct stored_message *stored,
+                 bool is_wanted);
+
+/* Returns true if applying the record would change the segment. If builder->count equals
+ * g->left.messages, the record empties the segment and must be synced (invariant P6). */
+bool page_in_has_effect(const struct page_in_builder *builder,
+                        const struct backlog_segment *g);
+
+#endif

@@ -1,0 +1,566 @@
+/* Implements the state operations that page messages out and in.
+ *
+ * Each operation has two phases. The first phase checks the record against the queue and
+ * builds the segment's next manifest entry without changing the state. The second phase moves
+ * the messages and installs that entry. The undo log and a snapshot in progress keep
+ * references to old entries, which is why entries are replaced instead of modified. */
+#include "queue/backlog.h"
+
+#include "base/crc32c.h"
+#include "base/mem.h"
+#include "queue/backlog_internal.h"
+#include "queue/move.h"
+#include "queue/undo_records.h"
+
+#include <assert.h>
+#include <string.h>
+
+/* The result of an operation's first phase. */
+struct segment_update {
+    struct backlog_segment *old; /* The current entry, or NULL for a new segment. */
+    struct backlog_segment
+        *now;              /* The next entry, or NULL if the segment ends. Owned. */
+    struct blob *appended; /* The bytes that a page-out appends, or NULL. Owned. */
+};
+
+static void
+update_discard(struct segment_update *update)
+{
+    backlog_segment_put(update->now);
+    blob_put(update->appended);
+}
+
+/* Returns an unlinked copy of an entry whose bitmap has gone_bytes bytes. */
+static struct backlog_segment *
+copy_segment(const struct backlog_segment *g, uint32_t gone_bytes)
+{
+    struct backlog_segment *copy = mem_calloc(1, sizeof *copy + gone_bytes);
+    memcpy(copy, g, sizeof *g);
+    memcpy(copy->gone, g->gone,
+           gone_bytes < g->gone_bytes ? gone_bytes : g->gone_bytes);
+    copy->in_segments = copy->in_streams = (struct tree_node){0};
+    copy->refs = 1;
+    copy->gone_bytes = gone_bytes;
+    return copy;
+}
+
+/* Adds a message to a segment's counters if sign is 1. If sign is UINT32_MAX, the unsigned
+ * arithmetic subtracts it. */
+static void
+count_message(struct backlog_counts *left,
+              const struct message *m,
+              size_t stored_bytes,
+              uint32_t sign)
+{
+    uint64_t memory_bytes = message_fields_blob_bytes(&m->fields) + MESSAGE_COST_BYTES;
+    left->messages += sign;
+    left->with_ttl += sign * (m->fields.ttl_ms > 0);
+    left->with_handle += sign * (m->delivery.lease > 0);
+    left->dead_for[m->dead_reason] += sign * (m->state == MESSAGE_DEAD);
+    left->stored_bytes += sign * (uint32_t)stored_bytes;
+    left->memory_bytes += sign * (uint32_t)memory_bytes;
+}
+
+/* --- Installing an entry --- */
+
+static void
+report(struct state *s, const struct backlog_change *change)
+{
+    if (s->backlog_cb != NULL)
+        s->backlog_cb(s->backlog_ctx, change);
+}
+
+/* Reports a committed update if it concerns the segment's file, and releases the update's
+ * references, including one to the old entry. */
+static void
+commit(struct state *s, struct segment_update *update)
+{
+    const struct backlog_segment *g = update->now != NULL ? update->now : update->old;
+    struct backlog_change change = {.queue = g->queue, .segment = g->id};
+    if (update->appended != NULL) {
+        change.bytes = update->appended;
+        change.offset = g->size_bytes - update->appended->size;
+        change.crc = g->crc;
+    }
+    if (update->appended != NULL || update->now == NULL)
+        report(s, &change);
+    backlog_segment_put(update->old);
+    update_discard(update);
+}
+
+/* Installs an update in the manifest and takes ownership of its references. */
+static void
+install(struct state *s, struct queue *q, struct segment_update *update)
+{
+    backlog_swap(s, q, update->old, update->now);
+    if (update->now != NULL)
+        update->now->refs++;
+    struct undo_record *undo = undo_log_add(s, UNDO_BACKLOG);
+    if (undo == NULL) {
+        commit(s, update);
+        return;
+    }
+    undo->backlog.queue = q;
+    undo->backlog.old = update->old;
+    undo->backlog.now = update->now;
+    undo->backlog.appended = update->appended;
+}
+
+void
+backlog_commit_undo(struct state *s, const struct undo_record *undo)
+{
+    struct segment_update update = {undo->backlog.old, undo->backlog.now,
+                                    undo->backlog.appended};
+    commit(s, &update);
+}
+
+void
+backlog_undo(struct state *s, const struct undo_record *undo)
+{
+    struct segment_update update = {undo->backlog.old, undo->backlog.now,
+                                    undo->backlog.appended};
+    backlog_swap(s, undo->backlog.queue, update.now, update.old);
+    /* Both the manifest and the undo record had a reference to the new entry. */
+    if (update.now != NULL)
+        update.now->refs--;
+    update_discard(&update);
+}
+
+void
+backlog_report_deleted(struct state *s, const struct queue *q)
+{
+    for (const struct backlog_segment *g = backlog_after(q, 0); g != NULL;
+         g = backlog_after(q, g->id))
+        report(s, &(struct backlog_change){.queue = q->number, .segment = g->id});
+}
+
+/* --- Page-out --- */
+
+bool
+backlog_can_page_out(const struct message *m)
+{
+    bool is_idle = m->state == MESSAGE_WAITING ||
+                   (m->state == MESSAGE_DEAD && m->dead_reason != DEAD_DAMAGED);
+    return is_idle && m->fields.durability > 0 && m->queue->subscription == NULL &&
+           m->body->size <= BACKLOG_MESSAGE_BYTES;
+}
+
+static bool
+sorts_after_last(const struct backlog_segment *g, const struct message *m)
+{
+    if (g->count == 0 || g->stream.kind == BACKLOG_DEAD)
+        return true;
+    if (g->stream.kind == BACKLOG_WAITING && m->ready_ms != g->last_ready_ms)
+        return m->ready_ms > g->last_ready_ms;
+    return m->order > g->last_order;
+}
+
+bool
+backlog_can_append(const struct backlog_segment *g, const struct message *first)
+{
+    return g->size_bytes < BACKLOG_SEGMENT_BYTES && sorts_after_last(g, first);
+}
+
+/* Returns true if a message with this key belongs to the stream. m need not have a body. */
+static bool
+is_in_stream(const struct backlog_stream *stream,
+             const struct message *m,
+             struct slice key)
+{
+    if ((stream->kind == BACKLOG_DEAD) != (m->state == MESSAGE_DEAD))
+        return false;
+    if (stream->kind == BACKLOG_WAITING && stream->priority != m->fields.priority)
+        return false;
+    return stream->key_size == 0 || slice_equal(backlog_stream_key(stream), key);
+}
+
+/* Returns the resident message whose id is at this index of the record, or NULL. */
+static struct message *
+listed_message(const struct queue *q, const struct record_page_out *page, size_t index)
+{
+    struct uuid id;
+    memcpy(id.b, page->ids.data + index * UUID_SIZE, UUID_SIZE);
+    return queue_message(q, &id);
+}
+
+static void
+widen(uint64_t *min, uint64_t *max, uint64_t value)
+{
+    *min = value < *min ? value : *min;
+    *max = value > *max ? value : *max;
+}
+
+/* Updates the entry for a message that was just encoded at the end of the segment. */
+static void
+describe_appended(struct backlog_segment *g,
+                  const struct message *m,
+                  size_t stored_bytes)
+{
+    uint64_t since_ms = message_retained_since_ms(m);
+    if (g->count == 0) {
+        g->front = (struct backlog_front){0, 0, m->ready_ms, m->order, m->id};
+        g->min_id = g->max_id = m->id;
+        g->min_retained_ms = g->min_ttl_end_ms = UINT64_MAX;
+        g->ids_ascend = true;
+    } else if (uuid_compare(&m->id, &g->max_id) > 0) {
+        g->max_id = m->id;
+    } else {
+        g->ids_ascend = false;
+        if (uuid_compare(&m->id, &g->min_id) < 0)
+            g->min_id = m->id;
+    }
+    widen(&g->min_retained_ms, &g->max_retained_ms,
+          m->state == MESSAGE_DEAD ? m->dead_ms : since_ms);
+    widen(&g->min_ttl_end_ms, &g->max_ttl_end_ms,
+          m->state != MESSAGE_DEAD && message_has_ttl(m) ? since_ms + m->fields.ttl_ms
+                                                         : UINT64_MAX);
+    g->last_ready_ms = m->ready_ms;
+    g->last_order = m->order;
+    g->size_bytes += (uint32_t)stored_bytes;
+    g->count++;
+    count_message(&g->left, m, stored_bytes, 1);
+}
+
+/* Adds a sample for the segment's last message. If there is no space for it, first removes the
+ * sample whose neighbours are closest to each other, which keeps the samples evenly spread. */
+static void
+add_sample(struct backlog_segment *g)
+{
+    uint32_t number = g->count - 1;
+    if (g->sample_count == BACKLOG_SAMPLES) {
+        unsigned densest = 0;
+        uint32_t min_gap = UINT32_MAX;
+        for (unsigned i = 0; i < BACKLOG_SAMPLES; i++) {
+            uint32_t before = i == 0 ? 0 : g->samples[i - 1].number;
+            uint32_t after =
+                i + 1 == BACKLOG_SAMPLES ? number : g->samples[i + 1].number;
+            if (after - before < min_gap) {
+                min_gap = after - before;
+                densest = i;
+            }
+        }
+        g->sample_count--;
+        memmove(&g->samples[densest], &g->samples[densest + 1],
+                (g->sample_count - densest) * sizeof g->samples[0]);
+    }
+    g->samples[g->sample_count++] = (struct backlog_sample){number, g->last_ready_ms};
+}
+
+/* Encodes a message at the end of update->appended and adds it to the new entry. */
+static void
+append_message(struct segment_update *update,
+               struct bytes *scratch,
+               const struct message *m)
+{
+    struct backlog_segment *g = update->now;
+    bytes_clear(scratch);
+    size_t body_at = stored_message_put(scratch, m, g->id, g->size_bytes, g->count);
+    size_t done = 0;
+    if (m->is_damaged) {
+        /* A single node found the body corrupt while it replayed its log. The segment's
+         * checksum must remain that of the original bytes. */
+        g->crc = crc32c_join(crc32c(g->crc, scratch->data, body_at), m->fields.body_crc,
+                             m->fields.body_size);
+        done = body_at + m->fields.body_size;
+    }
+    g->crc = crc32c(g->crc, scratch->data + done, scratch->size - done);
+    memcpy(update->appended->data + update->appended->size, scratch->data,
+           scratch->size);
+    update->appended->size += (uint32_t)scratch->size;
+    describe_appended(g, m, scratch->size);
+}
+
+/* Checks the segment and the messages of a PAGE_OUT record, except for their order. Stores an
+ * upper bound on their stored size in ret_bytes. Returns a static description of a mismatch, or
+ * NULL. */
+static const char *
+check_page_out(const struct queue *q,
+               const struct record_page_out *page,
+               size_t *ret_bytes)
+{
+    const struct backlog_segment *g = backlog_find(q, page->segment);
+    if (!backlog_stream_fits(q, &page->stream))
+        return "the queue cannot have a segment of this stream";
+    if (page->offset != (g == NULL ? 0 : g->size_bytes) ||
+        (g != NULL && !backlog_is_same_stream(&g->stream, &page->stream)))
+        return "the record does not continue its segment";
+    *ret_bytes = 0;
+    for (size_t i = 0; i < page->ids.size / UUID_SIZE; i++) {
+        const struct message *m = listed_message(q, page, i);
+        if (m == NULL)
+            return "the record refers to an unknown message";
+        if (!backlog_can_page_out(m) || !is_in_stream(&page->stream, m, message_key(m)))
+            return "the record pages out a message that does not belong in its segment";
+        *ret_bytes += stored_message_size(m);
+    }
+    return *ret_bytes > BACKLOG_PAGE_BYTES ? "the record pages out too many bytes"
+                                           : NULL;
+}
+
+/* Runs the first phase of a page-out. Returns a static description of a mismatch, or NULL. The
+ * caller must install or discard *update in either case. */
+static const char *
+prepare_page_out(const struct queue *q,
+                 const struct record_page_out *page,
+                 struct segment_update *update)
+{
+    const struct backlog_segment empty = {
+        .queue = q->number, .id = page->segment, .stream = page->stream};
+    size_t max_bytes = 0;
+    const char *fault = check_page_out(q, page, &max_bytes);
+    if (fault != NULL)
+        return fault;
+    update->old = backlog_find(q, page->segment);
+    const struct backlog_segment *base = update->old != NULL ? update->old : &empty;
+    update->now = copy_segment(base, base->gone_bytes);
+    update->appended = blob_new(max_bytes);
+    update->appended->size = 0;
+
+    struct bytes scratch = {0};
+    size_t count = page->ids.size / UUID_SIZE;
+    size_t sample_every = (count + BACKLOG_SAMPLES - 1) / BACKLOG_SAMPLES;
+    for (size_t i = 0; i < count; i++) {
+        const struct message *m = listed_message(q, page, i);
+        if (!sorts_after_last(update->now, m)) {
+            fault = "the record pages messages out in the wrong order";
+            break;
+        }
+        append_message(update, &scratch, m);
+        if ((i + 1) % sample_every == 0)
+            add_sample(update->now);
+    }
+    bytes_fini(&scratch);
+    return fault;
+}
+
+static const char *
+compare_page_out(const struct record_page_out *page,
+                 const struct segment_update *update)
+{
+    return update->appended->size == page->size_bytes && update->now->crc == page->crc
+               ? NULL
+               : "the paged-out messages differ from those of the leader";
+}
+
+static void
+finish_page_out(struct state *s,
+                struct queue *q,
+                const struct record_page_out *page,
+                struct segment_update *update)
+{
+    for (size_t i = 0; i < page->ids.size / UUID_SIZE; i++) {
+        struct message *m = listed_message(q, page, i);
+        assert(m != NULL && "the record lists a message twice");
+        message_remove(s, m);
+    }
+    install(s, q, update);
+}
+
+struct backlog_segment *
+backlog_page_out(struct state *s, struct queue *q, struct record_page_out *page)
+{
+    struct segment_update update = {NULL, NULL, NULL};
+    const char *fault = prepare_page_out(q, page, &update);
+    assert(fault == NULL && "the leader chose messages that cannot be paged out");
+    page->size_bytes = update.appended->size;
+    page->crc = update.now->crc;
+    finish_page_out(s, q, page, &update);
+    return backlog_find(q, page->segment);
+}
+
+void
+backlog_apply_page_out(struct state *s,
+                       struct queue *q,
+                       const struct record_page_out *page)
+{
+    struct segment_update update = {NULL, NULL, NULL};
+    const char *fault = prepare_page_out(q, page, &update);
+    assert(fault == NULL && "the PAGE_OUT record does not match the queue");
+    assert(compare_page_out(page, &update) == NULL &&
+           "the paged-out messages differ from those of the leader");
+    finish_page_out(s, q, page, &update);
+}
+
+/* --- Page-in --- */
+
+/* Returns how many messages remain in the segment with a number below `end`. */
+static uint32_t
+count_remaining_before(const struct backlog_segment *g, uint32_t end)
+{
+    uint32_t count = 0;
+    for (uint32_t number = g->front.number; number < end; number++)
+        count += backlog_has_message(g, number);
+    return count;
+}
+
+/* Removes the record's messages from the new entry's counters, and marks those that stay behind
+ * the new front in its bitmap. Returns a static description of a mismatch, or NULL. */
+static const char *
+remove_paged_in(const struct record_page_in *page, struct segment_update *update)
+{
+    struct backlog_segment *g = update->now;
+    struct stored_message stored;
+    struct slice rest = page->messages;
+    uint32_t before_front = 0;
+    while (stored_message_next(&rest, page->segment, &stored) == ST_OK) {
+        if (!backlog_has_message(update->old, stored.number) ||
+            !is_in_stream(&g->stream, &stored.message, stored.key))
+            return "the record pages in a message that is not in its segment";
+        count_message(&g->left, &stored.message, stored.encoded.size, UINT32_MAX);
+        if (stored.number < page->front.number)
+            before_front++;
+        else
+            g->gone[stored.number / 8] |= (uint8_t)(1u << stored.number % 8);
+    }
+    return before_front == count_remaining_before(update->old, page->front.number)
+               ? NULL
+               : "the record moves a segment's front past a remaining message";
+}
+
+/* Runs the first phase of a page-in. Returns a static description of a mismatch, or NULL. The
+ * caller must install or discard *update in either case. */
+static const char *
+prepare_page_in(const struct queue *q,
+                const struct record_page_in *page,
+                struct segment_update *update)
+{
+    struct backlog_segment *old = backlog_find(q, page->segment);
+    if (old == NULL)
+        return "the record refers to an unknown segment";
+    if (page->front.number < old->front.number || page->front.number > old->count)
+        return "the record moves a segment's front out of its range";
+    update->old = old;
+    update->now = copy_segment(old, (old->count + 7) / 8);
+    const char *fault = remove_paged_in(page, update);
+    if (fault != NULL)
+        return fault;
+
+    struct backlog_segment *g = update->now;
+    g->front = page->front;
+    if (g->ids_ascend && uuid_compare(&g->front.id, &g->min_id) > 0)
+        g->min_id = g->front.id;
+    if (g->left.messages > 0 && g->left.messages < g->count - g->front.number)
+        return backlog_segment_is_valid(g) ? NULL : "the segment's counters are wrong";
+    /* No message behind the front has left, so the entry needs no bitmap. */
+    update->now = g->left.messages == 0 ? NULL : copy_segment(g, 0);
+    backlog_segment_put(g);
+    return update->now == NULL || backlog_segment_is_valid(update->now)
+               ? NULL
+               : "the segment's counters are wrong";
+}
+
+static struct message *
+make_resident(struct state *s, struct queue *q, const struct stored_message *stored)
+{
+    struct message *m = stored_message_load(s, q, stored);
+    struct message_position position = message_position(m);
+    m->state = MESSAGE_NONE;
+    /* A snapshot in progress has the message in its segment, so it must skip this copy. */
+    m->snapshot_generation = s->snapshot_generation;
+    s->has_damaged = s->has_damaged || m->is_damaged;
+    message_move(s, m, &position, NULL);
+    return m;
+}
+
+void
+backlog_page_in(struct state *s,
+                struct queue *q,
+                const struct record_page_in *page,
+                void (*resident_cb)(void *ctx, struct message *m),
+                void *ctx)
+{
+    struct segment_update update = {NULL, NULL, NULL};
+    struct stored_message stored;
+    struct slice rest = page->messages;
+    const char *fault = prepare_page_in(q, page, &update);
+    assert(fault == NULL && "the PAGE_IN record does not match its segment");
+    install(s, q, &update);
+    while (stored_message_next(&rest, page->segment, &stored) == ST_OK) {
+        if (queue_message(q, &stored.message.id) != NULL)
+            continue;
+        struct message *m = make_resident(s, q, &stored);
+        if (resident_cb != NULL)
+            resident_cb(ctx, m);
+    }
+}
+
+/* --- Dropping segments --- */
+
+void
+backlog_drop(struct state *s, struct queue *q, struct slice ids)
+{
+    for (size_t at = 0; at < ids.size; at += sizeof(uint64_t)) {
+        struct segment_update update = {.old = backlog_find(q, get_u64(ids.data + at))};
+        assert(update.old != NULL && "the record drops an unknown segment");
+        install(s, q, &update);
+    }
+}
+
+const char *
+backlog_mismatch(const struct queue *q, const struct record *record)
+{
+    struct segment_update update = {NULL, NULL, NULL};
+    const char *fault = NULL;
+    if (record->type == RECORD_PAGE_OUT) {
+        fault = prepare_page_out(q, &record->page_out, &update);
+        if (fault == NULL)
+            fault = compare_page_out(&record->page_out, &update);
+    } else if (record->type == RECORD_PAGE_IN) {
+        fault = prepare_page_in(q, &record->page_in, &update);
+    } else {
+        for (size_t at = 0; at < record->segments.size; at += sizeof(uint64_t))
+            if (backlog_find(q, get_u64(record->segments.data + at)) == NULL)
+                fault = "the record refers to an unknown segment";
+    }
+    update_discard(&update);
+    return fault;
+}
+
+/* --- Building a PAGE_IN record --- */
+
+void
+page_in_begin(struct page_in_builder *builder, const struct backlog_segment *g)
+{
+    *builder = (struct page_in_builder){.page = {.segment = g->id, .front = g->front}};
+}
+
+bool
+page_in_add(struct page_in_builder *builder,
+            const struct backlog_segment *g,
+            const struct stored_message *stored,
+            bool is_wanted)
+{
+    const struct message *m = &stored->message;
+    struct backlog_front *front = &builder->page.front;
+    bool is_there = backlog_has_message(g, stored->number);
+    bool fits = builder->count < BACKLOG_PAGE_MESSAGES &&
+                builder->messages.size + stored->encoded.size <= BACKLOG_PAGE_BYTES;
+    bool is_taken = is_there && is_wanted && fits;
+    if (is_taken) {
+        bytes_put_slice(&builder->messages, stored->encoded);
+        builder->page.messages =
+            slice_of(builder->messages.data, builder->messages.size);
+        builder->count++;
+        builder->memory_bytes +=
+            message_fields_blob_bytes(&m->fields) + MESSAGE_COST_BYTES;
+    }
+    if (stored->number == front->number) {
+        *front = (struct backlog_front){stored->offset, stored->number, m->ready_ms,
+                                        m->order, m->id};
+        if (is_taken || !is_there) {
+            front->offset += (uint32_t)stored->encoded.size;
+            front->number++;
+            front->order++;
+        }
+    }
+    return is_taken || !is_there || !is_wanted;
+}
+
+bool
+page_in_has_effect(const struct page_in_builder *builder,
+                   const struct backlog_segment *g)
+{
+    const struct backlog_front *front = &builder->page.front;
+    return builder->count > 0 || front->number != g->front.number ||
+           front->ready_ms != g->front.ready_ms || front->order != g->front.order;
+}
