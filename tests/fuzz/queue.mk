@@ -1,5 +1,5 @@
 # The libFuzzer targets of src/queue. Included only with --enable-fuzz.
-check_PROGRAMS += tests/fuzz/fuzz-records tests/fuzz/fuzz-snapshot
+check_PROGRAMS += tests/fuzz/fuzz-records tests/fuzz/fuzz-snapshot tests/fuzz/fuzz-backlog
 
 tests_fuzz_fuzz_records_SOURCES = tests/fuzz/fuzz_records.c tests/fuzz/fuzz.h \
 	tests/fuzz/records_fit.c tests/fuzz/records_fit.h tests/fuzz/valid_state.h
@@ -10,3 +10,8 @@ tests_fuzz_fuzz_records_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer
 tests_fuzz_fuzz_snapshot_SOURCES = tests/fuzz/fuzz_snapshot.c tests/fuzz/fuzz.h tests/fuzz/valid_state.h
 tests_fuzz_fuzz_snapshot_LDADD = $(QUEUE_LIBS)
 tests_fuzz_fuzz_snapshot_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer -Wl,--wrap=digest_join
+
+# The wrapper disables all checksums, so that the fuzzer reaches the code after them.
+tests_fuzz_fuzz_backlog_SOURCES = tests/fuzz/fuzz_backlog.c tests/fuzz/fuzz.h tests/fuzz/valid_state.h
+tests_fuzz_fuzz_backlog_LDADD = $(QUEUE_LIBS)
+tests_fuzz_fuzz_backlog_LDFLAGS = $(AM_LDFLAGS) -fsanitize=fuzzer -Wl,--wrap=crc32c
