@@ -169,6 +169,7 @@ add_message(struct broker *b, struct client *c, struct request *r)
         code = fields->body == NULL ? FAILURE_NO_BODY
                                     : publish_check(b, c->lq, c->type, fields);
     if (code != 0) {
+        rejections_add(b, c->lq->queue, code, 1);
         refuse(b, c, r, code);
         return;
     }

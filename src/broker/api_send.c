@@ -80,20 +80,24 @@ api_send(struct broker *b, struct leader_queue *lq, struct api_request *request)
         size_bytes += code == 0 ? request->send[i].publish.body->size : 0;
         request->results[i].code = (uint16_t)code;
         if (code != 0 && is_atomic) {
+            rejections_add(b, lq->queue, code, request->entries);
             api_refuse(b, request, code);
             return;
         }
     }
     if (!publish_fits_entry(q, request->entries, size_bytes)) {
+        rejections_add(b, lq->queue, FAILURE_REQUEST_SIZE, request->entries);
         api_refuse(b, request, FAILURE_REQUEST_SIZE);
         return;
     }
     for (unsigned i = 0; i < request->entries; i++) {
+        if (request->results[i].code == 0) {
+            apply_defaults(q, &request->send[i]);
+            uint64_t batch = send_one(b, lq, request, i);
+            required_batch = batch > required_batch ? batch : required_batch;
+        }
         if (request->results[i].code != 0)
-            continue;
-        apply_defaults(q, &request->send[i]);
-        uint64_t batch = send_one(b, lq, request, i);
-        required_batch = batch > required_batch ? batch : required_batch;
+            rejections_add(b, lq->queue, request->results[i].code, 1);
     }
     api_reply(b, request,
               required_batch == BATCH_NONE ? batch_required_for_read(b)

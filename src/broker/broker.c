@@ -356,6 +356,8 @@ handle_request(struct broker *b, struct client *c, struct request *r)
 {
     unsigned code = parser_code(c, r);
     if (code != 0) {
+        if (c->role == ROLE_PUBLISHER)
+            rejections_add(b, c->lq->queue, code, 1);
         reply_refuse(b, c, r, code, BATCH_NONE);
         if (c->consumer != NULL)
             /* A closing client gets no more deliveries. */

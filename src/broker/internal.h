@@ -28,6 +28,7 @@
 #include "broker/broker.h"
 #include "broker/clock.h"
 #include "broker/events.h"
+#include "broker/rejections.h"
 #include "broker/timer.h"
 #include "queue/dedup.h"
 #include "queue/waiting.h"
@@ -226,6 +227,7 @@ struct broker {
     uint64_t volatile_batch;
     uint64_t config_version;
     uint64_t refusals[FAILURE_END - FAILURE_FIRST];
+    struct rejections rejections;
     uint32_t assigns_left; /* Assignments remaining in this iteration. */
     uint32_t expired;      /* Messages expired in this iteration. */
     uint8_t has_ipv4;

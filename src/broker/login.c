@@ -98,8 +98,10 @@ check(struct broker *b, struct client *c, const struct request *r)
             return FAILURE_IS_TOPIC;
     }
     if (c->role == ROLE_PUBLISHER && login->publish.body != NULL)
-        return publish_check(b, c->lq, c->type, &login->publish);
-    return 0;
+        code = publish_check(b, c->lq, c->type, &login->publish);
+    if (code != 0)
+        rejections_add(b, c->lq->queue, code, 1);
+    return code;
 }
 
 static void

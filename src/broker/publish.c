@@ -18,8 +18,11 @@
 
 #include <assert.h>
 
-#define ID_MARGIN_MS   200
-#define CLOCK_AFTER_MS (LIMIT_ID_AHEAD_MS / 2)
+#define ID_MARGIN_MS     200
+#define CLOCK_AFTER_MS   (LIMIT_ID_AHEAD_MS / 2)
+/* The share of the node's memory for messages that one queue may use by default. It equals a
+ * quarter of the node's memory limit. */
+#define RESIDENT_EIGHTHS 5
 /* The maximum that one message adds to an entry besides its body, key and attributes: the other
  * fields of its PUBLISH record, and the TOPIC_TRIM record that may follow it. */
 #define MESSAGE_OVERHEAD_BYTES                                                         \
@@ -62,6 +65,15 @@ publish_fits_entry(const struct queue *q, unsigned count, uint64_t total_bytes)
     return total_bytes <= BATCH_GROUP_MAX_BYTES;
 }
 
+uint64_t
+publish_resident_max(const struct broker *b, const struct queue *q)
+{
+    uint64_t max_bytes = q->settings[SETTING_MAX_MESSAGES_MEMORY];
+    return setting_is_unlimited(SETTING_MAX_MESSAGES_MEMORY, max_bytes)
+               ? b->messages_max / 8 * RESIDENT_EIGHTHS
+               : max_bytes;
+}
+
 unsigned
 publish_check(const struct broker *b,
               const struct leader_queue *lq,
@@ -79,8 +91,9 @@ publish_check(const struct broker *b,
     if (q->counts.messages >= q->settings[SETTING_MAX_MESSAGES])
         return FAILURE_QUEUE_FULL;
     uint64_t cost = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
-    if (q->counts.memory_bytes + lq->presettled_bytes + cost >
-        q->settings[SETTING_MAX_MESSAGES_MEMORY])
+    uint64_t queue_bytes = q->counts.memory_bytes + lq->presettled_bytes + cost;
+    if (queue_bytes > q->settings[SETTING_MAX_MESSAGES_MEMORY] ||
+        queue_bytes - q->counts.paged_bytes > publish_resident_max(b, q))
         return FAILURE_QUEUE_MEMORY;
     if (!has_valid_fields(publish))
         return FAILURE_INTERNAL;
@@ -200,6 +213,7 @@ publish_handle(struct broker *b, struct client *c, struct request *r)
 {
     unsigned code = publish_check(b, c->lq, c->type, &r->publish);
     if (code != 0) {
+        rejections_add(b, c->lq->queue, code, 1);
         reply_refuse(b, c, r, code, batch_required_for_read(b));
         return;
     }

@@ -13,6 +13,10 @@ struct queue;
  * bodies, keys and attributes. The check includes every record that the messages can cause
  * before the request's reply, so an admitted request always fits in one log entry. */
 bool publish_fits_entry(const struct queue *q, unsigned count, uint64_t total_bytes);
+/* Returns how many bytes the resident messages of q may use. If max-messages-memory is unlimited,
+ * this is a share of the node's memory for messages, so that a queue whose messages cannot be
+ * paged out leaves memory for the other queues. Otherwise it is max-messages-memory. */
+uint64_t publish_resident_max(const struct broker *b, const struct queue *q);
 /* Returns 0 if the queue can accept the message now, or else an error code. A
  * message is rejected if it is too large or has invalid fields, if the queue is
  * full, if memory is low, or if it needs a record and the disks are full. Copy mode

@@ -13,5 +13,6 @@ src_node_libnode_a_SOURCES = \
 	src/node/parts.h \
 	src/node/progress.c src/node/progress.h \
 	src/node/queue_cache.c src/node/queue_cache.h \
+	src/node/rejection_log.c \
 	src/node/sd_notify.c src/node/sd_notify.h \
 	src/node/startup.c

@@ -86,6 +86,7 @@ struct node {
     uint64_t memory_at_ms;       /* When to check memory use next. */
     uint64_t memory_trim_ms;     /* The earliest time for the next mem_trim(). */
     uint64_t certificates_at_ms; /* When to check certificate expiry next. */
+    uint64_t rejections_at_ms; /* The earliest time to log rejected publishes again. */
     /* The deadline for the leadership transfer, or 0 if not stopping. */
     uint64_t stop_until_ms;
     /* The deadline for draining clients, or 0 if not draining. */

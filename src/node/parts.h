@@ -26,6 +26,9 @@ void node_init_memory(struct node *n);
 /* Checks for memory pressure, and notifies the broker and the network threads when it
  * begins or ends. Call it in every iteration. */
 void node_watch_memory(struct node *n, uint64_t now_ms);
+/* Logs the publishes that the broker has rejected, with a rate limit. Call it in every
+ * iteration. */
+void node_log_rejections(struct node *n, uint64_t now_ms);
 /* Reports the progress of reading the log, in segments. ctx is the node. */
 void node_scan_progress_cb(void *ctx, uint64_t done, uint64_t total);
 

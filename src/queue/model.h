@@ -162,6 +162,17 @@ struct queue_counts {
     uint64_t saved_sessions;
 };
 
+/* The reasons for which a publish is rejected (broker/rejections.h). */
+enum rejection_reason {
+    REJECTED_MAX_MESSAGES,
+    REJECTED_QUEUE_MEMORY,
+    REJECTED_NODE_MEMORY,
+    REJECTED_DISK_FULL,
+    REJECTED_TOO_LARGE,
+    REJECTED_INVALID,
+    REJECTION_REASONS
+};
+
 /* A queue's counters for metrics. They count what this node did while it was the
  * leader, including changes that were rolled back because they did not commit. */
 struct queue_totals {
@@ -179,6 +190,7 @@ struct queue_totals {
     uint64_t redriven;
     uint64_t replayed;
     uint64_t tasks_failed;
+    uint64_t rejected[REJECTION_REASONS]; /* Messages whose publish was rejected. */
     uint64_t deleted; /* Messages deleted by administrators, purges and expiry. */
     uint64_t dead_for[DEAD_REASONS];
     uint64_t paged_out; /* Messages moved from memory to segment files. */

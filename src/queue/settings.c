@@ -2,8 +2,8 @@
  * and encodes their values.
  *
  * src/broker checks a setcfg request against min and max, and the protocols format
- * values for clients. Defaults that depend on memory are computed once and stored when
- * the queue is created, so nodes of different sizes have the same settings. */
+ * values for clients. The default of max-tasks depends on memory. It is computed once and
+ * stored when the queue is created, so nodes of different sizes have the same settings. */
 #include "queue/settings.h"
 
 #include "base/limits.h"
@@ -18,9 +18,10 @@
 #define MIB ((uint64_t)1 << 20)
 #define GIB ((uint64_t)1 << 30)
 
-#define MEMORY_MIN_BYTES  (64 * MIB)
+/* The maxima of max-messages and max-messages-memory, which mean "unlimited". A JSON client
+ * can represent both exactly, and multiplying them by 100 cannot overflow. */
+#define MESSAGES_MAX      ((uint64_t)1 << 40)
 #define MEMORY_MAX_BYTES  ((uint64_t)1 << 46)
-#define MESSAGE_TYPICAL   KIB
 #define TASK_MEMORY_BYTES (64 * KIB)
 #define TASKS_MIN         1000
 #define TASKS_MAX         100000
@@ -43,9 +44,11 @@ static const struct setting_info table[SETTING_COUNT] = {
                                       1800},
     [SETTING_USAGE_RETENTION_YRS] = {"usage-retention-period-yrs", true, 1, 20, 5, 5},
     [SETTING_MAX_TASKS] = {"max-tasks", false, 1, TASKS_MAX, 0, TASKS_DEV},
-    [SETTING_MAX_MESSAGES] = {"max-messages", false, 1, LIMIT_MESSAGES, 0, 0},
+    [SETTING_MAX_MESSAGES] = {"max-messages", false, 1, MESSAGES_MAX, MESSAGES_MAX,
+                              MESSAGES_MAX},
     [SETTING_MAX_MESSAGES_MEMORY] = {"max-messages-memory", false, MIB,
-                                     MEMORY_MAX_BYTES, 0, 0},
+                                     MEMORY_MAX_BYTES, MEMORY_MAX_BYTES,
+                                     MEMORY_MAX_BYTES},
     [SETTING_MAX_WRITE_QUEUE_BYTES] = {"max-write-queue-bytes", false, 64 * KIB, GIB,
                                        4 * MIB, MIB},
     [SETTING_MESSAGE_TIMEOUT_SECS] = {"message-timeout-secs", false, 1, 3600, 30, 30},
@@ -106,6 +109,13 @@ setting_hard_max(enum setting_id id)
     return max > UINT32_MAX ? max : UINT32_MAX;
 }
 
+bool
+setting_is_unlimited(enum setting_id id, uint64_t value)
+{
+    return (id == SETTING_MAX_MESSAGES || id == SETTING_MAX_MESSAGES_MEMORY) &&
+           value >= table[id].max;
+}
+
 enum setting_id
 setting_find(struct slice name)
 {
@@ -150,7 +160,10 @@ enum status
 setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value)
 {
     uint64_t value = 0;
-    if (words[id][0] == NULL) {
+    if (setting_is_unlimited(id, table[id].max) &&
+        slice_equal(text, slice_from_text(SETTING_UNLIMITED))) {
+        value = table[id].max;
+    } else if (words[id][0] == NULL) {
         if (!parse_number(text, &value))
             return ST_INVALID;
     } else {
@@ -169,8 +182,11 @@ setting_describe(enum setting_id id, char ret_text[SETTING_RANGE_BYTES])
     size_t size = 0;
     if (words[id][0] == NULL) {
         (void)snprintf(ret_text, SETTING_RANGE_BYTES,
-                       "not an integer from %" PRIu64 " to %" PRIu64, table[id].min,
-                       table[id].max);
+                       "not an integer from %" PRIu64 " to %" PRIu64 "%s",
+                       table[id].min, table[id].max,
+                       setting_is_unlimited(id, table[id].max)
+                           ? " or '" SETTING_UNLIMITED "'"
+                           : "");
         return;
     }
     for (uint64_t i = 0; i <= table[id].max; i++) {
@@ -195,12 +211,6 @@ settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_val
 {
     for (unsigned id = 0; id < SETTING_COUNT; id++)
         ret_values[id] = tier == TIER_DEV ? table[id].dev : table[id].standard;
-
-    uint64_t messages_bytes =
-        clamp(memory_bytes / 4, MEMORY_MIN_BYTES, MEMORY_MAX_BYTES);
-    ret_values[SETTING_MAX_MESSAGES_MEMORY] = messages_bytes;
-    ret_values[SETTING_MAX_MESSAGES] =
-        clamp(messages_bytes / MESSAGE_TYPICAL, 1, LIMIT_MESSAGES);
     if (tier != TIER_DEV)
         ret_values[SETTING_MAX_TASKS] =
             clamp(memory_bytes / TASK_MEMORY_BYTES, TASKS_MIN, TASKS_MAX);

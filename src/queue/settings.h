@@ -112,7 +112,13 @@ const struct setting_info *setting_info(enum setting_id id);
 /* Returns the name of a value, such as "ordered" for key-mode. Returns an empty slice
  * for a numeric setting or an unknown value. */
 struct slice setting_value_name(enum setting_id id, uint64_t value);
-/* Parses a value name or a decimal number. Returns ST_INVALID for a malformed number,
+/* The text that people read and write for a value that sets no limit. */
+#define SETTING_UNLIMITED "unlimited"
+
+/* Returns true if the setting is max-messages or max-messages-memory and the value is its
+ * maximum. Only the disk then limits the queue. */
+bool setting_is_unlimited(enum setting_id id, uint64_t value);
+/* Parses a value name, SETTING_UNLIMITED or a decimal number. Returns ST_INVALID for a malformed number,
  * and ST_RANGE for an unknown name or a number outside the setting's range. */
 enum status
 setting_parse(enum setting_id id, struct slice text, uint64_t *ret_value) MUST_USE;
@@ -128,12 +134,8 @@ uint64_t setting_hard_max(enum setting_id id);
 /* Returns the id of the setting with this name, or SETTING_COUNT if there is none. */
 enum setting_id setting_find(struct slice name);
 /* Stores in ret_values the SETTING_COUNT defaults for a new queue on a machine with
- * memory_bytes of memory. Three defaults depend on the memory:
- *
- * - max-messages-memory is a quarter of the memory, and at least 64 MiB.
- * - max-messages is max-messages-memory divided by 1 KiB, and at most LIMIT_MESSAGES.
- * - max-tasks is the memory divided by 64 KiB, from 1,000 to 100,000. On the dev tier
- *   it is 100. */
+ * memory_bytes of memory. Only max-tasks depends on the memory. It is the memory divided by
+ * 64 KiB, from 1,000 to 100,000. On the dev tier it is 100. */
 void
 settings_defaults(enum queue_tier tier, uint64_t memory_bytes, uint64_t *ret_values);
 

@@ -172,6 +172,7 @@ tick_cb(uv_prepare_t *prepare)
     update_serving(n);
     node_watch_disk(n);
     node_watch_memory(n, now);
+    node_log_rejections(n, now);
     bool has_work = send_rpcs(n);
     control_tick(n->control, now);
     has_work = http_dispatcher_tick(n->http_dispatcher) || has_work;

@@ -241,7 +241,7 @@ test("queue set changes every setting, and reports the range of an invalid value
     assert.equal(r.exit, 2, words.join(" "));
     assert.match(r.text, pattern);
   };
-  await refused(/max-messages: '0' is not an integer from 1 to 1000000/, "max-messages=0");
+  await refused(/max-messages: '0' is not an integer from 1 to 1099511627776 or 'unlimited'/, "max-messages=0");
   await refused(/max-messages: '1e3' is not an integer/, "max-tasks=7", "max-messages=1e3");
   await refused(/there is no setting 'max-mesages': 'queue show' lists the settings/, "max-mesages=5");
   await refused(/max-tasks is given twice/, "max-tasks=5", "max-tasks=6");

@@ -51,6 +51,8 @@ command_format_setting(const struct state *s,
     if (id == SETTING_DEAD_LETTER_QUEUE) {
         const struct queue *q = state_queue(s, (uint32_t)value);
         (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%s", q == NULL ? "" : q->name);
+    } else if (setting_is_unlimited(id, value)) {
+        (void)snprintf(ret_text, COMMAND_SETTING_BYTES, SETTING_UNLIMITED);
     } else if (word.size > 0) {
         (void)snprintf(ret_text, COMMAND_SETTING_BYTES, "%.*s", (int)word.size,
                        (const char *)word.data);

@@ -83,6 +83,16 @@ messages(void)
     return world_queue(&w)->counts.messages;
 }
 
+static void
+set_memory_limit(uint64_t max_bytes)
+{
+    const struct record_settings_set set = {1,
+                                            {{SETTING_MAX_MESSAGES_MEMORY, max_bytes}}};
+    uint64_t batch;
+    ck_assert_int_eq(broker_set_settings(w.b, slice_from_text("demo"), &set, &batch),
+                     ST_OK);
+}
+
 START_TEST(a_full_disk_rejects_requests_that_store_data)
 {
     broker_set_disk_space(w.b, false);
@@ -105,6 +115,57 @@ START_TEST(a_full_disk_rejects_requests_that_store_data)
     broker_set_disk_space(w.b, true);
     ck_assert_uint_eq(code_of(publish(1)), 0);
     ck_assert_uint_eq(messages(), 1);
+}
+END_TEST
+
+START_TEST(an_unlimited_queue_leaves_memory_for_other_queues)
+{
+    w.b->messages_max = 8 * (MESSAGE_COST_BYTES + 1);
+    for (int i = 0; i < 5; i++)
+        ck_assert_uint_eq(code_of(publish(0)), 0);
+    ck_assert_uint_eq(code_of(publish(0)), FAILURE_QUEUE_MEMORY);
+    ck_assert_uint_eq(code_of(publish(1)), FAILURE_QUEUE_MEMORY);
+    /* An explicit limit replaces the default share. */
+    set_memory_limit(1u << 20);
+    for (int i = 0; i < 3; i++)
+        ck_assert_uint_eq(code_of(publish(0)), 0);
+    ck_assert_uint_eq(code_of(publish(0)), FAILURE_NO_MEMORY);
+}
+END_TEST
+
+START_TEST(rejected_publishes_are_counted_by_reason_and_collected_for_the_log)
+{
+    struct queue *q = world_queue(&w);
+    struct rejections taken;
+    ck_assert_uint_eq(code_of(publish(1)), 0);
+    ck_assert(!broker_take_rejections(w.b, &taken));
+    broker_set_disk_space(w.b, false);
+    ck_assert_uint_eq(code_of(publish(1)), FAILURE_NO_DISK_SPACE);
+    struct request *r = command(ADMIN_ADDMSG, NULL);
+    r->admin->publish.body = world_body("x", NULL);
+    r->admin->publish.fields = message_fields_default();
+    ck_assert_uint_eq(code_of(r), FAILURE_NO_DISK_SPACE);
+    r = world_login(&w, 9, ROLE_PUBLISHER);
+    r->login->publish.body = world_body("x", NULL);
+    r->login->publish.fields = message_fields_default();
+    ck_assert_uint_eq(code_of(r), FAILURE_NO_DISK_SPACE);
+    r = publish(1);
+    r->code = FAILURE_PRIORITY;
+    ck_assert_uint_eq(code_of(r), FAILURE_PRIORITY);
+    ck_assert_uint_eq(q->totals.rejected[REJECTED_DISK_FULL], 3);
+    ck_assert_uint_eq(q->totals.rejected[REJECTED_INVALID], 1);
+    ck_assert(broker_take_rejections(w.b, &taken));
+    ck_assert_uint_eq(taken.row_count, 2);
+    ck_assert_uint_eq(taken.rows[0].queue, q->number);
+    ck_assert_uint_eq(taken.rows[0].code, FAILURE_NO_DISK_SPACE);
+    ck_assert_uint_eq(taken.rows[0].messages, 3);
+    ck_assert(!broker_take_rejections(w.b, &taken));
+
+    for (unsigned i = 0; i < REJECTION_ROWS + 2; i++)
+        rejections_add(w.b, q, FAILURE_BODY + i, 5);
+    ck_assert(broker_take_rejections(w.b, &taken));
+    ck_assert_uint_eq(taken.row_count, REJECTION_ROWS);
+    ck_assert_uint_eq(taken.unlisted, 10);
 }
 END_TEST
 
@@ -190,6 +251,7 @@ END_TEST
 
 START_TEST(all_queues_share_a_memory_limit)
 {
+    set_memory_limit(1u << 20);
     w.b->messages_max = 2 * 257;
     ck_assert_uint_eq(code_of(publish(1)), 0);
     ck_assert_uint_eq(code_of(publish(0)), 0);
@@ -211,6 +273,9 @@ suite_admission(void)
     TCase *tc = tcase_create("admission");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, a_full_disk_rejects_requests_that_store_data);
+    tcase_add_test(tc, an_unlimited_queue_leaves_memory_for_other_queues);
+    tcase_add_test(tc,
+                   rejected_publishes_are_counted_by_reason_and_collected_for_the_log);
     tcase_add_test(tc, a_full_queue_is_reported_before_a_full_disk);
     tcase_add_test(tc, a_full_disk_accepts_durability_0);
     tcase_add_test(tc, a_full_disk_accepts_requests_that_free_space);

@@ -30,8 +30,6 @@ START_TEST(defaults_match_the_base_protocol)
     ck_assert_uint_eq(v[SETTING_STATS_RETENTION_YRS], 5);
     ck_assert_uint_eq(v[SETTING_MAX_WRITE_QUEUE_BYTES], 4u << 20);
     ck_assert_uint_eq(v[SETTING_MAX_TASKS], 16384);
-    ck_assert_uint_eq(v[SETTING_MAX_MESSAGES], 262144);
-    ck_assert_uint_eq(v[SETTING_MAX_MESSAGES_MEMORY], (uint64_t)1 << 28);
     settings_defaults(TIER_DEV, (uint64_t)1 << 30, v);
     ck_assert_uint_eq(v[SETTING_SAVED_SESSION_TIMEOUT_SECS], 3600);
     ck_assert_uint_eq(v[SETTING_STATS_FREQUENCY_SECS], 3600);
@@ -41,19 +39,32 @@ START_TEST(defaults_match_the_base_protocol)
 }
 END_TEST
 
-START_TEST(default_limits_scale_with_memory_and_are_clamped)
+START_TEST(max_tasks_scales_with_memory_and_is_clamped)
 {
     uint64_t v[SETTING_COUNT];
     settings_defaults(TIER_STANDARD, 0, v);
     ck_assert_uint_eq(v[SETTING_MAX_TASKS], 1000);
-    ck_assert_uint_eq(v[SETTING_MAX_MESSAGES_MEMORY], 64u << 20);
-    ck_assert_uint_eq(v[SETTING_MAX_MESSAGES], 65536);
     settings_defaults(TIER_STANDARD, (uint64_t)1 << 50, v);
     ck_assert_uint_eq(v[SETTING_MAX_TASKS], 100000);
-    ck_assert_uint_eq(v[SETTING_MAX_MESSAGES], 1000000);
     for (unsigned id = 0; id < SETTING_COUNT; id++) {
         ck_assert(v[id] >= setting_info((enum setting_id)id)->min);
         ck_assert(v[id] <= setting_info((enum setting_id)id)->max);
+    }
+}
+END_TEST
+
+START_TEST(a_new_queue_has_no_limit_on_its_messages)
+{
+    uint64_t v[SETTING_COUNT];
+    for (enum queue_tier tier = TIER_STANDARD; tier <= TIER_DEV; tier++) {
+        settings_defaults(tier, 0, v);
+        for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
+            ck_assert(
+                setting_is_unlimited(id, v[id]) ==
+                (id == SETTING_MAX_MESSAGES || id == SETTING_MAX_MESSAGES_MEMORY));
+            ck_assert(!setting_is_unlimited(id, v[id] / 2));
+            ck_assert_uint_lt(setting_hard_max(id), (uint64_t)1 << 53);
+        }
     }
 }
 END_TEST
@@ -108,6 +119,10 @@ START_TEST(a_value_is_a_name_or_a_number_in_its_range)
         {SETTING_ON_REJECT, "discard", ST_OK, POLICY_DISCARD},
         {SETTING_ON_REJECT, "", ST_RANGE, 0},
         {SETTING_LOG_LEVEL, "debug", ST_OK, 3},
+        {SETTING_MAX_MESSAGES, "unlimited", ST_OK, (uint64_t)1 << 40},
+        {SETTING_MAX_MESSAGES, "1099511627777", ST_RANGE, 0},
+        {SETTING_MAX_MESSAGES_MEMORY, "unlimited", ST_OK, (uint64_t)1 << 46},
+        {SETTING_MAX_TASKS, "unlimited", ST_INVALID, 0},
         {SETTING_MAX_DELIVERIES, "0", ST_OK, 0},
         {SETTING_MAX_DELIVERIES, "1000001", ST_RANGE, 0},
         {SETTING_MAX_DELIVERIES, "99999999999999999999999", ST_INVALID, 0},
@@ -152,7 +167,8 @@ suite_settings(void)
     TCase *tc = tcase_create("settings");
     tcase_add_test(tc, every_setting_is_found_by_its_name_and_has_a_range);
     tcase_add_test(tc, defaults_match_the_base_protocol);
-    tcase_add_test(tc, default_limits_scale_with_memory_and_are_clamped);
+    tcase_add_test(tc, max_tasks_scales_with_memory_and_is_clamped);
+    tcase_add_test(tc, a_new_queue_has_no_limit_on_its_messages);
     tcase_add_test(tc, an_omitted_setting_has_its_default);
     tcase_add_test(tc, invalid_encodings_are_rejected);
     tcase_add_test(tc, a_value_is_a_name_or_a_number_in_its_range);
