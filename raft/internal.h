@@ -229,6 +229,8 @@ struct rlog {
     uint64_t slow_until_ms;
     uint64_t slow_ms;
     bool is_full;
+    bool is_log_full;      /* True if the disk module reports a full disk. */
+    bool is_reported_full; /* The value from rlog_report_full(). */
     struct rlog_peer peers[RLOG_PEERS_MAX];
     struct rlog_recovery recovery;
     struct rlog_fast_election fast;

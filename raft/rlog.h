@@ -314,6 +314,9 @@ uint64_t rlog_slow_ms(const struct rlog *r);
  * took busy_ms milliseconds. A leader with a slow disk may be replaced (see
  * rlog_better_leader()). */
 void rlog_report_slow(struct rlog *r, uint64_t busy_ms);
+/* Sets whether this node's disk counts as full because of files that the caller keeps
+ * outside the log. The setting lasts until the next call. */
+void rlog_report_full(struct rlog *r, bool is_full);
 /* Returns true if enough voters have disk space for the leader to let the log grow. The
  * leader knows this because followers report a full disk in every AppendEntries result.
  *

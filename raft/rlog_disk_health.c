@@ -17,6 +17,13 @@ rlog_report_slow(struct rlog *r, uint64_t busy_ms)
 }
 
 void
+rlog_report_full(struct rlog *r, bool is_full)
+{
+    r->is_reported_full = is_full;
+    r->is_full = r->is_log_full || is_full;
+}
+
+void
 rlog_check_disk(struct rlog *r)
 {
     struct rlog_disk_health health = {0};
@@ -24,7 +31,8 @@ rlog_check_disk(struct rlog *r)
         return;
     r->health_checked_ms = r->now_ms;
     r->disk->ops->health(r->disk->ctx, &health);
-    r->is_full = health.is_full;
+    r->is_log_full = health.is_full;
+    r->is_full = r->is_log_full || r->is_reported_full;
     if (health.busy_ms >= SLOW_MS)
         rlog_report_slow(r, health.busy_ms);
     if (!r->is_full && !rlog_is_slow(r))

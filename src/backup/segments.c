@@ -165,7 +165,7 @@ copy(const struct loaded_backup *l,
 int
 backup_restore_segments(const struct backup_options *o, struct loaded_backup *l)
 {
-    const struct store_files files = store_dir(o->config->data_dir);
+    const struct store_files files = store_dir(o->config->data_dir, STORE_ARCHIVE);
     enum status st = ST_OK;
     LIST_FOREACH (node, &l->state->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);

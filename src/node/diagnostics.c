@@ -8,8 +8,8 @@
 #include "node/certificates.h"
 #include "node/members.h"
 #include "queue/dedup.h"
-#include "replica/archiving.h"
 #include "replica/clock.h"
+#include "replica/storage.h"
 
 #include <string.h>
 
@@ -59,7 +59,8 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
 {
     const struct state *s = replica_state(n->replica);
     const struct rlog *rlog = replica_rlog(n->replica);
-    const struct store_report *archive = &archiving_status(n->replica)->report;
+    const struct store_report *archive =
+        &storage_status(n->replica, STORE_ARCHIVE)->report;
     uint64_t stored_bytes = state_stored_bytes(s);
     int64_t cluster_end_s = cluster_certificate_expires_s(n->cluster);
     struct disk_status disk;

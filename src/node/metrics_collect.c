@@ -174,7 +174,7 @@ metrics_collect(struct node *n)
     m->started_ms = n->started_ms;
     replica_get_status(n->replica, &m->replica);
     m->verified_index = replica_verified_index(n->replica);
-    m->archive = *archiving_status(n->replica);
+    m->archive = *storage_status(n->replica, STORE_ARCHIVE);
     m->archive_trimmed_bytes = archiving_trimmed_bytes(n->replica);
     disk_get_status(n->disk, &m->disk);
     net_get_counts(n->net, &m->net);

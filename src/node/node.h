@@ -49,7 +49,7 @@ struct node {
     uv_async_t wakeup;
     uv_signal_t signals[3];
     struct disk *disk;
-    struct store_thread *archive;
+    struct store_thread *stores[STORE_KINDS];
     struct replica *replica;
     struct cluster *cluster;
     struct net *net;

@@ -78,12 +78,12 @@ data_check_archives(const char *dir,
                     void (*found_cb)(void *ctx, const struct disk_finding *finding),
                     void *ctx)
 {
-    const struct store_files files = store_dir(dir);
+    const struct store_files files = store_dir(dir, STORE_ARCHIVE);
     struct disk_finding rest = {.kind = DISK_FILE_ARCHIVE, .file = "archive"};
     struct store_listing listing;
     uint32_t begun_topic = 0; /* The topic of the last segment that was present. */
     uint32_t complete = 0, absent = 0, damaged = 0;
-    if (snapshot_index == 0 || !store_dir_exists(dir))
+    if (snapshot_index == 0 || !store_dir_exists(dir, STORE_ARCHIVE))
         return 0;
     enum status st = load_manifest(dir, snapshot_index, &listing);
     if (st != ST_OK) {

@@ -7,10 +7,12 @@ src_replica_libreplica_a_SOURCES = \
 	src/replica/consistency.c src/replica/consistency.h \
 	src/replica/disk.c \
 	src/replica/internal.h \
+	src/replica/paging.c src/replica/paging.h \
 	src/replica/peers.c \
 	src/replica/replica.c src/replica/replica.h \
 	src/replica/restore.c \
 	src/replica/serving.c \
 	src/replica/snapshot.c src/replica/snapshot.h \
 	src/replica/status.c \
+	src/replica/storage.c src/replica/storage.h \
 	src/replica/transfer.c src/replica/transfer.h

@@ -6,6 +6,7 @@
 #include "replica/archiving.h"
 #include "replica/clock.h"
 #include "replica/consistency.h"
+#include "replica/paging.h"
 #include "replica/replica.h"
 #include "replica/snapshot.h"
 #include "replica/transfer.h"
@@ -49,6 +50,7 @@ struct replica {
     struct transfer transfer;
     struct cluster_clock time;
     struct consistency consistency;
+    struct storage stores[STORE_KINDS];
     struct archiving archiving;
     struct replica_callbacks callbacks;
     uint64_t id;

@@ -142,8 +142,10 @@ replica_receive(
         return cluster_clock_receive(&r->time, peer, blob_slice(body), now_ms);
     if (kind == CONSISTENCY_FRAME)
         return consistency_receive(&r->consistency, peer, blob_slice(body));
-    if (kind == STORE_FRAME)
-        return archiving_receive(r, peer, body);
+    if (kind == ARCHIVE_FRAME)
+        return storage_receive(r, STORE_ARCHIVE, peer, body);
+    if (kind == BACKLOG_FRAME)
+        return storage_receive(r, STORE_BACKLOG, peer, body);
     if (kind == GATEWAY_FRAME || kind == GATEWAY_BODY_REF_FRAME)
         return serving_receive(r, peer, kind, body, now_ms);
     /* Send this node's clock reading before replying to a vote request. The candidate

@@ -132,6 +132,15 @@ stop_too_old(struct replica *r)
     r->callbacks.fatal_cb(r->callbacks.ctx, ST_VERSION, needs);
 }
 
+/* Passes the writes that result from an applied entry to the segment stores. */
+static void
+store_applied(struct replica *r, const struct rlog_entry *entry)
+{
+    archiving_applied(r, entry);
+    if (r->stores[STORE_BACKLOG].is_active)
+        storage_limit_writes(r, &r->stores[STORE_BACKLOG]);
+}
+
 static void
 apply_cb(void *ctx, const struct rlog_entry *entry)
 {
@@ -144,7 +153,7 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
          * it proposed the entry. */
         broker_committed(r->broker, entry->index);
         serving_committed(r, entry);
-        archiving_applied(r, entry);
+        store_applied(r, entry);
         return;
     }
     if (entry->type != RLOG_COMMAND) {
@@ -162,7 +171,7 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
         stop_too_old(r);
         return;
     }
-    archiving_applied(r, entry);
+    store_applied(r, entry);
     if (r->state->has_transferred)
         r->transferred_index = entry->index;
     if (r->phase == PHASE_CLAIMED && entry->index == r->epoch_index)
@@ -224,8 +233,11 @@ replica_open(const struct replica_options *options,
     r->time.id = r->id;
     r->time.wall = (struct clock_sample){own_wall_ms, now_ms};
     r->role = RLOG_FOLLOWER;
-    r->archiving.worker = options->archive;
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
+        r->stores[kind] =
+            (struct storage){.kind = kind, .worker = options->stores[kind]};
     r->state = state_new();
+    paging_open(r);
     r->broker = broker_new(r->state, &options->broker);
     serving_open(r, options);
     const struct rlog_callbacks log_callbacks = {
@@ -259,6 +271,8 @@ replica_close(struct replica *r)
     snapshotter_cancel_load(&r->snapshotter);
     if (r->phase == PHASE_LEADING)
         stop_leading(r);
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
+        storage_close(&r->stores[kind]);
     archiving_close(r);
     serving_close(r);
     broker_free(r->broker);
@@ -319,8 +333,10 @@ replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
     r->last_iteration_ms = now_ms;
     if (now_ms >= rlog_deadline(r->rlog))
         rlog_tick(r->rlog, now_ms);
+    if (r->stores[STORE_BACKLOG].is_active)
+        paging_begin_iteration(r);
     replica_watch_disk(r);
-    if (r->archiving.is_active)
+    if (r->stores[STORE_ARCHIVE].is_active)
         archiving_begin_iteration(r);
     try_epoch(r);
     broker_set_quiet(r->broker, r->snapshotter.is_wanted);
@@ -328,7 +344,7 @@ replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms)
         broker_set_slowed(r->broker, r->time.is_slowed);
         broker_tick(r->broker, now_ms, cluster_clock_time_ms(&r->time, now_ms));
     }
-    if (r->archiving.is_active)
+    if (r->stores[STORE_ARCHIVE].is_active)
         archiving_watch(r);
     serving_begin_iteration(r);
 }
@@ -408,7 +424,8 @@ try_begin_snapshot(struct replica *r)
     if (!is_settled || !snapshotter_begin(&r->snapshotter, r->rlog, r->state))
         return;
     r->is_snapshot_watched = true;
-    archiving_sync(r);
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
+        storage_sync(&r->stores[kind]);
     replica_event(r, "snapshot.begun", r->snapshotter.index);
 }
 
@@ -427,14 +444,15 @@ replica_end_iteration(struct replica *r, uint64_t now_ms)
     try_epoch(r);
     replica_continue_restoring(r);
     try_begin_snapshot(r);
-    /* Finish the snapshot only once the archives are durable. A finished snapshot lets
-     * the log be trimmed, and until then the log is the only durable copy of newly
-     * archived messages (rule TRIM in docs/internals/raft.md). */
+    /* Finish the snapshot only once the segment files are durable. A finished snapshot lets
+     * the log be trimmed, and until then the log is the only durable copy of newly archived
+     * or paged-out messages (rule TRIM in docs/internals/raft.md). */
     bool is_archived = archiving_is_safe(r);
-    if (snapshotter_step(&r->snapshotter, r->rlog, is_archived))
+    bool is_backlog_synced = storage_is_synced(&r->stores[STORE_BACKLOG]);
+    if (snapshotter_step(&r->snapshotter, r->rlog, is_archived && is_backlog_synced))
         replica_event(r, "snapshot.encoded", r->snapshotter.index);
-    if (r->archiving.is_active)
-        archiving_end_iteration(r);
+    if (r->stores[STORE_ARCHIVE].is_active || r->stores[STORE_BACKLOG].is_active)
+        storage_end_iteration(r);
     replica_watch_consistency(r);
 }
 

@@ -39,7 +39,8 @@
  *   P4 A snapshot begins only when no batch is open or uncommitted, so it contains only
  *      committed state.
  *   P5 A snapshot is finished, and the log trimmed, only when the archives have synced all
- *      entries up to it, or are stalled here and intact on a majority (archiving.h). */
+ *      entries up to it, or are stalled here and intact on a majority (archiving.h).
+ *      The backlog store must always have synced them (paging.h). */
 #ifndef HF_REPLICA_REPLICA_H
 #define HF_REPLICA_REPLICA_H
 
@@ -66,9 +67,9 @@ struct replica_callbacks {
 struct replica_options {
     struct rlog_options rlog;
     struct broker_options broker;
-    /* The interface to the archive store, which must outlive the replica. If it is
-     * zeroed, no archives are stored. */
-    struct store_worker archive;
+    /* The interfaces to the segment stores, which must outlive the replica. If one is
+     * zeroed, the node stores no segments of that kind. */
+    struct store_worker stores[STORE_KINDS];
     /* The log size that triggers a snapshot, or 0 for 64 MiB. */
     uint64_t snapshot_bytes;
 };
@@ -106,9 +107,9 @@ void replica_peer_up(struct replica *r, uint64_t peer, uint64_t now_ms);
 void
 replica_peer_down(struct replica *r, uint64_t peer, bool was_refused, uint64_t now_ms);
 
-/* Processes a Raft, clock, gateway, consistency or archive frame from a peer. body is
+/* Processes a Raft, clock, gateway, consistency or store frame from a peer. body is
  * borrowed. Returns ST_INVALID if it is malformed. The transport must send
- * CONSISTENCY_FRAME and STORE_FRAME only to peers that support them. */
+ * CONSISTENCY_FRAME and ARCHIVE_FRAME only to peers that support them. */
 enum status replica_receive(struct replica *r,
                             uint64_t peer,
                             uint8_t kind,
@@ -120,7 +121,7 @@ enum status replica_receive(struct replica *r,
  * like a forward step of the wall clock. */
 void replica_tick(struct replica *r, uint64_t now_ms, uint64_t own_wall_ms);
 /* Returns true if the broker can accept requests now. Returns false while too much data
- * waits for the log or the archives, while a snapshot is about to begin, and during a
+ * waits for the log or a segment store, while a snapshot is about to begin, and during a
  * leadership transfer. */
 bool replica_accepts_requests(const struct replica *r);
 

@@ -32,6 +32,7 @@ install_state(struct replica *r, struct state *fresh)
     r->last_applied = index;
     r->restore.total += r->restore.is_open;
     archiving_restored(r);
+    paging_restored(r);
     replica_event(r, "snapshot.restored", index);
 }
 

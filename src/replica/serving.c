@@ -69,7 +69,8 @@ replica_accepts_requests(const struct replica *r)
     return !r->snapshotter.is_wanted && !r->has_waiting &&
            !replica_is_transferring(r) &&
            (r->phase != PHASE_LEADING ||
-            r->archiving.waiting_bytes < ARCHIVING_BUSY_BYTES) &&
+            (r->stores[STORE_ARCHIVE].waiting_bytes < STORAGE_BUSY_BYTES &&
+             r->stores[STORE_BACKLOG].waiting_bytes < STORAGE_BUSY_BYTES)) &&
            broker_open_bytes(r->broker) < LIMIT_ENTRY_BYTES;
 }
 

@@ -257,7 +257,8 @@ open_replica(struct node *n)
                 .has_ipv4 = has_ipv4(c),
                 .random_cb = random_cb,
             },
-        .archive = store_thread_worker(n->archive),
+        .stores = {[STORE_ARCHIVE] = store_thread_worker(n->stores[STORE_ARCHIVE]),
+                   [STORE_BACKLOG] = store_thread_worker(n->stores[STORE_BACKLOG])},
         .snapshot_bytes = node_snapshot_bytes(n),
     };
     const struct replica_callbacks callbacks = {
@@ -369,8 +370,8 @@ node_open(struct config *config, struct log_failure *failure, struct node **ret_
         st = open_auth(n);
     if (st == ST_OK)
         st = open_disk(n);
-    if (st == ST_OK)
-        st = store_thread_open(config->data_dir, wake_core, n, &n->archive);
+    for (enum store_kind kind = 0; kind < STORE_KINDS && st == ST_OK; kind++)
+        st = store_thread_open(config->data_dir, kind, wake_core, n, &n->stores[kind]);
     if (st == ST_OK)
         st = open_replica(n);
     if (st == ST_OK)
@@ -425,8 +426,9 @@ node_close(struct node *n)
     (void)uv_run(&n->loop, UV_RUN_NOWAIT);
     replica_close(n->replica);
     n->replica = NULL;
-    /* Close the archive before the disk, while the data directory is still locked. */
-    store_thread_close(n->archive);
+    /* Close the stores before the disk, while the data directory is still locked. */
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
+        store_thread_close(n->stores[kind]);
     if (disk_close(n->disk, !n->is_failed) != ST_OK)
         log_event(
             LOG_ERROR, "disk.close_failed", "consequence=%s",

@@ -1,4 +1,4 @@
-/* Fetches missing archive segments from peers, and serves segments to them.
+/* Fetches missing segments from peers, and serves segments to them.
  *
  * A node requests one chunk of a segment at a time, so Raft traffic on the same
  * connection waits behind at most one chunk. The request includes the segment's size
@@ -125,9 +125,7 @@ abort_fetch(struct segment_store *k)
         s->refused_ms = k->now_ms;
     } else if (k->now_ms >= s->refused_ms + LOST_MS && s->state != SEGMENT_LOST) {
         segment_enter(k, s, SEGMENT_LOST);
-        segment_event(k, s, "archive.lost",
-                      "no node has an intact copy, so replays stop at this segment; "
-                      "run: holdfastctl archive status");
+        segment_event(k, s, k->rules->lost_event, k->rules->lost_consequence);
     }
     fetch_later(k, s);
 }
@@ -177,7 +175,7 @@ store_chunk(struct segment_store *k, struct slice chunk)
     if (f->copy.size < f->listed.size_bytes)
         return ST_OK;
     if (f->is_merging)
-        return merge_copy(k, f->segment, &f->copy);
+        return merge_copy(k, f->segment, slice_of(f->copy.data, f->copy.size));
     if (crc32c(0, f->copy.data, f->copy.size) != f->listed.crc)
         /* The peer's copy is corrupt and is not written. The caller's verification of
          * the local file then fails, and it tries the next peer. */
@@ -205,7 +203,7 @@ receive_chunk(struct segment_store *k, struct slice chunk)
     if (end < f->listed.size_bytes)
         return;
     if (check_segment(k, s, &f->listed))
-        segment_event(k, s, "archive.fetched", "the segment is intact");
+        segment_event(k, s, k->rules->fetched_event, "the segment is intact");
     else
         next_peer(k, !f->is_merging);
 }
@@ -248,7 +246,7 @@ begin(struct segment_store *k, struct stored_segment *s)
 {
     uint64_t needed_bytes = s->end > s->file_bytes ? s->end - s->file_bytes : 0;
     bool may_use_space =
-        k->now_ms < s->wanted_until_ms || space_is_available(k, needed_bytes);
+        k->now_ms < s->wanted_until_ms || space_allows_fetch(k, needed_bytes);
     if (s->verified_from > s->listed.size_bytes || !may_use_space) {
         fetch_later(k, s);
         return;

@@ -1,5 +1,4 @@
-/* Formats and parses the names of archive files, which sort by topic and then by
- * age. */
+/* Formats and parses the names of segment files and their directories. */
 #include "store/files.h"
 
 #include <inttypes.h>
@@ -28,4 +27,10 @@ segment_name_parse(const char *text, struct segment_name *ret_name)
         return false;
     *ret_name = name;
     return true;
+}
+
+const char *
+store_kind_name(enum store_kind kind)
+{
+    return kind == STORE_ARCHIVE ? "archive" : "backlog";
 }

@@ -1,6 +1,8 @@
-# The archive store for topics. The simulator compiles these files again.
+# The segment store for topic archives and queue backlogs. The simulator compiles these files again.
 noinst_LIBRARIES += src/store/libstore.a
 src_store_libstore_a_SOURCES = \
+	src/store/archive.c \
+	src/store/backlog.c \
 	src/store/check.c \
 	src/store/fetch.c \
 	src/store/files.c src/store/files.h \

@@ -1,4 +1,4 @@
-/* Encodes and decodes archive frames. */
+/* Encodes and decodes the frames that segment stores exchange. */
 #include "store/frame.h"
 
 struct blob *

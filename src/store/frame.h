@@ -1,13 +1,14 @@
-/* Encodes and decodes the archive frames between nodes, without side effects. All input
- * is untrusted. man/holdfast-files.5 has the byte tables. */
+/* Encodes and decodes the frames between the segment stores of different nodes, without
+ * side effects. All input is untrusted. man/holdfast-files.5 has the byte tables. */
 #ifndef HF_STORE_FRAME_H
 #define HF_STORE_FRAME_H
 
 #include "store/job.h"
 
-/* The frame kind that distinguishes archive frames from other traffic between nodes. It
- * is above CLUSTER_FRAME_USER. */
-#define STORE_FRAME       69
+/* The frame kinds that distinguish each store's frames from other traffic between nodes.
+ * They are above CLUSTER_FRAME_USER. */
+#define ARCHIVE_FRAME     69
+#define BACKLOG_FRAME     72
 #define STORE_CHUNK_BYTES LIMIT_SNAPSHOT_CHUNK
 
 enum store_frame_type {
@@ -25,10 +26,10 @@ enum store_frame_type {
 
 struct store_frame {
     enum store_frame_type type;
-    /* The sender's archive status. An STORE_FRAME_REPORT frame uses only this
+    /* The status of the sender's store. An STORE_FRAME_REPORT frame uses only this
      * field. */
     struct store_report report;
-    /* The manifest entry of the segment that is requested or sent. Its last_ms is not
+    /* The manifest entry of the segment that is requested or sent. Its times are not
      * transmitted. */
     struct listed_segment segment;
     uint32_t offset; /* The chunk's offset, which is below the segment's size. */
@@ -39,7 +40,7 @@ struct store_frame {
 
 /* Returns the encoded frame body, which the caller owns. */
 struct blob *store_frame_encode(const struct store_frame *frame);
-/* Decodes an archive frame. ret_frame->chunk points into `body`. Returns ST_INVALID
+/* Decodes a frame. ret_frame->chunk points into `body`. Returns ST_INVALID
  * unless `body` is exactly one valid frame. */
 enum status store_frame_decode(struct slice body,
                                struct store_frame *ret_frame) MUST_USE;

@@ -30,8 +30,8 @@ struct stored_segment {
     /* Links the segment into the store's `unsynced` or `syncing` list while it needs an
      * fsync. */
     struct list_node in_sync;
-    /* The segment's manifest entry. Its size is 0 until the core thread sends a copy of
-     * the manifest (struct store_listing) that includes the segment. */
+    /* The segment's manifest entry. Its size is 0 until a listing or a backlog change has
+     * included the segment. */
     struct listed_segment listed;
     /* The bytes that the current write job has collected for this segment (write.c), or
      * NULL. */
@@ -55,10 +55,14 @@ struct stored_segment {
      * Earlier bytes must be verified before they are read (invariant K1 in store.h). */
     uint32_t verified_from;
     enum segment_state state;
-    /* True if messages from the Raft log could not be written or fsynced to this
-     * segment, for a reason other than a full disk. This delays sync jobs (invariant K2
-     * in store.h). */
+    /* The number of this segment's writes in the store's `retries` list. */
+    uint32_t retries;
+    /* True if bytes from the Raft log could not be written or fsynced to this segment.
+     * This delays sync jobs (invariant K2 in store.h). */
     bool has_failed_write;
+    /* True if the retries do not cover all of those bytes, so that only a successful
+     * verification can clear has_failed_write. */
+    bool is_beyond_retry;
 };
 
 /* The state of the fetch in progress. Only one segment is fetched at a time. */
@@ -86,7 +90,52 @@ struct fetch {
     struct bytes copy;
 };
 
+/* The state of the background verification, which reads one buffer in each step. */
+struct verification {
+    struct stored_segment *segment; /* The segment, or NULL if none is in progress. */
+    struct listed_segment listed; /* The manifest entry when the verification began. */
+    uint32_t offset;
+    uint32_t crc; /* The checksum of the bytes before `offset`. */
+};
+
+/* The differences between the archive store and the backlog store. */
+struct store_rules {
+    /* Updates the store from a listing. */
+    void (*list)(struct segment_store *k, const struct store_listing *listing);
+    /* Returns true if the range may be returned to the broker. May verify the segment
+     * first (invariant K1 in store.h). */
+    bool (*may_read)(struct segment_store *k,
+                     struct stored_segment *s,
+                     const struct segment_read *read);
+    /* Returns the size of the message at the start of `bytes`, or 0 unless it is a valid
+     * message that belongs at `offset` in the named segment. If needs_body is false, a
+     * message with a corrupt body may count as valid. */
+    uint32_t (*message_size)(struct segment_name name,
+                             uint32_t offset,
+                             struct slice bytes,
+                             bool needs_body);
+    /* If true, a read of a lost segment returns zeros for the bytes that the file lacks.
+     * Otherwise that read fails. */
+    bool pads_lost;
+    /* If true, the store deletes files and abandons writes when its disk is full.
+     * Otherwise it keeps everything and reports that it is full. */
+    bool may_evict;
+    /* A fetch must leave this many sixteenths of the disk's margin free (space.c). */
+    uint32_t fetch_sixteenths;
+    /* If more files than this need an fsync, the whole file system is synced instead. */
+    size_t sync_files_max;
+    size_t retry_max_bytes; /* The maximum memory for failed writes. */
+    const char *damaged_event;
+    const char *fetched_event;
+    const char *lost_event;
+    const char *lost_consequence;
+};
+
+extern const struct store_rules ARCHIVE_RULES;
+extern const struct store_rules BACKLOG_RULES;
+
 struct segment_store {
+    const struct store_rules *rules;
     struct store_files files;
     struct segment_store_callbacks callbacks;
     struct store_view view;
@@ -98,18 +147,22 @@ struct segment_store {
     uint64_t counts[SEGMENT_STATES];
     uint8_t buffer[STORE_BUFFER_BYTES]; /* A scratch buffer for reads. */
     /* The following fields belong to write.c, which writes and fsyncs segments. */
+    struct gather *gathers; /* The writes that the current job has collected. */
     struct bytes gathered;
     struct list unsynced;
     struct list syncing;
     /* The sync job that completes once all segments in `syncing` are fsynced, or
      * NULL. */
     struct store_job *sync;
+    /* True if the next sync step must try to fsync all files at once. */
+    bool is_syncing_all;
     uint64_t failed_write_count;
     struct list retries; /* The failed writes that are waiting to be retried. */
     size_t retry_bytes;  /* The memory that the `retries` list uses. */
     uint64_t retry_at_ms;
     /* The following fields belong to check.c, which verifies segments. */
     struct list suspects;
+    struct verification verification;
     /* The last segment that the current pass of the scrub (the periodic verification of
      * all files) has visited. */
     struct segment_name scrubbed;
@@ -129,8 +182,9 @@ struct segment_store {
      * writes and deletions. */
     struct store_space space;
     uint64_t space_at_ms; /* The time at which the free disk space is next measured. */
-    /* True if a file was deleted or truncated since the last measurement. */
+    /* True if a file was deleted or truncated since space.c last fsynced the directory. */
     bool has_removed;
+    bool is_low; /* True if a store that cannot evict has too little free space. */
 };
 
 /* Returns the segment of a tree node, or NULL if node is NULL. */
@@ -156,6 +210,10 @@ struct stored_segment *segment_get(struct segment_store *k, struct segment_name 
 
 /* Removes a segment from the store and frees it, without deleting its file. */
 void segment_free(struct segment_store *k, struct stored_segment *s);
+
+/* Deletes the file of a segment that has left the manifest, and frees the segment. */
+void segment_remove(struct segment_store *k, struct stored_segment *s);
+
 /* Sets the state of a segment. A suspect segment becomes the next to be verified, and a
  * missing or lost segment becomes the next to be fetched. */
 void segment_enter(struct segment_store *k,
@@ -180,8 +238,14 @@ void segment_event(struct segment_store *k,
                    const char *event,
                    const char *consequence);
 
-/* Updates the store from a listing, which is a copy of the manifest. Deletes the
- * segments that the manifest has dropped, and records new sizes and checksums.
+/* Records the size and checksum that the manifest lists for one segment, and returns the
+ * segment. If is_trusted is set, a file that is long enough counts as intact until a read
+ * or the scrub shows otherwise. */
+struct stored_segment *segment_list(struct segment_store *k,
+                                    const struct listed_segment *listed,
+                                    bool is_trusted);
+
+/* Updates the store from a listing, which is a copy of the manifest.
  *
  * If the listing is from a snapshot that a leader sent, the segments that differ from
  * it must also be verified again (invariant K4 in store.h). */
@@ -193,7 +257,29 @@ void segments_prune(struct segment_store *k);
 
 /* Writes the topic messages in committed entries to their segments. */
 void
-write_entries(struct segment_store *k, const struct store_entry *entries, size_t count);
+archive_write(struct segment_store *k, const struct store_entry *entries, size_t count);
+
+/* Appends to and deletes backlog segments as the committed changes specify. */
+void backlog_write(struct segment_store *k,
+                   const struct backlog_change *changes,
+                   size_t count);
+
+/* Returns the segment with this name for write_gather(), and creates it if necessary. */
+struct stored_segment *write_target(struct segment_store *k, struct segment_name name);
+
+/* Collects committed bytes for a segment from write_target(). Consecutive ranges form a
+ * single write. `bytes` is borrowed until write_flush(). */
+void write_gather(struct segment_store *k,
+                  struct stored_segment *s,
+                  uint32_t offset,
+                  struct slice bytes);
+
+/* Discards the bytes that write_gather() has collected for the segment. */
+void write_discard(struct stored_segment *s);
+
+/* Writes all collected bytes. Call it at the end of each job that collects bytes. */
+void write_flush(struct segment_store *k);
+
 /* Writes `bytes` to the segment's file at offset, skipping a prefix that the file
  * already contains (K3 in store.h). Adds the number of bytes written to *total_bytes.
  * Returns ST_FULL or ST_IO on failure. */
@@ -236,12 +322,15 @@ bool check_segment(struct segment_store *k,
                    struct stored_segment *s,
                    const struct listed_segment *listed);
 
+/* Cancels the background verification if it is for this segment. */
+void check_stop(struct segment_store *k, const struct stored_segment *s);
+
 /* Reads a byte range of a segment for the broker, and verifies the segment first if
  * necessary (K1 in store.h). Returns a blob that the caller owns, or NULL if the range
  * is unavailable. */
 struct blob *check_and_read(struct segment_store *k, const struct segment_read *read);
 
-/* Verifies one suspect segment. If there is none, advances the scrub, which is the slow
+/* Verifies a part of a suspect segment. If there is none, advances the scrub, which is the slow
  * periodic verification of all files. */
 uint64_t check_step(struct segment_store *k);
 
@@ -265,26 +354,34 @@ void merge_read(struct segment_store *k,
                 uint32_t offset,
                 uint32_t size_bytes,
                 uint8_t *out);
-/* Finds the intact messages in `copy`, a peer's copy of the segment, and writes those
- * that the local file lacks. Modifies `copy`. Returns ST_FULL or ST_IO on failure. */
+/* Finds the valid messages in `copy`, a peer's copy of the segment, and writes those
+ * that the local file lacks. Returns ST_FULL or ST_IO on failure. */
 enum status merge_copy(struct segment_store *k,
                        struct stored_segment *s,
-                       struct bytes *copy) MUST_USE;
+                       struct slice copy) MUST_USE;
 
 /* Measures the free disk space if the last measurement has expired. */
 void space_refresh(struct segment_store *k);
 
-/* Returns true if the archives may grow by size_bytes. With 0, returns true if they may
- * stay at their current size. */
-bool space_is_available(const struct segment_store *k, uint64_t size_bytes);
+/* Returns the free disk space that the stores use as their unit of safety (space.c). */
+uint64_t space_margin_bytes(const struct segment_store *k);
 
-/* Returns the total bytes that the archives may use, or UINT64_MAX if that is
- * unknown. */
-uint64_t space_for_archives(const struct segment_store *k);
-/* Deletes the oldest segment file to free disk space, but never the file of the segment
+/* Returns true if a fetch may add size_bytes to the store's files. */
+bool space_allows_fetch(const struct segment_store *k, uint64_t size_bytes);
+
+/* Returns true if the store may evict files and must do so now. */
+bool space_needs_eviction(const struct segment_store *k);
+
+/* Returns the value of store_status.is_full. */
+bool space_is_full(struct segment_store *k);
+
+/* Returns the total bytes that the store may use, or UINT64_MAX if that is unknown. */
+uint64_t space_capacity_bytes(const struct segment_store *k);
+
+/* Deletes the oldest archive file to free disk space, but never the file of the segment
  * `spared`, which may be NULL. Returns the size of the deleted file, or 0 if none was
  * deleted. */
-uint64_t space_evict(struct segment_store *k, const struct stored_segment *spared);
+uint64_t archive_evict(struct segment_store *k, const struct stored_segment *spared);
 
 /* Evicts one file if the disk is nearly full. */
 uint64_t space_step(struct segment_store *k);

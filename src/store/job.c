@@ -1,8 +1,9 @@
-/* Allocates and frees archive jobs and the data that each kind owns. */
+/* Allocates and frees store jobs and the data that each kind owns. */
 #include "store/job.h"
 
 #include "base/list.h"
 #include "base/mem.h"
+#include "queue/backlog.h"
 
 void
 store_listing_fini(struct store_listing *listing)
@@ -28,6 +29,10 @@ store_job_free(struct store_job *job)
         for (size_t i = 0; i < job->write.count; i++)
             blob_put(job->write.entries[i].blob);
         mem_free(job->write.entries);
+    } else if (job->kind == STORE_JOB_CHANGE) {
+        for (size_t i = 0; i < job->write.count; i++)
+            blob_put(job->write.changes[i].bytes);
+        mem_free(job->write.changes);
     } else if (job->kind == STORE_JOB_LIST) {
         store_listing_fini(&job->listing);
     }

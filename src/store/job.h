@@ -1,14 +1,15 @@
-/* Defines the jobs through which the core thread (replica/archiving.h) communicates
- * with the archive store (store/store.h). The store handles jobs in order and returns
- * each one when it is done. */
+/* Defines the jobs through which the core thread (replica/storage.h) communicates with a
+ * segment store (store/store.h). The store handles jobs in order and returns each one
+ * when it is done. */
 #ifndef HF_STORE_JOB_H
 #define HF_STORE_JOB_H
 
 #include "base/blob.h"
 #include "base/limits.h"
 #include "base/mailbox.h"
-#include "broker/segments.h"
 #include "store/files.h"
+
+struct backlog_change;
 
 /* A committed log entry that may contain topic messages. */
 struct store_entry {
@@ -23,7 +24,10 @@ struct listed_segment {
     struct segment_name name;
     uint32_t size_bytes;
     uint32_t crc;
-    uint64_t last_ms;
+    uint64_t last_ms; /* Archives only. The time of the newest message. */
+    /* Backlogs only. The ready time of the first remaining message, or UINT64_MAX for
+     * dead letters. Missing segments are fetched in this order. */
+    uint64_t needed_ms;
 };
 
 struct listed_topic {
@@ -33,22 +37,23 @@ struct listed_topic {
     uint64_t end;
 };
 
-/* A listing, which is a copy of the committed manifest (the list of archive segments of
- * all topics). When the archive store receives a listing, it has already received all
- * log entries that the listing reflects, and possibly later ones. */
+/* A listing, which is a copy of a committed manifest. When a store receives a listing, it
+ * has already received all writes that the listing reflects, and possibly later ones. */
 struct store_listing {
-    struct listed_topic *topics; /* All topics, in ascending order of queue number. */
-    size_t topic_count;
-    /* The segments that are new or have grown since the previous listing. */
+    /* The segments, ordered by name. An archive listing can omit the segments that have
+     * not changed since the previous listing. A backlog listing is always complete. */
     struct listed_segment *segments;
     size_t segment_count;
-    /* Topics with this queue number or above were created after this copy of the
-     * manifest was made. */
+    /* Archives only. All topics, in ascending order of queue number. */
+    struct listed_topic *topics;
+    size_t topic_count;
+    /* Archives only. Topics with this queue number or above were created after this copy
+     * of the manifest was made. */
     uint32_t next_queue;
     /* True if the listing is from the snapshot with which the node started. */
     bool is_from_startup;
     /* True if this copy of the manifest is from a snapshot that a leader sent. It then
-     * includes every segment, and the archive store has received no log entries that
+     * includes every segment, and the store has received no log entries that
      * are newer than the snapshot. */
     bool is_from_install;
 };
@@ -64,7 +69,7 @@ struct store_view {
     bool is_current;
 };
 
-/* The archive status that a node reports to its peers. */
+/* The status of a store that a node reports to its peers. */
 struct store_report {
     uint64_t file_bytes;
     /* The total bytes that the node could store, including file_bytes. */
@@ -83,18 +88,26 @@ struct store_status {
     /* The names of up to STORE_LOST_NAMES lost segments, of which no node has an
      * intact copy. */
     struct segment_name lost[STORE_LOST_NAMES];
+    /* The names of up to STORE_LOST_NAMES missing segments, which the store is
+     * fetching. */
+    struct segment_name missing[STORE_LOST_NAMES];
     uint64_t written_bytes_total; /* The bytes written from log entries. */
     uint64_t fetched_bytes_total;
     uint64_t damaged_total; /* The number of files that failed verification. */
     uint64_t evicted_total; /* The number of files deleted to free disk space. */
-    /* True if messages from the Raft log could not be written to the archive, for a
-     * reason other than a full disk. */
+    /* True if data from the Raft log could not be written or fsynced, and the store has
+     * not abandoned that data (invariant K2 in store/store.h). */
     bool is_failing;
+    /* True if the store must stop growing, because its disk is nearly full or a write has
+     * failed. This is never set for archives, which evict files instead. */
+    bool is_full;
 };
 
 enum store_job_kind {
     /* Writes the topic messages in the job's log entries to the archive files. */
     STORE_JOB_WRITE,
+    /* Appends to and deletes backlog files as the job's changes specify. */
+    STORE_JOB_CHANGE,
     STORE_JOB_LIST,
     /* Makes all earlier writes durable. If an earlier sync job is still pending, this
      * job replaces it. */
@@ -125,11 +138,14 @@ struct store_job {
     struct blob *bytes;
     union {
         struct {
-            struct store_entry *entries;
+            struct store_entry *entries; /* For STORE_JOB_WRITE. */
+            /* For STORE_JOB_CHANGE. Each change owns a reference to its bytes. */
+            struct backlog_change *changes;
             size_t count;
-            /* The memory that stays allocated because this job references the log
-             * entries. */
+            /* The memory that stays allocated until this job is freed. */
             size_t size_bytes;
+            /* The result, which is store_status.is_full after the job. */
+            bool is_full;
         } write;
         struct store_listing listing;
         struct segment_read read;
@@ -154,7 +170,7 @@ void store_job_free(struct store_job *job);
 /* Frees a linked list of jobs. */
 void store_jobs_free(struct mail *first);
 
-/* The core thread's interface to the thread or simulation that runs an archive
+/* The core thread's interface to the thread or simulation that runs a segment
  * store. */
 struct store_worker {
     /* Submits a job and takes ownership of it. */
@@ -163,7 +179,7 @@ struct store_worker {
      * a job may have completed. */
     struct mail *(*take)(void *ctx, bool is_waiting);
     void *ctx;
-    bool has_files; /* True if archive files existed when the node started. */
+    bool has_files; /* True if the store had files when the node started. */
 };
 
 #endif

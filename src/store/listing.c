@@ -1,9 +1,9 @@
-/* Builds listings, which are copies of the archive manifests of all topics. The state's
- * queues and a listing's topics are both sorted by queue number, so one pass compares
- * them. */
+/* Builds listings, which are copies of a manifest. The state's queues and a listing's
+ * topics are both sorted by queue number, so one pass compares them. */
 #include "store/listing.h"
 
 #include "base/mem.h"
+#include "queue/backlog.h"
 
 struct listed_segment
 archive_listed(const struct queue *q, const struct archive_segment *segment)
@@ -69,4 +69,24 @@ archive_manifest_bytes(const struct state *s)
         all += q->topic == NULL ? 0 : topic_archive_bytes(q->topic);
     }
     return all;
+}
+
+void
+backlog_listing_make(const struct state *s, struct store_listing *ret_listing)
+{
+    struct store_listing l = {0};
+    l.segments = mem_alloc(s->backlog_segments * sizeof *l.segments);
+    LIST_FOREACH (node, &s->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        for (const struct backlog_segment *g = backlog_after(q, 0); g != NULL;
+             g = backlog_after(q, g->id))
+            l.segments[l.segment_count++] = (struct listed_segment){
+                .name = {q->number, g->id},
+                .size_bytes = g->size_bytes,
+                .crc = g->crc,
+                .needed_ms =
+                    g->stream.kind == BACKLOG_DEAD ? UINT64_MAX : g->front.ready_ms,
+            };
+    }
+    *ret_listing = l;
 }

@@ -1,7 +1,6 @@
-/* Copies the archive manifests (each topic's list of segments) out of the replicated
- * state, for code that works on the archive files. Call these functions on the thread
- * that owns the state. archive_listing_make() and archive_manifest_bytes() visit every
- * queue. */
+/* Copies the manifests (the lists of segments) out of the replicated state, for code that
+ * works on the segment files. Call these functions on the thread that owns the state.
+ * The functions that take a state visit every queue. */
 #ifndef HF_STORE_LISTING_H
 #define HF_STORE_LISTING_H
 
@@ -24,5 +23,9 @@ struct listed_segment archive_listed(const struct queue *q,
 
 /* Returns the total size of the archives of all topics. */
 uint64_t archive_manifest_bytes(const struct state *s);
+
+/* Builds a listing of all backlog segments in ret_listing, which the caller releases with
+ * store_listing_fini(). */
+void backlog_listing_make(const struct state *s, struct store_listing *ret_listing);
 
 #endif

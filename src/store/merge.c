@@ -4,7 +4,6 @@
  * Each message contains its own location and checksums, so it can be found after a gap.
  * The result is then verified against the manifest. */
 #include "base/mem.h"
-#include "queue/topic.h"
 #include "store/internal.h"
 
 #include <string.h>
@@ -27,61 +26,64 @@ merge_read(struct segment_store *k,
     }
 }
 
-/* Returns the total size of the consecutive intact messages at offset in a copy. */
+/* Advances *offset to the next valid message in a copy of a segment. Returns the total
+ * size of the consecutive valid messages that start there, or 0 if there is none. */
 static uint32_t
-count_valid_bytes(const struct stored_segment *s, struct slice copy, uint32_t offset)
+find_valid(const struct segment_store *k,
+           const struct stored_segment *s,
+           struct slice copy,
+           bool needs_body,
+           uint32_t *offset)
 {
-    struct record_publish publish;
-    struct slice rest = slice_of(copy.data + offset, copy.size - offset);
-    uint32_t end = offset;
-    while (topic_read_message(&rest, &publish) == ST_OK &&
-           publish.location.segment == s->listed.name.id &&
-           publish.location.offset == end && record_publish_is_intact(&publish))
-        end = (uint32_t)(copy.size - rest.size);
-    return end - offset;
-}
-
-/* Advances *offset to the next intact message in a copy of a segment. Returns the total
- * size of the consecutive intact messages that start there, or 0 if there is none. */
-static uint32_t
-find_valid(const struct stored_segment *s, struct slice copy, uint32_t *offset)
-{
-    const uint8_t *at;
-    while ((at = memchr(copy.data + *offset, RECORD_PUBLISH, copy.size - *offset)) !=
-           NULL) {
-        *offset = (uint32_t)(at - copy.data);
-        uint32_t size = count_valid_bytes(s, copy, *offset);
-        if (size > 0)
-            return size;
-        ++*offset;
+    for (; *offset < copy.size; ++*offset) {
+        uint32_t end = *offset;
+        uint32_t size;
+        while (end < copy.size &&
+               (size = k->rules->message_size(
+                    s->listed.name, end, slice_of(copy.data + end, copy.size - end),
+                    needs_body)) > 0)
+            end += size;
+        if (end > *offset)
+            return end - *offset;
     }
     return 0;
 }
 
-/* Copies the intact messages of the local file over the same offsets in `copy`, a
- * peer's copy of the segment. The peer may have a different message there, from a log
- * entry that the cluster has since lost. The local message would then be the only
- * correct one. */
+/* Copies the valid messages of `from`, a copy of the segment, to the same offsets in
+ * `to`. */
 static void
-prefer_own(struct segment_store *k, const struct stored_segment *s, struct bytes *copy)
+overlay(const struct segment_store *k,
+        const struct stored_segment *s,
+        struct slice from,
+        bool needs_body,
+        uint8_t *to)
 {
-    uint8_t *data = mem_alloc(copy->size);
-    const struct slice own = slice_of(data, copy->size);
-    merge_read(k, s, 0, (uint32_t)own.size, data);
-    for (uint32_t at = 0, size; (size = find_valid(s, own, &at)) > 0; at += size)
-        memcpy(copy->data + at, own.data + at, size);
-    mem_free(data);
+    for (uint32_t at = 0, size; (size = find_valid(k, s, from, needs_body, &at)) > 0;
+         at += size)
+        memcpy(to + at, from.data + at, size);
 }
 
 enum status
-merge_copy(struct segment_store *k, struct stored_segment *s, struct bytes *copy)
+merge_copy(struct segment_store *k, struct stored_segment *s, struct slice copy)
 {
-    const struct slice both = slice_of(copy->data, copy->size);
+    uint8_t *own = mem_alloc(copy.size);
+    uint8_t *best = memcpy(mem_alloc(copy.size), copy.data, copy.size);
     enum status st = ST_OK;
-    prefer_own(k, s, copy);
-    for (uint32_t at = 0, size; st == ST_OK && (size = find_valid(s, both, &at)) > 0;
+    merge_read(k, s, 0, (uint32_t)copy.size, own);
+    /* An intact message takes precedence over a message with a corrupt body. If both
+     * copies are equally good, the local copy takes precedence. The peer may have a
+     * different message at that offset, from a log entry that the cluster has since lost.
+     * The local message would then be the only correct one. */
+    overlay(k, s, slice_of(own, copy.size), false, best);
+    overlay(k, s, copy, true, best);
+    overlay(k, s, slice_of(own, copy.size), true, best);
+    for (uint32_t at = 0, size;
+         st == ST_OK &&
+         (size = find_valid(k, s, slice_of(best, copy.size), false, &at)) > 0;
          at += size)
-        st = write_bytes(k, s, at, slice_of(both.data + at, size),
+        st = write_bytes(k, s, at, slice_of(best + at, size),
                          &k->status.fetched_bytes_total);
+    mem_free(best);
+    mem_free(own);
     return st;
 }

@@ -1,4 +1,4 @@
-/* Tracks the segments that the archive store knows about. It learns of them from
+/* Tracks the segments that a store knows about. It learns of them from
  * existing files, from log entries and from copies of the manifest (listings). */
 #include "base/mem.h"
 #include "store/internal.h"
@@ -69,10 +69,19 @@ segment_free(struct segment_store *k, struct stored_segment *s)
 }
 
 void
+segment_remove(struct segment_store *k, struct stored_segment *s)
+{
+    write_discard(s);
+    segment_truncate(k, s, 0);
+    segment_free(k, s);
+}
+
+void
 segment_enter(struct segment_store *k,
               struct stored_segment *s,
               enum segment_state state)
 {
+    check_stop(k, s);
     k->counts[s->state]--;
     k->counts[state]++;
     s->state = state;
@@ -93,6 +102,7 @@ segment_mark_suspect(struct segment_store *k,
                      struct stored_segment *s,
                      uint32_t size_bytes)
 {
+    check_stop(k, s);
     if (s->verified_from < size_bytes)
         s->verified_from = size_bytes;
     if (s->state == SEGMENT_INTACT)
@@ -132,34 +142,21 @@ segment_event(struct segment_store *k,
     k->callbacks.event_cb(k->callbacks.ctx, event, fields);
 }
 
-static void
-drop_between(struct segment_store *k,
-             struct segment_name from,
-             struct segment_name before)
-{
-    struct stored_segment *s;
-    while ((s = segment_from(k, from)) != NULL &&
-           segment_name_compare(s->listed.name, before) < 0) {
-        segment_truncate(k, s, 0);
-        segment_free(k, s);
-    }
-}
-
-/* Records the size and checksum that the manifest lists for one segment. If is_trusted
- * is set, a file that is long enough counts as intact for now, and is verified only by
- * its first read or the periodic scrub. */
-static void
-list_one(struct segment_store *k, const struct listed_segment *listed, bool is_trusted)
+struct stored_segment *
+segment_list(struct segment_store *k,
+             const struct listed_segment *listed,
+             bool is_trusted)
 {
     struct stored_segment *s = segment_get(k, listed->name);
     s->listed = *listed;
     if (listed->size_bytes <= s->end)
-        return;
+        return s;
     /* The store has received no log entries for these bytes of the segment. A snapshot
      * has replaced those entries, so they will never arrive. */
     s->end = s->verified_from = listed->size_bytes;
     if (!is_trusted || s->file_bytes < s->end)
         segment_mark_suspect(k, s, s->end);
+    return s;
 }
 
 /* Resets each segment that differs from the given complete copy of the manifest, so
@@ -188,25 +185,11 @@ reset_changed(struct segment_store *k, const struct store_listing *listing)
 void
 segments_list(struct segment_store *k, const struct store_listing *listing)
 {
-    struct segment_name from = {0, 0};
     if (listing->is_from_install) {
         write_drop_retries(k);
         reset_changed(k, listing);
     }
-    for (size_t i = 0; i < listing->topic_count; i++) {
-        const struct listed_topic *t = &listing->topics[i];
-        drop_between(k, from, (struct segment_name){t->number, t->start});
-        from.queue = t->number + 1;
-    }
-    drop_between(k, from, (struct segment_name){listing->next_queue, 0});
-    for (size_t i = 0; i < listing->segment_count; i++) {
-        const struct listed_segment *s = &listing->segments[i];
-        /* A topic's newest segment is always verified, because its file may have a gap
-         * if the node exited while it was fetching the segment. */
-        bool is_open =
-            i + 1 == listing->segment_count || s[1].name.queue != s->name.queue;
-        list_one(k, s, listing->is_from_startup && !is_open);
-    }
+    k->rules->list(k, listing);
     if (listing->is_from_install && k->view.is_current)
         segments_prune(k);
 }

@@ -1,25 +1,43 @@
-/* Limits the disk usage of the archives, so that space remains for the Raft log.
+/* Limits the disk usage of a store, so that space remains for the Raft log.
  *
- * The archives may use the entire disk except for a safety margin. Each node reports
- * how much it can store, and the leader drops the oldest segments until a majority of
- * the nodes can store the rest.
+ * The limits are fractions of a margin, which is 1 GiB on all but small disks. They make
+ * the archives give up their space before the backlogs are affected:
  *
- * If a node nevertheless uses up a quarter of its margin, it deletes its own oldest
- * archive files and fetches them again when it has space. One full disk therefore
- * neither stops that node's Raft log nor shortens the cluster's archive. */
+ *   Free space   Effect
+ *   below 16/16  The leader trims the archives if this applies to a majority of the nodes.
+ *   below 14/16  The archive store fetches only the segments that the broker reads.
+ *   below 12/16  The archive store evicts its oldest files and fetches them again later.
+ *   below  8/16  The backlog store reports a full disk, until 9/16 are free again. If this
+ *                applies to a majority of the nodes, publishes and page-out stop.
+ *   below  4/16  The backlog store fetches only the segments that the broker reads.
+ *
+ * Without the gap between the limits for fetching and evicting, every snapshot would cause
+ * a file to be evicted and fetched again. Committed bytes are written regardless of these
+ * limits. */
 #include "store/internal.h"
 
-#define MARGIN_BYTES   (UINT64_C(1) << 30)
-/* On a small file system, archives leave a third of its size free instead of
- * MARGIN_BYTES. That covers the quarter that raft/disk/reserve.c needs. */
-#define MARGIN_DIVISOR 3
-#define REFRESH_MS     100
+#define MARGIN_BYTES     (UINT64_C(1) << 30)
+/* On a small file system, the margin is a third of its size instead of MARGIN_BYTES. That
+ * covers the quarter that raft/disk/reserve.c needs. */
+#define MARGIN_DIVISOR   3
+#define EVICT_SIXTEENTHS 12
+#define FULL_SIXTEENTHS  8
+#define REFRESH_MS       100
 
-static uint64_t
-margin_bytes(const struct segment_store *k)
+uint64_t
+space_margin_bytes(const struct segment_store *k)
 {
     uint64_t part = k->space.total_bytes / MARGIN_DIVISOR;
     return part < MARGIN_BYTES ? part : MARGIN_BYTES;
+}
+
+/* Returns true if the given sixteenths of the margin would remain free after size_bytes
+ * were added. A disk of unknown size always has space. */
+static bool
+leaves_free(const struct segment_store *k, uint32_t sixteenths, uint64_t size_bytes)
+{
+    return k->space.total_bytes == 0 ||
+           k->space.free_bytes >= space_margin_bytes(k) / 16 * sixteenths + size_bytes;
 }
 
 void
@@ -28,89 +46,60 @@ space_refresh(struct segment_store *k)
     if (k->now_ms < k->space_at_ms)
         return;
     k->space_at_ms = k->now_ms + REFRESH_MS;
-    /* Some file systems count a file's space as free only after its deletion is
-     * durable. */
-    if (k->has_removed)
+    /* Some file systems count a file's space as free only after its deletion is durable.
+     * The fsync is worth its cost only if the free space is near a limit. */
+    if (k->has_removed && !leaves_free(k, 2 * 16, 0)) {
         (void)k->files.sync_names(k->files.ctx);
-    k->has_removed = false;
+        k->has_removed = false;
+    }
     k->space = k->files.space(k->files.ctx);
 }
 
-/* The margin is the disk space that archives should leave free. Files are evicted when
- * less than 6/8 of it is free, but archives may grow only while 7/8 of it is free.
- * Without the gap between these thresholds, every snapshot would cause a file to be
- * evicted and fetched again. */
 bool
-space_is_available(const struct segment_store *k, uint64_t size_bytes)
+space_needs_eviction(const struct segment_store *k)
 {
-    uint64_t min = margin_bytes(k) / 8 * (size_bytes > 0 ? 7 : 6);
-    return k->space.total_bytes == 0 || k->space.free_bytes >= min + size_bytes;
+    return k->rules->may_evict && !leaves_free(k, EVICT_SIXTEENTHS, 0);
+}
+
+bool
+space_allows_fetch(const struct segment_store *k, uint64_t size_bytes)
+{
+    if (size_bytes == 0)
+        return !space_needs_eviction(k);
+    return leaves_free(k, k->rules->fetch_sixteenths, size_bytes);
+}
+
+bool
+space_is_full(struct segment_store *k)
+{
+    if (k->rules->may_evict)
+        return false;
+    space_refresh(k);
+    /* A store without segments is never low on space. Otherwise a disk that other data
+     * has filled would keep rejecting publishes after all queues had drained. */
+    k->is_low =
+        k->segments.count > 0 && !leaves_free(k, FULL_SIXTEENTHS + k->is_low, 0);
+    return k->is_low || k->failed_write_count > 0;
 }
 
 uint64_t
-space_for_archives(const struct segment_store *k)
+space_capacity_bytes(const struct segment_store *k)
 {
     uint64_t all = k->space.free_bytes + k->status.report.file_bytes;
+    uint64_t margin = space_margin_bytes(k);
     if (k->space.total_bytes == 0)
         return UINT64_MAX;
-    return all > margin_bytes(k) ? all - margin_bytes(k) : 0;
-}
-
-/* Returns a segment's rank for eviction. The segment with the lowest rank is evicted
- * first, which is normally the oldest. Segments that the broker has recently read are
- * evicted last, least recently read first. */
-static uint64_t
-retention_priority(const struct segment_store *k, const struct stored_segment *s)
-{
-    return k->now_ms < s->wanted_until_ms ? s->wanted_until_ms | UINT64_C(1) << 63
-                                          : s->listed.last_ms;
-}
-
-/* Returns true if the segment must not be evicted, because the broker is reading it and
- * all archive files together use at most an eighth of the disk's safety margin.
- * Otherwise a leader with a full disk would evict each chunk as it is fetched, and no
- * subscription could catch up. */
-static bool
-is_exempt_from_eviction(const struct segment_store *k, const struct stored_segment *s)
-{
-    return k->now_ms < s->wanted_until_ms &&
-           k->status.report.file_bytes <= margin_bytes(k) / 8;
-}
-
-uint64_t
-space_evict(struct segment_store *k, const struct stored_segment *spared)
-{
-    struct stored_segment *oldest = NULL;
-    for (struct tree_node *n = tree_first(&k->segments); n != NULL; n = tree_next(n)) {
-        struct stored_segment *s = segment_of(n);
-        if (s->file_bytes > 0 && s != spared &&
-            (oldest == NULL ||
-             retention_priority(k, s) < retention_priority(k, oldest)))
-            oldest = s;
-    }
-    if (oldest == NULL || is_exempt_from_eviction(k, oldest))
-        return 0;
-    uint64_t size = oldest->file_bytes;
-    segment_truncate(k, oldest, 0);
-    if (oldest->file_bytes > 0)
-        return 0;
-    k->status.evicted_total++;
-    segment_event(k, oldest, "archive.evicted",
-                  "the disk is nearly full; the segment will be fetched again when "
-                  "space is available");
-    if (oldest->end > 0) {
-        segment_mark_suspect(k, oldest, oldest->end);
-        fetch_later(k, oldest);
-    }
-    return size;
+    if (!k->rules->may_evict)
+        margin = margin / 16 * FULL_SIXTEENTHS;
+    return all > margin ? all - margin : 0;
 }
 
 uint64_t
 space_step(struct segment_store *k)
 {
     space_refresh(k);
-    if (space_is_available(k, 0) || k->status.report.file_bytes == 0 ||
-        space_evict(k, NULL) == 0)
+    if (!space_needs_eviction(k) || k->status.report.file_bytes == 0 ||
+        archive_evict(k, NULL) == 0)
         return STORE_NEVER;
     return k->now_ms;
 }

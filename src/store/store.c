@@ -1,4 +1,4 @@
-/* Dispatches the jobs and background steps of the archive store. */
+/* Dispatches the jobs and background steps of a segment store. */
 #include "store/store.h"
 
 #include "base/mem.h"
@@ -9,6 +9,7 @@ segment_store_new(const struct store_files *files,
                   const struct segment_store_callbacks *callbacks)
 {
     struct segment_store *k = mem_calloc(1, sizeof *k);
+    k->rules = files->ctx.kind == STORE_ARCHIVE ? &ARCHIVE_RULES : &BACKLOG_RULES;
     k->files = *files;
     k->callbacks = *callbacks;
     list_init(&k->unsynced);
@@ -32,14 +33,17 @@ segment_store_free(struct segment_store *k)
     mem_free(k);
 }
 
+/* Writes the names of the first segments that are in the given state to ret_names. */
 static void
-name_lost(const struct segment_store *k, struct store_status *status)
+name_segments(const struct segment_store *k,
+              enum segment_state state,
+              struct segment_name ret_names[STORE_LOST_NAMES])
 {
     const struct tree_node *node = tree_first(&k->segments);
-    for (size_t n = 0; n < status->report.lost && n < STORE_LOST_NAMES;
+    for (size_t n = 0; n < k->counts[state] && n < STORE_LOST_NAMES;
          node = tree_next(node))
-        if (segment_of(node)->state == SEGMENT_LOST)
-            status->lost[n++] = segment_of(node)->listed.name;
+        if (segment_of(node)->state == state)
+            ret_names[n++] = segment_of(node)->listed.name;
 }
 
 static void
@@ -52,12 +56,14 @@ update_status(struct segment_store *k,
     k->view = *view;
     space_refresh(k);
     *status = k->status;
-    status->report.capacity_bytes = space_for_archives(k);
+    status->report.capacity_bytes = space_capacity_bytes(k);
     status->report.suspect = k->counts[SEGMENT_SUSPECT];
     status->report.missing = k->counts[SEGMENT_MISSING];
     status->report.lost = k->counts[SEGMENT_LOST];
     status->is_failing = k->failed_write_count > 0;
-    name_lost(k, status);
+    status->is_full = space_is_full(k);
+    name_segments(k, SEGMENT_LOST, status->lost);
+    name_segments(k, SEGMENT_MISSING, status->missing);
 }
 
 static void
@@ -74,7 +80,11 @@ segment_store_handle(struct segment_store *k, struct store_job *job, uint64_t no
     k->now_ms = now_ms;
     switch (job->kind) {
     case STORE_JOB_WRITE:
-        write_entries(k, job->write.entries, job->write.count);
+        archive_write(k, job->write.entries, job->write.count);
+        break;
+    case STORE_JOB_CHANGE:
+        backlog_write(k, job->write.changes, job->write.count);
+        job->write.is_full = space_is_full(k);
         break;
     case STORE_JOB_LIST:
         segments_list(k, &job->listing);

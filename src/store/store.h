@@ -1,9 +1,11 @@
-/* Keeps a node's archive files consistent with the committed manifest (queue/topic.h).
+/* Keeps a directory of segment files consistent with a committed manifest. A node runs two
+ * of these stores: one for topic archives (queue/topic.h) and one for the backlogs of
+ * queues (queue/backlog.h). archive.c and backlog.c contain all their differences.
  *
- * The archive store writes the messages of committed entries to the locations in their
- * records. It also verifies files against the manifest, fetches missing segments from
- * peers and deletes dropped segments. It stores nothing but the segments. After a
- * crash, the snapshot has the manifest, and the log has every byte that was not synced.
+ * A store writes committed bytes to their segments. It also verifies files against the
+ * manifest, fetches missing segments from peers and deletes dropped segments. It stores
+ * nothing but the segments. After a crash, the snapshot has the manifest, and replaying
+ * the log produces every byte that was not synced.
  *
  *              needs verification             wrong checksum
  *      INTACT -------------------> SUSPECT -----------------------> MISSING
@@ -15,11 +17,12 @@
  * written to a segment in every state.
  *
  * Invariants:
- * - K1: A byte is returned to the broker only if this process has written it or has
- *   verified its segment. A LOST segment is read unverified, because no better copy
- *   exists and each message has its own checksums.
- * - K2: A sync job completes when all earlier bytes from the log are durable, dropped
- *   from the manifest or abandoned for lack of disk space.
+ * - K1: An archive byte is returned to the broker only if this process has written it or
+ *   has verified its segment. A LOST segment is read unverified, because no better copy
+ *   exists and each message has its own checksums. Backlog bytes are verified only if the
+ *   broker has found them corrupt (invariant P4 in queue/backlog.h).
+ * - K2: A sync job completes when all earlier bytes from the log are durable or dropped
+ *   from the manifest. Only an archive store abandons bytes for lack of disk space.
  * - K3: Bytes that a file already contains are not written again.
  * - K4: When a snapshot is installed, each segment that differs from its manifest is
  *   verified again or deleted. The node may have written entries that the cluster has
@@ -43,7 +46,7 @@ struct segment_store_callbacks {
     void *ctx;
 };
 
-/* Creates a store and lists the existing files without reading them. The caller frees
+/* Creates a store of the kind that files->ctx names, and lists the existing files without reading them. The caller frees
  * it with segment_store_free(). */
 struct segment_store *
 segment_store_new(const struct store_files *files,

@@ -1,23 +1,20 @@
-/* Writes the topic messages of log entries to archive files and makes them durable. The
- * consecutive messages of one job for one segment form a single write. */
+/* Writes committed bytes to segment files and makes them durable. The consecutive bytes of
+ * one job for one segment form a single write. */
 #include "base/mem.h"
-#include "queue/topic.h"
 #include "store/internal.h"
 
 #include <string.h>
 
-#define CACHE_LINE_BYTES    64
 #define RETRY_MS            1000
-#define RETRY_MAX_BYTES     (32u << 20)
 #define GATHERED_KEEP_BYTES (2u << 20)
 
 /* The consecutive bytes that one job writes to a segment. */
 struct gather {
     struct gather *next;
-    struct stored_segment *segment;
+    struct stored_segment *segment; /* NULL if the segment was removed. */
     uint32_t offset;
     uint32_t size_bytes;
-    /* The records to write. The slices point into the job's log entries. */
+    /* The bytes to write. The slices point into the job's data. */
     struct slice *parts;
     size_t count;
     size_t capacity;
@@ -64,6 +61,7 @@ write_set_failed(struct segment_store *k, struct stored_segment *s, bool is_owed
 {
     k->failed_write_count = k->failed_write_count - s->has_failed_write + is_owed;
     s->has_failed_write = is_owed;
+    s->is_beyond_retry = s->is_beyond_retry && is_owed;
 }
 
 /* Returns how many leading bytes of `bytes` the segment's file already contains at
@@ -107,6 +105,9 @@ write_bytes(struct segment_store *k,
         list_push_back(&k->unsynced, &s->in_sync);
     if (rest.size == 0)
         return ST_OK;
+    if (offset + present < k->verification.offset)
+        /* The verification has already read bytes that now change. */
+        check_stop(k, s);
     enum status st =
         k->files.write(k->files.ctx, s->listed.name, offset + present, rest);
     segment_measure(k, s);
@@ -115,38 +116,42 @@ write_bytes(struct segment_store *k,
     return st;
 }
 
-/* Records a failed write or fsync of a segment.
+/* Records a failed write or fsync of a segment. Returns false if the bytes are abandoned.
  *
- * If the disk is full, the unwritten bytes are abandoned, because waiting for them
- * would prevent the snapshot that trims the Raft log. After any other failure, the Raft
- * log is retained. The node can then write the bytes at its next start if neither a
- * retry nor a fetch from a peer succeeds. */
-static void
+ * A store that may evict abandons the bytes if the disk is full, because waiting for them
+ * would prevent the snapshot that trims the Raft log. In all other cases, the Raft log is
+ * retained. The node can then write the bytes at its next start if neither a retry nor a
+ * fetch from a peer succeeds. */
+static bool
 record_failure(struct segment_store *k, struct stored_segment *s, enum status reason)
 {
     segment_mark_suspect(k, s, s->end);
-    if (reason != ST_FULL)
-        write_set_failed(k, s, true);
+    if (reason == ST_FULL && k->rules->may_evict)
+        return false;
+    write_set_failed(k, s, true);
+    return true;
 }
 
 static void
 retry_later(struct segment_store *k,
-            struct segment_name name,
+            struct stored_segment *s,
             uint32_t offset,
             struct slice bytes)
 {
     size_t size = sizeof(struct retry) + bytes.size;
-    if (k->retry_bytes + size > RETRY_MAX_BYTES)
+    if (k->retry_bytes + size > k->rules->retry_max_bytes) {
+        s->is_beyond_retry = true;
         return;
+    }
     struct retry *retry = mem_alloc(size);
-    *retry = (struct retry){.name = name, .offset = offset, .size_bytes = bytes.size};
+    *retry = (struct retry){
+        .name = s->listed.name, .offset = offset, .size_bytes = bytes.size};
     memcpy(retry->data, bytes.data, bytes.size);
     list_push_back(&k->retries, &retry->in_retries);
     k->retry_bytes += size;
+    s->retries++;
 }
 
-/* A successful retry does not clear has_failed_write. The flag stays set until the next
- * verification finds the segment intact. */
 uint64_t
 write_retry_step(struct segment_store *k)
 {
@@ -163,6 +168,13 @@ write_retry_step(struct segment_store *k)
         list_push_back(&k->retries, node);
         k->retry_at_ms = k->now_ms + RETRY_MS;
         return k->retry_at_ms;
+    }
+    /* Do not wait for a verification to clear has_failed_write, because the segment may
+     * also be corrupt beyond repair in another place. */
+    if (s != NULL && s->retries > 0 && --s->retries == 0 && s->has_failed_write &&
+        !s->is_beyond_retry) {
+        write_set_failed(k, s, false);
+        write_sync_soon(k, s);
     }
     k->retry_bytes -= sizeof *retry + retry->size_bytes;
     mem_free(retry);
@@ -181,17 +193,16 @@ append(struct segment_store *k,
     if (s->end < offset + bytes.size)
         s->end = offset + (uint32_t)bytes.size;
     enum status st = write_bytes(k, s, offset, bytes, &k->status.written_bytes_total);
-    for (uint64_t freed = 0; st == ST_FULL && freed < 2 * bytes.size;) {
-        uint64_t size = space_evict(k, s);
+    for (uint64_t freed = 0;
+         st == ST_FULL && k->rules->may_evict && freed < 2 * bytes.size;) {
+        uint64_t size = archive_evict(k, s);
         if (size == 0)
             break;
         freed += size;
         st = write_bytes(k, s, offset, bytes, &k->status.written_bytes_total);
     }
-    if (st != ST_OK)
-        record_failure(k, s, st);
-    if (st == ST_IO)
-        retry_later(k, s->listed.name, offset, bytes);
+    if (st != ST_OK && record_failure(k, s, st))
+        retry_later(k, s, offset, bytes);
 }
 
 static void
@@ -209,85 +220,63 @@ flush(struct segment_store *k, struct gather *g)
         bytes_fini(&k->gathered);
 }
 
-static void
-add(struct segment_store *k, struct gather *g, uint32_t offset, struct slice record)
+void
+write_gather(struct segment_store *k,
+             struct stored_segment *s,
+             uint32_t offset,
+             struct slice bytes)
 {
+    struct gather *g = s->gather;
     if (g->count > 0 && offset != g->offset + g->size_bytes)
         flush(k, g);
     if (g->count == 0)
         g->offset = offset;
-    g->size_bytes += (uint32_t)record.size;
-    if (g->count > 0 && slice_end(g->parts[g->count - 1]) == record.data) {
-        g->parts[g->count - 1].size += record.size;
+    g->size_bytes += (uint32_t)bytes.size;
+    if (g->count > 0 && slice_end(g->parts[g->count - 1]) == bytes.data) {
+        g->parts[g->count - 1].size += bytes.size;
         return;
     }
     if (g->count == g->capacity) {
         g->capacity = 2 * g->capacity + 8;
         g->parts = mem_realloc(g->parts, g->capacity * sizeof *g->parts);
     }
-    g->parts[g->count++] = record;
+    g->parts[g->count++] = bytes;
 }
 
-static struct gather *
-gather_for(struct segment_store *k, struct gather **all, struct segment_name name)
+struct stored_segment *
+write_target(struct segment_store *k, struct segment_name name)
 {
-    if (*all != NULL && segment_name_compare((*all)->segment->listed.name, name) == 0)
-        return *all;
-    struct stored_segment *s = segment_get(k, name);
+    struct stored_segment *s = k->gathers == NULL ? NULL : k->gathers->segment;
+    if (s == NULL || segment_name_compare(s->listed.name, name) != 0)
+        s = segment_get(k, name);
     if (s->gather == NULL) {
         s->gather = mem_alloc(sizeof *s->gather);
-        *s->gather = (struct gather){.next = *all, .segment = s};
-        *all = s->gather;
+        *s->gather = (struct gather){.next = k->gathers, .segment = s};
+        k->gathers = s->gather;
     }
-    return s->gather;
-}
-
-/* Returns true if the record's body is corrupt and the file already has bytes at the
- * record's location. A record from a damaged Raft log (queue/salvage.h) must not
- * overwrite the file's copy, which may be intact. */
-static bool
-would_corrupt(const struct stored_segment *s, const struct archived_record *record)
-{
-    struct slice bytes = record->encoded;
-    struct record_publish publish;
-    return record->location.offset + bytes.size <= s->file_bytes &&
-           topic_read_message(&bytes, &publish) == ST_OK &&
-           !record_publish_is_intact(&publish);
-}
-
-static void
-gather_entry(struct segment_store *k, struct gather **all, struct slice entry)
-{
-    struct entry_reader reader;
-    struct archived_record record;
-    if (entry_open(&reader, entry) != ST_OK)
-        return;
-    /* Prefetch the log entry into the CPU cache. Another thread wrote it some time ago,
-     * and the CPU cannot read ahead by itself, because each record's address depends on
-     * the size of the previous record. */
-    for (size_t at = 0; at < entry.size; at += CACHE_LINE_BYTES)
-        __builtin_prefetch(entry.data + at);
-    while (entry_next_archived(&reader, &record)) {
-        struct gather *g = gather_for(
-            k, all, (struct segment_name){record.topic, record.location.segment});
-        g->segment->listed.last_ms = reader.timestamp_ms;
-        if (!would_corrupt(g->segment, &record))
-            add(k, g, record.location.offset, record.encoded);
-    }
+    return s;
 }
 
 void
-write_entries(struct segment_store *k, const struct store_entry *entries, size_t count)
+write_discard(struct stored_segment *s)
 {
-    struct gather *all = NULL;
-    for (size_t i = 0; i < count; i++)
-        gather_entry(k, &all, entries[i].payload);
-    while (all != NULL) {
-        struct gather *g = all;
-        all = g->next;
+    if (s->gather == NULL)
+        return;
+    s->gather->count = 0;
+    s->gather->segment = NULL;
+    s->gather = NULL;
+}
+
+void
+write_flush(struct segment_store *k)
+{
+    while (k->gathers != NULL) {
+        struct gather *g = k->gathers;
+        k->gathers = g->next;
         if (g->count > 0)
             flush(k, g);
-        g->segment->gather = NULL;
+        if (g->segment != NULL)
+            g->segment->gather = NULL;
         mem_free(g->parts);
         mem_free(g);
     }
@@ -296,24 +285,42 @@ write_entries(struct segment_store *k, const struct store_entry *entries, size_t
 void
 write_begin_sync(struct segment_store *k, struct store_job *job)
 {
+    size_t count = 0;
     store_job_free(k->sync);
     k->sync = job;
-    LIST_FOREACH_SAFE (node, &k->unsynced)
+    LIST_FOREACH_SAFE (node, &k->unsynced) {
         write_sync_soon(k, CONTAINER_OF(node, struct stored_segment, in_sync));
+        count++;
+    }
+    k->is_syncing_all = k->is_syncing_all || count > k->rules->sync_files_max;
 }
 
-/* Each step fsyncs only one file, so that writes continue in between when there are
- * many topics. */
+/* Fsyncs all files at once. If that fails, the files stay in the `syncing` list, and their
+ * individual fsyncs show which of them are affected. */
+static void
+sync_all(struct segment_store *k)
+{
+    k->is_syncing_all = false;
+    if (k->files.sync_all(k->files.ctx) != ST_OK)
+        return;
+    LIST_FOREACH_SAFE (node, &k->syncing)
+        list_remove(node);
+}
+
+/* Each step fsyncs only one file, so that reads and writes continue in between. */
 uint64_t
 write_sync_step(struct segment_store *k)
 {
+    if (k->is_syncing_all)
+        sync_all(k);
     struct list_node *node = list_pop_front(&k->syncing);
     if (node != NULL) {
         struct stored_segment *s = CONTAINER_OF(node, struct stored_segment, in_sync);
         enum status st =
             s->file_bytes == 0 ? ST_OK : k->files.sync(k->files.ctx, s->listed.name);
         if (st != ST_OK) {
-            record_failure(k, s, st);
+            if (record_failure(k, s, st))
+                s->is_beyond_retry = true;
             fetch_later(k, s); /* Do not retry a failing disk immediately. */
         }
         return k->now_ms;
@@ -322,7 +329,7 @@ write_sync_step(struct segment_store *k)
         return STORE_NEVER;
     bool is_durable =
         k->failed_write_count == 0 && k->files.sync_names(k->files.ctx) == ST_OK;
-    if (!is_durable && space_is_available(k, 0))
+    if (!is_durable && !space_needs_eviction(k))
         return k->now_ms + RETRY_MS;
     k->callbacks.return_cb(k->callbacks.ctx, k->sync);
     k->sync = NULL;

@@ -1,6 +1,6 @@
-/* A simulated node's archive, which is the real archive store on in-memory files. The
- * archive thread is modelled. It processes jobs after each iteration of the node's
- * event loop, and an fsync keeps it busy for a random time. */
+/* A simulated node's archive and backlog, which are the real segment stores on in-memory
+ * files. Each store's thread is modelled. It processes jobs after each iteration of the
+ * node's event loop, and an fsync keeps it busy for a random time. */
 #include "sim.h"
 
 #include "base/mem.h"
@@ -10,7 +10,8 @@
 #define SYNC_US           20000
 #define DISTURBED_SYNC_US 1000000
 
-struct sim_archive {
+struct sim_store {
+    struct sim_node *node;
     struct memfiles files;
     struct segment_store *store; /* NULL until the first job */
     struct mail_list jobs;
@@ -18,29 +19,33 @@ struct sim_archive {
     uint64_t busy_until_us;
 };
 
+struct sim_archive {
+    struct sim_store stores[STORE_KINDS];
+};
+
 static void
 give_cb(void *ctx, struct store_job *job)
 {
-    struct sim_node *n = ctx;
-    mail_list_add(&n->archive->done, &job->mail);
+    struct sim_store *a = ctx;
+    mail_list_add(&a->done, &job->mail);
 }
 
 static void
 event_cb(void *ctx, const char *event, const char *fields)
 {
-    struct sim_node *n = ctx;
+    struct sim_node *n = ((struct sim_store *)ctx)->node;
     sim_log(n->sim, "n%u %s %s", n->id, event, fields);
 }
 
 static void
 post(void *ctx, struct store_job *job)
 {
-    struct sim_node *n = ctx;
-    struct sim_archive *a = n->archive;
+    struct sim_store *a = ctx;
+    struct sim_node *n = a->node;
     const struct store_files files = memfiles_table(&a->files);
     if (a->store == NULL)
         a->store = segment_store_new(
-            &files, &(struct segment_store_callbacks){give_cb, event_cb, n});
+            &files, &(struct segment_store_callbacks){give_cb, event_cb, a});
     mail_list_add(&a->jobs, &job->mail);
     if (job->kind == STORE_JOB_SYNC && a->busy_until_us <= n->sim->now_us)
         a->busy_until_us =
@@ -60,24 +65,27 @@ take_all(struct mail_list *mails)
 static struct mail *
 take(void *ctx, bool is_waiting)
 {
-    struct sim_node *n = ctx;
+    struct sim_store *a = ctx;
     if (is_waiting)
-        sim_violation(n->sim, "node %u blocks while it waits for its archive", n->id);
-    return take_all(&n->archive->done);
+        sim_violation(a->node->sim, "node %u blocks while it waits for its %s",
+                      a->node->id, store_kind_name(a->files.kind));
+    return take_all(&a->done);
 }
 
 struct store_worker
-sim_archive_open(struct sim_node *n)
+sim_archive_open(struct sim_node *n, enum store_kind kind)
 {
     if (n->archive == NULL)
         n->archive = mem_calloc(1, sizeof *n->archive);
-    return (struct store_worker){post, take, n, n->archive->files.first != NULL};
+    struct sim_store *a = &n->archive->stores[kind];
+    a->node = n;
+    a->files.kind = kind;
+    return (struct store_worker){post, take, a, a->files.first != NULL};
 }
 
-uint64_t
-sim_archive_work(struct sim *s, struct sim_node *n)
+static uint64_t
+work(struct sim *s, struct sim_store *a)
 {
-    struct sim_archive *a = n->archive;
     uint64_t now_ms = sim_node_now_ms(s);
     if (a->store == NULL)
         return UINT64_MAX;
@@ -92,23 +100,33 @@ sim_archive_work(struct sim *s, struct sim_node *n)
     return a->done.first != NULL ? now_ms : at_ms;
 }
 
+uint64_t
+sim_archive_work(struct sim *s, struct sim_node *n)
+{
+    uint64_t archive_ms = work(s, &n->archive->stores[STORE_ARCHIVE]);
+    uint64_t backlog_ms = work(s, &n->archive->stores[STORE_BACKLOG]);
+    return archive_ms < backlog_ms ? archive_ms : backlog_ms;
+}
+
 void
 sim_archive_stop(struct sim *s, struct sim_node *n, bool is_machine)
 {
-    struct sim_archive *a = n->archive;
-    segment_store_free(a->store);
-    a->store = NULL;
-    store_jobs_free(take_all(&a->jobs));
-    store_jobs_free(take_all(&a->done));
-    if (is_machine && a->files.first != NULL)
-        memfiles_power_cut(&a->files, sim_random(s));
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++) {
+        struct sim_store *a = &n->archive->stores[kind];
+        segment_store_free(a->store);
+        a->store = NULL;
+        store_jobs_free(take_all(&a->jobs));
+        store_jobs_free(take_all(&a->done));
+        if (is_machine && a->files.first != NULL)
+            memfiles_power_cut(&a->files, sim_random(s));
+    }
 }
 
 void
 sim_archive_wipe(struct sim_node *n)
 {
-    if (n->archive != NULL)
-        memfiles_clear(&n->archive->files);
+    for (enum store_kind kind = 0; kind < STORE_KINDS && n->archive != NULL; kind++)
+        memfiles_clear(&n->archive->stores[kind].files);
     mem_free(n->archive);
     n->archive = NULL;
 }
@@ -116,7 +134,11 @@ sim_archive_wipe(struct sim_node *n)
 const char *
 sim_archive_difference(struct sim_node *n)
 {
-    return memfiles_difference(&n->archive->files, replica_state(n->replica));
+    const char *what = NULL;
+    for (enum store_kind kind = 0; kind < STORE_KINDS && what == NULL; kind++)
+        what = memfiles_difference(&n->archive->stores[kind].files,
+                                   replica_state(n->replica));
+    return what;
 }
 
 void

@@ -170,7 +170,8 @@ open_replica(struct sim *s, struct sim_node *n)
                 .random_cb = random_cb,
                 .random_ctx = n,
             },
-        .archive = sim_archive_open(n),
+        .stores = {sim_archive_open(n, STORE_ARCHIVE),
+                   sim_archive_open(n, STORE_BACKLOG)},
         .snapshot_bytes = 30000,
     };
     const struct replica_callbacks callbacks = {

@@ -7,7 +7,7 @@
 #include "checker.h"
 #include "raft/change.h"
 #include "raft/rlog.h"
-#include "replica/archiving.h"
+#include "replica/storage.h"
 #include "sim.h"
 
 #include <stdio.h>
@@ -219,7 +219,7 @@ advance(struct sim *s)
     (void)snprintf(address, sizeof address, "node-%u:1", w->node);
     struct rlog *r = replica_rlog(leader->replica);
     rlog_get_status(r, &log);
-    change.is_needed = archiving_needs(leader->replica, w->node);
+    change.is_needed = storage_needs(leader->replica, w->node);
     uint64_t index = rlog_newest_members(r, &now);
     enum rlog_change_state state = rlog_change_next(&log, &now, index, &change, &next);
     if (state == RLOG_CHANGE_DONE)

@@ -381,8 +381,8 @@ uint64_t sim_disk_members(const struct sim_disk *d, struct rlog_members *ret_mem
 
 /* archive.c */
 
-/* Opens the node's archive. Call it before each start of the node. */
-struct store_worker sim_archive_open(struct sim_node *n);
+/* Opens one of the node's segment stores. Call it before each start of the node. */
+struct store_worker sim_archive_open(struct sim_node *n, enum store_kind kind);
 /* Processes the node's archive jobs after an iteration of its event loop. Returns the
  * time, on the node's clock, at which this function must be called again. */
 uint64_t sim_archive_work(struct sim *s, struct sim_node *n);

@@ -8,7 +8,7 @@
 #include "base/text.h"
 #include "queue/envelope.h"
 #include "queue/topic.h"
-#include "replica/archiving.h"
+#include "replica/storage.h"
 
 #include <inttypes.h>
 #include <openssl/evp.h>
@@ -98,7 +98,7 @@ static void
 status_cb(void *ctx, struct command *command, const struct store_listing *listing)
 {
     struct replica *r = command->node->replica;
-    const struct store_status *status = archiving_status(r);
+    const struct store_status *status = storage_status(r, STORE_ARCHIVE);
     struct bytes *text = &command->text;
     struct rlog_members members = {.count = 0};
     struct json_writer w;
@@ -120,7 +120,7 @@ status_cb(void *ctx, struct command *command, const struct store_listing *listin
     json_array_begin(&w, "nodes");
     for (uint32_t i = 0; i < members.count; i++)
         put_node(text, &w, members.members[i].id,
-                 archiving_report(r, members.members[i].id));
+                 storage_report(r, STORE_ARCHIVE, members.members[i].id));
     json_array_end(&w);
     json_array_begin(&w, "lost");
     for (size_t i = 0; i < status->report.lost && i < STORE_LOST_NAMES; i++)

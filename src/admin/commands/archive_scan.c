@@ -4,7 +4,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "replica/archiving.h"
+#include "replica/storage.h"
 #include "store/disk/dir.h"
 #include "store/listing.h"
 
@@ -32,7 +32,7 @@ struct archive_scan {
     enum task_stage stage;
     uint64_t lead_count;
     /* In TASK_COMMITTING, the batch whose commit the scan waits for. In TASK_WRITING,
-     * the number of the archiving_poll() whose completion it waits for. */
+     * the number of the storage_poll() whose completion it waits for. */
     uint64_t awaited;
     struct store_listing listing;
     size_t at; /* The index of the segment being read. */
@@ -82,7 +82,8 @@ static void
 work_cb(uv_work_t *work)
 {
     struct archive_scan *t = work->data;
-    const struct store_files files = store_dir(t->node->config->data_dir);
+    const struct store_files files =
+        store_dir(t->node->config->data_dir, STORE_ARCHIVE);
     const struct listed_segment *s = &t->listing.segments[t->at];
     uint8_t *data = t->buffer.data;
     enum status st = files.read(files.ctx, s->name, 0, s->size_bytes, data);
@@ -108,7 +109,7 @@ worked_cb(uv_work_t *work, int cancelled)
     if (t->finding != FOUND_INTACT && in_manifest(t, s->name) == NULL)
         t->finding = FOUND_DROPPED;
     else if (t->finding != FOUND_INTACT)
-        archiving_mark_suspect(t->node->replica, s->name);
+        storage_mark_suspect(t->node->replica, STORE_ARCHIVE, s->name);
     t->done_bytes += s->size_bytes;
     bool is_last =
         t->at == t->listing.segment_count || s[1].name.queue != s->name.queue;
@@ -186,7 +187,7 @@ await_commit(struct archive_scan *t)
     enum status st =
         t->awaited == 0 ? ST_OK : replica_batch_status(r, t->lead_count, t->awaited);
     if (st == ST_OK) {
-        t->awaited = archiving_poll(r);
+        t->awaited = storage_poll(r, STORE_ARCHIVE);
         t->stage = TASK_WRITING;
     } else if (st != ST_AGAIN) {
         t->stage = TASK_LISTING;
@@ -203,7 +204,8 @@ advance(struct archive_scan *t, uint64_t now_ms)
         await_commit(t);
     if (t->stage == TASK_READING)
         report_progress(t, now_ms);
-    else if (t->stage == TASK_WRITING && archiving_has_polled(r, t->awaited))
+    else if (t->stage == TASK_WRITING &&
+             storage_has_polled(r, STORE_ARCHIVE, t->awaited))
         read_next(t);
     else if (t->stage == TASK_WRITING && now_ms >= t->command->deadline_ms)
         command_fail(end(t), EXIT_FAILED,

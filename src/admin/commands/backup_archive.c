@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
-#include "replica/archiving.h"
+#include "replica/storage.h"
 #include "store/disk/dir.h"
 
 #include <string.h>
@@ -63,7 +63,7 @@ amend_cb(void *ctx, struct bytes *chunk)
     struct listed_segment s = source->segments[source->at - 1];
     const struct queue *q = state_queue(replica_state(r), s.name.queue);
     if (q != NULL && topic_segment_at(q->topic, s.name.id) != NULL) {
-        archiving_mark_suspect(r, s.name);
+        storage_mark_suspect(r, STORE_ARCHIVE, s.name);
         return;
     }
     s.name.queue = 0;
@@ -75,7 +75,8 @@ static void
 reply_cb(void *ctx, struct command *command, const struct store_listing *listing)
 {
     struct node *n = command->node;
-    const struct store_report *report = &archiving_status(n->replica)->report;
+    const struct store_report *report =
+        &storage_status(n->replica, STORE_ARCHIVE)->report;
     size_t count = listing->segment_count;
     (void)ctx;
     if (count > 0 && report->missing + report->lost > 0) {
@@ -89,7 +90,7 @@ reply_cb(void *ctx, struct command *command, const struct store_listing *listing
     struct control_stream_source stream = {BACKUP_ARCHIVE_HEADER_BYTES, fill_cb,
                                            mem_free, source, amend_cb};
     source->node = n;
-    source->files = store_dir(n->config->data_dir);
+    source->files = store_dir(n->config->data_dir, STORE_ARCHIVE);
     source->count = count;
     for (size_t i = 0; i < count; i++) {
         source->segments[i] = listing->segments[i];

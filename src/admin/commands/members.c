@@ -15,7 +15,7 @@
 #include "raft/change.h"
 #include "raft/members.h"
 #include "raft/rlog.h"
-#include "replica/archiving.h"
+#include "replica/storage.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -259,7 +259,7 @@ handle_cluster_remove(struct command *command)
 {
     struct rlog_change change = {.id = command_integer(command->args[0]),
                                  .target = RLOG_TARGET_REMOVED};
-    change.is_needed = archiving_needs(command->node->replica, change.id);
+    change.is_needed = storage_needs(command->node->replica, change.id);
     take_step(command, &change);
 }
 

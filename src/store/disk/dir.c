@@ -2,6 +2,7 @@
 #include "store/disk/dir.h"
 
 #include "base/log.h"
+#include "queue/backlog_fields.h"
 #include "queue/topic.h"
 
 #include <dirent.h>
@@ -23,33 +24,48 @@
  * cache costs more CPU time than direct I/O. */
 #define DIRECT_BYTES     (128u << 10)
 
+_Static_assert(ARCHIVE_SEGMENT_BYTES == BACKLOG_SEGMENT_BYTES,
+               "write_file() uses one size to recognize a complete segment");
+
 struct path {
     char text[PATH_MAX];
 };
 
 /* Returns the path of a segment file, or of the directory if name is NULL. */
 static const char *
-path_of(struct path *path, const char *data_dir, const struct segment_name *name)
+path_of(struct path *path, struct store_location ctx, const struct segment_name *name)
 {
     char file[SEGMENT_FILE_BYTES] = "";
     if (name != NULL)
         segment_name_format(*name, file);
-    (void)snprintf(path->text, sizeof path->text, "%s/archive/%s", data_dir, file);
+    (void)snprintf(path->text, sizeof path->text, "%s/%s/%s", (const char *)ctx.base,
+                   store_kind_name(ctx.kind), file);
     return path->text;
+}
+
+const char *
+store_dir_failed_event(enum store_kind kind)
+{
+    return kind == STORE_ARCHIVE ? "archive.failed" : "backlog.failed";
 }
 
 /* Finishes a file operation, and closes fd unless it is negative. `is_done` is true if
  * the operation succeeded. If it failed, logs errno and returns ST_FULL or ST_IO. */
 static enum status
-finish(int fd, bool is_done, const char *doing, const char *path)
+finish(struct store_location ctx,
+       int fd,
+       bool is_done,
+       const char *doing,
+       const char *path)
 {
     int error = errno;
     if (fd >= 0)
         (void)close(fd);
     if (is_done)
         return ST_OK;
-    log_limited(LOG_ERROR, "archive.failed", "doing=%s file=%s detail=%s", doing,
-                log_quote(path), log_quote(strerror(error)));
+    log_limited(LOG_ERROR, store_dir_failed_event(ctx.kind),
+                "doing=%s file=%s detail=%s", doing, log_quote(path),
+                log_quote(strerror(error)));
     return error == ENOSPC || error == EDQUOT ? ST_FULL : ST_IO;
 }
 
@@ -61,7 +77,7 @@ open_file(const char *path, int flags)
 }
 
 static void
-list_files(void *ctx,
+list_files(struct store_location ctx,
            void (*found_cb)(void *ctx, struct segment_name name),
            void *found_ctx)
 {
@@ -70,7 +86,7 @@ list_files(void *ctx,
     const struct dirent *entry;
     DIR *dir = opendir(path_of(&path, ctx, NULL));
     if (dir == NULL) {
-        (void)finish(-1, errno == ENOENT, "list", path.text);
+        (void)finish(ctx, -1, errno == ENOENT, "list", path.text);
         return;
     }
     while ((entry = readdir(dir)) != NULL)
@@ -80,7 +96,7 @@ list_files(void *ctx,
 }
 
 static uint64_t
-size_of(void *ctx, struct segment_name name)
+size_of(struct store_location ctx, struct segment_name name)
 {
     struct path path;
     struct stat s;
@@ -88,8 +104,21 @@ size_of(void *ctx, struct segment_name name)
     return is_file ? (uint64_t)s.st_size : 0;
 }
 
+static bool
+has_gap(struct store_location ctx, struct segment_name name)
+{
+    struct path path;
+    int fd = open_file(path_of(&path, ctx, &name), O_RDONLY);
+    if (fd < 0)
+        return false;
+    off_t hole = lseek(fd, 0, SEEK_HOLE);
+    bool is_found = hole >= 0 && hole < lseek(fd, 0, SEEK_END);
+    (void)close(fd);
+    return is_found;
+}
+
 static enum status
-read_file(void *ctx,
+read_file(struct store_location ctx,
           struct segment_name name,
           uint32_t offset,
           uint32_t size_bytes,
@@ -105,7 +134,7 @@ read_file(void *ctx,
         n = pread(fd, out + done, size_bytes - done, (off_t)(offset + done));
         done += n > 0 ? (size_t)n : 0;
     }
-    enum status st = finish(fd, n >= 0, "read", path.text);
+    enum status st = finish(ctx, fd, n >= 0, "read", path.text);
     return n == 0 ? ST_NOTFOUND : st;
 }
 
@@ -158,7 +187,10 @@ write_pages(int fd, struct slice bytes, size_t offset)
 }
 
 static enum status
-write_file(void *ctx, struct segment_name name, uint32_t offset, struct slice bytes)
+write_file(struct store_location ctx,
+           struct segment_name name,
+           uint32_t offset,
+           struct slice bytes)
 {
     struct path path;
     struct path dir;
@@ -182,23 +214,23 @@ write_file(void *ctx, struct segment_name name, uint32_t offset, struct slice by
     }
     if (done == bytes.size && offset + done >= ARCHIVE_SEGMENT_BYTES)
         (void)free_beyond_end(fd);
-    return finish(fd, done == bytes.size, "write", path.text);
+    return finish(ctx, fd, done == bytes.size, "write", path.text);
 }
 
 static enum status
-truncate_file(void *ctx, struct segment_name name, uint32_t size_bytes)
+truncate_file(struct store_location ctx, struct segment_name name, uint32_t size_bytes)
 {
     struct path path;
     (void)path_of(&path, ctx, &name);
     if (size_bytes == 0)
-        return finish(-1, unlink(path.text) == 0 || errno == ENOENT, "remove",
+        return finish(ctx, -1, unlink(path.text) == 0 || errno == ENOENT, "remove",
                       path.text);
     int fd = open_file(path.text, O_WRONLY);
-    return finish(fd, fd >= 0 && ftruncate(fd, size_bytes) == 0, "cut", path.text);
+    return finish(ctx, fd, fd >= 0 && ftruncate(fd, size_bytes) == 0, "cut", path.text);
 }
 
 static enum status
-sync_file(void *ctx, struct segment_name name)
+sync_file(struct store_location ctx, struct segment_name name)
 {
     struct path path;
     int fd = open_file(path_of(&path, ctx, &name), O_RDONLY);
@@ -207,32 +239,40 @@ sync_file(void *ctx, struct segment_name name)
      * the disk would be read back as valid. */
     if (fd >= 0)
         (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
-    return finish(fd, is_done, "sync", path.text);
+    return finish(ctx, fd, is_done, "sync", path.text);
 }
 
 static enum status
-sync_directory(const char *path)
-{
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    return finish(fd, fd >= 0 ? fsync(fd) == 0 : errno == ENOENT, "sync", path);
-}
-
-static enum status
-sync_names(void *ctx)
+sync_all(struct store_location ctx)
 {
     struct path path;
-    enum status st = sync_directory(path_of(&path, ctx, NULL));
-    return st == ST_OK ? sync_directory(ctx) : st;
+    int fd = open(path_of(&path, ctx, NULL), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return finish(ctx, fd, fd >= 0 && syncfs(fd) == 0, "sync", path.text);
 }
 
-/* Returns the size and free space of the file system that holds the archive directory,
+static enum status
+sync_directory(struct store_location ctx, const char *path)
+{
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    return finish(ctx, fd, fd >= 0 ? fsync(fd) == 0 : errno == ENOENT, "sync", path);
+}
+
+static enum status
+sync_names(struct store_location ctx)
+{
+    struct path path;
+    enum status st = sync_directory(ctx, path_of(&path, ctx, NULL));
+    return st == ST_OK ? sync_directory(ctx, ctx.base) : st;
+}
+
+/* Returns the size and free space of the file system that holds the store's directory,
  * which may differ from that of the data directory. */
 static struct store_space
-space_of(void *ctx)
+space_of(struct store_location ctx)
 {
     struct path path;
     struct statvfs s;
-    if (statvfs(path_of(&path, ctx, NULL), &s) != 0 && statvfs(ctx, &s) != 0)
+    if (statvfs(path_of(&path, ctx, NULL), &s) != 0 && statvfs(ctx.base, &s) != 0)
         return (struct store_space){0, 0};
     return (struct store_space){
         .total_bytes = (uint64_t)s.f_blocks * s.f_frsize,
@@ -241,24 +281,26 @@ space_of(void *ctx)
 }
 
 struct store_files
-store_dir(const char *data_dir)
+store_dir(const char *data_dir, enum store_kind kind)
 {
     return (struct store_files){
         .list = list_files,
         .size = size_of,
+        .has_gap = has_gap,
         .read = read_file,
         .write = write_file,
         .truncate = truncate_file,
         .sync = sync_file,
+        .sync_all = sync_all,
         .sync_names = sync_names,
         .space = space_of,
-        .ctx = (void *)(uintptr_t)data_dir,
+        .ctx = {(void *)(uintptr_t)data_dir, kind},
     };
 }
 
 bool
-store_dir_exists(const char *data_dir)
+store_dir_exists(const char *data_dir, enum store_kind kind)
 {
     struct path path;
-    return access(path_of(&path, data_dir, NULL), F_OK) == 0;
+    return access(path_of(&path, store_dir(data_dir, kind).ctx, NULL), F_OK) == 0;
 }

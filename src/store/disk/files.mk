@@ -1,4 +1,4 @@
-# The archive files on disk, and the thread that runs the archive store.
+# The segment files on disk, and the thread that runs a segment store.
 noinst_LIBRARIES += src/store/disk/libstore_disk.a
 src_store_disk_libstore_disk_a_SOURCES = \
 	src/store/disk/dir.c src/store/disk/dir.h \

@@ -1,4 +1,4 @@
-/* Runs the archive thread, which handles its jobs, performs one step of background work
+/* Runs a store's thread, which handles its jobs, performs one step of background work
  * and then sleeps. */
 #include "store/disk/thread.h"
 
@@ -16,12 +16,13 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-/* How long the core thread sleeps between checks while it waits for an archive job to
+/* How long the core thread sleeps between checks while it waits for a job to
  * complete. */
 #define WAIT_MS 1
 
 struct store_thread {
     const char *data_dir;
+    enum store_kind kind;
     pthread_t thread;
     int wake_fd;
     struct mailbox jobs;
@@ -53,9 +54,9 @@ event_cb(void *ctx, const char *event, const char *fields)
 {
     enum log_level level = LOG_WARN;
     (void)ctx;
-    if (strcmp(event, "archive.lost") == 0)
+    if (strcmp(strchr(event, '.'), ".lost") == 0)
         level = LOG_ERROR;
-    else if (strcmp(event, "archive.fetched") == 0)
+    else if (strcmp(strchr(event, '.'), ".fetched") == 0)
         level = LOG_INFO;
     log_limited(level, event, "%s", fields);
 }
@@ -75,7 +76,7 @@ static void *
 run(void *ctx)
 {
     struct store_thread *t = ctx;
-    const struct store_files files = store_dir(t->data_dir);
+    const struct store_files files = store_dir(t->data_dir, t->kind);
     const struct segment_store_callbacks callbacks = {return_cb, event_cb, t};
     struct segment_store *k = NULL;
     for (bool is_last = false; !is_last;) {
@@ -106,18 +107,21 @@ start(struct store_thread *t)
     bool is_started = pthread_create(&t->thread, NULL, run, t) == 0;
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (is_started)
-        (void)pthread_setname_np(t->thread, "hf-archive");
+        (void)pthread_setname_np(t->thread, t->kind == STORE_ARCHIVE ? "hf-archive"
+                                                                     : "hf-backlog");
     return is_started;
 }
 
 enum status
 store_thread_open(const char *data_dir,
+                  enum store_kind kind,
                   void (*wakeup_cb)(void *ctx),
                   void *ctx,
                   struct store_thread **ret_thread)
 {
     struct store_thread *t = mem_calloc(1, sizeof *t);
     t->data_dir = data_dir;
+    t->kind = kind;
     t->wakeup_cb = wakeup_cb;
     t->wakeup_ctx = ctx;
     mailbox_init(&t->jobs);
@@ -127,8 +131,9 @@ store_thread_open(const char *data_dir,
         *ret_thread = t;
         return ST_OK;
     }
-    log_event(LOG_ERROR, "archive.failed", "doing=start detail=%s consequence=exiting",
-              log_quote("cannot create the archive thread or its eventfd"));
+    log_event(LOG_ERROR, store_dir_failed_event(kind),
+              "doing=start detail=%s consequence=exiting",
+              log_quote("cannot create the store's thread or its eventfd"));
     if (t->wake_fd >= 0)
         (void)close(t->wake_fd);
     mem_free(t);
@@ -168,5 +173,6 @@ collect_done(void *ctx, bool is_waiting)
 struct store_worker
 store_thread_worker(struct store_thread *t)
 {
-    return (struct store_worker){post, collect_done, t, store_dir_exists(t->data_dir)};
+    return (struct store_worker){post, collect_done, t,
+                                 store_dir_exists(t->data_dir, t->kind)};
 }

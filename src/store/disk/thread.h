@@ -1,4 +1,4 @@
-/* Runs the archive store of a data directory on its own thread. That thread shares only
+/* Runs one segment store of a data directory on its own thread. That thread shares only
  * two mailboxes with the core thread, and sleeps until the first job arrives. */
 #ifndef HF_STORE_DISK_THREAD_H
 #define HF_STORE_DISK_THREAD_H
@@ -8,9 +8,10 @@
 struct store_thread;
 
 /* Starts the thread. Borrows data_dir until the thread is closed. wakeup_cb is called
- * on the archive thread when completed jobs are available. Returns ST_NOMEM if the
+ * on the store's thread when completed jobs are available. Returns ST_NOMEM if the
  * thread or its eventfd cannot be created. */
 enum status store_thread_open(const char *data_dir,
+                              enum store_kind kind,
                               void (*wakeup_cb)(void *ctx),
                               void *ctx,
                               struct store_thread **ret_thread) MUST_USE;

@@ -74,7 +74,7 @@ start_store(struct three_node *n)
     const struct store_files files = memfiles_table(&w->files);
     w->store = segment_store_new(
         &files, &(struct segment_store_callbacks){put, event_cb, &w->done});
-    n->archive = (struct store_worker){post, take, w, false};
+    n->stores[STORE_ARCHIVE] = (struct store_worker){post, take, w, false};
     three_node_reopen(n);
 }
 
@@ -166,7 +166,8 @@ START_TEST(files_follow_the_commit_and_not_the_leaders_state)
     publish(10); /* This trims the first segments. */
     three_run(&t, 4000);
     ck_assert_uint_eq(leader_worker->files.written_bytes, before);
-    ck_assert_uint_eq(archiving_status(leader->replica)->report.file_bytes, before);
+    ck_assert_uint_eq(storage_status(leader->replica, STORE_ARCHIVE)->report.file_bytes,
+                      before);
     for (int i = 0; i < NODES; i++)
         t.nodes[i].has_failed = false;
     three_run(&t, 8000);
@@ -193,7 +194,7 @@ END_TEST
 START_TEST(P8_a_leader_accepts_no_requests_while_its_store_is_backlogged)
 {
     leader_worker->is_stuck = true;
-    for (uint32_t i = 0; i < ARCHIVING_BUSY_BYTES / BODY_BYTES; i++) {
+    for (uint32_t i = 0; i < STORAGE_BUSY_BYTES / BODY_BYTES; i++) {
         ck_assert(replica_accepts_requests(leader->replica));
         publish(1);
         three_run(&t, 2);
@@ -264,17 +265,17 @@ END_TEST
 START_TEST(the_other_nodes_are_needed_while_one_node_lacks_segments)
 {
     uint64_t total_bytes = workers[_i].files.total_bytes;
-    ck_assert(!archiving_needs(leader->replica, 1));
+    ck_assert(!storage_needs(leader->replica, 1));
     publish(7);
     workers[_i].files.total_bytes = 6 * BODY_BYTES;
     three_run(&t, 4000);
     for (int i = 0; i < NODES; i++)
-        ck_assert_int_eq(archiving_needs(leader->replica, t.nodes[i].id), i != _i);
+        ck_assert_int_eq(storage_needs(leader->replica, t.nodes[i].id), i != _i);
     workers[_i].files.total_bytes = total_bytes;
     three_run(&t, 20000);
     assert_all_complete();
     for (int i = 0; i < NODES; i++)
-        ck_assert(!archiving_needs(leader->replica, t.nodes[i].id));
+        ck_assert(!storage_needs(leader->replica, t.nodes[i].id));
 }
 END_TEST
 
@@ -282,7 +283,7 @@ START_TEST(a_malformed_frame_is_rejected)
 {
     struct blob *body = blob_copy(slice_from_text("\3 short"));
     ck_assert_int_eq(
-        replica_receive(t.nodes[0].replica, 2, STORE_FRAME, body, t.now_ms),
+        replica_receive(t.nodes[0].replica, 2, ARCHIVE_FRAME, body, t.now_ms),
         ST_INVALID);
     blob_put(body);
 }
@@ -324,7 +325,7 @@ START_TEST(a_follower_whose_archive_hangs_continues_and_fetches_later)
     workers[follower].is_stuck = true;
     publish(1);
     three_run(&t, 7000);
-    for (uint32_t i = 0; i < ARCHIVING_MAX_BYTES / BODY_BYTES + 8; i++) {
+    for (uint32_t i = 0; i < STORAGE_MAX_BYTES / BODY_BYTES + 8; i++) {
         publish(1);
         three_run(&t, 2);
     }
@@ -360,8 +361,9 @@ START_TEST(an_unmounted_archive_causes_no_trimming_while_the_disks_have_space)
     struct blob *body = store_frame_encode(&frame);
     for (int i = 0; i < NODES; i++)
         if (workers[i].is_stuck)
-            ck_assert_int_eq(archiving_receive(leader->replica, t.nodes[i].id, body),
-                             ST_OK);
+            ck_assert_int_eq(
+                storage_receive(leader->replica, STORE_ARCHIVE, t.nodes[i].id, body),
+                ST_OK);
     blob_put(body);
     three_run(&t, 2000);
     ck_assert_uint_eq(archiving_trimmed_bytes(leader->replica), 0);

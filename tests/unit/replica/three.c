@@ -83,7 +83,7 @@ three_node_open(struct three_node *n)
                  .grace_ms = 30000,
                  .seed = n->id},
         .broker = {.seed = n->id},
-        .archive = n->archive,
+        .stores = {n->stores[STORE_ARCHIVE], n->stores[STORE_BACKLOG]},
     };
     const struct replica_callbacks callbacks = {.send_cb = send_cb,
                                                 .route_cb = route_cb,

@@ -18,8 +18,8 @@ struct three_node {
     uint64_t id;
     struct memdisk disk;
     struct replica *replica;
-    /* The archive that the node uses from its next start on. */
-    struct store_worker archive;
+    /* The segment stores that the node uses from its next start on. */
+    struct store_worker stores[STORE_KINDS];
     int64_t skew_ms; /* The node's wall clock minus the true time. */
     bool is_serving;
     /* If set, a fatal error stops the node instead of failing the test. */

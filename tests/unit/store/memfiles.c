@@ -6,6 +6,8 @@
 
 #include <string.h>
 
+#define GAP_BYTES 128
+
 static struct memfile *
 file_of(struct memfiles *m, struct segment_name name)
 {
@@ -51,38 +53,51 @@ copy(struct bytes *to, const struct bytes *from)
 }
 
 static void
-list_files(void *ctx,
+list_files(struct store_location ctx,
            void (*found_cb)(void *ctx, struct segment_name name),
            void *found_ctx)
 {
-    for (struct memfile *f = ((struct memfiles *)ctx)->first; f != NULL; f = f->next)
+    for (struct memfile *f = ((struct memfiles *)ctx.base)->first; f != NULL;
+         f = f->next)
         if (f->bytes.size > 0)
             found_cb(found_ctx, f->name);
 }
 
 static uint64_t
-size_of(void *ctx, struct segment_name name)
+size_of(struct store_location ctx, struct segment_name name)
 {
-    return memfiles_bytes(ctx, name)->size;
+    return memfiles_bytes(ctx.base, name)->size;
+}
+
+/* Treats a block of zeros as a gap, as a file system with compression does. */
+static bool
+has_gap(struct store_location ctx, struct segment_name name)
+{
+    static const uint8_t zeros[GAP_BYTES];
+    const struct bytes *b = memfiles_bytes(ctx.base, name);
+    for (size_t at = 0; at + GAP_BYTES <= b->size; at += GAP_BYTES)
+        if (memcmp(b->data + at, zeros, GAP_BYTES) == 0)
+            return true;
+    return false;
 }
 
 static struct store_space
-disk_space(void *ctx)
+disk_space(struct store_location ctx)
 {
-    const struct memfiles *m = ctx;
+    const struct memfiles *m = ctx.base;
     uint64_t used = m->other_bytes + used_bytes(m);
     return (struct store_space){m->total_bytes,
                                 m->total_bytes > used ? m->total_bytes - used : 0};
 }
 
 static enum status
-read_file(void *ctx,
+read_file(struct store_location ctx,
           struct segment_name name,
           uint32_t offset,
           uint32_t size_bytes,
           uint8_t *out)
 {
-    struct memfiles *m = ctx;
+    struct memfiles *m = ctx.base;
     const struct bytes *b = memfiles_bytes(m, name);
     if ((size_t)offset + size_bytes > b->size)
         return ST_NOTFOUND;
@@ -92,13 +107,17 @@ read_file(void *ctx,
 }
 
 static enum status
-write_file(void *ctx, struct segment_name name, uint32_t offset, struct slice bytes)
+write_file(struct store_location ctx,
+           struct segment_name name,
+           uint32_t offset,
+           struct slice bytes)
 {
-    struct memfiles *m = ctx;
+    struct memfiles *m = ctx.base;
     struct bytes *b = memfiles_bytes(m, name);
     if (m->fails_writes)
         return ST_IO;
-    if (m->total_bytes != 0 && offset + bytes.size > b->size + disk_space(m).free_bytes)
+    if (m->total_bytes != 0 &&
+        offset + bytes.size > b->size + disk_space(ctx).free_bytes)
         return ST_FULL;
     grow(b, offset + bytes.size);
     memcpy(b->data + offset, bytes.data, bytes.size);
@@ -108,9 +127,9 @@ write_file(void *ctx, struct segment_name name, uint32_t offset, struct slice by
 }
 
 static enum status
-truncate_file(void *ctx, struct segment_name name, uint32_t size_bytes)
+truncate_file(struct store_location ctx, struct segment_name name, uint32_t size_bytes)
 {
-    struct memfile *f = file_of(ctx, name);
+    struct memfile *f = file_of(ctx.base, name);
     grow(&f->bytes, size_bytes);
     f->bytes.size = size_bytes;
     f->is_name_synced = f->is_name_synced && size_bytes > 0;
@@ -118,13 +137,25 @@ truncate_file(void *ctx, struct segment_name name, uint32_t size_bytes)
 }
 
 static enum status
-sync_file(void *ctx, struct segment_name name)
+sync_file(struct store_location ctx, struct segment_name name)
 {
-    struct memfiles *m = ctx;
+    struct memfiles *m = ctx.base;
     struct memfile *f = file_of(m, name);
     if (m->fails_syncs)
         return ST_IO;
     copy(&f->synced, &f->bytes);
+    m->file_syncs++;
+    return ST_OK;
+}
+
+static enum status
+sync_all(struct store_location ctx)
+{
+    struct memfiles *m = ctx.base;
+    if (m->fails_syncs)
+        return ST_IO;
+    for (struct memfile *f = m->first; f != NULL; f = f->next)
+        copy(&f->synced, &f->bytes);
     return ST_OK;
 }
 
@@ -139,9 +170,9 @@ remove_file(struct memfile **at)
 }
 
 static enum status
-sync_names(void *ctx)
+sync_names(struct store_location ctx)
 {
-    for (struct memfile **at = &((struct memfiles *)ctx)->first; *at != NULL;) {
+    for (struct memfile **at = &((struct memfiles *)ctx.base)->first; *at != NULL;) {
         (*at)->is_name_synced = true;
         if ((*at)->bytes.size == 0)
             remove_file(at);
@@ -154,9 +185,19 @@ sync_names(void *ctx)
 struct store_files
 memfiles_table(struct memfiles *m)
 {
-    return (struct store_files){list_files, size_of,       read_file,
-                                write_file, truncate_file, sync_file,
-                                sync_names, disk_space,    m};
+    return (struct store_files){
+        .list = list_files,
+        .size = size_of,
+        .has_gap = has_gap,
+        .read = read_file,
+        .write = write_file,
+        .truncate = truncate_file,
+        .sync = sync_file,
+        .sync_all = sync_all,
+        .sync_names = sync_names,
+        .space = disk_space,
+        .ctx = {m, m->kind},
+    };
 }
 
 void
@@ -184,7 +225,7 @@ memfiles_power_cut(struct memfiles *m, uint64_t seed)
             f->bytes.size = 0;
         copy(&f->synced, &f->bytes);
     }
-    (void)sync_names(m);
+    (void)sync_names(memfiles_table(m).ctx);
 }
 
 const char *
@@ -192,16 +233,21 @@ memfiles_difference(struct memfiles *m, const struct state *s)
 {
     struct store_listing l;
     const char *difference = NULL;
-    (void)archive_listing_make(s, NULL, 0, &l);
+    uint64_t listed_bytes = 0;
+    if (m->kind == STORE_ARCHIVE)
+        (void)archive_listing_make(s, NULL, 0, &l);
+    else
+        backlog_listing_make(s, &l);
     for (size_t i = 0; i < l.segment_count && difference == NULL; i++) {
         const struct bytes *b = memfiles_bytes(m, l.segments[i].name);
+        listed_bytes += l.segments[i].size_bytes;
         if (b->size != l.segments[i].size_bytes)
             difference =
                 b->size == 0 ? "a file is missing" : "a file has the wrong size";
         else if (crc32c(0, b->data, b->size) != l.segments[i].crc)
             difference = "a file has the wrong checksum";
     }
-    if (difference == NULL && used_bytes(m) != archive_manifest_bytes(s))
+    if (difference == NULL && used_bytes(m) != listed_bytes)
         difference = "a file is left over";
     store_listing_fini(&l);
     return difference;

@@ -1,4 +1,4 @@
-/* In-memory archive files for the unit tests, the fuzz target and the simulator. Each
+/* In-memory segment files for the unit tests, the fuzz target and the simulator. Each
  * file records its synced content, so a simulated power failure can lose any part of
  * the unsynced data. */
 #ifndef HF_TESTS_STORE_MEMFILES_H
@@ -16,8 +16,9 @@ struct memfile {
     bool is_name_synced;
 };
 
-/* A simulated disk. A zeroed struct is an empty disk of unlimited size. */
+/* A simulated disk. A zeroed struct is an empty archive disk of unlimited size. */
 struct memfiles {
+    enum store_kind kind;
     struct memfile *first;
     uint64_t total_bytes; /* The disk size, or 0 for no limit. */
     uint64_t other_bytes; /* The disk space that other data occupies. */
@@ -26,9 +27,10 @@ struct memfiles {
     uint64_t writes;
     uint64_t written_bytes;
     uint64_t read_bytes;
+    uint64_t file_syncs; /* The number of fsyncs of single files. */
 };
 
-/* Returns the file operations through which an archive store uses this disk. */
+/* Returns the file operations through which a segment store uses this disk. */
 struct store_files memfiles_table(struct memfiles *m);
 
 /* Deletes all files. */

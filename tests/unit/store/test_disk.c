@@ -25,7 +25,7 @@ setup(void)
     (void)snprintf(dir, sizeof dir, "/tmp/holdfast-archive-XXXXXX");
     ck_assert_ptr_nonnull(mkdtemp(dir));
     ck_assert_int_eq(chdir(dir), 0);
-    files = store_dir(dir);
+    files = store_dir(dir, STORE_ARCHIVE);
     log_init(open("/dev/null", O_WRONLY), 0, LOG_ERROR);
 }
 
@@ -90,7 +90,8 @@ START_TEST(the_thread_returns_jobs_and_writes_pending_jobs_on_close)
     struct stores t;
     struct store_thread *thread = NULL;
     stores_init(&t, 1u << 20);
-    ck_assert_int_eq(store_thread_open(dir, wakeup_cb, NULL, &thread), ST_OK);
+    ck_assert_int_eq(store_thread_open(dir, STORE_ARCHIVE, wakeup_cb, NULL, &thread),
+                     ST_OK);
     const struct store_worker w = store_thread_worker(thread);
     ck_assert(!w.has_files);
     for (int i = 0; i < 100; i++) {

@@ -1,0 +1,26 @@
+/* Supplies the backlog store (replica/storage.h) with the committed appends and removals that
+ * result from paging (queue/backlog.h).
+ *
+ * Unlike the archives, the backlog never relies on the peers. A snapshot finishes only when
+ * all earlier appends are synced, so a node that cannot append keeps its log. Such a node
+ * counts as having a full disk, and so does a node whose free space is low (store/space.c).
+ *
+ * The module is inactive until a backlog segment or file exists. Private to src/replica.
+ * Core thread only. */
+#ifndef HF_REPLICA_PAGING_H
+#define HF_REPLICA_PAGING_H
+
+struct replica;
+
+/* Connects the replica's new, empty state to the store. */
+void paging_open(struct replica *r);
+
+/* Connects a state that was loaded from a snapshot to the store, and sends the store its
+ * manifest. */
+void paging_restored(struct replica *r);
+
+/* Collects the store's finished jobs, polls its status, and tells the log whether the disk is
+ * full. Call it before broker_tick(), and only while the store is active. */
+void paging_begin_iteration(struct replica *r);
+
+#endif
