@@ -66,8 +66,9 @@ remove_message(struct broker *b,
                enum admin_command command)
 {
     struct queue_totals *totals = &lq->queue->totals;
+    enum dead_reason reason = m->is_damaged ? DEAD_DAMAGED : DEAD_MOVED;
     if (command == ADMIN_MOVETODLQ)
-        totals->dead_for[m->is_damaged ? DEAD_DAMAGED : DEAD_MOVED]++;
+        totals->dead_for[reason]++;
     else
         totals->deleted++;
     if (m->fields.durability == 0) {
@@ -81,7 +82,8 @@ remove_message(struct broker *b,
         type = RECORD_MOVE_TO_DLQ;
         struct requeue how = requeue_begin(b, lq->queue, timestamp_ms);
         fields.dead_order = how.dead_order;
-        message_dead_letter(b->state, m, DEAD_MOVED, &how);
+        fields.is_damaged = reason == DEAD_DAMAGED;
+        message_dead_letter(b->state, m, reason, &how);
     } else {
         if (command == ADMIN_DELDLQMSG)
             type = RECORD_DLQ_DELETE;

@@ -36,7 +36,7 @@ view_of(const struct message *m)
     return (struct message_view){
         .id = m->id,
         .fields = m->fields,
-        .is_damaged = m->state == MESSAGE_DEAD && m->dead_reason == DEAD_DAMAGED,
+        .is_damaged = m->is_damaged,
     };
 }
 

@@ -41,7 +41,7 @@ need_session(const struct queue *q, uint64_t number)
 
 /* Marks a message whose body is corrupt. This happens only when a single node applies a
  * log entry that was damaged on its disk (queue/salvage.h). Later records still apply
- * to the message, so a later ack removes it. */
+ * to the message as they did originally, so a later ack removes it. */
 static void
 mark_damaged_cb(void *ctx, struct message *m)
 {
@@ -103,7 +103,8 @@ apply_message(struct state *s,
         assert(m->state != MESSAGE_DEAD && "a DELETE record refers to a dead letter");
         message_remove(s, m);
     } else if (type == RECORD_MOVE_TO_DLQ) {
-        apply_dead_letter(s, m, DEAD_MOVED, fields, now_ms);
+        apply_dead_letter(s, m, fields->is_damaged ? DEAD_DAMAGED : DEAD_MOVED, fields,
+                          now_ms);
     } else if (type == RECORD_DLQ_DELETE) {
         assert(m->state == MESSAGE_DEAD &&
                "a DLQ_DELETE record refers to a message that is not a dead letter");

@@ -205,8 +205,6 @@ message_to_dlq(struct state *s,
     assert(m->state != MESSAGE_NONE && m->state != MESSAGE_DEAD);
     assert(m->fields.durability > 0 &&
            "a durability-0 message cannot be dead-lettered");
-    if (m->is_damaged)
-        reason = DEAD_DAMAGED;
     struct message_position position = message_position(m);
     position_invalidate_handle(&position);
     position.state = MESSAGE_DEAD;

@@ -319,9 +319,7 @@ snapshot_message_put(struct bytes *out, const struct message *m)
     bytes_put_u32(out, m->queue->number);
     bytes_put(out, m->id.b, UUID_SIZE);
     bytes_put_u8(out, (uint8_t)m->state);
-    bytes_put_u8(out, m->is_damaged              ? DEAD_DAMAGED
-                      : m->state == MESSAGE_DEAD ? m->dead_reason
-                                                 : 0);
+    bytes_put_u8(out, m->state == MESSAGE_DEAD ? m->dead_reason : 0);
     bytes_put_u8(out, f->type);
     bytes_put_u8(out, f->durability);
     bytes_put_u64(out, m->order);
@@ -334,7 +332,7 @@ snapshot_message_put(struct bytes *out, const struct message *m)
     bytes_put_u32(out, f->body_crc);
     bytes_put_u8(out, f->key_size);
     bytes_put_u8(out, (uint8_t)(count_late(f) + count_blocks(&blocks)));
-    bytes_put_u16(out, 0);
+    bytes_put_u16(out, m->is_damaged);
     assert(out->size - before == SNAPSHOT_MESSAGE_HEADER_BYTES);
     put_late(out, f);
     put_blocks(out, &blocks);
@@ -365,19 +363,15 @@ snapshot_message_get(struct reader *r,
     f->body_crc = read_u32(r);
     f->key_size = read_u8(r);
     uint8_t late_count = read_u8(r);
-    uint16_t zero = read_u16(r);
+    uint16_t is_damaged = read_u16(r);
     enum status status = get_all_late(r, late_count, f, &blocks);
     if (status != ST_OK)
         return status;
     ret_rest->attributes = blocks.attributes;
     ret_rest->envelope = blocks.envelope;
     ret_rest->body_and_key = read_slice(r, reader_left(r));
-    m->is_damaged = ret_position->dead_reason == DEAD_DAMAGED;
-    if (m->is_damaged && ret_rest->state != MESSAGE_DEAD)
-        /* The message's body is corrupt, but the message is not a dead letter yet. The
-         * next leader dead-letters it. */
-        ret_position->dead_reason = 0;
-    if (r->bad || zero != 0 || blocks.dedup.size > 0 || blocks.location.size > 0 ||
+    m->is_damaged = is_damaged != 0;
+    if (r->bad || is_damaged > 1 || blocks.dedup.size > 0 || blocks.location.size > 0 ||
         f->key_size > ret_rest->body_and_key.size)
         return ST_CORRUPT;
     f->body_size = (uint32_t)ret_rest->body_and_key.size - f->key_size;

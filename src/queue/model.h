@@ -89,7 +89,9 @@ struct message {
     uint32_t snapshot_generation;
     enum message_state state : 8;
     uint8_t dead_reason;
-    /* True if the body is corrupt, so that the message must not be delivered. */
+    /* True if the body is corrupt, so that the message must not be delivered. A node can
+     * find that out when it replays its log, after later records were written. The outcome
+     * of applying a record must therefore never depend on this field. */
     bool is_damaged : 1;
     /* Leader only. True if the message is known to have been written completely to the
      * connection of its current consumer. */

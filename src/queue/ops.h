@@ -63,8 +63,7 @@ void message_redrive(struct state *s,
 /* Removes a message in any state, for an ack or a delete. The caller must not access m
  * afterwards. */
 void message_remove(struct state *s, struct message *m);
-/* Makes a durable message a dead letter in its own queue. A message with a corrupt body
- * always gets the reason DEAD_DAMAGED. */
+/* Makes a durable message a dead letter in its own queue. */
 void message_to_dlq(struct state *s,
                     struct message *m,
                     enum dead_reason reason,
@@ -102,7 +101,8 @@ struct requeue {
  * max-deliveries. */
 void message_requeue(struct state *s, struct message *m, struct requeue *how);
 /* Applies the queue's dead-letter policy. The message becomes a dead letter in its own
- * queue, moves to the dead-letter queue, or is removed. */
+ * queue, moves to the dead-letter queue, or is removed. With the reason DEAD_DAMAGED, it is
+ * neither moved nor discarded by the policy, so that no consumer receives it. */
 void message_dead_letter(struct state *s,
                          struct message *m,
                          enum dead_reason reason,

@@ -171,6 +171,8 @@ put_message(struct bytes *out,
         bytes_put_u64(out, message->session);
     if (type == RECORD_RELEASE)
         bytes_put_u64(out, message->order);
+    if (type == RECORD_MOVE_TO_DLQ)
+        bytes_put_u8(out, message->is_damaged);
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
         put_dead_order(out, message->dead_order);
 }
@@ -561,6 +563,8 @@ get_message(struct reader *r, enum record_type type, struct record_message *mess
         message->session = read_u64(r);
     if (type == RECORD_RELEASE)
         message->order = read_u64(r);
+    if (type == RECORD_MOVE_TO_DLQ)
+        message->is_damaged = read_u8(r);
     if (type == RECORD_NACK || type == RECORD_MOVE_TO_DLQ)
         message->dead_order = get_dead_order(r);
 }

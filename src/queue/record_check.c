@@ -241,8 +241,9 @@ fields_are_valid(const struct record *record)
     case RECORD_ASSIGN:
         return is_number(record->message.session);
     case RECORD_NACK:
-    case RECORD_MOVE_TO_DLQ:
         return is_number(record->message.dead_order);
+    case RECORD_MOVE_TO_DLQ:
+        return is_number(record->message.dead_order) && record->message.is_damaged <= 1;
     case RECORD_RELEASE:
         return is_number(record->message.order);
     case RECORD_LINK_OPEN:

@@ -26,7 +26,7 @@ enum record_type {
     RECORD_ACK = 9,          /* Removes an in-flight message. */
     RECORD_NACK = 10,        /* Rejects an unacknowledged message. */
     RECORD_DELETE = 11,      /* Deletes a waiting, delayed or in-flight message. */
-    RECORD_MOVE_TO_DLQ = 12, /* Dead-letters a message for an administrator. */
+    RECORD_MOVE_TO_DLQ = 12, /* Dead-letters a message without a delivery. */
     RECORD_DLQ_DELETE = 13,
     RECORD_SESSION_OPEN = 14,
     RECORD_SESSION_RESUME = 15,
@@ -138,6 +138,9 @@ struct record_message {
     /* For NACK and MOVE_TO_DLQ, the message's order number in the dead-letter queue, or
      * 0 if dead letters stay in their own queue. */
     uint64_t dead_order;
+    /* For MOVE_TO_DLQ, 1 if the leader found the body corrupt, and otherwise 0. The
+     * message then gets the reason DEAD_DAMAGED. */
+    uint8_t is_damaged;
 };
 
 struct record_lease {

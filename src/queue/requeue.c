@@ -91,22 +91,22 @@ message_dead_letter(struct state *s,
     struct queue *to = queue_dead_target(s, q);
     enum setting_id policy =
         reason == DEAD_ATTEMPTS ? SETTING_ON_EXHAUSTED : SETTING_ON_REJECT;
-    bool is_discarded = reason != DEAD_MOVED && q->settings[policy] == POLICY_DISCARD;
+    bool is_discarded = reason != DEAD_MOVED && reason != DEAD_DAMAGED &&
+                        q->settings[policy] == POLICY_DISCARD;
     /* The dead-letter queue can already have a message with this id, but only if it is
      * a topic message. If that copy came from this subscription, this message is a
      * replay that has failed again, and it is removed. If the copy came from another
      * subscription, this message becomes a dead letter in its own queue. */
     const struct message *copy = to == NULL ? NULL : queue_message(to, &m->id);
     bool is_dead_already = copy != NULL && copy->delivery.source_queue == q->number;
-    if (m->fields.durability == 0 || is_dead_already ||
-        (is_discarded && !m->is_damaged)) {
+    if (m->fields.durability == 0 || is_dead_already || is_discarded) {
         message_remove(s, m);
         return;
     }
     events_count_dead_letter(s, m->queue);
     if (how->dead_letter_cb != NULL)
         how->dead_letter_cb(how->ctx, q);
-    if (to == NULL || copy != NULL || m->is_damaged) {
+    if (to == NULL || copy != NULL || reason == DEAD_DAMAGED) {
         message_to_dlq(s, m, reason, how->now_ms);
         return;
     }

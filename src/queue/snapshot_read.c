@@ -84,8 +84,9 @@ load_blob(struct state *s, const struct snapshot_message *in, struct message *m)
     const struct record_publish parts = {.body = in->body_and_key,
                                          .attributes = in->attributes,
                                          .envelope = in->envelope};
-    if (!m->is_damaged &&
-        crc32c(0, parts.body.data, m->fields.body_size) != m->fields.body_crc)
+    bool is_damaged =
+        crc32c(0, parts.body.data, m->fields.body_size) != m->fields.body_crc;
+    if (is_damaged != m->is_damaged)
         return ST_CORRUPT;
     struct blob *blob = message_blob_new(&parts, true);
     if (blob == NULL)

@@ -1,12 +1,15 @@
 /* Tests a leader that starts from a salvaged log in which waiting, in-flight and
  * delayed messages have corrupt bodies. */
+#include "tests/unit/broker/api_helpers.h"
 #include "tests/unit/broker/suites.h"
 #include "tests/unit/broker/world.h"
 
 #include "base/crc32c.h"
 #include "broker/internal.h"
 #include "broker/operate.h"
+#include "queue/backlog.h"
 #include "queue/bulk.h"
+#include "queue/snapshot_write.h"
 
 #include <string.h>
 
@@ -50,7 +53,7 @@ apply_assign(int i)
     struct record open = {.type = RECORD_SESSION_OPEN, .queue = q->number};
     struct record assign = {.type = RECORD_ASSIGN, .queue = q->number};
     open.session = (struct record_session){.session = q->next_session, .capacity = 5};
-    open.session.id.b[0] = 7;
+    open.session.id.b[0] = (uint8_t)(i + 1);
     assign.message =
         (struct record_message){.id = ids[i], .session = open.session.session};
     entry_begin(&entry, w.state->timestamp_ms);
@@ -210,6 +213,105 @@ START_TEST(a_bulk_redrive_skips_corrupt_dead_letters_on_every_node)
 }
 END_TEST
 
+/* Corrupts a message in w.state only, as a replay of a salvaged log does. */
+static void
+corrupt_body(int i)
+{
+    struct message *m = queue_message(world_queue(&w), &ids[i]);
+    m->body->data[0] ^= 1;
+    m->is_damaged = true;
+}
+
+static struct state *
+copy_through_snapshot(struct state *s)
+{
+    struct snapshot *snapshot = snapshot_begin(s);
+    struct snapshot_loader *loader = snapshot_loader_new();
+    struct state *loaded = NULL;
+    snapshot_step(snapshot, UINT32_MAX);
+    for (struct blob *chunk; (chunk = snapshot_next(snapshot)) != NULL; blob_put(chunk))
+        ck_assert_int_eq(snapshot_loader_feed(loader, blob_slice(chunk)), ST_OK);
+    snapshot_end(snapshot);
+    ck_assert_int_eq(snapshot_loader_finish(loader, &loaded), ST_OK);
+    return loaded;
+}
+
+/* The ways in which a consumer's failure can end, depending on the queue's settings. */
+enum failure_policy { TO_DLQ_QUEUE, DISCARDED, IN_OWN_QUEUE, FAILURE_POLICIES };
+
+/* Applies a record for each step of a message's life, as a leader wrote them while the
+ * body was intact. Only w.state finds the body corrupt, and both states must stay
+ * equal. */
+START_TEST(a_corrupt_body_does_not_change_the_outcome_of_a_record)
+{
+    struct queue_spec spec;
+    struct bytes entry = {0};
+    world_lead(&w);
+    world_spec(&spec, "failed");
+    world_create(&w, &spec);
+    uint32_t failed = state_queue_by_name(w.state, slice_from_text("failed"))->number;
+    if (_i == TO_DLQ_QUEUE)
+        set_setting(&w, SETTING_DEAD_LETTER_QUEUE, failed);
+    if (_i == DISCARDED)
+        set_setting(&w, SETTING_ON_REJECT, POLICY_DISCARD);
+    world_commit(&w);
+    world_drain(&w);
+    world_stop(&w);
+    apply_publish(4, 0, false);
+    corrupt_body(4);
+    apply_assign(4);
+
+    struct record r = {.type = RECORD_NACK, .queue = world_queue(&w)->number};
+    r.message = (struct record_message){.id = ids[4], .dead_order = _i == TO_DLQ_QUEUE};
+    entry_begin(&entry, w.state->timestamp_ms);
+    entry_add(&entry, &r);
+    apply(&entry);
+    ck_assert_uint_eq(state_digest(w.state), state_digest(w.other));
+    struct state *loaded = copy_through_snapshot(w.state);
+    ck_assert_uint_eq(state_digest(loaded), state_digest(w.other));
+    const struct message *m = queue_message(
+        state_queue(loaded, _i == TO_DLQ_QUEUE ? failed : r.queue), &ids[4]);
+    ck_assert(_i == DISCARDED ? m == NULL : m->is_damaged);
+    state_free(loaded);
+
+    /* The next leader makes sure that the message is not delivered. */
+    world_lead(&w);
+    world_commit(&w);
+    m = queue_message(state_queue(w.other, _i == TO_DLQ_QUEUE ? failed : r.queue),
+                      &ids[4]);
+    if (_i != DISCARDED) {
+        ck_assert_int_eq(m->state, MESSAGE_DEAD);
+        ck_assert_int_eq(m->dead_reason, _i == TO_DLQ_QUEUE ? DEAD_DAMAGED : DEAD_NACK);
+    }
+    ck_assert_pstr_eq(world_check(&w), NULL);
+    world_fini(&w);
+}
+END_TEST
+
+/* A PAGE_OUT record contains the checksum of its messages, which covers the reason for
+ * which they were dead-lettered. */
+START_TEST(a_logged_page_out_applies_to_a_dead_letter_that_became_corrupt)
+{
+    struct bytes entry = {0};
+    corrupt_body(3);
+    apply_move_to_dlq(3);
+    struct record r = {.type = RECORD_PAGE_OUT, .queue = world_queue(&w)->number};
+    struct queue *intact = state_queue(w.other, r.queue);
+    r.page_out = (struct record_page_out){
+        .segment = 7,
+        .stream = backlog_stream_of(queue_message(intact, &ids[3]), false),
+        .ids = slice_of(ids[3].b, UUID_SIZE),
+    };
+    backlog_page_out(w.other, intact, &r.page_out);
+    entry_begin(&entry, w.state->timestamp_ms);
+    entry_add(&entry, &r);
+    state_apply(w.state, ++w.index, slice_of(entry.data, entry.size));
+    bytes_fini(&entry);
+    ck_assert_uint_eq(state_digest(w.state), state_digest(w.other));
+    world_fini(&w);
+}
+END_TEST
+
 Suite *
 suite_corrupt(void)
 {
@@ -221,6 +323,9 @@ suite_corrupt(void)
     tcase_add_test(t, a_corrupt_dead_letter_cannot_be_redriven);
     tcase_add_test(t, a_logged_redrive_applies_to_a_body_that_became_corrupt);
     tcase_add_test(t, a_bulk_redrive_skips_corrupt_dead_letters_on_every_node);
+    tcase_add_loop_test(t, a_corrupt_body_does_not_change_the_outcome_of_a_record, 0,
+                        FAILURE_POLICIES);
+    tcase_add_test(t, a_logged_page_out_applies_to_a_dead_letter_that_became_corrupt);
     suite_add_tcase(s, t);
     return s;
 }
