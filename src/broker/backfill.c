@@ -16,6 +16,7 @@
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/internal.h"
+#include "broker/subscription_budget.h"
 #include "broker/task.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
@@ -54,7 +55,8 @@ left_of(uint64_t max, uint64_t used)
 }
 
 /* Returns how many messages and bytes the subscription can accept before it reaches a
- * fraction of its limits. `quarters` gives that fraction, so 4 means the full limits.
+ * fraction of its limits and of its share of the memory budget. `quarters` gives that
+ * fraction, so 4 means the full limits.
  *
  * If more than half of the node's message memory is in use, the subscription's byte
  * limit drops to CROWDED_BYTES, because its backlog can wait in the archive instead. */
@@ -68,7 +70,7 @@ capacity_of(const struct broker *b, const struct queue *q, unsigned quarters)
          * Dead-lettering ignores limits, so a broken consumer could otherwise fill the
          * node's memory with dead letters. */
         const struct queue *dlq = queue_dead_target(b->state, q);
-        bool has_large_dlq = dlq != NULL && dlq->counts.memory_bytes > CROWDED_BYTES;
+        bool has_large_dlq = dlq != NULL && queue_resident_bytes(dlq) > CROWDED_BYTES;
         max_bytes = has_large_dlq ? 0 : min(max_bytes, CROWDED_BYTES);
     }
     return (struct capacity){
@@ -76,7 +78,8 @@ capacity_of(const struct broker *b, const struct queue *q, unsigned quarters)
                 q->counts.messages),
         min(left_of(max_bytes / 4 * quarters,
                     q->counts.memory_bytes + leader_queue_of(q)->presettled_bytes),
-            left_of(b->messages_max, stored_bytes)),
+            min(left_of(b->messages_max, stored_bytes),
+                subscription_budget_left(b, q, quarters))),
     };
 }
 

@@ -25,6 +25,7 @@
 #include "broker/session.h"
 #include "broker/settle.h"
 #include "broker/stats.h"
+#include "broker/subscription_budget.h"
 #include "broker/task.h"
 #include "broker/timer.h"
 #include "queue/undo.h"
@@ -45,6 +46,8 @@ broker_new(struct state *state, const struct broker_options *options)
     b->has_ipv4 = options->has_ipv4;
     b->messages_max =
         options->messages_bytes == 0 ? UINT64_MAX : options->messages_bytes;
+    b->subscription_budget_bytes =
+        subscription_budget_total(options->resident_bytes, b->messages_max);
     clock_init(&b->clock, options->seed, options->random_cb, options->random_ctx);
     settings_defaults(TIER_STANDARD, 0, b->queue_settings);
     batches_init(&b->batches);

@@ -241,6 +241,9 @@ struct broker {
     bool has_memory_pressure;
     /* The limit in bytes on the message memory of all queues together. */
     uint64_t messages_max;
+    /* The memory budget of all subscriptions together (broker/subscription_budget.h), or 0
+     * if they have none. */
+    uint64_t subscription_budget_bytes;
     uint64_t queue_settings[SETTING_COUNT];
     uint32_t rows;          /* Statistics rows due in this iteration. */
     uint32_t notifications; /* Notifications due in this iteration. */

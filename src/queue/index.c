@@ -18,6 +18,7 @@
 #include "queue/dedup.h"
 #include "queue/keys.h"
 #include "queue/leased.h"
+#include "queue/shared.h"
 #include "queue/stats_history.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
@@ -58,8 +59,26 @@ message_waiting_position(const struct message *m, uint64_t order, uint64_t ready
 }
 
 static void
+count_in_subscription(const struct subscription *sub, const struct message *m)
+{
+    struct shared_body *share = share_of(m);
+    bool is_first = share == NULL || share->subscription_count++ == 0;
+    *sub->all_bytes += is_first ? message_cost_bytes(m) : MESSAGE_COST_BYTES;
+}
+
+static void
+uncount_in_subscription(const struct subscription *sub, const struct message *m)
+{
+    struct shared_body *share = share_of(m);
+    bool is_last = share == NULL || --share->subscription_count == 0;
+    *sub->all_bytes -= is_last ? message_cost_bytes(m) : MESSAGE_COST_BYTES;
+}
+
+static void
 count_message(struct queue *q, const struct message *m)
 {
+    if (q->subscription != NULL)
+        count_in_subscription(q->subscription, m);
     q->counts.messages++;
     q->counts.durable += m->fields.durability > 0;
     q->counts.with_ttl += m->fields.ttl_ms > 0;
@@ -71,6 +90,8 @@ count_message(struct queue *q, const struct message *m)
 static void
 uncount_message(struct queue *q, const struct message *m)
 {
+    if (q->subscription != NULL)
+        uncount_in_subscription(q->subscription, m);
     q->counts.messages--;
     q->counts.durable -= m->fields.durability > 0;
     q->counts.with_ttl -= m->fields.ttl_ms > 0;
@@ -455,6 +476,8 @@ free_messages(struct state *s, struct tree *ids)
     while (chain != NULL) {
         struct message *m = CONTAINER_OF(chain, struct message, in_by_id);
         chain = chain->next;
+        if (m->queue->subscription != NULL)
+            uncount_in_subscription(m->queue->subscription, m);
         m->state = MESSAGE_NONE;
         message_free(s, m);
     }

@@ -86,9 +86,12 @@ struct state {
     uint64_t shared_bytes;
     uint64_t backlog_segments; /* The number of segments of all queues. */
     uint64_t backlog_bytes;    /* The total size of those segments' files. */
-    uint64_t dedups;           /* The number of deduplication ids in all queues. */
-    uint32_t format_version;   /* See queue/format_version.h. */
-    uint32_t next_queue;       /* The number for the next new queue. */
+    /* The memory that the messages in subscriptions use. Shared data counts once. A deleted
+     * subscription counts until it is freed. */
+    uint64_t subscription_bytes;
+    uint64_t dedups;         /* The number of deduplication ids in all queues. */
+    uint32_t format_version; /* See queue/format_version.h. */
+    uint32_t next_queue;     /* The number for the next new queue. */
     /* A counter that shows when the network threads' cache of queues is outdated. It
      * increases when queues, settings or credentials change, including by a rollback.
      * Not replicated. */

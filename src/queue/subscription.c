@@ -109,6 +109,7 @@ subscription_set(struct state *s,
     if (q->subscription == NULL) {
         q->subscription = mem_calloc(1, sizeof *q->subscription);
         q->subscription->queue = q;
+        q->subscription->all_bytes = &s->subscription_bytes;
         q->subscription->topic = state_queue(s, fields->topic);
         index_add_subscription(q->subscription);
     }

@@ -29,6 +29,7 @@ struct subscription {
     /* The subscription's topic. The pointer stays valid, because a topic cannot be
      * deleted before its subscriptions. */
     struct queue *topic;
+    uint64_t *all_bytes; /* Points to state->subscription_bytes. */
     struct subscription_fields fields;
 };
 

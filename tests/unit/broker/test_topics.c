@@ -2,6 +2,8 @@
  * archive's limits. */
 #include "base/crc32c.h"
 #include "broker/archive.h"
+#include "broker/internal.h"
+#include "broker/subscription_budget.h"
 #include "tests/unit/broker/news.h"
 #include "tests/unit/broker/suites.h"
 
@@ -272,6 +274,157 @@ START_TEST(subscriptions_are_limited_and_fan_out_counts_as_open_bytes)
 }
 END_TEST
 
+/* --- The memory budget --- */
+
+#define BUDGET_BYTES (64u << 10)
+/* An upper bound on the memory of one message from news_publish_many(). */
+#define ONE_BYTES    400
+
+static uint64_t
+bytes_of_subscriptions(void)
+{
+    ck_assert_uint_eq(n.w.other->subscription_bytes, n.w.state->subscription_bytes);
+    return n.w.state->subscription_bytes;
+}
+
+static bool
+is_behind(const char *name)
+{
+    return news_queue(&n, name)->subscription->fields.is_behind;
+}
+
+/* Receives and deletes the messages of "demo" with the sequence numbers 1 to count. */
+static void
+consume_in_order(uint64_t count)
+{
+    for (uint64_t sequence = 1; sequence <= count; sequence++) {
+        if (count_in("demo") == 0)
+            news_advance(&n, 8);
+        struct api_receipt_handle handle = receive(&n.w);
+        const struct message *m = queue_message(world_queue(&n.w), &handle.id);
+        ck_assert_ptr_nonnull(m);
+        ck_assert_uint_eq(envelope_of(m->body, &m->fields).sequence, sequence);
+        ck_assert_uint_le(bytes_of_subscriptions(), BUDGET_BYTES + ONE_BYTES);
+        ck_assert_uint_eq(delete_message(&n.w, &handle), 0);
+    }
+}
+
+START_TEST(a_subscription_stays_within_the_budget_and_catches_up)
+{
+    n.w.b->subscription_budget_bytes = BUDGET_BYTES;
+    news_publish_many(&n, 300);
+    news_advance(&n, 8);
+    ck_assert(demo()->is_behind);
+    ck_assert_uint_ge(bytes_of_subscriptions(), BUDGET_BYTES / 2 - ONE_BYTES);
+    ck_assert_uint_le(bytes_of_subscriptions(), BUDGET_BYTES / 2 + ONE_BYTES);
+    consume_in_order(300);
+    ck_assert(!demo()->is_behind);
+    ck_assert_uint_eq(bytes_of_subscriptions(), 0);
+}
+END_TEST
+
+START_TEST(the_budget_counts_a_shared_body_once_and_no_dead_letters)
+{
+    ck_assert_uint_eq(news_subscribe(&n, "other", ALL, 0), 0);
+    news_publish_many(&n, 1);
+    uint64_t one_bytes = world_queue(&n.w)->counts.memory_bytes;
+    ck_assert_uint_eq(bytes_of_subscriptions(), one_bytes + MESSAGE_COST_BYTES);
+    news_check_snapshot(&n);
+    ck_assert_int_eq(delete_named("other"), ST_OK);
+    world_commit(&n.w);
+    ck_assert_uint_eq(bytes_of_subscriptions(), one_bytes);
+    set_setting(&n.w, SETTING_MAX_DELIVERIES, 1);
+    ck_assert_uint_ne(receive(&n.w).lease, 0);
+    world_tick(&n.w, 11000);
+    world_commit(&n.w);
+    ck_assert_uint_eq(count_in("demo.dlq"), 1);
+    ck_assert_uint_eq(bytes_of_subscriptions(), 0);
+}
+END_TEST
+
+/* Creates subscriptions without consumers one after another, and fills each with messages
+ * that "demo" does not receive. */
+static void
+use_up_the_budget(void)
+{
+    n.w.b->subscription_budget_bytes = BUDGET_BYTES;
+    ck_assert_uint_eq(
+        broker_set_filter(n.w.b, world_queue(&n.w), &(struct filter){"a", ""}), 0);
+    for (int i = 0; i < 12; i++) {
+        char name[16];
+        (void)snprintf(name, sizeof name, "stalled-%d", i);
+        ck_assert_uint_eq(news_subscribe(&n, name, (struct filter){"b", ""}, 0), 0);
+        while (!is_behind(name))
+            ck_assert_uint_eq(news_publish(&n, "b", "", 1000), 0);
+    }
+    news_advance(&n, 8);
+    ck_assert_uint_ge(bytes_of_subscriptions(), BUDGET_BYTES);
+    ck_assert_uint_le(bytes_of_subscriptions(), BUDGET_BYTES + 12 * (1000 + ONE_BYTES));
+}
+
+START_TEST(a_subscription_with_a_consumer_stays_live_beside_stalled_ones)
+{
+    set_setting(&n.w, SETTING_KEY_MODE, KEY_MODE_NONE);
+    use_up_the_budget();
+    subscribe(&n.w, 9);
+    for (int i = 0; i < 15; i++)
+        ck_assert_uint_eq(news_publish(&n, "a", "", 100), 0);
+    ck_assert(!demo()->is_behind);
+    ck_assert_uint_eq(count_in("demo"), 15);
+}
+END_TEST
+
+START_TEST(messages_in_flight_do_not_stop_a_subscription)
+{
+    set_setting(&n.w, SETTING_KEY_MODE, KEY_MODE_NONE);
+    use_up_the_budget();
+    /* These messages are larger than the budget and its reserve together. */
+    for (int i = 0; i < 6; i++)
+        ck_assert_uint_eq(news_publish(&n, "a", "", BUDGET_BYTES), 0);
+    for (int i = 0; i < 6; i++) {
+        news_advance(&n, 8);
+        ck_assert_uint_ne(receive(&n.w).lease, 0);
+    }
+    ck_assert_uint_eq(world_queue(&n.w)->counts.in_flight, 6);
+}
+END_TEST
+
+/* The first message blocks all others with its key, or all of them are delayed. */
+START_TEST(a_subscription_looks_ahead_for_a_deliverable_message_within_the_reserve)
+{
+    n.w.b->subscription_budget_bytes = BUDGET_BYTES;
+    if (_i == 1)
+        news_set(&n, "news", SETTING_DELAY_SECS, 3600);
+    news_publish_many(&n, 200);
+    ck_assert_int_eq(receive(&n.w).lease != 0, _i == 0);
+    news_advance(&n, 60);
+    ck_assert(!demo()->is_behind);
+    ck_assert_uint_gt(bytes_of_subscriptions(), BUDGET_BYTES);
+    news_publish_many(&n, 600);
+    ck_assert(demo()->is_behind);
+    ck_assert_uint_le(bytes_of_subscriptions(), 5 * BUDGET_BYTES / 2 + ONE_BYTES);
+}
+END_TEST
+
+START_TEST(without_an_archive_the_budget_rejects_no_publish)
+{
+    n.w.b->subscription_budget_bytes = BUDGET_BYTES;
+    news_set(&n, "news", SETTING_ARCHIVE_MAX_BYTES, 0);
+    news_publish_many(&n, 300);
+    ck_assert_uint_eq(count_in("demo"), 300);
+}
+END_TEST
+
+START_TEST(a_low_resident_budget_does_not_shrink_the_budget_of_subscriptions)
+{
+    ck_assert_uint_eq(subscription_budget_total(0, UINT64_MAX), 0);
+    ck_assert_uint_eq(subscription_budget_total(2048, UINT64_MAX), 32 << 20);
+    ck_assert_uint_eq(subscription_budget_total(64 << 20, UINT64_MAX), 32 << 20);
+    ck_assert_uint_eq(subscription_budget_total(1 << 30, UINT64_MAX), 512 << 20);
+    ck_assert_uint_eq(subscription_budget_total(1 << 30, 40 << 20), 10 << 20);
+}
+END_TEST
+
 Suite *
 suite_topics(void)
 {
@@ -295,6 +448,16 @@ suite_topics(void)
     tcase_add_test(tc, neither_a_topic_nor_a_subscription_is_deleted_as_unused);
     tcase_add_test(tc, a_topic_deduplicates_at_every_durability);
     tcase_add_test(tc, subscriptions_are_limited_and_fan_out_counts_as_open_bytes);
+    tcase_add_test(tc, a_subscription_stays_within_the_budget_and_catches_up);
+    tcase_add_test(tc, the_budget_counts_a_shared_body_once_and_no_dead_letters);
+    tcase_add_test(tc, a_subscription_with_a_consumer_stays_live_beside_stalled_ones);
+    tcase_add_test(tc, messages_in_flight_do_not_stop_a_subscription);
+    tcase_add_test(tc, without_an_archive_the_budget_rejects_no_publish);
+    tcase_add_test(tc,
+                   a_low_resident_budget_does_not_shrink_the_budget_of_subscriptions);
+    tcase_add_loop_test(
+        tc, a_subscription_looks_ahead_for_a_deliverable_message_within_the_reserve, 0,
+        2);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,0 +1,92 @@
+/* Computes a subscription's share of the budget from the memory that is still free, so that it
+ * needs no state and does not depend on the number of subscriptions (decision 102).
+ *
+ * A subscription may grow while it is smaller than the free part of the budget. One stalled
+ * subscription thus takes half of the budget, and n of them that grow together leave
+ * 1/(n + 1) of it free. Each subscription counts a shared body in full, but the budget counts
+ * it once.
+ *
+ * Stalled subscriptions can still use up the budget one after another, and they never give
+ * memory back. A reserve beyond the budget keeps the other subscriptions working:
+ *
+ * - A subscription that has consumers may grow to a small part of the free reserve, so that
+ *   it stays live during a burst.
+ * - If all waiting messages are delayed or blocked by their keys, a subscription may grow
+ *   while it is smaller than the free reserve, so that it finds later messages to deliver.
+ * - A subscription without waiting messages may always accept more. Its messages in flight
+ *   are bounded by its consumers. */
+#include "broker/subscription_budget.h"
+
+#include "broker/internal.h"
+#include "queue/subscription.h"
+
+/* The counters, lists and priorities of a subscription cover only the messages that it has
+ * accepted. A low resident-bytes therefore does not lower the budget below this size. */
+#define BUDGET_MIN_BYTES (32u << 20)
+#define RESERVE_BUDGETS  4  /* The size of the reserve as a multiple of the budget. */
+#define BURST_DIVISOR    32 /* A burst may use this fraction of the free reserve. */
+
+static uint64_t
+min(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t
+max(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static uint64_t
+left_of(uint64_t limit, uint64_t used)
+{
+    return limit - min(limit, used);
+}
+
+uint64_t
+subscription_budget_total(uint64_t resident_bytes, uint64_t messages_max)
+{
+    if (resident_bytes == 0)
+        return 0;
+    return min(max(resident_bytes / 2, BUDGET_MIN_BYTES), messages_max / 4);
+}
+
+/* Returns true if only more messages can give the subscription's consumers work. A consumer
+ * that polls without waiting is not connected between its requests, so a subscription without
+ * sessions is assumed to have one. */
+static bool
+is_starved(const struct broker *b, const struct queue *q)
+{
+    bool has_demand =
+        leader_queue_has_demand(leader_queue_of(q)) || q->session_order.count == 0;
+    return has_demand && waiting_ready(q, b->clock.time_ms) == NULL;
+}
+
+uint64_t
+subscription_budget_left(const struct broker *b,
+                         const struct queue *q,
+                         unsigned quarters)
+{
+    uint64_t budget = b->subscription_budget_bytes;
+    if (budget == 0 || q->subscription->topic->settings[SETTING_ARCHIVE_MAX_BYTES] == 0)
+        return UINT64_MAX;
+    uint64_t used = b->state->subscription_bytes;
+    uint64_t own = q->counts.memory_bytes;
+    uint64_t share = left_of(budget, used);
+    /* This is the usual case for each publish, so it must be fast. */
+    if (own < share / 8)
+        return share / 4 * quarters - own;
+
+    uint64_t reserve = left_of(min(RESERVE_BUDGETS * budget, b->messages_max / 4),
+                               left_of(used, budget));
+    if (q->session_order.count > 0 || q->counts.in_flight > 0 ||
+        leader_queue_has_demand(leader_queue_of(q)))
+        share = max(share, reserve / BURST_DIVISOR);
+    if (q->waiting.count == 0)
+        return max(left_of(share / 4 * quarters, own), budget / BURST_DIVISOR);
+    uint64_t left = left_of(share / 4 * quarters, own);
+    if (left == 0 && is_starved(b, q))
+        left = min(left_of(reserve / 4 * quarters, own), budget / BURST_DIVISOR);
+    return left;
+}
