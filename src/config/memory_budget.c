@@ -13,6 +13,8 @@
  * overhead. */
 #include "config/memory_budget.h"
 
+#include "base/mem.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -36,6 +38,13 @@
 #define PARTS_MIN        4
 #define CONNECTION_BYTES (20 << 10) /* The memory of an idle TLS connection. */
 #define PREAUTH_MAX      (32 * MIB)
+/* A step of a load may allocate this much, plus a sixteenth of the limit for the growth of
+ * hash tables. */
+#define LOAD_STEP_BYTES  (16 * MIB)
+/* The range of the ratio between the memory of a state and its size on disk. The ratio is
+ * lowest for large messages and highest for empty ones. */
+#define EXPANSION_MIN    1.25
+#define EXPANSION_MAX    5.0
 
 /* --- cgroups --- */
 
@@ -172,10 +181,11 @@ memory_cgroup_limit(const char *proc)
 /* --- all limits --- */
 
 static void
-consider(struct memory *m, uint64_t limit, const char *name)
+consider(struct memory *m, uint64_t limit, uint64_t configured, const char *name)
 {
     if (limit >= m->limit_bytes)
         return;
+    m->configured_bytes = configured;
     m->limit_bytes = limit;
     m->limited_by = name;
 }
@@ -212,11 +222,15 @@ void
 memory_budget_compute(const char *proc, uint32_t threads, struct memory *ret_memory)
 {
     uint64_t parts = threads < PARTS_MIN ? PARTS_MIN : threads;
-    struct memory m = {.limit_bytes = machine_bytes(), .limited_by = "machine"};
-    consider(&m, memory_cgroup_limit(proc), "cgroup");
-    m.address_bytes = resource_limit(RLIMIT_AS);
-    consider(&m, without_overhead(resource_limit(RLIMIT_DATA)), "data");
-    consider(&m, without_overhead(m.address_bytes), "address-space");
+    uint64_t machine = machine_bytes();
+    uint64_t cgroup = memory_cgroup_limit(proc);
+    uint64_t data = resource_limit(RLIMIT_DATA);
+    struct memory m = {.limit_bytes = NONE, .address_bytes = resource_limit(RLIMIT_AS)};
+    m.has_resource_limit = data != NONE || m.address_bytes != NONE;
+    consider(&m, machine, machine, "machine");
+    consider(&m, cgroup, cgroup, "cgroup");
+    consider(&m, without_overhead(data), data, "data");
+    consider(&m, without_overhead(m.address_bytes), m.address_bytes, "address-space");
     m.messages_bytes = m.limit_bytes / 5 * 2;
     m.connections = m.limit_bytes / 4 / CONNECTION_BYTES;
     m.net = (struct net_memory){
@@ -249,4 +263,60 @@ memory_has_pressure(const struct memory *m,
     uint64_t eighths = had_pressure ? 6 : 7;
     return use->resident_bytes > m->limit_bytes / 8 * eighths ||
            use->address_bytes > m->address_bytes / 16 * (eighths + 8);
+}
+
+/* --- loading the state --- */
+
+/* The kernel kills a process that exceeds its cgroup or the machine's memory, so only the
+ * resident size can warn of that. A resource limit makes allocations fail instead. */
+bool
+memory_can_load(const struct memory *m, const struct memory_use *use)
+{
+    if (use->resident_bytes > m->configured_bytes / 16 * 15)
+        return false;
+    if (!m->has_resource_limit)
+        return true;
+    void *trial = mem_try_alloc(LOAD_STEP_BYTES + m->limit_bytes / 16);
+    bool has_space = trial != NULL;
+    mem_free(trial);
+    return has_space;
+}
+
+uint64_t
+memory_needed_bytes(const struct memory *m,
+                    uint64_t base_bytes,
+                    uint64_t resident_bytes,
+                    uint64_t done_bytes,
+                    uint64_t left_bytes)
+{
+    double expansion = EXPANSION_MAX;
+    if (done_bytes >= MIB)
+        expansion = (double)(resident_bytes - min(base_bytes, resident_bytes)) /
+                    (double)done_bytes;
+    if (expansion < EXPANSION_MIN)
+        expansion = EXPANSION_MIN;
+    if (expansion > EXPANSION_MAX)
+        expansion = EXPANSION_MAX;
+    /* Memory pressure ends at three quarters of the limit. */
+    uint64_t needed =
+        (resident_bytes + (uint64_t)(expansion * (double)left_bytes)) / 3 * 4;
+    if (m->configured_bytes > m->limit_bytes)
+        needed += min(needed, ADDRESS_OVERHEAD);
+    /* The current limit has proved too low, whatever the estimate says. */
+    uint64_t least = m->configured_bytes / 4 * 5;
+    return ((needed > least ? needed : least) + MIB - 1) / MIB * MIB;
+}
+
+const char *
+memory_limit_name(const struct memory *m)
+{
+    if (strcmp(m->limited_by, "cgroup") == 0)
+        return "the cgroup's memory limit (MemoryMax= and MemoryHigh=, or the "
+               "container's "
+               "limit)";
+    if (strcmp(m->limited_by, "data") == 0)
+        return "the data limit (LimitDATA= or ulimit -d)";
+    if (strcmp(m->limited_by, "address-space") == 0)
+        return "the address space limit (LimitAS= or ulimit -v)";
+    return "the machine's memory";
 }

@@ -14,6 +14,10 @@ struct memory {
     /* The source of the limit, as a static string: "machine", "cgroup", "address-space"
      * or "data". */
     const char *limited_by;
+    /* The value that the operator has set for that source. For a resource limit it is
+     * above limit_bytes, because it also covers address space that is never resident. */
+    uint64_t configured_bytes;
+    bool has_resource_limit; /* True if RLIMIT_AS or RLIMIT_DATA is set. */
     uint64_t address_bytes;  /* RLIMIT_AS, or UINT64_MAX if it is unlimited. */
     uint64_t messages_bytes; /* The budget for the messages of all queues. */
     uint64_t connections;    /* The maximum number of client connections. */
@@ -43,5 +47,19 @@ struct memory_use memory_use_now(void);
 bool memory_has_pressure(const struct memory *m,
                          const struct memory_use *use,
                          bool had_pressure);
+
+/* Returns true if the process has enough free memory for another step of loading its
+ * state. Under a resource limit, it makes a trial allocation. */
+bool memory_can_load(const struct memory *m, const struct memory_use *use);
+/* Estimates the value of m->configured_bytes with which the node can finish a load and then
+ * run without memory pressure. The resident size has grown from base_bytes to
+ * resident_bytes while done_bytes of data were loaded, and left_bytes remain. */
+uint64_t memory_needed_bytes(const struct memory *m,
+                             uint64_t base_bytes,
+                             uint64_t resident_bytes,
+                             uint64_t done_bytes,
+                             uint64_t left_bytes);
+/* Returns a static text that tells an operator which setting determines the limit. */
+const char *memory_limit_name(const struct memory *m);
 
 #endif

@@ -3,12 +3,19 @@
  * Each component stays within its budget (config/memory_budget.h), so this module is
  * only a safety net. It measures the process's actual memory use ten times per second.
  * That catches the cases that the budgets miss: heap fragmentation, allocations by
- * libraries, and a limit that is too low to run a node. */
+ * libraries, and a limit that is too low to run a node.
+ *
+ * No budget limits the state that a node loads from a snapshot or its log, because that
+ * state is already committed. The node therefore checks its memory between the steps of a
+ * load, and exits with an explanation before an allocation fails or the kernel kills it. */
 #include "node/parts.h"
 
 #include "base/mem.h"
 
 #include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
 
 #define CHECK_INTERVAL_MS 100
 /* The minimum interval between calls of mem_trim(), which can make other allocating
@@ -17,6 +24,8 @@
 /* Below this memory limit, all threads share POOLS_LIMITED allocator arenas. */
 #define POOLS_FROM_BYTES  ((uint64_t)4 << 30)
 #define POOLS_LIMITED     3
+/* The amount of data that the node loads between two checks of its memory. */
+#define LOAD_CHECK_BYTES  (256u << 10)
 
 void
 node_init_memory(struct node *n)
@@ -69,4 +78,44 @@ node_watch_memory(struct node *n, uint64_t now_ms)
     }
     if (has_pressure != n->has_memory_pressure)
         set_pressure(n, has_pressure, &use);
+}
+
+static void __attribute__((noreturn))
+exit_without_memory(const struct node *n,
+                    const struct replica_load *load,
+                    uint64_t resident_bytes)
+{
+    char consequence[400];
+    uint64_t needed_bytes =
+        memory_needed_bytes(&n->memory, n->load_base_bytes, resident_bytes,
+                            load->done_bytes, load->left_bytes);
+    (void)snprintf(
+        consequence, sizeof consequence,
+        "exiting; raise %s to about %" PRIu64 " MiB and start the node again%s",
+        memory_limit_name(&n->memory), needed_bytes >> 20,
+        strcmp(load->stage, "install") == 0
+            ? " (a restart alone may suffice, because it frees the old state)"
+            : "");
+    log_event(LOG_ERROR, "memory.insufficient",
+              "stage=%s needed_bytes=%" PRIu64 " limit_bytes=%" PRIu64
+              " limited_by=%s consequence=%s",
+              load->stage, needed_bytes, n->memory.configured_bytes,
+              n->memory.limited_by, log_quote(consequence));
+    /* The load cannot be unwound in the middle of the log. The files are in the same
+     * condition as after a kill, which loses nothing. */
+    _exit(1);
+}
+
+void
+node_check_load_cb(void *ctx, const struct replica_load *load)
+{
+    struct node *n = ctx;
+    if (load->done_bytes > 0 && load->done_bytes < n->load_check_bytes)
+        return;
+    n->load_check_bytes = load->done_bytes + LOAD_CHECK_BYTES;
+    struct memory_use use = memory_use_now();
+    if (load->done_bytes == 0)
+        n->load_base_bytes = use.resident_bytes;
+    if (!memory_can_load(&n->memory, &use))
+        exit_without_memory(n, load, use.resident_bytes);
 }

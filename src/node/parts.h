@@ -29,6 +29,10 @@ void node_watch_memory(struct node *n, uint64_t now_ms);
 /* Logs the publishes that the broker has rejected, with a rate limit. Call it in every
  * iteration. */
 void node_log_rejections(struct node *n, uint64_t now_ms);
+/* Checks that the memory suffices for the next step of loading the state. If it does not,
+ * logs the memory that the node needs and exits the process with status 1. ctx is the
+ * node. */
+void node_check_load_cb(void *ctx, const struct replica_load *load);
 /* Reports the progress of reading the log, in segments. ctx is the node. */
 void node_scan_progress_cb(void *ctx, uint64_t done, uint64_t total);
 

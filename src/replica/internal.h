@@ -31,6 +31,13 @@ struct restore {
     /* True once startup is complete. Snapshots then load incrementally. */
     bool is_open;
     uint64_t total; /* Snapshots from peers installed since startup. */
+    /* The size of the log after the snapshot at startup, and how much of it is
+     * applied. */
+    uint64_t replay_bytes;
+    uint64_t replayed_bytes;
+    /* The wall time of the start. Older entries that the node fetches from the leader count
+     * as part of the replay. */
+    uint64_t opened_ms;
 };
 
 struct replica {
@@ -114,6 +121,8 @@ void replica_continue_restoring(struct replica *r);
 
 /* Returns the monotonic time of the next restore step, or UINT64_MAX. */
 uint64_t replica_restore_deadline(const struct replica *r);
+/* Calls load_cb before an entry from before the start is applied. */
+void replica_report_replay(struct replica *r, uint64_t entry_bytes);
 /* Creates the objects that carry clients' requests between the nodes: this node's
  * gateway, and the leader's side of all gateways (gateway/leader.h). Also creates the
  * record of which gateway supplied each message body (gateway/body_ref.h). */

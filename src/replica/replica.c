@@ -166,6 +166,9 @@ apply_cb(void *ctx, const struct rlog_entry *entry)
     if (r->phase == PHASE_CLAIMED && entry->index == r->epoch_index &&
         r->transferred_index > r->opened_index)
         state_accept_transfer(r->state);
+    if (entry->index <= r->opened_index ||
+        r->state->timestamp_ms < r->restore.opened_ms)
+        replica_report_replay(r, rlog_payload(entry).size);
     state_apply(r->state, entry->index, rlog_payload(entry));
     if (!state_is_readable(r->state)) {
         stop_too_old(r);
@@ -256,6 +259,8 @@ replica_open(const struct replica_options *options,
     struct rlog_status status;
     rlog_get_status(r->rlog, &status);
     r->opened_index = status.last_index;
+    r->restore.opened_ms = own_wall_ms;
+    r->restore.replay_bytes = rlog_log_bytes(r->rlog);
     r->restore.is_open = true;
     *ret_replica = r;
     return ST_OK;

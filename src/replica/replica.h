@@ -51,6 +51,14 @@
 
 struct replica;
 
+/* The progress of building the state from data on disk. */
+struct replica_load {
+    /* "snapshot" or "replay" at startup, or "install" for a snapshot from the leader. */
+    const char *stage;
+    uint64_t done_bytes; /* The bytes that this stage has loaded. It starts at 0. */
+    uint64_t left_bytes; /* The bytes of the snapshot and the log that remain. */
+};
+
 struct replica_callbacks {
     void (*send_cb)(void *ctx, uint64_t peer, const struct rlog_frame *frame);
     /* Called after a leadership change. is_serving is true if this node serves as the
@@ -59,6 +67,9 @@ struct replica_callbacks {
     void (*fatal_cb)(void *ctx, enum status reason, const char *what);
     /* Reports the progress of loading a snapshot during replica_open(). May be NULL. */
     void (*progress_cb)(void *ctx, uint64_t done_bytes, uint64_t total_bytes);
+    /* Called before each step that loads a part of a snapshot or replays an entry from
+     * before the start, so that the node can check its memory. May be NULL. */
+    void (*load_cb)(void *ctx, const struct replica_load *load);
     /* Reports a log event, such as "leader.elected" with the fields "term=7". */
     void (*event_cb)(void *ctx, const char *event, const char *fields);
     void *ctx;

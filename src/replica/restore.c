@@ -36,10 +36,32 @@ install_state(struct replica *r, struct state *fresh)
     replica_event(r, "snapshot.restored", index);
 }
 
+static void
+report_load(struct replica *r,
+            const char *stage,
+            uint64_t done_bytes,
+            uint64_t all_bytes)
+{
+    struct replica_load load = {stage, done_bytes,
+                                all_bytes > done_bytes ? all_bytes - done_bytes : 0};
+    if (r->callbacks.load_cb != NULL)
+        r->callbacks.load_cb(r->callbacks.ctx, &load);
+}
+
+void
+replica_report_replay(struct replica *r, uint64_t entry_bytes)
+{
+    report_load(r, "replay", r->restore.replayed_bytes, r->restore.replay_bytes);
+    r->restore.replayed_bytes += entry_bytes;
+}
+
 static enum status
 load_some(struct replica *r)
 {
     struct state *fresh = NULL;
+    report_load(r, r->restore.is_open ? "install" : "snapshot",
+                r->snapshotter.load_offset,
+                rlog_snapshot_bytes(r->rlog) + rlog_log_bytes(r->rlog));
     enum status st = snapshotter_load_step(&r->snapshotter, r->rlog, &fresh);
     if (st == ST_OK)
         install_state(r, fresh);

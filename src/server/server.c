@@ -267,6 +267,7 @@ open_replica(struct node *n)
         .fatal_cb = fatal_cb,
         .event_cb = event_cb,
         .progress_cb = node_load_progress_cb,
+        .load_cb = node_check_load_cb,
         .ctx = n,
     };
     enum status st = replica_open(&options, disk_rlog(n->disk), &callbacks,

@@ -92,6 +92,18 @@ START_TEST(memory_pressure_has_hysteresis)
 }
 END_TEST
 
+START_TEST(a_load_stops_below_the_cgroup_limit_and_estimates_its_need)
+{
+    const struct memory m = {.limit_bytes = 160 * MIB, .configured_bytes = 160 * MIB};
+    ck_assert(memory_can_load(&m, &(struct memory_use){150 * MIB, 0}));
+    ck_assert(!memory_can_load(&m, &(struct memory_use){151 * MIB, 0}));
+    /* 70 MiB of data took 140 MiB, so the remaining 300 MiB take 600 MiB. The total of
+     * 750 MiB is three quarters of the result. */
+    ck_assert_uint_eq(memory_needed_bytes(&m, 10 * MIB, 150 * MIB, 70 * MIB, 300 * MIB),
+                      1000 * MIB);
+}
+END_TEST
+
 Suite *
 memory_suite(void)
 {
@@ -103,6 +115,7 @@ memory_suite(void)
     tcase_add_test(t, cgroup_path_is_relative_to_the_container_mount);
     tcase_add_test(t, machine_memory_applies_without_a_cgroup);
     tcase_add_test(t, memory_pressure_has_hysteresis);
+    tcase_add_test(t, a_load_stops_below_the_cgroup_limit_and_estimates_its_need);
     suite_add_tcase(s, t);
     return s;
 }
