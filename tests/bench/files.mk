@@ -15,6 +15,11 @@ tests_bench_bench_fanout_SOURCES = tests/bench/fanout.c \
 	tests/unit/broker/world.c tests/unit/broker/world.h
 tests_bench_bench_fanout_LDADD = $(BROKER_LIBS)
 
+# The load generator for backlog.mjs.
+check_PROGRAMS += tests/bench/backlog-load
+tests_bench_backlog_load_SOURCES = tests/bench/backlog_load.c
+tests_bench_backlog_load_LDADD = $(CTL_LIBS)
+
 # Runs the benchmarks in about 20 minutes, or in three with BENCH=--short. The machine should otherwise be idle.
 .PHONY: bench
 bench: all tests/bench/bench-message tests/bench/bench-leases tests/bench/bench-fanout tests/drills/topic-load
