@@ -6,9 +6,12 @@ tests_unit_test_replica_SOURCES = \
 	tests/unit/replica/test_consistency.c \
 	tests/unit/replica/test_archiving.c \
 	tests/unit/replica/test_disk.c \
+	tests/unit/replica/test_paging.c \
 	tests/unit/replica/test_replica.c \
 	tests/unit/replica/test_clock.c \
 	tests/unit/replica/three.c tests/unit/replica/three.h \
+	tests/unit/replica/workers.c tests/unit/replica/workers.h \
+	tests/unit/store/pages.c tests/unit/store/pages.h \
 	tests/unit/store/memfiles.c tests/unit/store/memfiles.h \
 	tests/unit/raft/memdisk.c \
 	tests/unit/raft/memdisk.h

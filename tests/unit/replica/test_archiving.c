@@ -1,5 +1,4 @@
-/* Tests replicas together with their archive stores. Each store runs synchronously
- * whenever its replica polls for completed jobs. */
+/* Tests replicas together with their archive stores. */
 #include "base/crc32c.h"
 #include "broker/fanout.h"
 #include "broker/internal.h"
@@ -7,85 +6,21 @@
 #include "replica/archiving.h"
 #include "store/frame.h"
 #include "store/listing.h"
-#include "store/store.h"
 #include "suites.h"
-#include "tests/unit/replica/three.h"
-#include "tests/unit/store/memfiles.h"
+#include "tests/unit/replica/workers.h"
 
 #define BODY_BYTES (128u << 10) /* Each message fills one segment. */
-
-struct worker {
-    struct memfiles files;
-    struct segment_store *store;
-    struct mailbox jobs;
-    struct mailbox done;
-    bool is_stuck;
-};
 
 static struct three t;
 static struct worker workers[NODES];
 static struct three_node *leader;
 static struct worker *leader_worker;
-static bool may_be_corrupt;
-
-static void
-put(void *box, struct store_job *job)
-{
-    struct mail_list list = {0};
-    mail_list_add(&list, &job->mail);
-    (void)mailbox_put(box, &list);
-}
-
-static void
-post(void *ctx, struct store_job *job)
-{
-    put(&((struct worker *)ctx)->jobs, job);
-}
-
-static struct mail *
-take(void *ctx, bool is_waiting)
-{
-    struct worker *w = ctx;
-    ck_assert_msg(!is_waiting, "the core thread would block on the archive store");
-    if (w->is_stuck)
-        return NULL;
-    for (struct mail *m = mailbox_take(&w->jobs), *next; m != NULL; m = next) {
-        next = m->next;
-        segment_store_handle(w->store, CONTAINER_OF(m, struct store_job, mail),
-                             t.now_ms);
-    }
-    (void)segment_store_step(w->store, t.now_ms);
-    return mailbox_take(&w->done);
-}
-
-static void
-event_cb(void *ctx, const char *event, const char *fields)
-{
-    (void)ctx;
-    ck_assert_msg(may_be_corrupt || strcmp(event, "archive.damaged") != 0, "%s %s",
-                  event, fields);
-}
-
-/* Creates the node's archive store and restarts the node. */
-static void
-start_store(struct three_node *n)
-{
-    struct worker *w = &workers[n->id - 1];
-    const struct store_files files = memfiles_table(&w->files);
-    w->store = segment_store_new(
-        &files, &(struct segment_store_callbacks){put, event_cb, &w->done});
-    n->stores[STORE_ARCHIVE] = (struct store_worker){post, take, w, false};
-    three_node_reopen(n);
-}
 
 static void
 setup(void)
 {
     three_start(&t);
-    memset(workers, 0, sizeof workers);
-    may_be_corrupt = false;
-    for (int i = 0; i < NODES; i++)
-        start_store(&t.nodes[i]);
+    workers_start(workers, &t, STORE_ARCHIVE);
     leader = three_leader(&t);
     leader_worker = &workers[leader->id - 1];
 }
@@ -94,12 +29,7 @@ static void
 teardown(void)
 {
     three_end(&t);
-    for (struct worker *w = workers; w < workers + NODES; w++) {
-        segment_store_free(w->store);
-        store_jobs_free(mailbox_take(&w->jobs));
-        store_jobs_free(mailbox_take(&w->done));
-        memfiles_clear(&w->files);
-    }
+    workers_end(workers);
 }
 
 static struct queue *
@@ -128,15 +58,6 @@ publish(int count)
         fanout_publish(b, leader_queue_of(topic()), NULL, &p, &labels);
 }
 
-static void
-assert_all_complete(void)
-{
-    for (int i = 0; i < NODES; i++)
-        ck_assert_pstr_eq(
-            memfiles_difference(&workers[i].files, replica_state(t.nodes[i].replica)),
-            NULL);
-}
-
 static uint64_t
 snapshot_index(void)
 {
@@ -159,7 +80,7 @@ START_TEST(files_follow_the_commit_and_not_the_leaders_state)
 {
     publish(3);
     three_run(&t, 2000);
-    assert_all_complete();
+    workers_assert_complete(workers);
     uint64_t before = topic_archive_bytes(topic()->topic);
     for (int i = 0; i < NODES; i++)
         t.nodes[i].has_failed = &t.nodes[i] != leader;
@@ -171,7 +92,7 @@ START_TEST(files_follow_the_commit_and_not_the_leaders_state)
     for (int i = 0; i < NODES; i++)
         t.nodes[i].has_failed = false;
     three_run(&t, 8000);
-    assert_all_complete();
+    workers_assert_complete(workers);
 }
 END_TEST
 
@@ -187,7 +108,7 @@ START_TEST(a_snapshot_waits_for_the_sync_of_the_archives)
     while (snapshot_index() == 0)
         three_run(&t, 1);
     memfiles_power_cut(&leader_worker->files, 1);
-    assert_all_complete();
+    workers_assert_complete(workers);
 }
 END_TEST
 
@@ -204,7 +125,7 @@ START_TEST(P8_a_leader_accepts_no_requests_while_its_store_is_backlogged)
     leader_worker->is_stuck = false;
     three_run(&t, 2000);
     ck_assert(replica_accepts_requests(leader->replica));
-    assert_all_complete();
+    workers_assert_complete(workers);
 }
 END_TEST
 
@@ -217,7 +138,7 @@ START_TEST(the_leader_trims_segments_that_no_quorum_has_space_for)
         three_run(&t, 4000);
         ck_assert_uint_eq(topic()->topic->count, i == 0 ? 7 : 3);
     }
-    assert_all_complete();
+    workers_assert_complete(workers);
 }
 END_TEST
 
@@ -231,11 +152,10 @@ START_TEST(a_follower_that_starts_from_a_snapshot_repairs_without_another_entry)
                              replica_state(follower->replica)->applied);
     three_run(&t, 2000);
     bytes_clear(memfiles_bytes(files, (struct segment_name){topic()->number, 0}));
-    segment_store_free(workers[follower->id - 1].store);
-    may_be_corrupt = true;
-    start_store(follower);
+    workers[follower->id - 1].may_be_corrupt = true;
+    worker_restart(&workers[follower->id - 1]);
     three_run(&t, 5000);
-    assert_all_complete();
+    workers_assert_complete(workers);
 }
 END_TEST
 
@@ -252,11 +172,11 @@ START_TEST(an_install_repairs_a_segment_that_was_listed_before)
     struct bytes *file = memfiles_bytes(&w->files, job->listing.segments[0].name);
     file->data[file->size - 1] ^= 1;
     job->listing.segments[0].crc = crc32c(0, file->data, file->size);
-    post(w, job);
-    may_be_corrupt = true;
+    worker_post(w, job);
+    w->may_be_corrupt = true;
     archiving_restored(follower->replica);
     three_run(&t, 5000);
-    assert_all_complete();
+    workers_assert_complete(workers);
 }
 END_TEST
 
@@ -273,7 +193,7 @@ START_TEST(the_other_nodes_are_needed_while_one_node_lacks_segments)
         ck_assert_int_eq(storage_needs(leader->replica, t.nodes[i].id), i != _i);
     workers[_i].files.total_bytes = total_bytes;
     three_run(&t, 20000);
-    assert_all_complete();
+    workers_assert_complete(workers);
     for (int i = 0; i < NODES; i++)
         ck_assert(!storage_needs(leader->replica, t.nodes[i].id));
 }
@@ -302,7 +222,7 @@ START_TEST(a_leader_with_a_broken_archive_transfers_leadership_and_snapshots)
     ck_assert_uint_gt(snapshot_index(), 0);
     *is_broken = false;
     three_run(&t, 5000);
-    assert_all_complete();
+    workers_assert_complete(workers);
 }
 END_TEST
 
@@ -332,7 +252,7 @@ START_TEST(a_follower_whose_archive_hangs_continues_and_fetches_later)
     ck_assert(replica_accepts_requests(t.nodes[follower].replica));
     workers[follower].is_stuck = false;
     three_run(&t, 5000);
-    assert_all_complete();
+    workers_assert_complete(workers);
 }
 END_TEST
 

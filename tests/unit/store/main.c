@@ -7,6 +7,7 @@ int
 main(void)
 {
     SRunner *runner = srunner_create(store_suite());
+    srunner_add_suite(runner, backlog_store_suite());
     srunner_add_suite(runner, archive_disk_suite());
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);

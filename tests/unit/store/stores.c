@@ -60,11 +60,21 @@ store_node_stop(struct store_node *n)
     n->store = NULL;
 }
 
+static struct store_job *
+new_listing(const struct stores *t)
+{
+    struct store_job *job = store_job_new(STORE_JOB_LIST);
+    if (t->kind == STORE_ARCHIVE)
+        (void)archive_listing_make(t->state, NULL, 0, &job->listing);
+    else
+        backlog_listing_make(t->state, &job->listing);
+    return job;
+}
+
 void
 store_node_list(struct store_node *n, bool is_of_start)
 {
-    struct store_job *job = store_job_new(STORE_JOB_LIST);
-    (void)archive_listing_make(n->all->state, NULL, 0, &job->listing);
+    struct store_job *job = new_listing(n->all);
     job->listing.is_from_startup = is_of_start;
     handle(n, job);
 }
@@ -72,15 +82,32 @@ store_node_list(struct store_node *n, bool is_of_start)
 void
 store_node_install(struct store_node *n)
 {
-    struct store_job *job = store_job_new(STORE_JOB_LIST);
-    (void)archive_listing_make(n->all->state, NULL, 0, &job->listing);
+    struct store_job *job = new_listing(n->all);
     job->listing.is_from_install = true;
+    handle(n, job);
+}
+
+static void
+replay_changes(struct store_node *n, size_t from)
+{
+    struct store_job *job = store_job_new(STORE_JOB_CHANGE);
+    const struct stores *t = n->all;
+    job->write.changes = mem_calloc(t->log_count, sizeof *job->write.changes);
+    for (size_t i = from; i < t->log_count; i++) {
+        job->write.changes[job->write.count++] = t->changes[i];
+        if (t->changes[i].bytes != NULL)
+            (void)blob_get(t->changes[i].bytes);
+    }
     handle(n, job);
 }
 
 void
 store_node_replay(struct store_node *n, size_t from)
 {
+    if (n->all->kind == STORE_BACKLOG) {
+        replay_changes(n, from);
+        return;
+    }
     struct store_job *job = store_job_new(STORE_JOB_WRITE);
     struct blob **log = n->all->log;
     job->write.entries = mem_calloc(n->all->log_count, sizeof(struct store_entry));
@@ -155,7 +182,8 @@ void
 stores_run(struct stores *t, uint64_t ms)
 {
     for (size_t i = 0; i < STORES; i++) {
-        store_node_list(&t->nodes[i], false);
+        if (t->kind == STORE_ARCHIVE)
+            store_node_list(&t->nodes[i], false);
         poll_status(&t->nodes[i]);
     }
     for (; ms > 0; ms--, t->now_ms++)
@@ -207,14 +235,53 @@ stores_segment(const struct stores *t, uint32_t topic, uint32_t i)
     return archive_listed(q, &q->topic->segments[i]);
 }
 
+static void
+start_all(struct stores *t, enum store_kind kind)
+{
+    *t = (struct stores){.state = state_new(), .kind = kind, .now_ms = 1000};
+    for (size_t i = 0; i < STORES; i++) {
+        t->nodes[i].all = t;
+        t->nodes[i].files.kind = kind;
+        store_node_start(&t->nodes[i]);
+    }
+}
+
+static void
+change_cb(void *ctx, const struct backlog_change *change)
+{
+    struct stores *t = ctx;
+    t->changes[t->log_count++] = *change;
+    if (change->bytes != NULL)
+        (void)blob_get(change->bytes);
+    for (size_t i = 0; i < STORES; i++)
+        store_node_replay(&t->nodes[i], t->log_count - 1);
+}
+
+void
+stores_init_backlog(struct stores *t)
+{
+    struct record record = {.type = RECORD_QUEUE_CREATE,
+                            .queue = 1,
+                            .create = {.name = slice_from_text("one")}};
+    start_all(t, STORE_BACKLOG);
+    t->state->backlog_cb = change_cb;
+    t->state->backlog_ctx = t;
+    settings_defaults(TIER_STANDARD, 1u << 30, record.create.settings);
+    state_apply_record(t->state, &record, t->now_ms);
+}
+
+struct page_writer
+stores_writer(struct stores *t)
+{
+    return (struct page_writer){.state = t->state,
+                                .queue = state_queue(t->state, 1),
+                                .timestamp_ms = t->now_ms++};
+}
+
 void
 stores_init(struct stores *t, uint32_t segment_bytes)
 {
-    *t = (struct stores){.state = state_new(), .now_ms = 1000};
-    for (size_t i = 0; i < STORES; i++) {
-        t->nodes[i].all = t;
-        store_node_start(&t->nodes[i]);
-    }
+    start_all(t, STORE_ARCHIVE);
     for (uint32_t number = 1; number <= 2; number++) {
         struct record record = {
             .type = RECORD_QUEUE_CREATE,
@@ -237,7 +304,9 @@ stores_fini(struct stores *t)
         store_jobs_free(n->inbox.first);
         blob_put(n->read);
     }
-    for (size_t i = 0; i < t->log_count; i++)
+    for (size_t i = 0; i < t->log_count; i++) {
         blob_put(t->log[i]);
+        blob_put(t->changes[i].bytes);
+    }
     state_free(t->state);
 }

@@ -1,4 +1,4 @@
-/* A fixture of three archive stores with in-memory files, which share one log and one
+/* A fixture of three segment stores with in-memory files, which share one log and one
  * state. A frame arrives one millisecond after it is sent. */
 #ifndef HF_TESTS_UNIT_STORE_FIXTURE_H
 #define HF_TESTS_UNIT_STORE_FIXTURE_H
@@ -6,6 +6,7 @@
 #include "queue/topic.h"
 #include "store/store.h"
 #include "tests/unit/store/memfiles.h"
+#include "tests/unit/store/pages.h"
 
 #define STORES         3
 #define STORES_ENTRIES 256
@@ -27,13 +28,23 @@ struct store_node {
 struct stores {
     struct store_node nodes[STORES]; /* Node ids start at 1. */
     struct state *state;
+    enum store_kind kind;
+    /* The committed history. Archive stores use `log`, and backlog stores use `changes`. */
     struct blob *log[STORES_ENTRIES];
+    struct backlog_change changes[STORES_ENTRIES];
     size_t log_count;
     uint64_t now_ms;
 };
 
 /* Starts the stores and creates topics 1 and 2 with the given segment size. */
 void stores_init(struct stores *t, uint32_t segment_bytes);
+
+/* Starts backlog stores and creates queue 1. */
+void stores_init_backlog(struct stores *t);
+
+/* Returns a writer for queue 1. Its changes are committed at once and passed to every running
+ * node. */
+struct page_writer stores_writer(struct stores *t);
 
 /* Frees the stores, their files, the log and the state. */
 void stores_fini(struct stores *t);
@@ -44,8 +55,8 @@ void stores_commit(struct stores *t, const struct record *record);
 /* Commits one entry that publishes a message to the topic. */
 void stores_publish(struct stores *t, uint32_t topic, size_t body_bytes);
 
-/* Sends each store the manifests (the replicated lists of archive segments), advances
- * time by ms, and collects each store's status. */
+/* Sends each archive store the manifests, advances time by ms, and collects each store's
+ * status. */
 void stores_run(struct stores *t, uint64_t ms);
 
 /* Returns segment i of the topic's manifest, where 0 is the oldest. */
@@ -58,7 +69,7 @@ void store_node_start(struct store_node *n);
 /* Stops the node's store and leaves its files in place. */
 void store_node_stop(struct store_node *n);
 
-/* Sends the current manifests (the replicated lists of archive segments) to the node's
+/* Sends the current manifests (the replicated lists of segments) to the node's
  * store. */
 void store_node_list(struct store_node *n, bool is_of_start);
 

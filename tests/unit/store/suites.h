@@ -4,6 +4,7 @@
 #include <check.h>
 
 Suite *store_suite(void);
+Suite *backlog_store_suite(void);
 Suite *archive_disk_suite(void);
 
 #endif

@@ -1,4 +1,4 @@
-/* Tests the archive's file operations and worker thread in a temporary directory. */
+/* Tests a segment store's file operations and worker thread in a temporary directory. */
 #include "base/log.h"
 #include "base/mem.h"
 #include "store/disk/dir.h"
@@ -68,6 +68,22 @@ START_TEST(a_directory_fifo_or_symlink_as_a_segment_is_an_error)
 }
 END_TEST
 
+START_TEST(the_backlog_has_its_own_directory_and_detects_gaps)
+{
+    static const uint8_t bytes[1u << 20] = {1};
+    const struct store_files backlog = store_dir(dir, STORE_BACKLOG);
+    const struct segment_name name = {1, UINT64_MAX};
+    const struct slice last = slice_from_text("last");
+    ck_assert_int_eq(backlog.write(backlog.ctx, name, sizeof bytes, last), ST_OK);
+    ck_assert_int_eq(access("backlog/0000000001-18446744073709551615.seg", F_OK), 0);
+    ck_assert(!store_dir_exists(dir, STORE_ARCHIVE));
+    ck_assert(backlog.has_gap(backlog.ctx, name));
+    ck_assert_int_eq(backlog.write(backlog.ctx, name, 0, slice_of(bytes, sizeof bytes)),
+                     ST_OK);
+    ck_assert(!backlog.has_gap(backlog.ctx, name));
+}
+END_TEST
+
 static void
 wakeup_cb(void *ctx)
 {
@@ -118,6 +134,7 @@ archive_disk_suite(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, files_with_unexpected_names_are_ignored);
     tcase_add_loop_test(tc, a_directory_fifo_or_symlink_as_a_segment_is_an_error, 0, 3);
+    tcase_add_test(tc, the_backlog_has_its_own_directory_and_detects_gaps);
     tcase_add_test(tc, the_thread_returns_jobs_and_writes_pending_jobs_on_close);
     suite_add_tcase(suite, tc);
     return suite;
