@@ -244,9 +244,7 @@ deprioritize_peer(struct store_view *view, uint64_t peer)
 static void
 begin(struct segment_store *k, struct stored_segment *s)
 {
-    uint64_t needed_bytes = s->end > s->file_bytes ? s->end - s->file_bytes : 0;
-    bool may_use_space =
-        k->now_ms < s->wanted_until_ms || space_allows_fetch(k, needed_bytes);
+    bool may_use_space = k->now_ms < s->wanted_until_ms || space_allows_fetch(k, s);
     if (s->verified_from > s->listed.size_bytes || !may_use_space) {
         fetch_later(k, s);
         return;

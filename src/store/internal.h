@@ -366,8 +366,8 @@ void space_refresh(struct segment_store *k);
 /* Returns the free disk space that the stores use as their unit of safety (space.c). */
 uint64_t space_margin_bytes(const struct segment_store *k);
 
-/* Returns true if a fetch may add size_bytes to the store's files. */
-bool space_allows_fetch(const struct segment_store *k, uint64_t size_bytes);
+/* Returns true if a fetch may use the disk space that the segment's file still needs. */
+bool space_allows_fetch(const struct segment_store *k, const struct stored_segment *s);
 
 /* Returns true if the store may evict files and must do so now. */
 bool space_needs_eviction(const struct segment_store *k);

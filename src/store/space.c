@@ -62,8 +62,12 @@ space_needs_eviction(const struct segment_store *k)
 }
 
 bool
-space_allows_fetch(const struct segment_store *k, uint64_t size_bytes)
+space_allows_fetch(const struct segment_store *k, const struct stored_segment *s)
 {
+    uint64_t size_bytes = s->end > s->file_bytes ? s->end - s->file_bytes : 0;
+    /* The log cannot be trimmed until these bytes are stored, so they may use the margin. */
+    if (s->has_failed_write && !k->rules->may_evict)
+        return leaves_free(k, 0, size_bytes);
     if (size_bytes == 0)
         return !space_needs_eviction(k);
     return leaves_free(k, k->rules->fetch_sixteenths, size_bytes);

@@ -392,8 +392,11 @@ START_TEST(failed_appends_beyond_the_retry_memory_are_fetched_later)
         append(id, 1, mib << 20);
     store_node_sync(a);
     a->files.fails_writes = false;
-    while (!a->has_synced)
+    /* The appends just fit, so no other fetch would be allowed. */
+    a->files.total_bytes = 70u << 20;
+    for (int i = 0; i < 50 && !a->has_synced; i++)
         stores_run(&t, 100);
+    ck_assert(a->has_synced);
     ck_assert_uint_gt(a->status.fetched_bytes_total, 0);
     assert_complete(a);
 }
