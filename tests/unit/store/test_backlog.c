@@ -387,13 +387,14 @@ START_TEST(failed_appends_beyond_the_retry_memory_are_fetched_later)
 {
     const uint32_t mib = 4;
     store_node_stop(c);
+    /* The appends just fit, so no other fetch would be allowed. */
+    a->files.total_bytes = 70u << 20;
+    stores_run(&t, 200);
     a->files.fails_writes = true;
     for (uint64_t id = 100; id <= 100 + 64 / mib; id++)
         append(id, 1, mib << 20);
     store_node_sync(a);
     a->files.fails_writes = false;
-    /* The appends just fit, so no other fetch would be allowed. */
-    a->files.total_bytes = 70u << 20;
     for (int i = 0; i < 50 && !a->has_synced; i++)
         stores_run(&t, 100);
     ck_assert(a->has_synced);
