@@ -18,6 +18,12 @@
 #define LIMIT_LIST_COUNT     1600
 #define LIMIT_MESSAGES       1000000
 
+/* The maximum number of publishes that a queue remembers for one producer
+ * (queue/producer.h). */
+#define LIMIT_PRODUCER_WINDOW 4096
+/* The highest sequence number of a producer. JSON parsers represent it exactly. */
+#define LIMIT_PRODUCER_SEQ    9007199254740991
+
 /* Limits of the SQS and SMQ APIs. */
 #define LIMIT_RETRY_DELAY_SECS 604800 /* The longest delivery delay or retry delay. */
 #define LIMIT_LEASE_SECS       43200

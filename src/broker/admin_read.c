@@ -212,7 +212,7 @@ admin_read_config(const struct leader_queue *lq, struct request *r)
         return FAILURE_NO_MEMORY;
     for (unsigned id = 0; id < SETTING_BASE_COUNT; id++)
         config[id] = q->settings[id];
-    config[SETTING_BASE_COUNT] = q->counts.memory_bytes;
+    config[SETTING_BASE_COUNT] = queue_memory_bytes(q);
     r->reply.shape = REPLY_CONFIG;
     r->reply.config = config;
     return 0;

@@ -56,6 +56,8 @@ send_one(struct broker *b,
         required_batch = batch_barrier(b);
     } else {
         unsigned code = publish_check(b, lq, QUEUE_DISTRIBUTE, &send->publish);
+        if (code == 0 && id.size > 0 && !publish_may_add_dedup(b))
+            code = FAILURE_NO_MEMORY;
         request->results[i].code = (uint16_t)code;
         if (code != 0)
             return BATCH_NONE;

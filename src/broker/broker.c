@@ -21,6 +21,7 @@
 #include "broker/link.h"
 #include "broker/login.h"
 #include "broker/outbox.h"
+#include "broker/producer.h"
 #include "broker/publish.h"
 #include "broker/session.h"
 #include "broker/settle.h"
@@ -198,6 +199,9 @@ fire(struct broker *b, struct timer *timer)
     case TIMER_EXPIRY:
         if (!expiry_delete_unused(b, timer->owner))
             expiry_step(b, timer->owner);
+        break;
+    case TIMER_PRODUCERS:
+        producers_expire(b, timer->owner);
         break;
     case TIMER_CATCH_UP:
         backfill_catch_up(b, timer->owner);

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "broker/internal.h"
 #include "broker/link.h"
+#include "broker/producer.h"
 #include "broker/session.h"
 #include "broker/timer.h"
 
@@ -147,6 +148,8 @@ client_free(struct broker *b, struct client *c)
         c->lq->logged_in[c->type][c->role]--;
         c->lq->tasks--;
     }
+    if (c->producer != NULL)
+        producer_detach(b, c);
     b->links -= c->is_link;
     client_set_presettled_bytes(b, c, 0);
     c->lq->used_ms = b->clock.time_ms;

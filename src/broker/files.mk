@@ -37,6 +37,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/message_history.c src/broker/message_history.h \
 	src/broker/operate.c src/broker/operate.h \
 	src/broker/outbox.c src/broker/outbox.h \
+	src/broker/producer.c src/broker/producer.h \
 	src/broker/publish.c src/broker/publish.h \
 	src/broker/reads.c src/broker/reads.h \
 	src/broker/reattach.c \

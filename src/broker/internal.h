@@ -71,6 +71,8 @@ struct leader_queue {
     /* The consumers whose disconnected sessions are saved for a resume, ordered by
      * expiry. */
     struct tree saved;
+    /* The producers without a client, longest idle first (broker/producer.h). */
+    struct list idle_producers;
     struct list polls; /* Long polls, in order of arrival. */
     /* Long polls whose gateway is paused, in order of arrival. */
     struct list paused_polls;
@@ -172,6 +174,7 @@ struct client {
     struct leader_queue *lq;
     /* The consumer of a subscriber in distribute mode, otherwise NULL. */
     struct consumer *consumer;
+    struct producer *producer; /* The producer of a publisher, or NULL. */
     /* The login request during CLIENT_VERIFYING, otherwise NULL. */
     struct request *login;
     /* The batch that the client's latest output waits for. It never decreases, which

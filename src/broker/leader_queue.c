@@ -8,6 +8,7 @@
 #include "broker/expiry.h"
 #include "broker/internal.h"
 #include "broker/lease.h"
+#include "broker/producer.h"
 #include "broker/session.h"
 #include "broker/stats.h"
 #include "broker/task.h"
@@ -80,6 +81,7 @@ leader_queue_new(struct broker *b, struct queue *q)
     leases_schedule(b, lq);
     notifications_schedule(b, lq);
     expiry_schedule(b, lq);
+    producers_begin(b, lq);
     task_runners_begin(b, lq);
     lq->backfill = (struct backfill){.lq = lq, .timer = &lq->timers[TIMER_CATCH_UP]};
     if (q->subscription != NULL)

@@ -15,6 +15,7 @@
 #include "broker/internal.h"
 #include "broker/link.h"
 #include "broker/outbox.h"
+#include "broker/producer.h"
 #include "broker/publish.h"
 #include "broker/session.h"
 
@@ -97,6 +98,8 @@ check(struct broker *b, struct client *c, const struct request *r)
         if (c->lq->queue->topic != NULL)
             return FAILURE_IS_TOPIC;
     }
+    if (c->role == ROLE_PUBLISHER && login->has_producer)
+        return producer_check_login(b, c, login);
     if (c->role == ROLE_PUBLISHER && login->publish.body != NULL)
         code = publish_check(b, c->lq, c->type, &login->publish);
     if (code != 0)
@@ -130,6 +133,8 @@ open_client(struct broker *b, struct client *c, struct request *r)
             authz_login_fingerprint(&c->lq->queue->logins[c->role]);
     if (c->role == ROLE_SUBSCRIBER && c->type == QUEUE_DISTRIBUTE) {
         open_subscriber(b, c, r);
+    } else if (c->role == ROLE_PUBLISHER && r->login->has_producer) {
+        producer_log_in(b, c, r);
     } else if (c->role == ROLE_PUBLISHER && r->login->publish.body != NULL) {
         /* The login carries a message, and gets a single reply. That reply must wait
          * not only for the message, but also for any uncommitted change on which the

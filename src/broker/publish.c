@@ -14,7 +14,9 @@
 #include "broker/fanout.h"
 #include "broker/internal.h"
 #include "broker/outbox.h"
+#include "broker/producer.h"
 #include "queue/dedup.h"
+#include "queue/producer.h"
 
 #include <assert.h>
 
@@ -27,6 +29,9 @@
  * fields of its PUBLISH record, and the TOPIC_TRIM record that may follow it. */
 #define MESSAGE_OVERHEAD_BYTES                                                         \
     (3 * BATCH_RECORD_FIXED_BYTES + DEDUP_BYTES + ENVELOPE_BYTES)
+/* Deduplication ids may use at most 1/DEDUPS_SHARE of the node's message memory. They
+ * cannot be paged out, and would otherwise leave no memory for messages. */
+#define DEDUPS_SHARE 4
 
 _Static_assert(BATCH_GROUP_MAX_BYTES == 15u << 19,
                "the text of FAILURE_REQUEST_SIZE and the man pages specify 7.5 MiB");
@@ -41,6 +46,8 @@ has_valid_fields(const struct publish_fields *publish)
     const struct message_fields *f = &publish->fields;
     return message_fields_are_valid(f) &&
            (publish->dedup_size == 0 || f->durability > 0) &&
+           (publish->producer.seq == 0 ||
+            producer_sequence_is_valid(&publish->producer, f)) &&
            publish->body->size >= (uint64_t)f->key_size + f->attributes_size;
 }
 
@@ -74,6 +81,12 @@ publish_resident_max(const struct broker *b, const struct queue *q)
                : max_bytes;
 }
 
+bool
+publish_may_add_dedup(const struct broker *b)
+{
+    return b->state->dedups * DEDUP_COST_BYTES < b->messages_max / DEDUPS_SHARE;
+}
+
 unsigned
 publish_check(const struct broker *b,
               const struct leader_queue *lq,
@@ -91,13 +104,16 @@ publish_check(const struct broker *b,
     if (q->counts.messages >= q->settings[SETTING_MAX_MESSAGES])
         return FAILURE_QUEUE_FULL;
     uint64_t cost = (uint64_t)publish->body->size + MESSAGE_COST_BYTES;
-    uint64_t queue_bytes = q->counts.memory_bytes + lq->presettled_bytes + cost;
-    if (queue_bytes > q->settings[SETTING_MAX_MESSAGES_MEMORY] ||
-        queue_bytes - q->counts.paged_bytes > publish_resident_max(b, q))
+    uint64_t added_bytes = lq->presettled_bytes + cost;
+    if (queue_memory_bytes(q) + added_bytes >
+            q->settings[SETTING_MAX_MESSAGES_MEMORY] ||
+        queue_resident_bytes(q) + added_bytes > publish_resident_max(b, q))
         return FAILURE_QUEUE_MEMORY;
     if (!has_valid_fields(publish))
         return FAILURE_INTERNAL;
     if (b->has_memory_pressure || broker_stored_bytes(b) + cost > b->messages_max)
+        return FAILURE_NO_MEMORY;
+    if (publish->dedup_size > 0 && !publish_may_add_dedup(b))
         return FAILURE_NO_MEMORY;
     if (q->topic != NULL)
         return fanout_check(b, lq, publish);
@@ -154,6 +170,8 @@ publish_message(struct broker *b,
         &record, f->attributes_kind,
         slice_of(body->data + body_size + f->key_size, f->attributes_size));
     record.dedup = dedup;
+    if (publish->producer.seq != 0)
+        record.producer = publish->producer;
     q->totals.received++;
     q->totals.received_bytes += body_size;
     if (q->topic != NULL) {
@@ -208,13 +226,53 @@ publish_accept(struct broker *b,
     publish_dispatch(b, c->lq);
 }
 
+static void
+refuse(struct broker *b, struct client *c, struct request *r, unsigned code)
+{
+    rejections_add(b, c->lq->queue, code, 1);
+    reply_refuse(b, c, r, code, batch_required_for_read(b));
+}
+
+/* Handles a publish with a sequence number. Returns true if the caller must treat it like
+ * any other publish. Otherwise this function has replied.
+ *
+ * An overtaken publish is rejected, as its first attempt was, because storing it now
+ * would break the order of the producer's messages. */
+static bool
+admit_sequence(struct broker *b, struct client *c, struct request *r)
+{
+    struct publish_fields *publish = &r->publish;
+    struct uuid id;
+    if (c->producer == NULL) {
+        refuse(b, c, r, FAILURE_SEQUENCE);
+        return false;
+    }
+    enum producer_outcome outcome =
+        producer_outcome(c->producer, publish->producer.seq, &id);
+    if (outcome == PRODUCER_STORED) {
+        reply_id(b, c, r, &id, batch_barrier(b));
+        return false;
+    }
+    if (outcome == PRODUCER_NEW || find_first(b, c->lq->queue, publish) != NULL) {
+        producer_complete_sequence(b, c, &publish->producer);
+        return true;
+    }
+    unsigned code = FAILURE_OUTCOME_FORGOTTEN;
+    if (outcome == PRODUCER_OVERTAKEN &&
+        (code = publish_check(b, c->lq, c->type, publish)) == 0)
+        code = FAILURE_OVERTAKEN;
+    refuse(b, c, r, code);
+    return false;
+}
+
 void
 publish_handle(struct broker *b, struct client *c, struct request *r)
 {
+    if (r->publish.producer.seq != 0 && !admit_sequence(b, c, r))
+        return;
     unsigned code = publish_check(b, c->lq, c->type, &r->publish);
     if (code != 0) {
-        rejections_add(b, c->lq->queue, code, 1);
-        reply_refuse(b, c, r, code, batch_required_for_read(b));
+        refuse(b, c, r, code);
         return;
     }
     publish_accept(b, c, r, &r->publish);

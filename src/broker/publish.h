@@ -17,6 +17,9 @@ bool publish_fits_entry(const struct queue *q, unsigned count, uint64_t total_by
  * this is a share of the node's memory for messages, so that a queue whose messages cannot be
  * paged out leaves memory for the other queues. Otherwise it is max-messages-memory. */
 uint64_t publish_resident_max(const struct broker *b, const struct queue *q);
+/* Returns true if the deduplication ids of all queues are below their share of the node's
+ * message memory. publish_check() tests this for the id in its publish argument. */
+bool publish_may_add_dedup(const struct broker *b);
 /* Returns 0 if the queue can accept the message now, or else an error code. A
  * message is rejected if it is too large or has invalid fields, if the queue is
  * full, if memory is low, or if it needs a record and the disks are full. Copy mode

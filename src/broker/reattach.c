@@ -19,6 +19,7 @@
 #include "broker/internal.h"
 #include "broker/lease.h"
 #include "broker/outbox.h"
+#include "broker/producer.h"
 #include "broker/session.h"
 
 #include <string.h>
@@ -153,7 +154,9 @@ restore_client(struct broker *b, struct leader_queue *lq, const struct reattach 
         return false;
     struct client *c = client_new(b, lq, &a->rpc, s);
     bool is_listening = c->role == ROLE_ADMIN && s->is_listening;
-    if (!is_still_valid(b, c, a) || (is_listening && !events_may_listen(b, c))) {
+    if (!is_still_valid(b, c, a) || (is_listening && !events_may_listen(b, c)) ||
+        (s->login_token.producer_generation != 0 &&
+         !producer_reattach(c, &s->login_token))) {
         client_free(b, c);
         return false;
     }

@@ -175,7 +175,7 @@ check_capacity(const struct broker *b, const struct message *m, const struct que
     if (b->is_full)
         return FAILURE_NO_DISK_SPACE;
     bool is_full = to->counts.messages >= to->settings[SETTING_MAX_MESSAGES] ||
-                   to->counts.memory_bytes + message_cost_bytes(m) >
+                   queue_memory_bytes(to) + message_cost_bytes(m) >
                        to->settings[SETTING_MAX_MESSAGES_MEMORY];
     return is_full && to != m->queue ? FAILURE_TARGET_FULL : 0;
 }

@@ -14,6 +14,7 @@ enum timer_kind {
     TIMER_LEASES,       /* Queue: the first lease expires. */
     TIMER_PURGE,        /* Queue: the next purge step is due. */
     TIMER_EXPIRY,       /* Queue: the next expiry step is due. */
+    TIMER_PRODUCERS,    /* Queue: the next expiry step for producers is due. */
     TIMER_CATCH_UP,     /* Queue: the next catch-up step of a subscription is due. */
     TIMER_NOTIFICATION, /* Queue: a notification is due. */
     TIMER_PUSH,         /* Client: live statistics are due. */

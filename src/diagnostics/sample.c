@@ -3,6 +3,7 @@
 #include "diagnostics/sample.h"
 
 #include "broker/dead_letters.h"
+#include "queue/dedup.h"
 #include "queue/message_history.h"
 #include "queue/subscription.h"
 #include "queue/task.h"
@@ -51,7 +52,7 @@ sample_read_queue(struct queue_sample *f,
     f->polls = live.polls;
     f->messages_percent = 100 * q->counts.messages / q->settings[SETTING_MAX_MESSAGES];
     f->memory_percent =
-        100 * q->counts.memory_bytes / q->settings[SETTING_MAX_MESSAGES_MEMORY];
+        100 * queue_memory_bytes(q) / q->settings[SETTING_MAX_MESSAGES_MEMORY];
     f->has_foreign_dead_letter = first != NULL && first->delivery.source_queue != 0;
     f->has_key_limit = key_mode == KEY_MODE_ORDERED || key_mode == KEY_MODE_LIMIT;
     read_tasks(f, q, now_ms);

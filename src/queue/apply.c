@@ -14,6 +14,7 @@
 #include "queue/events.h"
 #include "queue/format_version.h"
 #include "queue/message_history.h"
+#include "queue/producer.h"
 #include "queue/shared.h"
 #include "queue/subscription.h"
 #include "queue/task.h"
@@ -298,6 +299,12 @@ apply_in_queue(struct state *s,
         break;
     case RECORD_SEGMENT_DROP:
         backlog_drop(s, q, record->segments);
+        break;
+    case RECORD_PRODUCER_SET:
+        (void)producer_set(s, q, &record->producer);
+        break;
+    case RECORD_PRODUCER_DELETE:
+        producer_delete(s, q, &record->producer.id);
         break;
     case RECORD_STATS_ROW:
         queue_add_stats(s, q, &record->stats);

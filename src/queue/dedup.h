@@ -26,11 +26,21 @@ struct dedup {
     uint8_t bytes[];
 };
 
-/* Returns the memory that the messages and deduplication ids of all queues use. */
+/* Returns the memory that the messages, deduplication ids and producers of all queues
+ * use. */
 static inline uint64_t
 state_stored_bytes(const struct state *s)
 {
-    return s->messages_bytes + s->shared_bytes + s->dedups * DEDUP_COST_BYTES;
+    return s->messages_bytes + s->shared_bytes + s->dedups * DEDUP_COST_BYTES +
+           s->producers_bytes;
+}
+
+/* Returns the size of the queue's messages and deduplication ids, which
+ * max-messages-memory limits. */
+static inline uint64_t
+queue_memory_bytes(const struct queue *q)
+{
+    return q->counts.memory_bytes + q->dedups.count * DEDUP_COST_BYTES;
 }
 
 /* Initializes the queue's empty set of deduplication ids. */

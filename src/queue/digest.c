@@ -15,6 +15,7 @@
 #include "queue/backlog_internal.h"
 #include "queue/dedup.h"
 #include "queue/events.h"
+#include "queue/producer.h"
 #include "queue/stats_history.h"
 #include "queue/subscription.h"
 #include "queue/task.h"
@@ -85,6 +86,7 @@ mix_queue(uint64_t h, const struct queue *q)
         h = mix_session(h, CONTAINER_OF(n, struct session, in_session_order));
     h = digest_mix(h, (uint64_t)stats_history_crc(q->stats) << 32 |
                           stats_history_crc(q->usage));
+    h = digest_producers(h, q);
     h = digest_mix(h, stats_history_row_count(q->stats));
     return digest_mix(h, stats_history_row_count(q->usage));
 }

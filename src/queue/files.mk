@@ -28,6 +28,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/move.c src/queue/move.h \
 	src/queue/ops.h \
 	src/queue/pool.c \
+	src/queue/producer.c src/queue/producer.h \
 	src/queue/record.c src/queue/record.h \
 	src/queue/record_check.c src/queue/record_check.h \
 	src/queue/record_fields.h \

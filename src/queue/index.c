@@ -18,6 +18,7 @@
 #include "queue/dedup.h"
 #include "queue/keys.h"
 #include "queue/leased.h"
+#include "queue/producer.h"
 #include "queue/shared.h"
 #include "queue/stats_history.h"
 #include "queue/subscription.h"
@@ -387,6 +388,7 @@ queue_new(uint32_t number)
     waiting_init(&q->waiting);
     leased_init(&q->leased);
     dedups_init(q);
+    producers_init(q);
     backlog_init(q);
     tree_init(&q->session_order, compare_sessions);
     q->next_order = 1;
@@ -422,6 +424,8 @@ index_add_queue(struct state *s, struct queue *q)
     s->backlog_segments += q->segments.count;
     s->backlog_bytes += q->counts.segment_bytes;
     s->dedups += q->dedups.count;
+    s->producers += q->producers.count;
+    s->producers_bytes += q->producers_bytes;
     q->pins++;
     s->queue_count++;
     q->changed = ++s->queue_cache_version;
@@ -448,6 +452,8 @@ index_remove_queue(struct state *s, struct queue *q)
     s->backlog_segments -= q->segments.count;
     s->backlog_bytes -= q->counts.segment_bytes;
     s->dedups -= q->dedups.count;
+    s->producers -= q->producers.count;
+    s->producers_bytes -= q->producers_bytes;
     s->queue_cache_version++;
 }
 
@@ -504,6 +510,7 @@ queue_unpin(struct state *s, struct queue *q)
     free_messages(s, &q->dead);
     free_sessions(q);
     dedups_fini(q);
+    producers_fini(q);
     backlog_fini(q);
     mem_free(q->tasks);
     mem_free(q->topic == NULL ? NULL : q->topic->segments);

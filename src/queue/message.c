@@ -6,6 +6,7 @@
 #include "base/limits.h"
 #include "queue/dedup.h"
 #include "queue/move.h"
+#include "queue/producer.h"
 #include "queue/shared.h"
 
 #include <assert.h>
@@ -47,10 +48,12 @@ queue_publish(struct state *s,
         .ready_ms = message_fields_ready_ms(&m->fields),
     };
     message_move(s, m, &position, NULL);
-    /* A subscription's copy stores no deduplication id, because the topic already has
-     * it. */
+    /* A subscription's copy stores no deduplication id or sequence number, because the
+     * topic already has them. */
     if (publish->dedup.size > 0 && m->fields.envelope_size == 0)
         dedup_add(s, q, publish);
+    if (publish->producer.seq != 0 && m->fields.envelope_size == 0)
+        producer_add_publish(s, q, publish);
     return m;
 }
 

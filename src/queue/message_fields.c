@@ -24,8 +24,11 @@
 #define LATE_DEDUP      129
 #define LATE_ENVELOPE   130
 #define LATE_LOCATION   131 /* The archive location, which only log records contain. */
+/* The producer and the sequence number, which only log records contain. */
+#define LATE_PRODUCER   132
 
 #define LOCATION_BYTES 12
+#define PRODUCER_BYTES 24
 /* The size of a publish record from the message id to the CRC of the body. */
 #define FIXED_BYTES    48
 /* Offsets in a PUBLISH record, counted from its queue number. The count of optional
@@ -38,6 +41,7 @@ struct late_blocks {
     struct slice dedup;
     struct slice envelope;
     struct slice location;
+    struct slice producer;
 };
 
 #define IS_WRITTEN(f, name) ((f)->name != message_fields_default().name)
@@ -110,6 +114,8 @@ get_block(struct reader *r, uint8_t number, uint64_t size, struct late_blocks *b
         blocks->envelope = block;
     else if (number == LATE_LOCATION)
         blocks->location = block;
+    else if (number == LATE_PRODUCER)
+        blocks->producer = block;
     else
         return ST_VERSION;
     return ST_OK;
@@ -177,6 +183,27 @@ message_fields_are_valid(const struct message_fields *f)
            f->durability <= 2 && (f->attributes_kind != 0) == (f->attributes_size != 0);
 }
 
+static void
+put_producer(struct bytes *out, const struct producer_sequence *sequence)
+{
+    uint8_t block[PRODUCER_BYTES];
+    put_u64(block, sequence->producer);
+    put_u64(block + 8, sequence->seq);
+    put_u64(block + 16, sequence->forgotten);
+    put_block(out, LATE_PRODUCER, slice_of(block, sizeof block));
+}
+
+/* Decodes a block that is not empty. Returns false if it is invalid. */
+static bool
+get_producer(struct slice block, struct producer_sequence *ret_sequence)
+{
+    if (block.size != PRODUCER_BYTES)
+        return false;
+    *ret_sequence = (struct producer_sequence){
+        get_u64(block.data), get_u64(block.data + 8), get_u64(block.data + 16)};
+    return ret_sequence->seq != 0;
+}
+
 void
 record_publish_set_body(struct record_publish *publish,
                         struct slice key,
@@ -189,6 +216,7 @@ record_publish_set_body(struct record_publish *publish,
     publish->fields.body_crc = crc32c(0, body.data, body.size);
     publish->dedup = publish->envelope = slice_of(NULL, 0);
     publish->location.is_archived = false;
+    publish->producer.seq = 0;
     publish->fields.envelope_size = 0;
     record_publish_set_attributes(publish, 0, slice_of(NULL, 0));
 }
@@ -219,8 +247,10 @@ record_publish_put(struct bytes *out,
 {
     const struct message_fields *f = &publish->fields;
     uint8_t location[LOCATION_BYTES];
-    struct late_blocks blocks = {
-        publish->attributes, publish->dedup, publish->envelope, {NULL, 0}};
+    struct late_blocks blocks = {.attributes = publish->attributes,
+                                 .dedup = publish->dedup,
+                                 .envelope = publish->envelope};
+    bool has_producer = publish->producer.seq != 0;
     if (publish->location.is_archived) {
         put_u64(location, publish->location.segment);
         put_u32(location + 8, publish->location.offset);
@@ -235,7 +265,7 @@ record_publish_put(struct bytes *out,
     fixed[36] = f->type;
     fixed[37] = f->durability;
     fixed[38] = f->key_size;
-    fixed[39] = (uint8_t)(count_late(f) + count_blocks(&blocks));
+    fixed[39] = (uint8_t)(count_late(f) + count_blocks(&blocks) + has_producer);
     put_u32(fixed + 40, f->body_size);
     put_u32(fixed + 44, f->body_crc);
     size_t crc_at = out->size;
@@ -243,6 +273,8 @@ record_publish_put(struct bytes *out,
     bytes_put_u32(out, 0);
     put_late(out, f);
     put_blocks(out, &blocks);
+    if (has_producer)
+        put_producer(out, &publish->producer);
     bytes_put_slice(out, publish->key);
     size_t after_at = crc_at + sizeof crc;
     put_u32(out->data + crc_at,
@@ -281,6 +313,10 @@ record_publish_get(struct reader *r,
         ret_publish->location.segment = get_u64(blocks.location.data);
         ret_publish->location.offset = get_u32(blocks.location.data + 8);
     }
+    ret_publish->producer.seq = 0;
+    if (blocks.producer.size > 0 &&
+        !get_producer(blocks.producer, &ret_publish->producer))
+        status = ST_CORRUPT;
     ret_publish->key = read_slice(r, f->key_size);
     crc = r->bad ? 0 : crc32c(crc, rest, (size_t)(r->at - rest));
     ret_publish->body = read_slice(r, f->body_size);
@@ -372,7 +408,7 @@ snapshot_message_get(struct reader *r,
     ret_rest->body_and_key = read_slice(r, reader_left(r));
     m->is_damaged = is_damaged != 0;
     if (r->bad || is_damaged > 1 || blocks.dedup.size > 0 || blocks.location.size > 0 ||
-        f->key_size > ret_rest->body_and_key.size)
+        blocks.producer.size > 0 || f->key_size > ret_rest->body_and_key.size)
         return ST_CORRUPT;
     f->body_size = (uint32_t)ret_rest->body_and_key.size - f->key_size;
     bool is_valid = message_fields_are_valid(f) && f->durability > 0 &&

@@ -7,6 +7,7 @@
 #ifndef HF_QUEUE_MESSAGE_FIELDS_H
 #define HF_QUEUE_MESSAGE_FIELDS_H
 
+#include "base/limits.h"
 #include "base/uuid.h"
 
 #include <stdbool.h>
@@ -88,6 +89,23 @@ bool message_fields_are_valid(const struct message_fields *f);
 
 #define DEDUP_BYTES 128 /* The maximum size of a deduplication id. */
 
+/* The position of a publish among those of its producer (queue/producer.h). */
+struct producer_sequence {
+    uint64_t producer; /* The producer's number. */
+    uint64_t seq;      /* The sequence number, or 0 if the publish has none. */
+    /* The producer forgets the outcomes of the sequence numbers up to this one. */
+    uint64_t forgotten;
+};
+
+/* Returns true if a message with the fields f may have this sequence number. */
+static inline bool
+producer_sequence_is_valid(const struct producer_sequence *sequence,
+                           const struct message_fields *f)
+{
+    return sequence->forgotten < sequence->seq && sequence->seq <= LIMIT_PRODUCER_SEQ &&
+           f->durability > 0;
+}
+
 /* The location of a topic's PUBLISH record in the archive (queue/topic.h). */
 struct archive_location {
     bool is_archived;
@@ -110,13 +128,14 @@ struct record_publish {
     struct slice dedup;    /* The deduplication id, or empty. */
     struct slice envelope; /* Empty unless this is a topic message. */
     struct archive_location location;
+    struct producer_sequence producer;
     /* The entire encoded record, starting at its type byte. The decoder sets this
      * field. */
     struct slice encoded;
 };
 
 /* Sets the message key and body with their sizes and the body's CRC. Clears the
- * attributes, deduplication id, envelope and archive location. */
+ * attributes, deduplication id, envelope, archive location and sequence number. */
 void record_publish_set_body(struct record_publish *publish,
                              struct slice key,
                              struct slice body);

@@ -245,6 +245,8 @@ struct queue {
     struct tree session_order; /* Sessions by number. */
     struct map dedups; /* The deduplication ids of recent publishes (queue/dedup.h). */
     struct tree dedup_order;
+    struct tree producers;    /* The producers by number (queue/producer.h). */
+    uint64_t producers_bytes; /* The memory that the producers count as. */
     /* The running and recent redrives, moves and replays (queue/task.h). May be
      * NULL. */
     struct task_list *tasks;

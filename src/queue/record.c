@@ -69,8 +69,28 @@ record_type_name(enum record_type type)
         [RECORD_PAGE_OUT] = "page-out",
         [RECORD_PAGE_IN] = "page-in",
         [RECORD_SEGMENT_DROP] = "segment-drop",
+        [RECORD_PRODUCER_SET] = "producer-set",
+        [RECORD_PRODUCER_DELETE] = "producer-delete",
     };
     return type < RECORD_TYPE_COUNT && names[type] != NULL ? names[type] : "unknown";
+}
+
+void
+record_producer_put(struct bytes *out, const struct record_producer *producer)
+{
+    bytes_put(out, producer->id.b, UUID_SIZE);
+    bytes_put_u64(out, producer->generation);
+    bytes_put_u64(out, producer->used_ms);
+    bytes_put_u64(out, producer->forgotten);
+}
+
+void
+record_producer_get(struct reader *r, struct record_producer *ret_producer)
+{
+    read_copy(r, ret_producer->id.b, UUID_SIZE);
+    ret_producer->generation = read_u64(r);
+    ret_producer->used_ms = read_u64(r);
+    ret_producer->forgotten = read_u64(r);
 }
 
 void
@@ -344,6 +364,12 @@ put_fields(struct bytes *out, size_t fields_at, const struct record *record)
         break;
     case RECORD_SEGMENT_DROP:
         bytes_put_slice(out, record->segments);
+        break;
+    case RECORD_PRODUCER_SET:
+        record_producer_put(out, &record->producer);
+        break;
+    case RECORD_PRODUCER_DELETE:
+        bytes_put(out, record->producer.id.b, UUID_SIZE);
         break;
     case RECORD_STATS_ROW:
         put_row(out, record->stats.at_secs, record->stats.columns, STATS_COLUMNS);
@@ -758,6 +784,12 @@ get_fields(struct reader *r, const uint8_t *fields, struct record *record)
         return ST_OK;
     case RECORD_SEGMENT_DROP:
         record->segments = read_slice(r, reader_left(r));
+        return ST_OK;
+    case RECORD_PRODUCER_SET:
+        record_producer_get(r, &record->producer);
+        return ST_OK;
+    case RECORD_PRODUCER_DELETE:
+        read_id(r, &record->producer.id);
         return ST_OK;
     case RECORD_STATS_ROW:
         record->stats.at_secs = get_row(r, record->stats.columns, STATS_COLUMNS);

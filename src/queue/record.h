@@ -46,6 +46,7 @@ struct record {
         struct record_login_set login;
         struct record_settings_set settings;
         struct record_publish publish;
+        struct record_producer producer;
         struct record_session session;
         struct record_message message;
         struct record_lease lease; /* For LEASE and EXTEND. */
@@ -106,6 +107,11 @@ cursor_decode(struct reader *r)
         r->bad = true;
     return cursor;
 }
+
+/* Encodes the fields of PRODUCER_SET, which also begin a producer's snapshot frame. */
+void record_producer_put(struct bytes *out, const struct record_producer *producer);
+/* Decodes the output of record_producer_put() without validating it. */
+void record_producer_get(struct reader *r, struct record_producer *ret_producer);
 
 /* Writes the header of an entry without records into out, which must be empty. */
 void entry_begin(struct bytes *out, uint64_t timestamp_ms);

@@ -63,8 +63,17 @@ record_publish_is_valid(const struct record_publish *publish)
            f->key_size == publish->key.size &&
            f->attributes_size == publish->attributes.size &&
            publish->dedup.size <= DEDUP_BYTES &&
+           (publish->producer.seq == 0 ||
+            producer_sequence_is_valid(&publish->producer, f)) &&
            (publish->envelope.size > 0 || !publish->location.is_archived) &&
            record_envelope_is_valid(publish->envelope, f);
+}
+
+bool
+record_producer_is_valid(const struct record_producer *producer)
+{
+    return producer->generation > 0 && producer->generation < RECORD_NUMBER_LIMIT &&
+           is_time(producer->used_ms) && producer->forgotten <= LIMIT_PRODUCER_SEQ;
 }
 
 bool
@@ -286,6 +295,10 @@ fields_are_valid(const struct record *record)
         return record_page_in_is_valid(record->queue, &record->page_in);
     case RECORD_SEGMENT_DROP:
         return segment_ids_are_valid(record->segments);
+    case RECORD_PRODUCER_SET:
+        return record_producer_is_valid(&record->producer);
+    case RECORD_PRODUCER_DELETE:
+        return true;
     case RECORD_STATS_ROW:
         return is_time(record->stats.at_secs);
     case RECORD_USAGE_ROW:

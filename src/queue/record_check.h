@@ -15,6 +15,9 @@ bool record_is_valid(const struct record *record);
 /* Returns true if the fields of a PUBLISH record are within their ranges. */
 bool record_publish_is_valid(const struct record_publish *publish);
 
+/* Returns true if the fields of a producer are within their ranges. */
+bool record_producer_is_valid(const struct record_producer *producer);
+
 /* Returns true if the fields of an access key are within their ranges. */
 bool record_access_is_valid(const struct record_access *access);
 

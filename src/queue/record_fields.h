@@ -76,7 +76,17 @@ enum record_type {
     RECORD_PAGE_IN = 54,  /* Makes messages from a segment file resident. */
     /* Deletes segments with all the messages that remain in them. */
     RECORD_SEGMENT_DROP = 55,
+    RECORD_PRODUCER_SET = 56, /* Creates or updates a producer (queue/producer.h). */
+    RECORD_PRODUCER_DELETE = 57,
     RECORD_TYPE_COUNT
+};
+
+/* The fields of PRODUCER_SET. PRODUCER_DELETE uses only `id`. */
+struct record_producer {
+    struct uuid id;
+    uint64_t generation;
+    uint64_t used_ms;
+    uint64_t forgotten;
 };
 
 struct record_queue_create {

@@ -19,7 +19,8 @@
 /* The types of the frames that make up a snapshot. Frames appear in this order:
  *
  * 1. The access keys, and then the events.
- * 2. Each queue, followed by its previous credentials, tasks, sessions and statistics.
+ * 2. Each queue, followed by its previous credentials, tasks, sessions, producers and
+ *    statistics.
  * 3. All backlog segments, messages and deduplication ids, in any order. A message's
  *    history and delivery details follow that message.
  * 4. The trailer. */
@@ -48,7 +49,8 @@ enum snapshot_frame {
     /* What the notifications about a queue have already reported (struct notified).
      * This frame follows the queue's previous credentials. */
     SNAPSHOT_NOTIFIED = 19,
-    SNAPSHOT_BACKLOG = 20, /* The manifest entry of one backlog segment. */
+    SNAPSHOT_BACKLOG = 20,  /* The manifest entry of one backlog segment. */
+    SNAPSHOT_PRODUCER = 21, /* A producer of the preceding queue, with its window. */
 };
 
 struct snapshot_counts {

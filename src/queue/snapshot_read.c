@@ -22,6 +22,7 @@
 #include "queue/index.h"
 #include "queue/leased.h"
 #include "queue/message_history.h"
+#include "queue/producer.h"
 #include "queue/shared.h"
 #include "queue/snapshot_format.h"
 #include "queue/stats_history.h"
@@ -468,6 +469,8 @@ load_frame(struct snapshot_loader *l, struct slice unit)
         return snapshot_dedup_get(l->state, &r, &l->messages_digest);
     case SNAPSHOT_BACKLOG:
         return snapshot_backlog_get(l->state, &r, &l->messages_digest);
+    case SNAPSHOT_PRODUCER:
+        return snapshot_producer_get(l->state, l->queue, &r);
     case SNAPSHOT_TASK:
         return snapshot_task_get(l->state, l->queue, &r);
     }

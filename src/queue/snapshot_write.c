@@ -28,6 +28,7 @@
 #include "queue/events.h"
 #include "queue/index.h"
 #include "queue/message_history.h"
+#include "queue/producer.h"
 #include "queue/shared.h"
 #include "queue/snapshot_format.h"
 #include "queue/stats_history.h"
@@ -251,6 +252,10 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
          n = tree_next(n))
         write_session(snapshot, CONTAINER_OF(n, struct session, in_session_order));
+    for (const struct producer *p = NULL; (p = producer_next(q, p)) != NULL;) {
+        snapshot_producer_put(b, p);
+        write_frame(snapshot, SNAPSHOT_PRODUCER, slice_of(NULL, 0));
+    }
     write_history(snapshot, q, false);
     write_history(snapshot, q, true);
 }

@@ -2,8 +2,8 @@
  * snapshots.
  *
  * snapshot_begin() fixes the log index and immediately encodes the small objects:
- * queues, credentials, settings, sessions and stats history. snapshot_step() then
- * encodes the messages incrementally. If an operation changes or removes a message that
+ * queues, credentials, settings, sessions, producers and stats history.
+ * snapshot_step() then encodes the messages incrementally. If an operation changes or removes a message that
  * has not been written, the old version is written first. Messages that were created
  * later are marked and skipped. The snapshot is therefore exactly the state at
  * snapshot_begin(), without a fork() or a pause.

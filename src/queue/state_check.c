@@ -6,6 +6,7 @@
 #include "queue/dedup.h"
 #include "queue/keys.h"
 #include "queue/leased.h"
+#include "queue/producer.h"
 #include "queue/stats_history.h"
 #include "queue/topic.h"
 #include "queue/waiting.h"
@@ -306,6 +307,13 @@ check_dedups(struct walk *walk)
 }
 
 static bool
+check_producers(struct walk *walk)
+{
+    const char *fault = producers_find_fault(walk->queue);
+    return fault == NULL || fails(walk, "%s", fault);
+}
+
+static bool
 check_queue(const struct state *s, const struct queue *q, char *fault)
 {
     struct walk walk = {.fault = fault, .queue = q};
@@ -321,7 +329,8 @@ check_queue(const struct state *s, const struct queue *q, char *fault)
     return check_messages(&walk, &q->messages, false) &&
            check_messages(&walk, &q->dead, true) && check_waiting(&walk) &&
            check_leased(&walk) && check_keys(&walk) && check_sessions(&walk) &&
-           check_dedups(&walk) && check_segments(&walk) && check_counts(&walk);
+           check_dedups(&walk) && check_producers(&walk) && check_segments(&walk) &&
+           check_counts(&walk);
 }
 
 bool
@@ -332,6 +341,8 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
     uint32_t last = 0;
     uint64_t bytes = 0;
     uint64_t dedups = 0;
+    uint64_t producers = 0;
+    uint64_t producers_bytes = 0;
     uint64_t segments = 0;
     uint64_t segment_bytes = 0;
     ret_fault[0] = '\0';
@@ -346,12 +357,17 @@ state_check(const struct state *s, char ret_fault[STATE_FAULT_BYTES])
         segments += q->segments.count;
         segment_bytes += q->counts.segment_bytes;
         dedups += q->dedups.count;
+        producers += q->producers.count;
+        producers_bytes += q->producers_bytes;
         if (!check_queue(s, q, ret_fault))
             return false;
     }
     return check_count(&walk, "queues", s->queue_count, count) &&
            check_count(&walk, "bytes of all queues", s->messages_bytes, bytes) &&
            check_count(&walk, "deduplication ids of all queues", s->dedups, dedups) &&
+           check_count(&walk, "producers of all queues", s->producers, producers) &&
+           check_count(&walk, "bytes of all producers", s->producers_bytes,
+                       producers_bytes) &&
            check_count(&walk, "segments of all queues", s->backlog_segments,
                        segments) &&
            check_count(&walk, "segment bytes of all queues", s->backlog_bytes,

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 #include "queue/dedup.h"
 #include "queue/digest.h"
+#include "queue/producer.h"
 #include "queue/shared.h"
 #include "queue/subscription.h"
 #include "queue/undo_records.h"
@@ -177,6 +178,8 @@ topic_publish(struct state *s,
         return;
     if (publish->dedup.size > 0)
         dedup_add(s, q, publish);
+    if (publish->producer.seq != 0)
+        producer_add_publish(s, q, publish);
 
     struct blob *blob = NULL;
     LIST_FOREACH (node, &t->subscriptions) {

@@ -206,6 +206,9 @@ forget(struct state *s, const struct undo_record *undo)
         if (!undo->dedup.is_new)
             mem_free(undo->dedup.dedup);
         break;
+    case UNDO_PRODUCER:
+        producer_commit_undo(undo);
+        break;
     case UNDO_TASKS:
         mem_free(undo->tasks.old);
         break;
@@ -342,6 +345,9 @@ undo_one(struct state *s, const struct undo_record *undo)
         break;
     case UNDO_DEDUP:
         undo_dedup(s, undo->dedup.queue, undo->dedup.dedup, undo->dedup.is_new);
+        break;
+    case UNDO_PRODUCER:
+        producer_undo(s, undo);
         break;
     case UNDO_TASKS:
         mem_free(undo->tasks.queue->tasks);

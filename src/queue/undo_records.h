@@ -11,6 +11,7 @@
 #include "queue/dedup.h"
 #include "queue/index.h"
 #include "queue/message_history.h"
+#include "queue/producer.h"
 #include "queue/undo.h"
 
 enum undo_kind {
@@ -34,10 +35,17 @@ enum undo_kind {
     UNDO_TEXT,         /* A message's failure reason changed. */
     UNDO_ACCESS,       /* An access key was created, replaced or deleted. */
     UNDO_DEDUP,        /* A deduplication id was added or removed. */
+    UNDO_PRODUCER,     /* A producer was created, updated or deleted. */
     UNDO_TASKS,        /* A queue's task list was replaced. */
     UNDO_TOPIC,        /* A topic received a message or was trimmed. */
     UNDO_SUBSCRIPTION, /* A subscription's fields changed. */
     UNDO_BACKLOG, /* A segment's manifest entry was created, replaced or removed. */
+};
+
+enum producer_change {
+    PRODUCER_CREATED,
+    PRODUCER_UPDATED,
+    PRODUCER_DELETED,
 };
 
 struct undo_record {
@@ -113,6 +121,14 @@ struct undo_record {
             struct dedup *dedup;
             bool is_new;
         } dedup;
+        struct {
+            struct queue *queue;
+            /* The undo record owns the producer if `change` is PRODUCER_DELETED. */
+            struct producer *producer;
+            struct producer_fields old;
+            uint32_t first; /* The start of the window after the change. */
+            enum producer_change change;
+        } producer;
         struct {
             struct queue *queue;
             /* The previous task list, which the undo record owns. */

@@ -9,11 +9,24 @@
 #include "rpc/api_request.h"
 #include "rpc/reattach.h"
 
+enum publish_form {
+    PUBLISH_ABSENT,
+    PUBLISH_PLAIN,
+    PUBLISH_NUMBERED, /* The publish has a sequence number. */
+};
+
 static void
 code_publish(struct codec *c, struct publish_fields *p)
 {
-    if (code_number(c, p->body != NULL, 1) == 0)
+    enum publish_form form = p->body == NULL        ? PUBLISH_ABSENT
+                             : p->producer.seq == 0 ? PUBLISH_PLAIN
+                                                    : PUBLISH_NUMBERED;
+    if (CODE_UP_TO(c, form, PUBLISH_NUMBERED) == PUBLISH_ABSENT)
         return;
+    if (form == PUBLISH_NUMBERED) {
+        CODE(c, p->producer.seq);
+        CODE(c, p->producer.forgotten);
+    }
     code_message_fields(c, &p->fields);
     CODE_UP_TO(c, p->dedup_size, DEDUP_BYTES);
     CODE_UP_TO(c, p->kind_size, LIMIT_KIND_BYTES);
@@ -76,6 +89,8 @@ code_login(struct codec *c, struct login_fields *l)
     CODE(c, l->has_session_id);
     CODE_ID(c, l->session);
     CODE(c, l->replay);
+    if (CODE(c, l->has_producer))
+        CODE_ID(c, l->producer_id);
     code_publish(c, &l->publish);
 }
 

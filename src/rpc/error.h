@@ -41,6 +41,9 @@ enum failure_kind {
       "Admin login is only allowed for distribute type queue.")                        \
     X(FAILURE_SESSION, 109, CONFLICT, "Invalid session id.")                           \
     X(FAILURE_REPLAY, 110, REQUEST, "Invalid \"replay\".")                             \
+    X(FAILURE_PRODUCER, 111, REQUEST,                                                  \
+      "Invalid producerid. Must be an empty string or the id from an earlier "         \
+      "login, and is not allowed with a body or in copy mode.")                        \
     /* Publishing */                                                                   \
     X(FAILURE_BODY, 200, REQUEST, "Invalid message body.")                             \
     X(FAILURE_TYPE, 201, REQUEST, "Invalid message type.")                             \
@@ -76,6 +79,15 @@ enum failure_kind {
     X(FAILURE_LABELS, 217, REQUEST,                                                    \
       "Invalid kind or topic. Use printable ASCII without spaces, commas, double "     \
       "quotes or backslashes, at most 64 bytes for kind and 255 for topic.")           \
+    X(FAILURE_SEQUENCE, 218, REQUEST,                                                  \
+      "Invalid producerseq or producerack. They require a login with producerid "      \
+      "and durability 1 or 2, and producerack must be below producerseq.")             \
+    X(FAILURE_OUTCOME_FORGOTTEN, 219, CONFLICT,                                        \
+      "Cannot check the retry: the queue no longer remembers this producerseq. "       \
+      "The message may or may not have been stored earlier.")                          \
+    X(FAILURE_OVERTAKEN, 220, FULL,                                                    \
+      "The message was not stored, and a later message of this producer was. "         \
+      "Publish it again as a new message.")                                            \
     /* Subscribers */                                                                  \
     X(FAILURE_CAPACITY, 300, REQUEST, "Invalid capacity.")                             \
     X(FAILURE_NO_MESSAGE, 301, ABSENT, "Invalid message id.")                          \

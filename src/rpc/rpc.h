@@ -135,6 +135,9 @@ struct publish_fields {
     /* True if the client's kind or subject label was invalid. A topic then rejects the
      * message. A queue ignores labels. */
     bool has_bad_labels;
+    /* The client's sequence number, and in `forgotten` the number up to which it has all
+     * replies. The broker fills in the producer's number. */
+    struct producer_sequence producer;
 };
 
 /* The components of a message. All except the body may be empty. */
@@ -333,6 +336,10 @@ struct login_token {
     /* The fingerprint of the queue password. 0 for a link or a login with an access
      * key. */
     uint64_t login_fingerprint;
+    /* The number and generation of a publisher's producer (broker/producer.h). The
+     * generation is 0 if the client has no producer. */
+    uint64_t producer;
+    uint64_t producer_generation;
 };
 
 struct login_fields {
@@ -355,6 +362,8 @@ struct login_fields {
     bool has_session_id;
     struct uuid session;
     bool replay;
+    bool has_producer;       /* True if a publisher opens or resumes a producer. */
+    struct uuid producer_id; /* The producer to resume, or zero to open a new one. */
     /* A message sent with the login, if body is not NULL. */
     struct publish_fields publish;
     /* Set by the broker after a successful login, for reattaching the client after a
@@ -366,6 +375,7 @@ enum reply_shape {
     REPLY_STATUS,      /* {"status":"Success."} */
     REPLY_ID,          /* {"id":..,"status":"Success."} */
     REPLY_SESSION,     /* {"status":"Success.","sessionid":..} */
+    REPLY_PRODUCER,    /* {"status":"Success.","producerid":..} */
     REPLY_SUBSCRIBERS, /* {"status":"Success.","subscribers":N} */
     REPLY_LOGOUT,      /* {"status":"Logout Success."} */
     REPLY_LIVESTATS,   /* {"status":"Success.","csv":"9 numbers"} */
@@ -408,8 +418,8 @@ struct reply {
     uint16_t code;
     enum reply_shape shape;
     enum after_reply after;
-    /* The message id for REPLY_ID and REPLY_MESSAGE, or the session id for a consumer's
-     * login. */
+    /* The message id for REPLY_ID and REPLY_MESSAGE, the session id for
+     * REPLY_SESSION, or the producer id for REPLY_PRODUCER. */
     struct uuid id;
     /* The meaning depends on the reply:
      *

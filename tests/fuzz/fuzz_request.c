@@ -54,7 +54,8 @@ is_same_publish(const struct publish_fields *a, const struct publish_fields *b)
         return false;
     if (a->body != NULL && !slice_equal(blob_slice(a->body), blob_slice(b->body)))
         return false;
-    return is_same(&a->fields, &b->fields, sizeof a->fields);
+    return is_same(&a->fields, &b->fields, sizeof a->fields) &&
+           is_same(&a->producer, &b->producer, sizeof a->producer);
 }
 
 static bool
@@ -68,6 +69,8 @@ is_same_login(const struct login_fields *a, const struct login_fields *b)
            a->has_capacity == b->has_capacity && a->capacity == b->capacity &&
            a->has_session == b->has_session && a->has_session_id == b->has_session_id &&
            uuid_compare(&a->session, &b->session) == 0 && a->replay == b->replay &&
+           a->has_producer == b->has_producer &&
+           uuid_compare(&a->producer_id, &b->producer_id) == 0 &&
            is_same_publish(&a->publish, &b->publish);
 }
 

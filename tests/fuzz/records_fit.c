@@ -364,6 +364,9 @@ fit_in_queue(struct fit *fit, const struct queue *q, struct record *record)
     case RECORD_PAGE_IN:
     case RECORD_SEGMENT_DROP:
         return state_missing_dependency(fit->state, record) == NULL;
+    case RECORD_PRODUCER_SET:
+    case RECORD_PRODUCER_DELETE:
+        return true;
     case RECORD_FEED:
         return fit_feed(fit, q, &record->feed);
     case RECORD_ASSIGN:

@@ -204,6 +204,7 @@ show_success(struct show *show, const struct reply *reply)
     struct bytes *out = show->out;
     switch (reply->shape) {
     case REPLY_STATUS:
+    case REPLY_PRODUCER:
     case REPLY_RESULT:
         bytes_put_text(out, "ok");
         break;

@@ -28,6 +28,8 @@ put_queue(struct json_writer *w, const struct command *command, const struct que
         json_put_u64(w, columns[i], live.columns[i]);
     json_put_u64(w, "leased", q->counts.leased);
     json_put_u64(w, "polls", live.polls);
+    json_put_u64(w, "producers", q->producers.count);
+    json_put_u64(w, "dedup_ids", q->dedups.count);
     json_put_u64(w, "memory_bytes", q->counts.memory_bytes);
     json_put_u64(w, "received_total", q->totals.received);
     json_put_u64(w, "delivered_total", q->totals.delivered);

@@ -312,6 +312,9 @@ reply_format(const struct request *request,
     case REPLY_SESSION:
         put_id_field(out, SUCCESS ",\"sessionid\":\"", &reply->id, "\"");
         break;
+    case REPLY_PRODUCER:
+        put_id_field(out, SUCCESS ",\"producerid\":\"", &reply->id, "\"");
+        break;
     case REPLY_SUBSCRIBERS:
         put_number_field(out, SUCCESS ",\"subscribers\":", reply->number);
         break;

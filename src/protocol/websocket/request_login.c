@@ -1,6 +1,6 @@
 /* Parses the login request, which is the first message of a connection
  * (holdfast-protocol(7), LOGIN). A subscriber's login includes its capacity or session,
- * and a publisher's login may include a message. */
+ * and a publisher's login may include a message or a producer id. */
 #include "protocol/websocket/fields.h"
 
 #include <openssl/crypto.h>
@@ -60,6 +60,20 @@ read_subscriber(struct request_parser *p, struct login_fields *f, uint16_t *code
         code_add(code, FAILURE_REPLAY);
 }
 
+/* Reads the producer id of a publisher's login, if it has one. */
+static void
+read_producer(struct request_parser *p, struct login_fields *f, uint16_t *code)
+{
+    const struct json_member *id = json_find(&p->object, "producerid");
+    if (id == NULL)
+        return;
+    f->has_producer = true;
+    bool is_empty = id->type == JSON_STRING && id->value.size == 0;
+    if ((!is_empty && !field_id(p, id, &f->producer_id)) || f->type == QUEUE_COPY ||
+        json_find(&p->object, "body") != NULL)
+        code_add(code, FAILURE_PRODUCER);
+}
+
 /* Reads the login fields and adds any failure to *code. Returns false if out of
  * memory. */
 static bool
@@ -82,6 +96,7 @@ read_login(struct request_parser *p, struct login_fields *f, uint16_t *code)
     f->type = (enum queue_type)type;
     switch (f->role) {
     case ROLE_PUBLISHER:
+        read_producer(p, f, code);
         return json_find(&p->object, "body") == NULL ||
                publish_read(p, f->type, &f->publish, code);
     case ROLE_SUBSCRIBER:

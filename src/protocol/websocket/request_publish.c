@@ -29,6 +29,8 @@ struct members {
     const struct json_member *kind;
     const struct json_member *path;
     const struct json_member *context;
+    const struct json_member *seq;
+    const struct json_member *ack;
 };
 
 static bool
@@ -77,6 +79,12 @@ find_members(const struct json_object *o)
                 found.durability = m;
             else if (is_key(m, "attributes"))
                 found.attributes = m;
+            break;
+        case 11:
+            if (is_key(m, "producerseq"))
+                found.seq = m;
+            else if (is_key(m, "producerack"))
+                found.ack = m;
             break;
         case 12:
             if (is_key(m, "publisherkey"))
@@ -188,6 +196,28 @@ read_options(const struct members *m,
     f->ttl_ms *= 1000;
 }
 
+static bool
+field_seq(const struct json_member *m, uint64_t *ret_value)
+{
+    int64_t value;
+    if (m == NULL || m->type != JSON_NUMBER ||
+        json_integer(m->value, &value) != ST_OK || value < 0)
+        return false;
+    *ret_value = (uint64_t)value;
+    return true;
+}
+
+/* Reads producerseq and producerack, of which at least one is present. The broker checks
+ * that the connection has a producer. */
+static void
+read_sequence(const struct members *m, struct publish_fields *f, uint16_t *code)
+{
+    if (!field_seq(m->seq, &f->producer.seq) ||
+        (m->ack != NULL && !field_seq(m->ack, &f->producer.forgotten)) ||
+        !producer_sequence_is_valid(&f->producer, &f->fields))
+        code_add(code, FAILURE_SEQUENCE);
+}
+
 /* Validates the attributes, which must be an object of strings, and returns their
  * original JSON text. Returns an empty slice if the object is empty or invalid. */
 static struct slice
@@ -263,6 +293,8 @@ read_fields(struct request_parser *p,
         if (parts.dedup.size == 0 || type == QUEUE_COPY || f.fields.durability == 0)
             code_add(code, FAILURE_DEDUP);
     }
+    if (m->seq != NULL || m->ack != NULL)
+        read_sequence(m, &f, code);
     if (m->kind != NULL)
         parts.labels.kind = copy_label(p, m->kind, kind, sizeof kind);
     if (m->path != NULL)
@@ -286,6 +318,8 @@ publish_read(struct request_parser *p,
              uint16_t *code)
 {
     struct members m = find_members(&p->object);
+    if (m.seq != NULL) /* A login or an addmsg command has no producer. */
+        code_add(code, FAILURE_SEQUENCE);
     return read_fields(p, &m, type, out, code);
 }
 

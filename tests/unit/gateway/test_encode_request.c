@@ -330,9 +330,20 @@ END_TEST
 
 START_TEST(a_reattach_round_trips)
 {
-    static const struct reattach_state sample = {
-        {1, UINT64_MAX}, ROLE_ADMIN, QUEUE_COPY, true, true, true, 30, 2,
-        ID(5),           {3, 4},     50,         6,    7,    8};
+    static const struct reattach_state sample = {{1, UINT64_MAX, 5, 6},
+                                                 ROLE_ADMIN,
+                                                 QUEUE_COPY,
+                                                 true,
+                                                 true,
+                                                 true,
+                                                 30,
+                                                 2,
+                                                 ID(5),
+                                                 {3, 4},
+                                                 50,
+                                                 6,
+                                                 7,
+                                                 8};
     size_t size = sizeof(struct reattach) + 2 * sizeof(struct sent_message);
     struct reattach *a = mem_calloc(1, size);
     a->rpc.conn = CONN;

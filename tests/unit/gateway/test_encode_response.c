@@ -161,10 +161,12 @@ START_TEST(an_id_reply_of_any_kind_round_trips)
     if (_i == RPC_SETTLE)
         r->settle.id = id;
     if (_i == RPC_LOGIN)
-        r->login->login_token = (struct login_token){3, UINT64_MAX};
+        r->login->login_token = (struct login_token){3, UINT64_MAX, 5, 6};
     struct request *decoded = reply_to(r);
     ck_assert(_i != RPC_LOGIN ||
               (decoded->login->login_token.queue == 3 &&
+               decoded->login->login_token.producer == 5 &&
+               decoded->login->login_token.producer_generation == 6 &&
                decoded->login->login_token.login_fingerprint == UINT64_MAX));
     ck_assert_mem_eq(&r->reply.id, &id, sizeof id);
     expect_reply(decoded, r);

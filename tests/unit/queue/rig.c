@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "queue/bulk.h"
 #include "queue/format_version.h"
+#include "queue/producer.h"
 
 #include <check.h>
 #include <stdio.h>
@@ -174,6 +175,13 @@ rig_publish(struct rig *rig, struct queue *q, uint8_t durability, const char *bo
     record_publish_set_body(publish, slice_from_text(key), slice_from_text(body));
     if (rig_random(rig, 4) == 0)
         record_publish_set_attributes(publish, 1, slice_from_text("{\"a\":\"b\"}"));
+    const struct producer *p = producer_next(q, NULL);
+    if (p != NULL && publish->fields.durability > 0) {
+        uint64_t last = producer_last_seq(p);
+        publish->producer = (struct producer_sequence){
+            p->number, last + 1 + rig_random(rig, 2),
+            rig_random(rig, 8) == 0 ? rig_random(rig, last + 1) : 0};
+    }
     char dedup[8];
     if (durability > 0 && rig_random(rig, 2) == 0) {
         (void)snprintf(dedup, sizeof dedup, "id-%d", (int)rig_random(rig, 20));
@@ -383,6 +391,8 @@ rig_sample(enum record_type type)
     } else if (type == RECORD_SUBSCRIPTION_SET) {
         record.subscription = (struct subscription_fields){
             .topic = 3, .is_behind = true, .filter = {"a,b", "news/"}};
+    } else if (type == RECORD_PRODUCER_SET || type == RECORD_PRODUCER_DELETE) {
+        record.producer = (struct record_producer){.id.b = {1}, .generation = 2};
     } else if (type == RECORD_FEED) {
         record.feed = (struct record_feed){.cursor = {4711, 12}, .count = 3};
     } else if (type >= RECORD_PAGE_OUT && type <= RECORD_SEGMENT_DROP) {

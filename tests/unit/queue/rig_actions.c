@@ -5,6 +5,7 @@
 #include "queue/format_version.h"
 #include "queue/leased.h"
 #include "queue/message_history.h"
+#include "queue/producer.h"
 #include "rig.h"
 
 #include <check.h>
@@ -249,6 +250,24 @@ act_forget(struct rig *rig, struct queue *q)
         rig_apply(rig, &record);
 }
 
+/* Creates a producer, or resumes or deletes the one that rig_publish() uses. */
+static void
+act_producer(struct rig *rig, struct queue *q)
+{
+    const struct producer *p = producer_next(q, NULL);
+    struct record record = {.type = RECORD_PRODUCER_SET, .queue = q->number};
+    uint64_t choice = rig_random(rig, 3);
+    if (p == NULL || choice == 0) {
+        record.producer = (struct record_producer){rig_id(rig), 1, rig->now_ms, 0};
+    } else {
+        record.type = choice == 1 ? RECORD_PRODUCER_SET : RECORD_PRODUCER_DELETE;
+        record.producer =
+            (struct record_producer){p->id, p->fields.generation + 1, rig->now_ms,
+                                     rig_random(rig, producer_last_seq(p) + 1)};
+    }
+    rig_apply(rig, &record);
+}
+
 static void
 act_reason(struct rig *rig, struct queue *q)
 {
@@ -270,6 +289,8 @@ act_api(struct rig *rig, struct queue *q)
         act_settings(rig, q);
     else if (choice == 1)
         act_forget(rig, q);
+    else if (choice < 5)
+        act_producer(rig, q);
     else if (choice < 25)
         act_lease(rig, q);
     else

@@ -176,6 +176,30 @@ START_TEST(invalid_session_id_is_left_to_the_broker)
 }
 END_TEST
 
+START_TEST(a_producer_id_is_empty_or_a_uuid)
+{
+    static const char *const format = "{" NAME ",\"role\":\"publisher\",%s}";
+    static const char *const bad[] = {
+        "\"queuetype\":\"distribute\",\"producerid\":\"x\"",
+        "\"queuetype\":\"distribute\",\"producerid\":true",
+        "\"queuetype\":\"distribute\",\"producerid\":\"\",\"body\":\"\"",
+        "\"queuetype\":\"copy\",\"producerid\":\"\"",
+    };
+    for (size_t i = 0; i < COUNT_OF(bad); i++)
+        ck_assert_str_eq(code_of(format, bad[i]), "111 ends");
+    struct request *r =
+        parse_login(fill(format, "\"queuetype\":\"distribute\",\"producerid\":\"\""));
+    ck_assert(r->code == 0 && r->login->has_producer &&
+              uuid_is_zero(&r->login->producer_id));
+    parse_free(r);
+    r = parse_login(
+        fill(format, "\"queuetype\":\"distribute\",\"producerid\":\"" ID "\""));
+    ck_assert(r->code == 0 && r->login->has_producer &&
+              !uuid_is_zero(&r->login->producer_id));
+    parse_free(r);
+}
+END_TEST
+
 START_TEST(replay_is_a_boolean)
 {
     static const char *const bad[] = {"\"yes\"", "1", "0", "null", "\"true\"", "[]"};
@@ -261,6 +285,7 @@ suite_request_login(void)
         an_administrator_of_a_copy_queue_is_108,
         a_subscriber_needs_a_capacity_or_a_session,
         invalid_session_id_is_left_to_the_broker,
+        a_producer_id_is_empty_or_a_uuid,
         replay_is_a_boolean,
         fields_of_other_roles_are_ignored,
         a_publisher_can_publish_in_its_login,

@@ -393,6 +393,29 @@ START_TEST(attributes_ttl_and_dedupid_are_parsed)
 }
 END_TEST
 
+START_TEST(sequence_numbers_are_parsed)
+{
+    struct request *r = parse_text(
+        ROLE_PUBLISHER, QUEUE_DISTRIBUTE,
+        "{\"body\":\"\",\"producerseq\":9007199254740991,\"producerack\":7}");
+    ck_assert_uint_eq(r->code, 0);
+    ck_assert_uint_eq(r->publish.producer.seq, 9007199254740991);
+    ck_assert_uint_eq(r->publish.producer.forgotten, 7);
+    parse_free(r);
+    static const struct code_case cases[] = {
+        {"{\"body\":\"\",\"producerseq\":1}", "0"},
+        {"{\"body\":\"\",\"producerseq\":0}", "218"},
+        {"{\"body\":\"\",\"producerseq\":\"1\"}", "218"},
+        {"{\"body\":\"\",\"producerseq\":9007199254740992}", "218"},
+        {"{\"body\":\"\",\"producerack\":0}", "218"},
+        {"{\"body\":\"\",\"producerseq\":2,\"producerack\":2}", "218"},
+        {"{\"body\":\"\",\"producerseq\":2,\"producerack\":-1}", "218"},
+        {"{\"body\":\"\",\"producerseq\":1,\"durability\":0}", "218"},
+    };
+    CHECK_CODES(cases, ROLE_PUBLISHER, QUEUE_DISTRIBUTE);
+}
+END_TEST
+
 START_TEST(labels_are_parsed_and_invalid_labels_are_only_flagged)
 {
     static const char *const wrong[] = {"7", "null", "\"a b\"", "\"a,b\"",
@@ -439,6 +462,7 @@ suite_request_publish(void)
         contexts_have_at_most_256_bytes,
         a_refused_publish_keeps_its_context,
         attributes_ttl_and_dedupid_are_parsed,
+        sequence_numbers_are_parsed,
         labels_are_parsed_and_invalid_labels_are_only_flagged,
     };
     return suite_of("request_publish", tests, COUNT_OF(tests));
