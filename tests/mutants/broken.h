@@ -85,6 +85,7 @@ enum broken {
      * message keys. */
     BROKEN_FAIR,
     BROKEN_DEDUP,      /* A deduplication id is deleted with its message. */
+    BROKEN_PRODUCER,   /* A producer recognizes only the retry of its last publish. */
     BROKEN_LATE,       /* Retention ends one second late. */
     BROKEN_BOTH,       /* A task leaves a copy of each message that it moves. */
     BROKEN_NEITHER,    /* Messages that a task has moved are lost at failover. */

@@ -130,6 +130,8 @@ failover_closed_by_leader(struct sim *s, const struct sim_conn *c)
         /* The credentials changed recently, and the client may have used the old
          * ones. */
         return;
+    if (client->producer.is_used && client->producer.has_abandoned_login)
+        return;
     if (is_attached && client->kind == CLIENT_COPY_SUBSCRIBER &&
         s->epochs[c->epoch].has_copied)
         return;

@@ -300,6 +300,9 @@ reported_publish(struct checker *k,
                  const struct op *op,
                  const struct reply *reply)
 {
+    if (reply->code != 0 && op->seq != 0 &&
+        producer_check_rejection(s, op, reply->code))
+        return;
     if (reply->code == FAILURE_NO_DISK_SPACE) {
         reported_disk_full(s, op->message);
         return;

@@ -97,6 +97,7 @@ client_drop(struct sim *s, struct sim_client *c)
 {
     if (c->conn == NULL)
         return;
+    c->producer.has_abandoned_login |= !c->is_open;
     for (; c->first_op < c->next_op; c->first_op++)
         checker_unknown(s->checker, c, &c->ops[c->first_op % CLIENT_OPS]);
     sim_conn_drop(s, c->conn);
@@ -132,6 +133,8 @@ take_reply(struct sim *s, struct sim_client *c, const struct request *r)
         c->is_open = true;
     if (c->kind == CLIENT_SUBSCRIBER)
         subscriber_reply(s, c, &done, r);
+    if (c->producer.is_used)
+        producer_reply(s, c, &done, r);
 }
 
 static void
@@ -250,6 +253,8 @@ open_one(struct sim *s, enum client_kind kind)
     c->id = s->client_count++;
     c->kind = kind;
     c->first_op = c->next_op = 1;
+    c->producer.is_used =
+        kind == CLIENT_PUBLISHER && (s->options.world + c->id) % 3 == 0;
     c->window = (uint32_t)sim_range(s, 1, kind == CLIENT_PUBLISHER ? 8 : 3);
     c->timeout_us = sim_range(s, 1500000, 7000000);
     uint64_t heal_us = s->options.duration_ms * 1000;

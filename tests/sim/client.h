@@ -5,6 +5,7 @@
 #include "checker.h"
 #include "conn.h"
 #include "links.h"
+#include "producer.h"
 #include "pull.h"
 #include "sim.h"
 #include "topics.h"
@@ -44,6 +45,7 @@ struct op {
     enum admin_command command;
     uint32_t capacity;
     uint32_t value; /* The new value of the setting, for a setcfg request. */
+    uint64_t seq;   /* The sequence number of a producer's publish, or 0. */
     struct known *message;
     uint64_t sent_us;
 };
@@ -82,6 +84,7 @@ struct sim_client {
     uint64_t give_up_us;
     uint64_t leave_us;
     struct redrive redrive; /* Used only by administrator clients. */
+    struct producer_client producer;
     struct pull_client pull;
     struct link_client link;
     struct topic_client topic;

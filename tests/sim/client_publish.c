@@ -34,11 +34,13 @@ static void
 log_in(struct sim *s, struct sim_client *c)
 {
     struct request *r;
-    bool is_publish = sim_chance(s, 200);
+    bool is_publish = sim_chance(s, 200) && !c->producer.is_used;
     if (!client_connect(s, c, is_publish ? OP_PUBLISH : OP_LOGIN, ROLE_PUBLISHER, &r)) {
         client_wake_in(s, c, sim_range(s, 20000, 300000));
         return;
     }
+    r->login->has_producer = c->producer.is_used;
+    r->login->producer_id = c->producer.id;
     if (is_publish)
         client_fill_publish(s, client_op(c, c->first_op), &r->login->publish);
     client_send(s, c, r);
@@ -51,6 +53,8 @@ publish(struct sim *s, struct sim_client *c)
     struct op *op = client_begin(s, c, OP_PUBLISH);
     struct request *r = client_request(c, op, RPC_PUBLISH);
     client_fill_publish(s, op, &r->publish);
+    if (c->producer.is_used && r->publish.fields.durability > 0)
+        producer_number(c, op, r);
     client_send(s, c, r);
 }
 

@@ -21,6 +21,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/client_admin.c \
 	tests/sim/client_copy.c \
 	tests/sim/client_links.c tests/sim/links.h \
+	tests/sim/client_producer.c \
 	tests/sim/client_publish.c \
 	tests/sim/client_pull.c \
 	tests/sim/client_redrive.c \
@@ -45,6 +46,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/oracle.c \
 	tests/sim/plan.c tests/sim/plan.h \
 	tests/sim/plan_text.c \
+	tests/sim/producer.h \
 	tests/sim/pull.h \
 	tests/sim/runner.c tests/sim/runner.h \
 	tests/sim/shrink.c \
@@ -65,6 +67,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=undo_log_add,--wrap=state_apply,--wrap=state_epoch,--wrap=queue_publish \
 	-Wl,--wrap=message_to_dlq,--wrap=session_end,--wrap=snapshot_loader_finish \
 	-Wl,--wrap=message_lease,--wrap=message_redrive,--wrap=queue_create,--wrap=dedup_find \
+	-Wl,--wrap=producer_outcome \
 	-Wl,--wrap=task_matches,--wrap=task_set,--wrap=task_runners_begin,--wrap=timer_set,--wrap=api_reply \
 	-Wl,--wrap=filter_passes,--wrap=queue_replay,--wrap=backfill_replay,--wrap=topic_undo \
 	-Wl,--wrap=subscription_matches,--wrap=subscription_defaults \

@@ -5,6 +5,7 @@
 #include "mutant.h"
 #include "queue/admin.h"
 #include "queue/dedup.h"
+#include "queue/producer.h"
 #include "queue/task.h"
 #include "rpc/error.h"
 
@@ -41,6 +42,16 @@ __wrap_dedup_find(const struct queue *q, struct slice id, uint64_t now_ms)
     bool is_forgotten =
         d != NULL && mutant_breaks(BROKEN_DEDUP) && queue_message(q, &d->id) == NULL;
     return is_forgotten ? NULL : d;
+}
+
+WRAPPED(producer_outcome);
+
+enum producer_outcome
+__wrap_producer_outcome(const struct producer *p, uint64_t seq, struct uuid *ret_id)
+{
+    if (seq < producer_last_seq(p) && mutant_breaks(BROKEN_PRODUCER))
+        return PRODUCER_NEW;
+    return __real_producer_outcome(p, seq, ret_id);
 }
 
 bool __real_task_matches(const struct queue_task *task, const struct message *m);
