@@ -53,7 +53,6 @@ copy_options(const struct holdfast_options *o)
         .answer_timeout_ms = or_default(o->answer_timeout_ms, 30000),
         .close_timeout_ms = or_default(o->close_timeout_ms, 30000),
         .heartbeat_ms = or_default(o->heartbeat_ms, 2000),
-        .dedup_window_secs = or_default(o->dedup_window_secs, 300),
         .max_pending = or_default(o->max_pending, 1000),
         .listener = o->listener,
         .listener_context = o->listener_context,

@@ -29,8 +29,8 @@ enum holdfast_code {
     HOLDFAST_CLOSED = 902, /* The client was closed before the operation completed. */
     HOLDFAST_TIMEOUT = 903,
     HOLDFAST_CERTIFICATE = 904, /* The server's certificate is not trusted. */
-    /* The message may or may not have been stored. The deduplication window has almost
-     * passed, so a retry could store it twice. */
+    /* The message may or may not have been stored. The server can no longer recognize a
+     * retry, which could therefore store the message twice. */
     HOLDFAST_UNCERTAIN = 905,
     /* A connection failed. This code is reported to the `listener` callback. */
     HOLDFAST_CONNECTION = 906,
@@ -88,9 +88,6 @@ struct holdfast_options {
     uint32_t close_timeout_ms;
     /* The ping interval. Three silent intervals end the connection. Default: 2 s. */
     uint32_t heartbeat_ms;
-    /* Set this to the queue's dedup-window-secs. It limits how long a publish is
-     * retried. Default: 300. */
-    uint32_t dedup_window_secs;
     /* Publishing blocks at this many unconfirmed messages. Default: 1000. */
     uint32_t max_pending;
 
@@ -136,7 +133,7 @@ struct holdfast_publication {
     uint32_t delay_secs;
     uint32_t ttl_secs;
     uint32_t priority; /* 1 (highest) to 16 (lowest). Default: 8. */
-    /* The deduplication id, or "" for none. Default: a random id. */
+    /* An optional deduplication id. The library's own retries do not need one. */
     const char *dedupid;
     /* kind and topic (the subject) are labels that subscriptions can filter on. */
     const char *kind;

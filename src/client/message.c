@@ -9,14 +9,11 @@
 #include "client/fields.h"
 #include "client/wsclient.h"
 
-#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #define FRAME_MAX_BYTES (1u << 20) /* The highest value of max-ws-msg-len. */
-/* The number of random bytes in a generated deduplication id, before base64
- * encoding. */
-#define DEDUPID_BYTES   18
 #define TYPE_BINARY     2
 #define TRACEPARENT     "traceparent"
 
@@ -92,7 +89,8 @@ message_put(struct json_writer *w, const struct holdfast_publication *m)
     put_number(w, "ttl", m->ttl_secs);
     put_number(w, "priority", m->priority);
     put_string(w, "publisherkey", m->key);
-    put_string(w, "dedupid", m->dedupid);
+    if (m->dedupid != NULL && m->dedupid[0] != '\0')
+        json_put_string(w, "dedupid", m->dedupid);
     put_string(w, "kind", m->kind);
     put_string(w, "topic", m->topic);
     if (m->attribute_count == 0 && m->traceparent == NULL)
@@ -105,14 +103,6 @@ message_put(struct json_writer *w, const struct holdfast_publication *m)
     json_object_end(w);
 }
 
-bool
-message_gets_dedupid(const struct holdfast_publication *m, bool is_copy)
-{
-    if (m->dedupid != NULL)
-        return m->dedupid[0] != '\0';
-    return !is_copy && m->durability != HOLDFAST_ZERO;
-}
-
 int
 message_fail_too_large(struct holdfast_error *error)
 {
@@ -122,33 +112,31 @@ message_fail_too_large(struct holdfast_error *error)
 
 int
 message_make_request(const struct holdfast_publication *m,
-                     bool has_dedupid,
                      struct bytes *out,
                      struct holdfast_error *error)
 {
-    struct holdfast_publication complete = *m;
-    uint8_t noise[DEDUPID_BYTES];
-    char dedupid[DEDUPID_BYTES / 3 * 4 + 1] = "";
     struct json_writer w;
     const char *fault = find_fault(m);
     if (fault != NULL)
         return client_fail(error, HOLDFAST_INVALID, "%s", fault);
     if (body_of(m).size > FRAME_MAX_BYTES)
         return message_fail_too_large(error);
-    if (!has_dedupid) {
-        complete.dedupid = NULL;
-    } else if (m->dedupid == NULL) {
-        if (getentropy(noise, sizeof noise) != 0)
-            return client_fail(error, HOLDFAST_SYSTEM, "getentropy: %s",
-                               strerror(errno));
-        base64_encode(slice_of(noise, sizeof noise), (uint8_t *)dedupid);
-        complete.dedupid = dedupid;
-    }
     json_write_begin(&w, out);
     json_object_begin(&w, NULL);
-    message_put(&w, &complete);
+    message_put(&w, m);
     json_object_end(&w);
     return out->size > FRAME_MAX_BYTES ? message_fail_too_large(error) : 0;
+}
+
+void
+message_add_sequence(struct bytes *request, uint64_t seq, uint64_t replied_seq)
+{
+    char members[80];
+    (void)snprintf(members, sizeof members,
+                   ",\"producerseq\":%" PRIu64 ",\"producerack\":%" PRIu64 "}", seq,
+                   replied_seq);
+    request->size--; /* Remove the closing brace. */
+    bytes_put_text(request, members);
 }
 
 /* --- Decoding --- */

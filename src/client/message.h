@@ -16,18 +16,16 @@ struct client_delivery {
     char reason[LIMIT_REASON_BYTES + 1];
 };
 
-/* Writes the members of a publish request. Does not generate a dedupid. */
+/* Writes the members of a publish request. */
 void message_put(struct json_writer *w, const struct holdfast_publication *m);
-/* Returns true if the message is sent with a dedupid. If the application sets none, a
- * random id is used except in copy mode and with durability 0. */
-bool message_gets_dedupid(const struct holdfast_publication *m, bool is_copy);
 /* Encodes a complete publish request into out. Rejects only messages that cannot be
  * sent at all, and leaves further validation to the server. Returns 0,
- * HOLDFAST_INVALID, HOLDFAST_TOO_LARGE or HOLDFAST_SYSTEM. */
+ * HOLDFAST_INVALID or HOLDFAST_TOO_LARGE. */
 int message_make_request(const struct holdfast_publication *m,
-                         bool has_dedupid,
                          struct bytes *out,
                          struct holdfast_error *error);
+/* Adds the members producerseq and producerack to a complete publish request. */
+void message_add_sequence(struct bytes *request, uint64_t seq, uint64_t replied_seq);
 
 /* Fills error for an oversized message and returns HOLDFAST_TOO_LARGE. */
 int message_fail_too_large(struct holdfast_error *error);

@@ -2,7 +2,8 @@
  *
  * A publish waits in `unsent` and then in `sent`. Each reply belongs to the first
  * publish in `sent`. If the connection is lost, all of `sent` moves to the front of
- * `unsent`. This preserves the order, and the dedupid prevents duplicates.
+ * `unsent`, which preserves the order. The producer id and the sequence numbers let the
+ * server recognize a publish that it has already stored.
  *
  * Application threads only append to `unsent`, and the connection's thread makes all
  * other changes. That thread can therefore release the lock for a callback while it
@@ -15,7 +16,9 @@
 #include "client/connection.h"
 #include "client/message.h"
 #include "client/wsclient.h"
+#include "rpc/error.h"
 
+#include <string.h>
 #include <sys/param.h>
 
 #define PENDING_MAX_BYTES (64u << 20)
@@ -26,8 +29,8 @@
 struct publish {
     struct list_node node;
     struct bytes request;
-    bool has_dedupid;
-    uint64_t first_sent_ms; /* 0 if the publish was never sent. */
+    uint64_t seq; /* The sequence number, or 0 if the message is not durable. */
+    bool was_sent;
     uint64_t deadline_ms;
     /* NULL if the publish timed out in `sent` and only waits for its reply. */
     holdfast_confirm_cb *confirm_cb;
@@ -48,11 +51,15 @@ struct publisher {
     struct list unsent;
     struct list sent;
     size_t count; /* The publishes in both lists. */
+    size_t sent_count;
     size_t size_bytes;
     size_t unreported;     /* The publishes whose callbacks have not returned yet. */
     uint64_t deadline_ms;  /* A lower bound on the deadlines of all publishes. */
     struct outcome *login; /* The caller that waits in publisher_log_in(), or NULL. */
     size_t fits_bytes; /* The largest request size that the queue is known to accept. */
+    char producer_id[HOLDFAST_ID_SIZE]; /* Empty before the first login. */
+    uint64_t last_seq;
+    uint64_t replied_seq; /* No publish up to this sequence number is sent again. */
     bool is_closing;
 };
 
@@ -107,9 +114,15 @@ report_unconfirmed(struct publisher *p, struct publish *x, int code, const char 
 {
     struct holdfast_error error;
     (void)client_fail(&error, code, "%s%s", reason,
-                      x->first_sent_ms != 0 ? "; the message may have been stored"
-                                            : "");
+                      x->was_sent ? "; the message may have been stored" : "");
     report(p, x, NULL, &error);
+}
+
+static void
+report_uncertain(struct publisher *p, struct publish *x)
+{
+    report_unconfirmed(p, x, HOLDFAST_UNCERTAIN,
+                       "the server can no longer check a retry");
 }
 
 static void
@@ -164,14 +177,31 @@ tick_cb(struct connection *l, uint64_t now_ms)
     return p->deadline_ms;
 }
 
-/* Returns true if the server may forget the publish's deduplication id before a retry
- * arrives, so that the retry could store a duplicate. */
-static bool
-is_too_old(const struct publisher *p, const struct publish *x, uint64_t now_ms)
+static void
+put_login_cb(struct connection *l, struct json_writer *w)
 {
-    uint64_t window_ms =
-        (uint64_t)p->connection.client->options.dedup_window_secs * 1000;
-    return x->has_dedupid && now_ms - x->first_sent_ms > window_ms / 10 * 9;
+    if (!l->client->options.is_copy)
+        json_put_string(w, "producerid", publisher_of(l)->producer_id);
+}
+
+/* Stores the producer id of a login reply. If the id is new, the server cannot recognize
+ * a retry, so the durable publishes that were already sent fail. */
+static void
+handle_login_cb(struct connection *l, const struct fields *reply)
+{
+    struct publisher *p = publisher_of(l);
+    char id[sizeof p->producer_id] = "";
+    if (!fields_copy(reply, "producerid", id, sizeof id) ||
+        strcmp(id, p->producer_id) == 0)
+        return;
+    memcpy(p->producer_id, id, sizeof id);
+    LIST_FOREACH_SAFE (node, &p->unsent) {
+        struct publish *x = publish_of(node);
+        if (!x->was_sent || x->seq == 0)
+            continue;
+        report_uncertain(p, x);
+        forget(p, x);
+    }
 }
 
 /* Returns true if the last publish that was sent has no reply yet and is larger than
@@ -191,21 +221,14 @@ feed_cb(struct connection *l)
     struct publisher *p = publisher_of(l);
     for (size_t fed_bytes = 0; !list_is_empty(&p->unsent) && !is_trying_size(p);) {
         struct publish *x = publish_of(list_first(&p->unsent));
-        uint64_t now = now_monotonic_ms();
+        if (p->sent_count == LIMIT_PRODUCER_WINDOW)
+            return;
         if (fed_bytes >= FEED_BYTES) {
             connection_wake(l);
             return;
         }
-        if (x->first_sent_ms == 0)
-            x->first_sent_ms = now;
-        if (is_too_old(p, x, now)) {
-            report_unconfirmed(p, x, HOLDFAST_UNCERTAIN,
-                               "cannot retry safely, because the outage lasted almost "
-                               "as long as the dedup window or longer");
-            forget(p, x);
-            connection_wake(l); /* This may have been the last pending publish. */
-            continue;
-        }
+        x->was_sent = true;
+        p->sent_count++;
         list_remove(&x->node);
         list_push_back(&p->sent, &x->node);
         connection_request(l, slice_of(x->request.data, x->request.size));
@@ -227,7 +250,10 @@ take_cb(struct connection *l, const struct fields *frame)
     struct publish *x = publish_of(list_first(&p->sent));
     struct holdfast_publish_result result = {
         .subscribers = (uint32_t)fields_number(frame, "subscribers")};
-    if (connection_read_refusal(frame, &error) != 0)
+    int code = connection_read_refusal(frame, &error);
+    if (code == FAILURE_OUTCOME_FORGOTTEN)
+        report_uncertain(p, x);
+    else if (code != 0)
         report(p, x, NULL, &error);
     else if (l->client->options.is_copy ||
              fields_copy(frame, "id", result.id, sizeof result.id))
@@ -235,6 +261,8 @@ take_cb(struct connection *l, const struct fields *frame)
     else
         return false;
     p->fits_bytes = MAX(p->fits_bytes, x->request.size);
+    p->replied_seq = MAX(p->replied_seq, x->seq);
+    p->sent_count--;
     forget(p, x);
     return true;
 }
@@ -273,6 +301,7 @@ static void
 requeue_sent(struct publisher *p)
 {
     struct list_node *first_unsent = p->unsent.head.next;
+    p->sent_count = 0;
     LIST_FOREACH_SAFE (node, &p->sent) {
         if (publish_of(node)->confirm_cb == NULL) {
             forget(p, publish_of(node));
@@ -315,6 +344,8 @@ start(struct holdfast *client, struct holdfast_error *error)
     static const struct connection_role role = {
         .name = "publisher",
         .tick_cb = tick_cb,
+        .put_login_cb = put_login_cb,
+        .handle_login_cb = handle_login_cb,
         .feed_cb = feed_cb,
         .handle_frame_cb = take_cb,
         .lost_cb = lost_cb,
@@ -363,7 +394,10 @@ has_capacity(const struct publisher *p)
 }
 
 static int
-append(struct publisher *p, struct publish *x, struct holdfast_error *error)
+append(struct publisher *p,
+       struct publish *x,
+       bool is_durable,
+       struct holdfast_error *error)
 {
     while (!has_capacity(p) && !p->connection.is_over && !is_in_callback(p))
         if (!connection_await(&p->connection, x->deadline_ms))
@@ -371,6 +405,10 @@ append(struct publisher *p, struct publish *x, struct holdfast_error *error)
                                "not sent in time: too many publishes are pending");
     if (p->connection.is_over)
         return client_fail(error, HOLDFAST_CLOSED, "the client was closed");
+    if (is_durable) {
+        x->seq = ++p->last_seq;
+        message_add_sequence(&x->request, x->seq, p->replied_seq);
+    }
     list_push_back(&p->unsent, &x->node);
     p->count++;
     p->unreported++;
@@ -394,13 +432,13 @@ holdfast_publish_async(struct holdfast *client,
     x->context = context;
     x->deadline_ms = message->timeout_ms != 0 ? now_monotonic_ms() + message->timeout_ms
                                               : CLIENT_NEVER;
-    x->has_dedupid = message_gets_dedupid(message, client->options.is_copy);
-    int code = message_make_request(message, x->has_dedupid, &x->request, error);
+    bool is_durable = !client->options.is_copy && message->durability != HOLDFAST_ZERO;
+    int code = message_make_request(message, &x->request, error);
     client_lock(client);
     if (code == 0)
         code = start(client, error);
     if (code == 0)
-        code = append(client->publisher, x, error);
+        code = append(client->publisher, x, is_durable, error);
     client_unlock(client);
     if (code != 0)
         publish_free(x);

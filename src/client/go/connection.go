@@ -27,8 +27,8 @@ const (
 // A frame is a reply if it has a Status. Otherwise it is a delivery or another push from the server.
 type frame struct {
 	Message
-	Status, Reason, SessionID, Body string
-	Code, Type                      int
+	Status, Reason, SessionID, ProducerID, Body string
+	Code, Type                                  int
 }
 
 // A reconnector opens a new connection whenever the previous one ends. Only one goroutine may use it.

@@ -2,14 +2,14 @@ package holdfast
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
-	"time"
+	"fmt"
 	"unicode/utf8"
 )
 
 const (
 	minSizeLimit, maxSizeLimit = 1024, 1 << 20 // the minimum and maximum of max-ws-msg-len
+	maxInFlight                = 4096          // the number of publishes that the server remembers for each producer
+	codeOutcomeForgotten       = 219
 	// InMemory selects durability 0. The Durability field cannot use 0 for it, because zero selects the default.
 	InMemory = -1
 )
@@ -36,11 +36,14 @@ type Result struct {
 }
 
 type publish struct {
-	ctx       context.Context
-	text      []byte
-	firstSent time.Time
-	result    chan Result
+	ctx                context.Context
+	text               []byte
+	seq                uint64
+	isDurable, wasSent bool
+	result             chan Result
 }
+
+var errUncertain = errorf(CodeUncertain, "the message may or may not be stored: the server can no longer check a retry")
 
 // Publish sends a message and returns its id when the cluster has confirmed it. If ctx ends first, the message may or
 // may not be stored.
@@ -52,7 +55,8 @@ func (q *Queue) Publish(ctx context.Context, body []byte, options PublishOptions
 // Submit starts a publish and returns a channel for its result. It blocks only while MaxPending messages are
 // unconfirmed.
 func (q *Queue) Submit(ctx context.Context, body []byte, options PublishOptions) <-chan Result {
-	p, result := &publish{ctx: ctx, text: encode(body, options), result: make(chan Result, 1)}, make(chan Result, 1)
+	result, isDurable := make(chan Result, 1), options.Durability != InMemory
+	p := &publish{ctx: ctx, text: encode(body, options), isDurable: isDurable, result: make(chan Result, 1)}
 	if len(p.text) > maxSizeLimit {
 		result <- Result{Err: errorf(CodeTooLarge, "the message is longer than 1 MiB")}
 	} else if err := q.offer(ctx, q.pendingSlots, p); err != nil {
@@ -105,29 +109,29 @@ func encode(body []byte, options PublishOptions) []byte {
 	request.Durability = orDefault(options.Durability, 1)
 	if options.Durability == InMemory {
 		request.Durability = 0
-	} else if options.DedupID == "" {
-		id := make([]byte, 16)
-		_, _ = rand.Read(id) // never fails
-		request.DedupID = hex.EncodeToString(id)
 	}
 	return toJSON(request)
 }
 
 // runPublisher stores every publish until its reply arrives, and resends unconfirmed publishes after each login.
 func (q *Queue) runPublisher() {
+	login := q.options.Publisher.request("publisher")
+	login["producerid"] = ""
 	for first := receive(q.closed, q.publishes); first != nil; first = receive(q.closed, q.publishes) {
-		l, pending := q.newReconnector(q.options.OutageTimeout), []*publish{first}
-		var err *Error
-		for err == nil {
-			if _, err = l.connect(q.closed, q.options.Publisher.request("publisher")); err == nil {
-				pending = q.publishOn(l.connection, pending)
-			}
+		l, pending := q.newReconnector(q.options.OutageTimeout), []*publish{q.number(first)}
+		reply, err := l.connect(q.closed, login)
+		for ; err == nil; reply, err = l.connect(q.closed, login) {
+			// A new producer cannot recognize the retry of a publish that was sent to the previous one.
+			isNew := reply.ProducerID != login["producerid"]
+			login["producerid"] = reply.ProducerID
+			pending = fail(pending, errUncertain, func(p *publish) bool { return isNew && p.wasSent && p.isDurable })
+			pending = q.publishOn(l.connection, pending)
 		}
 		for len(q.publishes) > 0 {
 			pending = append(pending, <-q.publishes)
 		}
 		if q.closed.Err() == nil {
-			fail(pending, 0, err)
+			fail(pending, err, func(*publish) bool { return true })
 		}
 	}
 }
@@ -140,8 +144,9 @@ func (q *Queue) publishOn(c *connection, unsent []*publish) (sent []*publish) {
 		// larger than every message accepted so far is therefore a size probe: nothing is sent after it until its reply
 		// arrives.
 		isProbing := len(sent) > 0 && len(sent[len(sent)-1].text) > maxAccepted
-		if len(unsent) > 0 && !isProbing && len(sent) < cap(c.frames) {
-			if unsent[0].maySend(q.options.DedupWindow) {
+		if len(unsent) > 0 && !isProbing && len(sent) < maxInFlight {
+			if unsent[0].ctx.Err() == nil {
+				unsent[0].wasSent = true
 				c.send(q.closed, unsent[0].text)
 				sent = append(sent, unsent[0])
 			}
@@ -150,12 +155,14 @@ func (q *Queue) publishOn(c *connection, unsent []*publish) (sent []*publish) {
 		}
 		select {
 		case p := <-q.publishes:
-			unsent = append(unsent, p)
+			unsent = append(unsent, q.number(p))
 		case reply := <-c.frames:
 			if reply == nil && c.err.Code == CodeTooLarge && isProbing {
-				return fail(append(sent, unsent...), len(sent[len(sent)-1].text), c.err)
+				return fail(append(sent, unsent...), c.err, func(p *publish) bool { return len(p.text) >= len(sent[len(sent)-1].text) })
 			} else if reply == nil || len(sent) == 0 {
 				return append(sent, unsent...)
+			} else if reply.Code == codeOutcomeForgotten {
+				sent[0].result <- Result{Err: errUncertain}
 			} else if reply.Code != 0 {
 				sent[0].result <- Result{Err: errorf(reply.Code, "%s", reply.Reason)}
 			} else {
@@ -164,30 +171,30 @@ func (q *Queue) publishOn(c *connection, unsent []*publish) (sent []*publish) {
 			if len(sent[0].text) > maxAccepted {
 				maxAccepted = len(sent[0].text)
 			}
-			sent, c.hasReply = sent[1:], true
+			q.repliedSeq, sent, c.hasReply = sent[0].seq, sent[1:], true
 		case <-q.closed.Done():
 		}
 	}
 	return nil
 }
 
-func (p *publish) maySend(dedupWindow time.Duration) bool {
-	if p.firstSent.IsZero() {
-		p.firstSent = time.Now().Round(0) // use the wall clock, which also advances during suspend
-	} else if time.Since(p.firstSent) > dedupWindow/10*9 { // the last tenth allows time for the retry to arrive
-		p.result <- Result{Err: errorf(CodeUncertain, "the message may or may not be stored: the outage was longer than the deduplication window")}
-		return false
+// number gives p the next sequence number, by which the server recognizes a retry, and returns p.
+func (q *Queue) number(p *publish) *publish {
+	q.lastSeq++
+	if p.seq = q.lastSeq; p.isDurable {
+		p.text = fmt.Appendf(p.text[:len(p.text)-len("}\n")], `,"producerseq":%d,"producerack":%d}`, p.seq, q.repliedSeq)
 	}
-	return p.ctx.Err() == nil
+	return p
 }
 
-func fail(pending []*publish, fromSize int, err *Error) (shorter []*publish) {
+// fail reports err for the publishes that match, and returns the others.
+func fail(pending []*publish, err *Error, matches func(*publish) bool) (others []*publish) {
 	for _, p := range pending {
-		if len(p.text) >= fromSize {
+		if matches(p) {
 			p.result <- Result{Err: err}
 		} else {
-			shorter = append(shorter, p)
+			others = append(others, p)
 		}
 	}
-	return shorter
+	return others
 }

@@ -67,7 +67,6 @@ type Options struct {
 	OutageTimeout         time.Duration // how long to try to reconnect (default: no limit)
 	CloseTimeout          time.Duration // how long Close waits (default: 30 s)
 	MaxPending            int           // the maximum number of unconfirmed publishes (default: 1000)
-	DedupWindow           time.Duration // the queue's dedup-window-secs (default: 300 s)
 	Heartbeat             time.Duration // the heartbeat interval (default: 2 s)
 }
 
@@ -78,6 +77,7 @@ type Queue struct {
 	roots                *x509.CertPool
 	pendingSlots         chan *publish // a semaphore with one element per unconfirmed publish
 	publishes            chan *publish // read by runPublisher
+	lastSeq, repliedSeq  uint64        // the sequence numbers of the last publish and the last reply, for runPublisher only
 	consuming            sync.RWMutex  // each running Consume holds a read lock
 	closing, closed      context.Context
 	beginClose, endClose context.CancelFunc
@@ -91,7 +91,6 @@ func Connect(ctx context.Context, addresses string, options Options) (*Queue, er
 	options.OutageTimeout = orDefault(options.OutageTimeout, 100*365*24*time.Hour)
 	options.CloseTimeout = orDefault(options.CloseTimeout, 30*time.Second)
 	options.MaxPending = orDefault(options.MaxPending, 1000)
-	options.DedupWindow = orDefault(options.DedupWindow, 300*time.Second)
 	options.Heartbeat = orDefault(options.Heartbeat, 2*time.Second)
 	if options.Listener == nil {
 		options.Listener = func(Event) {}

@@ -39,8 +39,6 @@ export interface ConnectOptions {
   closeTimeout?: number;
   /** The maximum number of publishes that are sent but not confirmed. The default is 1000. */
   maxPending?: number;
-  /** The queue's dedup-window-secs, which limits how long a publish is retried. The default is 300. */
-  dedupWindow?: number;
   /** The heartbeat interval. A connection is closed after three intervals without input. The default is 2. */
   heartbeat?: number;
 }

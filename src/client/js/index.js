@@ -13,7 +13,6 @@ const DEFAULTS = {
   outageTimeout: Infinity,
   closeTimeout: 30,
   maxPending: 1000,
-  dedupWindow: 300,
   heartbeat: 2,
 };
 

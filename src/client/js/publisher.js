@@ -1,15 +1,19 @@
 // Stores every publish until its reply arrives, and resends the unconfirmed publishes in order after each login.
-import { randomUUID } from "node:crypto";
+// The producer id and the sequence numbers let the server recognize a publish that it has already stored.
 import { Code, HoldfastError, check, serverError } from "./errors.js";
 import { Reconnector } from "./connection.js";
 
 // The minimum and maximum of the queue setting max-ws-msg-len.
 const MIN_SIZE_LIMIT = 1024;
 const MAX_SIZE_LIMIT = 1024 * 1024;
-// The fraction of the deduplication window in which a publish is retried. The rest allows time for it to arrive.
-const USABLE_WINDOW = 0.9;
+// The number of publishes that the server remembers for each producer.
+const MAX_IN_FLIGHT = 4096;
+const OUTCOME_FORGOTTEN = 219;
 
-function encode(body, options) {
+const uncertain = () =>
+  new HoldfastError(Code.UNCERTAIN, "the message may or may not be stored: the server can no longer check a retry");
+
+function encode(body, options, sequence) {
   const { key, attributes, traceparent, dedupid, delay, durability, priority, ttl, kind, topic, ...unknown } = options;
   const isText = typeof body === "string";
   check(isText || body instanceof Uint8Array, "the body must be a string or a Uint8Array");
@@ -19,10 +23,10 @@ function encode(body, options) {
     type: isText ? 1 : 2,
     publisherkey: key,
     attributes: traceparent ? { ...attributes, traceparent } : attributes,
-    dedupid: dedupid ?? (durability === 0 ? undefined : randomUUID()),
+    ...(durability === 0 ? {} : sequence),
   };
   try {
-    return JSON.stringify({ ...fields, delay, durability, priority, ttl, kind, topic });
+    return JSON.stringify({ ...fields, dedupid, delay, durability, priority, ttl, kind, topic });
   } catch (error) {
     throw new HoldfastError(Code.INVALID, error.message);
   }
@@ -35,6 +39,9 @@ export class Publisher {
   #unsent = new Set();
   #sent = new Set();
   #readyWaiters = [];
+  #producerId = "";
+  #lastSeq = 0;
+  #repliedSeq = 0; // no publish up to this sequence number is sent again
   // The server closes the connection on an oversize message without identifying the message. A message that is larger
   // than every message accepted so far is therefore a size probe: nothing is sent after it until its reply arrives.
   #maxAcceptedSize = MIN_SIZE_LIMIT;
@@ -45,8 +52,9 @@ export class Publisher {
   }
 
   async publish(body, { signal = undefined, ...options } = {}) {
-    const text = encode(body, options);
-    const entry = { text, size: Buffer.byteLength(text) };
+    const seq = ++this.#lastSeq;
+    const text = encode(body, options, { producerseq: seq, producerack: this.#repliedSeq });
+    const entry = { text, seq, size: Buffer.byteLength(text), isDurable: options.durability !== 0 };
     const cancelled = () => new HoldfastError(Code.TIMEOUT, `publish was cancelled: ${signal.reason}`);
     if (entry.size > MAX_SIZE_LIMIT) throw new HoldfastError(Code.TOO_LARGE, "the message is longer than 1 MiB");
     if (signal?.aborted) throw cancelled();
@@ -73,10 +81,14 @@ export class Publisher {
   }
 
   login() {
-    return this.#options.logins.publisher;
+    return { ...this.#options.logins.publisher, producerid: this.#producerId };
   }
 
-  loggedIn(connection) {
+  loggedIn(connection, { producerid }) {
+    if (producerid !== this.#producerId) {
+      for (const entry of this.#pending()) if (entry.wasSent && entry.isDurable) this.#finish(entry, uncertain());
+    }
+    this.#producerId = producerid;
     this.#connection = connection;
     this.#send();
   }
@@ -97,6 +109,10 @@ export class Publisher {
     return [...this.#sent, ...this.#unsent];
   }
 
+  #maxInFlight() {
+    return Math.min(this.#options.maxPending, MAX_IN_FLIGHT);
+  }
+
   #isFull() {
     return this.#sent.size + this.#unsent.size >= this.#options.maxPending;
   }
@@ -110,13 +126,8 @@ export class Publisher {
 
   #send() {
     for (const entry of this.#unsent) {
-      if (!this.#connection || this.#sizeProbe || this.#sent.size >= this.#options.maxPending) return;
-      entry.firstSent ??= Date.now();
-      if (Date.now() - entry.firstSent > USABLE_WINDOW * this.#options.dedupWindow * 1000) {
-        const reason = "the message may or may not be stored: the outage was longer than the deduplication window";
-        this.#finish(entry, new HoldfastError(Code.UNCERTAIN, reason));
-        continue;
-      }
+      if (!this.#connection || this.#sizeProbe || this.#sent.size >= this.#maxInFlight()) return;
+      entry.wasSent = true;
       this.#unsent.delete(entry);
       this.#sent.add(entry);
       if (entry.size > this.#maxAcceptedSize) this.#sizeProbe = entry;
@@ -127,8 +138,9 @@ export class Publisher {
   #onReply(entry, reply) {
     if (entry === this.#sizeProbe) this.#sizeProbe = undefined;
     this.#maxAcceptedSize = Math.max(this.#maxAcceptedSize, entry.size);
-    this.#finish(entry, reply.code && serverError(reply), reply.id);
-    if (this.#sent.size <= this.#options.maxPending / 2) this.#send(); // refill in batches
+    this.#repliedSeq = entry.seq;
+    this.#finish(entry, reply.code === OUTCOME_FORGOTTEN ? uncertain() : reply.code && serverError(reply), reply.id);
+    if (this.#sent.size <= this.#maxInFlight() / 2) this.#send(); // refill in batches
   }
 
   #finish(entry, error, id) {

@@ -259,7 +259,6 @@ main(int argc, char **argv)
         .connect_timeout_ms = 1000 * number("connect-timeout"),
         .outage_timeout_ms = 1000 * number("outage-timeout"),
         .close_timeout_ms = 1000 * number("close-timeout"),
-        .dedup_window_secs = number("dedup-window"),
         .max_pending = number("max-pending"),
         .listener = listener_cb,
     };

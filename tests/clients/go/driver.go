@@ -118,7 +118,6 @@ func main() {
 		ConnectTimeout: seconds("connect-timeout"),
 		OutageTimeout:  seconds("outage-timeout"),
 		CloseTimeout:   seconds("close-timeout"),
-		DedupWindow:    seconds("dedup-window"),
 		MaxPending:     number("max-pending"),
 	})
 	if err != nil {

@@ -62,7 +62,6 @@ try {
     connectTimeout: number("connect-timeout"),
     outageTimeout: number("outage-timeout"),
     closeTimeout: number("close-timeout"),
-    dedupWindow: number("dedup-window"),
     maxPending: number("max-pending"),
   });
   const cancel = new AbortController();

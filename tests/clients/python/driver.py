@@ -83,7 +83,7 @@ async def main() -> None:
         login=args["login"],
         ca=args["ca"],
         listener=lambda event: emit(event.type, reason=str(event.error or "")),
-        **numbers("connect-timeout", "outage-timeout", "close-timeout", "dedup-window", "max-pending"),
+        **numbers("connect-timeout", "outage-timeout", "close-timeout", "max-pending"),
     )
     work = asyncio.create_task(
         publish(queue) if job == "publish" else queue.consume(handle, **numbers("capacity", "retry-delay"))

@@ -108,7 +108,6 @@ async def connect(
     outage_timeout: float = math.inf,
     close_timeout: float = 30,
     max_pending: int = 1000,
-    dedup_window: float = 300,
     heartbeat: float = 2,
 ) -> Queue:
     """Returns a Queue when it is reachable at one of the addresses. publish() and consume() log in on first use.
@@ -118,7 +117,7 @@ async def connect(
     """
     urls = [url.strip() for url in (addresses.split(",") if isinstance(addresses, str) else addresses)]
     check(urls, "at least one address is required")
-    check(min(max_pending, dedup_window, heartbeat) > 0, "max_pending, dedup_window and heartbeat must be positive")
+    check(min(max_pending, heartbeat) > 0, "max_pending and heartbeat must be positive")
     try:
         for url in map(urlsplit, urls):
             check(url.scheme == "wss" and url.hostname and url.port != 0, f"{url.geturl()!r} is not a wss:// address")
@@ -128,7 +127,7 @@ async def connect(
     except (OSError, ValueError, TypeError, AttributeError) as cause:
         raise HoldfastError(Code.INVALID, f"invalid address, login or ca: {cause}") from cause
     check(publisher or subscriber, "login must contain a username for a publisher or a subscriber")
-    options = Options(urls, tls, listener, heartbeat, outage_timeout, close_timeout, max_pending, dedup_window)
+    options = Options(urls, tls, listener, heartbeat, outage_timeout, close_timeout, max_pending)
     if error := await Reconnector(replace(options, outage_timeout=connect_timeout)).run():
         raise error
     return Queue(options, publisher, subscriber)

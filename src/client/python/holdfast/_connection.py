@@ -76,7 +76,6 @@ class Options:
     outage_timeout: float
     close_timeout: float
     max_pending: int
-    dedup_window: float
 
 
 async def dial(url: str, rotation: int) -> socket.socket:

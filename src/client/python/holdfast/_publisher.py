@@ -1,8 +1,9 @@
-"""Stores every publish until its reply arrives, and resends the unconfirmed publishes in order after each login."""
+"""Stores every publish until its reply arrives, and resends the unconfirmed publishes in order after each login.
+
+The producer id and the sequence numbers let the server recognize a publish that it has already stored.
+"""
 
 import asyncio
-import secrets
-import time
 from base64 import b64encode
 from collections import OrderedDict
 from dataclasses import dataclass
@@ -14,8 +15,10 @@ from ._connection import Code, Connection, Frame, HoldfastError, Reconnector, Op
 # The minimum and maximum of the queue setting max-ws-msg-len.
 MIN_SIZE_LIMIT = 1024
 MAX_SIZE_LIMIT = 1024 * 1024
-# The fraction of the deduplication window in which a publish is retried. The rest allows time for it to arrive.
-USABLE_WINDOW = 0.9
+# The number of publishes that the server remembers for each producer.
+MAX_IN_FLIGHT = 4096
+OUTCOME_FORGOTTEN = 219
+UNCERTAIN_REASON = "the message may or may not be stored: the server can no longer check a retry"
 WIRE_NAMES = {"key": "publisherkey"}
 
 
@@ -32,7 +35,7 @@ class PublishOptions(TypedDict, total=False):
     topic: str
 
 
-def encode(body: str | bytes, options: PublishOptions) -> str:
+def encode(body: str | bytes, options: PublishOptions, seq: int, replied_seq: int) -> str:
     unknown = options.keys() - PublishOptions.__optional_keys__
     check(not unknown, f"unknown publish option: {', '.join(unknown)}")
     check(isinstance(body, str | bytes), "the body must be str or bytes")
@@ -41,7 +44,7 @@ def encode(body: str | bytes, options: PublishOptions) -> str:
     if traceparent := frame.pop("traceparent", None):
         frame["attributes"] = {**frame.get("attributes", {}), "traceparent": traceparent}
     if frame.get("durability") != 0:
-        frame.setdefault("dedupid", secrets.token_hex(16))
+        frame.update(producerseq=seq, producerack=replied_seq)
     return to_json(frame)
 
 
@@ -50,7 +53,9 @@ class Entry:
     text: str
     size: int
     result: asyncio.Future[str]
-    first_sent: float | None = None
+    seq: int
+    is_durable: bool
+    was_sent: bool = False
 
 
 class Publisher:
@@ -62,6 +67,9 @@ class Publisher:
         self._pending: dict[Entry, None] = {}  # _pending and _unsent are used as ordered sets
         self._unsent: OrderedDict[Entry, None] = OrderedDict()
         self._finished = asyncio.Event()
+        self._producer_id = ""
+        self._last_seq = 0
+        self._replied_seq = 0  # no publish up to this sequence number is sent again
         # The server closes the connection on an oversize message without identifying the message. A message that is
         # larger than every message accepted so far is therefore a size probe: nothing is sent after it until its reply
         # arrives.
@@ -70,9 +78,10 @@ class Publisher:
 
     def add(self, body: str | bytes, options: PublishOptions) -> asyncio.Future[str]:
         check(self._login, "login has no publisher credentials")
+        self._last_seq += 1
         try:
-            text = encode(body, options)
-            entry = Entry(text, len(text.encode()), asyncio.Future())
+            text = encode(body, options, self._last_seq, self._replied_seq)
+            entry = Entry(text, len(text.encode()), asyncio.Future(), self._last_seq, options.get("durability") != 0)
         except (TypeError, ValueError) as error:
             raise HoldfastError(Code.INVALID, str(error)) from error
         check(entry.size <= MAX_SIZE_LIMIT, "the message is longer than 1 MiB", Code.TOO_LARGE)
@@ -96,9 +105,14 @@ class Publisher:
             await self._task
 
     def login(self) -> Frame:
-        return self._login
+        return {**self._login, "producerid": self._producer_id}
 
     def logged_in(self, connection: Connection, reply: Frame) -> None:
+        if reply["producerid"] != self._producer_id:
+            for entry in self._pending:
+                if entry.was_sent and entry.is_durable and not entry.result.done():
+                    entry.result.set_exception(HoldfastError(Code.UNCERTAIN, UNCERTAIN_REASON))
+        self._producer_id = reply["producerid"]
         self._connection = connection
         self._send()
 
@@ -119,26 +133,25 @@ class Publisher:
 
     def _send(self) -> None:
         while self._connection and self._unsent and not self._size_probe:
-            if len(self._pending) - len(self._unsent) >= self._options.max_pending:
+            if len(self._pending) - len(self._unsent) >= min(self._options.max_pending, MAX_IN_FLIGHT):
                 return
             entry, _ = self._unsent.popitem(last=False)
             if entry.result.done():
                 continue
-            entry.first_sent = entry.first_sent or time.time()
-            if time.time() - entry.first_sent > USABLE_WINDOW * self._options.dedup_window:
-                reason = "the message may or may not be stored: the outage was longer than the deduplication window"
-                entry.result.set_exception(HoldfastError(Code.UNCERTAIN, reason))
-                continue
+            entry.was_sent = True
             if entry.size > self._max_accepted_size:
                 self._size_probe = entry
             self._connection.request(entry.text, partial(self._on_reply, entry))
 
     def _on_reply(self, entry: Entry, reply: Frame) -> None:
         self._max_accepted_size = max(self._max_accepted_size, entry.size)
+        self._replied_seq = entry.seq
         if entry is self._size_probe:
             self._size_probe = None
         if entry.result.done():  # cancelled
             self._send()
+        elif reply.get("code") == OUTCOME_FORGOTTEN:
+            entry.result.set_exception(HoldfastError(Code.UNCERTAIN, UNCERTAIN_REASON))
         elif "code" in reply:
             entry.result.set_exception(HoldfastError(reply["code"], reply["reason"]))
         else:
