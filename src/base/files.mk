@@ -21,6 +21,7 @@ src_base_libbase_a_SOURCES = \
 	src/base/mailbox.c src/base/mailbox.h \
 	src/base/map.c src/base/map.h \
 	src/base/mem.c src/base/mem.h \
+	src/base/minmax.h \
 	src/base/nearest.c src/base/nearest.h \
 	src/base/now.c src/base/now.h \
 	src/base/status.c src/base/status.h \

@@ -3,7 +3,10 @@
  * A request that finds no message may become a long poll. The poll stays in its queue's
  * list until a message is ready, the poll times out, or its connection closes. While
  * deliveries to the client's node are paused (broker_pause_origin()), the poll waits in
- * a second list that dispatch ignores. */
+ * a second list that dispatch ignores.
+ *
+ * If the next messages are paged out, even a request without a wait time becomes a poll. It
+ * waits in a third list until the pager has read enough for a full reply. */
 #include "broker/api.h"
 
 #include "base/mem.h"
@@ -18,10 +21,13 @@
 #include <string.h>
 
 /* How long a receive request without a wait time still waits if messages are ready but
- * deliveries to the client's node are paused. This happens when an unresponsive node
- * comes back, because its first requests arrive before the pause ends. Without this
- * wait, the client would see an empty queue. */
-#define PAUSED_WAIT_SECS 1
+ * cannot be delivered yet. Either they must be paged in, or deliveries to the client's node
+ * are paused. The latter happens when an unresponsive node comes back, because its first
+ * requests arrive before the pause ends. Without this wait, the client would see an empty
+ * queue. */
+#define SHORT_WAIT_SECS    1
+/* How long a request waits for a page-in if it could already get some messages. */
+#define FULL_REPLY_WAIT_MS 250
 
 struct poll {
     /* Links the poll into the hash map broker.polls, which is keyed by the client's
@@ -31,6 +37,8 @@ struct poll {
     struct leader_queue *lq;
     struct api_request *request;
     struct timer timer;
+    uint64_t begun_ms;
+    bool is_short; /* True if the request has no wait time. */
 };
 
 static void
@@ -86,13 +94,34 @@ lease_messages(struct broker *b, const struct queue *q, struct api_request *requ
     return required_batch;
 }
 
+/* Returns the first ready resident message after `after`, or from the start if that is NULL,
+ * that no paged-out message precedes. Visits at most *left messages and decreases *left. */
+static const struct message *
+next_visible(const struct queue *q,
+             const struct message *after,
+             uint64_t now_ms,
+             unsigned *left)
+{
+    const struct message *m = after;
+    while (*left > 0 && (m = waiting_due(q, m, now_ms)) != NULL) {
+        --*left;
+        if (q->counts.paged == 0)
+            return m;
+        if (backlog_precedes(backlog_first_due(q, slice_of(NULL, 0), now_ms), m))
+            break;
+        if (!backlog_precedes(backlog_first_due(q, message_key(m), now_ms), m))
+            return m;
+    }
+    return NULL;
+}
+
 static uint64_t
 peek_messages(struct broker *b, const struct queue *q, struct api_request *request)
 {
     const struct message *m = NULL;
     unsigned left = LIMIT_BULK_MESSAGES;
-    while (has_reply_space(request) && left-- > 0 &&
-           (m = waiting_due(q, m, b->clock.time_ms)) != NULL)
+    while (has_reply_space(request) &&
+           (m = next_visible(q, m, b->clock.time_ms, &left)) != NULL)
         if (!message_is_expired(m, b->clock.time_ms))
             describe(b, m, &request->messages[request->message_count++]);
     return batch_barrier(b);
@@ -156,23 +185,28 @@ is_of_conn(const void *key, const struct map_node *node)
     return own->conn == other->conn && own->origin == other->origin;
 }
 
+/* Makes the request wait in `list`, unless its gateway is paused. secs is the request's wait
+ * time, which may be 0. */
 static void
 poll_begin(struct broker *b,
            struct leader_queue *lq,
            struct api_request *request,
+           struct list *list,
            uint64_t secs)
 {
     struct poll *poll = mem_calloc(1, sizeof *poll);
     poll->request = request;
     poll->lq = lq;
+    poll->begun_ms = b->clock.time_ms;
+    poll->is_short = secs == 0;
     poll->timer.kind = TIMER_POLL;
     poll->timer.owner = poll;
     map_insert(&b->polls, &poll->in_polls, map_hash_u64(request->rpc.conn));
-    list_push_back(origin_is_paused(b, request->rpc.origin) ? &lq->paused_polls
-                                                            : &lq->polls,
+    list_push_back(origin_is_paused(b, request->rpc.origin) ? &lq->paused_polls : list,
                    &poll->in_leader_queue);
     lq->poll_count++;
-    uint64_t wait_ms = (b->clock.is_slowed ? 500 : 1000) * secs;
+    uint64_t wait_ms =
+        (b->clock.is_slowed ? 500 : 1000) * (poll->is_short ? SHORT_WAIT_SECS : secs);
     timer_set(b, &poll->timer, b->clock.time_ms + wait_ms);
 }
 
@@ -190,23 +224,32 @@ poll_take(struct broker *b, struct poll *poll)
 }
 
 /* Returns the queue's first long poll, or NULL if it has none. A poll whose gateway is
- * paused is returned only if there is no other poll. */
+ * paused or that waits for a page-in is returned only if there is no other poll. */
 static struct poll *
 first_poll(const struct leader_queue *lq)
 {
     struct list_node *node = list_first(&lq->polls);
     if (node == NULL)
         node = list_first(&lq->paused_polls);
+    if (node == NULL)
+        node = list_first(&lq->pager.polls);
     return node == NULL ? NULL : CONTAINER_OF(node, struct poll, in_leader_queue);
+}
+
+static void
+poll_serve(struct broker *b, struct poll *poll)
+{
+    const struct queue *q = poll->lq->queue;
+    struct api_request *request = poll_take(b, poll);
+    struct current_request outer = reply_log_begin(b, &request->rpc, false);
+    serve(b, q, request);
+    reply_log_end(b, outer);
 }
 
 void
 polls_serve(struct broker *b, struct leader_queue *lq)
 {
-    struct api_request *request = poll_take(b, first_poll(lq));
-    struct current_request outer = reply_log_begin(b, &request->rpc, false);
-    serve(b, lq->queue, request);
-    reply_log_end(b, outer);
+    poll_serve(b, first_poll(lq));
 }
 
 void
@@ -224,13 +267,10 @@ poll_forget(struct broker *b, const struct rpc_msg *closed)
         rpc_free(&poll_take(b, poll_of(node))->rpc);
 }
 
-/* Resumed polls go to the front of the queue's poll list, because they were skipped
- * while they were paused. */
-void
-polls_pause_origin(struct leader_queue *lq, uint16_t origin, bool is_paused)
+/* Moves the polls with this origin from a list to the place in front of `before`. */
+static void
+move_polls(struct list *from, uint16_t origin, struct list_node *before)
 {
-    struct list *from = is_paused ? &lq->polls : &lq->paused_polls;
-    struct list_node *before = is_paused ? &lq->paused_polls.head : lq->polls.head.next;
     LIST_FOREACH_SAFE (node, from) {
         if (CONTAINER_OF(node, struct poll, in_leader_queue)->request->rpc.origin !=
             origin)
@@ -238,6 +278,19 @@ polls_pause_origin(struct leader_queue *lq, uint16_t origin, bool is_paused)
         list_remove(node);
         list_insert_before(before, node);
     }
+}
+
+/* Resumed polls go to the front of the queue's poll list, because they were skipped
+ * while they were paused. */
+void
+polls_pause_origin(struct leader_queue *lq, uint16_t origin, bool is_paused)
+{
+    if (!is_paused) {
+        move_polls(&lq->paused_polls, origin, lq->polls.head.next);
+        return;
+    }
+    move_polls(&lq->polls, origin, &lq->paused_polls.head);
+    move_polls(&lq->pager.polls, origin, &lq->paused_polls.head);
 }
 
 void
@@ -273,11 +326,69 @@ static bool
 has_any(struct broker *b, const struct queue *q, const struct api_request *request)
 {
     uint64_t now_ms = b->clock.time_ms;
+    unsigned left = LIMIT_BULK_MESSAGES;
     if ((request->flags & API_BROWSES) != 0)
         return q->messages.count > 0;
     return (request->operation == API_PEEK
-                ? waiting_due(q, NULL, now_ms)
+                ? next_visible(q, NULL, now_ms, &left)
                 : expiry_next_ready(b, leader_queue_of(q), NULL)) != NULL;
+}
+
+/* Returns true if the resident messages at the front are enough for a full reply. In a queue
+ * with keys, this ignores whether their keys are blocked. */
+static bool
+can_fill_reply(const struct broker *b,
+               const struct queue *q,
+               const struct api_request *request)
+{
+    const struct message *m = NULL;
+    unsigned left = LIMIT_BULK_MESSAGES;
+    uint64_t bytes = 0;
+    for (unsigned count = 0; count < request->entries && bytes < LIMIT_RECEIVE_BYTES;
+         count++) {
+        m = next_visible(q, m, b->clock.time_ms, &left);
+        if (m == NULL)
+            /* The search may have ended among messages that wait behind key segments. */
+            return left == 0;
+        bytes += m->body->size;
+    }
+    return true;
+}
+
+/* Returns true if a page-in is likely to give the request more messages than it gets now. */
+static bool
+needs_page_in(const struct broker *b,
+              const struct leader_queue *lq,
+              const struct api_request *request,
+              bool has_messages)
+{
+    return (request->flags & API_BROWSES) == 0 && page_in_is_expected(b, lq) &&
+           !(has_messages && can_fill_reply(b, lq->queue, request));
+}
+
+void
+polls_after_page_in(struct broker *b, struct leader_queue *lq)
+{
+    if (!list_is_empty(&lq->pager.polls) && expiry_is_due(b, lq))
+        expiry_step(b, lq);
+    struct list_node *node;
+    while ((node = list_first(&lq->pager.polls)) != NULL) {
+        struct poll *poll = CONTAINER_OF(node, struct poll, in_leader_queue);
+        bool has_messages =
+            !expiry_is_due(b, lq) && has_any(b, lq->queue, poll->request);
+        bool is_overdue = b->clock.time_ms >= poll->begun_ms + FULL_REPLY_WAIT_MS;
+        if (needs_page_in(b, lq, poll->request, has_messages) &&
+            !(has_messages && is_overdue))
+            return;
+        if (has_messages) {
+            poll_serve(b, poll);
+        } else if (poll->is_short) {
+            poll_end(b, poll);
+        } else {
+            list_remove(node);
+            list_push_back(&lq->polls, node);
+        }
+    }
 }
 
 void
@@ -290,12 +401,15 @@ api_receive(struct broker *b, struct leader_queue *lq, struct api_request *reque
         wait_secs = LIMIT_WAIT_SECS;
     api_catch_up(b, lq);
     bool has_messages = !expiry_is_due(b, lq) && has_any(b, q, request);
-    if (has_messages && !origin_is_paused(b, request->rpc.origin))
+    bool is_paged = q->counts.paged > 0;
+    if (is_paged && needs_page_in(b, lq, request, has_messages))
+        poll_begin(b, lq, request, &lq->pager.polls, wait_secs);
+    else if (has_messages && !origin_is_paused(b, request->rpc.origin))
         serve(b, q, request);
-    else if (has_messages && wait_secs == 0)
-        poll_begin(b, lq, request, PAUSED_WAIT_SECS);
-    else if (wait_secs == 0)
+    else if (!has_messages && wait_secs == 0)
         api_reply(b, request, batch_required_for_read(b));
     else
-        poll_begin(b, lq, request, wait_secs);
+        poll_begin(b, lq, request, &lq->polls, wait_secs);
+    if (is_paged)
+        page_in_on_demand(b, lq);
 }

@@ -59,6 +59,7 @@ broker_new(struct state *state, const struct broker_options *options)
     list_init(&b->dirty);
     list_init(&b->backfills);
     reads_init(&b->reads);
+    pager_init(b, options);
     heap_init(&b->timers);
     return b;
 }
@@ -206,6 +207,12 @@ fire(struct broker *b, struct timer *timer)
     case TIMER_CATCH_UP:
         backfill_catch_up(b, timer->owner);
         break;
+    case TIMER_PAGE_IN:
+        page_in_step(b, timer->owner);
+        break;
+    case TIMER_COMPACT:
+        compaction_step(b, timer->owner);
+        break;
     case TIMER_POLL:
         poll_end(b, timer->owner);
         break;
@@ -246,10 +253,12 @@ broker_tick(struct broker *b, uint64_t now_ms, uint64_t time_ms)
     b->rows = b->notifications = b->expired = 0;
     b->released = 0;
     b->leases_ended = 0;
+    b->pager.tick_in_bytes = 0;
     dispatch_dirty(b);
     struct timer *timer;
     while ((timer = timer_pop(b)) != NULL)
         fire(b, timer);
+    page_out_tick(b);
 }
 
 void
@@ -279,6 +288,8 @@ broker_deadline(const struct broker *b)
         return b->clock.mono_ms;
     const struct heap_node *first = heap_first(&b->timers);
     uint64_t at = first == NULL ? UINT64_MAX : clock_to_mono(&b->clock, first->at);
+    if (b->pager.has_work)
+        at = min_u64(at, b->clock.mono_ms + 1);
     uint64_t deferred_until_ms = batch_deferred_until(b);
     return deferred_until_ms != 0 && deferred_until_ms < at ? deferred_until_ms : at;
 }

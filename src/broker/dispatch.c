@@ -287,6 +287,8 @@ dispatch(struct broker *b, struct leader_queue *lq)
            (m = waiting_ready(lq->queue, b->clock.time_ms)) != NULL) {
         if (b->assigns_left == 0 || batch_is_overdue(b)) {
             dispatch_soon(b, lq);
+            if (lq->queue->counts.paged > 0)
+                page_in_on_demand(b, lq);
             return;
         }
         b->assigns_left--;
@@ -295,7 +297,9 @@ dispatch(struct broker *b, struct leader_queue *lq)
         else
             deliver_next(b, lq, m);
     }
-    if (!list_is_empty(&lq->draining) &&
+    if (lq->queue->counts.paged > 0)
+        page_in_on_demand(b, lq);
+    if (!list_is_empty(&lq->draining) && !page_in_is_expected(b, lq) &&
         waiting_ready(lq->queue, b->clock.time_ms) == NULL)
         end_drains(b, lq);
     if (list_is_linked(&lq->in_dirty))

@@ -15,12 +15,14 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/audit.c src/broker/audit.h \
 	src/broker/authz.c src/broker/authz.h \
 	src/broker/backfill.c src/broker/backfill.h \
+	src/broker/backlog_reader.c src/broker/backlog_reader.h \
 	src/broker/batch.c src/broker/batch.h \
 	src/broker/broker.c src/broker/broker.h \
 	src/broker/bulk.c \
 	src/broker/check.c \
 	src/broker/client.c src/broker/client.h \
 	src/broker/clock.c src/broker/clock.h \
+	src/broker/compaction.c \
 	src/broker/copy.c src/broker/copy.h \
 	src/broker/dead_letters.c src/broker/dead_letters.h \
 	src/broker/delay.c src/broker/delay.h \
@@ -38,11 +40,18 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/operate.c src/broker/operate.h \
 	src/broker/outbox.c src/broker/outbox.h \
 	src/broker/producer.c src/broker/producer.h \
+	src/broker/page_in.c \
+	src/broker/page_out.c \
+	src/broker/page_records.c src/broker/page_records.h \
+	src/broker/page_selection.c \
+	src/broker/pager.c src/broker/pager.h \
+	src/broker/paging.h \
 	src/broker/publish.c src/broker/publish.h \
 	src/broker/reads.c src/broker/reads.h \
 	src/broker/reattach.c \
 	src/broker/rejections.c src/broker/rejections.h \
 	src/broker/reply_log.c src/broker/reply_log.h \
+	src/broker/resident_walk.h \
 	src/broker/segments.h \
 	src/broker/session.c src/broker/session.h \
 	src/broker/settle.c src/broker/settle.h \

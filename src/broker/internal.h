@@ -28,6 +28,7 @@
 #include "broker/broker.h"
 #include "broker/clock.h"
 #include "broker/events.h"
+#include "broker/pager.h"
 #include "broker/rejections.h"
 #include "broker/timer.h"
 #include "queue/dedup.h"
@@ -76,7 +77,7 @@ struct leader_queue {
     struct list polls; /* Long polls, in order of arrival. */
     /* Long polls whose gateway is paused, in order of arrival. */
     struct list paused_polls;
-    uint64_t poll_count; /* The number of long polls in `polls` and `paused_polls`. */
+    uint64_t poll_count; /* The polls in `polls`, `paused_polls` and pager.polls. */
     /* If set, the next message goes to a long poll, if there is one, and not to a
      * consumer. */
     bool prefers_polls;
@@ -98,6 +99,7 @@ struct leader_queue {
     /* The runner of each kind of task, or NULL if no task of that kind is running. */
     struct task_runner *task_runners[TASK_KINDS];
     struct backfill backfill; /* The catch-up state of a subscription. */
+    struct pager_queue pager;
     uint64_t logged_in[QUEUE_TYPE_COUNT][ROLE_COUNT];
     uint64_t tasks; /* The number of logged-in clients, which max-tasks limits. */
     /* The unsent bytes of presettled (at-most-once) deliveries to all of the queue's
@@ -256,6 +258,7 @@ struct broker {
     /* The unsent bytes of presettled (at-most-once) deliveries to all clients. They
      * count towards messages_max. */
     uint64_t presettled_bytes;
+    struct pager pager;
     struct reads reads;
     struct list backfills; /* The backfills that have a read. */
 };

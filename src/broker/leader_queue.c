@@ -76,6 +76,7 @@ leader_queue_new(struct broker *b, struct queue *q)
         clear_in_flight_marks(x);
         consumer_new_saved(lq, x);
     }
+    pager_queue_init(b, lq);
     delays_begin(b, lq);
     sessions_schedule(b, lq);
     leases_schedule(b, lq);
@@ -99,6 +100,7 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
     purge_drop(lq);
     task_runners_drop(b, lq);
     backfill_fini(b, &lq->backfill);
+    pager_queue_fini(b, lq);
     delays_end(b, lq);
     for (struct tree_node *n = tree_first(&q->session_order); n != NULL;
          n = tree_next(n)) {

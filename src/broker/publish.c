@@ -111,7 +111,10 @@ publish_check(const struct broker *b,
         return FAILURE_QUEUE_MEMORY;
     if (!has_valid_fields(publish))
         return FAILURE_INTERNAL;
-    if (b->has_memory_pressure || broker_stored_bytes(b) + cost > b->messages_max)
+    /* While any message is paged out, the last eighth of the memory is kept for page-in. */
+    uint64_t reserve_bytes = b->state->backlog_segments > 0 ? b->messages_max / 8 : 0;
+    if (b->has_memory_pressure ||
+        broker_stored_bytes(b) + cost > b->messages_max - reserve_bytes)
         return FAILURE_NO_MEMORY;
     if (publish->dedup_size > 0 && !publish_may_add_dedup(b))
         return FAILURE_NO_MEMORY;

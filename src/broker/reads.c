@@ -133,5 +133,5 @@ broker_segment_was_read(struct broker *b, uint64_t id, struct blob *bytes)
     }
     issued.read->state = READ_DONE;
     issued.read->bytes = bytes;
-    timer_set(b, issued.read->timer, 0);
+    timer_advance(b, issued.read->timer, 0);
 }

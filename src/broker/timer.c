@@ -18,6 +18,14 @@ timer_set(struct broker *b, struct timer *timer, uint64_t at_ms)
 }
 
 void
+timer_advance(struct broker *b, struct timer *timer, uint64_t at_ms)
+{
+    if (!heap_is_linked(&timer->node) ||
+        timer->node.at > max_u64(at_ms, b->clock.time_ms + 1))
+        timer_set(b, timer, at_ms);
+}
+
+void
 timer_cancel(struct broker *b, struct timer *timer)
 {
     heap_remove(&b->timers, &timer->node);

@@ -17,6 +17,8 @@ enum timer_kind {
     TIMER_PRODUCERS,    /* Queue: the next expiry step for producers is due. */
     TIMER_CATCH_UP,     /* Queue: the next catch-up step of a subscription is due. */
     TIMER_NOTIFICATION, /* Queue: a notification is due. */
+    TIMER_PAGE_IN,      /* Queue: the next page-in step is due. */
+    TIMER_COMPACT,      /* Queue: the next compaction step is due. */
     TIMER_PUSH,         /* Client: live statistics are due. */
     TIMER_POLL,         /* Long poll: the wait times out. */
     TIMER_TASK,         /* Task runner: the next step is due. */
@@ -33,6 +35,9 @@ struct timer {
 /* Starts or reschedules a timer. If at_ms is not in the future, the timer fires 1 ms
  * from now. */
 void timer_set(struct broker *b, struct timer *timer, uint64_t at_ms);
+
+/* Works like timer_set(), but never moves a running timer to a later time. */
+void timer_advance(struct broker *b, struct timer *timer, uint64_t at_ms);
 
 /* Stops a timer if it is running. */
 void timer_cancel(struct broker *b, struct timer *timer);

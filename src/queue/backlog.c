@@ -191,6 +191,47 @@ backlog_next_in_order(const struct backlog_segment *g)
     return stream_segment_of(tree_next(&g->in_streams));
 }
 
+/* Returns the segment at `node` if it belongs to the stream, and otherwise NULL. */
+static struct backlog_segment *
+segment_in_stream(const struct tree_node *node, const struct backlog_stream *stream)
+{
+    struct backlog_segment *g = stream_segment_of(node);
+    return g != NULL && backlog_is_same_stream(&g->stream, stream) ? g : NULL;
+}
+
+struct backlog_segment *
+backlog_previous_in_stream(const struct backlog_segment *g)
+{
+    return segment_in_stream(tree_prev(&g->in_streams), &g->stream);
+}
+
+struct message_in_stream {
+    struct stream_key stream;
+    const struct message *message;
+};
+
+static int
+compare_with_message(const void *wanted, const struct tree_node *node)
+{
+    const struct message_in_stream *key = wanted;
+    int c = compare_with_stream(&key->stream, node);
+    if (c != 0)
+        return c;
+    return backlog_precedes(stream_segment_of(node), key->message) ? 1 : -1;
+}
+
+struct backlog_segment *
+backlog_last_before(const struct queue *q,
+                    const struct backlog_stream *stream,
+                    const struct message *m)
+{
+    struct message_in_stream key = {stream_key_of(stream), m};
+    const struct tree_node *next =
+        tree_lower(&q->streams, &key, false, compare_with_message);
+    return segment_in_stream(next == NULL ? tree_last(&q->streams) : tree_prev(next),
+                             stream);
+}
+
 bool
 backlog_is_same_stream(const struct backlog_stream *a, const struct backlog_stream *b)
 {

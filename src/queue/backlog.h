@@ -63,7 +63,12 @@ struct backlog_leader_fields {
     /* True if this leader created the segment in its current leader epoch and may append
      * to it (invariant P4). */
     bool is_open;
+    /* True if the last attempt to read the segment's front failed permanently. */
+    bool is_unreadable;
+    uint32_t
+        window_bytes; /* The read-ahead window of a key segment (broker/page_in.c). */
     uint64_t append_batch; /* The batch that contains the last append. */
+    uint64_t used_ms;      /* When messages were last paged out to it or in from it. */
 };
 
 /* A segment's entry in the manifest.
@@ -145,6 +150,23 @@ struct backlog_segment *backlog_from_stream(const struct queue *q,
  * segments of one stream are ordered by their fronts. */
 struct backlog_segment *backlog_next_in_order(const struct backlog_segment *g);
 
+/* Returns the segment before g in the order of backlog_from_stream(), or NULL if g is the
+ * first of its stream. */
+struct backlog_segment *backlog_previous_in_stream(const struct backlog_segment *g);
+
+/* Returns the last segment of a stream of waiting messages whose front sorts before m, or
+ * NULL. m must belong to that stream. */
+struct backlog_segment *backlog_last_before(const struct queue *q,
+                                            const struct backlog_stream *stream,
+                                            const struct message *m);
+
+/* Returns the message key of a stream, borrowed from it. */
+static inline struct slice
+backlog_stream_key(const struct backlog_stream *stream)
+{
+    return slice_of(stream->key, stream->key_size);
+}
+
 /* Returns true if both streams have the same kind, priority and message key. */
 bool backlog_is_same_stream(const struct backlog_stream *a,
                             const struct backlog_stream *b);
@@ -180,6 +202,10 @@ bool backlog_precedes(const struct backlog_segment *g, const struct message *m);
 /* Returns true if the format allows m to be paged out. It must be a durable waiting message
  * or dead letter that is not in a subscription and not larger than BACKLOG_MESSAGE_BYTES. */
 bool backlog_can_page_out(const struct message *m);
+
+/* Returns true if m, a message of the segment's stream, sorts after the last message in the
+ * segment's file. */
+bool backlog_sorts_after(const struct backlog_segment *g, const struct message *m);
 
 /* Returns true if a PAGE_OUT record may append `first`, a message of the segment's stream, to
  * the segment. The segment must have space, and `first` must not sort before its last

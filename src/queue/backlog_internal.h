@@ -32,13 +32,6 @@ void backlog_count(struct queue_counts *counts, const struct backlog_segment *g)
 /* Returns true if the queue can have segments of this stream. */
 bool backlog_stream_fits(const struct queue *q, const struct backlog_stream *stream);
 
-/* Returns the message key of a stream, borrowed from it. */
-static inline struct slice
-backlog_stream_key(const struct backlog_stream *stream)
-{
-    return slice_of(stream->key, stream->key_size);
-}
-
 /* --- Operations (backlog_ops.c) --- */
 
 /* Applies a PAGE_OUT record. Aborts if this node computes a different size or checksum. */

@@ -145,8 +145,8 @@ backlog_can_page_out(const struct message *m)
            m->body->size <= BACKLOG_MESSAGE_BYTES;
 }
 
-static bool
-sorts_after_last(const struct backlog_segment *g, const struct message *m)
+bool
+backlog_sorts_after(const struct backlog_segment *g, const struct message *m)
 {
     if (g->count == 0 || g->stream.kind == BACKLOG_DEAD)
         return true;
@@ -158,7 +158,7 @@ sorts_after_last(const struct backlog_segment *g, const struct message *m)
 bool
 backlog_can_append(const struct backlog_segment *g, const struct message *first)
 {
-    return g->size_bytes < BACKLOG_SEGMENT_BYTES && sorts_after_last(g, first);
+    return g->size_bytes < BACKLOG_SEGMENT_BYTES && backlog_sorts_after(g, first);
 }
 
 /* Returns true if a message with this key belongs to the stream. m need not have a body. */
@@ -321,7 +321,7 @@ prepare_page_out(const struct queue *q,
     size_t sample_every = (count + BACKLOG_SAMPLES - 1) / BACKLOG_SAMPLES;
     for (size_t i = 0; i < count; i++) {
         const struct message *m = listed_message(q, page, i);
-        if (!sorts_after_last(update->now, m)) {
+        if (!backlog_sorts_after(update->now, m)) {
             fault = "the record pages messages out in the wrong order";
             break;
         }

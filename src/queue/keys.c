@@ -554,6 +554,31 @@ keys_have_capacity(const struct message *m)
     return has_capacity(m->queue, m->key);
 }
 
+/* --- Inspection for the pager --- */
+
+bool
+keys_is_resident(const struct queue *q, struct slice key)
+{
+    return q->keys != NULL && find_key(q->keys, (struct name){false, key}) != NULL;
+}
+
+const struct tree *
+keys_members(const struct queue *q, struct slice key, uint8_t priority)
+{
+    struct message_key_group *group =
+        q->keys == NULL ? NULL : find_key(q->keys, (struct name){false, key});
+    const struct message wanted = {.fields.priority = priority};
+    const struct subqueue *subqueue =
+        group == NULL ? NULL : *find_subqueue(q->keys, group, &wanted);
+    return subqueue == NULL ? NULL : &subqueue->members;
+}
+
+struct message *
+keys_member_message(const struct tree_node *node)
+{
+    return message_of(node);
+}
+
 /* --- Check --- */
 
 static const char *

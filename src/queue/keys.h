@@ -14,7 +14,7 @@
  * automatically. Each update is O(log n). A queue that does not use keys has no index.
  * The mode can change only while the queue is empty.
  *
- * This header is internal to src/queue. Other code uses queue/waiting.h. */
+ * Only src/queue and the pager use this header. Other code uses queue/waiting.h. */
 #ifndef HF_QUEUE_KEYS_H
 #define HF_QUEUE_KEYS_H
 
@@ -66,6 +66,18 @@ keys_ready_in_batch(const struct queue *q, const struct message *m, uint64_t now
 /* Returns false if the mode is `limit` and the key of m already has key-limit messages
  * in flight. */
 bool keys_have_capacity(const struct message *m);
+
+/* Returns true if a resident message that is waiting or in flight has this message key. */
+bool keys_is_resident(const struct queue *q, struct slice key);
+
+/* Returns the resident messages with this message key and priority in delivery order, or
+ * NULL if there are none. The tree contains waiting messages. If key-mode is `ordered`, it
+ * also contains in-flight messages, and `priority` is ignored. */
+const struct tree *
+keys_members(const struct queue *q, struct slice key, uint8_t priority);
+
+/* Returns the message at a node of a tree from keys_members(). */
+struct message *keys_member_message(const struct tree_node *node);
 
 /* Verifies the queue's entire message key index. Returns a static description of the
  * first fault, or NULL. */

@@ -101,6 +101,9 @@ struct message {
     bool is_unseen : 1;
     /* Leader only. True if a consumer has returned the message for a retry. */
     bool was_retried : 1;
+    /* Leader only. True if the message was paged in for consumers and has been waiting
+     * since then. */
+    bool is_read_ahead : 1;
 };
 
 struct session {

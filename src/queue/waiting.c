@@ -153,6 +153,20 @@ waiting_next(const struct message *m)
     return message_of(tree_next(&m->in_waiting));
 }
 
+struct message *
+waiting_first_of(const struct queue *q, uint8_t priority)
+{
+    return first_after(q, (uint8_t)(priority - 1), UINT64_MAX);
+}
+
+struct message *
+waiting_last_until(const struct queue *q, uint8_t priority, uint64_t until_ms)
+{
+    const struct message *next = first_after(q, priority, until_ms);
+    return message_of(next == NULL ? tree_last(&q->waiting)
+                                   : tree_prev(&next->in_waiting));
+}
+
 struct waiting_walk
 waiting_walk(uint64_t after_ms, uint64_t until_ms)
 {

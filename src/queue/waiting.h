@@ -44,6 +44,14 @@ struct message *waiting_first(const struct queue *q);
 /* Returns the waiting message after m, or NULL. */
 struct message *waiting_next(const struct message *m);
 
+/* Returns the first waiting message with this priority or a later one, or NULL. */
+struct message *waiting_first_of(const struct queue *q, uint8_t priority);
+
+/* Returns the last waiting message that has this priority and a ready time up to until_ms,
+ * or else the last message of an earlier priority. Returns NULL if there is none. */
+struct message *
+waiting_last_until(const struct queue *q, uint8_t priority, uint64_t until_ms);
+
 /* An iterator over the messages with after_ms < ready time <= until_ms. It can be
  * suspended and resumed even if the last visited message has been moved or removed. */
 struct waiting_walk {

@@ -22,6 +22,7 @@ main(void)
     srunner_add_suite(runner, suite_bounds());
     srunner_add_suite(runner, suite_bulk());
     srunner_add_suite(runner, suite_model());
+    srunner_add_suite(runner, suite_paging());
     srunner_add_suite(runner, suite_corrupt());
     srunner_add_suite(runner, suite_queues());
     srunner_add_suite(runner, suite_admission());

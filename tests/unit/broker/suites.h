@@ -22,6 +22,7 @@ Suite *suite_lease(void);
 Suite *suite_login(void);
 Suite *suite_model(void);
 Suite *suite_producer(void);
+Suite *suite_paging(void);
 Suite *suite_rpc(void);
 Suite *suite_queues(void);
 Suite *suite_admission(void);

@@ -2,21 +2,95 @@
 #include "tests/unit/broker/world.h"
 
 #include "base/mem.h"
+#include "broker/segments.h"
+#include "queue/backlog.h"
 
 #include <assert.h>
 #include <string.h>
 
-void
-world_init(struct world *w, uint64_t seed)
+struct world_file *
+world_file(struct world *w, uint64_t segment)
+{
+    for (size_t i = 0; i < w->file_count; i++)
+        if (w->files[i].segment == segment)
+            return &w->files[i];
+    return NULL;
+}
+
+static void
+change_file(void *ctx, const struct backlog_change *change)
+{
+    struct world *w = ctx;
+    struct world_file *file = world_file(w, change->segment);
+    if (file == NULL) {
+        w->files = mem_realloc(w->files, (w->file_count + 1) * sizeof *file);
+        file = &w->files[w->file_count++];
+        *file = (struct world_file){.segment = change->segment};
+    }
+    if (change->bytes != NULL) {
+        assert(change->offset == file->bytes.size);
+        bytes_put_slice(&file->bytes, blob_slice(change->bytes));
+        return;
+    }
+    bytes_fini(&file->bytes);
+    w->file_count--;
+    memmove(file, file + 1, (size_t)(w->files + w->file_count - file) * sizeof *file);
+}
+
+/* Makes the follower's state, which has only committed entries, maintain the files. */
+static void
+connect_files(struct world *w)
+{
+    w->state->backlog_cb = NULL;
+    w->other->backlog_cb = change_file;
+    w->other->backlog_ctx = w;
+}
+
+static struct blob *
+read_file(struct world *w, const struct segment_read *read)
+{
+    if (read->store == STORE_ARCHIVE)
+        return blob_copy(
+            slice_of(w->archive.data + read->segment + read->offset, read->size_bytes));
+    struct world_file *file = world_file(w, read->segment);
+    if (file == NULL || file->is_unavailable)
+        return NULL;
+    assert(read->offset + read->size_bytes <= file->bytes.size);
+    struct blob *bytes =
+        blob_copy(slice_of(file->bytes.data + read->offset, read->size_bytes));
+    if (read->is_suspect)
+        file->corrupt_at = 0;
+    if (file->corrupt_at > read->offset &&
+        file->corrupt_at <= read->offset + read->size_bytes)
+        bytes->data[file->corrupt_at - 1 - read->offset] ^= 0x10;
+    w->read_bytes += read->size_bytes;
+    return bytes;
+}
+
+static void
+init(struct world *w, const struct broker_options *options)
 {
     memset(w, 0, sizeof *w);
-    w->seed = seed;
+    w->seed = options->seed;
     w->now_ms = 1000000;
     w->wall_ms = WORLD_WALL_MS;
     w->state = state_new();
     w->other = state_new();
-    struct broker_options options = {.seed = seed};
-    w->b = broker_new(w->state, &options);
+    w->b = broker_new(w->state, options);
+    connect_files(w);
+}
+
+void
+world_init(struct world *w, uint64_t seed)
+{
+    init(w, &(struct broker_options){.seed = seed});
+}
+
+void
+world_init_paging(struct world *w, const struct broker_options *options)
+{
+    init(w, options);
+    w->is_paging = true;
 }
 
 static void
@@ -35,6 +109,9 @@ world_fini(struct world *w)
     state_free(w->state);
     state_free(w->other);
     bytes_fini(&w->archive);
+    for (size_t i = 0; i < w->file_count; i++)
+        bytes_fini(&w->files[i].bytes);
+    mem_free(w->files);
 }
 
 void
@@ -72,6 +149,7 @@ world_fail_over(struct world *w)
     struct state *old = w->state;
     w->state = w->other;
     w->other = old;
+    connect_files(w);
     broker_set_state(w->b, w->state);
     state_accept_transfer(w->state);
     world_lead(w);
@@ -88,6 +166,9 @@ world_transfer_leadership(struct world *w)
 void
 world_tick(struct world *w, uint64_t ms)
 {
+    struct segment_read read;
+    while (w->is_paging && broker_take_segment_read(w->b, &read))
+        broker_segment_was_read(w->b, read.id, read_file(w, &read));
     w->now_ms += ms;
     w->wall_ms += ms;
     broker_tick(w->b, w->now_ms, broker_cluster_time_ms(w->b) + ms);

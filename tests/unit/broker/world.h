@@ -25,6 +25,16 @@ struct world_conn {
     uint64_t bytes;
 };
 
+/* The committed contents of a backlog segment's file. */
+struct world_file {
+    uint64_t segment;
+    struct bytes bytes;
+    bool is_unavailable; /* If a test sets this, reads of the file return no data. */
+    /* If a test sets this to a file offset plus 1, the byte at that offset is corrupt until a
+     * suspect read repairs it. Change `bytes` instead for permanent corruption. */
+    uint32_t corrupt_at;
+};
+
 struct world {
     struct state *state; /* The leader's state. */
     struct state *other; /* The follower's state, with committed entries only. */
@@ -38,12 +48,23 @@ struct world {
     size_t flight_count;
     /* The committed archive of the only topic, indexed by position. */
     struct bytes archive;
+    bool is_paging;           /* True if world_tick() serves segment reads. */
+    struct world_file *files; /* The backlog's files, in order of creation. */
+    size_t file_count;
+    uint64_t read_bytes; /* The total size of the reads that were served. */
     struct world_conn conns[WORLD_CONNS]; /* Indexed by id modulo WORLD_CONNS. */
     char fault[STATE_FAULT_BYTES];        /* The violation that world_check() found. */
 };
 
 /* Creates two empty states and a broker that is not yet the leader. */
 void world_init(struct world *w, uint64_t seed);
+
+/* Works like world_init(), but passes these options to the broker, and keeps the backlog's
+ * files in memory. world_tick() then completes all pending reads before the broker's tick. */
+void world_init_paging(struct world *w, const struct broker_options *options);
+
+/* Returns the file of a backlog segment, or NULL. */
+struct world_file *world_file(struct world *w, uint64_t segment);
 
 /* Frees the broker, the states and the log. */
 void world_fini(struct world *w);

@@ -1,0 +1,598 @@
+/* Pages messages in shortly before the queue's consumers need them.
+ *
+ * Each step has three phases:
+ *
+ * 1. Planning walks the resident messages and the segments in delivery order. A segment
+ *    is needed if less than a window of messages sorts before its front. A needed segment
+ *    gets a fetch, which is a reader and the amount that it must page in.
+ * 2. Each fetch whose data has arrived writes one PAGE_IN record, and the others start
+ *    their reads. Several fetches run at once, which merges overlapping segments.
+ * 3. The new messages are delivered. If nothing more is being read, short polls and AMQP
+ *    drains that waited for the page-in are completed.
+ *
+ * A step runs when a read completes, when the consumers have taken a part of the window,
+ * when a consumer starts to wait, and twice a second for delayed messages. */
+#include "broker/pager.h"
+
+#include "base/mem.h"
+#include "broker/api.h"
+#include "broker/backlog_reader.h"
+#include "broker/dispatch.h"
+#include "broker/internal.h"
+#include "broker/publish.h"
+#include "broker/resident_walk.h"
+
+#define FETCHES_MAX     16
+#define CHUNK_BYTES     (1u << 20)
+/* A fetch whose reads are at least this large keeps its unused data for LINGER_MS. */
+#define LINGER_BYTES    (256u << 10)
+#define LINGER_MS       100
+/* A segment is read when its front is due within LEAD_MS. The read then takes the messages
+ * that are due within TAKE_MS, so that the next read is not needed at once. */
+#define LEAD_MS         1000
+#define TAKE_MS         3000
+#define CHECK_EVERY_MS  500
+#define BLOCKED_MS      50
+/* For how long the look-ahead limit is reported after it last stopped a read. */
+#define REPORT_MS       30000
+/* Limits on the work in one iteration or step. */
+#define TICK_BYTES_MAX  (2u << 20)
+#define STEP_KEYS_MAX   64
+#define STEP_VISITS_MAX (1u << 15)
+/* The number of overlapping segments that are counted exactly. */
+#define OVERLAPS_MAX    32
+
+struct fetch {
+    struct backlog_reader reader; /* Its segment is 0 if the fetch is free. */
+    uint64_t quota_bytes;         /* The amount that remains to be paged in. */
+    uint64_t used_ms;             /* When the fetch last paged messages in. */
+};
+
+/* The page-in state of a queue that has consumers and segments. */
+struct page_in {
+    struct fetch fetches[FETCHES_MAX];
+    /* The key stream at which planning continues, if is_in_keys is set. */
+    struct backlog_stream next_key;
+    bool is_in_keys;
+    /* How many more times planning must reach the last key stream. */
+    unsigned key_passes;
+    /* Half of the consumed bytes may be read for keys that have no resident message, and
+     * for shared segments in a `fair` queue. A busy key therefore cannot starve them. */
+    int64_t share_bytes;
+    uint64_t delivered;   /* The value of totals.delivered that share_bytes includes. */
+    uint64_t progress_ms; /* When the last message was paged in, or reading began. */
+    uint64_t starved_ms;  /* The last step's time if a consumer then waited, or 0. */
+    bool is_stepping;
+    bool is_finished; /* True during a step that found nothing more to read. */
+};
+
+struct step {
+    struct broker *b;
+    struct leader_queue *lq;
+    struct queue *q;
+    struct page_in *in;
+    uint64_t now_ms;
+    struct window window;
+    bool is_starved;
+    bool has_progress;
+};
+
+/* --- Planning --- */
+
+static bool
+is_due(const struct backlog_segment *g, uint64_t at_ms)
+{
+    return g->stream.kind == BACKLOG_ORDERED || g->front.ready_ms <= at_ms;
+}
+
+/* Returns the fetch for this segment, or a free fetch if `segment` is 0, or NULL. */
+static struct fetch *
+find_fetch(struct page_in *in, uint64_t segment)
+{
+    for (unsigned i = 0; i < FETCHES_MAX; i++)
+        if (in->fetches[i].reader.segment == segment)
+            return &in->fetches[i];
+    return NULL;
+}
+
+static bool
+is_fetching(struct page_in *in, const struct backlog_segment *g)
+{
+    const struct fetch *fetch = find_fetch(in, g->id);
+    return fetch != NULL && fetch->quota_bytes > 0;
+}
+
+static void
+end_fetch(struct broker *b, struct leader_queue *lq, struct fetch *fetch)
+{
+    backlog_reader_release(b, &fetch->reader);
+    *fetch = (struct fetch){.quota_bytes = 0};
+    backlog_reader_init(&fetch->reader, READ_PAGE_IN, &lq->timers[TIMER_PAGE_IN]);
+}
+
+/* Returns a free fetch, ending one that only keeps unused data if necessary. Returns NULL
+ * if all fetches are at work. */
+static struct fetch *
+free_fetch(struct step *s)
+{
+    struct fetch *fetch = find_fetch(s->in, 0);
+    for (unsigned i = 0; fetch == NULL && i < FETCHES_MAX; i++) {
+        if (s->in->fetches[i].quota_bytes > 0)
+            continue;
+        fetch = &s->in->fetches[i];
+        end_fetch(s->b, s->lq, fetch);
+    }
+    return fetch;
+}
+
+/* Requests that quota_bytes are paged in from g, in reads of about chunk_bytes. */
+static void
+request(struct step *s,
+        const struct backlog_segment *g,
+        uint64_t quota_bytes,
+        uint64_t chunk_bytes)
+{
+    struct fetch *fetch = find_fetch(s->in, g->id);
+    if (fetch == NULL && (fetch = free_fetch(s)) == NULL)
+        return;
+    fetch->quota_bytes = max_u64(fetch->quota_bytes, quota_bytes);
+    /* The read should include the message after the last needed one. */
+    chunk_bytes += 2 * (uint64_t)g->left.stored_bytes / g->left.messages;
+    backlog_reader_seek(s->b, &fetch->reader, g, g->front.offset,
+                        (uint32_t)min_u64(chunk_bytes, CHUNK_BYTES));
+}
+
+/* Returns true if the front of `next` sorts before the last message of g. */
+static bool
+overlaps(const struct backlog_segment *g, const struct backlog_segment *next)
+{
+    if (next == NULL || !backlog_is_same_stream(&g->stream, &next->stream))
+        return false;
+    if (g->stream.kind == BACKLOG_WAITING && next->front.ready_ms != g->last_ready_ms)
+        return next->front.ready_ms < g->last_ready_ms;
+    return next->front.order < g->last_order;
+}
+
+/* Returns how much one fetch may take from g. Messages from overlapping segments stay
+ * resident until the other segments have caught up, so these segments share a part of the
+ * budget. */
+static uint64_t
+merge_share_bytes(const struct step *s, const struct backlog_segment *g)
+{
+    uint64_t count = 1;
+    for (const struct backlog_segment *next = backlog_next_in_order(g);
+         overlaps(g, next) && count < OVERLAPS_MAX; next = backlog_next_in_order(next))
+        count++;
+    if (count == 1)
+        return UINT64_MAX;
+    if (count == OVERLAPS_MAX)
+        count = s->q->segments.count;
+    return max_u64(16 * (uint64_t)s->b->pager.limits.append_bytes / count, 1);
+}
+
+/* Advances the walk past the waiting messages that sort before g, and returns their size.
+ * Stops at max_bytes. */
+static uint64_t
+measure_before(struct resident_walk *walk,
+               const struct backlog_segment *g,
+               uint64_t max_bytes)
+{
+    uint64_t bytes = 0;
+    for (unsigned visits = 0; bytes < max_bytes; visits++) {
+        const struct message *m = resident_walk_message(walk);
+        if (visits == STEP_VISITS_MAX)
+            return max_bytes;
+        if (m == NULL)
+            break;
+        bool is_behind = backlog_precedes(g, m);
+        /* A redriven message can have a low id although it sorts behind the segment. */
+        if (is_behind &&
+            (walk->index != WALK_IDS || uuid_compare(&m->id, &g->front.id) > 0))
+            break;
+        if (!is_behind && m->state == MESSAGE_WAITING)
+            bytes += message_cost_bytes(m);
+        walk->node = tree_next(walk->node);
+    }
+    return bytes;
+}
+
+/* Requests the segments of one stream, from g on, that are needed to fill the window.
+ * `bytes` is the size of the messages that are known to precede g, and `walk` is at the
+ * first resident message that it does not include. Returns the requested size that is
+ * already due. */
+static uint64_t
+plan_stream(struct step *s,
+            const struct backlog_segment *g,
+            struct resident_walk walk,
+            uint64_t bytes,
+            struct window window)
+{
+    const struct backlog_stream *stream = &g->stream;
+    uint64_t due_bytes = 0;
+    for (unsigned i = 0; i < FETCHES_MAX; i++, g = backlog_next_in_order(g)) {
+        uint64_t mark = i == 0 ? window.low_bytes : window.high_bytes;
+        if (g == NULL || !backlog_is_same_stream(&g->stream, stream) ||
+            !is_due(g, s->now_ms + LEAD_MS))
+            break;
+        bytes += measure_before(&walk, g, excess_u64(mark, bytes));
+        if (bytes >= mark)
+            break;
+        uint64_t share_bytes = merge_share_bytes(s, g);
+        uint64_t quota_bytes = min_u64(window.high_bytes - bytes, share_bytes);
+        bool reads_ahead =
+            share_bytes == UINT64_MAX && window.low_bytes >= LINGER_BYTES;
+        request(s, g, quota_bytes, reads_ahead ? window.high_bytes : quota_bytes);
+        if (g->leader.is_unreadable)
+            break;
+        uint64_t expected_bytes = min_u64(quota_bytes, g->left.memory_bytes);
+        bytes += expected_bytes;
+        due_bytes += is_due(g, s->now_ms) ? expected_bytes : 0;
+    }
+    return due_bytes;
+}
+
+/* Adapts and returns the segment's own window, before a new fetch. The window doubles if
+ * fetches follow each other quickly, and it shrinks if they do not. */
+static struct window
+adapt_window(const struct step *s, struct backlog_segment *g)
+{
+    uint64_t pause_ms = s->now_ms - g->leader.used_ms;
+    uint64_t bytes = pager_window_of(s->b, s->q, g->leader.window_bytes).low_bytes;
+    if (g->leader.window_bytes > 0 && pause_ms < 25)
+        bytes *= 2;
+    else if (pause_ms > 100)
+        bytes /= 2;
+    struct window window = pager_window_of(s->b, s->q, bytes);
+    g->leader.window_bytes = (uint32_t)window.low_bytes;
+    return window;
+}
+
+/* Reads from the first shared segment regardless of the resident messages before it, if a
+ * consumer cannot use those messages. In a queue with keys, this is the look-ahead. */
+static void
+plan_look_ahead(struct step *s)
+{
+    struct backlog_segment *g = backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms);
+    bool has_share = s->q->settings[SETTING_KEY_MODE] == KEY_MODE_FAIR &&
+                     s->in->share_bytes > 0 &&
+                     s->in->share_bytes >= (int64_t)s->window.low_bytes / 4;
+    if (g == NULL || is_fetching(s->in, g) || !(s->is_starved || has_share))
+        return;
+    struct window window = s->window;
+    if (keys_are_used(s->q) && !pager_may_look_ahead(s->b, s->q)) {
+        if (s->is_starved && g->front.ready_ms <= s->now_ms)
+            s->lq->pager.look_ahead_until_ms = s->now_ms + REPORT_MS;
+        return;
+    }
+    s->lq->pager.look_ahead_until_ms = 0;
+    if (!s->is_starved) {
+        window.low_bytes = window.high_bytes = (uint64_t)s->in->share_bytes;
+        s->in->share_bytes = 0;
+    } else if (keys_are_used(s->q)) {
+        window = adapt_window(s, g);
+    }
+    if (!list_is_empty(&s->lq->pager.polls))
+        window.high_bytes =
+            max_u64(window.high_bytes, min_u64(API_ENTRIES * pager_average_bytes(s->q),
+                                               LIMIT_RECEIVE_BYTES));
+    (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, window);
+}
+
+/* Plans the shared streams. A stream's window also contains the ready messages of the
+ * priorities before it. */
+static void
+plan_shared(struct step *s)
+{
+    const struct backlog_stream first = {.kind = BACKLOG_WAITING};
+    const struct backlog_segment *g = backlog_from_stream(s->q, &first, false);
+    const struct message *m = waiting_due(s->q, NULL, s->now_ms);
+    uint64_t bytes = 0;
+    for (; g != NULL && g->stream.kind != BACKLOG_DEAD && g->stream.key_size == 0;
+         g = backlog_from_stream(s->q, &g->stream, true)) {
+        for (; m != NULL && m->fields.priority < g->stream.priority &&
+               bytes < s->window.low_bytes;
+             m = waiting_due(s->q, m, s->now_ms))
+            bytes += message_cost_bytes(m);
+        struct resident_walk walk =
+            g->stream.kind == BACKLOG_ORDERED
+                ? (struct resident_walk){WALK_IDS, tree_first(&s->q->messages)}
+                : resident_walk_waiting(waiting_first_of(s->q, g->stream.priority));
+        bytes += plan_stream(s, g, walk, bytes, s->window);
+    }
+}
+
+/* Plans the key stream whose first segment is g. Each key has its own window. */
+static void
+plan_key(struct step *s, struct backlog_segment *g)
+{
+    struct slice key = backlog_stream_key(&g->stream);
+    if (!is_due(g, s->now_ms + LEAD_MS) || is_fetching(s->in, g))
+        return;
+    const struct tree *members = keys_members(s->q, key, g->stream.priority);
+    struct resident_walk walk = {WALK_KEY,
+                                 members == NULL ? NULL : tree_first(members)};
+    struct window window = pager_window_of(s->b, s->q, g->leader.window_bytes);
+    uint64_t bytes = measure_before(&walk, g, window.low_bytes);
+    if (bytes >= window.low_bytes)
+        return;
+    bool is_needed_now = s->is_starved && bytes == 0;
+    bool uses_share = !s->is_starved && !keys_is_resident(s->q, key);
+    if ((!is_needed_now && !pager_may_look_ahead(s->b, s->q)) ||
+        (uses_share && s->in->share_bytes <= 0))
+        return;
+    window = adapt_window(s, g);
+    if (uses_share)
+        s->in->share_bytes -= (int64_t)window.high_bytes;
+    (void)plan_stream(s, g, walk, bytes, window);
+}
+
+/* Plans the next key streams. A queue can have very many, so a pass over all of them may
+ * take several steps. */
+static void
+plan_keys(struct step *s)
+{
+    struct page_in *in = s->in;
+    /* This is the last possible shared stream, so the key streams follow it. */
+    const struct backlog_stream shared = {
+        .kind = keys_keep_order(s->q) ? BACKLOG_ORDERED : BACKLOG_WAITING,
+        .priority = UINT8_MAX};
+    struct backlog_segment *g =
+        backlog_from_stream(s->q, in->is_in_keys ? &in->next_key : &shared, false);
+    for (unsigned i = 0; g != NULL && g->stream.kind != BACKLOG_DEAD; i++) {
+        if (i == STEP_KEYS_MAX || free_fetch(s) == NULL) {
+            in->next_key = g->stream;
+            in->is_in_keys = true;
+            return;
+        }
+        plan_key(s, g);
+        g = backlog_from_stream(s->q, &g->stream, true);
+    }
+    in->is_in_keys = false;
+    in->key_passes -= in->key_passes > 0;
+}
+
+/* Requests that every key stream is planned once more. */
+static void
+restart_keys(struct page_in *in)
+{
+    in->key_passes = in->is_in_keys ? 2 : 1;
+}
+
+static void
+plan(struct step *s)
+{
+    struct page_in *in = s->in;
+    uint64_t delivered = s->q->totals.delivered;
+    in->share_bytes +=
+        (int64_t)min_u64((delivered - in->delivered) * pager_average_bytes(s->q) / 2,
+                         s->window.low_bytes);
+    if (in->share_bytes > (int64_t)s->window.low_bytes)
+        in->share_bytes = (int64_t)s->window.low_bytes;
+    in->delivered = delivered;
+    plan_look_ahead(s);
+    plan_shared(s);
+    if (keys_are_used(s->q))
+        plan_keys(s);
+    else
+        in->key_passes = 0;
+}
+
+/* --- Fetching --- */
+
+/* Returns how much the queue may page in now. If memory is exhausted, a queue that has
+ * nothing in flight still gets one message, because consuming frees memory. */
+static uint64_t
+capacity_bytes(const struct step *s)
+{
+    uint64_t bytes = pager_page_in_capacity(s->b);
+    /* A consumer that never acknowledges must not fill the memory of the whole node. */
+    if (setting_is_unlimited(SETTING_MAX_MESSAGES_MEMORY,
+                             s->q->settings[SETTING_MAX_MESSAGES_MEMORY]))
+        bytes = min_u64(bytes,
+                        excess_u64(publish_resident_max(s->b, s->q),
+                                   s->q->counts.in_flight * pager_average_bytes(s->q)));
+    if (s->b->has_memory_pressure && !s->is_starved)
+        return 0;
+    return bytes == 0 && s->is_starved && s->q->counts.in_flight == 0 &&
+                   !s->has_progress
+               ? 1
+               : bytes;
+}
+
+/* Pages in up to max_bytes of the data that the fetch has, and starts its next read if it
+ * needs more. */
+static void
+run_fetch(struct step *s,
+          struct fetch *fetch,
+          struct backlog_segment *g,
+          uint64_t max_bytes)
+{
+    struct backlog_reader *reader = &fetch->reader;
+    struct page_in_builder builder;
+    struct stored_message stored;
+    enum reader_result result;
+    bool is_done = false;
+    backlog_reader_seek(s->b, reader, g, g->front.offset, reader->chunk_bytes);
+    page_in_begin(&builder, g);
+    while ((result = backlog_reader_next(s->b, reader, g, &stored)) <=
+           READER_CORRUPT_BODY) {
+        is_done = g->stream.kind == BACKLOG_WAITING &&
+                  stored.message.ready_ms > s->now_ms + TAKE_MS;
+        bool is_wanted = !is_done && builder.memory_bytes < max_bytes;
+        g->leader.is_unreadable = false;
+        if (!page_in_add(&builder, g, &stored, is_wanted) ||
+            (!is_wanted && backlog_has_message(g, stored.number)))
+            break;
+    }
+    if (result == READER_UNREADABLE)
+        g->leader.is_unreadable = s->lq->pager.has_had_unreadable = true;
+    fetch->quota_bytes = is_done || result == READER_END
+                             ? 0
+                             : excess_u64(fetch->quota_bytes, builder.memory_bytes);
+    if (page_in_has_effect(&builder, g)) {
+        s->has_progress = true;
+        fetch->used_ms = s->now_ms;
+    }
+    pager_read_ahead(s->b, s->lq, &builder);
+}
+
+/* Returns true if a finished fetch should keep its data for the next one. */
+static bool
+may_linger(const struct step *s, const struct fetch *fetch)
+{
+    return fetch->reader.chunk_bytes >= LINGER_BYTES &&
+           s->now_ms < fetch->used_ms + LINGER_MS &&
+           reads_free_slots(s->b, READ_PAGE_IN) > FETCHES_MAX * 2;
+}
+
+/* Runs all fetches. Returns true if one of them is likely to page in messages that are
+ * already due. */
+static bool
+run_fetches(struct step *s)
+{
+    struct timer *timer = &s->lq->timers[TIMER_PAGE_IN];
+    bool is_reading = false;
+    for (struct fetch *fetch = s->in->fetches; fetch < s->in->fetches + FETCHES_MAX;
+         fetch++) {
+        if (fetch->reader.segment == 0)
+            continue;
+        struct backlog_segment *g = backlog_find(s->q, fetch->reader.segment);
+        uint64_t max_bytes = min_u64(fetch->quota_bytes, capacity_bytes(s));
+        if (g != NULL && max_bytes > 0) {
+            if (s->b->pager.tick_in_bytes < TICK_BYTES_MAX)
+                run_fetch(s, fetch, g, max_bytes);
+            else
+                timer_advance(s->b, timer, 0);
+            g = backlog_find(s->q, fetch->reader.segment);
+        } else if (fetch->quota_bytes > 0) {
+            g = NULL; /* The segment is gone, or the memory is full. */
+            timer_advance(s->b, timer, s->now_ms + BLOCKED_MS);
+        }
+        if (g == NULL || (fetch->quota_bytes == 0 && !may_linger(s, fetch)))
+            end_fetch(s->b, s->lq, fetch);
+        else if (fetch->quota_bytes == 0)
+            timer_advance(s->b, timer, fetch->used_ms + LINGER_MS);
+        else
+            is_reading =
+                is_reading || (!g->leader.is_unreadable && is_due(g, s->now_ms));
+    }
+    return is_reading;
+}
+
+/* --- Steps --- */
+
+static bool
+has_waiting_segments(const struct queue *q)
+{
+    return q->counts.paged > q->counts.paged_dead;
+}
+
+void
+page_in_on_demand(struct broker *b, struct leader_queue *lq)
+{
+    struct pager_queue *pq = &lq->pager;
+    if (pq->page_in != NULL && pq->page_in->is_stepping)
+        return;
+    if (list_is_empty(&pq->polls) &&
+        (!has_waiting_segments(lq->queue) ||
+         (!leader_queue_has_demand(lq) &&
+          lq->queue->totals.delivered < pq->check_at_delivered)))
+        return;
+    if (pq->page_in != NULL)
+        restart_keys(pq->page_in);
+    timer_advance(b, &lq->timers[TIMER_PAGE_IN], 0);
+}
+
+bool
+page_in_is_expected(const struct broker *b, const struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    if (!has_waiting_segments(q) ||
+        (lq->pager.page_in != NULL && lq->pager.page_in->is_finished))
+        return false;
+    return keys_are_used(q) ||
+           backlog_first_due(q, slice_of(NULL, 0), b->clock.time_ms) != NULL;
+}
+
+void
+page_in_stop(struct broker *b, struct leader_queue *lq)
+{
+    struct page_in *in = lq->pager.page_in;
+    for (unsigned i = 0; in != NULL && i < FETCHES_MAX; i++)
+        backlog_reader_release(b, &in->fetches[i].reader);
+    mem_free(in);
+    lq->pager.page_in = NULL;
+}
+
+static struct page_in *
+page_in_of(struct broker *b, struct leader_queue *lq)
+{
+    if (lq->pager.page_in != NULL)
+        return lq->pager.page_in;
+    struct page_in *in = mem_calloc(1, sizeof *in);
+    for (unsigned i = 0; i < FETCHES_MAX; i++)
+        end_fetch(b, lq, &in->fetches[i]);
+    in->delivered = lq->queue->totals.delivered;
+    in->progress_ms = b->clock.time_ms;
+    lq->pager.page_in = in;
+    return in;
+}
+
+/* Delivers what has been paged in. If is_reading is false, also completes the requests
+ * that would otherwise wait for more. */
+static void
+deliver(struct step *s, bool is_reading)
+{
+    struct page_in *in = s->in;
+    if (s->has_progress || !is_reading || !s->is_starved)
+        in->progress_ms = s->now_ms;
+    /* A read that hangs must not hold an AMQP drain forever. */
+    in->is_finished =
+        !is_reading || s->now_ms >= in->progress_ms + READER_UNAVAILABLE_MS;
+    polls_after_page_in(s->b, s->lq);
+    dispatch(s->b, s->lq);
+    in->is_finished = false;
+    if (in->starved_ms != 0)
+        s->b->pager.wait_ms += s->now_ms - in->starved_ms;
+    in->starved_ms = is_reading && pager_is_starved(s->b, s->lq) ? s->now_ms : 0;
+}
+
+void
+page_in_step(struct broker *b, struct leader_queue *lq)
+{
+    struct timer *timer = &lq->timers[TIMER_PAGE_IN];
+    struct step s = {.b = b, .lq = lq, .q = lq->queue, .now_ms = b->clock.time_ms};
+    if (b->is_quiet) {
+        timer_set(b, timer, 0);
+        return;
+    }
+    s.window = pager_measure(b, lq);
+    if (!has_waiting_segments(s.q) || !pager_has_consumers(b, lq)) {
+        page_in_stop(b, lq);
+        lq->pager.check_at_delivered = s.q->totals.delivered + 1;
+        polls_after_page_in(b, lq);
+        dispatch(b, lq);
+        return;
+    }
+    s.in = page_in_of(b, lq);
+    s.in->is_stepping = true;
+    if (s.in->key_passes == 0)
+        restart_keys(s.in);
+    polls_after_page_in(b, lq);
+    s.is_starved = pager_is_starved(b, lq);
+    plan(&s);
+    bool is_reading = run_fetches(&s);
+    if (s.has_progress)
+        restart_keys(s.in);
+    /* Without a free fetch, the keys are planned further when a read completes. */
+    bool continues = s.has_progress || (s.in->key_passes > 0 && free_fetch(&s) != NULL);
+    uint64_t delivered = s.q->totals.delivered;
+    deliver(&s, is_reading || continues);
+    s.in->is_stepping = false;
+    uint64_t margin =
+        (s.window.high_bytes - s.window.low_bytes) / pager_average_bytes(s.q);
+    lq->pager.check_at_delivered = delivered + max_u64(margin / 2, 1);
+    uint64_t pause_ms = list_is_empty(&lq->pager.polls) ? CHECK_EVERY_MS : BLOCKED_MS;
+    continues = continues || s.q->totals.delivered != delivered;
+    timer_advance(b, timer, continues ? 0 : s.now_ms + pause_ms);
+}

@@ -1,0 +1,361 @@
+/* Decides when and from which queue to page out, and writes the PAGE_OUT records.
+ *
+ * Nothing happens while the node is below its budget and has no deep backlog. Otherwise
+ * a scan visits a bounded number of queues per iteration. It sorts them into size
+ * classes, and it estimates how much resident memory cannot be paged out. The pager then
+ * selects messages from a queue of the largest class (page_selection.c), and writes them
+ * in records of at most 1 MiB.
+ *
+ * A queue whose backlog on disk exceeds the budget is paged out even below the budget.
+ * Its new messages would be paged out anyway, and doing so early keeps snapshots
+ * small. */
+#include "broker/pager.h"
+
+#include "broker/delay.h"
+#include "broker/internal.h"
+
+#include <assert.h>
+
+#define RECORD_BYTES        (1u << 20)
+/* Limits on the work in one iteration. */
+#define TICK_QUEUES_MAX     512
+#define TICK_RECORDS_MAX    512
+#define TICK_SELECTIONS_MAX 128
+/* The number of segments that are examined to find one that accepts an append. */
+#define CANDIDATES_MAX      8
+
+/* --- Choosing the queue --- */
+
+/* Estimates the size of the queue's messages that can be paged out. */
+static uint64_t
+pageable_bytes(const struct leader_queue *lq)
+{
+    const struct queue *q = lq->queue;
+    uint64_t resident = queue_resident_bytes(q);
+    uint64_t count = excess_u64(q->waiting.count + q->dead.count,
+                                q->counts.messages - q->counts.durable);
+    if (count == 0 || q->subscription != NULL)
+        return 0;
+    uint64_t average = resident / (q->counts.messages - q->counts.paged);
+    return min_u64(count * average, excess_u64(resident, lq->pager.floor_bytes));
+}
+
+/* Puts the queue into the lists from which page-out chooses, and returns its pageable
+ * size. */
+static uint64_t
+rank_queue(struct broker *b, struct leader_queue *lq)
+{
+    struct pager *p = &b->pager;
+    struct pager_queue *pq = &lq->pager;
+    uint64_t resident = queue_resident_bytes(lq->queue);
+    pq->floor_bytes =
+        b->clock.time_ms < pq->floor_until_ms ? min_u64(pq->floor_bytes, resident) : 0;
+    pq->deep_floor_bytes = min_u64(pq->deep_floor_bytes, resident);
+    uint64_t bytes = pageable_bytes(lq);
+    if (list_is_linked(&pq->in_rank))
+        list_remove(&pq->in_rank);
+    if (bytes >= p->limits.min_bytes) {
+        uint64_t rank = min_u64(63 - (uint64_t)__builtin_clzll(bytes), PAGER_RANKS - 1);
+        list_push_back(&p->ranks[rank], &pq->in_rank);
+    }
+    if (lq->queue->counts.paged_bytes > p->limits.budget_bytes &&
+        resident > pq->deep_floor_bytes + p->limits.append_bytes / 2 &&
+        !list_is_linked(&pq->in_deep))
+        list_push_back(&p->deep, &pq->in_deep);
+    return bytes;
+}
+
+/* Continues or starts the scan of the queues. The pause between two scans grows with the
+ * number of queues, so the average cost per iteration is constant. */
+static void
+scan_queues(struct broker *b)
+{
+    struct pager *p = &b->pager;
+    if (p->scan_left == 0 && b->clock.mono_ms < p->scan_at_ms)
+        return;
+    if (p->scan_left == 0) {
+        p->scan_left = b->state->queue_count;
+        p->scan_bytes = 0;
+    }
+    p->scan_left = (uint32_t)min_u64(p->scan_left, b->state->queue_count);
+    for (unsigned i = 0; i < TICK_QUEUES_MAX && p->scan_left > 0; i++, p->scan_left--) {
+        struct list_node *node = list_pop_front(&p->queues);
+        list_push_back(&p->queues, node);
+        p->scan_bytes +=
+            rank_queue(b, CONTAINER_OF(node, struct leader_queue, pager.in_queues));
+    }
+    if (p->scan_left > 0)
+        return;
+    p->fixed_bytes = excess_u64(broker_stored_bytes(b), p->scan_bytes);
+    p->scan_at_ms = b->clock.mono_ms + b->state->queue_count / 32;
+}
+
+/* Returns the memory that pageable messages may use now. Subscriptions can take up to half
+ * of the budget (broker/subscription_budget.h). */
+static uint64_t
+current_budget_bytes(const struct broker *b)
+{
+    uint64_t bytes = b->pager.limits.budget_bytes;
+    bytes -= min_u64(b->state->subscription_bytes, bytes / 2);
+    return b->has_memory_pressure ? bytes / 4 : bytes;
+}
+
+/* Returns by how much the node's resident messages exceed the budget. */
+static uint64_t
+excess_bytes(const struct broker *b)
+{
+    uint64_t max_bytes = current_budget_bytes(b) + b->pager.fixed_bytes;
+    return excess_u64(broker_stored_bytes(b), min_u64(max_bytes, b->messages_max / 2));
+}
+
+static struct leader_queue *
+pop_largest(struct pager *p)
+{
+    for (unsigned rank = PAGER_RANKS; rank-- > 0;)
+        if (!list_is_empty(&p->ranks[rank]))
+            return CONTAINER_OF(list_pop_front(&p->ranks[rank]), struct leader_queue,
+                                pager.in_rank);
+    return NULL;
+}
+
+/* Excludes the queue's resident messages from page-out for a while, because an attempt
+ * has found nothing that it could page out. */
+static void
+set_floor(const struct broker *b, struct leader_queue *lq)
+{
+    lq->pager.floor_bytes = lq->pager.deep_floor_bytes =
+        queue_resident_bytes(lq->queue);
+    lq->pager.floor_until_ms = b->clock.time_ms + 1000 + b->state->queue_count;
+}
+
+/* Tries to select messages from the next queue that should be paged out. Returns false if
+ * there is no such queue. */
+static bool
+try_next_queue(struct broker *b)
+{
+    struct pager *p = &b->pager;
+    uint64_t excess = excess_bytes(b);
+    /* A selection is much larger than the excess, so that it fills a segment. */
+    uint64_t wanted_bytes =
+        min_u64(max_u64(excess, p->limits.budget_bytes / 4), BACKLOG_SEGMENT_BYTES);
+    struct leader_queue *lq = excess > 0 ? pop_largest(p) : NULL;
+    if (lq != NULL) {
+        if (!selection_make(b, lq, wanted_bytes, false, &p->selection))
+            set_floor(b, lq);
+        return true;
+    }
+    if (list_is_empty(&p->deep))
+        return false;
+    lq = CONTAINER_OF(list_pop_front(&p->deep), struct leader_queue, pager.in_deep);
+    if (!selection_make(b, lq, wanted_bytes, true, &p->selection))
+        lq->pager.deep_floor_bytes = queue_resident_bytes(lq->queue);
+    return true;
+}
+
+/* --- Writing records --- */
+
+/* Returns true if the leader should append `first` and its successors to g. Delayed
+ * messages do not follow ready ones, because no later ready message could follow them. */
+static bool
+accepts(const struct broker *b,
+        const struct backlog_segment *g,
+        const struct message *first)
+{
+    uint64_t now_ms = b->clock.time_ms;
+    if (g == NULL || !g->leader.is_open || g->leader.is_unreadable ||
+        g->size_bytes >= b->pager.limits.segment_bytes)
+        return false;
+    if (g->stream.kind == BACKLOG_WAITING && first->ready_ms > now_ms &&
+        g->last_ready_ms <= now_ms)
+        return false;
+    return backlog_can_append(g, first);
+}
+
+/* Returns the segment to which the selection can be appended from `first` on, or NULL. */
+static const struct backlog_segment *
+find_open_segment(const struct broker *b,
+                  const struct selection *selection,
+                  const struct message *first)
+{
+    const struct queue *q = first->queue;
+    bool is_dead = selection->stream.kind == BACKLOG_DEAD;
+    const struct backlog_segment *g = backlog_find(
+        q, is_dead ? selection->lq->pager.dead_segment : selection->segment);
+    if (accepts(b, g, first))
+        return g;
+    g = is_dead ? NULL : backlog_last_before(q, &selection->stream, first);
+    for (unsigned i = 0; g != NULL && i < CANDIDATES_MAX; i++) {
+        if (accepts(b, g, first))
+            return g;
+        g = backlog_previous_in_stream(g);
+    }
+    return NULL;
+}
+
+/* Returns a random segment id that is not 0 and that the queue does not use. */
+static uint64_t
+new_segment_id(struct broker *b, const struct queue *q)
+{
+    uint64_t id;
+    do { /* The id has 62 random bits, so a repetition is practically impossible. */
+        struct uuid random = clock_session_id(&b->clock);
+        id = get_u64(random.b + UUID_SIZE - sizeof id);
+    } while (id == 0 || backlog_find(q, id) != NULL);
+    return id;
+}
+
+/* Returns the selected message at this index, or NULL if it has been delivered, removed or
+ * reordered since it was selected. */
+static struct message *
+selected_at(const struct selection *selection, size_t index)
+{
+    const struct selected_message *selected =
+        (const struct selected_message *)(const void *)selection->messages.data + index;
+    struct message *m = queue_message(selection->lq->queue, &selected->id);
+    if (m == NULL || m->order != selected->order || m->ready_ms != selected->ready_ms ||
+        (m->state == MESSAGE_DEAD) != (selection->stream.kind == BACKLOG_DEAD))
+        return NULL;
+    return backlog_can_page_out(m) && !m->is_damaged ? m : NULL;
+}
+
+static size_t
+selected_count(const struct selection *selection)
+{
+    return selection->messages.size / sizeof(struct selected_message);
+}
+
+/* Moves the ids of the selection's next messages to `ids`, until they fill one record.
+ * Returns the size of those messages. */
+static uint64_t
+take_ids(struct broker *b, struct selection *selection, struct bytes *ids)
+{
+    uint64_t max_bytes = min_u64(RECORD_BYTES, b->pager.limits.segment_bytes);
+    uint64_t file_bytes = 0;
+    uint64_t memory_bytes = 0;
+    for (; selection->next < selected_count(selection) &&
+           ids->size < BACKLOG_PAGE_MESSAGES * UUID_SIZE;
+         selection->next++) {
+        struct message *m = selected_at(selection, selection->next);
+        if (m == NULL)
+            continue;
+        file_bytes += stored_message_size(m);
+        if (file_bytes > max_bytes && ids->size > 0)
+            break;
+        memory_bytes += message_cost_bytes(m);
+        delay_message_leaves(selection->lq, m);
+        bytes_put(ids, m->id.b, UUID_SIZE);
+    }
+    return memory_bytes;
+}
+
+/* Pages out the selection's next messages to g, or to a new segment if g is NULL. Returns
+ * their size. */
+static uint64_t
+add_record(struct broker *b,
+           struct selection *selection,
+           const struct backlog_segment *g)
+{
+    struct leader_queue *lq = selection->lq;
+    struct bytes ids = {0};
+    uint64_t memory_bytes = take_ids(b, selection, &ids);
+    struct record record;
+    record.type = RECORD_PAGE_OUT;
+    record.queue = lq->queue->number;
+    record.page_out = (struct record_page_out){
+        .segment = g != NULL ? g->id : new_segment_id(b, lq->queue),
+        .offset = g != NULL ? g->size_bytes : 0,
+        .stream = selection->stream,
+        .ids = slice_of(ids.data, ids.size),
+    };
+    batch_begin(b, false);
+    struct backlog_segment *now =
+        backlog_page_out(b->state, lq->queue, &record.page_out);
+    batch_add(b, lq, &record);
+    now->leader.is_open = true;
+    now->leader.append_batch = batch_open_number(b);
+    now->leader.used_ms = b->clock.time_ms;
+    selection->segment = now->id;
+    if (now->stream.kind == BACKLOG_DEAD)
+        lq->pager.dead_segment = now->id;
+    lq->queue->totals.paged_out += ids.size / UUID_SIZE;
+    bytes_fini(&ids);
+    return memory_bytes;
+}
+
+/* Writes the next record of the current selection, and ends the selection after its last
+ * message. Returns the size of the messages that were paged out. */
+static uint64_t
+continue_selection(struct broker *b)
+{
+    struct selection *selection = &b->pager.selection;
+    struct leader_queue *lq = selection->lq;
+    const struct message *first = NULL;
+    uint64_t bytes = 0;
+    while (selection->next < selected_count(selection) &&
+           (first = selected_at(selection, selection->next)) == NULL)
+        selection->next++;
+    if (first != NULL) {
+        const struct backlog_segment *g = find_open_segment(b, selection, first);
+        if (g != NULL || b->state->backlog_segments < PAGER_SEGMENTS_MAX)
+            bytes = add_record(b, selection, g);
+        else
+            set_floor(b, lq);
+    }
+    if (bytes > 0) {
+        compaction_schedule(b, lq);
+        if (pager_has_consumers(b, lq))
+            timer_advance(b, &lq->timers[TIMER_PAGE_IN], 0);
+    }
+    if (bytes == 0 || selection->next == selected_count(selection)) {
+        selection_fini(selection);
+        rank_queue(b, lq);
+    }
+    return bytes;
+}
+
+/* Pages out up to quota_bytes. Returns true if more work may remain. */
+static bool
+page_out(struct broker *b, uint64_t quota_bytes)
+{
+    unsigned selections = 0;
+    unsigned records = 0;
+    while (quota_bytes > 0 && records < TICK_RECORDS_MAX &&
+           selections < TICK_SELECTIONS_MAX) {
+        if (b->pager.selection.lq != NULL) {
+            quota_bytes = excess_u64(quota_bytes, continue_selection(b));
+            records++;
+        } else if (try_next_queue(b)) {
+            selections++;
+        } else {
+            return false;
+        }
+    }
+    return true;
+}
+
+void
+page_out_tick(struct broker *b)
+{
+    struct pager *p = &b->pager;
+    uint64_t stored_bytes = broker_stored_bytes(b);
+    uint64_t budget = p->limits.budget_bytes;
+    bool is_needed =
+        stored_bytes > current_budget_bytes(b) ||
+        (b->state->backlog_bytes > budget / 2 && stored_bytes > p->limits.append_bytes);
+    p->has_work = false;
+    if ((!is_needed && p->selection.lq == NULL) || budget == 0 || b->is_full) {
+        p->stored_bytes = stored_bytes;
+        return;
+    }
+    if (b->is_quiet) {
+        p->has_work = true;
+        return;
+    }
+    scan_queues(b);
+    /* The quota includes the growth since the last iteration, so that page-out keeps up
+     * with any rate of publishing. */
+    uint64_t quota_bytes = RECORD_BYTES + excess_u64(stored_bytes, p->stored_bytes);
+    p->has_work =
+        page_out(b, min_u64(quota_bytes, BACKLOG_SEGMENT_BYTES)) || p->scan_left > 0;
+    p->stored_bytes = broker_stored_bytes(b);
+}

@@ -1,0 +1,104 @@
+/* Writes PAGE_IN and SEGMENT_DROP records, and updates the leader's state for the
+ * messages that they affect. */
+#include "broker/page_records.h"
+
+#include "broker/admin.h"
+#include "broker/delay.h"
+#include "broker/dispatch.h"
+#include "broker/internal.h"
+
+#include <assert.h>
+
+/* Page-in continues under memory pressure, because only consumers and purges can relieve
+ * it. Each record is then limited to this size. */
+#define PRESSURE_BYTES (64u << 10)
+
+struct arrival {
+    struct broker *b;
+    bool is_read_ahead;
+    bool has_damaged;
+};
+
+uint64_t
+pager_page_in_capacity(const struct broker *b)
+{
+    uint64_t free_bytes = excess_u64(b->messages_max, broker_stored_bytes(b));
+    return b->has_memory_pressure ? min_u64(free_bytes, PRESSURE_BYTES) : free_bytes;
+}
+
+static void
+on_resident(void *ctx, struct message *m)
+{
+    struct arrival *arrival = ctx;
+    if (m->state == MESSAGE_WAITING)
+        delay_message_waits(arrival->b, leader_queue_of(m->queue), m);
+    m->is_read_ahead = arrival->is_read_ahead;
+    arrival->has_damaged = arrival->has_damaged || m->is_damaged;
+}
+
+static void
+add_page_in(struct broker *b,
+            struct leader_queue *lq,
+            struct page_in_builder *builder,
+            bool is_read_ahead)
+{
+    struct queue *q = lq->queue;
+    struct backlog_segment *g = backlog_find(q, builder->page.segment);
+    struct arrival arrival = {.b = b, .is_read_ahead = is_read_ahead};
+    if (page_in_has_effect(builder, g)) {
+        struct record record;
+        record.type = RECORD_PAGE_IN;
+        record.queue = q->number;
+        record.page_in = builder->page;
+        g->leader.used_ms = b->clock.time_ms;
+        batch_begin(b, builder->count == g->left.messages); /* Invariant P6. */
+        backlog_page_in(b->state, q, &record.page_in, on_resident, &arrival);
+        batch_add(b, lq, &record);
+        q->totals.paged_in += builder->count;
+        b->pager.tick_in_bytes += builder->memory_bytes;
+        dispatch_soon(b, lq);
+    }
+    bytes_fini(&builder->messages);
+    if (arrival.has_damaged)
+        admin_dead_letter_damaged(b, lq);
+}
+
+void
+pager_page_in(struct broker *b,
+              struct leader_queue *lq,
+              struct page_in_builder *builder)
+{
+    add_page_in(b, lq, builder, false);
+}
+
+void
+pager_read_ahead(struct broker *b,
+                 struct leader_queue *lq,
+                 struct page_in_builder *builder)
+{
+    add_page_in(b, lq, builder, true);
+}
+
+uint64_t
+pager_drop_segments(struct broker *b,
+                    struct leader_queue *lq,
+                    const uint64_t *ids,
+                    uint32_t count)
+{
+    struct queue *q = lq->queue;
+    struct bytes encoded = {0};
+    uint64_t before = q->counts.paged;
+    assert(count > 0 && count <= BACKLOG_PAGE_MESSAGES);
+    for (uint32_t i = 0; i < count; i++)
+        put_u64(bytes_extend(&encoded, sizeof ids[i]), ids[i]);
+    struct record record;
+    record.type = RECORD_SEGMENT_DROP;
+    record.queue = q->number;
+    record.segments = slice_of(encoded.data, encoded.size);
+    batch_begin(b, true);
+    backlog_drop(b->state, q, record.segments);
+    batch_add(b, lq, &record);
+    bytes_fini(&encoded);
+    dispatch_soon(b, lq);
+    return before - q->counts.paged;
+}

@@ -1,0 +1,499 @@
+/* Chooses the messages of a queue that are paged out next.
+ *
+ * Dead letters come first, then the messages of a large message key, and then the
+ * largest shared stream. Sizes of keys and streams are estimated from a sample of the
+ * waiting messages, so that publishing maintains no counters for them.
+ *
+ * Within a stream, the selection starts at the message that will be delivered last and
+ * extends towards the front. It is written in ascending order. If enough messages sort
+ * after the stream's last segment, only those are selected, so they continue that
+ * segment. Otherwise older messages form a new segment. Ready and delayed messages are
+ * never selected together. */
+#include "broker/pager.h"
+
+#include "broker/internal.h"
+#include "broker/resident_walk.h"
+
+#include <stdlib.h>
+
+#define SAMPLES      64
+#define KEY_ATTEMPTS 8
+/* The number of messages that one selection may visit. */
+#define VISITS_MAX   (1u << 17)
+/* The number of segments that are added up to decide whether a stream is deep. */
+#define DEEP_MAX     64
+
+struct selector {
+    struct broker *b;
+    struct leader_queue *lq;
+    const struct queue *q;
+    uint64_t now_ms;
+    uint64_t wanted_bytes;
+    bool is_deep_only;
+    struct selection *selection;
+};
+
+/* The resident messages of one stream that are either ready or delayed. */
+struct candidates {
+    struct backlog_stream stream;
+    bool is_delayed;           /* Always false for BACKLOG_ORDERED. */
+    struct resident_walk walk; /* Starts at the last message and moves backwards. */
+    /* The last message of the front, which stays resident with all that precede it. May be
+     * NULL. */
+    const struct message *front_end;
+};
+
+void
+selection_fini(struct selection *selection)
+{
+    bytes_fini(&selection->messages);
+    selection->lq = NULL;
+}
+
+static uint64_t
+min_selection_bytes(const struct selector *s)
+{
+    const struct pager_limits *limits = &s->b->pager.limits;
+    return s->is_deep_only ? limits->append_bytes : limits->min_bytes;
+}
+
+static struct backlog_segment *
+first_segment(const struct queue *q, const struct backlog_stream *stream)
+{
+    struct backlog_segment *g = backlog_from_stream(q, stream, false);
+    return g != NULL && backlog_is_same_stream(&g->stream, stream) ? g : NULL;
+}
+
+/* Returns false if only deep streams may be paged out now, and this one is not deep. */
+static bool
+is_allowed(const struct selector *s, const struct backlog_stream *stream)
+{
+    if (!s->is_deep_only)
+        return true;
+    const struct backlog_segment *g = first_segment(s->q, stream);
+    uint64_t bytes = 0;
+    for (unsigned i = 1; g != NULL && backlog_is_same_stream(&g->stream, stream); i++) {
+        bytes += g->left.memory_bytes;
+        if (bytes > s->b->pager.limits.budget_bytes || i == DEEP_MAX)
+            return true;
+        g = backlog_next_in_order(g);
+    }
+    return false;
+}
+
+/* --- Collecting messages --- */
+
+static bool
+is_pageable(const struct selector *s, const struct message *m)
+{
+    if (!backlog_can_page_out(m) || m->is_damaged)
+        return false;
+    if (m->state == MESSAGE_DEAD || !keys_keep_order(s->q))
+        return true;
+    /* In an `ordered` queue, a segment holds later messages back even before it is due. A
+     * message that was requeued or that has a long delay would be read again at once. */
+    return m->deliveries == m->delivery.deliveries_before &&
+           m->ready_ms <= s->now_ms + 1000 * s->q->settings[SETTING_DELAY_SECS];
+}
+
+static void
+add_message(struct selector *s, const struct message *m)
+{
+    struct selected_message selected = {m->id, m->ready_ms, m->order};
+    bytes_put(&s->selection->messages, &selected, sizeof selected);
+}
+
+static bool
+sorts_after(const struct message *m, const struct message *other)
+{
+    if (m->fields.priority != other->fields.priority)
+        return m->fields.priority > other->fields.priority;
+    return m->ready_ms != other->ready_ms ? m->ready_ms > other->ready_ms
+                                          : m->order > other->order;
+}
+
+static bool
+is_in_front(const struct candidates *c, const struct message *m)
+{
+    if (c->front_end == NULL)
+        return false;
+    if (c->stream.kind == BACKLOG_ORDERED && c->stream.key_size > 0)
+        return m->order <= c->front_end->order;
+    return !sorts_after(m, c->front_end);
+}
+
+/* Returns true if m may be selected. A message that was read ahead can still move from a
+ * shared segment to a key segment, but it never returns to a shared one while the queue has
+ * consumers. */
+static bool
+is_candidate(const struct selector *s,
+             const struct candidates *c,
+             const struct message *m)
+{
+    if (m->state != MESSAGE_WAITING || !is_pageable(s, m) || is_in_front(c, m))
+        return false;
+    if (c->stream.kind == BACKLOG_WAITING && (m->ready_ms > s->now_ms) != c->is_delayed)
+        return false;
+    return !m->is_read_ahead || c->stream.key_size > 0 ||
+           !pager_has_consumers(s->b, s->lq);
+}
+
+/* Returns true if the backward walk has left the candidates when it reaches m. */
+static bool
+is_before_candidates(const struct selector *s,
+                     const struct candidates *c,
+                     const struct message *m)
+{
+    if (m == NULL || c->stream.kind == BACKLOG_ORDERED)
+        return m == NULL;
+    return m->fields.priority != c->stream.priority || is_in_front(c, m) ||
+           (c->is_delayed && m->ready_ms <= s->now_ms);
+}
+
+/* Adds candidates in descending order until they reach max_bytes, and returns their size.
+ * Unless `after` is NULL, stops at the first message that does not sort after that
+ * segment. */
+static uint64_t
+collect(struct selector *s,
+        struct candidates *c,
+        const struct backlog_segment *after,
+        uint64_t max_bytes)
+{
+    uint64_t bytes = 0;
+    for (unsigned visits = 0; bytes < max_bytes && visits < VISITS_MAX; visits++) {
+        const struct message *m = resident_walk_message(&c->walk);
+        if (is_before_candidates(s, c, m))
+            break;
+        if (is_candidate(s, c, m)) {
+            if (after != NULL && !backlog_sorts_after(after, m))
+                break;
+            add_message(s, m);
+            bytes += message_cost_bytes(m);
+        }
+        c->walk.node = tree_prev(c->walk.node);
+    }
+    return bytes;
+}
+
+static int
+compare_orders(const void *x, const void *y)
+{
+    const struct selected_message *a = x;
+    const struct selected_message *b = y;
+    return (a->order > b->order) - (a->order < b->order);
+}
+
+/* Brings the collected messages into stream order. */
+static void
+sort_selection(struct selection *selection, const struct candidates *c)
+{
+    struct selected_message *all = (void *)selection->messages.data;
+    size_t count = selection->messages.size / sizeof *all;
+    for (size_t i = 0; i < count / 2; i++) {
+        struct selected_message swapped = all[i];
+        all[i] = all[count - 1 - i];
+        all[count - 1 - i] = swapped;
+    }
+    /* The order of ids differs from the stream's order after a redrive or a move. */
+    if (c->walk.index == WALK_IDS)
+        qsort(all, count, sizeof *all, compare_orders);
+}
+
+/* Selects the candidates behind the stream's last segment, or else older ones. */
+static bool
+select_candidates(struct selector *s, struct candidates *c)
+{
+    struct bytes *messages = &s->selection->messages;
+    const struct message *last = resident_walk_message(&c->walk);
+    const struct backlog_segment *g =
+        last == NULL ? NULL : backlog_last_before(s->q, &c->stream, last);
+    if (g != NULL && c->is_delayed && g->last_ready_ms <= s->now_ms)
+        g = NULL;
+    /* The higher limit avoids leaving a few resident messages between two appends. */
+    uint64_t bytes = g == NULL ? 0 : collect(s, c, g, 2 * s->wanted_bytes);
+    /* Delayed messages that cannot be appended wait until the budget is exceeded. Larger
+     * selections then produce fewer overlapping segments. */
+    if (bytes < s->b->pager.limits.append_bytes &&
+        !(c->is_delayed && s->is_deep_only)) {
+        struct bytes tail = *messages;
+        *messages = (struct bytes){0};
+        uint64_t older_bytes = collect(s, c, NULL, s->wanted_bytes);
+        if (older_bytes > bytes) {
+            bytes = older_bytes;
+            bytes_fini(&tail);
+        } else {
+            bytes_fini(messages);
+            *messages = tail;
+        }
+    }
+    if (bytes < min_selection_bytes(s)) {
+        bytes_fini(messages);
+        return false;
+    }
+    sort_selection(s->selection, c);
+    s->selection->stream = c->stream;
+    return true;
+}
+
+/* --- The front --- */
+
+/* Returns true if a front of `bytes` so far should also include m. A queue with consumers
+ * keeps at least everything that page-in would read for this window. */
+static bool
+front_takes(const struct selector *s,
+            uint64_t bytes,
+            const struct message *m,
+            uint64_t window_bytes)
+{
+    if (pager_has_consumers(s->b, s->lq))
+        return bytes < window_bytes + window_bytes / 2;
+    return bytes + message_cost_bytes(m) <= s->b->pager.limits.min_bytes;
+}
+
+/* Returns the last of the messages that the queue will deliver next, or NULL. */
+static const struct message *
+queue_front_end(const struct selector *s)
+{
+    const struct backlog_segment *g =
+        backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms);
+    const struct message *end = NULL;
+    const struct message *m;
+    uint64_t bytes = 0;
+    while ((m = waiting_due(s->q, end, s->now_ms)) != NULL && !backlog_precedes(g, m) &&
+           front_takes(s, bytes, m, s->lq->pager.peak_bytes)) {
+        bytes += message_cost_bytes(m);
+        end = m;
+    }
+    return end;
+}
+
+/* Returns the last of the messages that a key stream will deliver next, or NULL. */
+static const struct message *
+key_front_end(const struct selector *s,
+              const struct backlog_stream *stream,
+              const struct tree *members)
+{
+    const struct backlog_segment *g = first_segment(s->q, stream);
+    struct window window =
+        pager_window_of(s->b, s->q, g == NULL ? 0 : g->leader.window_bytes);
+    const struct message *end = NULL;
+    uint64_t bytes = 0;
+    for (const struct tree_node *n = tree_first(members); n != NULL; n = tree_next(n)) {
+        const struct message *m = keys_member_message(n);
+        if (backlog_precedes(g, m) || !front_takes(s, bytes, m, window.high_bytes))
+            break;
+        bytes += m->state == MESSAGE_WAITING ? message_cost_bytes(m) : 0;
+        end = m;
+    }
+    return end;
+}
+
+/* --- Choosing the stream --- */
+
+static bool
+select_dead_letters(struct selector *s)
+{
+    const struct backlog_stream stream = {.kind = BACKLOG_DEAD};
+    if (s->q->dead.count == 0 || !is_allowed(s, &stream))
+        return false;
+    uint64_t bytes = 0;
+    const struct tree_node *n = tree_first(&s->q->dead);
+    for (unsigned visits = 0;
+         n != NULL && bytes < s->wanted_bytes && visits < VISITS_MAX;
+         visits++, n = tree_next(n)) {
+        const struct message *m = CONTAINER_OF(n, struct message, in_ids);
+        if (!is_pageable(s, m))
+            continue;
+        add_message(s, m);
+        bytes += message_cost_bytes(m);
+    }
+    s->selection->stream = stream;
+    if (bytes < min_selection_bytes(s))
+        bytes_fini(&s->selection->messages);
+    return bytes >= min_selection_bytes(s);
+}
+
+/* Returns one of SAMPLES waiting messages that are spread about evenly over the queue. The
+ * bits of `index` choose the path from the root of the tree, which must not be empty. */
+static const struct message *
+sample_at(const struct selector *s, unsigned index)
+{
+    /* The lower levels of the path vary, so that repeated samples see different keys. */
+    uint64_t path =
+        (s->q->totals.paged_out + s->now_ms + index) * UINT64_C(0x9e3779b97f4a7c15);
+    path = path >> 32 << 6 | index;
+    const struct tree_node *node = s->q->waiting.root;
+    for (const struct tree_node *child = node; child != NULL; path >>= 1) {
+        node = child;
+        child = (path & 1) != 0 ? node->right : node->left;
+    }
+    return CONTAINER_OF(node, struct message, in_waiting);
+}
+
+/* Returns the index of the largest size and sets that size to 0, or returns `count` if all
+ * are 0. */
+static unsigned
+take_largest(uint64_t *sizes, unsigned count)
+{
+    unsigned largest = 0;
+    for (unsigned i = 1; i < count; i++)
+        if (sizes[i] > sizes[largest])
+            largest = i;
+    if (sizes[largest] == 0)
+        return count;
+    sizes[largest] = 0;
+    return largest;
+}
+
+static bool
+is_delayed(const struct selector *s, const struct message *m)
+{
+    return m->ready_ms > s->now_ms && !keys_keep_order(s->q);
+}
+
+static const struct tree *
+members_of(const struct message *m)
+{
+    return keys_members(m->queue, message_key(m), m->fields.priority);
+}
+
+/* Selects from the key stream that contains m, if that stream is large enough. */
+static bool
+select_key_of(struct selector *s, const struct message *m)
+{
+    const struct tree *members = members_of(m);
+    struct candidates c = {
+        .stream = backlog_stream_of(m, true),
+        .is_delayed = is_delayed(s, m),
+        .walk = {WALK_KEY, tree_last(members)},
+    };
+    if (members->count * message_cost_bytes(m) < s->b->pager.limits.key_bytes &&
+        first_segment(s->q, &c.stream) == NULL)
+        return false;
+    if (!is_allowed(s, &c.stream))
+        return false;
+    c.front_end = key_front_end(s, &c.stream, members);
+    /* The key's delayed messages follow its ready ones. */
+    for (unsigned visits = 0; visits < VISITS_MAX && !c.is_delayed &&
+                              is_delayed(s, resident_walk_message(&c.walk));
+         visits++)
+        c.walk.node = tree_prev(c.walk.node);
+    return select_candidates(s, &c);
+}
+
+static bool
+select_large_key(struct selector *s, const struct message *const *samples)
+{
+    uint64_t sizes[SAMPLES] = {0};
+    for (unsigned i = 0; i < SAMPLES; i++) {
+        const struct message *m = samples[i];
+        bool is_new = m->fields.key_size > 0;
+        for (unsigned k = 0; k < i && is_new; k++)
+            is_new = samples[k]->key != m->key ||
+                     samples[k]->fields.priority != m->fields.priority ||
+                     is_delayed(s, samples[k]) != is_delayed(s, m);
+        if (is_new)
+            sizes[i] = members_of(m)->count * message_cost_bytes(m);
+    }
+    for (unsigned attempt = 0; attempt < KEY_ATTEMPTS; attempt++) {
+        unsigned i = take_largest(sizes, SAMPLES);
+        if (i == SAMPLES)
+            break;
+        if (select_key_of(s, samples[i]))
+            return true;
+    }
+    return false;
+}
+
+/* Returns true if look-ahead would immediately read ready messages back from a new shared
+ * segment, because a consumer is waiting for a message key that is not blocked. */
+static bool
+would_read_back(const struct selector *s)
+{
+    return keys_are_used(s->q) && pager_may_look_ahead(s->b, s->q) &&
+           backlog_first_due(s->q, slice_of(NULL, 0), s->now_ms) == NULL &&
+           pager_is_starved(s->b, s->lq);
+}
+
+/* Selects from the shared stream whose ready or delayed messages end with `last`. */
+static bool
+select_shared(struct selector *s, const struct message *last)
+{
+    struct candidates c = {
+        .stream = backlog_stream_of(last, false),
+        .is_delayed = is_delayed(s, last),
+        .walk = resident_walk_waiting(last),
+    };
+    if (!is_allowed(s, &c.stream) || (!c.is_delayed && would_read_back(s)))
+        return false;
+    if (c.stream.kind == BACKLOG_ORDERED)
+        c.walk = (struct resident_walk){WALK_IDS, tree_last(&s->q->messages)};
+    if (!c.is_delayed)
+        c.front_end = queue_front_end(s);
+    return select_candidates(s, &c);
+}
+
+/* Tries the ready and the delayed messages of each priority, the largest group first. */
+static bool
+select_largest_shared(struct selector *s, const struct message *const *samples)
+{
+    enum { GROUPS = 2 * MESSAGE_PRIORITIES };
+    const struct message *lasts[GROUPS] = {NULL};
+    uint64_t sizes[GROUPS] = {0};
+    const struct message *m = waiting_last_until(s->q, MESSAGE_PRIORITIES, UINT64_MAX);
+    if (keys_keep_order(s->q))
+        return select_shared(s, m);
+    while (m != NULL) { /* Each step moves to the previous group. */
+        uint8_t priority = m->fields.priority;
+        unsigned group = 2u * (priority - 1u) + is_delayed(s, m);
+        lasts[group] = m;
+        sizes[group] = 1;
+        m = is_delayed(s, m)
+                ? waiting_last_until(s->q, priority, s->now_ms)
+                : waiting_last_until(s->q, (uint8_t)(priority - 1), UINT64_MAX);
+    }
+    for (unsigned i = 0; i < SAMPLES; i++)
+        sizes[2u * (samples[i]->fields.priority - 1u) + is_delayed(s, samples[i])] +=
+            message_cost_bytes(samples[i]);
+    unsigned group;
+    while ((group = take_largest(sizes, GROUPS)) < GROUPS)
+        if (select_shared(s, lasts[group]))
+            return true;
+    return false;
+}
+
+static bool
+select_waiting(struct selector *s)
+{
+    const struct message *samples[SAMPLES];
+    if (s->q->waiting.count == 0)
+        return false;
+    for (unsigned i = 0; i < SAMPLES; i++)
+        samples[i] = sample_at(s, i);
+    return (keys_are_used(s->q) && select_large_key(s, samples)) ||
+           select_largest_shared(s, samples);
+}
+
+bool
+selection_make(struct broker *b,
+               struct leader_queue *lq,
+               uint64_t wanted_bytes,
+               bool is_deep_only,
+               struct selection *ret_selection)
+{
+    struct selector s = {
+        .b = b,
+        .lq = lq,
+        .q = lq->queue,
+        .now_ms = b->clock.time_ms,
+        .wanted_bytes = max_u64(wanted_bytes, b->pager.limits.append_bytes),
+        .is_deep_only = is_deep_only,
+        .selection = ret_selection,
+    };
+    *ret_selection = (struct selection){.lq = NULL};
+    (void)pager_measure(b, lq);
+    if (!select_dead_letters(&s) && !select_waiting(&s))
+        return false;
+    ret_selection->lq = lq;
+    return true;
+}

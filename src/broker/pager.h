@@ -1,0 +1,201 @@
+/* Decides which messages are paged out to backlog segments and when they are paged in
+ * again. queue/backlog.h defines the records and the dispatch rule, which keep the
+ * delivery order correct whatever the pager decides. docs/internals/backlog.md explains
+ * the policy.
+ *
+ *   pager.c           thresholds, the read-ahead window, and the operator's view
+ *   page_out.c        chooses the queue and writes PAGE_OUT records
+ *   page_selection.c  chooses the messages of that queue
+ *   page_in.c         reads ahead for consumers
+ *   compaction.c      empties sparse and small segments
+ *   page_records.c    writes PAGE_IN and SEGMENT_DROP records, also for scans
+ *
+ * Unless a comment says otherwise, sizes are bytes of message memory as
+ * message_cost_bytes() counts them. Leader only. */
+#ifndef HF_BROKER_PAGER_H
+#define HF_BROKER_PAGER_H
+
+#include "base/minmax.h"
+#include "broker/page_records.h"
+#include "broker/paging.h"
+
+/* No segment is created while the node has this many. */
+#define PAGER_SEGMENTS_MAX     131072
+#define PAGER_WINDOW_MAX_BYTES (4u << 20)
+/* The number of size classes into which page-out sorts the queues. */
+#define PAGER_RANKS            48
+
+struct broker_options;
+struct compaction;
+struct page_in;
+
+/* The thresholds of the policy. They shrink with the budget, so that tests can page with
+ * a few messages. The comments give the values for the default budget. */
+struct pager_limits {
+    uint64_t budget_bytes;  /* 64 MiB, or 0 if page-out is off. */
+    uint32_t segment_bytes; /* 16 MiB: the file size at which a segment is full. */
+    uint32_t min_bytes;     /* 16 KiB: the smallest page-out and the smallest window. */
+    uint32_t min_messages;  /* 16: the smallest window in messages. */
+    uint32_t key_bytes;     /* 64 KiB: the size at which a key gets key segments. */
+    uint32_t append_bytes;  /* 1 MiB: the smallest page-out below the budget. */
+    /* 256 MiB: the resident size at which a queue stops looking for other keys. */
+    uint64_t look_ahead_bytes;
+    uint32_t compact_after_ms; /* 10 minutes. */
+};
+
+/* A message that was selected for page-out, with the sort key that it had then. */
+struct selected_message {
+    struct uuid id;
+    uint64_t ready_ms;
+    uint64_t order;
+};
+
+/* Messages of one stream that are being paged out, over several iterations. */
+struct selection {
+    struct leader_queue *lq; /* NULL if there is no selection. */
+    struct backlog_stream stream;
+    struct bytes messages; /* An array of struct selected_message in stream order. */
+    size_t next;           /* The index of the first message that is not written. */
+    uint64_t segment;      /* The segment of the previous record, or 0. */
+};
+
+/* The pager's state for the node. */
+struct pager {
+    struct pager_limits limits;
+    /* All leader queues. The scan that measures them rotates this list. */
+    struct list queues;
+    uint32_t scan_left;  /* The number of queues that the current scan has not seen. */
+    uint64_t scan_bytes; /* The pageable bytes that the current scan has found. */
+    uint64_t scan_at_ms; /* The earliest time for the next scan. */
+    /* The resident bytes that could not be paged out at the end of the last scan. */
+    uint64_t fixed_bytes;
+    /* The queues that have messages to page out, by the logarithm of their size. */
+    struct list ranks[PAGER_RANKS];
+    /* The queues with a deep backlog that may have enough messages for an append. */
+    struct list deep;
+    struct selection selection;
+    uint64_t stored_bytes;  /* broker_stored_bytes() after the previous iteration. */
+    bool has_work;          /* True if page-out must continue in the next iteration. */
+    uint64_t tick_in_bytes; /* The bytes paged in during this iteration. */
+    uint64_t wait_ms;       /* See broker_page_in_wait_ms(). */
+};
+
+/* The pager's state for one queue. */
+struct pager_queue {
+    struct list_node in_queues;
+    struct list_node in_rank;
+    struct list_node in_deep;
+    /* The resident size at which page-out last found nothing to select, and the time
+     * until which that result is trusted. */
+    uint64_t floor_bytes;
+    uint64_t floor_until_ms;
+    /* The same size for page-out from a deep backlog below the budget. */
+    uint64_t deep_floor_bytes;
+    uint64_t dead_segment; /* The segment that last received dead letters, or 0. */
+
+    /* The measurement of the consumers' rate. */
+    uint64_t period_ms;       /* The start of the current period. */
+    uint64_t period_consumed; /* The number of consumed messages at that time. */
+    uint64_t previous_count;  /* The messages consumed in the previous period. */
+    uint64_t delivered;       /* totals.delivered at the last measurement. */
+    uint64_t active_until_ms; /* Until when the queue counts as having consumers. */
+    uint64_t peak_bytes;      /* The largest recent window, and when it occurred. */
+    uint64_t peak_ms;
+
+    /* The value of totals.delivered at which the window must be checked again. */
+    uint64_t check_at_delivered;
+    /* Receive requests that wait for a page-in, in order of arrival. */
+    struct list polls;
+    struct page_in *page_in;       /* NULL unless the queue has consumers. */
+    struct compaction *compaction; /* NULL until the queue's first compaction step. */
+    uint64_t look_ahead_until_ms;  /* Until when the look-ahead limit is reported. */
+    bool has_had_unreadable;
+};
+
+/* A read-ahead window. Page-in starts below low_bytes and stops at high_bytes. */
+struct window {
+    uint64_t low_bytes;
+    uint64_t high_bytes;
+};
+
+/* --- Shared state (pager.c) --- */
+
+/* Initializes the pager. b->messages_max must be set. */
+void pager_init(struct broker *b, const struct broker_options *options);
+
+/* Initializes lq->pager, and resets the leader's fields in the queue's segments. */
+void pager_queue_init(struct broker *b, struct leader_queue *lq);
+
+/* Cancels all paging work of the queue. Its polls must be gone. */
+void pager_queue_fini(struct broker *b, struct leader_queue *lq);
+
+/* Returns the average size of the queue's messages, which is above 0. */
+uint64_t pager_average_bytes(const struct queue *q);
+
+/* Returns the window whose low mark is `bytes`, limited to the allowed range. */
+struct window
+pager_window_of(const struct broker *b, const struct queue *q, uint64_t bytes);
+
+/* Measures the queue's consumers, and returns the window that their rate requires. */
+struct window pager_measure(const struct broker *b, struct leader_queue *lq);
+
+/* Returns true if pager_measure() has recently seen a consumer of the queue. */
+bool pager_has_consumers(const struct broker *b, const struct leader_queue *lq);
+
+/* Returns true if a consumer waits although no resident message can be delivered. */
+bool pager_is_starved(const struct broker *b, const struct leader_queue *lq);
+
+/* Returns true if the queue may hold more resident messages to find deliverable keys. */
+bool pager_may_look_ahead(const struct broker *b, const struct queue *q);
+
+/* Works like pager_page_in(), and marks the messages with is_read_ahead. */
+void pager_read_ahead(struct broker *b,
+                      struct leader_queue *lq,
+                      struct page_in_builder *builder);
+
+/* --- Page-out (page_out.c, page_selection.c) --- */
+
+/* Pages out a bounded amount if that is necessary. Call it once in each iteration. */
+void page_out_tick(struct broker *b);
+
+/* Selects messages of the queue for page-out, about wanted_bytes of them at most, and
+ * stores them in *ret_selection. If is_deep_only is true, selects only a large append to
+ * a stream that already has more than the budget on disk. Returns false if there is
+ * nothing to select. */
+bool selection_make(struct broker *b,
+                    struct leader_queue *lq,
+                    uint64_t wanted_bytes,
+                    bool is_deep_only,
+                    struct selection *ret_selection);
+
+/* Frees a selection and sets its lq to NULL. */
+void selection_fini(struct selection *selection);
+
+/* --- Page-in (page_in.c) --- */
+
+/* Schedules a page-in step if the queue's consumers need one. Call it after deliveries
+ * from a queue that has segments, and when a consumer starts to wait. */
+void page_in_on_demand(struct broker *b, struct leader_queue *lq);
+
+/* Returns true if a page-in may soon make more of the queue's messages deliverable, so
+ * that a consumer must not be told that the queue is empty. */
+bool page_in_is_expected(const struct broker *b, const struct leader_queue *lq);
+
+/* Runs one page-in step when TIMER_PAGE_IN fires. */
+void page_in_step(struct broker *b, struct leader_queue *lq);
+
+/* Cancels the queue's reads for consumers and frees their state. */
+void page_in_stop(struct broker *b, struct leader_queue *lq);
+
+/* --- Compaction (compaction.c) --- */
+
+/* Starts the queue's compaction timer unless it is running. */
+void compaction_schedule(struct broker *b, struct leader_queue *lq);
+
+/* Runs one compaction step when TIMER_COMPACT fires. */
+void compaction_step(struct broker *b, struct leader_queue *lq);
+
+/* Cancels the queue's compaction and frees its state. */
+void compaction_stop(struct broker *b, struct leader_queue *lq);
+
+#endif

@@ -1,0 +1,783 @@
+/* Tests the paging policy with in-memory segment files. Each message's body starts with its
+ * serial number. */
+#include "tests/unit/broker/api_helpers.h"
+#include "tests/unit/broker/suites.h"
+
+#include "broker/backlog_reader.h"
+#include "broker/internal.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define TINY_BUDGET  2048
+#define TINY_SEGMENT 1024
+#define BUDGET       (256u << 10)
+#define SEGMENT      (64u << 10)
+#define BODY_BYTES   200
+
+struct publication {
+    uint32_t serial;
+    const char *queue; /* NULL for "demo". */
+    const char *key;   /* NULL for none. */
+    uint32_t delay_secs;
+    uint8_t priority;
+    uint32_t size_bytes; /* 0 for BODY_BYTES. */
+};
+
+struct received {
+    unsigned count;
+    uint32_t serials[API_ENTRIES];
+    struct api_receipt_handle handles[API_ENTRIES];
+    uint64_t waited_ms;
+};
+
+static struct world w;
+/* A world without paging whose clock follows that of w, if has_twin is set. */
+static struct world twin;
+static bool has_twin;
+static uint64_t random_state;
+
+static uint32_t
+random_below(uint32_t limit)
+{
+    random_state = random_state * 6364136223846793005u + 1442695040888963407u;
+    return (uint32_t)(random_state >> 33) % limit;
+}
+
+static void
+begin_with(const struct broker_options *options, enum key_mode mode)
+{
+    has_twin = false;
+    random_state = options->seed;
+    world_init_paging(&w, options);
+    world_lead(&w);
+    create_queue(&w, "demo");
+    set_setting(&w, SETTING_KEY_MODE, mode);
+    world_commit(&w);
+    world_drain(&w);
+}
+
+static void
+begin(uint64_t budget_bytes, uint32_t segment_bytes, enum key_mode mode)
+{
+    begin_with(&(struct broker_options){.seed = 1,
+                                        .resident_bytes = budget_bytes,
+                                        .segment_bytes = segment_bytes},
+               mode);
+}
+
+static void
+teardown(void)
+{
+    fixture_end(&w);
+    if (has_twin)
+        fixture_end(&twin);
+}
+
+static void
+tick(uint64_t ms)
+{
+    world_tick(&w, ms);
+    world_commit(&w);
+    if (!has_twin)
+        return;
+    world_tick(&twin, ms);
+    world_commit(&twin);
+}
+
+static void
+run_for(uint64_t ms, uint64_t step_ms)
+{
+    for (uint64_t done = 0; done < ms; done += step_ms)
+        tick(step_ms);
+}
+
+/* Passes a request to the broker and advances the time until its reply arrives. */
+static struct api_request *
+await_reply(struct world *in, struct api_request *request)
+{
+    struct mail_list outgoing = {NULL, NULL};
+    broker_handle(in->b, &request->rpc);
+    world_commit(in);
+    for (unsigned ms = 0; ms <= 1000; ms++) {
+        bool is_replied = false;
+        struct rpc_msg *rpc;
+        while ((rpc = world_rpc(in, &outgoing)) != NULL) {
+            is_replied = is_replied || rpc == &request->rpc;
+            if (rpc != &request->rpc)
+                rpc_free(rpc);
+        }
+        if (is_replied)
+            return request;
+        tick(1);
+    }
+    ck_abort_msg("the request got no reply");
+}
+
+/* Returns the error code of the publish, or 0. */
+static unsigned
+try_publish(struct world *in, struct publication p)
+{
+    static char text[1u << 20];
+    uint32_t size = p.size_bytes == 0 ? BODY_BYTES : p.size_bytes;
+    memset(text, ' ', size);
+    text[snprintf(text, size, "%u", p.serial)] = ' ';
+    text[size] = '\0';
+    struct api_request *request =
+        api_request_new(API_SEND, 1, slice_from_text(p.queue ? p.queue : "demo"), 1);
+    struct api_send *send = &request->send[0];
+    send->publish.body = world_body(text, p.key);
+    send->publish.fields.type = 1;
+    send->publish.fields.key_size = p.key == NULL ? 0 : (uint8_t)strlen(p.key);
+    send->publish.fields.delay_secs = p.delay_secs;
+    send->priority = p.priority;
+    send->has_delay = true;
+    unsigned code = await_reply(in, request)->code + request->results[0].code;
+    rpc_free(&request->rpc);
+    return code;
+}
+
+static void
+publish(struct world *in, struct publication p)
+{
+    if (try_publish(in, p) != 0)
+        ck_abort_msg("message %u was rejected", p.serial);
+}
+
+/* Publishes messages with consecutive serial numbers, 50 per millisecond. */
+static void
+publish_many(struct publication first, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++, first.serial++) {
+        publish(&w, first);
+        if (i % 50 == 49)
+            tick(1);
+    }
+    run_for(5, 1);
+}
+
+static struct received
+request_messages(struct world *in, enum api_operation operation, uint8_t max)
+{
+    struct api_request *request = demo_request(operation, 2, max);
+    uint64_t begun_ms = in->now_ms;
+    request->has_lease = true;
+    request->lease_secs = 43200;
+    await_reply(in, request);
+    struct received r = {request->message_count, .waited_ms = in->now_ms - begun_ms};
+    for (unsigned i = 0; i < r.count; i++) {
+        r.serials[i] = (uint32_t)atoi((const char *)request->messages[i].body->data);
+        r.handles[i] = request->messages[i].handle;
+    }
+    rpc_free(&request->rpc);
+    return r;
+}
+
+/* Deletes a received message, or requeues it if the operation is API_EXTEND. */
+static void
+settle(struct world *in, enum api_operation operation, struct api_receipt_handle handle)
+{
+    struct api_request *request = demo_request(operation, 3, 1);
+    request->handles[0] = handle;
+    if (await_reply(in, request)->results[0].code != 0)
+        ck_abort_msg("a receipt handle was rejected");
+    rpc_free(&request->rpc);
+}
+
+static struct received
+consume(uint8_t max)
+{
+    struct received r = request_messages(&w, API_RECEIVE, max);
+    for (unsigned i = 0; i < r.count; i++)
+        settle(&w, API_DELETE, r.handles[i]);
+    return r;
+}
+
+/* Consumes `count` messages, and checks that their serial numbers count up from `first`. */
+static void
+consume_in_order(uint32_t first, uint32_t count)
+{
+    for (uint32_t end = first + count; first < end;) {
+        uint8_t max = (uint8_t)min_u64(end - first, 10);
+        struct received r = consume(max);
+        ck_assert_uint_eq(r.count, max);
+        for (unsigned i = 0; i < r.count; i++)
+            if (r.serials[i] != first++)
+                ck_abort_msg("got message %u instead of %u", r.serials[i], first - 1);
+    }
+}
+
+static struct queue *
+demo(void)
+{
+    return world_queue(&w);
+}
+
+static struct world_file *
+first_file(void)
+{
+    return world_file(&w, backlog_first_due(demo(), slice_of(NULL, 0), UINT64_MAX)->id);
+}
+
+/* Changes the leader while its last paging records are uncommitted. */
+static void
+fail_over(void)
+{
+    world_tick(&w, 1);
+    world_fail_over(&w);
+    if (!has_twin)
+        return;
+    world_tick(&twin, 1);
+    world_fail_over(&twin);
+}
+
+/* --- Random histories --- */
+
+static void
+begin_random(int seed, enum key_mode mode)
+{
+    bool is_tiny = seed % 2 == 0;
+    begin_with(&(struct broker_options){.seed = (uint64_t)seed + 1,
+                                        .resident_bytes = is_tiny ? TINY_BUDGET : 16384,
+                                        .segment_bytes = is_tiny ? TINY_SEGMENT : 4096},
+               mode);
+}
+
+/* Requests messages from both worlds, checks that they are the same, and settles them in the
+ * same way. Returns their number. */
+static unsigned
+receive_from_both(enum api_operation operation, bool may_requeue)
+{
+    uint8_t max = (uint8_t)(1 + random_below(API_ENTRIES));
+    struct received paged = request_messages(&w, operation, max);
+    struct received plain = request_messages(&twin, operation, max);
+    ck_assert_uint_eq(paged.count, plain.count);
+    ck_assert_mem_eq(paged.serials, plain.serials, sizeof paged.serials);
+    for (unsigned i = 0; i < paged.count && operation == API_RECEIVE; i++) {
+        bool is_requeued = may_requeue && random_below(4) == 0;
+        settle(&w, is_requeued ? API_EXTEND : API_DELETE, paged.handles[i]);
+        settle(&twin, is_requeued ? API_EXTEND : API_DELETE, plain.handles[i]);
+    }
+    return paged.count;
+}
+
+START_TEST(paging_does_not_change_the_deliveries)
+{
+    begin_random(_i, KEY_MODE_NONE);
+    fixture_begin(&twin);
+    has_twin = true;
+    tick(1);
+    uint64_t paged_out = 0;
+    for (uint32_t step = 0; step < 1500; step++) {
+        uint32_t choice = random_below(100);
+        struct publication p = {
+            .serial = step,
+            .delay_secs = random_below(4) == 0 ? random_below(20) : 0,
+            .priority = (uint8_t)(random_below(3) == 0 ? 1 + random_below(3) * 7 : 0),
+            .size_bytes = random_below(50) == 0 ? 3000 : 10 + random_below(100),
+        };
+        if (choice < 75) {
+            publish(&w, p);
+            publish(&twin, p);
+        } else if (choice < 90) {
+            tick(random_below(10) == 0 ? 3000 : 1 + random_below(20));
+        } else if (choice < 99) {
+            (void)receive_from_both(choice < 97 ? API_RECEIVE : API_PEEK, true);
+        } else {
+            paged_out = max_u64(paged_out, demo()->counts.paged);
+            fail_over();
+            ck_assert_pstr_eq(world_check(&w), NULL);
+        }
+    }
+    tick(20000);
+    while (receive_from_both(API_RECEIVE, false) > 0)
+        ;
+    ck_assert_uint_gt(paged_out, 20);
+    ck_assert_uint_eq(demo()->counts.messages, 0);
+    ck_assert_uint_eq(w.file_count, 0);
+}
+END_TEST
+
+#define KEYS 12
+
+/* The messages of one key. The serial number is the key's index plus KEYS times the
+ * message's position within the key. */
+struct key_model {
+    uint32_t published;
+    uint32_t delivered;
+    bool is_in_flight;
+    struct api_receipt_handle handle;
+};
+
+/* Receives one message, and checks it against the model. Returns false if there was none. */
+static bool
+receive_keyed(struct key_model *keys, enum key_mode mode)
+{
+    struct received r = request_messages(&w, API_RECEIVE, 1);
+    for (unsigned i = 0; i < KEYS && r.count == 0; i++)
+        ck_assert_msg(keys[i].delivered == keys[i].published || keys[i].is_in_flight,
+                      "the queue appears empty although key %u has a message", i);
+    if (r.count == 0)
+        return false;
+    struct key_model *key = &keys[r.serials[0] % KEYS];
+    ck_assert_uint_eq(r.serials[0] / KEYS, key->delivered++);
+    ck_assert(!key->is_in_flight);
+    key->handle = r.handles[0];
+    key->is_in_flight = mode != KEY_MODE_FAIR && random_below(3) == 0;
+    if (!key->is_in_flight)
+        settle(&w, API_DELETE, key->handle);
+    return true;
+}
+
+static void
+finish_keyed(struct key_model *key)
+{
+    if (key->is_in_flight)
+        settle(&w, API_DELETE, key->handle);
+    key->is_in_flight = false;
+}
+
+START_TEST(paging_keeps_the_order_within_each_key)
+{
+    const enum key_mode modes[] = {KEY_MODE_ORDERED, KEY_MODE_LIMIT, KEY_MODE_FAIR};
+    enum key_mode mode = modes[_i % 3];
+    struct key_model keys[KEYS] = {{0}};
+    uint64_t paged_out = 0;
+    begin_random(_i, mode);
+    set_setting(&w, SETTING_KEY_LIMIT, 1);
+    for (uint32_t step = 0; step < 1500; step++) {
+        uint32_t choice = random_below(100);
+        uint32_t index = random_below(1 + random_below(KEYS));
+        char key[] = {(char)('a' + index), '\0'};
+        if (choice < 50) {
+            publish(&w, (struct publication){index + KEYS * keys[index].published++,
+                                             .key = key, .size_bytes = 20});
+        } else if (choice < 65) {
+            tick(random_below(30) == 0 ? 11000 : 1 + random_below(20));
+        } else if (choice < 92) {
+            (void)receive_keyed(keys, mode);
+        } else if (choice < 99) {
+            finish_keyed(&keys[random_below(KEYS)]);
+        } else {
+            paged_out = max_u64(paged_out, demo()->counts.paged);
+            fail_over();
+            ck_assert_pstr_eq(world_check(&w), NULL);
+        }
+    }
+    do {
+        for (unsigned i = 0; i < KEYS; i++)
+            finish_keyed(&keys[i]);
+    } while (receive_keyed(keys, mode));
+    ck_assert_uint_gt(paged_out, 20);
+    ck_assert_uint_eq(demo()->counts.messages, 0);
+}
+END_TEST
+
+/* --- Page-out --- */
+
+START_TEST(a_queue_below_the_budget_is_not_paged_out)
+{
+    begin(BUDGET, SEGMENT, KEY_MODE_NONE);
+    publish_many((struct publication){0}, 500);
+    ck_assert_uint_eq(demo()->totals.paged_out, 0);
+}
+END_TEST
+
+START_TEST(a_plain_backlog_is_a_row_of_full_segments_and_passes_the_disk_once)
+{
+    begin(BUDGET, SEGMENT, KEY_MODE_NONE);
+    publish_many((struct publication){0}, 5000);
+    /* The backlog is deep, so even the original front has been paged out. Page-out
+     * for the budget alone would stop at three quarters of it. */
+    ck_assert_uint_lt(queue_resident_bytes(demo()), BUDGET / 4 * 3);
+    ck_assert_uint_lt(w.file_count, w.state->backlog_bytes / SEGMENT + 5);
+    for (const struct backlog_segment *g =
+             backlog_first_due(demo(), slice_of(NULL, 0), UINT64_MAX);
+         backlog_next_in_order(g) != NULL; g = backlog_next_in_order(g))
+        ck_assert_uint_lt(g->last_order, backlog_next_in_order(g)->front.order);
+    run_for(5000, 100);
+    ck_assert_uint_eq(w.read_bytes, 0); /* The queue has no consumers. */
+
+    uint64_t paged_out = demo()->totals.paged_out;
+    consume_in_order(0, 5000);
+    ck_assert_uint_lt(demo()->totals.paged_out, paged_out + 200);
+    ck_assert_uint_eq(w.file_count, 0);
+}
+END_TEST
+
+START_TEST(the_largest_queue_is_paged_out_and_a_short_one_stays_resident)
+{
+    begin(BUDGET, SEGMENT, KEY_MODE_NONE);
+    create_queue(&w, "deep");
+    publish_many((struct publication){0}, 100);
+    publish_many((struct publication){.queue = "deep"}, 2000);
+    ck_assert_uint_eq(demo()->totals.paged_out, 0);
+    ck_assert_uint_le(w.state->messages_bytes, BUDGET);
+}
+END_TEST
+
+START_TEST(many_queues_together_stay_near_the_budget)
+{
+    char name[16];
+    begin(BUDGET, SEGMENT, KEY_MODE_NONE);
+    for (unsigned i = 0; i < 40; i++) {
+        (void)snprintf(name, sizeof name, "q%u", i);
+        create_queue(&w, name);
+        publish_many((struct publication){.queue = name, .size_bytes = 4000}, 30);
+    }
+    run_for(100, 1);
+    /* Each queue may keep its front, and less than the smallest page-out behind it. */
+    ck_assert_uint_le(w.state->messages_bytes, BUDGET + 40 * 2 * (16u << 10));
+}
+END_TEST
+
+START_TEST(an_urgent_message_overtakes_the_backlog_without_a_read)
+{
+    begin(BUDGET, SEGMENT, KEY_MODE_NONE);
+    publish_many((struct publication){0}, 2000);
+    publish_many((struct publication){9999, .priority = 1}, 1);
+    struct received r = consume(1);
+    ck_assert_uint_eq(r.serials[0], 9999);
+    ck_assert_uint_eq(r.waited_ms, 0);
+}
+END_TEST
+
+START_TEST(dead_letters_are_paged_out)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    publish_many((struct publication){0}, 50);
+    for (unsigned i = 0; i < 50; i++)
+        settle(&w, API_EXTEND, request_messages(&w, API_RECEIVE, 1).handles[0]);
+    run_for(2000, 100);
+    ck_assert_uint_eq(demo()->counts.dead, 50);
+    ck_assert_uint_gt(demo()->counts.paged_dead, 45);
+    ck_assert_uint_eq(request_messages(&w, API_RECEIVE, 1).waited_ms, 0);
+}
+END_TEST
+
+START_TEST(an_idle_queue_with_a_consumer_stops_paging)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, _i == 0 ? KEY_MODE_NONE : KEY_MODE_ORDERED);
+    for (uint32_t i = 0; i < 200; i++)
+        publish(&w, (struct publication){i, .key = i % 3 == 0 ? "a" : "b"});
+    tick(1);
+    subscribe(&w, 7);
+    run_for(15000, 10);
+    struct queue_totals before = demo()->totals;
+    ck_assert_uint_eq(before.delivered, _i == 0 ? 10 : 2);
+    ck_assert_uint_gt(demo()->counts.paged, 150);
+    run_for(60000, 50);
+    ck_assert_uint_eq(demo()->totals.paged_out, before.paged_out);
+    ck_assert_uint_eq(demo()->totals.paged_in, before.paged_in);
+}
+END_TEST
+
+START_TEST(a_full_disk_stops_page_out_but_not_page_in)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    publish_many((struct publication){0}, 50);
+    for (uint32_t i = 50; i < 100; i++)
+        publish(&w, (struct publication){.serial = i});
+    broker_set_disk_space(w.b, false);
+    broker_set_memory(w.b, false);
+    uint64_t paged_out = demo()->totals.paged_out;
+    consume_in_order(0, 100);
+    ck_assert_uint_eq(demo()->totals.paged_out, paged_out);
+}
+END_TEST
+
+START_TEST(paging_adds_no_record_while_a_snapshot_waits)
+{
+    bool is_sync;
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    publish_many((struct publication){0}, 50);
+    subscribe(&w, 7);
+    for (uint32_t i = 50; i < 100; i++)
+        publish(&w, (struct publication){.serial = i});
+    broker_set_quiet(w.b, true);
+    for (unsigned i = 0; i < 10; i++)
+        world_tick(&w, 1);
+    ck_assert_ptr_null(world_submit(&w, &is_sync));
+    broker_set_quiet(w.b, false);
+    run_for(50, 1);
+    ck_assert_uint_eq(demo()->counts.in_flight, 10);
+    ck_assert_uint_gt(demo()->counts.paged, 50);
+}
+END_TEST
+
+START_TEST(publishes_leave_memory_for_page_in)
+{
+    const uint64_t max_bytes = 1u << 20;
+    begin_with(&(struct broker_options){.resident_bytes = TINY_BUDGET,
+                                        .messages_bytes = max_bytes},
+               KEY_MODE_NONE);
+    set_setting(&w, SETTING_MAX_MESSAGES_MEMORY, 2 * max_bytes);
+    publish_many((struct publication){0}, 50);
+    uint32_t count = 50;
+    while (try_publish(&w, (struct publication){count, .size_bytes = 4000}) == 0)
+        count++;
+    ck_assert_uint_le(w.state->messages_bytes, max_bytes / 8 * 7);
+    consume_in_order(0, count);
+}
+END_TEST
+
+/* --- Page-in --- */
+
+START_TEST(a_message_larger_than_a_read_is_paged_in)
+{
+    begin(TINY_BUDGET, 0, KEY_MODE_NONE);
+    publish_many((struct publication){0}, 20);
+    publish_many((struct publication){20, .size_bytes = 100000}, 1);
+    publish_many((struct publication){.serial = 21}, 200);
+    consume_in_order(0, 221);
+}
+END_TEST
+
+START_TEST(an_amqp_drain_waits_for_the_page_in)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    publish_many((struct publication){0}, 40);
+    struct request *login = world_login(&w, rpc_client_id(9, 1), ROLE_SUBSCRIBER);
+    memcpy(login->login->link.name, "demo", 4);
+    login->login->link.name_size = 4;
+    world_send(&w, login);
+    struct request *credit = world_request(RPC_CAPACITY, rpc_client_id(9, 1));
+    credit->credit = (struct credit_fields){.limit = 100, .drain = 1};
+    world_send(&w, credit);
+    run_for(100, 1);
+    ck_assert_uint_eq(demo()->counts.in_flight, 40);
+    ck_assert(list_is_empty(&leader_queue_of(demo())->draining));
+    ck_assert_uint_gt(broker_page_in_wait_ms(w.b), 0);
+}
+END_TEST
+
+START_TEST(corruption_that_the_store_repairs_is_invisible)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    publish_many((struct publication){0}, 30);
+    first_file()->corrupt_at = 1 + 23 * (uint32_t)_i;
+    consume_in_order(0, 30);
+}
+END_TEST
+
+START_TEST(a_body_that_is_corrupt_everywhere_becomes_a_dead_letter)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    publish_many((struct publication){0}, 30);
+    first_file()->bytes.data[BODY_BYTES] ^= 1;
+    consume_in_order(1, 29);
+    ck_assert_uint_eq(demo()->counts.dead_for[DEAD_DAMAGED], 1);
+}
+END_TEST
+
+START_TEST(an_unreadable_segment_is_reported_until_it_can_be_read)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    publish_many((struct publication){0}, 30);
+    const struct backlog_segment *g = backlog_find(demo(), first_file()->segment);
+    first_file()->is_unavailable = _i == 0;
+    first_file()->bytes.data[20] ^= (uint8_t)_i;
+    ck_assert_uint_eq(consume(10).count, 0);
+    run_for(READER_UNAVAILABLE_MS, 100);
+    struct queue_paging paging = broker_queue_paging(demo());
+    ck_assert_uint_eq(paging.unreadable_segments, 1);
+    ck_assert_uint_eq(paging.first_unreadable, g->id);
+    ck_assert_uint_eq(paging.unreadable_messages, g->left.messages);
+    ck_assert_uint_lt(consume(10).waited_ms, 10);
+
+    first_file()->is_unavailable = false;
+    first_file()->bytes.data[20] ^= (uint8_t)_i;
+    run_for(9000, 100);
+    ck_assert_uint_eq(broker_queue_paging(demo()).unreadable_segments, 0);
+    consume_in_order(0, 30);
+}
+END_TEST
+
+/* --- Keys --- */
+
+START_TEST(a_blocked_or_busy_key_in_front_does_not_delay_a_new_key)
+{
+    begin(BUDGET, SEGMENT, _i == 0 ? KEY_MODE_ORDERED : KEY_MODE_FAIR);
+    publish_many((struct publication){0, .key = "noisy"}, 4000);
+    ck_assert_uint_gt(demo()->counts.paged, 3400);
+    ck_assert_uint_eq(request_messages(&w, API_RECEIVE, 1).serials[0], 0);
+    publish_many((struct publication){9999, .key = "new"}, 1);
+    struct received r = consume(1);
+    ck_assert_uint_eq(r.serials[0], 9999);
+    ck_assert_uint_eq(r.waited_ms, 0);
+}
+END_TEST
+
+/* Publishes `rounds` messages for each of `keys` keys, interleaved. */
+static void
+publish_interleaved(uint32_t keys, uint32_t rounds)
+{
+    char key[16];
+    for (uint32_t i = 0; i < keys * rounds; i++) {
+        (void)snprintf(key, sizeof key, "k%u", i % keys);
+        publish(&w, (struct publication){i, .key = key});
+        if (i % 50 == 0)
+            tick(1);
+    }
+}
+
+static void
+block_keys(uint32_t keys)
+{
+    for (uint32_t i = 0; i < keys; i++)
+        ck_assert_uint_eq(request_messages(&w, API_RECEIVE, 1).serials[0], i);
+}
+
+START_TEST(look_ahead_moves_blocked_keys_from_shared_to_key_segments)
+{
+    begin(BUDGET, SEGMENT, KEY_MODE_ORDERED);
+    publish_interleaved(10, 500);
+    publish_many((struct publication){9999, .key = "new"}, 1);
+    ck_assert_ptr_nonnull(backlog_first_due(demo(), slice_of(NULL, 0), 0));
+    block_keys(10);
+    ck_assert_uint_eq(consume(1).serials[0], 9999);
+    run_for(3000, 10);
+    ck_assert_ptr_null(backlog_first_due(demo(), slice_of(NULL, 0), 0));
+    ck_assert_uint_gt(demo()->counts.paged, 3000);
+    ck_assert_uint_le(demo()->totals.paged_out, 2 * 5000);
+    ck_assert(!broker_queue_paging(demo()).is_at_look_ahead_limit);
+}
+END_TEST
+
+START_TEST(look_ahead_stops_at_its_limit_and_reports_it)
+{
+    const uint64_t max_bytes = 2u << 20;
+    begin_with(
+        &(struct broker_options){.resident_bytes = BUDGET, .messages_bytes = max_bytes},
+        KEY_MODE_ORDERED);
+    publish_interleaved(100, 30);
+    block_keys(100);
+    ck_assert_uint_eq(consume(1).count, 0);
+    ck_assert(broker_queue_paging(demo()).is_at_look_ahead_limit);
+    ck_assert_uint_lt(queue_resident_bytes(demo()), max_bytes / 2);
+    uint64_t paged_out = demo()->totals.paged_out;
+    for (unsigned i = 0; i < 20; i++) {
+        run_for(1000, 100);
+        ck_assert_uint_eq(consume(1).count, 0);
+    }
+    ck_assert_uint_eq(demo()->totals.paged_out, paged_out);
+}
+END_TEST
+
+START_TEST(a_busy_key_does_not_starve_shared_segments)
+{
+    begin(BUDGET, SEGMENT, KEY_MODE_FAIR);
+    publish_many((struct publication){100000, .key = "noisy"}, 4000);
+    publish_interleaved(1000, 2);
+    ck_assert_ptr_nonnull(backlog_first_due(demo(), slice_of(NULL, 0), UINT64_MAX));
+    /* This message stays in flight, so all other keys take precedence. */
+    ck_assert_uint_eq(request_messages(&w, API_RECEIVE, 1).serials[0], 100000);
+    unsigned others = 0;
+    for (unsigned i = 0; i < 400; i++) {
+        struct received r = consume(10);
+        for (unsigned k = 0; k < r.count; k++)
+            others += r.serials[k] < 100000;
+        tick(1);
+    }
+    ck_assert_uint_gt(others, 1500);
+}
+END_TEST
+
+/* --- Delays and compaction --- */
+
+#define DELAYED   6000
+#define YEAR_SECS 31536000
+
+START_TEST(random_delays_are_punctual_and_compaction_frees_the_disk)
+{
+    static uint64_t due_ms[DELAYED];
+    begin(BUDGET, SEGMENT, KEY_MODE_NONE);
+    unsigned left = 0;
+    for (uint32_t i = 0; i < DELAYED; i++) {
+        uint32_t secs = i % 8 == 0 ? YEAR_SECS : 5 + random_below(20);
+        due_ms[i] = broker_cluster_time_ms(w.b) + (uint64_t)1000 * secs;
+        left += secs != YEAR_SECS;
+        publish(&w, (struct publication){i, .delay_secs = secs});
+        if (i % 3 == 0)
+            tick(1);
+    }
+    ck_assert_uint_le(w.state->messages_bytes, BUDGET + 4096);
+    ck_assert_uint_lt(w.file_count, 3 * w.state->backlog_bytes / SEGMENT);
+    for (unsigned rounds = 0; left > 0; rounds++) {
+        ck_assert_uint_lt(rounds, 10000);
+        struct received r = consume(API_ENTRIES);
+        uint64_t now_ms = broker_cluster_time_ms(w.b);
+        for (unsigned i = 0; i < r.count; i++, left--)
+            if (now_ms < due_ms[r.serials[i]] || now_ms > due_ms[r.serials[i]] + 1000)
+                ck_abort_msg("message %u was not punctual", r.serials[i]);
+        if (r.count < API_ENTRIES)
+            tick(20);
+    }
+    run_for(30000, 10);
+    uint64_t left_bytes = 0;
+    for (const struct backlog_segment *g = backlog_after(demo(), 0); g != NULL;
+         g = backlog_after(demo(), g->id))
+        left_bytes += g->left.stored_bytes;
+    ck_assert_uint_eq(demo()->counts.messages, DELAYED / 8);
+    ck_assert_uint_gt(left_bytes, 0);
+    ck_assert_uint_le(w.state->backlog_bytes, 4 * left_bytes);
+    ck_assert_uint_le(w.state->messages_bytes, BUDGET);
+}
+END_TEST
+
+START_TEST(overdue_overlapping_segments_are_merged_in_order)
+{
+    begin(BUDGET, SEGMENT, KEY_MODE_NONE);
+    /* The delays are a permutation of the serial numbers. */
+    for (uint32_t i = 0; i < 3001; i++) {
+        uint32_t serial = i * 1234 % 3001;
+        publish(&w, (struct publication){serial, .delay_secs = 10 + serial});
+        if (i % 50 == 0)
+            tick(1);
+    }
+    tick(4000000);
+    uint64_t paged_out = demo()->totals.paged_out;
+    consume_in_order(0, 3001);
+    ck_assert_uint_lt(demo()->totals.paged_out, paged_out + BUDGET / BODY_BYTES);
+}
+END_TEST
+
+Suite *
+suite_paging(void)
+{
+    Suite *s = suite_create("paging");
+    TCase *c = tcase_create("paging");
+    const char *seeds = getenv("HF_PAGING_SEEDS");
+    int histories = seeds == NULL ? 6 : atoi(seeds);
+    tcase_add_checked_fixture(c, NULL, teardown);
+    tcase_add_loop_test(c, paging_does_not_change_the_deliveries, 0, histories);
+    tcase_add_loop_test(c, paging_keeps_the_order_within_each_key, 0, histories);
+    tcase_add_test(c, a_queue_below_the_budget_is_not_paged_out);
+    tcase_add_test(c,
+                   a_plain_backlog_is_a_row_of_full_segments_and_passes_the_disk_once);
+    tcase_add_test(c, the_largest_queue_is_paged_out_and_a_short_one_stays_resident);
+    tcase_add_test(c, many_queues_together_stay_near_the_budget);
+    tcase_add_test(c, an_urgent_message_overtakes_the_backlog_without_a_read);
+    tcase_add_test(c, dead_letters_are_paged_out);
+    tcase_add_loop_test(c, an_idle_queue_with_a_consumer_stops_paging, 0, 2);
+    tcase_add_test(c, a_full_disk_stops_page_out_but_not_page_in);
+    tcase_add_test(c, paging_adds_no_record_while_a_snapshot_waits);
+    tcase_add_test(c, publishes_leave_memory_for_page_in);
+    tcase_add_test(c, a_message_larger_than_a_read_is_paged_in);
+    tcase_add_test(c, an_amqp_drain_waits_for_the_page_in);
+    tcase_add_loop_test(c, corruption_that_the_store_repairs_is_invisible, 0, 12);
+    tcase_add_test(c, a_body_that_is_corrupt_everywhere_becomes_a_dead_letter);
+    tcase_add_loop_test(c, an_unreadable_segment_is_reported_until_it_can_be_read, 0,
+                        2);
+    tcase_add_loop_test(c, a_blocked_or_busy_key_in_front_does_not_delay_a_new_key, 0,
+                        2);
+    tcase_add_test(c, look_ahead_moves_blocked_keys_from_shared_to_key_segments);
+    tcase_add_test(c, look_ahead_stops_at_its_limit_and_reports_it);
+    tcase_add_test(c, a_busy_key_does_not_starve_shared_segments);
+    tcase_add_test(c, random_delays_are_punctual_and_compaction_frees_the_disk);
+    tcase_add_test(c, overdue_overlapping_segments_are_merged_in_order);
+    suite_add_tcase(s, c);
+    return s;
+}
