@@ -153,8 +153,10 @@ next_join_step(const struct rlog_status *leader,
         return add_standby(change, next);
     if (change->address != NULL && strcmp(member->address, change->address) != 0)
         return change_address(leader, now_index, change->address, member, next);
-    if (member->is_voter || change->target == RLOG_TARGET_STANDBY)
+    if (change->target == RLOG_TARGET_STANDBY)
         return RLOG_CHANGE_DONE;
+    if (member->is_voter)
+        return change->is_needed ? RLOG_CHANGE_NEEDED : RLOG_CHANGE_DONE;
     return promote(leader, now_index, member, next);
 }
 
@@ -214,7 +216,7 @@ rlog_change_name(enum rlog_change_state state)
         "the node is not connected",
         "catching up",
         "too few of the resulting voters are connected",
-        "the other nodes do not have all archives yet (archive status)",
+        "some members do not have all segment files yet",
         "the node is the leader and must transfer leadership first",
         "not possible",
     };

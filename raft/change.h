@@ -37,8 +37,8 @@ enum rlog_change_state {
     /* Too few of the nodes that would be voters after the change are connected and up
      * to date to form a quorum. */
     RLOG_CHANGE_TOO_FEW,
-    /* The node cannot be removed yet, because it is running and may have archive files
-     * that the other nodes lack (rlog_change.is_needed). */
+    /* Some members lack segment files (rlog_change.is_needed). A running node cannot be removed
+     * yet, and the addition of a voter is not complete. */
     RLOG_CHANGE_NEEDED,
     RLOG_CHANGE_LEADS, /* The node is the leader and must transfer leadership first. */
     /* The cluster is full, the address is invalid or in use, or the node is the last
@@ -52,8 +52,8 @@ struct rlog_change {
     /* The node's address, or NULL to leave it unchanged. Ignored for
      * RLOG_TARGET_REMOVED. */
     const char *address;
-    /* For RLOG_TARGET_REMOVED: true if the node may have archive files that the others
-     * lack. */
+    /* True if a member may lack segment files. For RLOG_TARGET_REMOVED, the node itself does not
+     * count. Ignored for RLOG_TARGET_STANDBY. */
     bool is_needed;
 };
 

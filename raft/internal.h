@@ -115,6 +115,8 @@ struct rlog_peer {
 struct rlog_incoming {
     bool is_active;
     bool is_finishing;
+    /* True if the snapshot is complete and waits for rlog_install_held(). */
+    bool is_held;
     uint64_t peer;
     uint64_t term;
     struct rlog_snapshot_meta meta;
@@ -502,6 +504,10 @@ void rlog_send_position(struct rlog *r, uint64_t peer, bool is_reply);
 /* Starts to install the complete incoming snapshot, as the Raft library's update
  * requests. */
 void rlog_install_begin(struct rlog *r, struct raft_update *u);
+
+/* Discards the snapshot that is arriving from the leader or is held back, if there is
+ * one. */
+void rlog_drop_incoming(struct rlog *r);
 
 /* Starts or resumes the receipt of a snapshot that the leader offers. */
 void rlog_receive_offer(struct rlog *r,

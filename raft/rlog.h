@@ -89,6 +89,15 @@ struct rlog_callbacks {
      * from the leader. In the second case, it may return ST_AGAIN to finish later. No
      * entry is then applied until the caller calls rlog_restored(). */
     enum status (*restore_cb)(void *ctx, uint64_t index, uint64_t term);
+    /* Passes the next bytes of a snapshot that is arriving from the leader. An offset
+     * of 0 starts a new snapshot. The bytes are borrowed, and the snapshot as a whole is
+     * not verified yet. This callback may be NULL. */
+    void (*incoming_cb)(void *ctx, uint64_t offset, struct slice bytes);
+    /* Reports that the snapshot at `index` has arrived completely and is verified. If
+     * the callback returns true, the log holds the snapshot back until the caller calls
+     * rlog_install_held() (rule KEEP_COPY in docs/internals/raft.md). It may call
+     * rlog_last_command() and rlog_get_status(). This callback may be NULL. */
+    bool (*hold_cb)(void *ctx, uint64_t index);
     /* Reports a fatal error, after which the caller must stop the node. ST_CONFLICT
      * means that locally committed entries contradict the leader's log. ST_CORRUPT
      * means that stored data is corrupt. All other disk errors are also fatal. */
@@ -294,6 +303,19 @@ uint64_t rlog_snapshot_bytes(const struct rlog *r);
 /* Reports the result of a restore for which restore_cb returned ST_AGAIN. An error is
  * fatal. */
 void rlog_restored(struct rlog *r, enum status st, uint64_t now_ms);
+
+/* Returns true while the log holds back a snapshot from the leader (see hold_cb). The
+ * log discards that snapshot if it stores an entry or is offered another snapshot. */
+bool rlog_is_holding(const struct rlog *r);
+
+/* Installs the snapshot that the log holds back, or discards it if its sender's term is
+ * over. Call it only while rlog_is_holding() is true. */
+void rlog_install_held(struct rlog *r, uint64_t now_ms);
+
+/* Returns the newest command entry that is not applied yet, whether or not it is
+ * committed. The caller owns a reference to its blob. Returns false if there is no such
+ * entry, or if a fatal read error has stopped the log. */
+bool rlog_last_command(struct rlog *r, struct rlog_entry *ret_entry) MUST_USE;
 
 /* ---- Disk space and health ---- */
 

@@ -6,6 +6,10 @@
  *
  *   offer -> chunks -> COMPLETE -> library -> install -> INSTALLED -> restore
  *
+ * The caller may hold back a complete snapshot (rlog_callbacks.hold_cb). To the leader,
+ * the transfer then looks unfinished. The leader keeps repeating its offer, and the
+ * replies keep it from starting another transfer.
+ *
  * The caller may spread the restore over many event loop iterations. Until it finishes,
  * nothing is applied or stored and offers are ignored. After a crash during the
  * restore, the node starts from the new snapshot, which is already active on disk. */
@@ -176,8 +180,8 @@ reply(struct rlog *r,
     rlog_send_frame(r, peer, RLOG_FRAME_SNAPSHOT_ACK, NULL, 0);
 }
 
-static void
-drop_incoming(struct rlog *r)
+void
+rlog_drop_incoming(struct rlog *r)
 {
     if (r->incoming.is_active)
         r->disk->ops->incoming_cancel(r->disk->ctx);
@@ -247,7 +251,7 @@ rlog_receive_offer(struct rlog *r,
          * new term from the replies to its heartbeats. */
         return;
     if (has_all_of(r, meta)) {
-        drop_incoming(r);
+        rlog_drop_incoming(r);
         reply(r, peer, meta, meta->size_bytes, RLOG_SNAPSHOT_DONE);
         feed_install(r, peer, term, meta);
         return;
@@ -260,7 +264,7 @@ rlog_receive_offer(struct rlog *r,
         in->term = term;
         in->meta = *meta;
     } else {
-        drop_incoming(r);
+        rlog_drop_incoming(r);
         memset(in, 0, sizeof *in);
         in->is_active = true;
         in->peer = peer;
@@ -295,9 +299,12 @@ rlog_receive_chunk(struct rlog *r,
     }
     if (chunk->size > in->meta.size_bytes - in->received) {
         reply(r, peer, &in->meta, 0, RLOG_SNAPSHOT_ABORT);
-        drop_incoming(r);
+        rlog_drop_incoming(r);
         return;
     }
+    if (r->callbacks.incoming_cb != NULL)
+        r->callbacks.incoming_cb(r->callbacks.ctx, in->received,
+                                 slice_of(frame->data + chunk->at, chunk->size));
     in->received += chunk->size;
     r->disk->ops->incoming_write(r->disk->ctx, frame, chunk->at, chunk->size);
 }
@@ -315,16 +322,54 @@ chunk_written(struct rlog *r, uint64_t bytes)
 }
 
 static void
+install_incoming(struct rlog *r)
+{
+    struct rlog_incoming *in = &r->incoming;
+    in->is_held = false;
+    reply(r, in->peer, &in->meta, in->meta.size_bytes, RLOG_SNAPSHOT_DONE);
+    feed_install(r, in->peer, in->term, &in->meta);
+    if (!r->is_installing && !r->is_stopped)
+        /* The Raft library does not need the snapshot and has replied to the leader. */
+        rlog_drop_incoming(r);
+}
+
+static void
 incoming_complete(struct rlog *r)
 {
     struct rlog_incoming *in = &r->incoming;
     if (!in->is_active || r->is_installing)
         return;
-    reply(r, in->peer, &in->meta, in->meta.size_bytes, RLOG_SNAPSHOT_DONE);
-    feed_install(r, in->peer, in->term, &in->meta);
-    if (!r->is_installing && !r->is_stopped)
-        /* The Raft library does not need the snapshot and has replied to the leader. */
-        drop_incoming(r);
+    /* Installing the snapshot discards the log, which may be this node's only copy of
+     * data that the snapshot merely refers to (rule KEEP_COPY in
+     * docs/internals/raft.md). */
+    in->is_held = r->callbacks.hold_cb != NULL &&
+                  r->callbacks.hold_cb(r->callbacks.ctx, in->meta.index);
+    if (!in->is_held && !r->is_stopped)
+        install_incoming(r);
+}
+
+bool
+rlog_is_holding(const struct rlog *r)
+{
+    return r->incoming.is_active && r->incoming.is_held && !r->is_stopped;
+}
+
+void
+rlog_install_held(struct rlog *r, uint64_t now_ms)
+{
+    assert(rlog_is_holding(r));
+    rlog_update_time(r, now_ms);
+    install_incoming(r);
+    rlog_settle(r);
+}
+
+bool
+rlog_last_command(struct rlog *r, struct rlog_entry *ret_entry)
+{
+    for (uint64_t index = r->log.last; index > r->applied; index--)
+        if (rlog_entries_row(&r->log, index)->type == RLOG_COMMAND)
+            return rlog_load_entry(r, index, ret_entry);
+    return false;
 }
 
 /* Starts to install the snapshot from the leader. It runs inside rlog_step(). From here

@@ -16,6 +16,10 @@ rlog_store_entries(struct rlog *r,
                    uint32_t count)
 {
     assert(count > 0 && index <= r->log.last + 1 && !r->is_installing);
+    /* The caller decided from the log what a held snapshot must wait for. That decision
+     * does not cover these entries (rule KEEP_COPY in docs/internals/raft.md). */
+    if (rlog_is_holding(r))
+        rlog_drop_incoming(r);
     /* Drop the entries that are being replaced. Their writes may still complete, but
      * that cannot mark the new entries as stored. The disk identifies a write by its
      * record count and not by log index, and the new entries get new records (rule R4

@@ -224,10 +224,11 @@ snapshot_backlog_put(struct bytes *out, const struct backlog_segment *g)
     bytes_put(out, g->gone, g->gone_bytes);
 }
 
-/* Decodes a manifest entry up to its bitmap. Sets r->bad if the input is malformed. */
-static void
-get_segment(struct reader *r, struct backlog_segment *g)
+bool
+snapshot_backlog_get_fields(struct reader *r, struct backlog_segment *ret_segment)
 {
+    struct backlog_segment *g = ret_segment;
+    *g = (struct backlog_segment){.refs = 1};
     g->queue = read_u32(r);
     g->id = read_u64(r);
     g->size_bytes = read_u32(r);
@@ -259,15 +260,17 @@ get_segment(struct reader *r, struct backlog_segment *g)
         g->samples[i].number = read_u32(r);
         g->samples[i].ready_ms = read_u64(r);
     }
+    return !r->bad && g->size_bytes > 0 && g->size_bytes <= SEGMENT_MAX_BYTES;
 }
 
 enum status
 snapshot_backlog_get(struct state *s, struct reader *r, uint64_t *digest)
 {
-    struct backlog_segment fields = {.refs = 1};
-    get_segment(r, &fields);
+    struct backlog_segment fields;
+    if (!snapshot_backlog_get_fields(r, &fields))
+        return ST_CORRUPT;
     struct queue *q = state_queue(s, fields.queue);
-    if (r->bad || q == NULL || backlog_find(q, fields.id) != NULL)
+    if (q == NULL || backlog_find(q, fields.id) != NULL)
         return ST_CORRUPT;
     fields.gone_bytes = (uint32_t)reader_left(r);
     struct backlog_segment *g = mem_try_calloc(1, sizeof *g + fields.gone_bytes);

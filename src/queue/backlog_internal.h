@@ -83,6 +83,11 @@ bool backlog_segment_is_valid(const struct backlog_segment *g);
 /* Appends the contents of a SNAPSHOT_BACKLOG frame. */
 void snapshot_backlog_put(struct bytes *out, const struct backlog_segment *g);
 
+/* Decodes a SNAPSHOT_BACKLOG frame up to its bitmap. Returns false if the input is malformed or
+ * the segment's size is out of range. Does not validate the other fields. */
+bool snapshot_backlog_get_fields(struct reader *r,
+                                 struct backlog_segment *ret_segment) MUST_USE;
+
 /* Loads a SNAPSHOT_BACKLOG frame into its queue, and adds the entry's digest to *digest.
  * Returns ST_CORRUPT if the entry is invalid, repeated or does not fit its queue, and ST_NOMEM
  * if the allocation fails. */

@@ -40,6 +40,7 @@ src_queue_libqueue_a_SOURCES = \
 	src/queue/shared.h \
 	src/queue/snapshot_format.h \
 	src/queue/snapshot_read.c \
+	src/queue/snapshot_scan.c src/queue/snapshot_scan.h \
 	src/queue/snapshot_write.c src/queue/snapshot_write.h \
 	src/queue/state.c src/queue/state.h \
 	src/queue/state_check.c \

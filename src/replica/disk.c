@@ -1,5 +1,5 @@
 /* Reacts to full and slow disks. Publishing stops while no majority has disk space, and
- * leadership moves to a node with a better disk. A full disk triggers an early
+ * leadership moves to a node with a better disk or a complete backlog. A full disk triggers an early
  * snapshot, because only a snapshot allows log entries to be deleted. */
 #include "raft/rlog.h"
 #include "replica/internal.h"
@@ -18,17 +18,14 @@
 #define MOVE_RETRY_MS     5000
 
 static void
-move(struct replica *r, uint64_t target)
+move(struct replica *r, uint64_t target, const char *reason)
 {
     char fields[96];
-    struct rlog_status status;
-    rlog_get_status(r->rlog, &status);
     r->move_at_ms = r->now_ms + MOVE_RETRY_MS;
     if (replica_transfer(r, target, r->now_ms) != ST_OK)
         return;
     (void)snprintf(fields, sizeof fields, "term=%llu to=%llu reason=%s",
-                   (unsigned long long)r->term, (unsigned long long)target,
-                   status.is_full ? "disk_full" : "disk_slow");
+                   (unsigned long long)r->term, (unsigned long long)target, reason);
     r->callbacks.event_cb(r->callbacks.ctx, "leader.transfer", fields);
 }
 
@@ -60,9 +57,14 @@ replica_watch_disk(struct replica *r)
     if (r->phase != PHASE_LEADING)
         return;
     broker_set_disk_space(r->broker, rlog_has_capacity(r->rlog));
+    if (r->now_ms < r->move_at_ms || replica_is_transferring(r))
+        return;
     uint64_t target = rlog_better_leader(r->rlog);
-    if (target != 0 && r->now_ms >= r->move_at_ms && !replica_is_transferring(r))
-        move(r, target);
+    if (target != 0)
+        move(r, target, rlog_is_full(r->rlog) ? "disk_full" : "disk_slow");
+    else if (r->stores[STORE_BACKLOG].is_active &&
+             (target = storage_better_leader(r)) != 0)
+        move(r, target, "segments_missing");
 }
 
 void

@@ -3,6 +3,8 @@
 noinst_LIBRARIES += src/replica/libreplica.a
 src_replica_libreplica_a_SOURCES = \
 	src/replica/archiving.c src/replica/archiving.h \
+	src/replica/backlog_pins.c src/replica/backlog_pins.h \
+	src/replica/catch_up.c src/replica/catch_up.h \
 	src/replica/clock.c src/replica/clock.h \
 	src/replica/consistency.c src/replica/consistency.h \
 	src/replica/disk.c \

@@ -4,6 +4,8 @@
 
 #include "gateway/body_ref.h"
 #include "replica/archiving.h"
+#include "replica/backlog_pins.h"
+#include "replica/catch_up.h"
 #include "replica/clock.h"
 #include "replica/consistency.h"
 #include "replica/paging.h"
@@ -59,6 +61,8 @@ struct replica {
     struct consistency consistency;
     struct storage stores[STORE_KINDS];
     struct archiving archiving;
+    struct catch_up catch_up;
+    struct backlog_pins pins;
     struct replica_callbacks callbacks;
     uint64_t id;
     uint64_t election_ms;

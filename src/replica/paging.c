@@ -8,9 +8,8 @@
 #define CHANGE_BYTES 64 /* The memory overhead of a change. */
 
 static void
-change_cb(void *ctx, const struct backlog_change *change)
+post_change(struct replica *r, const struct backlog_change *change)
 {
-    struct replica *r = ctx;
     struct storage *s = &r->stores[STORE_BACKLOG];
     if (!storage_activate(s, true))
         return;
@@ -19,6 +18,21 @@ change_cb(void *ctx, const struct backlog_change *change)
     job->write.size_bytes += CHANGE_BYTES;
     if (change->bytes != NULL)
         job->write.size_bytes += blob_get(change->bytes)->size;
+}
+
+static void
+remove_cb(void *ctx, struct segment_name name)
+{
+    post_change(ctx, &(struct backlog_change){.queue = name.queue, .segment = name.id});
+}
+
+static void
+change_cb(void *ctx, const struct backlog_change *change)
+{
+    struct replica *r = ctx;
+    const struct segment_name name = {change->queue, change->segment};
+    if (change->bytes != NULL || !backlog_pins_postpone(&r->pins, name))
+        post_change(r, change);
 }
 
 /* Directs the state's changes to the store. Returns true if the store is active. */
@@ -33,6 +47,7 @@ connect_state(struct replica *r)
 void
 paging_open(struct replica *r)
 {
+    list_init(&r->pins.pins);
     (void)connect_state(r);
 }
 
@@ -53,7 +68,10 @@ paging_begin_iteration(struct replica *r)
 {
     struct storage *s = &r->stores[STORE_BACKLOG];
     storage_begin_iteration(r, s);
-    if (storage_take_poll(r, s))
-        (void)storage_poll(r, STORE_BACKLOG);
     rlog_report_full(r->rlog, s->status.is_full);
+    if (storage_take_poll(r, s)) {
+        backlog_pins_collect(&r->pins, rlog_is_full(r->rlog), remove_cb, r);
+        (void)storage_poll(r, STORE_BACKLOG);
+    }
+    catch_up_watch(r);
 }

@@ -240,6 +240,7 @@ replica_open(const struct replica_options *options,
         r->stores[kind] =
             (struct storage){.kind = kind, .worker = options->stores[kind]};
     r->state = state_new();
+    r->catch_up.grace_ms = options->rlog.grace_ms;
     paging_open(r);
     r->broker = broker_new(r->state, &options->broker);
     serving_open(r, options);
@@ -248,6 +249,8 @@ replica_open(const struct replica_options *options,
         .apply_cb = apply_cb,
         .role_cb = role_cb,
         .restore_cb = replica_restore_cb,
+        .incoming_cb = catch_up_incoming_cb,
+        .hold_cb = catch_up_hold_cb,
         .fatal_cb = fatal_cb,
         .ctx = r,
     };
@@ -279,6 +282,8 @@ replica_close(struct replica *r)
     for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
         storage_close(&r->stores[kind]);
     archiving_close(r);
+    catch_up_close(r);
+    backlog_pins_fini(&r->pins);
     serving_close(r);
     broker_free(r->broker);
     rlog_close(r->rlog);

@@ -14,6 +14,9 @@
 #define WRITE_MS    100
 #define POLL_MS     500
 #define REPORT_MS   3000
+/* A leader keeps its role until it has lacked backlog segments for this long, which is enough to
+ * repair a single file. */
+#define MISSING_MS  2000
 /* The maximum number of peer frames that can wait for a store. Further frames are dropped,
  * and the peers retry them. */
 #define FRAMES      32
@@ -96,6 +99,10 @@ on_poll_done(struct replica *r, struct storage *s, const struct store_job *job)
     struct blob *body = store_frame_encode(&frame);
     s->polled = job->seq;
     s->status = job->poll.status;
+    if (s->status.report.missing == 0)
+        s->missing_since_ms = 0;
+    else if (s->missing_since_ms == 0)
+        s->missing_since_ms = r->now_ms;
     if (!is_failing(s))
         s->awaited_ms = 0;
     for (uint32_t i = 0; i < job->poll.view.peer_count; i++)
@@ -115,6 +122,9 @@ on_job_done(struct replica *r, struct storage *s, struct store_job *job)
         break;
     case STORE_JOB_SYNC:
         s->synced = job->seq;
+        break;
+    case STORE_JOB_REQUIRE:
+        catch_up_on_required(r, job);
         break;
     case STORE_JOB_READ:
         broker_segment_was_read(r->broker, job->read.id, job->bytes);
@@ -229,7 +239,10 @@ storage_receive(struct replica *r,
         return ST_INVALID;
     if (frame.type == STORE_FRAME_REPORT) {
         record_report(r, s, peer, &frame.report);
-    } else if (s->is_active && s->waiting_frames < FRAMES) {
+    } else if (storage_activate(s, kind == STORE_BACKLOG) &&
+               s->waiting_frames < FRAMES) {
+        /* A node without any backlog replies too, because the peer may be waiting to learn that
+         * no node has a segment. */
         struct store_job *job = store_job_new(STORE_JOB_RECEIVE);
         job->peer = peer;
         job->bytes = blob_get(body);
@@ -249,34 +262,74 @@ storage_report(const struct replica *r, enum store_kind kind, uint64_t node)
     return peer == NULL ? NULL : &peer->report;
 }
 
+/* Returns true if the node may lack a segment that another node has. A peer's report counts only
+ * if the peer can continue from this node's log, because a snapshot would list further
+ * segments. */
 static bool
-may_lack(const struct replica *r, enum store_kind kind, uint64_t node)
+may_lack(const struct replica *r,
+         enum store_kind kind,
+         const struct rlog_status *log,
+         uint64_t node)
 {
     const struct store_report *report = storage_report(r, kind, node);
-    return report == NULL || report->missing > 0 || report->suspect > 0;
+    return report == NULL || report->missing > 0 || report->suspect > 0 ||
+           (node != r->id && report->index + 1 < log->first_index);
 }
 
-/* Returns true if a connected member other than `node` may lack one of a store's segments. */
-static bool
-may_another_lack(const struct replica *r, enum store_kind kind, uint64_t node)
+static void
+add_lack(const struct replica *r,
+         const struct rlog_status *log,
+         uint64_t node,
+         struct storage_lack *lack)
 {
+    const struct store_report *report = storage_report(r, lack->kind, node);
+    if (!may_lack(r, lack->kind, log, node))
+        return;
+    if (lack->node == 0)
+        lack->node = node;
+    lack->segments += report == NULL ? 0 : report->missing + report->suspect;
+}
+
+struct storage_lack
+storage_find_lack(const struct replica *r, enum store_kind kind, uint64_t except)
+{
+    struct storage_lack lack = {.kind = kind};
     struct rlog_status log;
-    if (!r->stores[kind].is_active)
-        return false;
+    bool has_segments = kind == STORE_ARCHIVE ? archive_manifest_bytes(r->state) > 0
+                                              : r->state->backlog_segments > 0;
+    if (!has_segments || !r->stores[kind].is_active)
+        return lack;
     rlog_get_status(r->rlog, &log);
     for (uint32_t i = 0; i < log.peer_count; i++)
-        if (log.peers[i].id != node && log.peers[i].is_connected &&
-            may_lack(r, kind, log.peers[i].id))
-            return true;
-    return node != r->id && may_lack(r, kind, r->id);
+        if (log.peers[i].id != except && log.peers[i].is_connected)
+            add_lack(r, &log, log.peers[i].id, &lack);
+    if (r->id != except)
+        add_lack(r, &log, r->id, &lack);
+    return lack;
 }
 
 bool
 storage_needs(const struct replica *r, uint64_t node)
 {
-    return (archive_manifest_bytes(r->state) > 0 &&
-            may_another_lack(r, STORE_ARCHIVE, node)) ||
-           (r->state->backlog_segments > 0 && may_another_lack(r, STORE_BACKLOG, node));
+    return storage_find_lack(r, STORE_ARCHIVE, node).node != 0 ||
+           storage_find_lack(r, STORE_BACKLOG, node).node != 0;
+}
+
+uint64_t
+storage_better_leader(const struct replica *r)
+{
+    const struct storage *s = &r->stores[STORE_BACKLOG];
+    struct rlog_status log;
+    if (s->missing_since_ms == 0 || r->now_ms < s->missing_since_ms + MISSING_MS)
+        return 0;
+    rlog_get_status(r->rlog, &log);
+    for (const struct rlog_peer_status *p = log.peers; p < log.peers + log.peer_count;
+         p++)
+        if (p->is_voter && p->is_connected && !p->is_full && !p->is_slow &&
+            !p->is_recovering && p->match_index >= log.commit_index &&
+            !may_lack(r, STORE_BACKLOG, &log, p->id))
+            return p->id;
+    return 0;
 }
 
 /* --- Event loop iterations --- */
@@ -314,6 +367,7 @@ storage_poll(struct replica *r, enum store_kind kind)
                 view->peers[view->peer_count++] = log.peers[i].id;
     view->has_all_peers = view->peer_count == log.peer_count;
     view->is_current = s->is_current = s->is_current || has_replayed(r, &log);
+    view->index = r->last_applied;
     job->seq = ++s->polls;
     storage_post(s, job);
     return s->polls;

@@ -37,9 +37,22 @@ const struct store_status *storage_status(const struct replica *r,
 const struct store_report *
 storage_report(const struct replica *r, enum store_kind kind, uint64_t node);
 
-/* Returns true if the given node may have the only copy of an archive or backlog segment.
- * That is the case if another connected member has a missing or suspect segment, or has not
- * reported recently. */
+/* Describes the members that may lack segments of a store. */
+struct storage_lack {
+    enum store_kind kind;
+    uint64_t node; /* One of those members, or 0 if there is none. */
+    uint64_t
+        segments; /* The sum of the missing and suspect segments that they report. */
+};
+
+/* Finds the connected members, including this node but excluding `except`, that have a missing or
+ * suspect segment or have not reported recently. Lost segments do not count, because no node can
+ * supply them. */
+struct storage_lack
+storage_find_lack(const struct replica *r, enum store_kind kind, uint64_t except);
+
+/* Returns true if the given node may have the only copy of an archive or backlog segment,
+ * because storage_find_lack() finds another member. */
 bool storage_needs(const struct replica *r, uint64_t node);
 
 /* Asks a store for its status now. Returns a number that identifies this poll for
@@ -81,6 +94,8 @@ struct storage {
      * status without write failures, or 0 if it is not waiting. */
     uint64_t awaited_ms;
     struct store_status status;
+    /* The time since which the store has continuously had missing segments, or 0. */
+    uint64_t missing_since_ms;
     struct storage_peer {
         uint64_t id;
         uint64_t until_ms; /* The report is valid until this time. */
@@ -117,6 +132,10 @@ bool storage_is_synced(const struct storage *s);
 /* Returns the peer's latest report with its history, or NULL if it has no recent report. */
 const struct storage_peer *
 storage_find_peer(const struct replica *r, enum store_kind kind, uint64_t node);
+
+/* Returns a voter that should replace this leader because the leader lacks backlog segments, or 0.
+ * That voter lacks none and has a healthy disk, so it has no reason to pass the leadership on. */
+uint64_t storage_better_leader(const struct replica *r);
 
 /* Processes an ARCHIVE_FRAME or BACKLOG_FRAME from a peer. body is borrowed. Returns
  * ST_INVALID if it is malformed. */

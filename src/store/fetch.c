@@ -26,9 +26,6 @@
 /* The pause between passes over the missing segments if all of them are lost, which
  * means that no node has an intact copy. */
 #define LOST_ROUND_MS 10000
-/* A segment counts as lost only after all peers have lacked it for this long, because a
- * peer may only be lagging. */
-#define LOST_MS       2000
 /* The pause between attempts to rebuild a segment from partial copies (merge.c) doubles
  * up to this limit. */
 #define MERGE_MAX_MS  3600000
@@ -86,6 +83,10 @@ reply(struct segment_store *k, uint64_t peer, const struct store_frame *want)
     if (read_chunk(k, want, size)) {
         reply.type = STORE_FRAME_CHUNK;
         reply.chunk = slice_of(k->buffer, size);
+    } else if (k->files.ctx.kind == STORE_BACKLOG &&
+               segment_find(k, want->segment.name) == NULL) {
+        reply.type = STORE_FRAME_GONE;
+        reply.index = k->view.index;
     }
     send_frame(k, peer, &reply);
 }
@@ -113,7 +114,7 @@ fetch_later(struct segment_store *k, struct stored_segment *s)
 }
 
 /* Ends a fetch after no peer could supply the segment, and declares the segment lost if
- * all peers have lacked it for LOST_MS. A segment whose local write failed
+ * all peers have lacked it for STORE_LOST_MS. A segment whose local write failed
  * (has_failed_write) is not declared lost, because the Raft log still has its bytes. */
 static void
 abort_fetch(struct segment_store *k)
@@ -123,7 +124,7 @@ abort_fetch(struct segment_store *k)
         s->refused_ms = 0;
     } else if (s->refused_ms == 0) {
         s->refused_ms = k->now_ms;
-    } else if (k->now_ms >= s->refused_ms + LOST_MS && s->state != SEGMENT_LOST) {
+    } else if (k->now_ms >= s->refused_ms + STORE_LOST_MS && s->state != SEGMENT_LOST) {
         segment_enter(k, s, SEGMENT_LOST);
         segment_event(k, s, k->rules->lost_event, k->rules->lost_consequence);
     }
@@ -160,8 +161,55 @@ next_peer(struct segment_store *k, bool may_exist)
     f->offset = f->requests = 0;
     f->request_at_ms = k->now_ms;
     bytes_clear(&f->copy);
-    if (--f->peers_left == 0 && !begin_merging(k))
+    if (--f->peers_left > 0)
+        return;
+    if (f->is_required) {
+        require_postpone(k, f->may_exist);
+        fetch_stop(k, f->segment);
+    } else if (!begin_merging(k)) {
         abort_fetch(k);
+    }
+}
+
+/* Handles a chunk of a required segment. The file is written only when the copy is complete and
+ * verified, and the segment's state does not change (require.c). */
+static void
+receive_required(struct segment_store *k, struct slice chunk)
+{
+    struct fetch *f = &k->fetch;
+    struct stored_segment *s = f->segment;
+    bytes_put_slice(&f->copy, chunk);
+    f->offset += (uint32_t)chunk.size;
+    f->requests = 0;
+    f->request_at_ms = k->now_ms;
+    if (f->offset < f->listed.size_bytes)
+        return;
+    if (crc32c(0, f->copy.data, f->copy.size) != f->listed.crc) {
+        next_peer(k, true);
+        return;
+    }
+    if (write_bytes(k, s, 0, slice_of(f->copy.data, f->copy.size),
+                    &k->status.fetched_bytes_total) == ST_OK)
+        require_settle(k);
+    else
+        require_postpone(k, true);
+    fetch_stop(k, s);
+}
+
+/* Handles the reply of a peer that has applied the log up to `index` and does not know the
+ * segment. If the peer is ahead of the manifest that lists the segment, the cluster has removed it.
+ * A required segment is then no longer needed, and any other segment must not be declared lost. */
+static void
+receive_gone(struct segment_store *k, uint64_t index)
+{
+    if (!k->fetch.is_required) {
+        next_peer(k, index > k->view.index);
+    } else if (index < k->required.job->listing.index) {
+        next_peer(k, false);
+    } else {
+        require_settle(k);
+        fetch_stop(k, k->fetch.segment);
+    }
 }
 
 static enum status
@@ -225,10 +273,16 @@ fetch_receive(struct segment_store *k, uint64_t peer, struct slice body)
         return;
     if (frame.type == STORE_FRAME_WANT || frame.type == STORE_FRAME_WANT_ANY)
         reply(k, peer, &frame);
-    else if (frame.type == STORE_FRAME_CHUNK && is_awaited(&k->fetch, peer, &frame))
-        receive_chunk(k, frame.chunk);
-    else if (frame.type == STORE_FRAME_NONE && is_awaited(&k->fetch, peer, &frame))
+    else if (frame.type == STORE_FRAME_REPORT || !is_awaited(&k->fetch, peer, &frame))
+        return;
+    else if (frame.type == STORE_FRAME_NONE)
         next_peer(k, false);
+    else if (frame.type == STORE_FRAME_GONE)
+        receive_gone(k, frame.index);
+    else if (k->fetch.is_required)
+        receive_required(k, frame.chunk);
+    else
+        receive_chunk(k, frame.chunk);
 }
 
 static void
@@ -239,6 +293,23 @@ deprioritize_peer(struct store_view *view, uint64_t peer)
             view->peers[i] = view->peers[i - 1];
             view->peers[i - 1] = peer;
         }
+}
+
+void
+fetch_begin(struct segment_store *k,
+            struct stored_segment *s,
+            const struct listed_segment *listed,
+            bool is_required)
+{
+    k->fetch = (struct fetch){.segment = s,
+                              .listed = *listed,
+                              .view = k->view,
+                              .peers_left = k->view.peer_count,
+                              .is_required = is_required,
+                              .had_file = s->file_bytes > 0,
+                              .may_exist = !k->view.has_all_peers};
+    if (k->now_ms < k->silent_until_ms)
+        deprioritize_peer(&k->fetch.view, k->silent_peer);
 }
 
 static void
@@ -253,14 +324,7 @@ begin(struct segment_store *k, struct stored_segment *s)
         /* The local file is intact again, for example because an operator has restored
          * it. */
         return;
-    k->fetch = (struct fetch){.segment = s,
-                              .listed = s->listed,
-                              .view = k->view,
-                              .peers_left = k->view.peer_count,
-                              .had_file = s->file_bytes > 0,
-                              .may_exist = !k->view.has_all_peers};
-    if (k->now_ms < k->silent_until_ms)
-        deprioritize_peer(&k->fetch.view, k->silent_peer);
+    fetch_begin(k, s, &s->listed, false);
     if (k->view.peer_count == 0)
         abort_fetch(k);
 }
@@ -291,6 +355,9 @@ fetch_step(struct segment_store *k)
 {
     if (k->fetch.segment != NULL)
         return request_chunk(k);
+    /* The other missing segments wait, because the node cannot catch up without these. */
+    if (k->required.job != NULL)
+        return require_step(k);
     if (!k->view.is_current ||
         k->counts[SEGMENT_MISSING] + k->counts[SEGMENT_LOST] == 0)
         return STORE_NEVER;

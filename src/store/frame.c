@@ -12,12 +12,15 @@ store_frame_encode(const struct store_frame *frame)
         bytes_put_u64(&out, frame->report.suspect);
         bytes_put_u64(&out, frame->report.missing);
         bytes_put_u64(&out, frame->report.lost);
+        bytes_put_u64(&out, frame->report.index);
     } else {
         bytes_put_u32(&out, frame->segment.name.queue);
         bytes_put_u64(&out, frame->segment.name.id);
         bytes_put_u32(&out, frame->segment.size_bytes);
         bytes_put_u32(&out, frame->segment.crc);
         bytes_put_u32(&out, frame->offset);
+        if (frame->type == STORE_FRAME_GONE)
+            bytes_put_u64(&out, frame->index);
         bytes_put_slice(&out, frame->chunk);
     }
     struct blob *body = blob_copy(slice_of(out.data, out.size));
@@ -33,6 +36,7 @@ get_report(struct reader *r, struct store_report *report)
     report->suspect = read_u64(r);
     report->missing = read_u64(r);
     report->lost = read_u64(r);
+    report->index = read_u64(r);
 }
 
 static void
@@ -43,6 +47,8 @@ get_chunk(struct reader *r, struct store_frame *f)
     f->segment.size_bytes = read_u32(r);
     f->segment.crc = read_u32(r);
     f->offset = read_u32(r);
+    if (f->type == STORE_FRAME_GONE)
+        f->index = read_u64(r);
     f->chunk = read_slice(r, reader_left(r));
     if (f->offset >= f->segment.size_bytes || f->chunk.size > STORE_CHUNK_BYTES ||
         f->chunk.size > f->segment.size_bytes - f->offset ||
@@ -55,7 +61,7 @@ store_frame_decode(struct slice body, struct store_frame *ret_frame)
 {
     struct reader r = reader_of(body);
     uint8_t type = read_u8(&r);
-    if (type < STORE_FRAME_REPORT || type > STORE_FRAME_WANT_ANY)
+    if (type < STORE_FRAME_REPORT || type > STORE_FRAME_GONE)
         return ST_INVALID;
     struct store_frame frame = {.type = (enum store_frame_type)type};
     if (type == STORE_FRAME_REPORT)

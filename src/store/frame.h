@@ -22,6 +22,9 @@ enum store_frame_type {
     /* Requests a chunk of whatever copy of the segment the peer has, even if that copy
      * is incomplete or corrupt. */
     STORE_FRAME_WANT_ANY = 5,
+    /* Replaces NONE if the peer has neither a file nor a manifest entry for a backlog segment. If
+     * the segment existed at or before the frame's index, a committed record has removed it. */
+    STORE_FRAME_GONE = 6,
 };
 
 struct store_frame {
@@ -36,6 +39,7 @@ struct store_frame {
     /* For STORE_FRAME_CHUNK: the borrowed data, which is nonempty and within the
      * segment. */
     struct slice chunk;
+    uint64_t index; /* For STORE_FRAME_GONE: a log index that the peer has applied. */
 };
 
 /* Returns the encoded frame body, which the caller owns. */

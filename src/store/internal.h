@@ -12,6 +12,9 @@
 
 #define STORE_BUFFER_BYTES (256u << 10)
 #define STORE_NEVER        UINT64_MAX
+/* A segment counts as lost only after all peers have lacked it for this long, because a
+ * peer may only be lagging. */
+#define STORE_LOST_MS      2000
 
 /* The condition of the local copy of a segment. store.h has the state diagram. */
 enum segment_state {
@@ -83,11 +86,26 @@ struct fetch {
     bool may_exist;
     /* True if no peer had an intact copy and partial copies are being requested. */
     bool is_merging;
+    /* True if the fetch is for the current segment of the store's requirement. */
+    bool is_required;
     bool had_file;
     /* The chunks received so far from the current peer. They are collected here,
-     * instead of being written directly to the file, if is_merging or had_file is
+     * instead of being written directly to the file, if is_merging, is_required or had_file is
      * set. */
     struct bytes copy;
+};
+
+/* The state of a STORE_JOB_REQUIRE (require.c). */
+struct requirement {
+    struct store_job *job; /* The job, or NULL if none is in progress. */
+    size_t at; /* The position of the current segment in the job's listing. */
+    /* The number of segments that this pass has moved to the front of the listing. */
+    size_t postponed;
+    bool may_exist; /* True if a peer might have one of the postponed segments. */
+    /* The time since which all peers have lacked all remaining segments, or 0. */
+    uint64_t refused_ms;
+    uint64_t pass_at_ms;
+    uint64_t settled_bytes;
 };
 
 /* The state of the background verification, which reads one buffer in each step. */
@@ -177,6 +195,10 @@ struct segment_store {
     /* An unresponsive peer, which is tried last until silent_until_ms. */
     uint64_t silent_peer;
     uint64_t silent_until_ms;
+    /* The following fields belong to require.c, which fetches segments for a snapshot. */
+    struct requirement required;
+    /* If true, no file is deleted or truncated merely because the manifest does not list it. */
+    bool keeps_unlisted;
     /* The following fields belong to space.c, which limits disk usage. */
     /* The disk's size and free space as last measured, adjusted for the store's later
      * writes and deletions. */
@@ -343,6 +365,28 @@ void fetch_later(struct segment_store *k, struct stored_segment *s);
 
 /* Cancels the current fetch if it is for this segment. */
 void fetch_stop(struct segment_store *k, const struct stored_segment *s);
+
+/* Starts to fetch a segment with the given size and checksum. No fetch may be in progress. */
+void fetch_begin(struct segment_store *k,
+                 struct stored_segment *s,
+                 const struct listed_segment *listed,
+                 bool is_required);
+
+/* Starts a STORE_JOB_REQUIRE. Takes ownership of job and frees an earlier one. */
+void require_begin(struct segment_store *k, struct store_job *job);
+
+/* Verifies the next required segment, or starts to fetch it. No fetch may be in progress. */
+uint64_t require_step(struct segment_store *k);
+
+/* Records that the current required segment is complete or no longer needed. */
+void require_settle(struct segment_store *k);
+
+/* Leaves the current required segment for the next pass. may_exist is false if all peers have
+ * reported that they lack it. */
+void require_postpone(struct segment_store *k, bool may_exist);
+
+/* Returns the value of store_status.required_bytes. */
+uint64_t require_progress_bytes(const struct segment_store *k);
 
 /* Requests the next chunk, or starts to fetch the next missing segment. */
 uint64_t fetch_step(struct segment_store *k);

@@ -56,6 +56,8 @@ struct store_listing {
      * includes every segment, and the store has received no log entries that
      * are newer than the snapshot. */
     bool is_from_install;
+    /* For STORE_JOB_REQUIRE only. The log index of the snapshot that lists the segments. */
+    uint64_t index;
 };
 
 /* The core thread's view of the cluster. */
@@ -67,6 +69,8 @@ struct store_view {
      * node's manifest may be outdated. A file may then be longer than the manifest
      * says, and a segment that seems to be missing may have been deleted on purpose. */
     bool is_current;
+    /* The last log index that the node has applied. The store has received all writes up to it. */
+    uint64_t index;
 };
 
 /* The status of a store that a node reports to its peers. */
@@ -79,6 +83,7 @@ struct store_report {
     uint64_t suspect;
     uint64_t missing;
     uint64_t lost;
+    uint64_t index; /* The log index of the manifest to which those numbers refer. */
 };
 
 #define STORE_LOST_NAMES 16
@@ -93,6 +98,9 @@ struct store_status {
     struct segment_name missing[STORE_LOST_NAMES];
     uint64_t written_bytes_total; /* The bytes written from log entries. */
     uint64_t fetched_bytes_total;
+    /* The progress of the latest STORE_JOB_REQUIRE, in bytes that are verified, fetched or no
+     * longer needed. It decreases when a fetch fails. */
+    uint64_t required_bytes;
     uint64_t damaged_total; /* The number of files that failed verification. */
     uint64_t evicted_total; /* The number of files deleted to free disk space. */
     /* True if data from the Raft log could not be written or fsynced, and the store has
@@ -109,6 +117,10 @@ enum store_job_kind {
     /* Appends to and deletes backlog files as the job's changes specify. */
     STORE_JOB_CHANGE,
     STORE_JOB_LIST,
+    /* Completes the files of the segments in the job's `listing`, which need not be sorted, ahead
+     * of the manifest (store/require.c). The job returns with the segments that no node has. It
+     * replaces an earlier job of this kind, and an empty listing withdraws the requirement. */
+    STORE_JOB_REQUIRE,
     /* Makes all earlier writes durable. If an earlier sync job is still pending, this
      * job replaces it. */
     STORE_JOB_SYNC,
@@ -130,7 +142,7 @@ enum store_job_kind {
 struct store_job {
     struct mail mail;
     enum store_job_kind kind;
-    /* For STORE_JOB_SYNC and STORE_JOB_STATUS: a number that the core thread assigns, so
+    /* For STORE_JOB_SYNC, STORE_JOB_STATUS and STORE_JOB_REQUIRE: a number that the core thread assigns, so
      * that it can tell which of its jobs has completed. */
     uint64_t seq;
     /* The data that was read, or the frame from or for a peer. An owned reference, or

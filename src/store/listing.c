@@ -5,6 +5,8 @@
 #include "base/mem.h"
 #include "queue/backlog.h"
 
+#include <stdlib.h>
+
 struct listed_segment
 archive_listed(const struct queue *q, const struct archive_segment *segment)
 {
@@ -71,6 +73,17 @@ archive_manifest_bytes(const struct state *s)
     return all;
 }
 
+struct listed_segment
+backlog_listed(const struct backlog_segment *g)
+{
+    return (struct listed_segment){
+        .name = {g->queue, g->id},
+        .size_bytes = g->size_bytes,
+        .crc = g->crc,
+        .needed_ms = g->stream.kind == BACKLOG_DEAD ? UINT64_MAX : g->front.ready_ms,
+    };
+}
+
 void
 backlog_listing_make(const struct state *s, struct store_listing *ret_listing)
 {
@@ -80,13 +93,30 @@ backlog_listing_make(const struct state *s, struct store_listing *ret_listing)
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         for (const struct backlog_segment *g = backlog_after(q, 0); g != NULL;
              g = backlog_after(q, g->id))
-            l.segments[l.segment_count++] = (struct listed_segment){
-                .name = {q->number, g->id},
-                .size_bytes = g->size_bytes,
-                .crc = g->crc,
-                .needed_ms =
-                    g->stream.kind == BACKLOG_DEAD ? UINT64_MAX : g->front.ready_ms,
-            };
+            l.segments[l.segment_count++] = backlog_listed(g);
     }
     *ret_listing = l;
+}
+
+static int
+compare_cb(const void *a, const void *b)
+{
+    return segment_name_compare(((const struct listed_segment *)a)->name,
+                                ((const struct listed_segment *)b)->name);
+}
+
+void
+listed_segments_sort(struct listed_segment *segments, size_t count)
+{
+    if (count > 0)
+        qsort(segments, count, sizeof *segments, compare_cb);
+}
+
+const struct listed_segment *
+listed_segments_find(const struct listed_segment *segments,
+                     size_t count,
+                     struct segment_name name)
+{
+    const struct listed_segment key = {.name = name};
+    return count == 0 ? NULL : bsearch(&key, segments, count, sizeof key, compare_cb);
 }

@@ -28,4 +28,17 @@ uint64_t archive_manifest_bytes(const struct state *s);
  * store_listing_fini(). */
 void backlog_listing_make(const struct state *s, struct store_listing *ret_listing);
 
+struct backlog_segment;
+
+/* Returns the manifest entry of a backlog segment in the form that the store uses. */
+struct listed_segment backlog_listed(const struct backlog_segment *g);
+
+/* Sorts an array of segments by name. */
+void listed_segments_sort(struct listed_segment *segments, size_t count);
+
+/* Returns the segment with this name in a sorted array, or NULL. */
+const struct listed_segment *listed_segments_find(const struct listed_segment *segments,
+                                                  size_t count,
+                                                  struct segment_name name);
+
 #endif

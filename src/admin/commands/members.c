@@ -128,9 +128,26 @@ state_name(enum rlog_change_state state)
 }
 
 static void
+print_lack(struct bytes *text, const struct storage_lack *lack)
+{
+    const char *store = store_kind_name(lack->kind);
+    if (lack->segments == 0)
+        bytes_printf(text, " (waiting for node %llu to report; see '%s status')",
+                     (unsigned long long)lack->node, store);
+    else
+        bytes_printf(text,
+                     " (%llu remain, among them on node %llu; see '%s status', and use "
+                     "'%s drop' "
+                     "for a segment that no node can supply)",
+                     (unsigned long long)lack->segments, (unsigned long long)lack->node,
+                     store, store);
+}
+
+static void
 print_change(struct command *command,
              const struct rlog_status *s,
              const struct rlog_change *change,
+             const struct storage_lack *lack,
              enum rlog_change_state state)
 {
     const struct rlog_peer_status *p = find_peer(s, change->id);
@@ -147,6 +164,8 @@ print_change(struct command *command,
     json_put_bool(&w, "caught_up", is_connected && lag <= RLOG_CHANGE_NEAR);
     json_put_u64(&w, "lag", lag);
     json_put_u64(&w, "leader", s->id);
+    if (state == RLOG_CHANGE_NEEDED)
+        json_put_u64(&w, "missing_segments", lack->segments);
     json_object_end(&w);
     if (state == RLOG_CHANGE_DONE)
         bytes_printf(&command->text, "node %llu is %s", (unsigned long long)change->id,
@@ -156,6 +175,8 @@ print_change(struct command *command,
     else
         bytes_printf(&command->text, "node %llu: %s", (unsigned long long)change->id,
                      rlog_change_name(state));
+    if (state == RLOG_CHANGE_NEEDED)
+        print_lack(&command->text, lack);
     command_done(command);
 }
 
@@ -184,8 +205,16 @@ refuse_change(struct command *command,
 
 /* Performs the next step of the change and replies with its state. */
 static void
-take_step(struct command *command, const struct rlog_change *change)
+take_step(struct command *command, struct rlog_change *change)
 {
+    const struct replica *r = command->node->replica;
+    bool is_removal = change->target == RLOG_TARGET_REMOVED;
+    struct storage_lack lack =
+        storage_find_lack(r, STORE_BACKLOG, is_removal ? change->id : 0);
+    /* An addition does not wait for the archives, because a small disk may never hold them all. */
+    if (is_removal && lack.node == 0)
+        lack = storage_find_lack(r, STORE_ARCHIVE, change->id);
+    change->is_needed = lack.node != 0;
     struct rlog *log = replica_rlog(command->node->replica);
     struct rlog_status s;
     struct rlog_members now;
@@ -213,7 +242,7 @@ take_step(struct command *command, const struct rlog_change *change)
                       (unsigned long long)change->id, (unsigned long long)index,
                       (unsigned)next.count);
     }
-    print_change(command, &s, change, state);
+    print_change(command, &s, change, &lack, state);
 }
 
 /* Validates a peer address. The address is dialled and appears in lists and log lines,
@@ -259,7 +288,6 @@ handle_cluster_remove(struct command *command)
 {
     struct rlog_change change = {.id = command_integer(command->args[0]),
                                  .target = RLOG_TARGET_REMOVED};
-    change.is_needed = storage_needs(command->node->replica, change.id);
     take_step(command, &change);
 }
 
@@ -273,7 +301,7 @@ members_reply_removed(struct command *command)
         !command_read_number(command->argv[2], &change.id) ||
         change.id != command->node->config->node_id)
         return false;
-    print_change(command, &nobody, &change, RLOG_CHANGE_DONE);
+    print_change(command, &nobody, &change, NULL, RLOG_CHANGE_DONE);
     return true;
 }
 

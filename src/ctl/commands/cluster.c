@@ -34,7 +34,10 @@ struct change {
     struct control_reply reply;
     char state[32];
     uint64_t leader; /* The id of the leader that replied. */
-    uint64_t lag;
+    /* True if the change waits for members to fetch segment files. */
+    bool is_fetching;
+    uint64_t
+        lag; /* The remaining log entries or, if is_fetching is set, segment files. */
     uint64_t max_lag;
     uint64_t min_lag;
     bool is_done;
@@ -60,7 +63,8 @@ read_reply(struct change *c)
     c->is_done = reply_bool(&o, "done");
     c->is_up = reply_bool(&o, "connected");
     c->has_caught_up = reply_bool(&o, "caught_up");
-    c->lag = reply_u64(&o, "lag");
+    c->is_fetching = slice_equal(state, slice_from_text("needed"));
+    c->lag = reply_u64(&o, c->is_fetching ? "missing_segments" : "lag");
     c->leader = reply_u64(&o, "leader");
     (void)snprintf(c->state, sizeof c->state, "%.*s", (int)state.size,
                    (const char *)state.data);
@@ -86,8 +90,13 @@ request_step(struct change *c, enum ctl_exit *ret_code)
     if (*ret_code != CTL_DONE)
         return false;
     read_reply(c);
-    bool is_catching = c->is_up && c->lag > 0;
-    if (strcmp(state, c->state) != 0 || (is_catching && c->lag < c->min_lag)) {
+    bool is_catching = (c->is_up || c->is_fetching) && c->lag > 0;
+    bool is_new_state = strcmp(state, c->state) != 0;
+    if (is_new_state && c->is_fetching)
+        c->max_lag = 0;
+    /* The number of missing segments is 0 until the members have reported it. */
+    if (is_new_state || (is_catching && (c->lag < c->min_lag ||
+                                         (c->is_fetching && c->lag > c->max_lag)))) {
         c->moved_ms = now_monotonic_ms();
         c->min_lag = c->lag;
     }

@@ -213,8 +213,12 @@ diskrig_open(struct diskrig *g)
         .is_crashed = disk_is_crashed(g->disk),
         .is_rejoining = disk_is_rejoining(g->disk),
     };
-    struct rlog_callbacks callbacks = {send_cb,    apply_cb, role_cb,
-                                       restore_cb, fatal_cb, g};
+    struct rlog_callbacks callbacks = {.send_cb = send_cb,
+                                       .apply_cb = apply_cb,
+                                       .role_cb = role_cb,
+                                       .restore_cb = restore_cb,
+                                       .fatal_cb = fatal_cb,
+                                       .ctx = g};
     g->applied = g->state = g->restored = 0;
     g->fatal = ST_OK;
     st = rlog_open(&options, disk_rlog(g->disk), &callbacks, ++g->now_ms, &g->r);

@@ -195,8 +195,12 @@ rig_start(struct rig *rig, uint64_t id, bool is_crashed)
         .is_crashed = is_crashed,
         .is_rejoining = n->is_rejoining,
     };
-    struct rlog_callbacks callbacks = {send_cb,    apply_cb, role_cb,
-                                       restore_cb, fatal_cb, n};
+    struct rlog_callbacks callbacks = {.send_cb = send_cb,
+                                       .apply_cb = apply_cb,
+                                       .role_cb = role_cb,
+                                       .restore_cb = restore_cb,
+                                       .fatal_cb = fatal_cb,
+                                       .ctx = n};
     n->applied = 0;
     n->state = 0;
     n->role = RLOG_FOLLOWER;

@@ -154,6 +154,18 @@ START_TEST(a_node_that_is_needed_stays_while_it_is_up)
 }
 END_TEST
 
+START_TEST(an_addition_ends_only_when_no_member_lacks_a_segment)
+{
+    struct rlog_change change = {
+        .target = RLOG_TARGET_VOTER, .id = 2, .is_needed = true};
+    ck_assert_int_eq(rlog_change_next(&leader, &now, NOW_INDEX, &change, &next),
+                     RLOG_CHANGE_NEEDED);
+    change.target = RLOG_TARGET_STANDBY;
+    ck_assert_int_eq(rlog_change_next(&leader, &now, NOW_INDEX, &change, &next),
+                     RLOG_CHANGE_DONE);
+}
+END_TEST
+
 START_TEST(addresses_are_checked_and_can_be_changed)
 {
     const char *taken = now.members[1].address;
@@ -255,6 +267,7 @@ suite_change(void)
     tcase_add_test(steps, a_step_waits_until_the_previous_step_is_replicated);
     tcase_add_test(steps, the_leader_and_the_last_voter_cannot_be_removed);
     tcase_add_test(steps, a_node_that_is_needed_stays_while_it_is_up);
+    tcase_add_test(steps, an_addition_ends_only_when_no_member_lacks_a_segment);
     tcase_add_test(steps, addresses_are_checked_and_can_be_changed);
     tcase_add_test(steps, an_address_changes_only_if_the_other_voters_are_a_quorum);
     tcase_add_test(steps, the_only_voter_can_change_its_address);

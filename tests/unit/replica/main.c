@@ -14,6 +14,7 @@ main(void)
     srunner_add_suite(runner, cluster_clock_suite());
     srunner_add_suite(runner, archiving_suite());
     srunner_add_suite(runner, paging_suite());
+    srunner_add_suite(runner, catch_up_suite());
     srunner_run_all(runner, CK_NORMAL);
     int failed = srunner_ntests_failed(runner);
     srunner_free(runner);

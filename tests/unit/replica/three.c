@@ -69,6 +69,7 @@ event_cb(void *ctx, const char *event, const char *fields)
     struct three_node *n = ctx;
     if (strcmp(event, "leader.transfer_dropped_messages") == 0)
         (void)snprintf(n->dropped_fields, sizeof n->dropped_fields, "%s", fields);
+    n->incomplete_installs += strcmp(event, "snapshot.incomplete") == 0;
     n->hash_mismatches += strcmp(event, "state.hash_mismatch") == 0;
 }
 

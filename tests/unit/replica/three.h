@@ -27,7 +27,8 @@ struct three_node {
     /* True after a fatal error. The node no longer runs, sends or receives. */
     bool has_failed;
     enum status reason;
-    unsigned hash_mismatches; /* The number of state.hash_mismatch events. */
+    unsigned hash_mismatches;     /* The number of state.hash_mismatch events. */
+    unsigned incomplete_installs; /* The number of snapshot.incomplete events. */
     /* The fields of the log event leader.transfer_dropped_messages. */
     char dropped_fields[64];
 };

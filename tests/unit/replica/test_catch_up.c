@@ -1,0 +1,387 @@
+/* Tests how replicas with backlog segments install snapshots, choose their leader and keep files
+ * for backups. */
+#include "broker/internal.h"
+#include "queue/snapshot_scan.h"
+#include "queue/snapshot_write.h"
+#include "replica/backlog_pins.h"
+#include "replica/storage.h"
+#include "store/frame.h"
+#include "suites.h"
+#include "tests/unit/replica/workers.h"
+#include "tests/unit/store/pages.h"
+
+#define BODY_BYTES 1000
+#define GRACE_MS   30000 /* The value that three.c configures. */
+
+static struct three t;
+static struct worker workers[NODES];
+static struct worker *leader;
+static struct worker *lagging; /* The follower that will need a snapshot. */
+static struct worker *other;
+
+static void
+setup(void)
+{
+    struct queue_spec spec = {.name = slice_from_text("jobs")};
+    uint64_t batch = 0;
+    three_start(&t);
+    workers_start(workers, &t, STORE_BACKLOG);
+    uint64_t id = three_leader(&t)->id;
+    leader = &workers[id - 1];
+    lagging = &workers[id % NODES];
+    other = &workers[(id + 1) % NODES];
+    settings_defaults(TIER_STANDARD, 1u << 30, spec.settings);
+    ck_assert_int_eq(
+        broker_create_queue(replica_broker(leader->node->replica), &spec, &batch),
+        ST_OK);
+    three_run(&t, 100);
+}
+
+static void
+teardown(void)
+{
+    three_end(&t);
+    workers_end(workers);
+}
+
+static void
+record_cb(void *ctx, const struct record *record)
+{
+    (void)batch_add(ctx, NULL, record);
+}
+
+static struct queue *
+queue(void)
+{
+    return state_queue_by_name(replica_state(leader->node->replica),
+                               slice_from_text("jobs"));
+}
+
+/* Appends a message to a segment, or drops the segment if body_bytes is 0, and commits that. */
+static void
+change(uint64_t segment, size_t body_bytes)
+{
+    struct broker *b = replica_broker(leader->node->replica);
+    const struct page_writer w = {replica_state(leader->node->replica), queue(),
+                                  batch_begin(b, true), record_cb, b};
+    if (body_bytes > 0)
+        page_writer_append(&w, segment, body_bytes);
+    else
+        page_writer_drop(&w, segment);
+    three_run(&t, 200);
+}
+
+static struct bytes *
+file_of(struct worker *w, uint64_t segment)
+{
+    return memfiles_bytes(&w->files, (struct segment_name){queue()->number, segment});
+}
+
+static bool
+is_holding(void)
+{
+    return rlog_is_holding(replica_rlog(lagging->node->replica));
+}
+
+static void
+take_snapshot(struct worker *w)
+{
+    /* A node with a full disk retains only the minimum of its log. */
+    w->node->disk.health.is_full = true;
+    three_run(&t, 150);
+    replica_request_snapshot(w->node->replica,
+                             replica_state(w->node->replica)->applied);
+    three_run(&t, 20);
+    w->node->disk.health.is_full = false;
+    three_run(&t, 200);
+}
+
+/* Commits more entries than the log retains, and trims the logs of the running nodes. */
+static void
+outrun_the_log(void)
+{
+    for (int i = 0; i < 300; i++) {
+        (void)broker_barrier(replica_broker(leader->node->replica));
+        three_run(&t, 1);
+    }
+    three_run(&t, 200);
+    take_snapshot(leader);
+    take_snapshot(other);
+}
+
+/* Restarts the lagging node. It has acknowledged segment 1, but has it only in its log, and it
+ * needs a snapshot that also lists the much later segment 2. Its disk rejects writes. */
+static void
+restart_behind(void)
+{
+    lagging->is_stuck = true;
+    change(1, BODY_BYTES);
+    lagging->node->has_failed = true;
+    change(1, STORE_CHUNK_BYTES);
+    three_run(&t, 5000);
+    change(2, BODY_BYTES);
+    outrun_the_log();
+    lagging->is_stuck = false;
+    lagging->files.fails_writes = true;
+    worker_restart(lagging);
+    ck_assert_uint_eq(file_of(lagging, 1)->size, 0);
+}
+
+static void
+hold_a_snapshot(void)
+{
+    restart_behind();
+    three_run(&t, 3000);
+    ck_assert(is_holding());
+    ck_assert_uint_eq(lagging->node->disk.installs, 0);
+}
+
+static void
+await_install(uint64_t max_ms)
+{
+    unsigned before = lagging->node->disk.installs;
+    for (uint64_t end_ms = t.now_ms + max_ms; lagging->node->disk.installs == before;
+         three_run(&t, 1))
+        ck_assert_uint_lt(t.now_ms, end_ms);
+}
+
+/* The loop index selects an interruption: none, a crash of the node, or a change of leader. */
+START_TEST(a_snapshot_is_installed_only_after_the_nodes_own_messages_are_synced)
+{
+    hold_a_snapshot();
+    if (_i == 1) {
+        worker_restart(lagging);
+    } else if (_i == 2) {
+        struct worker *previous = leader;
+        outrun_the_log();
+        ck_assert_int_eq(
+            replica_transfer(leader->node->replica, other->node->id, t.now_ms), ST_OK);
+        leader = other;
+        other = previous;
+    }
+    three_run(&t, 3000);
+    ck_assert_ptr_eq(three_leader(&t), leader->node);
+    ck_assert(is_holding());
+    lagging->files.fails_writes = false;
+    await_install(2000);
+    ck_assert_uint_eq(file_of(lagging, 2)->size, 0);
+    ck_assert_uint_gt(file_of(leader, 1)->size, 0);
+    memfiles_power_cut(&lagging->files, 1);
+    ck_assert_uint_eq(file_of(lagging, 1)->size, file_of(leader, 1)->size);
+    ck_assert_mem_eq(file_of(lagging, 1)->data, file_of(leader, 1)->data,
+                     file_of(leader, 1)->size);
+    three_run(&t, 3000);
+    workers_assert_complete(workers);
+    ck_assert_uint_eq(lagging->node->incomplete_installs, 0);
+}
+END_TEST
+
+START_TEST(a_snapshot_waits_for_the_sync_of_applied_appends)
+{
+    change(1, BODY_BYTES);
+    lagging->node->has_failed = true;
+    outrun_the_log();
+    lagging->is_stuck = true;
+    lagging->node->has_failed = false;
+    three_run(&t, 4000);
+    ck_assert(is_holding());
+    lagging->is_stuck = false;
+    await_install(2000);
+    memfiles_power_cut(&lagging->files, 1);
+    ck_assert_uint_eq(file_of(lagging, 1)->size, file_of(leader, 1)->size);
+    ck_assert_uint_eq(
+        storage_status(lagging->node->replica, STORE_BACKLOG)->fetched_bytes_total, 0);
+}
+END_TEST
+
+START_TEST(a_segment_that_the_cluster_has_removed_is_not_awaited)
+{
+    hold_a_snapshot();
+    change(1, 0);
+    other->node->has_failed = true;
+    lagging->files.fails_writes = false;
+    await_install(5000);
+    ck_assert_uint_eq(lagging->node->incomplete_installs, 0);
+}
+END_TEST
+
+START_TEST(a_segment_that_no_node_has_is_not_awaited)
+{
+    hold_a_snapshot();
+    bytes_clear(file_of(leader, 1));
+    bytes_clear(file_of(other, 1));
+    leader->may_be_corrupt = other->may_be_corrupt = true;
+    lagging->files.fails_writes = false;
+    await_install(5000);
+    ck_assert_uint_eq(lagging->node->incomplete_installs, 1);
+}
+END_TEST
+
+START_TEST(a_segment_that_an_unreachable_node_may_have_is_awaited_for_the_grace_period)
+{
+    hold_a_snapshot();
+    bytes_clear(file_of(leader, 1));
+    leader->may_be_corrupt = true;
+    other->node->has_failed = true;
+    lagging->files.fails_writes = false;
+    three_run(&t, GRACE_MS - 5000);
+    ck_assert(is_holding());
+    await_install(10000);
+    ck_assert_uint_eq(lagging->node->incomplete_installs, 1);
+}
+END_TEST
+
+START_TEST(an_empty_node_installs_at_once_and_keeps_its_files)
+{
+    change(1, BODY_BYTES);
+    lagging->node->has_failed = true;
+    change(2, BODY_BYTES);
+    outrun_the_log();
+    memdisk_wipe(&lagging->node->disk);
+    lagging->files.fails_writes = true;
+    worker_restart(lagging);
+    await_install(3000);
+    three_run(&t, 2000);
+    ck_assert_uint_eq(file_of(lagging, 1)->size, file_of(leader, 1)->size);
+    /* The node has caught up with the log, but a membership change must still wait for it. */
+    const struct storage_lack lack =
+        storage_find_lack(leader->node->replica, STORE_BACKLOG, 0);
+    ck_assert_uint_eq(lack.node, lagging->node->id);
+    ck_assert_uint_eq(lack.segments, 1);
+    lagging->files.fails_writes = false;
+    three_run(&t, 3000);
+    ck_assert_uint_eq(storage_find_lack(leader->node->replica, STORE_BACKLOG, 0).node,
+                      0);
+    workers_assert_complete(workers);
+}
+END_TEST
+
+START_TEST(a_second_snapshot_in_a_row_is_installed_at_once)
+{
+    hold_a_snapshot();
+    change(2, BODY_BYTES);
+    outrun_the_log();
+    lagging->files.fails_writes = false;
+    await_install(2000);
+    lagging->is_stuck = true;
+    await_install(5000);
+    ck_assert_uint_eq(lagging->node->incomplete_installs, 0);
+}
+END_TEST
+
+/* Deletes a node's file, and keeps the node from storing it again. */
+static void
+lose_file(struct worker *w, uint64_t segment)
+{
+    bytes_clear(file_of(w, segment));
+    w->may_be_corrupt = w->files.fails_writes = true;
+    storage_mark_suspect(w->node->replica, STORE_BACKLOG,
+                         (struct segment_name){queue()->number, segment});
+}
+
+START_TEST(leadership_moves_only_to_a_node_that_has_all_segments)
+{
+    struct replica_status before;
+    struct replica_status after;
+    for (int i = 0; i < NODES; i++)
+        change((uint64_t)i + 1, BODY_BYTES);
+    for (int i = 0; i < NODES; i++)
+        lose_file(&workers[i], (uint64_t)i + 1);
+    replica_get_status(leader->node->replica, &before);
+    three_run(&t, 8000);
+    ck_assert_ptr_eq(three_leader(&t), leader->node);
+    other->files.fails_writes = false;
+    three_run(&t, 12000);
+    ck_assert_ptr_eq(three_leader(&t), other->node);
+    replica_get_status(other->node->replica, &after);
+    ck_assert_uint_eq(after.log.term, before.log.term + 1);
+}
+END_TEST
+
+START_TEST(a_pin_keeps_removed_files_until_it_is_narrowed_or_the_disk_is_full)
+{
+    struct backlog_pin pin;
+    const struct listed_segment second = {.name = {queue()->number, 2}};
+    change(1, BODY_BYTES);
+    change(2, BODY_BYTES);
+    backlog_pin_all(other->node->replica, &pin);
+    change(1, 0);
+    change(2, 0);
+    three_run(&t, 1000);
+    ck_assert_uint_eq(file_of(leader, 1)->size, 0);
+    ck_assert_uint_gt(file_of(other, 1)->size, 0);
+    backlog_pin_narrow(&pin, &second, 1);
+    three_run(&t, 1000);
+    ck_assert_uint_eq(file_of(other, 1)->size, 0);
+    ck_assert_uint_gt(file_of(other, 2)->size, 0);
+    if (_i == 0)
+        backlog_pin_release(&pin);
+    else
+        other->node->disk.health.is_full = true;
+    three_run(&t, 1000);
+    ck_assert_int_eq(pin.is_revoked, _i == 1);
+    workers_assert_complete(workers);
+}
+END_TEST
+
+static void
+found_cb(void *ctx, const struct backlog_segment *g)
+{
+    const struct backlog_segment *listed = backlog_find(queue(), g->id);
+    ck_assert_uint_eq(g->queue, listed->queue);
+    ck_assert_uint_eq(g->size_bytes, listed->size_bytes);
+    ck_assert_uint_eq(g->crc, listed->crc);
+    ck_assert_int_eq(uuid_compare(&g->min_id, &listed->min_id), 0);
+    *(uint64_t *)ctx += g->id;
+}
+
+START_TEST(the_scanner_finds_all_segments_in_chunks_of_any_size)
+{
+    struct bytes all = {0};
+    struct blob *chunk;
+    for (uint64_t id = 1; id <= 100; id *= 10)
+        change(id, BODY_BYTES);
+    struct snapshot *snapshot = snapshot_begin(replica_state(other->node->replica));
+    snapshot_step(snapshot, UINT32_MAX);
+    for (; (chunk = snapshot_next(snapshot)) != NULL; blob_put(chunk))
+        bytes_put_slice(&all, blob_slice(chunk));
+    snapshot_end(snapshot);
+    for (size_t size = 1; size < 2 * all.size; size += 1 + size / 4) {
+        struct snapshot_scanner scanner = {0};
+        uint64_t id_sum = 0;
+        for (size_t at = 0; at < all.size; at += size)
+            snapshot_scanner_feed(
+                &scanner,
+                slice_of(all.data + at, size < all.size - at ? size : all.size - at),
+                found_cb, &id_sum);
+        snapshot_scanner_fini(&scanner);
+        ck_assert_uint_eq(id_sum, 111);
+    }
+    bytes_fini(&all);
+}
+END_TEST
+
+Suite *
+catch_up_suite(void)
+{
+    Suite *suite = suite_create("catch_up");
+    TCase *tc = tcase_create("catch_up");
+    tcase_set_timeout(tc, 60);
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_loop_test(
+        tc, a_snapshot_is_installed_only_after_the_nodes_own_messages_are_synced, 0, 3);
+    tcase_add_test(tc, a_snapshot_waits_for_the_sync_of_applied_appends);
+    tcase_add_test(tc, a_segment_that_the_cluster_has_removed_is_not_awaited);
+    tcase_add_test(tc, a_segment_that_no_node_has_is_not_awaited);
+    tcase_add_test(
+        tc,
+        a_segment_that_an_unreachable_node_may_have_is_awaited_for_the_grace_period);
+    tcase_add_test(tc, an_empty_node_installs_at_once_and_keeps_its_files);
+    tcase_add_test(tc, a_second_snapshot_in_a_row_is_installed_at_once);
+    tcase_add_test(tc, leadership_moves_only_to_a_node_that_has_all_segments);
+    tcase_add_loop_test(
+        tc, a_pin_keeps_removed_files_until_it_is_narrowed_or_the_disk_is_full, 0, 2);
+    tcase_add_test(tc, the_scanner_finds_all_segments_in_chunks_of_any_size);
+    suite_add_tcase(suite, tc);
+    return suite;
+}
