@@ -13,13 +13,14 @@ enum disk_file_kind {
     DISK_FILE_SNAPSHOT,
     DISK_FILE_QUARANTINE, /* A quarantine directory, whose contents are not checked. */
     DISK_FILE_ARCHIVE,    /* An archive file, which the caller checks. */
+    DISK_FILE_BACKLOG,    /* A backlog file, which the caller checks. */
 };
 
 struct disk_finding {
     enum disk_file_kind kind;
     char file[64]; /* The path relative to the data directory. */
     bool is_damaged;
-    char detail[200]; /* A description for the operator. */
+    char detail[400]; /* A description for the operator. */
     uint64_t size_bytes;
     /* For a segment: the number of consecutive intact records from its start. */
     uint64_t records;

@@ -5,6 +5,7 @@
 #include "base/exit_code.h"
 #include "base/json.h"
 #include "offline/data_archive.h"
+#include "offline/data_backlog.h"
 #include "offline/log_trial.h"
 #include "queue/salvage.h"
 #include "raft/offline/check.h"
@@ -18,8 +19,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static const char *const KIND_NAMES[] = {"meta",     "boot",       "segment",
-                                         "snapshot", "quarantine", "archive"};
+static const char *const KIND_NAMES[] = {"meta",       "boot",    "segment", "snapshot",
+                                         "quarantine", "archive", "backlog"};
 
 int
 data_fail(enum status st, const struct disk_error *e)
@@ -185,18 +186,18 @@ print_verdict(const struct disk_verdict *v, const struct log_trial *trial)
 
 /* Checks that every log record can be applied, without changing the data directory.
  * Call it only if the files are intact. Records a failure in the verdict `v`. Returns
- * an error, with its text in v->error, if the check itself could not be run. */
+ * an error, with its text in v->error, if the check itself could not be run. The caller closes
+ * ret_entries, also on failure. */
 static enum status
 check_log(const struct disk_options *disk,
           bool shows_progress,
           struct disk_verdict *v,
-          struct log_trial *trial)
+          struct log_trial *trial,
+          struct disk_entries **ret_entries)
 {
-    struct disk_entries *entries = NULL;
-    enum status st = disk_entries_open(disk, false, &entries, &v->error);
+    enum status st = disk_entries_open(disk, false, ret_entries, &v->error);
     if (st == ST_OK)
-        st = log_trial_run(trial, disk->dir, entries, shows_progress, &v->error);
-    disk_entries_close(entries);
+        st = log_trial_run(trial, disk->dir, *ret_entries, shows_progress, &v->error);
     if (st == ST_OK && trial->failure_count > 0) {
         unsigned long long index = trial->failures[0].index;
         st = ST_CORRUPT;
@@ -220,6 +221,7 @@ data_check(const struct data_options *options)
     struct disk_options disk = data_disk_options(options, boot_id);
     struct disk_verdict v;
     struct log_trial trial = {0};
+    struct disk_entries *entries = NULL;
     struct listing l = {.is_json = options->is_json};
     json_write_begin(&l.w, &l.out);
     json_object_begin(&l.w, NULL);
@@ -227,14 +229,23 @@ data_check(const struct data_options *options)
     json_array_begin(&l.w, "files");
     enum status st = disk_check(&disk, found_cb, &l, &v);
     if (st == ST_OK && v.status == ST_OK)
-        st = check_log(&disk, !options->is_json, &v, &trial);
+        st = check_log(&disk, !options->is_json, &v, &trial, &entries);
     if (st != ST_OK) {
+        disk_entries_close(entries);
         log_trial_fini(&trial);
         bytes_fini(&l.out);
         return data_fail(st, &v.error);
     }
     v.damaged_files +=
         data_check_archives(options->dir, v.snapshot_index, found_cb, &l);
+    v.damaged_files += data_check_backlog(
+        &(struct backlog_check){.dir = options->dir,
+                                .snapshot_index = v.snapshot_index,
+                                .entries = v.status == ST_OK ? entries : NULL,
+                                .reads_files = true,
+                                .found_cb = found_cb,
+                                .ctx = &l});
+    disk_entries_close(entries);
     if (options->is_json) {
         end_json(&l, &v, &trial);
     } else {
@@ -395,6 +406,14 @@ data_repair(const struct data_options *options)
             (void)fprintf(stderr, "Repaired. The original files are in %s/%s.\n",
                           options->dir, quarantine);
     }
-    report_json(options, &m, quarantine, quarantine[0] != '\0' && code == EXIT_DONE);
+    bool is_done = quarantine[0] != '\0' && code == EXIT_DONE;
+    if (is_done && m.lost_first != 0) {
+        /* The node will delete the files that only the lost entries listed. It may also need
+         * files that it deleted after those entries. */
+        code =
+            data_preserve_backlog(options->dir, quarantine) ? EXIT_DONE : EXIT_FAILED;
+        (void)data_report_missing_backlog(&disk);
+    }
+    report_json(options, &m, quarantine, is_done);
     return code;
 }

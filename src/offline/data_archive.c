@@ -20,10 +20,8 @@ load_manifest(const char *dir, uint64_t index, struct store_listing *ret_listing
     return st;
 }
 
-/* Returns a description of the defect in the segment's file, or NULL if the file is
- * intact. */
-static const char *
-find_fault(const struct store_files *files, const struct listed_segment *s)
+const char *
+data_segment_fault(const struct store_files *files, const struct listed_segment *s)
 {
     struct blob *bytes = blob_new(s->size_bytes);
     const char *fault = NULL;
@@ -36,15 +34,8 @@ find_fault(const struct store_files *files, const struct listed_segment *s)
     return fault;
 }
 
-/* Returns true if the node has none of the bytes that the snapshot lists for an archive
- * segment. Either the file is missing, or those bytes are all zeros.
- *
- * The zeros occur if the segment was dropped after the snapshot. At startup, log
- * recovery appends the messages that are newer than the snapshot, which recreates the
- * file until recovery reaches the drop. The part of the file before those messages is a
- * hole. */
-static bool
-is_absent(const struct store_files *files, const struct listed_segment *s)
+bool
+data_segment_is_absent(const struct store_files *files, const struct listed_segment *s)
 {
     uint8_t first = 0;
     enum status st = files->read(files->ctx, s->name, 0, 1, &first);
@@ -95,12 +86,12 @@ data_check_archives(const char *dir,
     }
     for (size_t i = 0; i < listing.segment_count; i++) {
         const struct listed_segment *s = &listing.segments[i];
-        if (s->name.queue != begun_topic && is_absent(&files, s)) {
+        if (s->name.queue != begun_topic && data_segment_is_absent(&files, s)) {
             absent++;
             continue;
         }
         begun_topic = s->name.queue;
-        const char *fault = find_fault(&files, s);
+        const char *fault = data_segment_fault(&files, s);
         if (fault == NULL) {
             complete++;
             continue;

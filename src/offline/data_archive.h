@@ -5,6 +5,22 @@
 #define HF_OFFLINE_DATA_ARCHIVE_H
 
 #include "raft/offline/check.h"
+#include "store/job.h"
+
+/* Returns a static description of the defect in a segment's file, or NULL if the file is
+ * intact. */
+const char *data_segment_fault(const struct store_files *files,
+                               const struct listed_segment *s);
+
+/* Returns true if the node has none of the bytes that the snapshot lists for a
+ * segment. Either the file is missing, or those bytes are all zeros.
+ *
+ * The zeros occur if the segment was dropped after the snapshot. At startup, log
+ * recovery appends the messages that are newer than the snapshot, which recreates the
+ * file until recovery reaches the drop. The part of the file before those messages is a
+ * hole. */
+bool data_segment_is_absent(const struct store_files *files,
+                            const struct listed_segment *s);
 
 /* Calls found_cb for each corrupt archive file, and then once with a summary. Returns
  * the number of corrupt files. Does nothing if there is no snapshot or no archive

@@ -6,6 +6,7 @@ src_offline_liboffline_a_SOURCES = \
 	src/offline/check_user.c src/offline/check_user.h \
 	src/offline/data.c src/offline/data.h \
 	src/offline/data_archive.c src/offline/data_archive.h \
+	src/offline/data_backlog.c src/offline/data_backlog.h \
 	src/offline/data_skip.c \
 	src/offline/init.c src/offline/init.h \
 	src/offline/join.c src/offline/join.h \

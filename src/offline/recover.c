@@ -7,6 +7,7 @@
 #include "base/exit_code.h"
 #include "base/json.h"
 #include "offline/data.h"
+#include "offline/data_backlog.h"
 #include "queue/salvage.h"
 #include "raft/disk/disk.h"
 #include "raft/members.h"
@@ -21,6 +22,7 @@ struct recovery {
     uint64_t last_index;
     uint64_t last_term;
     struct rlog_members members; /* The newest member list in the log. */
+    uint32_t missing_segments;   /* The number of backlog files that the node lacks. */
     bool is_written;             /* True once the membership entry was appended. */
 };
 
@@ -127,6 +129,7 @@ report_json(const struct recovery *r, uint64_t id, int code)
     json_put_u64(&w, "node", id);
     json_put_u64(&w, "last_index", r->last_index);
     json_put_u64(&w, "last_term", r->last_term);
+    json_put_u64(&w, "missing_segments", r->missing_segments);
     json_put_bool(&w, "recovered", code == EXIT_DONE);
     json_put_u64(&w, "exit", (uint64_t)code);
     json_object_end(&w);
@@ -155,6 +158,7 @@ recover(const struct recover_options *o)
     if (data_become_owner(c->data_dir) != EXIT_DONE)
         return EXIT_FAILED;
     config_cluster_id(c, options.cluster_id);
+    r.missing_segments = data_report_missing_backlog(&options);
     enum status st = disk_open(&options, &d, &error);
     int code = EXIT_FAILED;
     if (st != ST_OK) {

@@ -1,0 +1,196 @@
+/* Lists the segments of the snapshot, applies the log to learn which of them remain, and compares
+ * those with their files. */
+#include "offline/data_backlog.h"
+
+#include "offline/data_archive.h"
+#include "offline/log_trial.h"
+#include "queue/backlog.h"
+#include "store/disk/dir.h"
+#include "store/listing.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static enum status
+apply_log(struct state *state, struct disk_entries *entries)
+{
+    const struct disk_entries_info *info = disk_entries_info(entries);
+    for (uint64_t index = info->snapshot_index + 1; index <= info->last_index;
+         index++) {
+        struct rlog_entry entry;
+        enum status st = disk_entries_read(entries, index, &entry);
+        if (st != ST_OK)
+            return st;
+        if (entry.type == RLOG_COMMAND)
+            state_apply(state, index, rlog_payload(&entry));
+        else
+            state_skip(state, index);
+        blob_put(entry.blob);
+    }
+    return ST_OK;
+}
+
+static void
+report_file(const struct backlog_check *check,
+            const struct queue *q,
+            const struct backlog_segment *g,
+            const char *fault)
+{
+    struct disk_finding f = {.kind = DISK_FILE_BACKLOG, .is_damaged = true};
+    char file[SEGMENT_FILE_BYTES];
+    segment_name_format(backlog_listed(g).name, file);
+    (void)snprintf(f.file, sizeof f.file, "backlog/%s", file);
+    (void)snprintf(f.detail, sizeof f.detail, "%s; it holds %u messages of queue '%s'",
+                   fault, g->left.messages, q->name);
+    check->found_cb(check->ctx, &f);
+}
+
+static uint32_t
+check_files(const struct backlog_check *check,
+            const struct state *state,
+            const struct store_listing *listing)
+{
+    const struct store_files files = store_dir(check->dir, STORE_BACKLOG);
+    struct disk_finding summary = {.kind = DISK_FILE_BACKLOG, .file = "backlog"};
+    unsigned long long messages = 0;
+    uint32_t intact = 0;
+    uint32_t damaged = 0;
+    for (size_t i = 0; i < listing->segment_count; i++) {
+        const struct listed_segment *s = &listing->segments[i];
+        const struct queue *q = state_queue(state, s->name.queue);
+        const struct backlog_segment *g =
+            q == NULL ? NULL : backlog_find(q, s->name.id);
+        if (g == NULL || (check->entries == NULL && data_segment_is_absent(&files, s)))
+            continue;
+        const char *fault = NULL;
+        if (check->reads_files || files.size(files.ctx, s->name) < s->size_bytes ||
+            files.has_gap(files.ctx, s->name))
+            fault = data_segment_fault(&files, s);
+        if (fault == NULL) {
+            intact++;
+            continue;
+        }
+        report_file(check, q, g, fault);
+        damaged++;
+        messages += g->left.messages;
+    }
+    int size =
+        snprintf(summary.detail, sizeof summary.detail,
+                 "%u segments of the snapshot are intact, and %zu %s", intact,
+                 listing->segment_count - intact - damaged,
+                 check->entries != NULL ? "are no longer needed"
+                                        : "are absent and may no longer be needed");
+    if (damaged > 0)
+        (void)snprintf(
+            summary.detail + size, sizeof summary.detail - (size_t)size,
+            "; once started, the node fetches the other %u (%llu messages) from a peer "
+            "that has a copy",
+            damaged, messages);
+    check->found_cb(check->ctx, &summary);
+    return damaged;
+}
+
+uint32_t
+data_check_backlog(const struct backlog_check *check)
+{
+    struct state *state = NULL;
+    struct store_listing listing = {0};
+    uint32_t damaged = 0;
+    if (check->snapshot_index == 0)
+        return 0;
+    /* A snapshot that does not load is reported by the check of the log. */
+    if (log_trial_load_snapshot(check->dir, check->snapshot_index, &state) != ST_OK)
+        return 0;
+    backlog_listing_make(state, &listing);
+    struct backlog_check rest = *check;
+    if (listing.segment_count > 0 && rest.entries != NULL &&
+        apply_log(state, rest.entries) != ST_OK)
+        rest.entries = NULL;
+    if (listing.segment_count > 0)
+        damaged = check_files(&rest, state, &listing);
+    store_listing_fini(&listing);
+    state_free(state);
+    return damaged;
+}
+
+static void
+print_cb(void *ctx, const struct disk_finding *f)
+{
+    (void)ctx;
+    if (f->is_damaged)
+        (void)fprintf(stderr, "%s: %s\n", f->file, f->detail);
+}
+
+uint32_t
+data_report_missing_backlog(const struct disk_options *disk)
+{
+    struct disk_entries *entries = NULL;
+    struct disk_error error;
+    struct log_trial trial;
+    if (disk_entries_open(disk, false, &entries, &error) != ST_OK)
+        return 0; /* The caller reports this error when it opens the directory. */
+    bool is_applicable =
+        log_trial_run(&trial, disk->dir, entries, false, &error) == ST_OK &&
+        trial.failure_count == 0;
+    log_trial_fini(&trial);
+    uint32_t missing = data_check_backlog(&(struct backlog_check){
+        .dir = disk->dir,
+        .snapshot_index = disk_entries_info(entries)->snapshot_index,
+        .entries = is_applicable ? entries : NULL,
+        .found_cb = print_cb});
+    disk_entries_close(entries);
+    if (missing > 0)
+        (void)fprintf(
+            stderr,
+            "This node lacks the %u backlog files above. Their queues stop at those "
+            "messages\nuntil you copy the files from another node's disk into "
+            "%s/backlog,\nor give the messages up with 'holdfastctl backlog drop'.\n\n",
+            missing, disk->dir);
+    return missing;
+}
+
+static bool
+link_files(DIR *from, int to_fd)
+{
+    const struct dirent *entry;
+    struct segment_name name;
+    while ((entry = readdir(from)) != NULL)
+        if (segment_name_parse(entry->d_name, &name) &&
+            linkat(dirfd(from), entry->d_name, to_fd, entry->d_name, 0) != 0)
+            return false;
+    return fsync(to_fd) == 0;
+}
+
+bool
+data_preserve_backlog(const char *dir, const char *quarantine)
+{
+    char path[PATH_MAX];
+    (void)snprintf(path, sizeof path, "%s/backlog", dir);
+    DIR *from = opendir(path);
+    if (from == NULL && errno == ENOENT)
+        return true;
+    (void)snprintf(path, sizeof path, "%s/%s/backlog", dir, quarantine);
+    int to_fd = from == NULL || mkdir(path, 0700) != 0
+                    ? -1
+                    : open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    bool is_done = to_fd >= 0 && link_files(from, to_fd);
+    if (!is_done)
+        (void)fprintf(
+            stderr,
+            "holdfastd: cannot link the backlog files into %s: %s. Copy them before "
+            "you "
+            "start the node, because it deletes those that only the lost entries "
+            "listed\n",
+            path, strerror(errno));
+    if (to_fd >= 0)
+        (void)close(to_fd);
+    if (from != NULL)
+        (void)closedir(from);
+    return is_done;
+}
