@@ -125,3 +125,11 @@ disk_snapshot_reader_next(struct disk_snapshot_reader *p, struct slice *ret_chun
     *ret_chunk = slice_of(data, size);
     return ST_OK;
 }
+
+void
+disk_snapshot_reader_rewind(struct disk_snapshot_reader *p)
+{
+    p->chunk = 0;
+    p->left = p->meta.size_bytes;
+    p->crc = 0;
+}

@@ -26,4 +26,7 @@ disk_snapshot_reader_meta(const struct disk_snapshot_reader *p);
 enum status disk_snapshot_reader_next(struct disk_snapshot_reader *p,
                                       struct slice *ret_chunk) MUST_USE;
 
+/* Makes the next read start at the beginning of the snapshot. */
+void disk_snapshot_reader_rewind(struct disk_snapshot_reader *p);
+
 #endif

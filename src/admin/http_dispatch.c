@@ -117,8 +117,8 @@ send_next(struct http_job *job)
         job_free(job);
 }
 
-/* Receives the next chunk of a stream. A failed stream ends without its final line,
- * which lets the client detect the failure. */
+/* Receives the next chunk of a stream. A failed stream ends without the line that marks
+ * it as complete, which lets the client detect the failure. */
 static void
 chunk_cb(void *ctx, enum status st, struct bytes *chunk)
 {

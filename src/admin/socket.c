@@ -44,6 +44,8 @@ struct control_connection {
     /* True while a write is in progress. libuv owns `reply` and `write` until it calls
      * written_cb(). */
     bool is_writing;
+    /* True if a stream has failed, so that the connection closes after the current write. */
+    bool has_failed_stream;
     bool is_closing; /* The connection is freed once it is closed and not busy. */
     bool is_closed;
 };
@@ -146,6 +148,7 @@ chunk_cb(void *ctx, enum status st, struct bytes *chunk)
         control_stream_free(client->stream);
         client->stream = NULL;
     }
+    client->has_failed_stream = st != ST_AGAIN && st != ST_OK;
     if (chunk->size > 0)
         client_write(client, chunk);
     else
@@ -160,7 +163,7 @@ written_cb(uv_write_t *write, int status)
     client->sent_bytes += client->reply.size;
     client->moved_ms = 0;
     bytes_fini(&client->reply);
-    if (status != 0) {
+    if (status != 0 || client->has_failed_stream) {
         client_close(client);
     } else if (client->next.size > 0) {
         struct bytes next = client->next;

@@ -2,9 +2,12 @@
  * block. */
 #include "admin/stream.h"
 
+#include "base/exit_code.h"
+#include "base/json.h"
 #include "base/mem.h"
 
 #include <assert.h>
+#include <string.h>
 
 #define LAST_LINE "{\"exit\":0,\"json\":{\"complete\":true},\"text\":\"\"}\n"
 
@@ -56,6 +59,31 @@ work_cb(uv_work_t *work)
     s->filled = s->source.fill_cb(s->source.ctx, &s->chunk);
 }
 
+/* Replaces the chunk with an error reply on a line of its own. The client still expects data,
+ * so it finds that line when the connection closes early. If the line would reach the end of the
+ * announced data, the data is completed with zeros instead, and the reply takes the place of the
+ * final line. */
+static void
+put_error(struct control_stream *s, const char *text)
+{
+    struct bytes line = {0};
+    struct json_writer w;
+    json_write_begin(&w, &line);
+    json_object_begin(&w, NULL);
+    json_put_u64(&w, "exit", EXIT_FAILED);
+    json_put_string(&w, "text", text);
+    json_object_end(&w);
+    bytes_put_u8(&line, '\n');
+    uint64_t left = s->source.total_bytes - s->made_bytes;
+    bytes_clear(&s->chunk);
+    if (left > line.size + 1)
+        bytes_put_u8(&s->chunk, '\n');
+    else if (left > 0)
+        memset(bytes_extend(&s->chunk, (size_t)left), 0, (size_t)left);
+    bytes_put(&s->chunk, line.data, line.size);
+    bytes_fini(&line);
+}
+
 static void
 worked_cb(uv_work_t *work, int cancelled)
 {
@@ -65,14 +93,19 @@ worked_cb(uv_work_t *work, int cancelled)
         control_stream_free(s);
         return;
     }
-    if (s->source.amend_cb != NULL)
-        s->source.amend_cb(s->source.ctx, &s->chunk);
+    const char *error = s->source.amend_cb == NULL
+                            ? NULL
+                            : s->source.amend_cb(s->source.ctx, &s->chunk);
+    if (error != NULL)
+        put_error(s, error);
     struct bytes chunk = s->chunk;
     enum status st = ST_AGAIN;
     s->chunk = (struct bytes){0};
     s->made_bytes += chunk.size;
-    if (cancelled != 0 || s->filled != ST_OK ||
-        (chunk.size == 0 && s->made_bytes != s->source.total_bytes)) {
+    if (error != NULL) {
+        st = ST_IO;
+    } else if (cancelled != 0 || s->filled != ST_OK ||
+               (chunk.size == 0 && s->made_bytes != s->source.total_bytes)) {
         st = ST_IO;
         bytes_fini(&chunk);
     } else if (chunk.size == 0) {

@@ -19,13 +19,15 @@ struct control_stream_source {
     void (*free_cb)(void *ctx); /* Called once, on the event loop's thread. */
     void *ctx;
     /* Called on the event loop's thread after each fill_cb, and may modify the chunk.
+     * Returns NULL to continue, or the borrowed text of an error that aborts the stream.
      * May be NULL. */
-    void (*amend_cb)(void *ctx, struct bytes *chunk);
+    const char *(*amend_cb)(void *ctx, struct bytes *chunk);
 };
 
 /* Receives a chunk and takes ownership of it. st is ST_AGAIN if more chunks follow, or
  * ST_OK if the chunk is the final line that marks the stream as complete. Any other
- * status means that the stream has failed and the chunk is empty. */
+ * status means that the stream has failed. The chunk is then empty or ends with an error
+ * reply, and the receiver must send it and close the connection. */
 typedef void control_chunk_cb(void *ctx, enum status st, struct bytes *chunk);
 
 /* Allocates a stream with a copy of source. The stream releases source->ctx with

@@ -30,7 +30,7 @@ struct backup_info {
     uint64_t time_ms;      /* The backup time, by the source node's clock. */
     uint64_t snapshot_bytes;
     uint32_t snapshot_crc;
-    /* True if an archive section follows the end record (archive_format.h). */
+    /* True if the file ends with an archive section (segment_format.h). */
     bool has_archives;
     /* The only queue in the backup, or "" for all queues. */
     char queue[BACKUP_QUEUE_BYTES];
@@ -55,7 +55,7 @@ struct backup_writer {
     uint8_t tail[sizeof(struct backup_counts)];
 };
 
-/* Returns the size of a backup file, without its archive section, for a snapshot of the
+/* Returns the size of a backup file, without its segment sections, for a snapshot of the
  * given size. */
 uint64_t backup_file_bytes(uint64_t snapshot_bytes);
 /* Initializes the writer and appends the file header to out. */

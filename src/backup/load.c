@@ -128,6 +128,9 @@ backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded)
         code = check_state(o, &l);
     if (code == EXIT_DONE)
         code = backup_read_segments(o, &l);
+    /* The source of an extraction needs only the segments of the queues that remain. */
+    if (code == EXIT_DONE && o->to == NULL)
+        code = backup_check_backlog(o, &l);
     if (code == EXIT_DONE)
         *ret_loaded = l;
     else
@@ -139,12 +142,13 @@ void
 backup_unload(struct loaded_backup *l)
 {
     state_free(l->state);
-    bytes_fini(&l->segment_offsets);
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++)
+        bytes_fini(&l->segment_offsets[kind]);
     (void)fclose(l->file);
 }
 
-static bool
-belongs_to(const struct state *s, const struct queue *q, const struct queue *kept)
+bool
+backup_includes(const struct state *s, const struct queue *q, const struct queue *kept)
 {
     return q == kept ||
            (kept->subscription != NULL &&
@@ -167,7 +171,7 @@ backup_keep_queue(const struct backup_options *o, struct loaded_backup *l)
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         node = node->prev;
         struct record record = {.type = RECORD_QUEUE_DELETE, .queue = q->number};
-        if (!belongs_to(s, q, kept))
+        if (!backup_includes(s, q, kept))
             state_apply_record(s, &record, s->timestamp_ms);
     }
     const struct tree_node *key;
@@ -268,6 +272,8 @@ backup_print_json(const struct backup_options *o,
     json_put_u64(&w, "in_flight", t.in_flight);
     json_put_u64(&w, "dead_letter", t.dead);
     json_put_u64(&w, "saved_sessions", t.saved_sessions);
+    json_put_u64(&w, "backlog_segments", l->state->backlog_segments);
+    json_put_u64(&w, "backlog_bytes", l->state->backlog_bytes);
     put_queues(&w, l);
     if (origin != NULL)
         json_put_string(&w, "origin", origin);

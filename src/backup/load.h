@@ -10,6 +10,7 @@
 #include "backup/verify.h"
 #include "base/exit_code.h"
 #include "queue/snapshot_write.h"
+#include "store/job.h"
 
 #include <stdio.h>
 
@@ -21,8 +22,9 @@ struct loaded_backup {
     /* The file stays open because a restore drops root privileges before it copies the
      * segments. */
     FILE *file;
-    /* The names and file offsets of the usable archive segments (segments.c). */
-    struct bytes segment_offsets;
+    bool has_section[STORE_KINDS];
+    /* The names and file offsets of each store's usable segments (segments.c). */
+    struct bytes segment_offsets[STORE_KINDS];
 };
 
 /* The message and session counts of a backup, summed over all queues. */
@@ -44,15 +46,20 @@ backup_name(const struct backup_options *o)
  * code. */
 int backup_fail(const struct backup_options *o, int code, const char *format, ...)
     PRINTF_LIKE(3, 4);
-/* Reads the backup file and validates its state and its archive segments. On success,
+/* Reads the backup file and validates its state and its segments. Unless o->to is
+ * set, also requires all backlog segments (backup_check_backlog()). On success,
  * the caller must release ret_loaded with backup_unload(). Returns EXIT_NOT_FOUND if
  * the file does not exist, and EXIT_FAILED for any other error. */
 int backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded);
 
 /* Frees the state of a loaded backup and closes its file. */
 void backup_unload(struct loaded_backup *l);
-/* Deletes all access keys and all queues except o->queue from the loaded state. If
- * o->queue is a subscription, its topic and its dead-letter queue also remain. Does
+/* Returns true if q belongs in a backup of only the queue `kept`. If `kept` is a
+ * subscription, its topic and its dead-letter queue also belong. */
+bool
+backup_includes(const struct state *s, const struct queue *q, const struct queue *kept);
+/* Deletes all access keys and all queues that a backup of o->queue does not include
+ * from the loaded state. Does
  * nothing if o->queue is NULL. Returns EXIT_NOT_FOUND if the backup has no such
  * queue. */
 int backup_keep_queue(const struct backup_options *o, struct loaded_backup *l);
@@ -74,14 +81,26 @@ struct backup_totals backup_count(const struct state *s);
 /* Formats size bytes as lowercase hexadecimal. out must hold 2 * size + 1 bytes. */
 void backup_hex(const uint8_t *bytes, size_t size, char *out);
 
-/* Reads and verifies the archive section that follows the end record, and records the
- * offsets of its segments. Returns EXIT_FAILED if the section is corrupt, or if it is
- * required and missing. */
+/* Reads and verifies the segment sections that follow the end record, and records the
+ * offsets of their segments. Returns EXIT_FAILED if a section is corrupt, or if the file
+ * header announces an archive section that is missing. */
 int backup_read_segments(const struct backup_options *o, struct loaded_backup *l);
 /* Returns the number of bytes of topic q's archive that a restore would recover. */
 uint64_t backup_archive_bytes(const struct loaded_backup *l, const struct queue *q);
-/* Copies the backup's archive segments into the data directory. Trims each topic's
- * manifest (its list of archive segments) to the segments that were copied. Returns
+/* Returns EXIT_FAILED if the backup lacks a backlog segment that its state lists. */
+int backup_check_backlog(const struct backup_options *o, const struct loaded_backup *l);
+/* Passes each segment that the state lists for a store to the callback `put`, in the order of
+ * their names. The backup must contain all of them. Returns EXIT_FAILED if reading fails. If the
+ * callback returns a nonzero value, stops and returns that value. */
+int backup_each_segment(const struct backup_options *o,
+                        const struct loaded_backup *l,
+                        enum store_kind kind,
+                        int (*put)(void *ctx,
+                                   const struct listed_segment *s,
+                                   struct slice bytes),
+                        void *ctx);
+/* Copies the backup's segments into the data directory. Trims each topic's
+ * manifest (its list of archive segments) to the segments that the backup has. Returns
  * EXIT_FAILED if reading or writing fails. */
 int backup_restore_segments(const struct backup_options *o, struct loaded_backup *l);
 

@@ -1,14 +1,18 @@
-/* Verifies the archive segments in a backup (archive_format.h) against the manifests in
- * its state, and copies them into a new data directory. */
-#include "backup/archive_format.h"
+/* Verifies the segments in a backup (segment_format.h) against the manifests in its state,
+ * and copies them into a new data directory or another backup. Only one segment is in memory
+ * at a time. */
 #include "backup/load.h"
+#include "backup/segment_format.h"
 #include "base/crc32c.h"
+#include "queue/backlog.h"
 #include "store/disk/dir.h"
 #include "store/listing.h"
 
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+
+#define INCOMPLETE "unexpected end of file: the backup is incomplete"
 
 struct carried {
     struct segment_name name; /* Must be first, because it is the bsearch() key. */
@@ -17,36 +21,59 @@ struct carried {
 
 struct reading {
     struct loaded_backup *loaded;
-    FILE *file;
-    struct bytes bytes; /* The bytes of the last read. */
+    struct bytes bytes;   /* The bytes of the last read. */
+    enum store_kind kind; /* The store of the current section. */
     struct segment_name last;
     char reason[BACKUP_REASON_BYTES];
 };
 
+/* --- Reading --- */
+
 static const char *
 read_next(struct reading *r, size_t size)
 {
+    FILE *file = r->loaded->file;
     r->loaded->file_bytes += r->bytes.size;
     bytes_clear(&r->bytes);
-    r->bytes.size = fread(bytes_extend(&r->bytes, size), 1, size, r->file);
+    r->bytes.size = fread(bytes_extend(&r->bytes, size), 1, size, file);
     if (r->bytes.size == size)
         return NULL;
-    return ferror(r->file) ? strerror(errno)
-                           : "unexpected end of file: the backup is incomplete";
+    return ferror(file) ? strerror(errno) : INCOMPLETE;
+}
+
+/* Looks up the manifest entry that covers the named segment. Returns false if there is
+ * none. */
+static bool
+find_listed(const struct reading *r,
+            struct segment_name name,
+            struct listed_segment *ret_listed)
+{
+    const struct queue *q = state_queue(r->loaded->state, name.queue);
+    if (q == NULL)
+        return false;
+    if (r->kind == STORE_BACKLOG) {
+        const struct backlog_segment *g = backlog_find(q, name.id);
+        if (g != NULL)
+            *ret_listed = backlog_listed(g);
+        return g != NULL;
+    }
+    const struct archive_segment *segment =
+        q->topic == NULL ? NULL : topic_segment_at(q->topic, name.id);
+    if (segment != NULL)
+        *ret_listed = archive_listed(q, segment);
+    return segment != NULL;
 }
 
 /* Verifies the segment that was just read and records its offset. Returns an error text
  * or NULL.
  *
- * Segments are copied after the snapshot is taken. A segment can therefore be longer
- * than the manifest states, or be absent from the manifest. */
+ * Archive segments are listed after the snapshot is taken. Such a segment can therefore be
+ * longer than the manifest states, or be absent from the manifest. */
 static const char *
 check_segment(struct reading *r, const struct listed_segment *s)
 {
     struct loaded_backup *l = r->loaded;
-    const struct queue *q = state_queue(l->state, s->name.queue);
-    const struct archive_segment *wanted =
-        q == NULL || q->topic == NULL ? NULL : topic_segment_at(q->topic, s->name.id);
+    struct listed_segment wanted;
     char file[SEGMENT_FILE_BYTES];
     if (segment_name_compare(r->last, s->name) >= 0)
         return "the segments are out of order";
@@ -54,32 +81,30 @@ check_segment(struct reading *r, const struct listed_segment *s)
     if (crc32c(0, r->bytes.data, s->size_bytes) != s->crc) {
         segment_name_format(s->name, file);
         (void)snprintf(r->reason, sizeof r->reason,
-                       "segment %s is corrupt in the backup or on the node; run "
-                       "'holdfastctl archive verify'",
+                       r->kind == STORE_BACKLOG
+                           ? "backlog segment %s is corrupt in the backup"
+                           : "segment %s is corrupt in the backup or on the node; run "
+                             "'holdfastctl archive verify'",
                        file);
         return r->reason;
     }
-    if (wanted == NULL)
+    if (!find_listed(r, s->name, &wanted))
         return NULL;
-    if (wanted->start.position != s->name.id || wanted->size_bytes > s->size_bytes ||
-        crc32c(0, r->bytes.data, wanted->size_bytes) != wanted->crc)
+    if (wanted.name.id != s->name.id || wanted.size_bytes > s->size_bytes ||
+        wanted.crc != (wanted.size_bytes == s->size_bytes
+                           ? s->crc
+                           : crc32c(0, r->bytes.data, wanted.size_bytes)))
         return "this segment does not match the backup's manifest";
-    bytes_put(&l->segment_offsets, &(struct carried){s->name, l->file_bytes},
+    bytes_put(&l->segment_offsets[r->kind], &(struct carried){s->name, l->file_bytes},
               sizeof(struct carried));
     return NULL;
 }
 
-/* Reads the archive section. Returns NULL on success, or a text that describes the
- * error at offset loaded->file_bytes. */
 static const char *
-read_all(struct reading *r, bool is_required)
+read_section(struct reading *r, uint32_t count)
 {
-    uint32_t count = 0;
-    const char *reason = read_next(r, BACKUP_ARCHIVE_HEADER_BYTES);
-    if (r->bytes.size == 0 && feof(r->file))
-        return is_required ? reason : NULL;
-    if (reason != NULL || !backup_archive_header_get(r->bytes.data, &count))
-        return "the data after the end record is not an archive section";
+    const char *reason;
+    r->last = (struct segment_name){0, 0};
     for (; count > 0; count--) {
         struct listed_segment s;
         if ((reason = read_next(r, BACKUP_SEGMENT_HEADER_BYTES)) != NULL)
@@ -90,22 +115,50 @@ read_all(struct reading *r, bool is_required)
             (s.name.queue != 0 && (reason = check_segment(r, &s)) != NULL))
             return reason;
     }
-    return read_next(r, 1) == NULL ? "unexpected data follows the last segment" : NULL;
+    return NULL;
+}
+
+/* Reads all sections. Returns NULL on success, or a text that describes the error at offset
+ * loaded->file_bytes. */
+static const char *
+read_sections(struct reading *r)
+{
+    bool *has_section = r->loaded->has_section;
+    for (;;) { /* Each store can have only one section, which bounds this loop. */
+        uint32_t count = 0;
+        const char *reason = read_next(r, BACKUP_SECTION_HEADER_BYTES);
+        if (r->bytes.size == 0 && feof(r->loaded->file))
+            return NULL;
+        if (has_section[STORE_ARCHIVE])
+            return "unexpected data follows the last segment";
+        if (reason != NULL ||
+            !backup_section_header_get(r->bytes.data, &r->kind, &count) ||
+            has_section[r->kind])
+            return "the data here is not a backlog or archive section";
+        has_section[r->kind] = true;
+        if ((reason = read_section(r, count)) != NULL)
+            return reason;
+    }
 }
 
 int
 backup_read_segments(const struct backup_options *o, struct loaded_backup *l)
 {
-    struct reading r = {.loaded = l, .file = l->file};
+    struct reading r = {.loaded = l};
+    const char *reason = read_sections(&r);
+    bytes_fini(&r.bytes);
     /* The archive section may be missing if a new backup is being extracted from this
      * one (o->to). holdfastctl runs the extraction before it appends that section. */
-    const char *reason = read_all(&r, l->info.has_archives && o->to == NULL);
-    bytes_fini(&r.bytes);
+    if (reason == NULL && l->info.has_archives && !l->has_section[STORE_ARCHIVE] &&
+        o->to == NULL)
+        reason = INCOMPLETE;
     return reason == NULL
                ? EXIT_DONE
                : backup_fail(o, EXIT_FAILED, "%s: at offset %llu: %s", backup_name(o),
                              (unsigned long long)l->file_bytes, reason);
 }
+
+/* --- Finding segments --- */
 
 static int
 compare_cb(const void *a, const void *b)
@@ -115,14 +168,37 @@ compare_cb(const void *a, const void *b)
 }
 
 static const struct carried *
-find(const struct loaded_backup *l, const struct queue *q, uint32_t index)
+find(const struct loaded_backup *l, enum store_kind kind, struct segment_name name)
 {
-    const struct segment_name name = {q->number,
-                                      q->topic->segments[index].start.position};
-    size_t count = l->segment_offsets.size / sizeof(struct carried);
+    const struct bytes *offsets = &l->segment_offsets[kind];
+    size_t count = offsets->size / sizeof(struct carried);
     return count == 0 ? NULL
-                      : bsearch(&name, l->segment_offsets.data, count,
-                                sizeof(struct carried), compare_cb);
+                      : bsearch(&name, offsets->data, count, sizeof(struct carried),
+                                compare_cb);
+}
+
+int
+backup_check_backlog(const struct backup_options *o, const struct loaded_backup *l)
+{
+    LIST_FOREACH (node, &l->state->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        unsigned long long segments = 0;
+        unsigned long long messages = 0;
+        for (const struct backlog_segment *g = backlog_after(q, 0); g != NULL;
+             g = backlog_after(q, g->id)) {
+            if (find(l, STORE_BACKLOG, backlog_listed(g).name) != NULL)
+                continue;
+            segments++;
+            messages += g->left.messages;
+        }
+        if (segments > 0)
+            return backup_fail(
+                o, EXIT_FAILED,
+                "%s: the backup is incomplete: it lacks %llu backlog segments "
+                "with %llu messages of queue '%s'",
+                backup_name(o), segments, messages, q->name);
+    }
+    return EXIT_DONE;
 }
 
 /* Returns the index, in the topic's manifest, of the first segment to restore. An
@@ -132,7 +208,9 @@ static uint32_t
 first_carried(const struct loaded_backup *l, const struct queue *q)
 {
     uint32_t first = q->topic->count;
-    while (first > 0 && find(l, q, first - 1) != NULL)
+    while (first > 0 &&
+           find(l, STORE_ARCHIVE,
+                archive_listed(q, &q->topic->segments[first - 1]).name) != NULL)
         first--;
     return first;
 }
@@ -145,45 +223,80 @@ backup_archive_bytes(const struct loaded_backup *l, const struct queue *q)
     return first == t->count ? 0 : t->end.position - t->segments[first].start.position;
 }
 
-static enum status
-copy(const struct loaded_backup *l,
-     const struct queue *q,
-     uint32_t index,
-     const struct store_files *files)
+/* --- Copying --- */
+
+int
+backup_each_segment(const struct backup_options *o,
+                    const struct loaded_backup *l,
+                    enum store_kind kind,
+                    int (*put)(void *ctx,
+                               const struct listed_segment *s,
+                               struct slice bytes),
+                    void *ctx)
 {
-    const struct listed_segment s = archive_listed(q, &q->topic->segments[index]);
-    struct blob *bytes = blob_new(s.size_bytes);
-    enum status st = ST_CORRUPT;
-    if (fseeko(l->file, (off_t)find(l, q, index)->offset, SEEK_SET) == 0 &&
-        fread(bytes->data, s.size_bytes, 1, l->file) == 1 &&
-        crc32c(0, bytes->data, s.size_bytes) == s.crc)
-        st = files->write(files->ctx, s.name, 0, blob_slice(bytes));
-    blob_put(bytes);
-    return st == ST_OK ? files->sync(files->ctx, s.name) : st;
+    struct store_listing listing;
+    struct bytes buffer = {0};
+    int code = 0;
+    if (kind == STORE_BACKLOG)
+        backlog_listing_make(l->state, &listing);
+    else
+        (void)archive_listing_make(l->state, NULL, 0, &listing);
+    for (size_t i = 0; i < listing.segment_count && code == 0; i++) {
+        const struct listed_segment *s = &listing.segments[i];
+        bytes_clear(&buffer);
+        uint8_t *data = bytes_extend(&buffer, s->size_bytes);
+        if (fseeko(l->file, (off_t)find(l, kind, s->name)->offset, SEEK_SET) == 0 &&
+            fread(data, s->size_bytes, 1, l->file) == 1 &&
+            crc32c(0, data, s->size_bytes) == s->crc)
+            code = put(ctx, s, slice_of(data, s->size_bytes));
+        else
+            code = backup_fail(o, EXIT_FAILED,
+                               "%s: cannot reread the segments to copy them",
+                               backup_name(o));
+    }
+    bytes_fini(&buffer);
+    store_listing_fini(&listing);
+    return code;
+}
+
+struct destination {
+    const struct backup_options *options;
+    enum store_kind kind;
+    struct store_files files;
+};
+
+static int
+check_written(const struct destination *d, enum status st)
+{
+    return st == ST_OK ? EXIT_DONE
+                       : backup_fail(d->options, EXIT_FAILED, "%s/%s: %s",
+                                     d->options->config->data_dir,
+                                     store_kind_name(d->kind), status_name(st));
+}
+
+static int
+write_segment(void *ctx, const struct listed_segment *s, struct slice bytes)
+{
+    const struct destination *d = ctx;
+    enum status st = d->files.write(d->files.ctx, s->name, 0, bytes);
+    return check_written(d, st == ST_OK ? d->files.sync(d->files.ctx, s->name) : st);
 }
 
 int
 backup_restore_segments(const struct backup_options *o, struct loaded_backup *l)
 {
-    const struct store_files files = store_dir(o->config->data_dir, STORE_ARCHIVE);
-    enum status st = ST_OK;
+    int code = EXIT_DONE;
     LIST_FOREACH (node, &l->state->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
-        if (q->topic == NULL)
-            continue;
-        uint32_t missing = first_carried(l, q);
+        uint32_t missing = q->topic == NULL ? 0 : first_carried(l, q);
         if (missing > 0)
             topic_trim(l->state, q, missing);
-        for (uint32_t i = 0; i < q->topic->count && st == ST_OK; i++)
-            st = copy(l, q, i, &files);
     }
-    if (st == ST_OK)
-        st = files.sync_names(files.ctx);
-    if (st == ST_CORRUPT)
-        return backup_fail(o, EXIT_FAILED,
-                           "%s: cannot reread the archive segments to copy them",
-                           backup_name(o));
-    return st == ST_OK ? EXIT_DONE
-                       : backup_fail(o, EXIT_FAILED, "%s/archive: %s",
-                                     o->config->data_dir, status_name(st));
+    for (enum store_kind kind = 0; kind < STORE_KINDS && code == EXIT_DONE; kind++) {
+        struct destination d = {o, kind, store_dir(o->config->data_dir, kind)};
+        code = backup_each_segment(o, l, kind, write_segment, &d);
+        if (code == EXIT_DONE)
+            code = check_written(&d, d.files.sync_names(d.files.ctx));
+    }
+    return code;
 }

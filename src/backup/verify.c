@@ -2,6 +2,7 @@
 #include "backup/verify.h"
 
 #include "backup/load.h"
+#include "backup/segment_format.h"
 #include "base/crc32c.h"
 #include "queue/access.h"
 #include "queue/topic.h"
@@ -32,6 +33,10 @@ print_text(const struct backup_options *o, const struct loaded_backup *l)
                  l->info.version, cluster, l->state->queue_count,
                  (unsigned long long)t.messages, (unsigned long long)t.in_flight,
                  (unsigned long long)t.dead, (unsigned long long)t.saved_sessions);
+    if (l->state->backlog_segments > 0)
+        (void)printf("backlog segments: %llu (%llu bytes)\n",
+                     (unsigned long long)l->state->backlog_segments,
+                     (unsigned long long)l->state->backlog_bytes);
     LIST_FOREACH (node, &l->state->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         if (q->topic != NULL) {
@@ -111,8 +116,18 @@ put_chunk(void *ctx, struct slice chunk)
 }
 
 static int
-write_extract(struct extractor *c, struct state *s)
+put_segment(void *ctx, const struct listed_segment *s, struct slice bytes)
 {
+    struct extractor *c = ctx;
+    backup_segment_header_put(bytes_extend(&c->out, BACKUP_SEGMENT_HEADER_BYTES), s);
+    bytes_put_slice(&c->out, bytes);
+    return write_out(c);
+}
+
+static int
+write_extract(struct extractor *c, const struct loaded_backup *l)
+{
+    struct state *s = l->state;
     backup_put_header(&c->writer, c->info, &c->out);
     int code = write_out(c);
     if (code == 0)
@@ -120,6 +135,11 @@ write_extract(struct extractor *c, struct state *s)
     if (code == 0) {
         backup_put_end(&c->writer, &c->out);
         code = write_out(c);
+    }
+    if (code == 0 && s->backlog_segments > 0) {
+        backup_section_header_put(bytes_extend(&c->out, BACKUP_SECTION_HEADER_BYTES),
+                                  STORE_BACKLOG, (uint32_t)s->backlog_segments);
+        code = backup_each_segment(c->options, l, STORE_BACKLOG, put_segment, c);
     }
     if (code == 0 && fsync(c->fd) != 0)
         code = backup_fail(c->options, EXIT_FAILED, "%s: %s", c->options->to,
@@ -152,11 +172,13 @@ backup_extract(const struct backup_options *options)
     if (code != EXIT_DONE)
         return code;
     code = backup_keep_queue(options, &l);
+    if (code == EXIT_DONE)
+        code = backup_check_backlog(options, &l);
     if (code == EXIT_DONE) {
         struct extractor c = {.options = options, .info = &l.info};
         if (options->has_no_secrets)
             drop_secrets(l.state);
-        if (l.file_bytes > backup_file_bytes(l.info.snapshot_bytes))
+        if (l.has_section[STORE_ARCHIVE])
             l.info.has_archives = false; /* The source's archives are not copied. */
         l.info.snapshot_bytes = 0;
         l.info.snapshot_crc = 0;
@@ -166,7 +188,7 @@ backup_extract(const struct backup_options *options)
             code = backup_fail(options, errno == EEXIST ? EXIT_EXISTS : EXIT_FAILED,
                                "%s: %s", options->to, strerror(errno));
         else
-            code = write_extract(&c, l.state);
+            code = write_extract(&c, &l);
         if (c.fd >= 0)
             (void)close(c.fd);
         if (c.fd >= 0 && code != EXIT_DONE)

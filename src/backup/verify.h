@@ -2,6 +2,7 @@
  * holdfastctl commands backup, backup verify and restore.
  *
  * Each operation loads the entire state, so it needs as much memory as a running node.
+ * Messages in backlog segments are not loaded.
  * A running node creates backups in admin/commands/backup.c. */
 #ifndef HF_BACKUP_VERIFY_H
 #define HF_BACKUP_VERIFY_H
@@ -27,7 +28,7 @@ struct backup_options {
 /* Reads the entire backup, validates its state and prints a summary. */
 int backup_check(const struct backup_options *options);
 /* Writes a new backup to options->to that contains only one queue, or no access key
- * secrets, or both. Archive segments are not copied. */
+ * secrets, or both. Backlog segments are copied, but archive segments are not. */
 int backup_extract(const struct backup_options *options);
 /* Creates this node's data directory from the backup, as the initial state of a new
  * cluster. */

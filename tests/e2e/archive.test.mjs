@@ -170,7 +170,7 @@ test("a backup includes the archives on request, and verify detects corruption i
   const original = readFileSync(path("with"));
   const begin = original.indexOf("HFARCHIV");
   for (const [pattern, corrupt] of [
-    [/is not an archive section/, (f) => flip(f, begin + 9)],
+    [/is not a backlog or archive section/, (f) => flip(f, begin + 9)],
     [/segment header is corrupt/, (f) => flip(f, begin + 30)],
     [/\.seg is corrupt/, (f) => flip(f, original.length - 1)],
     [/incomplete/, (f) => truncateSync(f, original.length - 1)],

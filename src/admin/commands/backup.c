@@ -1,22 +1,34 @@
-/* Implements the backup commands, which stream a snapshot of this node to holdfastctl.
+/* Implements the backup commands, which stream a snapshot of this node and its backlog
+ * segments to holdfastctl.
  *
  * 1. BACKUP_REQUESTING: The leader returns a log index that covers all confirmed
- * changes, and verifies that it is still the leader. 2. BACKUP_APPLYING: This node
- * waits until it has applied that index. 3. BACKUP_SNAPSHOTTING: This node takes a
- * snapshot, unless its newest one includes the index. 4. The node opens the snapshot
- * file and streams it in the format of backup/format.h. The open file stays readable
- * even if it is deleted.
+ *    changes, and verifies that it is still the leader.
+ * 2. BACKUP_APPLYING: This node waits until it has applied that index.
+ * 3. BACKUP_SNAPSHOTTING: This node takes a snapshot, unless its newest one includes the
+ *    index.
+ * 4. BACKUP_LISTING: A pool thread finds the backlog segments that the snapshot lists.
+ * 5. The node streams the snapshot in the format of backup/format.h, and then the segments.
  *
- * A backup therefore costs one snapshot, and a slow reader costs only the disk space of
- * that file. Only one backup at a time can be in steps 1 to 3. */
+ * The open snapshot file stays readable even if it is deleted. The segment files are pinned
+ * (replica/backlog_pins.h) from before step 1. The index of step 1 is not older than that, so no
+ * segment of the snapshot can have been deleted earlier.
+ *
+ * A backup therefore costs one snapshot, and a slow reader costs only the disk space of the
+ * files that are not sent yet. Only one backup at a time can be in steps 1 to 4. */
+#include "admin/commands/backup_section.h"
 #include "admin/commands/table.h"
 #include "admin/stream.h"
-#include "backup/format.h"
+#include "backup/load.h"
 #include "base/json.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/version.h"
+#include "queue/snapshot_scan.h"
 #include "raft/disk/snapshot_read.h"
+#include "replica/backlog_pins.h"
+#include "replica/storage.h"
+#include "store/disk/dir.h"
+#include "store/listing.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -29,15 +41,35 @@
  * backup as one to which the output of "backup archive" will be appended. */
 #define BEFORE_ARCHIVE "state"
 
+static const char REVOKED[] =
+    "the backup was aborted, because this node's disk is full and it had to delete "
+    "backlog "
+    "segments that were kept for the backup: free some space, or use another node";
+
 enum backup_stage {
     BACKUP_REQUESTING,
     BACKUP_APPLYING,
     BACKUP_SNAPSHOTTING,
+    BACKUP_LISTING,
+};
+
+struct backup_source {
+    struct node *node;
+    struct disk_snapshot_reader *snapshot_reader;
+    struct backup_writer writer;
+    struct backup_info info;
+    bool has_header;
+    bool has_end;
+    struct backup_section backlog;
+    struct backlog_pin pin;
+    char error[256];
 };
 
 struct backup {
     struct node *node;
+    /* NULL if the node is stopping, and the command has failed during BACKUP_LISTING. */
     struct command *command;
+    struct backup_source *source; /* NULL once the stream owns it. */
     enum backup_stage stage;
     uint64_t index;       /* The backup must include this log entry. */
     uint64_t time_ms;     /* The time of the request. */
@@ -46,25 +78,28 @@ struct backup {
     /* The count of failed snapshots before this backup requested one. */
     uint64_t failed;
     uint64_t bytes; /* The snapshot's size at the last check. */
+    /* The remaining fields belong to the pool thread during BACKUP_LISTING. */
+    uv_work_t work;
+    /* True if only the segments of the queues with the numbers in `queues` are sent. A backup of
+     * one queue includes at most three (backup_includes()). */
+    bool is_filtered;
+    uint32_t queues[3];
+    enum status listed; /* The result of reading the snapshot. */
+    uint64_t lacking;   /* The number of listed segments whose files are too short. */
 };
 
 /* --- the stream --- */
-
-struct backup_source {
-    struct disk_snapshot_reader *snapshot_reader;
-    struct backup_writer writer;
-    struct backup_info info;
-    bool has_header;
-    bool has_end;
-};
 
 static enum status
 fill_cb(void *ctx, struct bytes *out)
 {
     struct backup_source *s = ctx;
     struct slice chunk;
-    if (s->has_end)
+    if (s->has_end) {
+        if (s->backlog.segments.size > 0)
+            backup_section_fill(&s->backlog, out);
         return ST_OK;
+    }
     if (!s->has_header)
         backup_put_header(&s->writer, &s->info, out);
     s->has_header = true;
@@ -82,20 +117,58 @@ fill_cb(void *ctx, struct bytes *out)
     return ST_OK;
 }
 
+/* Releases the segments that have been read. Aborts the backup if the last of them is damaged,
+ * or if the node has deleted files that the backup still needs. */
+static const char *
+amend_cb(void *ctx, struct bytes *chunk)
+{
+    struct backup_source *s = ctx;
+    char file[SEGMENT_FILE_BYTES];
+    size_t count;
+    const struct listed_segment *segments =
+        backup_section_segments(&s->backlog, &count);
+    (void)chunk;
+    if (s->backlog.at > 0)
+        backlog_pin_narrow(&s->pin, segments + s->backlog.at, count - s->backlog.at);
+    if (!s->backlog.is_damaged)
+        return NULL;
+    struct segment_name name = segments[s->backlog.at - 1].name;
+    segment_name_format(name, file);
+    if (s->pin.is_revoked) {
+        (void)snprintf(s->error, sizeof s->error, "%s", REVOKED);
+    } else {
+        (void)snprintf(
+            s->error, sizeof s->error,
+            "the backup was aborted, because backlog/%s is missing or corrupt on this "
+            "node: try again when the node has repaired it, or use another node",
+            file);
+        if (s->node->replica != NULL)
+            storage_mark_suspect(s->node->replica, STORE_BACKLOG, name);
+    }
+    log_event(LOG_WARN, "backup.aborted", "detail=%s", log_quote(s->error));
+    return s->error;
+}
+
 static void
 free_cb(void *ctx)
 {
     struct backup_source *s = ctx;
+    if (s == NULL)
+        return;
+    backlog_pin_release(&s->pin);
+    bytes_fini(&s->backlog.segments);
     disk_snapshot_reader_close(s->snapshot_reader);
     mem_free(s);
 }
 
+/* Creates the stream, which takes ownership of b->source. */
 static struct control_stream *
-stream_of(const struct backup *b, struct disk_snapshot_reader *snapshot_reader)
+stream_of(struct backup *b)
 {
-    const struct rlog_snapshot_meta *meta = disk_snapshot_reader_meta(snapshot_reader);
-    struct backup_source *s = mem_calloc(1, sizeof *s);
-    s->snapshot_reader = snapshot_reader;
+    struct backup_source *s = b->source;
+    const struct rlog_snapshot_meta *meta =
+        disk_snapshot_reader_meta(s->snapshot_reader);
+    b->source = NULL;
     s->info = (struct backup_info){
         .node_id = b->node->config->node_id,
         .index = meta->index,
@@ -109,10 +182,13 @@ stream_of(const struct backup *b, struct disk_snapshot_reader *snapshot_reader)
     config_cluster_id(b->node->config, s->info.cluster_id);
     (void)snprintf(s->info.version, sizeof s->info.version, "%s", version_text());
     const struct control_stream_source source = {
-        .total_bytes = backup_file_bytes(meta->size_bytes),
+        .total_bytes =
+            backup_file_bytes(meta->size_bytes) +
+            (s->backlog.segments.size > 0 ? backup_section_bytes(&s->backlog) : 0),
         .fill_cb = fill_cb,
         .free_cb = free_cb,
         .ctx = s,
+        .amend_cb = amend_cb,
     };
     return control_stream_new(&b->node->loop, &source);
 }
@@ -125,26 +201,25 @@ end(struct backup *b)
 {
     struct command *command = b->command;
     b->node->backup = NULL;
+    free_cb(b->source);
     mem_free(b);
     return command;
 }
 
 static void
-begin_stream(struct backup *b, uint64_t index)
+begin_stream(struct backup *b)
 {
-    struct disk_snapshot_reader *snapshot_reader = NULL;
     struct json_writer w;
-    enum status st =
-        disk_snapshot_reader_open(b->node->config->data_dir, index, &snapshot_reader);
-    if (st != ST_OK) {
-        command_fail(end(b), EXIT_FAILED, "cannot open the snapshot at entry %llu: %s",
-                     (unsigned long long)index, status_name(st));
-        return;
-    }
-    const struct rlog_snapshot_meta *meta = disk_snapshot_reader_meta(snapshot_reader);
-    b->command->stream = stream_of(b, snapshot_reader);
+    size_t count;
+    const struct listed_segment *segments =
+        backup_section_segments(&b->source->backlog, &count);
+    const struct rlog_snapshot_meta *meta =
+        disk_snapshot_reader_meta(b->source->snapshot_reader);
+    backlog_pin_narrow(&b->source->pin, segments, count);
+    b->command->stream = stream_of(b);
     log_event(LOG_INFO, "backup.begun", "index=%llu bytes=%llu",
-              (unsigned long long)meta->index, (unsigned long long)meta->size_bytes);
+              (unsigned long long)meta->index,
+              (unsigned long long)control_stream_bytes(b->command->stream));
     json_write_begin(&w, &b->command->json);
     json_object_begin(&w, NULL);
     json_put_u64(&w, "node", b->node->config->node_id);
@@ -153,6 +228,98 @@ begin_stream(struct backup *b, uint64_t index)
     json_put_u64(&w, "time_ms", b->time_ms);
     json_object_end(&w);
     command_done(end(b));
+}
+
+static void
+found_cb(void *ctx, const struct backlog_segment *g)
+{
+    struct backup *b = ctx;
+    struct backup_section *section = &b->source->backlog;
+    const struct listed_segment listed = backlog_listed(g);
+    bool is_wanted = !b->is_filtered;
+    for (size_t i = 0; i < sizeof b->queues / sizeof b->queues[0]; i++)
+        is_wanted = is_wanted || b->queues[i] == g->queue;
+    if (!is_wanted)
+        return;
+    bytes_put(&section->segments, &listed, sizeof listed);
+    b->lacking +=
+        section->files.size(section->files.ctx, listed.name) < listed.size_bytes;
+}
+
+/* Lists the snapshot's backlog segments. Runs on a pool thread. */
+static void
+list_cb(uv_work_t *work)
+{
+    struct backup *b = work->data;
+    struct snapshot_scanner scanner = {0};
+    struct slice chunk;
+    size_t count;
+    while ((b->listed = disk_snapshot_reader_next(b->source->snapshot_reader,
+                                                  &chunk)) == ST_OK &&
+           chunk.size > 0)
+        snapshot_scanner_feed(&scanner, chunk, found_cb, b);
+    snapshot_scanner_fini(&scanner);
+    disk_snapshot_reader_rewind(b->source->snapshot_reader);
+    struct listed_segment *segments =
+        backup_section_segments(&b->source->backlog, &count);
+    listed_segments_sort(segments, count);
+}
+
+static void
+listed_cb(uv_work_t *work, int cancelled)
+{
+    struct backup *b = work->data;
+    unsigned long long lacking = b->lacking;
+    enum status st = b->listed;
+    (void)cancelled; /* The work is never cancelled. */
+    if (b->command == NULL)
+        (void)end(b);
+    else if (st != ST_OK)
+        command_fail(end(b), EXIT_FAILED, "cannot read the snapshot: %s",
+                     status_name(st));
+    else if (lacking > 0 && b->source->pin.is_revoked)
+        command_fail(end(b), EXIT_FAILED, "%s", REVOKED);
+    else if (lacking > 0)
+        command_fail(
+            end(b), EXIT_REFUSED,
+            "this node is missing %llu backlog segments: see 'backlog status', and try "
+            "again later or on another node",
+            lacking);
+    else
+        begin_stream(b);
+}
+
+/* Limits the backlog segments to the queues that a backup of the named queue includes. If there
+ * is no such queue, holdfastctl reports that when it extracts the queue from the state. */
+static void
+select_queues(struct backup *b, const char *name)
+{
+    const struct state *s = replica_state(b->node->replica);
+    const struct queue *kept = state_queue_by_name(s, slice_from_text(name));
+    size_t count = 0;
+    b->is_filtered = true;
+    LIST_FOREACH (node, &s->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        if (kept != NULL && backup_includes(s, q, kept))
+            b->queues[count++] = q->number;
+    }
+}
+
+static void
+begin_listing(struct backup *b, uint64_t index)
+{
+    enum status st = disk_snapshot_reader_open(b->node->config->data_dir, index,
+                                               &b->source->snapshot_reader);
+    if (st != ST_OK) {
+        command_fail(end(b), EXIT_FAILED, "cannot open the snapshot at entry %llu: %s",
+                     (unsigned long long)index, status_name(st));
+        return;
+    }
+    if (b->command->options.queue != NULL)
+        select_queues(b, b->command->options.queue);
+    b->stage = BACKUP_LISTING;
+    b->work.data = b;
+    (void)uv_queue_work(&b->node->loop, &b->work, list_cb, listed_cb);
 }
 
 static void
@@ -167,7 +334,7 @@ report_progress(struct backup *b, uint64_t now_ms)
     json_write_begin(&w, &json);
     json_object_begin(&w, NULL);
     json_put_string(&w, "stage",
-                    b->stage == BACKUP_SNAPSHOTTING ? "snapshot" : "waiting");
+                    b->stage >= BACKUP_SNAPSHOTTING ? "snapshot" : "waiting");
     json_put_u64(&w, "bytes", b->bytes);
     json_object_end(&w);
     (void)command->progress_cb(command->done_ctx, slice_of(json.data, json.size));
@@ -198,7 +365,7 @@ continue_snapshotting(struct backup *b, const struct replica_status *s, uint64_t
         b->deadline_ms = now_ms + SNAPSHOT_MS;
     b->bytes = s->snapshot_bytes;
     if (s->log.snapshot_index >= b->index)
-        begin_stream(b, s->log.snapshot_index);
+        begin_listing(b, s->log.snapshot_index);
     else if (s->snapshots_failed != b->failed)
         command_fail(
             end(b), EXIT_FAILED,
@@ -214,12 +381,13 @@ backup_tick(struct node *n, uint64_t now_ms)
 {
     struct replica_status status;
     struct backup *b = n->backup;
-    if (b == NULL)
+    if (b == NULL || b->command == NULL)
         return;
     report_progress(b, now_ms);
     replica_get_status(n->replica, &status);
     switch (b->stage) {
     case BACKUP_REQUESTING: /* The request to the leader has its own deadline. */
+    case BACKUP_LISTING:
         break;
     case BACKUP_APPLYING:
         continue_applying(b, &status, now_ms);
@@ -233,8 +401,14 @@ backup_tick(struct node *n, uint64_t now_ms)
 void
 backup_stop(struct node *n)
 {
-    if (n->backup != NULL && n->backup->stage != BACKUP_REQUESTING)
-        command_fail(end(n->backup), EXIT_FAILED, "the node is stopping");
+    struct backup *b = n->backup;
+    if (b == NULL || b->command == NULL || b->stage == BACKUP_REQUESTING)
+        return;
+    struct command *command = b->command;
+    b->command = NULL;
+    if (b->stage != BACKUP_LISTING)
+        (void)end(b);
+    command_fail(command, EXIT_FAILED, "the node is stopping");
 }
 
 static enum status
@@ -284,6 +458,11 @@ handle_backup_stream(struct command *command)
     b->node = n;
     b->command = command;
     b->time_ms = node_wall_ms();
+    b->source = mem_calloc(1, sizeof *b->source);
+    b->source->node = n;
+    b->source->backlog.kind = STORE_BACKLOG;
+    b->source->backlog.files = store_dir(n->config->data_dir, STORE_BACKLOG);
+    backlog_pin_all(n->replica, &b->source->pin);
     n->backup = b;
     control_request_leader(n, "{\"argv\":[\"backup\",\"position\"]}", position_reply_cb,
                            b);

@@ -1,74 +1,62 @@
-/* Streams the archive section of a backup. The node does not verify the files. Each
+/* Streams the archive section of a backup. The node sends a corrupt file as it is. Each
  * segment header contains the checksum from the manifest, and holdfastctl verifies
  * every backup. */
 #include "admin/args.h"
 #include "admin/commands/archive_scan.h"
+#include "admin/commands/backup_section.h"
 #include "admin/commands/table.h"
 #include "admin/stream.h"
-#include "backup/archive_format.h"
+#include "backup/segment_format.h"
 #include "base/mem.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
 #include "replica/storage.h"
 #include "store/disk/dir.h"
 
-#include <string.h>
-
 struct source {
-    struct store_files files;
     struct node *node;
-    bool has_header;
-    /* True if the segment at the end of the last chunk could not be read. */
-    bool is_unread;
-    size_t at;
-    size_t count;
-    struct listed_segment segments[];
+    struct backup_section section;
 };
 
 static enum status
 fill_cb(void *ctx, struct bytes *out)
 {
     struct source *source = ctx;
-    if (!source->has_header)
-        backup_archive_header_put(bytes_extend(out, BACKUP_ARCHIVE_HEADER_BYTES),
-                                  (uint32_t)source->count);
-    source->has_header = true;
-    if (source->at == source->count)
-        return ST_OK;
-    struct listed_segment s = source->segments[source->at];
-    uint8_t *header = bytes_extend(out, BACKUP_SEGMENT_HEADER_BYTES + s.size_bytes);
-    uint8_t *data = header + BACKUP_SEGMENT_HEADER_BYTES;
-    source->is_unread =
-        source->files.read(source->files.ctx, s.name, 0, s.size_bytes, data) != ST_OK;
-    if (source->is_unread)
-        memset(data, 0, s.size_bytes);
-    backup_segment_header_put(header, &s);
-    source->at++;
+    backup_section_fill(&source->section, out);
     return ST_OK;
 }
 
-/* Corrects the last chunk of the stream if its archive segment could not be read. It
+static void
+free_cb(void *ctx)
+{
+    struct source *source = ctx;
+    bytes_fini(&source->section.segments);
+    mem_free(source);
+}
+
+/* Corrects the last chunk of the stream if its archive segment is missing or corrupt. It
  * runs on the core thread, where the manifest (the list of archive segments) is
  * available. If the segment has been dropped from the archive, its header is marked
- * with topic 0, so that readers skip it. Otherwise the zeros that replaced its data
- * make the backup fail verification. */
-static void
+ * with topic 0, so that readers skip it. Otherwise the backup fails verification. */
+static const char *
 amend_cb(void *ctx, struct bytes *chunk)
 {
     struct source *source = ctx;
     struct replica *r = source->node->replica; /* NULL if the node is stopping. */
-    if (!source->is_unread || r == NULL)
-        return;
-    source->is_unread = false;
-    struct listed_segment s = source->segments[source->at - 1];
+    size_t count;
+    if (!source->section.is_damaged || r == NULL)
+        return NULL;
+    struct listed_segment s =
+        backup_section_segments(&source->section, &count)[source->section.at - 1];
     const struct queue *q = state_queue(replica_state(r), s.name.queue);
     if (q != NULL && topic_segment_at(q->topic, s.name.id) != NULL) {
         storage_mark_suspect(r, STORE_ARCHIVE, s.name);
-        return;
+        return NULL;
     }
     s.name.queue = 0;
     backup_segment_header_put(
         chunk->data + chunk->size - s.size_bytes - BACKUP_SEGMENT_HEADER_BYTES, &s);
+    return NULL;
 }
 
 static void
@@ -85,18 +73,14 @@ reply_cb(void *ctx, struct command *command, const struct store_listing *listing
                      (unsigned long long)(report->missing + report->lost));
         return;
     }
-    struct source *source =
-        mem_calloc(1, sizeof *source + count * sizeof source->segments[0]);
-    struct control_stream_source stream = {BACKUP_ARCHIVE_HEADER_BYTES, fill_cb,
-                                           mem_free, source, amend_cb};
+    struct source *source = mem_calloc(1, sizeof *source);
     source->node = n;
-    source->files = store_dir(n->config->data_dir, STORE_ARCHIVE);
-    source->count = count;
-    for (size_t i = 0; i < count; i++) {
-        source->segments[i] = listing->segments[i];
-        stream.total_bytes +=
-            BACKUP_SEGMENT_HEADER_BYTES + listing->segments[i].size_bytes;
-    }
+    source->section.kind = STORE_ARCHIVE;
+    source->section.files = store_dir(n->config->data_dir, STORE_ARCHIVE);
+    bytes_put(&source->section.segments, listing->segments,
+              count * sizeof *listing->segments);
+    const struct control_stream_source stream = {backup_section_bytes(&source->section),
+                                                 fill_cb, free_cb, source, amend_cb};
     command->stream = control_stream_new(&n->loop, &stream);
     struct json_writer w;
     json_write_begin(&w, &command->json);

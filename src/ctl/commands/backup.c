@@ -2,6 +2,7 @@
  * written to FILE.partial, fsynced, verified and only then renamed to FILE. All work
  * that depends on the file format is delegated to holdfastd. */
 #include "base/json.h"
+#include "base/limits.h"
 #include "ctl/cli/exit.h"
 #include "ctl/cli/progress.h"
 #include "ctl/commands/commands.h"
@@ -17,7 +18,9 @@
 #include <sys/file.h>
 #include <unistd.h>
 
-#define LINE_MAX_BYTES (1u << 20)
+#define LINE_MAX_BYTES  (1u << 20)
+/* The error reply that ends an aborted stream is shorter than this. */
+#define ERROR_MAX_BYTES 1024
 
 struct download {
     const struct options *o;
@@ -36,16 +39,37 @@ struct download {
 
 /* --- reading from the node --- */
 
+/* Reports that the node closed the connection. A node that aborts a stream first sends an error
+ * reply on a line of its own, which is then at the end of the partial file. */
+static enum ctl_exit
+fail_closed(struct download *d)
+{
+    uint8_t tail[ERROR_MAX_BYTES];
+    off_t end = lseek(d->fd, 0, SEEK_CUR);
+    off_t from = end > ERROR_MAX_BYTES ? end - ERROR_MAX_BYTES : 0;
+    ssize_t size = pread(d->fd, tail, sizeof tail, from);
+    const uint8_t *line = size > 0 ? memrchr(tail, '\n', (size_t)size - 1) : NULL;
+    control_reply_fini(&d->reply);
+    d->reply = (struct control_reply){.exit = CTL_DONE};
+    if (line != NULL &&
+        control_read_reply(slice_of(line, (size_t)(tail + size - line)), &d->reply) ==
+            ST_OK &&
+        d->reply.exit == CTL_FAILED)
+        return control_print(d->o, &d->reply);
+    return ctl_fail(
+        d->o, CTL_UNREACHABLE,
+        "the node closed the connection: the backup is incomplete. A node does that "
+        "when it stops, or when this command reads nothing for %d s",
+        LIMIT_STREAM_STUCK_MS / 1000);
+}
+
 static enum ctl_exit
 read_more(struct download *d)
 {
     enum status st = control_read(d->o, &d->call, &d->buffer);
     if (st == ST_TIMEOUT)
         return ctl_fail(d->o, CTL_TIMEOUT, "timed out waiting for the node");
-    if (st != ST_OK)
-        return ctl_fail(d->o, CTL_UNREACHABLE,
-                        "the node closed the connection: the backup is incomplete");
-    return CTL_DONE;
+    return st == ST_OK ? CTL_DONE : fail_closed(d);
 }
 
 static void
@@ -158,6 +182,8 @@ receive_end(struct download *d)
     enum ctl_exit code = read_reply(d);
     if (code != CTL_DONE)
         return code;
+    if (d->reply.exit != CTL_DONE)
+        return control_print(d->o, &d->reply);
     if (!slice_equal(slice_of(d->reply.json.data, d->reply.json.size),
                      slice_from_text(complete)))
         return ctl_fail(d->o, CTL_FAILED,
@@ -189,10 +215,10 @@ check_node(struct download *d)
 }
 
 static enum ctl_exit
-download(struct download *d, const struct options *o, const char *const words[2])
+download(struct download *d, const char *const words[2])
 {
     control_end(&d->call);
-    enum ctl_exit code = control_begin(o, 2, words, &d->call);
+    enum ctl_exit code = control_begin(d->o, 2, words, &d->call);
     if (code == CTL_DONE)
         code = read_reply(d);
     if (code != CTL_DONE)
@@ -220,7 +246,7 @@ download_archives(struct download *d)
          * already and the call fails harmlessly. */
         (void)flock(d->fd, LOCK_EX | LOCK_NB);
         ctl_progress_begin(&d->progress, "archives", PROGRESS_BYTES);
-        code = download(d, d->o, (const char *[]){"backup", "archive"});
+        code = download(d, (const char *[]){"backup", "archive"});
         ctl_progress_end(&d->progress);
         (void)close(d->fd);
     }
@@ -324,15 +350,12 @@ ctl_backup(const struct options *o, int argc, char **argv)
         return ctl_fail(o, CTL_EXISTS, "%s exists: --yes replaces it", d.file);
     enum ctl_exit code = open_partial(&d);
     bool is_ours = code == CTL_DONE;
-    struct options plain = *o;
-    /* Do not send --queue. The node always sends all queues, and filter_backup()
-     * selects one afterwards. */
-    plain.given[OPTION_QUEUE] = false;
+    /* With --queue, the node sends the state of all queues but only the backlog segments of
+     * that queue. filter_backup() removes the other queues afterwards. */
     ctl_progress_begin(&d.progress, "backup", PROGRESS_BYTES);
     if (code == CTL_DONE)
-        code = download(&d, &plain,
-                        o->has_archive ? (const char *[]){"backup", "state"}
-                                       : (const char *[]){"backup", "stream"});
+        code = download(&d, o->has_archive ? (const char *[]){"backup", "state"}
+                                           : (const char *[]){"backup", "stream"});
     ctl_progress_end(&d.progress);
     if (code == CTL_DONE)
         code = finish(&d);

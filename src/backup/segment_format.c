@@ -1,13 +1,20 @@
-/* Encodes and decodes the headers of the archive section of a backup. */
-#include "backup/archive_format.h"
+/* Encodes and decodes the headers of the segment sections of a backup. */
+#include "backup/segment_format.h"
 
 #include "base/crc32c.h"
+#include "queue/backlog_fields.h"
 #include "queue/topic.h"
 
 #include <string.h>
 
-#define MAGIC       "HFARCHIV"
-#define MAGIC_BYTES 8
+#define MAGIC_BYTES       8
+#define SEGMENT_MAX_BYTES (ARCHIVE_SEGMENT_BYTES + LIMIT_ENTRY_BYTES)
+
+_Static_assert(BACKLOG_SEGMENT_BYTES + BACKLOG_PAGE_BYTES <= SEGMENT_MAX_BYTES,
+               "a backup must accept the largest backlog segment");
+
+static const char *const MAGICS[STORE_KINDS] = {
+    [STORE_ARCHIVE] = "HFARCHIV", [STORE_BACKLOG] = "HFBACKLG"};
 
 /* Stores the checksum of the preceding header bytes in the last four bytes of the
  * header. */
@@ -24,22 +31,28 @@ is_sealed(const uint8_t *header, size_t size)
 }
 
 void
-backup_archive_header_put(uint8_t out[BACKUP_ARCHIVE_HEADER_BYTES], uint32_t count)
+backup_section_header_put(uint8_t out[BACKUP_SECTION_HEADER_BYTES],
+                          enum store_kind kind,
+                          uint32_t count)
 {
-    memcpy(out, MAGIC, MAGIC_BYTES);
+    memcpy(out, MAGICS[kind], MAGIC_BYTES);
     put_u32(out + MAGIC_BYTES, count);
-    seal(out, BACKUP_ARCHIVE_HEADER_BYTES);
+    seal(out, BACKUP_SECTION_HEADER_BYTES);
 }
 
 bool
-backup_archive_header_get(const uint8_t in[BACKUP_ARCHIVE_HEADER_BYTES],
+backup_section_header_get(const uint8_t in[BACKUP_SECTION_HEADER_BYTES],
+                          enum store_kind *ret_kind,
                           uint32_t *ret_count)
 {
-    if (memcmp(in, MAGIC, MAGIC_BYTES) != 0 ||
-        !is_sealed(in, BACKUP_ARCHIVE_HEADER_BYTES))
-        return false;
-    *ret_count = get_u32(in + MAGIC_BYTES);
-    return true;
+    for (enum store_kind kind = 0; kind < STORE_KINDS; kind++) {
+        if (memcmp(in, MAGICS[kind], MAGIC_BYTES) != 0)
+            continue;
+        *ret_kind = kind;
+        *ret_count = get_u32(in + MAGIC_BYTES);
+        return is_sealed(in, BACKUP_SECTION_HEADER_BYTES);
+    }
+    return false;
 }
 
 void
@@ -61,7 +74,7 @@ backup_segment_header_get(const uint8_t in[BACKUP_SEGMENT_HEADER_BYTES],
                                      .size_bytes = get_u32(in + 12),
                                      .crc = get_u32(in + 16)};
     if (!is_sealed(in, BACKUP_SEGMENT_HEADER_BYTES) || s.size_bytes == 0 ||
-        s.size_bytes > ARCHIVE_SEGMENT_BYTES + LIMIT_ENTRY_BYTES)
+        s.size_bytes > SEGMENT_MAX_BYTES)
         return false;
     *ret_segment = s;
     return true;

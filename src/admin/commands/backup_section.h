@@ -1,0 +1,31 @@
+/* Streams a segment section of a backup (backup/segment_format.h) from this node's files.
+ * Each chunk contains one segment, which bounds the memory that a backup uses. */
+#ifndef HF_ADMIN_COMMANDS_BACKUP_SECTION_H
+#define HF_ADMIN_COMMANDS_BACKUP_SECTION_H
+
+#include "store/job.h"
+
+struct backup_section {
+    enum store_kind kind;
+    struct store_files files;
+    /* An array of struct listed_segment, sorted by name. The section's owner frees it. */
+    struct bytes segments;
+    size_t at; /* The number of segments that were appended. */
+    bool has_header;
+    /* True if the file of the last appended segment is missing or corrupt. */
+    bool is_damaged;
+};
+
+/* Returns the section's segments, and their number in ret_count. */
+struct listed_segment *backup_section_segments(const struct backup_section *section,
+                                               size_t *ret_count);
+
+/* Returns the size of the encoded section in bytes. */
+uint64_t backup_section_bytes(const struct backup_section *section);
+
+/* Appends the next segment to `out`, preceded by the section's header in the first call.
+ * Appends nothing once the section is complete. If the file cannot be read, appends zeros in
+ * its place. Blocks, so call it on a pool thread. */
+void backup_section_fill(struct backup_section *section, struct bytes *out);
+
+#endif
