@@ -348,6 +348,24 @@ has_replayed(const struct replica *r, const struct rlog_status *log)
             log->applied_index == log->last_index);
 }
 
+/* Returns the connected peer whose backlog store has reported the highest log index, or 0 if no
+ * peer is ahead of this node. */
+static uint64_t
+find_peer_ahead(const struct replica *r, const struct store_view *view)
+{
+    uint64_t index = r->last_applied;
+    uint64_t peer = 0;
+    for (uint32_t i = 0; i < view->peer_count; i++) {
+        const struct store_report *report =
+            storage_report(r, STORE_BACKLOG, view->peers[i]);
+        if (report != NULL && report->index > index) {
+            index = report->index;
+            peer = view->peers[i];
+        }
+    }
+    return peer;
+}
+
 uint64_t
 storage_poll(struct replica *r, enum store_kind kind)
 {
@@ -368,6 +386,8 @@ storage_poll(struct replica *r, enum store_kind kind)
     view->has_all_peers = view->peer_count == log.peer_count;
     view->is_current = s->is_current = s->is_current || has_replayed(r, &log);
     view->index = r->last_applied;
+    if (kind == STORE_BACKLOG && log.is_full)
+        view->peer_ahead = find_peer_ahead(r, view);
     job->seq = ++s->polls;
     storage_post(s, job);
     return s->polls;

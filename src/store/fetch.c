@@ -33,8 +33,8 @@
 _Static_assert(STORE_CHUNK_BYTES <= STORE_BUFFER_BYTES,
                "a chunk must fit in the read buffer");
 
-static void
-send_frame(struct segment_store *k, uint64_t peer, const struct store_frame *frame)
+void
+fetch_send(struct segment_store *k, uint64_t peer, const struct store_frame *frame)
 {
     struct store_job *job = store_job_new(STORE_JOB_SEND);
     job->peer = peer;
@@ -88,7 +88,7 @@ reply(struct segment_store *k, uint64_t peer, const struct store_frame *want)
         reply.type = STORE_FRAME_GONE;
         reply.index = k->view.index;
     }
-    send_frame(k, peer, &reply);
+    fetch_send(k, peer, &reply);
 }
 
 /* --- Fetching --- */
@@ -273,6 +273,8 @@ fetch_receive(struct segment_store *k, uint64_t peer, struct slice body)
         return;
     if (frame.type == STORE_FRAME_WANT || frame.type == STORE_FRAME_WANT_ANY)
         reply(k, peer, &frame);
+    else if (frame.type == STORE_FRAME_GONE && !is_awaited(&k->fetch, peer, &frame))
+        reclaim_gone(k, &frame);
     else if (frame.type == STORE_FRAME_REPORT || !is_awaited(&k->fetch, peer, &frame))
         return;
     else if (frame.type == STORE_FRAME_NONE)
@@ -345,7 +347,7 @@ request_chunk(struct segment_store *k)
                                                            : STORE_FRAME_WANT,
                                      .segment = f->listed,
                                      .offset = f->offset};
-    send_frame(k, f->view.peers[f->peers_left - 1], &want);
+    fetch_send(k, f->view.peers[f->peers_left - 1], &want);
     f->request_at_ms = k->now_ms + REPLY_MS;
     return f->request_at_ms;
 }

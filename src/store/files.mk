@@ -11,6 +11,7 @@ src_store_libstore_a_SOURCES = \
 	src/store/job.c src/store/job.h \
 	src/store/listing.c src/store/listing.h \
 	src/store/merge.c \
+	src/store/reclaim.c \
 	src/store/require.c \
 	src/store/segments.c \
 	src/store/space.c \

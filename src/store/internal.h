@@ -157,6 +157,8 @@ struct segment_store {
     struct store_files files;
     struct segment_store_callbacks callbacks;
     struct store_view view;
+    /* True if a backlog change or a listing has arrived after the view. */
+    bool is_view_outdated;
     /* The store's status. Only the cumulative counters and file_bytes are kept up to
      * date here. */
     struct store_status status;
@@ -199,6 +201,8 @@ struct segment_store {
     struct requirement required;
     /* If true, no file is deleted or truncated merely because the manifest does not list it. */
     bool keeps_unlisted;
+    /* The name at which reclaim.c continues to look for obsolete segments. */
+    struct segment_name reclaim_from;
     /* The following fields belong to space.c, which limits disk usage. */
     /* The disk's size and free space as last measured, adjusted for the store's later
      * writes and deletions. */
@@ -356,6 +360,10 @@ struct blob *check_and_read(struct segment_store *k, const struct segment_read *
  * periodic verification of all files. */
 uint64_t check_step(struct segment_store *k);
 
+/* Asks the core thread to send a frame to a peer. */
+void
+fetch_send(struct segment_store *k, uint64_t peer, const struct store_frame *frame);
+
 /* Handles a request or reply from a peer, and ignores a malformed frame. */
 void fetch_receive(struct segment_store *k, uint64_t peer, struct slice body);
 
@@ -384,6 +392,12 @@ void require_settle(struct segment_store *k);
 /* Leaves the current required segment for the next pass. may_exist is false if all peers have
  * reported that they lack it. */
 void require_postpone(struct segment_store *k, bool may_exist);
+
+/* Asks the view's peer_ahead, if there is one, whether the next few segments still exist. */
+void reclaim_query(struct segment_store *k);
+
+/* Deletes a segment if this STORE_FRAME_GONE reply proves that the cluster has removed it. */
+void reclaim_gone(struct segment_store *k, const struct store_frame *gone);
 
 /* Returns the value of store_status.required_bytes. */
 uint64_t require_progress_bytes(const struct segment_store *k);

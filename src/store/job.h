@@ -71,6 +71,9 @@ struct store_view {
     bool is_current;
     /* The last log index that the node has applied. The store has received all writes up to it. */
     uint64_t index;
+    /* Backlogs only. If this node's disk is full, a peer that has applied more of the log, and
+     * otherwise 0 (store/reclaim.c). */
+    uint64_t peer_ahead;
 };
 
 /* The status of a store that a node reports to its peers. */

@@ -55,6 +55,8 @@ update_status(struct segment_store *k,
     if (view->is_current && !k->view.is_current)
         segments_prune(k);
     k->view = *view;
+    k->is_view_outdated = false;
+    reclaim_query(k);
     space_refresh(k);
     *status = k->status;
     status->report.capacity_bytes = space_capacity_bytes(k);
@@ -86,10 +88,12 @@ segment_store_handle(struct segment_store *k, struct store_job *job, uint64_t no
         archive_write(k, job->write.entries, job->write.count);
         break;
     case STORE_JOB_CHANGE:
+        k->is_view_outdated = true;
         backlog_write(k, job->write.changes, job->write.count);
         job->write.is_full = space_is_full(k);
         break;
     case STORE_JOB_LIST:
+        k->is_view_outdated = true;
         segments_list(k, &job->listing);
         break;
     case STORE_JOB_REQUIRE:

@@ -160,6 +160,8 @@ poll_status(struct store_node *n)
         if (&n->all->nodes[i] != n && n->all->nodes[i].store != NULL)
             view->peers[view->peer_count++] = i + 1;
     view->has_all_peers = view->peer_count == STORES - 1;
+    view->index = n->index;
+    view->peer_ahead = n->peer_ahead;
     view->is_current = !n->is_replaying;
     handle(n, job);
 }

@@ -21,6 +21,9 @@ struct store_node {
     bool is_replaying;
     bool drops_frames;
     bool has_synced;
+    /* The values of these fields in the views that the store receives. */
+    uint64_t index;
+    uint64_t peer_ahead;
     struct blob *read; /* The result of the last read. */
     struct store_status status;
 };

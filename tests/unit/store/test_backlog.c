@@ -403,6 +403,36 @@ START_TEST(failed_appends_beyond_the_retry_memory_are_fetched_later)
 }
 END_TEST
 
+START_TEST(a_full_node_deletes_a_file_only_if_a_peer_that_is_ahead_has_removed_it)
+{
+    struct segment_store *store = a->store;
+    a->store = NULL; /* Node `a` misses the removal. */
+    drop(FIRST);
+    a->store = store;
+    a->peer_ahead = 2;
+    a->index = b->index = 10;
+    stores_run(&t, 10);
+    ck_assert_uint_gt(file(a, FIRST)->size, 0);
+    b->index = 11;
+    stores_run(&t, 10);
+    assert_complete(a);
+}
+END_TEST
+
+/* The peer is ahead of the view of node `a`, but it has not yet seen the newest segment. */
+START_TEST(a_full_node_keeps_a_file_that_is_newer_than_its_view)
+{
+    a->peer_ahead = 2;
+    b->index = 1;
+    stores_run(&t, 10);
+    append(40, 1, 10);
+    const struct store_frame gone = {
+        .type = STORE_FRAME_GONE, .segment = segment(40), .index = 1};
+    store_node_receive(a, 2, store_frame_encode(&gone));
+    assert_complete(a);
+}
+END_TEST
+
 Suite *
 backlog_store_suite(void)
 {
@@ -433,6 +463,9 @@ backlog_store_suite(void)
     tcase_add_loop_test(
         tc, an_append_to_a_full_disk_delays_the_sync_until_a_removal_frees_space, 0, 2);
     tcase_add_test(tc, failed_appends_beyond_the_retry_memory_are_fetched_later);
+    tcase_add_test(
+        tc, a_full_node_deletes_a_file_only_if_a_peer_that_is_ahead_has_removed_it);
+    tcase_add_test(tc, a_full_node_keeps_a_file_that_is_newer_than_its_view);
     suite_add_tcase(suite, tc);
     return suite;
 }

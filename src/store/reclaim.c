@@ -1,0 +1,41 @@
+/* Deletes obsolete backlog files on a node that has fallen behind because its disk is full.
+ *
+ * Such a node can store neither log entries nor a snapshot, so it cannot learn from the log that
+ * the cluster has emptied its segments. It therefore asks a peer that is ahead of it. If that peer
+ * does not know a segment, a committed record has removed the segment, and invariant P6 in
+ * queue/backlog.h allows its file to be deleted. The space then lets the node catch up. */
+#include "store/internal.h"
+
+/* The number of segments that are checked after each status poll. It must stay below the number
+ * of frames that a peer queues for its store. */
+#define QUERIES 16
+
+void
+reclaim_query(struct segment_store *k)
+{
+    if (k->view.peer_ahead == 0)
+        return;
+    struct stored_segment *s = segment_from(k, k->reclaim_from);
+    for (int i = 0; i < QUERIES && s != NULL; i++) {
+        /* A request for the last byte is the cheapest way to ask whether a segment exists. */
+        if (s->listed.size_bytes > 0)
+            fetch_send(k, k->view.peer_ahead,
+                       &(struct store_frame){.type = STORE_FRAME_WANT,
+                                             .segment = s->listed,
+                                             .offset = s->listed.size_bytes - 1});
+        s = segment_of(tree_next(&s->in_segments));
+    }
+    k->reclaim_from = s == NULL ? (struct segment_name){0, 0} : s->listed.name;
+}
+
+void
+reclaim_gone(struct segment_store *k, const struct store_frame *gone)
+{
+    struct stored_segment *s = segment_find(k, gone->segment.name);
+    /* The peer must have applied the record that created the segment. That is certain only if the
+     * peer is ahead of the view and the store has learned nothing since the view. */
+    if (s == NULL || s->listed.size_bytes == 0 || k->view.peer_ahead == 0 ||
+        k->is_view_outdated || gone->index <= k->view.index)
+        return;
+    segment_remove(k, s);
+}
