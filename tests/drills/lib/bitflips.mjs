@@ -2,19 +2,20 @@
 // The bitflips drill. It flips one bit in a stopped node's data directory and starts the node, under continuous load.
 // The node must recover, either because the flip is harmless or by fetching its data from the others.
 import { spawnSync } from "node:child_process";
-import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, readdirSync, readSync, rmSync, writeSync } from "node:fs";
+import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, readdirSync, readSync, rmSync, statSync, writeSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { Rng } from "./rng.mjs";
+import { RESIDENT_BYTES, segmentCounts, segmentFiles } from "./backlog.mjs";
 import { makeBody, readBody } from "./body.mjs";
 import { Link } from "./client.mjs";
 import { Cluster, run } from "./cluster.mjs";
 
 const { values: arg } = parseArgs({
   options: {
-    count: { type: "string", default: "30" },
+    count: { type: "string", default: process.env.DRILL_SHORT ? "6" : "30" },
     seed: { type: "string", default: String(Date.now() % 1000000007) },
     "base-port": { type: "string", default: process.env.DRILL_PORT ?? "24200" },
     "wait-ms": { type: "string", default: "60000" }, // The time limit for a node to recover.
@@ -22,6 +23,7 @@ const { values: arg } = parseArgs({
   },
 });
 const count = Number(arg.count);
+const LAG = 600; // The consumers stay this many messages behind, so that there is a backlog on disk.
 const seed = arg.seed;
 const rng = new Rng(seed, "flips");
 const dir = mkdtempSync(join(tmpdir(), "holdfast-flips-"));
@@ -92,8 +94,14 @@ async function subscriber(i) {
         const { k, bad } = readBody(frame.body);
         if (bad) broken++;
         received.add(k);
-        // Some acks are delayed, so that the queue is never empty.
-        setTimeout(() => link?.request({ id: frame.id, ack: 1 }).catch(() => {}), own.chance(0.05) ? own.int(1000, 8000) : 0);
+        const from = link;
+        const acknowledge = () => {
+          if (from?.shut) return;
+          if (loading && confirmed.size - received.size < LAG) setTimeout(acknowledge, 50);
+          else (from ?? link)?.request({ id: frame.id, ack: 1 }).catch(() => {});
+        };
+        // Some acks are delayed further, so that old messages are in flight.
+        setTimeout(acknowledge, own.chance(0.05) ? own.int(1000, 8000) : 0);
       });
       const end = Date.now() + own.int(5000, 40000);
       while (draining && !link.shut && Date.now() < end) await sleep(100);
@@ -165,19 +173,23 @@ function isKept(file, was) {
 const filesIn = (id, subdirectory) => readdirSync(join(data(id), subdirectory)).map((name) => join(subdirectory, name));
 
 /** Picks a random bit, usually in the used part of a file and sometimes in the space after it. */
-function pickBit(id) {
-  const kind = rng.weighted({ log: 55, snapshots: 25, meta: 12, boot: 8 });
-  let files = kind === "meta" ? ["meta-1", "meta-2"] : kind === "boot" ? ["boot"] : filesIn(id, kind);
+function pickBit(id, n) {
+  const kind = process.env.DRILL_BACKLOG || n % 3 === 1 ? "backlog" : rng.weighted({ log: 55, snapshots: 25, meta: 12, boot: 8 });
+  let files = kind === "meta" ? ["meta-1", "meta-2"] : kind === "boot" ? ["boot"] : kind === "backlog" ? segmentFiles(data(id)) : filesIn(id, kind);
+  if (kind === "backlog") files = files.filter((file) => statSync(join(data(id), file)).size > 0);
+  if (kind === "backlog" && files.length === 0) throw new Error(`node ${id} has no segment file`);
   if (files.length === 0) files = ["meta-1"];
   const file = rng.pick(files);
   const bytes = readFileSync(join(data(id), file));
   let end = bytes.length;
   if (kind === "log" && rng.chance(0.85)) while (end > 64 && bytes[end - 1] === 0) end--;
   // Many log flips are near the end, because the last records are the hardest case.
-  const from = kind === "log" && rng.chance(0.4) ? Math.max(0, end - 3000) : 0;
+  // The end of a backlog segment has usually not been read yet.
+  const from = kind === "log" && rng.chance(0.4) ? Math.max(0, end - 3000) : kind === "backlog" && rng.chance(0.8) ? Math.max(0, end - 100000) : 0;
   return { kind, file, at: rng.int(from, end - 1), bit: rng.int(0, 7) };
 }
 
+/** Returns the new value of the byte. */
 function flip(id, { file, at, bit }) {
   const fd = openSync(join(data(id), file), "r+");
   const byte = Buffer.alloc(1);
@@ -185,6 +197,7 @@ function flip(id, { file, at, bit }) {
   byte[0] ^= 1 << bit;
   writeSync(fd, byte, 0, 1, at);
   closeSync(fd);
+  return byte[0];
 }
 
 /** Checks that the quarantine directory contains all the old files. Then deletes it, so that the node can create
@@ -196,12 +209,26 @@ function checkQuarantine(id, name, before) {
   rmSync(join(data(id), name), { recursive: true });
 }
 
+/** Makes the node the leader, so that it reads its corrupt segment file. Waits until the file is consumed or repaired. */
+async function readFlipped(id, { file, at }, flipped) {
+  await until(() => status(id)?.serving || (ask(id, "cluster", "step-down", "--to", id) && false), `node ${id} leads`);
+  return until(() => {
+    try {
+      const byte = readFileSync(join(data(id), file))[at];
+      return byte !== undefined && byte !== flipped && "repaired from the others";
+    } catch {
+      return "consumed, or repaired and consumed";
+    }
+  }, `${file} of node ${id} is repaired or consumed`);
+}
+
 const tally = {};
 async function oneFlip(n, id) {
+  await until(() => segmentCounts(cluster).every((files) => files > 0), "every node has segment files");
   const how = rng.chance(0.35) ? "kill" : "stop";
   await cluster.verb(how, id);
-  const place = pickBit(id);
-  flip(id, place);
+  const place = pickBit(id, n);
+  const flipped = flip(id, place);
   const before = [...filesIn(id, "log"), ...filesIn(id, "snapshots")].map((file) => [file, used(join(data(id), file))]);
   const examined = spawnSync(ctl, ["data", "check", data(id), "--json"], { encoding: "utf8", timeout: 60000 });
   const starts = JSON.parse(examined.stdout).starts;
@@ -211,6 +238,7 @@ async function oneFlip(n, id) {
   const said = nodeLog(id).slice(logged);
   const quarantines = readdirSync(data(id)).filter((name) => name.startsWith("quarantine"));
   const outcome = quarantines.length > 0 ? "quarantined and repaired from the others"
+    : place.kind === "backlog" ? await readFlipped(id, place, flipped)
     : said.includes("event=raft.tail_truncated") ? "truncated as a torn tail"
     : place.kind === "meta" ? "repaired from the other copy"
     : place.kind === "boot" ? "taken as a crash"
@@ -238,14 +266,14 @@ async function drained() {
 // ---- Main
 let done = 0;
 try {
-  const text = await run(cluster.script, ["up", "--nodes", "3", "--dir", dir, "--base-port", arg["base-port"], "--set", "snapshot-min-bytes=300000", "--set", "recovery-grace-secs=300", "--json"], { timeoutMs: 180000 });
+  const text = await run(cluster.script, ["up", "--nodes", "3", "--dir", dir, "--base-port", arg["base-port"], "--set", "snapshot-min-bytes=300000", "--set", `resident-bytes=${RESIDENT_BYTES}`, "--set", "recovery-grace-secs=300", "--json"], { timeoutMs: 180000 });
   cluster.info = JSON.parse(text);
   cluster.nodes = cluster.info.nodes;
   cluster.ca = readFileSync(cluster.info.ca);
   print(`seed ${seed}, ${count} flips, ${dir}`);
   const publishers = [publisher(0), publisher(1), publisher(2)];
   const subscribers = [subscriber(0), subscriber(1)];
-  await until(() => confirmed.size > 300, "the load runs");
+  await until(() => confirmed.size > LAG, "the load runs");
   for (let last = null; done < count; done++) {
     const id = rng.pick(cluster.ids().filter((x) => x !== last));
     last = id;
@@ -257,6 +285,7 @@ try {
   loading = false;
   await Promise.all(publishers);
   await until(() => drained().catch(() => false), "the queue is drained", 120000);
+  await until(() => segmentCounts(cluster).every((files) => files === 0), "the segment files are deleted");
   await compareDigests();
   draining = false;
   await Promise.all(subscribers);

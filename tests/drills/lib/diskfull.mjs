@@ -2,11 +2,12 @@
 // The diskfull drill, whose script creates the file systems. Every confirmed message must be delivered, and none may be
 // redelivered after its ack was confirmed. Each step has additional checks.
 import { spawnSync } from "node:child_process";
-import { closeSync, existsSync, openSync, readFileSync, rmSync, writeFileSync, writeSync } from "node:fs";
+import { closeSync, existsSync, openSync, readFileSync, rmSync, statSync, writeFileSync, writeSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { Rng } from "./rng.mjs";
+import { RESIDENT_BYTES, segmentCounts, segmentFiles } from "./backlog.mjs";
 import { makeBody, readBody } from "./body.mjs";
 import { Link } from "./client.mjs";
 import { Cluster, run } from "./cluster.mjs";
@@ -16,6 +17,7 @@ const { values: arg } = parseArgs({
     dir: { type: "string" },
     seed: { type: "string", default: String(Date.now() % 1000000007) },
     "base-port": { type: "string", default: process.env.DRILL_PORT ?? "24240" },
+    backlog: { type: "boolean", default: false },
     keep: { type: "boolean", default: false },
   },
 });
@@ -281,10 +283,36 @@ async function deleteSome() {
   check(deleted === rows.length && deleted > 0, `${deleted} of ${rows.length} messages are deleted`);
 }
 
+/** Returns the names and sizes of a node's segment files as one text. */
+function segmentSizes(id) {
+  const data = join(dir, `node${id}`, "data");
+  return segmentFiles(data).sort().map((file) => `${file} ${statSync(join(data, file), { throwIfNoEntry: false })?.size}`).join();
+}
+
+/** A follower cannot append to its segment files while its disk is full, and must get those bytes later. */
+async function fullFollowerWithBacklog() {
+  const leader = await until(serving, "there is a leader");
+  const id = cluster.ids().find((x) => x !== leader);
+  subscribing = false;
+  bodyBytes = 2000;
+  await until(() => segmentCounts(cluster).every((files) => files > 0), "every node has segment files");
+  enterPhase(`the follower ${id} is full, with a backlog on disk`);
+  fill(id);
+  await until(() => status(id)?.disk_full, `node ${id} reports a full disk`);
+  await moreConfirmed(500, "the cluster goes on");
+  publishing = false;
+  free(id);
+  await until(() => segmentSizes(id) === segmentSizes(leader), `node ${id} has the leader's segment files`, 60000);
+  await until(() => status(id)?.disk_full === false, "it has disk space again");
+  lastConfirmed = Infinity;
+  publishing = true;
+}
+
 async function fullAll() {
   subscribing = false;
   await sleep(500);
   await moreConfirmed(1500, "a backlog", 60000);
+  if (arg.backlog) check(segmentCounts(cluster).every((files) => files > 0), `every node has segment files (${segmentCounts(cluster)})`);
   enterPhase("all are full");
   isRefusing = true;
   for (const id of cluster.ids()) fill(id);
@@ -299,6 +327,7 @@ async function fullAll() {
   await deleteSome();
   subscribing = true;
   await until(async () => (await waiting()) === 0, "acks go on until nothing is left", 90000);
+  await until(() => segmentCounts(cluster).every((files) => files === 0), "no segment file is left");
   check(cluster.ids().every((id) => status(id)?.disk_full), "and the disks are full all the time");
   const pids = cluster.ids().map(pidOf).join();
   for (const id of cluster.ids()) free(id);
@@ -333,7 +362,8 @@ async function compareDigests() {
 }
 
 try {
-  const text = await run(cluster.script, ["up", "--nodes", "3", "--dir", dir, "--base-port", arg["base-port"], "--json"], { timeoutMs: 180000 });
+  const text = await run(cluster.script, ["up", "--nodes", "3", "--dir", dir, "--base-port", arg["base-port"], "--json",
+    ...(arg.backlog ? ["--set", `resident-bytes=${RESIDENT_BYTES}`] : [])], { timeoutMs: 180000 });
   cluster.info = JSON.parse(text);
   cluster.nodes = cluster.info.nodes;
   cluster.ca = readFileSync(cluster.info.ca);
@@ -341,10 +371,7 @@ try {
   const publishers = [publisher(0), publisher(1), publisher(2)];
   const subscribers = [subscriber(0), subscriber(1)];
   await moreConfirmed(200, "the load runs");
-  await fullFollower();
-  await fullLeader();
-  await fullAll();
-  await slowLeader();
+  for (const step of arg.backlog ? [fullFollowerWithBacklog, fullAll] : [fullFollower, fullLeader, fullAll, slowLeader]) await step();
   loading = false;
   await Promise.all(publishers);
   await until(async () => (await waiting()) === 0, "the queue is drained", 60000);

@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { Rng } from "./rng.mjs";
+import { segmentCounts } from "./backlog.mjs";
 import { makeBody, readBody } from "./body.mjs";
 import { Link, Unknown } from "./client.mjs";
 import { Cluster } from "./cluster.mjs";
@@ -37,6 +38,8 @@ const { values: arg } = parseArgs({
     nodes: { type: "string", default: "3" },
     servername: { type: "string" },
     power: { type: "boolean", default: false },
+    // Consumers are slower than publishers, and every fault must find segment files. The cluster needs a low resident-bytes.
+    backlog: { type: "boolean", default: false },
     keep: { type: "boolean", default: false },
     check: { type: "string" },
   },
@@ -203,6 +206,7 @@ async function publisher(i) {
 }
 
 // ---- Subscribers
+const [CAPACITY_MAX, ACK_MS_MAX] = arg.backlog ? [6, 200] : [32, 25];
 const recentlyGone = []; // Ids with a recently confirmed ack, for the auditor.
 async function subscriber(i) {
   const c = `s${i}`;
@@ -212,7 +216,7 @@ async function subscriber(i) {
     const timers = new Set();
     let leaving = false;
     let got = saved?.got ?? false;
-    let cap = saved?.cap ?? rng.int(1, 32);
+    let cap = saved?.cap ?? rng.int(1, CAPACITY_MAX);
     const settle = async (link, id, d, ack) => {
       if (link.shut) return;
       log({ e: "set", x: link.x, id, ack });
@@ -243,7 +247,7 @@ async function subscriber(i) {
         if (leaving) return;
         const r = rng.next();
         const ack = r >= 0.9 && r < 0.95 ? 0 : 1;
-        const wait = r >= 0.95 ? rng.int(800, 6000) : rng.int(0, 25);
+        const wait = r >= 0.95 ? rng.int(800, 6000) : rng.int(0, ACK_MS_MAX);
         const timer = setTimeout(() => {
           timers.delete(timer);
           settle(link, frame.id, d, ack);
@@ -284,7 +288,7 @@ async function subscriber(i) {
       while (listening && !link.shut && now() < until) {
         await sleep(100);
         if (rng.chance(0.01)) {
-          cap = rng.int(1, 32);
+          cap = rng.int(1, CAPACITY_MAX);
           log({ e: "cap", x: link.x, cap });
           await link.request({ capacity: cap }).catch(() => {});
         }
@@ -413,9 +417,16 @@ const consumers = [];
 for (let i = 0; i < Number(arg.subscribers); i++) consumers.push(subscriber(i));
 const started = now();
 let operatorError = null;
+/** Waits until isSo() is true for the number of segment files of each node. Returns false after 30 seconds. */
+async function untilSegments(isSo) {
+  for (const end = now() + 30000; !segmentCounts(cluster).every(isSo); await sleep(100)) if (now() > end) return false;
+  return true;
+}
+const backlogFaults = [];
 try {
   for (const step of schedule) {
     await sleep(step.gap);
+    if (arg.backlog && !(await untilSegments((count) => count > 0))) backlogFaults.push(`segment files before fault ${step.n}: ${segmentCounts(cluster)}`);
     print(`${(now() / 1000).toFixed(1)} s fault ${step.n}: ${step.kind}`);
     await perform(cluster, step, { log, custom });
   }
@@ -527,9 +538,15 @@ try {
 log({ e: "drained", complete });
 
 const result = check(events, checkOptions);
-result.checks.push({ name: "counters-true", what: "getlivestats equals a count by listing", ok: counters.equal, seen: 4, allowed: 0, bad: counters.equal ? [] : [JSON.stringify(counters)] });
-if (counters.equal) result.passed++;
-else result.failed++;
+function addCheck(name, what, seen, bad) {
+  result.checks.push({ name, what, ok: bad.length === 0, seen, allowed: 0, bad });
+  result[bad.length === 0 ? "passed" : "failed"]++;
+}
+addCheck("counters-true", "getlivestats equals a count by listing", 4, counters.equal ? [] : [JSON.stringify(counters)]);
+if (arg.backlog) {
+  if (!(await untilSegments((count) => count === 0))) backlogFaults.push(`segment files after the drain: ${segmentCounts(cluster)}`);
+  addCheck("backlog-on-disk", "every node has segment files at each fault, and none after the drain", schedule.length + 1, backlogFaults);
+}
 await new Promise((resolve) => file.end(resolve));
 writeFileSync(join(out, "result.json"), `${JSON.stringify({ seed, ...result }, null, 1)}\n`);
 if (!arg.keep) await cluster.downAll().catch((error) => print(`down: ${error.message}`));

@@ -3,6 +3,7 @@
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { RESIDENT_BYTES, segmentFiles } from "./backlog.mjs";
 import { Over, server, sleep, tracer, until } from "./victim.mjs";
 
 // Three LARGE bodies exceed one segment of 16 MiB, and two more MEDIUM bodies reach snapshot-min-bytes. A few large
@@ -41,12 +42,12 @@ export class Ledger {
     return reply;
   }
 
-  /** Connects a subscriber and acknowledges two messages. */
-  async acknowledge(w, child) {
+  /** Connects a subscriber and acknowledges count messages. */
+  async acknowledge(w, child, count = 2) {
     const arrived = [];
     w.links.get("subscriber")?.drop("bye"); // Left over from a run that was killed here.
     const link = await w.link("subscriber", child, { capacity: 20 }, (frame) => frame.body !== undefined && arrived.push(frame.id));
-    for (let i = 0; i < 2; i++) {
+    for (let i = 0; i < count; i++) {
       await until(() => arrived.length > 0 || link.shut, "a delivery", child);
       if (link.shut) return;
       const id = arrived.shift();
@@ -66,7 +67,10 @@ export class Ledger {
     const listed = new Set(rows.map((row) => row.split(",")[0]));
     for (const id of this.there) if (!listed.has(id)) wrong.push(`lost ${id}`);
     for (const id of this.gone) if (listed.has(id)) wrong.push(`back again ${id}`);
-    for (const id of listed) await admin.request({ cmd: "delmsg", id });
+    for (const id of listed) {
+      const reply = await admin.request({ cmd: "delmsg", id });
+      if (reply.status !== "Success.") wrong.push(`cannot delete ${id}: ${reply.code}`);
+    }
     this.there.clear();
     this.gone.clear();
     return wrong;
@@ -130,6 +134,18 @@ async function trio(w, child, ledger) {
   await grow(w, child, ledger);
   await ledger.publish(w, child, 2);
   await w.caughtUp(child);
+  await end(child);
+}
+
+/** Pages messages out, takes a snapshot that depends on their file, and consumes them. */
+async function paging(w, child, ledger) {
+  const PAGED = 8;
+  await w.caughtUp(child);
+  for (let i = 0; i < PAGED; i++) await ledger.publish(w, child, 1 + (i % 2), "p".repeat(20000));
+  await until(() => segmentFiles(w.data).length > 0, "a segment file", child);
+  await grow(w, child, ledger);
+  await ledger.acknowledge(w, child, PAGED);
+  await until(() => segmentFiles(w.data).length === 0, "the removal of the segment files", child);
   await end(child);
 }
 
@@ -200,6 +216,8 @@ const PARTS = {
   "a snapshot installed": (c) => count(c, "renameat", /^snapshots\/incoming\.tmp$/) > 0,
   "a tail cut": (c) => count(c, "ftruncate", /^log\/.*\.seg$/) > 0,
   "a clean stop": (c) => count(c, "renameat", /^boot\.tmp$/) >= 2,
+  "a page-out": (c) => c.some(({ call, path }) => /^pwrite/.test(call) && /^backlog\//.test(path)),
+  "a backlog file removed": (c) => c.some(({ call, path }) => /^unlink/.test(call) && /^backlog\//.test(path)),
   "a log quarantined": (c) => count(c, "renameat", /^log$/, /^quarantine\/log$/) === 1 && count(c, "renameat", /^quarantine$/) === 1,
 };
 
@@ -207,6 +225,7 @@ const ONE = ["the lock", "a new segment", "a rotation", "a vote", "a snapshot", 
 
 export const ROUNDS = {
   alone: { nodes: 1, round: alone, parts: ONE, stop: "SIGTERM" },
+  paging: { nodes: 1, round: paging, parts: ["a page-out", "a snapshot", "a backlog file removed"], stop: "SIGTERM", set: { "resident-bytes": RESIDENT_BYTES } },
   trio: { nodes: 3, round: trio, parts: [...ONE, "two votes"], stop: "SIGKILL" },
   install: { nodes: 3, round: catchUp, before: leaveBehind, parts: ["a snapshot installed"], stop: "SIGKILL", fill: 0 },
   torn: { nodes: 3, round: catchUp, before: tear, parts: ["a tail cut"], stop: "SIGTERM" },
