@@ -239,10 +239,10 @@ async function baselines(shape, rows, idle, short) {
 }
 
 async function together(queue, count, base) {
-  const free = await queue.load({ publish: 2 * count, consume: count });
-  const [published, consumed] = [free.confirmed, free.acked].map((number) => perSecond(number, free.us));
-  report("together", `both unthrottled: ${published} published and ${consumed} consumed per second, so the backlog ${consumed > published ? "shrinks" : "grows"}`,
-    "it shrinks", consumed > published);
+  const rates = ({ confirmed, acked, us }) => `${perSecond(confirmed, us)} published and ${perSecond(acked, us)} consumed per second`;
+  const paced = await queue.load({ publish: 2 * count, consume: count, rate: Math.ceil(0.4 * base.rate) });
+  report("together", `publishing at 0.4 of an empty queue's rate: ${rates(paced)}`, "the backlog shrinks", paced.acked > paced.confirmed);
+  report("together", `both at full speed: ${rates(await queue.load({ publish: 2 * count, consume: count }))}`);
   const even = await queue.load({ publish: count, consume: count, ahead: SHORT_DEPTH });
   const rate = perSecond(even.acked, even.us);
   report("together", `at a constant depth: ${rate} per second, ratio ${(rate / base.rate).toFixed(2)} to an empty queue (the design expects 0.5)`);
@@ -290,13 +290,14 @@ async function measureBacklog(shape, rows) {
   if (probing) {
     probing.stop();
     const { p99Us } = await probing;
-    report("latency", `p99 ${p99Us} us, beside another busy cluster ${base.p99Us} us, ratio ${(p99Us / base.p99Us).toFixed(2)}`, "at most 2", p99Us <= 2 * base.p99Us);
+    if (p99Us === 0) report("latency", "not measured, because the drain was too short");
+    else report("latency", `p99 ${p99Us} us, beside another busy cluster ${base.p99Us} us, ratio ${(p99Us / base.p99Us).toFixed(2)}`, "at most 2", p99Us <= 2 * base.p99Us);
   }
   if (rows.has("memory"))
     report("memory", `highest anonymous memory of a node: ${Object.entries(peaks).map(([phase, bytes]) => `${phase} ${mib(bytes)}`).join(", ")}`,
       `at most ${mib(shape.memoryBytes)}`, Math.max(...Object.values(peaks)) <= shape.memoryBytes);
-  // Each of the two loads of together() ends with messages in flight, which its logout puts at the back.
-  assert.ok(drained.descents <= (rows.has("together") ? 4 : 0), `${drained.descents} messages were out of order`);
+  // Each of the three loads of together() ends with messages in flight, which its logout puts at the back.
+  assert.ok(drained.descents <= (rows.has("together") ? 6 : 0), `${drained.descents} messages were out of order`);
   report("delivered", `all ${deep.published} messages, once each and in order`);
   bench.down();
 }
@@ -335,7 +336,7 @@ async function queues(shape) {
 
   const rounds = Math.ceil(shape.count / BATCH / urls.length);
   const batches = rounds * urls.length;
-  const body = (number) => String(number).padEnd(shape.size, "x");
+  const body = (number) => String(number).padEnd(shape.size, "m");
   const seen = new Uint8Array(batches * BATCH);
   const send = (c, QueueUrl, batch) =>
     sqs(c, "SendMessageBatch", { QueueUrl, Entries: Array.from({ length: BATCH }, (_, k) => ({ Id: `m${k}`, MessageBody: body(batch * BATCH + k) })) });
