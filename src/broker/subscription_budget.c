@@ -17,6 +17,7 @@
  *   are bounded by its consumers. */
 #include "broker/subscription_budget.h"
 
+#include "base/minmax.h"
 #include "broker/internal.h"
 #include "queue/subscription.h"
 
@@ -26,30 +27,12 @@
 #define RESERVE_BUDGETS  4  /* The size of the reserve as a multiple of the budget. */
 #define BURST_DIVISOR    32 /* A burst may use this fraction of the free reserve. */
 
-static uint64_t
-min(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t
-max(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
-static uint64_t
-left_of(uint64_t limit, uint64_t used)
-{
-    return limit - min(limit, used);
-}
-
 uint64_t
 subscription_budget_total(uint64_t resident_bytes, uint64_t messages_max)
 {
     if (resident_bytes == 0)
         return 0;
-    return min(max(resident_bytes / 2, BUDGET_MIN_BYTES), messages_max / 4);
+    return min_u64(max_u64(resident_bytes / 2, BUDGET_MIN_BYTES), messages_max / 4);
 }
 
 /* Returns true if only more messages can give the subscription's consumers work. A consumer
@@ -73,20 +56,21 @@ subscription_budget_left(const struct broker *b,
         return UINT64_MAX;
     uint64_t used = b->state->subscription_bytes;
     uint64_t own = q->counts.memory_bytes;
-    uint64_t share = left_of(budget, used);
+    uint64_t share = excess_u64(budget, used);
     /* This is the usual case for each publish, so it must be fast. */
     if (own < share / 8)
         return share / 4 * quarters - own;
 
-    uint64_t reserve = left_of(min(RESERVE_BUDGETS * budget, b->messages_max / 4),
-                               left_of(used, budget));
+    uint64_t reserve =
+        excess_u64(min_u64(RESERVE_BUDGETS * budget, b->messages_max / 4),
+                   excess_u64(used, budget));
     if (q->session_order.count > 0 || q->counts.in_flight > 0 ||
         leader_queue_has_demand(leader_queue_of(q)))
-        share = max(share, reserve / BURST_DIVISOR);
+        share = max_u64(share, reserve / BURST_DIVISOR);
     if (q->waiting.count == 0)
-        return max(left_of(share / 4 * quarters, own), budget / BURST_DIVISOR);
-    uint64_t left = left_of(share / 4 * quarters, own);
+        return max_u64(excess_u64(share / 4 * quarters, own), budget / BURST_DIVISOR);
+    uint64_t left = excess_u64(share / 4 * quarters, own);
     if (left == 0 && is_starved(b, q))
-        left = min(left_of(reserve / 4 * quarters, own), budget / BURST_DIVISOR);
+        left = min_u64(excess_u64(reserve / 4 * quarters, own), budget / BURST_DIVISOR);
     return left;
 }
