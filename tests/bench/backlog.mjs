@@ -40,6 +40,7 @@ const SHORT_DEPTH = 2000; // The publisher to an "empty" queue is at most this f
 const PROBE = { window: 1, rate: 200 }; // The load of the short queue whose latency is measured.
 const PROBE_SECS = 10;
 const DUE_PER_SECOND = 10000;
+const CLOCK_MS = 20; // The leader reads its clock once per iteration, which can be before a client sends its message.
 const FOREVER = 10 ** 9; // A message count for a load that is stopped by a signal.
 
 const sum = (numbers) => numbers.reduce((a, b) => a + b, 0);
@@ -63,8 +64,9 @@ function isRunning(pid) {
 }
 /** Returns the wall-clock time at which a process started, in milliseconds. */
 const startedAt = (pid) => Date.now() - (Number(readFileSync("/proc/uptime", "utf8").split(" ")[0]) - Number(stat(pid)[19]) / TICKS) * 1000;
-function anonymousBytes(pid) {
+function anonymousBytes(node) {
   try {
+    const pid = Number(readFileSync(join(node.dir, "pid"), "utf8"));
     return 1024 * Number(/RssAnon:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))[1]);
   } catch {
     return 0; // The node is restarting.
@@ -101,7 +103,7 @@ class Bench {
   }
 
   sample() {
-    this.peakBytes = Math.max(this.peakBytes, ...(this.pids ?? []).map(anonymousBytes));
+    this.peakBytes = Math.max(this.peakBytes, ...this.cluster.info.nodes.map(anonymousBytes));
   }
 
   /** Returns the highest anonymous memory of any node since the previous call. */
@@ -441,7 +443,7 @@ async function delays(shape) {
   progress(`the fill took ${(tenthUs[9] / 1e6).toFixed(0)} s`);
   queue.verify((n) => n % 100 !== 0);
   assert.equal((await queue.show()).messages, remaining);
-  report("early", `at most ${earlyMs} ms`, "none", earlyMs === 0);
+  report("early", `at most ${earlyMs} ms`, `none, with ${CLOCK_MS} ms of tolerance for cluster time`, earlyMs <= CLOCK_MS);
   report("late", `at most ${lateMs} ms after the publisher's time plus the delay`, "at most 1000 ms", lateMs <= 1000);
   const limit = 4 * remaining * size;
   const begin = Date.now();
