@@ -1,5 +1,6 @@
-/* Routes admin commands. A pending command is in one of three lists: deferred until
- * leadership is settled, waiting for a batch or reply, or forwarded to another node. */
+/* Routes admin commands. A pending command is in one of four lists: deferred until
+ * leadership is settled, waiting for a batch or reply, waiting for a scan, or forwarded to
+ * another node. */
 #include "admin/dispatch.h"
 
 #include "admin/command.h"
@@ -7,9 +8,13 @@
 #include "base/limits.h"
 #include "base/mem.h"
 #include "broker/audit.h"
+#include "broker/scan.h"
 #include "protocol/websocket/reply.h"
 
 #define REPLY_MAX_BYTES (LIMIT_FRAME_BYTES - 64)
+/* A command stops waiting for a scan this long before its deadline, so that the error
+ * reaches a node that has forwarded the command. */
+#define SCAN_MARGIN_MS  1000
 
 /* The return address of a command that another node has forwarded here. */
 struct command_sender {
@@ -26,6 +31,7 @@ dispatcher_init(struct dispatcher *e, struct node *n)
     e->node = n;
     list_init(&e->deferred);
     list_init(&e->waiting);
+    list_init(&e->scanning);
     list_init(&e->forwarded);
 }
 
@@ -199,6 +205,27 @@ command_wait_batch(struct command *command, uint64_t batch)
 }
 
 bool
+command_has_scanned(struct command *command,
+                    enum status status,
+                    void (*retry_cb)(struct command *command))
+{
+    struct node *n = command->node;
+    if (status != ST_AGAIN && status != ST_TIMEOUT && status != ST_IO)
+        return true;
+    if (status != ST_AGAIN || node_now_ms() + SCAN_MARGIN_MS >= command->deadline_ms) {
+        unsigned code = scan_failure(status);
+        command_refuse(command, code, "%s", failure_text(code));
+        return false;
+    }
+    bytes_clear(&command->json);
+    bytes_clear(&command->text);
+    command->then_cb = retry_cb;
+    command->lead_count = replica_lead_count(n->replica);
+    list_push_back(&control_dispatcher(n->control)->scanning, &command->link);
+    return false;
+}
+
+bool
 command_may_propose(struct command *command)
 {
     struct node *n = command->node;
@@ -295,6 +322,33 @@ tick_waiting(struct dispatcher *e, uint64_t now_ms)
     }
 }
 
+/* Repeats each command that waits for a scan once. A command that must wait again returns
+ * to the end of the list. */
+static void
+tick_scanning(struct dispatcher *e, uint64_t now_ms)
+{
+    struct replica *replica = e->node->replica;
+    size_t count = 0;
+    LIST_FOREACH (node, &e->scanning)
+        count++;
+    for (; count > 0; count--) {
+        struct command *command =
+            CONTAINER_OF(list_pop_front(&e->scanning), struct command, link);
+        void (*retry_cb)(struct command * command) = command->then_cb;
+        if (replica_batch_status(replica, command->lead_count, 0) == ST_CLOSED) {
+            command_fail(command, EXIT_NO_LEADER,
+                         "leadership was lost while the command was reading messages "
+                         "from the disk: run it again");
+        } else if (replica_is_transferring(replica)) {
+            list_push_back(&e->scanning, &command->link);
+            (void)is_late(command, now_ms);
+        } else {
+            command->then_cb = NULL;
+            act(command, retry_cb);
+        }
+    }
+}
+
 /* Routes a forwarded command again, so that it does not keep waiting for a former
  * leader that may be unable to reply. Use it only for read-only commands, which are
  * safe to run twice. */
@@ -339,6 +393,7 @@ void
 dispatcher_tick(struct dispatcher *e, uint64_t now_ms)
 {
     tick_deferred(e, now_ms);
+    tick_scanning(e, now_ms);
     tick_waiting(e, now_ms);
     tick_forwarded(e, now_ms);
 }
@@ -357,5 +412,6 @@ dispatcher_end(struct dispatcher *e)
 {
     fail_all(&e->deferred);
     fail_all(&e->waiting);
+    fail_all(&e->scanning);
     fail_all(&e->forwarded);
 }

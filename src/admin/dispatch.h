@@ -12,6 +12,7 @@ struct dispatcher {
     /* Commands that cannot start until a leadership change ends. */
     struct list deferred;
     struct list waiting;   /* Commands that wait for a batch or a broker reply. */
+    struct list scanning;  /* Commands whose scan must be repeated. */
     struct list forwarded; /* Commands that another node is running. */
     uint64_t next_id;
 };

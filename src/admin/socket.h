@@ -143,6 +143,13 @@ bool command_may_propose(struct command *command) MUST_USE;
 /* Takes ownership of the command. When the batch commits, calls then_cb or sends the
  * reply. Fails the command if leadership is lost or the deadline passes first. */
 void command_wait_batch(struct command *command, uint64_t batch);
+/* Returns true if `status`, the result of a scan (broker/scan.h), is not one of the errors
+ * of scan_range(). Otherwise takes ownership of the command and discards its output. For
+ * ST_AGAIN, calls retry_cb in the next event loop iteration, unless the deadline is near.
+ * In all other cases, fails the command. */
+bool command_has_scanned(struct command *command,
+                         enum status status,
+                         void (*retry_cb)(struct command *command)) MUST_USE;
 /* Takes ownership of the command and makes it wait for a broker reply. Returns the
  * connection id that the caller must set in the request to the broker. */
 uint64_t command_wait_reply(struct command *command);

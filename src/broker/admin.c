@@ -27,7 +27,8 @@
 #include <string.h>
 
 /* Returns the lower of two error codes: the one that the protocol's parser stored in
- * the request, and `code`. A code of 0 means no error and is ignored. */
+ * the request, and `code`. A code of 0 means no error and is ignored. ADMIN_WAITS is
+ * below all error codes. */
 static unsigned
 lowest(const struct request *r, unsigned code)
 {
@@ -40,6 +41,16 @@ static void
 refuse(struct broker *b, struct client *c, struct request *r, unsigned code)
 {
     reply_refuse(b, c, r, code, batch_barrier(b));
+}
+
+/* Rejects the request, or parks it if `code` stands for a scan that is still reading. */
+static void
+refuse_or_park(struct broker *b, struct client *c, struct request *r, unsigned code)
+{
+    if (code != ADMIN_WAITS)
+        refuse(b, c, r, code);
+    else if (!park_admin(b, c, r))
+        refuse(b, c, r, FAILURE_BACKLOG_SEARCH);
 }
 
 void
@@ -142,13 +153,13 @@ handle_removal(struct broker *b, struct client *c, struct request *r)
 {
     struct leader_queue *lq = c->lq;
     enum admin_command command = r->admin->command;
-    struct message *m = admin_find_message(b, lq, r->admin);
-    unsigned code = m == NULL ? FAILURE_NO_MESSAGE : 0;
+    struct message *m = NULL;
+    unsigned code = admin_find_message(b, lq, r, &m);
     if (m != NULL && command == ADMIN_MOVETODLQ && m->fields.durability == 0)
         code = FAILURE_MOVE;
     code = lowest(r, code);
     if (code != 0) {
-        refuse(b, c, r, code);
+        refuse_or_park(b, c, r, code);
         return;
     }
     lq = leader_queue_of(m->queue);
@@ -288,14 +299,15 @@ read_command(struct broker *b, struct client *c, struct request *r)
         unsigned code = lowest(r, admin_check_day(lq, r));
         return code != 0 ? code : admin_read_stats_history(b, lq, r);
     }
-    if (command == ADMIN_GETMSG || command == ADMIN_GETDLQMSG) {
-        struct message *m = admin_find_message(b, lq, r->admin);
-        unsigned code = lowest(r, m == NULL ? FAILURE_NO_MESSAGE : 0);
-        return code != 0 ? code : admin_read_message(m, r);
-    }
-    if (command == ADMIN_HISTORY) {
-        unsigned code = admin_read_message_history(b, lq, r);
-        return lowest(r, code);
+    if (command == ADMIN_GETMSG || command == ADMIN_GETDLQMSG ||
+        command == ADMIN_HISTORY) {
+        struct message *m = NULL;
+        unsigned code = lowest(r, admin_find_message(b, lq, r, &m));
+        if (code == 0)
+            code = command == ADMIN_HISTORY ? admin_read_message_history(b, lq, m, r)
+                                            : admin_read_message(m, r);
+        scan_release(b, m);
+        return code;
     }
     if (r->code != 0)
         return r->code;
@@ -366,7 +378,7 @@ admin_handle(struct broker *b, struct client *c, struct request *r)
     }
     unsigned code = read_command(b, c, r);
     if (code != 0)
-        refuse(b, c, r, code);
+        refuse_or_park(b, c, r, code);
     else
         reply_ok(b, c, r, r->reply.shape, batch_barrier(b));
 }
@@ -385,18 +397,19 @@ code_of(enum status st)
         return FAILURE_DAMAGED;
     case ST_FULL:
         return FAILURE_NO_DISK_SPACE;
-    case ST_VERSION:
     case ST_AGAIN:
+    case ST_TIMEOUT:
+    case ST_IO:
+        return admin_code_of_scan(st);
+    case ST_VERSION:
     case ST_NOMEM:
     case ST_INVALID:
     case ST_RANGE:
     case ST_EXISTS:
     case ST_NOTLEADER:
     case ST_CLOSED:
-    case ST_TIMEOUT:
     case ST_DENIED:
     case ST_CONFLICT:
-    case ST_IO:
         break;
     }
     return FAILURE_INTERNAL;
@@ -470,7 +483,7 @@ admin_bulk(struct broker *b, struct client *c, struct request *r)
                     : needs_task ? FAILURE_NEEDS_TASK
                                  : code_of(run_bulk(b, c, r, &required_batch));
     if (code != 0)
-        reply_refuse(b, c, r, code, batch_barrier(b));
+        refuse_or_park(b, c, r, code);
     else
         reply_ok(b, c, r, REPLY_BULK, required_batch);
 }

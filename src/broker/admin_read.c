@@ -1,5 +1,4 @@
-/* Implements the read-only admin commands. Pages are read from trees that are ordered
- * by id, so each row costs one tree search, wherever the page starts. */
+/* Implements the read-only admin commands. They find messages with broker/scan.h. */
 #include "broker/admin_read.h"
 
 #include "base/mem.h"
@@ -10,6 +9,8 @@
 #include "queue/bulk.h"
 #include "queue/message_history.h"
 
+#include <string.h>
+
 static bool
 is_of_dlq(enum admin_command command)
 {
@@ -17,17 +18,31 @@ is_of_dlq(enum admin_command command)
            command == ADMIN_DELDLQMSG;
 }
 
-struct message *
-admin_find_message(const struct broker *b,
-                   const struct leader_queue *lq,
-                   const struct admin_fields *fields)
+_Static_assert(ADMIN_WAITS < FAILURE_FIRST, "ADMIN_WAITS must not be an error code");
+
+unsigned
+admin_code_of_scan(enum status status)
 {
-    if (!fields->has_id)
-        return NULL;
-    if (is_of_dlq(fields->command))
-        return dead_letters_find(b->state, lq->queue, &fields->id);
-    struct message *m = queue_message(lq->queue, &fields->id);
-    return m != NULL && m->state != MESSAGE_DEAD ? m : NULL;
+    return status == ST_AGAIN ? ADMIN_WAITS : scan_failure(status);
+}
+
+unsigned
+admin_find_message(struct broker *b,
+                   const struct leader_queue *lq,
+                   const struct request *r,
+                   struct message **ret_message)
+{
+    enum admin_command command = r->admin->command;
+    unsigned flags = is_of_dlq(command) ? FIND_DEAD : FIND_LIVE;
+    if (!r->admin->has_id)
+        return FAILURE_NO_MESSAGE;
+    if (command == ADMIN_HISTORY)
+        flags |= FIND_DEAD;
+    if (command == ADMIN_DELMSG || command == ADMIN_MOVETODLQ ||
+        command == ADMIN_DELDLQMSG)
+        flags |= FIND_PAGE_IN;
+    return admin_code_of_scan(
+        scan_find(b, lq->queue, &r->admin->id, flags, ret_message));
 }
 
 static struct message_view
@@ -59,13 +74,9 @@ admin_read_message(struct message *m, struct request *r)
 unsigned
 admin_read_message_history(const struct broker *b,
                            const struct leader_queue *lq,
+                           const struct message *m,
                            struct request *r)
 {
-    const struct message *m =
-        r->admin->has_id ? message_history_find(b->state, lq->queue, &r->admin->id)
-                         : NULL;
-    if (m == NULL)
-        return FAILURE_NO_MESSAGE;
     struct history_report *history_report = mem_try_alloc(sizeof *history_report);
     if (history_report == NULL)
         return FAILURE_NO_MEMORY;
@@ -73,61 +84,6 @@ admin_read_message_history(const struct broker *b,
     r->reply.shape = REPLY_MESSAGE_HISTORY;
     r->reply.history_report = history_report;
     return 0;
-}
-
-/* The trees of messages, ordered by id, from which a message listing is read. A
- * subscription's dead letters need two trees, because they are in the subscription and
- * in its NAME.dlq. */
-struct listed {
-    const struct tree *trees[2];
-    size_t count;
-};
-
-/* Returns the nearest message after id, or before id if is_before is true. If id is
- * NULL, returns the first or the last message. Returns NULL if there is none. */
-static const struct message *
-neighbor(const struct listed *l, const struct uuid *id, bool is_before)
-{
-    const struct message *nearest = NULL;
-    for (size_t i = 0; i < l->count; i++) {
-        const struct tree *tree = l->trees[i];
-        struct tree_node *node = id != NULL  ? message_ids_lower(tree, id, !is_before)
-                                 : is_before ? NULL
-                                             : tree_first(tree);
-        if (is_before)
-            node = node == NULL ? tree_last(tree) : tree_prev(node);
-        if (node == NULL)
-            continue;
-        const struct message *m = CONTAINER_OF(node, struct message, in_ids);
-        if (nearest == NULL || (uuid_compare(&m->id, &nearest->id) > 0) == is_before)
-            nearest = m;
-    }
-    return nearest;
-}
-
-/* Returns the first message of the page, or NULL. */
-static const struct message *
-page_begin(const struct listed *l, const struct admin_fields *fields)
-{
-    const struct message *m =
-        neighbor(l, fields->is_open ? NULL : &fields->id, fields->is_before);
-    for (uint32_t i = 1; fields->is_before && m != NULL && i < fields->count; i++) {
-        const struct message *before = neighbor(l, &m->id, true);
-        if (before == NULL)
-            break;
-        m = before;
-    }
-    return m;
-}
-
-/* Returns true if m is not NULL and is not past the end of the requested page. Only a
- * request for the messages before a given id has such an end, which is just before that
- * id. */
-static bool
-is_in_page(const struct message *m, const struct admin_fields *fields)
-{
-    return m != NULL && (!fields->is_before || fields->is_open ||
-                         uuid_compare(&m->id, &fields->id) < 0);
 }
 
 /* Converts the request's filters on dead-letter reason, age and message key into a rule
@@ -148,59 +104,100 @@ filter_of(const struct admin_bulk *bulk, uint64_t now_ms)
     return filter;
 }
 
-/* Adds up to max matching messages to the reply. Examines at most LIMIT_BULK_MESSAGES
- * messages. */
-static void
-fill_page(const struct listed *l, uint64_t now_ms, uint32_t max, struct request *r)
+/* A page that is being filled. */
+struct page {
+    struct admin_fields *fields;
+    struct reply *reply;
+    struct record_bulk filter;
+    uint32_t max_rows;
+    uint32_t max_examined;
+};
+
+static bool
+is_full(const struct page *page)
 {
-    const struct record_bulk filter = filter_of(&r->admin->bulk, now_ms);
-    const struct message *m = page_begin(l, r->admin);
-    struct reply *reply = &r->reply;
-    for (uint32_t scanned = 0; reply->row_count < max &&
-                               scanned < LIMIT_BULK_MESSAGES && is_in_page(m, r->admin);
-         scanned++, m = neighbor(l, &m->id, false)) {
+    return page->reply->row_count == page->max_rows ||
+           page->fields->examined == page->max_examined;
+}
+
+static enum scan_action
+add_row_cb(void *ctx, struct message *m)
+{
+    struct page *page = ctx;
+    struct reply *reply = page->reply;
+    if (is_full(page))
+        return SCAN_STOP;
+    /* The reply names the highest id that was examined. */
+    if (page->fields->examined++ == 0 || !page->fields->is_before)
         reply->id = m->id;
-        if (!bulk_matches(&filter, m))
-            continue;
-        struct message_view *row = &reply->rows[reply->row_count++];
-        *row = view_of(m);
-        if (reply->is_detailed) {
-            row->dead_reason =
-                msg_history_dead_reason_name(msg_history_dead_reason(m, &row->dead_ms));
-            row->dead_text = msg_history_get_text(m);
-        }
+    if (!bulk_matches(&page->filter, m))
+        return SCAN_CONTINUE;
+    struct message_view *row = &reply->rows[reply->row_count++];
+    *row = view_of(m);
+    if (reply->is_detailed) {
+        row->dead_reason =
+            msg_history_dead_reason_name(msg_history_dead_reason(m, &row->dead_ms));
+        row->dead_text = msg_history_get_text(m);
     }
-    reply->has_more = is_in_page(m, r->admin);
+    return SCAN_CONTINUE;
+}
+
+/* Scans until the page is full or the range ends. */
+static enum status
+fill_page(struct broker *b, struct scan_range *range, struct page *page)
+{
+    struct reply *reply = page->reply;
+    struct scan_progress progress = {.is_end = false};
+    range->after = &page->fields->cursor;
+    while (!progress.is_end && !is_full(page)) { /* bound: the cached windows */
+        enum status status = scan_range(b, range, add_row_cb, page, &progress);
+        if (status != ST_OK)
+            return status;
+        page->fields->cursor = progress.seen;
+    }
+    reply->has_more = !progress.is_end && !range->is_backward;
+    for (uint32_t i = 0; range->is_backward && i < reply->row_count / 2; i++) {
+        struct message_view row = reply->rows[i];
+        reply->rows[i] = reply->rows[reply->row_count - 1 - i];
+        reply->rows[reply->row_count - 1 - i] = row;
+    }
+    return ST_OK;
 }
 
 _Static_assert(LIMIT_LIST_COUNT <= LIMIT_BULK_MESSAGES,
                "the scan limit must allow an unfiltered page to be filled");
 
 unsigned
-admin_read_list(const struct broker *b,
-                const struct leader_queue *lq,
-                struct request *r)
+admin_read_list(struct broker *b, const struct leader_queue *lq, struct request *r)
 {
-    const struct admin_fields *fields = r->admin;
+    struct admin_fields *fields = r->admin;
     const struct queue *q = lq->queue;
-    const struct queue *dlq = dead_letters_queue(b->state, q);
+    struct reply *reply = &r->reply;
     bool is_dead = is_of_dlq(fields->command);
-    struct listed l = {{is_dead ? &q->dead : &q->messages}, 1};
-    if (is_dead && dlq != NULL)
-        l.trees[l.count++] = &dlq->messages;
-    uint64_t all = is_dead ? dead_letters_count(b->state, q) : q->messages.count;
+    struct scan_range range = scan_range_of(b->state, q, is_dead);
     uint32_t max = fields->count < LIMIT_LIST_COUNT ? fields->count : LIMIT_LIST_COUNT;
-    if (max > all)
-        max = (uint32_t)all;
-    r->reply.shape = REPLY_LIST;
-    r->reply.is_detailed = fields->is_detailed;
-    if (max == 0)
-        return 0;
-    r->reply.rows = mem_try_calloc(max, sizeof *r->reply.rows);
-    if (r->reply.rows == NULL)
-        return FAILURE_NO_MEMORY;
-    fill_page(&l, b->clock.time_ms, max, r);
-    return 0;
+    struct page page = {fields, reply, filter_of(&fields->bulk, b->clock.time_ms), max,
+                        fields->is_before ? max : LIMIT_BULK_MESSAGES};
+    range.is_backward = fields->is_before;
+    if (reply->rows == NULL) {
+        uint64_t all = is_dead ? dead_letters_count(b->state, q)
+                               : q->counts.messages - q->counts.dead;
+        reply->shape = REPLY_LIST;
+        reply->is_detailed = fields->is_detailed;
+        if (max == 0 || all == 0)
+            return 0;
+        /* More messages can arrive while the request waits for paged-out ones. */
+        size_t capacity = all < max && range.queue->counts.paged == 0 ? all : max;
+        reply->rows = mem_try_calloc(capacity, sizeof *reply->rows);
+        if (reply->rows == NULL)
+            return FAILURE_NO_MEMORY;
+        fields->examined = 0;
+        fields->cursor = fields->id;
+        if (fields->is_open)
+            memset(&fields->cursor, fields->is_before ? 0xff : 0,
+                   sizeof fields->cursor);
+    }
+    return admin_code_of_scan(fill_page(b, &range, &page));
 }
 
 unsigned

@@ -2,7 +2,8 @@
  * stats history.
  *
  * Each admin_read function fills in the request's reply and returns 0, or returns an
- * error code. FAILURE_NO_MEMORY means that the reply could not be allocated. */
+ * error code. FAILURE_NO_MEMORY means that the reply could not be allocated.
+ * ADMIN_WAITS means that the request must be parked (broker/parked.h). */
 #ifndef HF_BROKER_ADMIN_READ_H
 #define HF_BROKER_ADMIN_READ_H
 
@@ -12,27 +13,35 @@
 struct broker;
 struct leader_queue;
 
-/* Returns the message that a command names. Dead-letter commands find only dead
- * letters, and other commands find only waiting or in-flight messages. Returns NULL if
- * there is no such message or the command has no id. */
-struct message *admin_find_message(const struct broker *b,
-                                   const struct leader_queue *lq,
-                                   const struct admin_fields *fields);
+/* Used in place of an error code while a scan is still reading from the disk. */
+#define ADMIN_WAITS 1
+
+/* Returns 0, ADMIN_WAITS or the error code for the result of a scan. */
+unsigned admin_code_of_scan(enum status status);
+
+/* Stores the message that the request names in *ret_message, as scan_find() does.
+ * Dead-letter commands find only dead letters, the history command finds any message,
+ * and other commands find only waiting or in-flight messages. The message is resident if
+ * the command changes it. */
+unsigned admin_find_message(struct broker *b,
+                            const struct leader_queue *lq,
+                            const struct request *r,
+                            struct message **ret_message);
 
 /* Fills the reply to the admin request r with the id and fields of the message m, and
  * with a reference to its body. */
 unsigned admin_read_message(struct message *m, struct request *r);
-/* Fills the reply with the history of a message in any state. Returns
- * FAILURE_NO_MESSAGE if the message does not exist. */
+/* Fills the reply with the history of the message m. */
 unsigned admin_read_message_history(const struct broker *b,
                                     const struct leader_queue *lq,
+                                    const struct message *m,
                                     struct request *r);
 
-/* Fills the reply with one page of the queue's messages or dead letters, in id
- * order. */
-unsigned admin_read_list(const struct broker *b,
-                         const struct leader_queue *lq,
-                         struct request *r);
+/* Fills the reply with one page of the queue's messages or dead letters, in id order.
+ * After ADMIN_WAITS, the reply holds the partial page, and the next call continues
+ * it. */
+unsigned
+admin_read_list(struct broker *b, const struct leader_queue *lq, struct request *r);
 
 /* Fills the reply to the admin request r with the queue's memory use and with those of
  * its settings that the base protocol (holdfast-protocol(7)) defines. */

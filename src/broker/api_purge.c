@@ -14,8 +14,6 @@
 #include "queue/bulk.h"
 #include "queue/dedup.h"
 
-#include <assert.h>
-
 #define PURGE_AGAIN_MS 60000
 
 struct purge {
@@ -30,11 +28,8 @@ struct purge {
 static struct uuid
 newest_id(const struct queue *q)
 {
-    struct uuid newest = {{0}};
-    const struct tree_node *last = tree_last(&q->messages);
+    struct uuid newest = scan_max_id(q, false);
     const struct dedup *dedup = dedup_last(q);
-    if (last != NULL)
-        newest = CONTAINER_OF(last, struct message, in_ids)->id;
     if (dedup != NULL && uuid_compare(&dedup->id, &newest) > 0)
         newest = dedup->id;
     return newest;
@@ -72,9 +67,16 @@ bulk(struct broker *b, struct leader_queue *lq)
     broker_set_actor(b, &purge->request->actor);
     enum status status = bulk_execute(b, lq, &bulk, false, &result);
     broker_set_actor(b, NULL);
-    /* A purge cannot fail, because it is allowed even on a full disk. */
-    assert(status == ST_OK);
-    (void)status;
+    if (status == ST_AGAIN) {
+        timer_set(b, &lq->timers[TIMER_PURGE], b->clock.time_ms);
+        return;
+    }
+    /* A purge is allowed even on a full disk, so only its scan can fail. */
+    if (status != ST_OK) {
+        lq->purged_ms = 0; /* The client may retry at once. */
+        api_refuse(b, end(lq), scan_failure(status));
+        return;
+    }
     purge->has_seen = true;
     purge->seen = result.seen;
     if (result.has_more)

@@ -6,6 +6,8 @@
 
 #include "base/mem.h"
 #include "broker/access.h"
+#include "broker/backlog_expiry.h"
+#include "broker/delay.h"
 #include "broker/internal.h"
 #include "broker/operate.h"
 
@@ -153,6 +155,10 @@ set(struct broker *b, struct api_request *request)
 static void
 get(struct broker *b, const struct queue *q, struct api_request *request)
 {
+    /* The counters of a small queue must not include expired messages. */
+    if (backlog_expiry_catch_up(b, leader_queue_of(q), parked_arrival_ms(b)) &&
+        park_api(b, leader_queue_of(q), request, EXPIRY_WAIT_MS))
+        return;
     struct api_queue *info = mem_try_calloc(1, sizeof *info);
     if (info == NULL) {
         api_refuse(b, request, FAILURE_NO_MEMORY);
@@ -160,7 +166,7 @@ get(struct broker *b, const struct queue *q, struct api_request *request)
     }
     api_catch_up(b, leader_queue_of(q));
     const struct queue *target = queue_dead_target(b->state, q);
-    uint64_t delayed = leader_queue_of(q)->delayed;
+    uint64_t delayed = delays_count(b, leader_queue_of(q));
     uint64_t elsewhere = q->counts.in_flight + q->counts.dead + delayed;
     memcpy(info->settings, q->settings, sizeof info->settings);
     if (target != NULL)

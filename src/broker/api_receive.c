@@ -127,28 +127,58 @@ peek_messages(struct broker *b, const struct queue *q, struct api_request *reque
     return batch_barrier(b);
 }
 
+/* The state of browse(). */
+struct browsing {
+    const struct broker *b;
+    struct api_request *request;
+    uint32_t examined;
+};
+
+static enum scan_action
+browse_cb(void *ctx, struct message *m)
+{
+    struct browsing *browsing = ctx;
+    struct api_request *request = browsing->request;
+    if (!has_reply_space(request) || browsing->examined == LIMIT_BULK_MESSAGES)
+        return SCAN_STOP;
+    browsing->examined++;
+    if (!message_is_expired(m, browsing->b->clock.time_ms)) {
+        describe(browsing->b, m, &request->messages[request->message_count]);
+        request->messages[request->message_count++].handle.lease = 0;
+    }
+    return SCAN_CONTINUE;
+}
+
 /* Serves a RECEIVE request from a client that may only inspect the queue, by returning
  * messages without leasing them. SQS has neither a peek nor pagination, so each such
  * request continues after the last message of the previous one, and wraps around at the
  * end of the queue. */
-static uint64_t
+static void
 browse(struct broker *b, const struct queue *q, struct api_request *request)
 {
-    struct uuid *last = &leader_queue_of(q)->browsed;
-    struct tree_node *node = message_ids_lower(&q->messages, last, true);
-    if (node == NULL)
-        node = tree_first(&q->messages);
-    for (unsigned left = LIMIT_BULK_MESSAGES;
-         node != NULL && has_reply_space(request) && left > 0;
-         left--, node = tree_next(node)) {
-        const struct message *m = CONTAINER_OF(node, struct message, in_ids);
-        *last = m->id;
-        if (message_is_expired(m, b->clock.time_ms))
-            continue;
-        describe(b, m, &request->messages[request->message_count]);
-        request->messages[request->message_count++].handle.lease = 0;
+    struct leader_queue *lq = leader_queue_of(q);
+    struct browsing browsing = {b, request, 0};
+    struct scan_range range = {.queue = q, .after = &lq->browsed};
+    struct scan_progress progress;
+    enum status status = ST_OK;
+    bool is_empty = false;
+    /* bound: the cached windows, and one restart */
+    while (status == ST_OK && browsing.examined == 0 && !is_empty) {
+        bool was_at_start = uuid_is_zero(&lq->browsed);
+        status = scan_range(b, &range, browse_cb, &browsing, &progress);
+        lq->browsed = progress.seen;
+        if (status == ST_OK && progress.is_end && browsing.examined == 0) {
+            lq->browsed = (struct uuid){{0}};
+            is_empty = was_at_start;
+        }
     }
-    return batch_barrier(b);
+    if (status == ST_OK) {
+        api_reply(b, request, batch_barrier(b));
+        return;
+    }
+    mem_free(request->messages);
+    request->messages = NULL;
+    park_or_refuse_api(b, lq, request, status);
 }
 
 /* Replies with as many ready messages as the request allows. */
@@ -161,7 +191,7 @@ serve(struct broker *b, const struct queue *q, struct api_request *request)
         return;
     }
     if ((request->flags & API_BROWSES) != 0)
-        api_reply(b, request, browse(b, q, request));
+        browse(b, q, request);
     else
         api_reply(b, request,
                   request->operation == API_PEEK ? peek_messages(b, q, request)
@@ -328,7 +358,7 @@ has_any(struct broker *b, const struct queue *q, const struct api_request *reque
     uint64_t now_ms = b->clock.time_ms;
     unsigned left = LIMIT_BULK_MESSAGES;
     if ((request->flags & API_BROWSES) != 0)
-        return q->messages.count > 0;
+        return q->counts.messages > q->counts.dead;
     return (request->operation == API_PEEK
                 ? next_visible(q, NULL, now_ms, &left)
                 : expiry_next_ready(b, leader_queue_of(q), NULL)) != NULL;

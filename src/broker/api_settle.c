@@ -13,7 +13,10 @@
  *    was issued. Each of these invalidates all earlier handles.
  *
  * FAILURE_GONE means that the message no longer exists, so a protocol may report it as
- * a successful delete. Every other rejected handle gets FAILURE_NO_LEASE. */
+ * a successful delete. Every other rejected handle gets FAILURE_NO_LEASE.
+ *
+ * A message that is paged out still exists. Before a request has any effect, it therefore
+ * searches the segments for the messages that are not resident (locate()). */
 #include "broker/api.h"
 
 #include "broker/admin.h"
@@ -25,14 +28,13 @@
 #include "queue/message_history.h"
 #include "queue/waiting.h"
 
-/* Returns true if the queue `other` contains the message that `handle` refers to, which
- * left q after the handle was issued. */
+/* Returns true if m, a message in another queue or NULL, is the message that `handle`
+ * refers to, which left q after the handle was issued. */
 static bool
-has_moved_message(const struct queue *other,
-                  const struct queue *q,
-                  const struct api_receipt_handle *handle)
+is_moved_message(const struct message *m,
+                 const struct queue *q,
+                 const struct api_receipt_handle *handle)
 {
-    const struct message *m = queue_message(other, &handle->id);
     if (m == NULL || m->fields.envelope_size == 0)
         return m != NULL;
     /* A topic's message has the same id in all subscriptions, so m may be another
@@ -46,7 +48,8 @@ has_moved_message(const struct queue *other,
            (m->delivery.source_queue == q->number || msg_history_may_be_redriven(m));
 }
 
-/* Returns true if a message that q no longer contains is now in another queue.
+/* Returns true if a message that q no longer contains is now resident in another
+ * queue.
  *
  * Repeated deletes are common. They usually refer to a message that is newer than every
  * message that has moved out of q, and then need no search. */
@@ -58,7 +61,9 @@ is_in_other_queue(const struct state *s,
     if (!queue_may_have_moved(s, q, &handle->id))
         return false;
     LIST_FOREACH (node, &s->queues) /* bound: LIMIT_QUEUES */
-        if (has_moved_message(CONTAINER_OF(node, struct queue, in_state), q, handle))
+        if (is_moved_message(
+                queue_message(CONTAINER_OF(node, struct queue, in_state), &handle->id),
+                q, handle))
             return true;
     return false;
 }
@@ -115,26 +120,89 @@ accepts_handle(const struct message *m,
            m->queue->settings[SETTING_KEY_MODE] != KEY_MODE_ORDERED;
 }
 
+/* Returns true if the request must treat m as gone because it has expired.
+ *
+ * A DELETE with API_ACCEPTS_OVERDUE is the exception. That request must really remove the
+ * message, which would otherwise be delivered again if the retention were raised before
+ * the expiry scan removes it. */
+static bool
+counts_as_gone(const struct broker *b,
+               const struct message *m,
+               const struct api_request *request)
+{
+    bool is_late_delete =
+        request->operation == API_DELETE && (request->flags & API_ACCEPTS_OVERDUE) != 0;
+    return !is_late_delete && message_is_expired(m, b->clock.time_ms);
+}
+
+/* The search for the paged-out messages of a request's handles. */
+struct located {
+    const struct broker *b;
+    const struct queue *queue;
+    const struct api_request *request;
+    /* For each handle, true if its message exists on disk and stays there. */
+    bool is_on_disk[API_ENTRIES];
+};
+
+/* Pages a message in if one of the handles may be accepted for it. */
+static enum scan_action
+locate_cb(void *ctx, struct message *m)
+{
+    struct located *located = ctx;
+    const struct api_request *request = located->request;
+    enum scan_action action = SCAN_CONTINUE;
+    for (unsigned i = 0; i < request->entries; i++) {
+        const struct api_receipt_handle *handle = &request->handles[i];
+        if (uuid_compare(&handle->id, &m->id) != 0)
+            continue;
+        if (m->queue != located->queue)
+            located->is_on_disk[i] |= is_moved_message(m, located->queue, handle);
+        else if (m->state == MESSAGE_WAITING && handle->lease > 0 &&
+                 (handle->lease == m->delivery.lease || is_earlier_handle(m, handle)))
+            action = SCAN_PAGE_IN;
+        else
+            located->is_on_disk[i] |= !counts_as_gone(located->b, m, request);
+    }
+    return action;
+}
+
+_Static_assert(API_ENTRIES <= SCAN_IDS_MAX, "one scan must cover a whole request");
+
+/* Searches the segments for the handles' messages that are not resident in the request's
+ * queue. Has the errors of scan_ids(). */
+static enum status
+locate(struct broker *b, struct located *located)
+{
+    const struct queue *q = located->queue;
+    if (b->state->backlog_segments == 0)
+        return ST_OK;
+    struct scan_ids ids = {.class = SCAN_FOR_HANDLES, .queue = q, .requester = q};
+    for (unsigned i = 0; i < located->request->entries; i++) {
+        const struct uuid *id = &located->request->handles[i].id;
+        if (queue_message(q, id) != NULL)
+            continue;
+        ids.ids[ids.count++] = *id;
+        if (queue_may_have_moved(b->state, q, id))
+            ids.queue = NULL;
+    }
+    return ids.count == 0 ? ST_OK : scan_ids(b, &ids, locate_cb, located);
+}
+
 /* Looks up the message of the request's handle i. Returns 0 and sets ret_message, or
  * returns FAILURE_GONE or FAILURE_NO_LEASE. */
 static unsigned
-find(const struct broker *b,
-     const struct queue *q,
-     const struct api_request *request,
-     unsigned i,
-     struct message **ret_message)
+find(const struct located *located, unsigned i, struct message **ret_message)
 {
+    const struct broker *b = located->b;
+    const struct queue *q = located->queue;
+    const struct api_request *request = located->request;
     const struct api_receipt_handle *handle = &request->handles[i];
     struct message *m = queue_message(q, &handle->id);
     if (m == NULL)
-        return is_in_other_queue(b->state, q, handle) ? FAILURE_NO_LEASE : FAILURE_GONE;
-    /* Treat a message that is past its retention as gone, except for a DELETE with
-     * API_ACCEPTS_OVERDUE. That request must really remove the message, which would
-     * otherwise be delivered again if the retention were raised before the expiry scan
-     * removes it. */
-    bool is_late_delete =
-        request->operation == API_DELETE && (request->flags & API_ACCEPTS_OVERDUE) != 0;
-    if (!is_late_delete && message_is_expired(m, b->clock.time_ms))
+        return located->is_on_disk[i] || is_in_other_queue(b->state, q, handle)
+                   ? FAILURE_NO_LEASE
+                   : FAILURE_GONE;
+    if (counts_as_gone(b, m, request))
         return FAILURE_GONE;
     if (m->state == MESSAGE_DEAD ||
         !accepts_handle(m, request, handle, b->clock.time_ms))
@@ -176,10 +244,16 @@ void
 api_settle(struct broker *b, struct leader_queue *lq, struct api_request *request)
 {
     uint64_t required_batch = BATCH_NONE;
+    struct located located = {.b = b, .queue = lq->queue, .request = request};
+    enum status status = locate(b, &located);
+    if (status != ST_OK) {
+        park_or_refuse_api(b, lq, request, status);
+        return;
+    }
     for (unsigned i = 0; i < request->entries; i++) {
         struct message *m = NULL;
         uint64_t batch;
-        unsigned code = find(b, lq->queue, request, i, &m);
+        unsigned code = find(&located, i, &m);
         request->results[i].code = (uint16_t)code;
         if (code != 0)
             /* Wait for a new commit, so that a deposed leader cannot report a stale

@@ -246,7 +246,7 @@ audit_bulk(struct broker *b,
            const struct queue *q,
            const struct record_bulk *bulk,
            bool is_by_text,
-           uint32_t count)
+           uint64_t count)
 {
     struct draft d;
     enum event_action purge =

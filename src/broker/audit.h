@@ -40,7 +40,7 @@ void audit_bulk(struct broker *b,
                 const struct queue *q,
                 const struct record_bulk *bulk,
                 bool is_by_text,
-                uint32_t count);
+                uint64_t count);
 /* Adds the event for the start or end of a task. If a task ends by itself, the event is
  * attributed to the actor that started it. */
 void audit_task(struct broker *b,

@@ -11,6 +11,7 @@
 #include "broker/api.h"
 #include "broker/audit.h"
 #include "broker/authz.h"
+#include "broker/backlog_expiry.h"
 #include "broker/client.h"
 #include "broker/delay.h"
 #include "broker/dispatch.h"
@@ -61,6 +62,7 @@ broker_new(struct state *state, const struct broker_options *options)
     reads_init(&b->reads);
     pager_init(b, options);
     heap_init(&b->timers);
+    parked_init(&b->parking);
     return b;
 }
 
@@ -150,6 +152,8 @@ broker_stop_leading(struct broker *b)
     struct state *s = b->state;
     if (!b->is_leading)
         return;
+    parked_drop(b);
+    scan_windows_drop(b);
     LIST_FOREACH (node, &s->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         drop_clients(b, leader_queue_of(q));
@@ -203,6 +207,15 @@ fire(struct broker *b, struct timer *timer)
         break;
     case TIMER_PRODUCERS:
         producers_expire(b, timer->owner);
+        break;
+    case TIMER_BACKLOG_EXPIRY:
+        backlog_expiry_step(b, timer->owner);
+        break;
+    case TIMER_SCAN:
+        scan_window_step(b, timer->owner);
+        break;
+    case TIMER_PARKED:
+        parked_retry(b);
         break;
     case TIMER_CATCH_UP:
         backfill_catch_up(b, timer->owner);
@@ -329,6 +342,7 @@ handle_closed(struct broker *b, struct client *c, struct signal *signal)
         dispatch(b, lq);
     } else {
         poll_forget(b, &signal->rpc);
+        parked_forget(b, signal->rpc.origin, &signal->rpc.conn);
     }
     if (signal->rpc.origin != 0)
         outbox_post(b, NULL, &signal->rpc, batch_required_for_read(b));
@@ -455,6 +469,8 @@ handle(struct broker *b, struct rpc_msg *rpc)
     } else if (rpc->kind == RPC_PROGRESS) {
         client_progress(b, c, (struct signal *)(void *)rpc);
         rpc_free(rpc);
+    } else if (c->parked != NULL) {
+        park_behind(c, rpc);
     } else if (c->phase == CLIENT_OPEN) {
         handle_request(b, c, (struct request *)(void *)rpc);
     } else {

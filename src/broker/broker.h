@@ -166,7 +166,8 @@ enum status broker_set_settings(struct broker *b,
 
 /* Requeues one dead letter with its original id. Returns ST_NOTLEADER, ST_NOTFOUND if
  * the queue or the dead letter does not exist, ST_CORRUPT if its body is corrupt, or
- * ST_FULL if the disks are full. */
+ * ST_FULL if the disks are full. Also has the errors of scan_range(), so the caller must
+ * repeat the call after ST_AGAIN. */
 enum status broker_redrive(struct broker *b,
                            struct slice name,
                            const struct uuid *id,

@@ -8,7 +8,10 @@
  * The record cannot express two conditions: a request may select messages by the
  * failure reason that a consumer gave, and a redrive skips messages with a corrupt
  * body. Each consecutive range of matching messages then gets its own record, and all
- * of these records are in one log entry. */
+ * of these records are in one log entry.
+ *
+ * The record also concerns only resident messages, so the first pass pages in the
+ * matches that are on disk. */
 #include "broker/operate.h"
 
 #include "broker/admin.h"
@@ -19,6 +22,7 @@
 #include "broker/dispatch.h"
 #include "broker/internal.h"
 #include "broker/leader_queue.h"
+#include "broker/page_records.h"
 #include "queue/bulk.h"
 #include "queue/message_history.h"
 #include "queue/record_check.h"
@@ -37,12 +41,6 @@ struct found {
     bool is_sync;
 };
 
-static const struct message *
-message_of(const struct tree_node *node)
-{
-    return CONTAINER_OF(node, struct message, in_ids);
-}
-
 /* Returns true if m meets the conditions that only the leader checks. Corruption is one
  * of them, because a body can become corrupt between the time when a record is logged
  * and the time when a node applies it after a restart. */
@@ -53,52 +51,116 @@ leader_selects(const struct found *found, const struct message *m)
            msg_history_has_text(m, found->text);
 }
 
-static void
-add_match(const struct message *m, struct found *found, struct bulk_result *result)
+/* The state of find_matches(). */
+struct search {
+    struct found *found;
+    struct bulk_result *result;
+    uint64_t max;
+    uint32_t examined;
+    bool is_dry;
+};
+
+static enum scan_action
+add_match_cb(void *ctx, struct message *m)
 {
-    if (result->count++ == 0)
+    struct search *search = ctx;
+    struct found *found = search->found;
+    if (search->examined == LIMIT_BULK_MESSAGES || search->result->count == search->max)
+        return SCAN_STOP;
+    search->examined++;
+    if (!bulk_matches(&found->fields, m) || !leader_selects(found, m))
+        return SCAN_CONTINUE;
+    if (search->result->count++ == 0)
         found->fields.first = m->id;
     found->fields.last = m->id;
     found->fields.count += m->fields.durability > 0;
     found->is_sync = found->is_sync || m->fields.durability == 2;
+    return search->is_dry ? SCAN_CONTINUE : SCAN_PAGE_IN;
 }
 
-/* Finds the matching messages, and fills in found->fields except for its `order`
- * field. */
-static void
-find_matches(const struct queue *q,
+/* Finds the matching messages up to result->last and makes them resident, unless is_dry
+ * is true. Fills in the id range and count of found->fields. Has the errors of
+ * scan_range(). */
+static enum status
+find_matches(struct broker *b,
+             const struct queue *q,
              const struct bulk *bulk,
+             bool is_dry,
              struct found *found,
              struct bulk_result *result)
 {
-    const struct tree *ids = bulk->states == BULK_STATE_DEAD ? &q->dead : &q->messages;
-    const struct uuid *start = bulk->has_after ? &bulk->after : bulk->first;
-    struct tree_node *node = start != NULL
-                                 ? message_ids_lower(ids, start, bulk->has_after)
-                                 : tree_first(ids);
-    uint32_t max = bulk->max == 0 ? UINT32_MAX : bulk->max;
-    uint32_t seen = 0;
-    found->fields = (struct record_bulk){.states = bulk->states,
-                                         .reasons = bulk->reasons,
-                                         .is_redrive = bulk->is_redrive,
-                                         .before_ms = bulk->before_ms,
-                                         .key = bulk->key};
-    if (bulk->has_last)
-        result->last = bulk->last;
-    else if (ids->count > 0)
-        result->last = message_of(tree_last(ids))->id;
-    for (; node != NULL; node = tree_next(node)) {
-        const struct message *m = message_of(node);
-        if (uuid_compare(&m->id, &result->last) > 0)
-            return;
-        if (seen++ == LIMIT_BULK_MESSAGES || result->count == max) {
-            result->has_more = true;
-            return;
-        }
-        result->seen = m->id;
-        if (bulk_matches(&found->fields, m) && leader_selects(found, m))
-            add_match(m, found, result);
+    struct search search = {found, result, bulk->max == 0 ? UINT64_MAX : bulk->max, 0,
+                            is_dry};
+    struct uuid after = bulk->only != NULL ? *bulk->only : bulk->after;
+    bool has_after = bulk->only != NULL ? scan_step_id(&after, true) : bulk->has_after;
+    struct scan_range range = {
+        .queue = q,
+        .is_dead = bulk->states == BULK_STATE_DEAD,
+        .is_resident_only = bulk->is_expiry || bulk->only != NULL,
+        .after = has_after ? &after : NULL,
+        .last = &result->last,
+    };
+    struct scan_progress progress;
+    uint64_t paged = q->counts.paged;
+    enum status status = scan_range(b, &range, add_match_cb, &search, &progress);
+    result->has_more = status != ST_OK || !progress.is_end;
+    if (result->has_more || search.examined > 0)
+        result->seen = progress.seen;
+    if (status != ST_OK || q->counts.paged == paged)
+        return status;
+    /* A page-in can discard a duplicate or dead-letter a corrupt message, so find the
+     * matches again. */
+    range.is_resident_only = true;
+    range.last = &result->seen;
+    result->count = found->fields.count = search.examined = 0;
+    return scan_range(b, &range, add_match_cb, &search, &progress);
+}
+
+/* Returns true if the operation purges every message of its states and id range. */
+static bool
+purges_all(const struct bulk *bulk)
+{
+    return !bulk->is_redrive && !bulk->is_expiry && bulk->only == NULL &&
+           bulk->max == 0 && bulk->reasons == 0 && bulk->before_ms == 0 &&
+           bulk->key.size == 0 && bulk->text == NULL;
+}
+
+/* Returns the number of messages that are in the given BULK_STATE states. */
+static uint64_t
+count_in_states(const struct queue_counts *counts, uint8_t states)
+{
+    uint64_t waiting = counts->messages - counts->dead - counts->in_flight;
+    return ((states & BULK_STATE_DEAD) != 0 ? counts->dead : 0) +
+           ((states & BULK_STATE_IN_FLIGHT) != 0 ? counts->in_flight : 0) +
+           ((states & BULK_STATE_WAITING) != 0 ? waiting : 0);
+}
+
+/* Drops the segments that lie entirely within a purge's id range, which ends at *last.
+ * Returns the number of their messages. */
+static uint64_t
+drop_segments(struct broker *b,
+              struct leader_queue *lq,
+              const struct bulk *bulk,
+              const struct uuid *last)
+{
+    struct bytes ids = {0};
+    uint32_t count = 0;
+    for (struct tree_node *n = tree_first(&lq->queue->segments);
+         n != NULL && count < BACKLOG_PAGE_MESSAGES; n = tree_next(n)) {
+        const struct backlog_segment *g =
+            CONTAINER_OF(n, struct backlog_segment, in_segments);
+        unsigned state =
+            g->stream.kind == BACKLOG_DEAD ? BULK_STATE_DEAD : BULK_STATE_WAITING;
+        if ((bulk->states & state) == 0 || uuid_compare(&g->max_id, last) > 0 ||
+            (bulk->has_after && uuid_compare(&g->min_id, &bulk->after) <= 0))
+            continue;
+        bytes_put(&ids, &g->id, sizeof g->id);
+        count++;
     }
+    uint64_t messages =
+        count == 0 ? 0 : pager_drop_segments(b, lq, (const void *)ids.data, count);
+    bytes_fini(&ids);
+    return messages;
 }
 
 /* Removes one message. If it is in flight, notifies the consumer that received it. */
@@ -227,6 +289,53 @@ decide(struct broker *b,
         decide_stretches(b, lq, found, timestamp_ms);
 }
 
+/* Runs one step on the queue that contains the messages. */
+static enum status
+run_step(struct broker *b,
+         struct leader_queue *lq,
+         const struct bulk *bulk,
+         bool is_dry,
+         struct bulk_result *result)
+{
+    struct queue *q = lq->queue;
+    struct found found = {.fields = {.states = bulk->states,
+                                     .reasons = bulk->reasons,
+                                     .is_redrive = bulk->is_redrive,
+                                     .before_ms = bulk->before_ms,
+                                     .key = bulk->key},
+                          .text = bulk->text};
+    uint64_t dropped = 0;
+    if (is_dry && purges_all(bulk) && !bulk->has_after && !bulk->has_last &&
+        q->counts.paged > 0) {
+        result->count = count_in_states(&q->counts, bulk->states);
+        result->seen = result->last;
+        return ST_OK;
+    }
+    if (!is_dry && purges_all(bulk))
+        dropped = drop_segments(b, lq, bulk, &result->last);
+    /* If segments were dropped, this step must report them. The next step then waits for
+     * the scan or returns its error. */
+    enum status status = find_matches(b, q, bulk, is_dry, &found, result);
+    if (is_dry || (status != ST_OK && dropped == 0))
+        return status;
+    if (!bulk_decodes(q, &found.fields))
+        return ST_CORRUPT;
+    if (result->count > 0)
+        decide(b, lq, &found, !bulk->is_expiry);
+    result->count += dropped;
+    if (result->count == 0)
+        return ST_OK;
+    if (!bulk->is_expiry)
+        audit_bulk(b, q, &found.fields, found.text != NULL, result->count);
+    if (bulk->is_redrive)
+        q->totals.redriven += result->count;
+    else
+        q->totals.deleted += result->count;
+    if ((bulk->states & BULK_STATE_IN_FLIGHT) != 0)
+        update_consumers(b, lq);
+    return ST_OK;
+}
+
 enum status
 bulk_execute(struct broker *b,
              struct leader_queue *lq,
@@ -234,8 +343,6 @@ bulk_execute(struct broker *b,
              bool is_dry,
              struct bulk_result *ret_result)
 {
-    struct found found = {.text = bulk->text};
-    struct bulk_result result = {.count = 0};
     assert(!bulk->is_redrive || bulk->states == BULK_STATE_DEAD);
     if (bulk->is_redrive && b->is_full && !is_dry)
         return ST_FULL;
@@ -250,22 +357,14 @@ bulk_execute(struct broker *b,
         bulk = &there;
         lq = leader_queue_of(dlq);
     }
-    struct queue_totals *totals = &lq->queue->totals;
-    find_matches(lq->queue, bulk, &found, &result);
-    if (!is_dry && !bulk_decodes(lq->queue, &found.fields))
-        return ST_CORRUPT;
-    if (!is_dry && result.count > 0) {
-        bool is_audited = !bulk->is_expiry;
-        decide(b, lq, &found, is_audited);
-        if (is_audited)
-            audit_bulk(b, lq->queue, &found.fields, found.text != NULL, result.count);
-        if (bulk->is_redrive)
-            totals->redriven += result.count;
-        else
-            totals->deleted += result.count;
-        if ((bulk->states & BULK_STATE_IN_FLIGHT) != 0)
-            update_consumers(b, lq);
-    }
+    struct bulk_result result = {.last = bulk->last};
+    if (bulk->only != NULL)
+        result.last = *bulk->only;
+    else if (!bulk->has_last)
+        result.last = scan_max_id(lq->queue, bulk->states == BULK_STATE_DEAD);
+    enum status status = run_step(b, lq, bulk, is_dry, &result);
+    if (status != ST_OK)
+        return status;
     result.batch = batch_barrier(b);
     dispatch(b, lq);
     *ret_result = result;
@@ -295,13 +394,15 @@ broker_redrive(struct broker *b,
     enum status st = leader_queue_find(b, name, &q);
     if (st != ST_OK)
         return st;
-    const struct message *m = queue_message(q, id);
-    if (m == NULL || m->state != MESSAGE_DEAD)
+    struct message *m = NULL;
+    st = scan_find(b, q, id, FIND_DEAD | FIND_PAGE_IN, &m);
+    if (st != ST_OK)
+        return st;
+    if (m->queue != q)
         return ST_NOTFOUND;
     if (m->is_damaged)
         return ST_CORRUPT;
-    struct bulk bulk = {
-        .is_redrive = true, .states = BULK_STATE_DEAD, .first = id, .max = 1};
+    struct bulk bulk = {.is_redrive = true, .states = BULK_STATE_DEAD, .only = id};
     struct bulk_result result;
     st = bulk_execute(b, leader_queue_of(q), &bulk, false, &result);
     if (st == ST_OK)

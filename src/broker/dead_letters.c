@@ -11,7 +11,7 @@ uint64_t
 dead_letters_count(const struct state *s, const struct queue *q)
 {
     const struct queue *dlq = dead_letters_queue(s, q);
-    return q->counts.dead + (dlq != NULL ? dlq->messages.count : 0);
+    return q->counts.dead + (dlq != NULL ? dlq->counts.messages - dlq->counts.dead : 0);
 }
 
 struct message *

@@ -12,7 +12,8 @@ struct queue *dead_letters_queue(const struct state *s, const struct queue *q);
 
 /* Returns the number of dead letters of q, including those in its NAME.dlq. */
 uint64_t dead_letters_count(const struct state *s, const struct queue *q);
-/* Returns the dead letter with this id from q or its NAME.dlq, or NULL. */
+/* Returns the resident dead letter with this id from q or its NAME.dlq, or NULL.
+ * scan_find() also finds one that is paged out. */
 struct message *
 dead_letters_find(const struct state *s, const struct queue *q, const struct uuid *id);
 

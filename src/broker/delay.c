@@ -71,6 +71,12 @@ delays_expire(struct broker *b, struct leader_queue *lq)
     schedule(b, lq);
 }
 
+uint64_t
+delays_count(const struct broker *b, const struct leader_queue *lq)
+{
+    return lq->delayed + backlog_count_delayed(lq->queue, b->clock.time_ms);
+}
+
 void
 delays_begin(struct broker *b, struct leader_queue *lq)
 {

@@ -18,6 +18,9 @@ void delay_message_leaves(struct leader_queue *lq, struct message *m);
 /* Unmarks up to TICK_DUE_MAX messages whose delays have ended. The caller must call
  * dispatch(). */
 void delays_expire(struct broker *b, struct leader_queue *lq);
+/* Returns the number of delayed messages, including an estimate for those that are paged
+ * out. O(segments). */
+uint64_t delays_count(const struct broker *b, const struct leader_queue *lq);
 /* Marks and counts the queue's delayed messages at the start of a leader epoch. */
 void delays_begin(struct broker *b, struct leader_queue *lq);
 

@@ -3,6 +3,7 @@
 
 #include "base/limits.h"
 #include "broker/admin.h"
+#include "broker/backlog_expiry.h"
 #include "broker/dispatch.h"
 #include "broker/fanout.h"
 #include "broker/internal.h"
@@ -246,6 +247,7 @@ expiry_step(struct broker *b, struct leader_queue *lq)
 {
     if (lq->queue->topic != NULL)
         fanout_trim(b, lq);
+    backlog_expiry_begin(b, lq);
     bool is_done = expire_dedups(b, lq);
     is_done = expire_alive(b, lq) && is_done;
     /* The scan for expired dead letters and the scan for expired TTLs can each take

@@ -16,6 +16,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/authz.c src/broker/authz.h \
 	src/broker/backfill.c src/broker/backfill.h \
 	src/broker/backlog_reader.c src/broker/backlog_reader.h \
+	src/broker/backlog_expiry.c src/broker/backlog_expiry.h \
 	src/broker/batch.c src/broker/batch.h \
 	src/broker/broker.c src/broker/broker.h \
 	src/broker/bulk.c \
@@ -46,12 +47,15 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/page_selection.c \
 	src/broker/pager.c src/broker/pager.h \
 	src/broker/paging.h \
+	src/broker/parked.c src/broker/parked.h \
 	src/broker/publish.c src/broker/publish.h \
 	src/broker/reads.c src/broker/reads.h \
 	src/broker/reattach.c \
 	src/broker/rejections.c src/broker/rejections.h \
 	src/broker/reply_log.c src/broker/reply_log.h \
 	src/broker/resident_walk.h \
+	src/broker/scan.c src/broker/scan.h \
+	src/broker/scan_window.c src/broker/scan_window.h \
 	src/broker/segments.h \
 	src/broker/session.c src/broker/session.h \
 	src/broker/settle.c src/broker/settle.h \

@@ -29,7 +29,9 @@
 #include "broker/clock.h"
 #include "broker/events.h"
 #include "broker/pager.h"
+#include "broker/parked.h"
 #include "broker/rejections.h"
+#include "broker/scan_window.h"
 #include "broker/timer.h"
 #include "queue/dedup.h"
 #include "queue/waiting.h"
@@ -92,6 +94,11 @@ struct leader_queue {
     /* The id of the last message that a receive with API_BROWSES examined. The next
      * such receive continues after it. */
     struct uuid browsed;
+    /* The pass over partly expired segments (broker/backlog_expiry.h), or NULL. */
+    struct backlog_expiry *backlog_expiry;
+    /* The last value of parking.pass at which a request with receipt handles still had
+     * to wait. */
+    uint64_t handles_pass;
     /* Links the queue into the list broker.dirty while a dispatch is scheduled for
      * it. */
     struct list_node in_dirty;
@@ -179,6 +186,8 @@ struct client {
     struct producer *producer; /* The producer of a publisher, or NULL. */
     /* The login request during CLIENT_VERIFYING, otherwise NULL. */
     struct request *login;
+    /* The request that waits for a scan (broker/parked.h), or NULL. */
+    struct parked *parked;
     /* The batch that the client's latest output waits for. It never decreases, which
      * keeps output in order. */
     uint64_t last_required_batch;
@@ -215,6 +224,11 @@ struct broker {
     /* Caches the result of the last client_find(). May be NULL. */
     struct client *last_client;
     struct map polls;
+    struct parking parking;
+    struct scans scans;
+    /* The cluster time until which large queues have used up the read rate for expiry
+     * (broker/backlog_expiry.h). */
+    uint64_t backlog_expiry_ms;
     struct origin origins[BROKER_ORIGINS];
     /* The last origin number given to a gateway. It is not reset when leadership
      * changes. */

@@ -6,11 +6,12 @@
 #include "queue/state.h"
 #include "rpc/message_history.h"
 
-/* Returns the message or dead letter of q with this id, or NULL. */
+/* Returns the resident message or dead letter of q with this id, or NULL. scan_find()
+ * also finds one that is paged out. */
 const struct message *message_history_find(const struct state *s,
                                            const struct queue *q,
                                            const struct uuid *id);
-/* Builds the report for a message from message_history_find(), as of cluster time
+/* Builds the report for a message or dead letter of q, as of cluster time
  * now_ms. */
 void message_history_report(const struct queue *q,
                             const struct message *m,

@@ -17,13 +17,15 @@ struct bulk {
     bool is_redrive; /* False for a purge. A redrive requires BULK_STATE_DEAD. */
     uint8_t states;  /* A mask of BULK_STATE values (queue/bulk.h). */
     uint8_t reasons;
-    bool is_expiry; /* True for automatic expiry, which is not audited. */
+    /* True for automatic expiry, which is not audited and selects only resident
+     * messages. */
+    bool is_expiry;
     bool has_after;
     bool has_last;
     struct uuid after;
     struct uuid last;
-    /* If not NULL, the smallest id to select. It is ignored if has_after is true. */
-    const struct uuid *first;
+    /* If not NULL, the id of the only message to select, which must be resident. */
+    const struct uuid *only;
     uint64_t before_ms; /* Selects messages dead-lettered before this time. */
     struct slice key;
     /* If not NULL, selects messages whose last failure reason from a consumer equals
@@ -33,7 +35,7 @@ struct bulk {
 };
 
 struct bulk_result {
-    uint32_t count; /* The messages affected, or matched in a dry run. */
+    uint64_t count; /* The messages affected, or matched in a dry run. */
     /* True if the step stopped before the end of the id range. To continue, run another
      * step with bulk.after set to this result's `seen`. */
     bool has_more;
@@ -46,13 +48,15 @@ struct bulk_result {
 
 /* Runs one atomic step of a bulk redrive or purge, which examines at most
  * LIMIT_BULK_MESSAGES messages, and stores the outcome in *ret_result. If is_dry is
- * true, the matching messages are only counted.
+ * true, the matching messages are only counted. A purge without a filter or a maximum
+ * also drops entire segments of paged-out messages, without reading them.
  *
  * A subscription's dead letters are in its queue NAME.dlq, where this function counts
  * or purges them. Redriving them requires a task (broker/task.h).
  *
  * Returns ST_NOTLEADER, ST_NOTFOUND if the queue does not exist, or ST_FULL for a
- * redrive when the disks are full. */
+ * redrive when the disks are full. Also has the errors of scan_range(), so the caller
+ * must repeat the call after ST_AGAIN. Nothing has changed after an error. */
 enum status broker_bulk(struct broker *b,
                         struct slice name,
                         const struct bulk *bulk,

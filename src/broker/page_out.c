@@ -268,6 +268,7 @@ add_record(struct broker *b,
         .ids = slice_of(ids.data, ids.size),
     };
     batch_begin(b, false);
+    scan_windows_before_page_out(b, lq->queue, &record.page_out);
     struct backlog_segment *now =
         backlog_page_out(b->state, lq->queue, &record.page_out);
     batch_add(b, lq, &record);

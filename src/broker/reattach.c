@@ -66,16 +66,28 @@ find_consumer(const struct queue *q, const struct reattach_state *s)
     return is_there ? consumer_of(x) : NULL;
 }
 
+/* Returns true if q has a message with this id, or a segment that may contain one. */
+static bool
+may_have_message(const struct queue *q, const struct uuid *id)
+{
+    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n))
+        if (backlog_may_have_id(CONTAINER_OF(n, struct backlog_segment, in_segments),
+                                id))
+            return true;
+    return queue_message(q, id) != NULL;
+}
+
 /* Notifies the client that a message that it has received is no longer assigned to it.
  * If the message still exists, it was dead-lettered rather than deleted, and may have
- * been redriven since. */
+ * been redriven since. The notification cannot wait for the disk, so a message that may
+ * be paged out counts as existing. */
 static void
 send_revocation(struct broker *b, struct client *c, const struct uuid *id)
 {
     const struct queue *q = c->lq->queue;
     const struct queue *target = queue_dead_target(b->state, q);
-    bool is_moved = queue_message(q, id) != NULL ||
-                    (target != NULL && queue_message(target, id) != NULL);
+    bool is_moved =
+        may_have_message(q, id) || (target != NULL && may_have_message(target, id));
     admin_notify(b, c, id, is_moved, BATCH_NONE);
 }
 
@@ -196,6 +208,7 @@ void
 broker_close_origin(struct broker *b, uint16_t origin)
 {
     reply_log_close_origin(b, origin);
+    parked_forget(b, origin, NULL);
     LIST_FOREACH (in_state, &b->state->queues) {
         struct leader_queue *lq =
             leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));

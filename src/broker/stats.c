@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "broker/dead_letters.h"
+#include "broker/delay.h"
 #include "broker/internal.h"
 #include "broker/timer.h"
 #include "queue/stats_history.h"
@@ -32,7 +33,7 @@ leader_queue_live(const struct broker *b,
     columns[STATS_ADMINS] = logged_in[ROLE_ADMIN];
     columns[STATS_IN_FLIGHT] = counts->in_flight;
     columns[STATS_DEAD] = dead_letters_count(b->state, lq->queue);
-    columns[STATS_DELAYED] = lq->delayed;
+    columns[STATS_DELAYED] = delays_count(b, lq);
     columns[STATS_DURABLE] = counts->durable;
 }
 

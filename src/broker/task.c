@@ -1,5 +1,6 @@
-/* Runs tasks. A redrive or move scans the queue's messages in id order. A replay reads
- * the archive with a backfill (broker/backfill.h).
+/* Runs tasks. A redrive or move scans the queue's messages in id order (broker/scan.h),
+ * and pages in only those that it moves. A replay reads the archive with a backfill
+ * (broker/backfill.h).
  *
  * A step starts only after the previous step is committed, so a task cannot fill the
  * log faster than the cluster writes it. A rate-limited task waits before its first
@@ -11,6 +12,8 @@
 #include "broker/delay.h"
 #include "broker/dispatch.h"
 #include "broker/internal.h"
+#include "broker/page_records.h"
+#include "broker/subscription_budget.h"
 #include "queue/message_history.h"
 #include "queue/record_check.h"
 #include "queue/subscription.h"
@@ -29,6 +32,10 @@ struct task_runner {
     struct leader_queue *lq;
     enum task_kind kind;
     struct uuid seen; /* The last id that was examined. */
+    /* The highest id that the source queue had at the first step, or zero before that
+     * step. Later messages cannot match. */
+    struct uuid last;
+    uint64_t examined; /* The number of messages that this runner has examined. */
     /* The batch that contains the previous step's record. The next step waits for its
      * commit. */
     uint64_t batch;
@@ -41,15 +48,22 @@ struct task_runner {
 
 /* The parameters and progress of one step. */
 struct step {
+    struct broker *b;
+    struct task_runner *task_runner;
+    const struct queue_task *task;
+    uint32_t max;
+    uint32_t examined;
+    /* The ids of the messages to move, their number and their memory. */
+    struct bytes chosen;
+    uint32_t chosen_count;
+    uint64_t chosen_bytes;
     struct bytes moves;
     uint32_t moved;
-    uint32_t max;
-    struct message *only;     /* See struct task_spec. */
-    const struct slice *text; /* See struct task_spec. */
     uint64_t timestamp_ms;
-    /* The error code if the step ended because the disk or the target queue is full,
-     * otherwise 0. */
-    unsigned capacity_error;
+    bool is_waiting; /* True if the step could not start because a scan is reading. */
+    /* The error code if the step ended because the disk, the memory or the target queue
+     * is full or a segment is unreadable, otherwise 0. */
+    unsigned error;
 };
 
 static uint32_t
@@ -174,9 +188,11 @@ check_capacity(const struct broker *b, const struct message *m, const struct que
 {
     if (b->is_full)
         return FAILURE_NO_DISK_SPACE;
-    bool is_full = to->counts.messages >= to->settings[SETTING_MAX_MESSAGES] ||
-                   queue_memory_bytes(to) + message_cost_bytes(m) >
-                       to->settings[SETTING_MAX_MESSAGES_MEMORY];
+    bool is_full =
+        to->counts.messages >= to->settings[SETTING_MAX_MESSAGES] ||
+        queue_memory_bytes(to) + message_cost_bytes(m) >
+            to->settings[SETTING_MAX_MESSAGES_MEMORY] ||
+        (to->subscription != NULL && subscription_budget_left(b, to, 4) == 0);
     return is_full && to != m->queue ? FAILURE_TARGET_FULL : 0;
 }
 
@@ -195,41 +211,122 @@ move(struct broker *b, struct message *m, struct queue *to, struct step *step)
     dispatch_soon(b, leader_queue_of(to));
 }
 
+/* Returns the messages that a redrive or move of q examines. */
+static struct scan_range
+source_range(const struct broker *b, const struct queue *q, enum task_kind kind)
+{
+    const struct queue *from = task_source(b->state, q, kind);
+    return (struct scan_range){.class = SCAN_FOR_TASK,
+                               .queue = from,
+                               .is_dead = kind == TASK_REDRIVE && from == q};
+}
+
+/* Returns the queue to which the task moves m, or NULL if it does not move m. */
+static struct queue *
+destination_of(const struct step *step, const struct message *m)
+{
+    const struct queue *q = step->task_runner->lq->queue;
+    bool is_from_dead = step->task->kind == TASK_REDRIVE && m->queue == q;
+    if ((m->state == MESSAGE_DEAD) != is_from_dead || !task_matches(step->task, m) ||
+        message_is_expired(m, step->b->clock.time_ms) ||
+        (m->queue != q && m->delivery.source_queue != q->number))
+        return NULL;
+    struct queue *to = task_destination(step->b->state, step->task, m);
+    if (to == NULL)
+        step->task_runner->has_strays = true;
+    return to;
+}
+
+/* Returns true if the paged-out message m fits into memory and into the queue `to`,
+ * together with the messages that the step has already chosen. */
+static bool
+is_worth_paging_in(const struct step *step,
+                   const struct message *m,
+                   const struct queue *to)
+{
+    if (step->chosen_bytes >= pager_page_in_capacity(step->b))
+        return false;
+    return to == m->queue || step->chosen_count == 0 ||
+           (to->counts.messages + step->chosen_count <
+                to->settings[SETTING_MAX_MESSAGES] &&
+            queue_memory_bytes(to) + step->chosen_bytes <
+                to->settings[SETTING_MAX_MESSAGES_MEMORY]);
+}
+
+static enum scan_action
+choose_cb(void *ctx, struct message *m)
+{
+    struct step *step = ctx;
+    if (step->examined == LIMIT_BULK_MESSAGES)
+        return SCAN_STOP;
+    const struct queue *to = destination_of(step, m);
+    if (to != NULL) {
+        if (step->chosen_count == 0)
+            step->error = check_capacity(step->b, m, to);
+        if (step->error != 0 || step->chosen_count == step->max)
+            return SCAN_STOP;
+        if (!scan_is_resident(m) && !is_worth_paging_in(step, m, to)) {
+            step->error = step->chosen_count == 0 ? FAILURE_NO_MEMORY : 0;
+            return SCAN_STOP;
+        }
+        bytes_put(&step->chosen, &m->id, sizeof m->id);
+        step->chosen_count++;
+        step->chosen_bytes += message_cost_bytes(m);
+    }
+    step->examined++;
+    return to != NULL ? SCAN_PAGE_IN : SCAN_CONTINUE;
+}
+
+/* Moves the chosen messages, which are now resident in the queue `from`. Returns false
+ * if one of them did not fit, after setting the scan position to just before it. */
+static bool
+move_chosen(struct step *step, const struct queue *from)
+{
+    const struct uuid *ids = (const void *)step->chosen.data;
+    for (uint32_t i = 0; i < step->chosen_count; i++) {
+        /* A page-in can discard a duplicate or dead-letter a corrupt message. */
+        struct message *m = queue_message(from, &ids[i]);
+        struct queue *to = m == NULL ? NULL : destination_of(step, m);
+        if (to == NULL)
+            continue;
+        step->error = check_capacity(step->b, m, to);
+        if (step->error != 0) {
+            step->task_runner->seen = ids[i];
+            (void)scan_step_id(&step->task_runner->seen, true);
+            return false;
+        }
+        move(step->b, m, to, step);
+    }
+    return true;
+}
+
 /* Examines up to LIMIT_BULK_MESSAGES messages and moves those that match. Returns true
  * if it reached the last message. */
 static bool
-walk(struct broker *b,
-     struct task_runner *task_runner,
-     const struct queue_task *task,
-     struct step *step)
+walk(struct step *step)
 {
-    const struct queue *q = task_runner->lq->queue;
-    const struct queue *from = task_source(b->state, q, task->kind);
-    const struct tree *ids =
-        task->kind == TASK_REDRIVE && from == q ? &q->dead : &from->messages;
-    struct tree_node *next = step->only != NULL
-                                 ? &step->only->in_ids
-                                 : message_ids_lower(ids, &task_runner->seen, true);
-    for (int scanned = 0; next != NULL && scanned < LIMIT_BULK_MESSAGES; scanned++) {
-        struct message *m = CONTAINER_OF(next, struct message, in_ids);
-        bool is_selected = task_matches(task, m) &&
-                           !message_is_expired(m, b->clock.time_ms) &&
-                           (from == q || m->delivery.source_queue == q->number) &&
-                           msg_history_has_text(m, step->text);
-        struct queue *to = is_selected ? task_destination(b->state, task, m) : NULL;
-        next = step->only != NULL ? NULL : tree_next(next);
-        if (to != NULL) {
-            step->capacity_error = check_capacity(b, m, to);
-            if (step->capacity_error != 0 || step->moved == step->max)
-                return false;
-            move(b, m, to, step);
-        }
-        task_runner->has_strays =
-            task_runner->has_strays || (is_selected && to == NULL);
-        task_runner->seen = m->id;
-        task_runner->progress_ms = b->clock.time_ms;
+    struct broker *b = step->b;
+    struct task_runner *task_runner = step->task_runner;
+    struct scan_range range =
+        source_range(b, task_runner->lq->queue, task_runner->kind);
+    struct scan_progress progress;
+    if (uuid_is_zero(&task_runner->last))
+        task_runner->last = scan_max_id(range.queue, range.is_dead);
+    range.after = &task_runner->seen;
+    range.last = &task_runner->last;
+    /* The batch is pinned only for a task that needs no paged-out message. */
+    range.is_resident_only = b->batches.pins > 0;
+    enum status status = scan_range(b, &range, choose_cb, step, &progress);
+    step->is_waiting = status == ST_AGAIN;
+    if (status != ST_OK) {
+        step->error = step->is_waiting ? 0 : scan_failure(status);
+        return false;
     }
-    return next == NULL;
+    task_runner->seen = progress.seen;
+    task_runner->examined += step->examined;
+    if (step->examined > 0)
+        task_runner->progress_ms = b->clock.time_ms;
+    return move_chosen(step, range.queue) && progress.is_end;
 }
 
 static void
@@ -285,66 +382,87 @@ replay_step(struct broker *b,
                   b->clock.time_ms + result.pause_ms + share_ms(&task, result.count));
 }
 
+/* Runs one step of a redrive or move, and then ends the task or schedules its next step.
+ * Returns true if the task is still running and need not wait for the disk. */
+static bool
+move_step(struct broker *b, struct task_runner *task_runner)
+{
+    /* Work on a copy, because the step reallocates the queue's task list. */
+    const struct queue_task task =
+        *task_running(task_runner->lq->queue, task_runner->kind);
+    uint64_t now_ms = b->clock.time_ms;
+    struct step step = {b, task_runner, &task, .max = step_messages(&task)};
+    uint64_t left = task.moved < task.max ? task.max - task.moved : 0;
+    if (task.max != 0 && left < step.max)
+        step.max = (uint32_t)left;
+    bool is_done = walk(&step) || (task.max != 0 && step.moved == left);
+    if (step.moved > 0)
+        add_step(b, task_runner, &task, &step);
+    bytes_fini(&step.chosen);
+    bytes_fini(&step.moves);
+    unsigned failure = 0;
+    if (is_done)
+        failure = task_runner->has_strays ? FAILURE_NO_SOURCE_QUEUE : 0;
+    else if (task.max != 0 && step.error != 0)
+        failure = step.error == FAILURE_TARGET_FULL ? FAILURE_QUEUE_FULL : step.error;
+    else if (task.max != 0 && task_runner->examined >= TASK_SCAN_MAX)
+        failure = FAILURE_LONG_SEARCH;
+    else if (now_ms >= task_runner->progress_ms + TASK_STALL_TIMEOUT_MS)
+        failure = step.error;
+    if (is_done || failure != 0) {
+        end(b, task_runner, failure == 0 ? TASK_FINISHED : TASK_FAILED, failure);
+        return false;
+    }
+    timer_set(b, &task_runner->timer,
+              now_ms + share_ms(&task, step.moved) +
+                  (step.error != 0 ? CAPACITY_RETRY_MS : 0));
+    return !step.is_waiting;
+}
+
 void
 task_runner_step(struct broker *b, struct task_runner *task_runner)
 {
     const struct queue_task *task =
         task_running(task_runner->lq->queue, task_runner->kind);
-    uint64_t now_ms = b->clock.time_ms;
     assert(task != NULL);
-    struct step step = {.max = step_messages(task)};
-    if (task_is_replay(task->kind)) {
+    if (task_is_replay(task->kind))
         replay_step(b, task_runner, task);
-        return;
-    }
-    if (task_runner->batch >= b->batches.first || b->is_quiet) {
-        timer_set(b, &task_runner->timer, now_ms + COMMIT_RETRY_MS);
-        return;
-    }
-    if (task->target != 0 && state_queue(b->state, task->target) == NULL) {
+    else if (task_runner->batch >= b->batches.first || b->is_quiet)
+        timer_set(b, &task_runner->timer, b->clock.time_ms + COMMIT_RETRY_MS);
+    else if (task->target != 0 && state_queue(b->state, task->target) == NULL)
         end(b, task_runner, TASK_FAILED, FAILURE_NO_TARGET);
-        return;
-    }
-    bool is_done = walk(b, task_runner, task, &step);
-    uint64_t pause_ms =
-        share_ms(task, step.moved) + (step.capacity_error != 0 ? CAPACITY_RETRY_MS : 0);
-    if (step.moved > 0)
-        add_step(b, task_runner, task, &step);
-    bytes_fini(&step.moves);
-    if (is_done && task_runner->has_strays)
-        end(b, task_runner, TASK_FAILED, FAILURE_NO_SOURCE_QUEUE);
-    else if (is_done)
-        end(b, task_runner, TASK_FINISHED, 0);
-    else if (step.capacity_error != 0 &&
-             now_ms >= task_runner->progress_ms + TASK_STALL_TIMEOUT_MS)
-        end(b, task_runner, TASK_FAILED, step.capacity_error);
     else
-        timer_set(b, &task_runner->timer, now_ms + pause_ms);
+        (void)move_step(b, task_runner);
 }
 
 /* --- Starting tasks --- */
 
-/* Runs a redrive with task_spec.max to completion in a single step. */
-static void
-move_some(struct broker *b,
-          struct task_runner *task_runner,
-          const struct task_spec *spec)
+static enum scan_action
+stop_cb(void *ctx, struct message *m)
 {
-    uint32_t max = spec->max;
-    const struct queue_task *task =
-        task_running(task_runner->lq->queue, task_runner->kind);
-    struct step step = {.max = max, .only = spec->only, .text = spec->text};
-    bool is_done = false;
-    for (int scanned = 0;
-         scanned < TASK_SCAN_MAX && !is_done && step.capacity_error == 0;
-         scanned += LIMIT_BULK_MESSAGES)
-        is_done = walk(b, task_runner, task, &step) || step.moved == max;
-    if (step.moved > 0)
-        add_step(b, task_runner, task, &step);
-    bytes_fini(&step.moves);
-    unsigned failure =
-        step.capacity_error != 0 ? FAILURE_QUEUE_FULL : FAILURE_LONG_SEARCH;
-    end(b, task_runner, is_done ? TASK_FINISHED : TASK_FAILED, is_done ? 0 : failure);
+    (void)ctx;
+    (void)m;
+    return SCAN_STOP;
+}
+
+enum status
+broker_prepare_redrive(struct broker *b, const struct queue *q)
+{
+    struct scan_range range = source_range(b, q, TASK_REDRIVE);
+    struct scan_progress progress;
+    return scan_range(b, &range, stop_cb, NULL, &progress);
+}
+
+/* Runs a new redrive that has task_spec.max until it ends or must wait for the disk. */
+static void
+move_some(struct broker *b, struct task_runner *task_runner, const struct message *only)
+{
+    if (only != NULL) {
+        task_runner->seen = task_runner->last = only->id;
+        (void)scan_step_id(&task_runner->seen, true);
+    }
+    while (move_step(b, task_runner)) /* bound: TASK_SCAN_MAX */
+        continue;
 }
 
 /* Counts a new task towards the subscription's daily limit of replays or redrives, in
@@ -411,7 +529,9 @@ plan_move(const struct broker *b,
     const struct queue *from = task_source(b->state, q, spec->kind);
     task->total = spec->kind == TASK_REDRIVE && from == q
                       ? q->counts.dead
-                      : from->waiting.count - leader_queue_of(from)->delayed;
+                      : from->counts.messages - from->counts.dead -
+                            from->counts.in_flight -
+                            delays_count(b, leader_queue_of(from));
     if (spec->max != 0 && spec->max < task->total)
         task->total = spec->max;
     if (spec->target.size == 0)
@@ -424,11 +544,28 @@ plan_move(const struct broker *b,
     return 0;
 }
 
+static void
+copy_filters(const struct task_spec *spec, struct queue_task *task)
+{
+    task->key_size = (uint8_t)spec->key.size;
+    if (task->key_size > 0)
+        memcpy(task->key, spec->key.data, task->key_size);
+    task->has_text = spec->text != NULL;
+    if (!task->has_text || spec->text->size == 0)
+        return;
+    if (spec->text->size > sizeof task->text) {
+        task->before_ms = 1; /* No failure reason is that long, so nothing matches. */
+        return;
+    }
+    task->text_size = (uint16_t)spec->text->size;
+    memcpy(task->text, spec->text->data, task->text_size);
+}
+
 unsigned
 broker_start_task(struct broker *b, const struct queue *q, const struct task_spec *spec)
 {
     assert(b->is_leading && spec->key.size <= LIMIT_KEY_BYTES);
-    assert(spec->text == NULL || spec->max != 0);
+    assert(spec->text == NULL || spec->kind == TASK_REDRIVE);
     assert(spec->max == 0 ||
            (spec->kind == TASK_REDRIVE && spec->max <= TASK_STEP_MESSAGES));
     struct queue_task task = {
@@ -438,10 +575,9 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
         .started_ms = b->clock.time_ms,
         .before_ms = spec->before_ms != 0 ? spec->before_ms : b->clock.time_ms + 1,
         .reasons = spec->reasons,
-        .key_size = (uint8_t)spec->key.size,
+        .max = spec->max,
     };
-    if (spec->key.size > 0)
-        memcpy(task.key, spec->key.data, spec->key.size);
+    copy_filters(spec, &task);
     unsigned code = task_is_replay(task.kind) ? plan_replay(b, q, spec, &task)
                                               : plan_move(b, q, spec, &task);
     if (code != 0)
@@ -470,8 +606,14 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     decide(b, leader_queue_of(q), &task);
     audit_task(b, q, &task, spec->text != NULL);
     task_runner_new(b, leader_queue_of(q), &task);
+    /* The whole task is one log entry, unless it may have to page messages in. */
+    bool is_atomic =
+        spec->only != NULL || task_source(b->state, q, task.kind)->counts.paged == 0;
+    if (!is_atomic)
+        batch_unpin(b);
     if (spec->max != 0)
-        move_some(b, leader_queue_of(q)->task_runners[task.kind], spec);
-    batch_unpin(b);
+        move_some(b, leader_queue_of(q)->task_runners[task.kind], spec->only);
+    if (is_atomic)
+        batch_unpin(b);
     return 0;
 }

@@ -30,13 +30,12 @@ struct task_spec {
     uint64_t from_ms;   /* Replays: the earliest acceptance time. */
     /* For TASK_REDRIVE, the maximum number of dead letters to redrive, oldest first, or
      * 0 for all. Must not exceed TASK_STEP_MESSAGES. A task with such a limit runs to
-     * completion within broker_start_task(). */
+     * completion within broker_start_task(), unless it must wait for the disk. */
     uint32_t max;
-    /* If `max` is set, the only dead letter to redrive, or NULL. */
+    /* If `max` is set, the only dead letter to redrive, or NULL. It must be resident. */
     struct message *only;
     /* If not NULL, selects only dead letters whose last failure reason from a consumer
-     * equals this text. It requires `max` to be set, because the text is not stored in
-     * the log and a new leader could not continue the task. */
+     * equals this text. */
     const struct slice *text;
 };
 
@@ -53,6 +52,10 @@ struct task_spec {
 unsigned broker_start_task(struct broker *b,
                            const struct queue *q,
                            const struct task_spec *spec) MUST_USE;
+/* Starts to read the first paged-out dead letters of q, so that a redrive with
+ * task_spec.max can finish at once. Returns ST_AGAIN until they are available, or another
+ * error of scan_range(). */
+enum status broker_prepare_redrive(struct broker *b, const struct queue *q) MUST_USE;
 /* Cancels a running task. Messages that were already moved are not moved back. Returns
  * FAILURE_NO_TASK if no such task is running. */
 unsigned broker_cancel_task(struct broker *b,

@@ -7,21 +7,24 @@
 struct broker;
 
 enum timer_kind {
-    TIMER_DELAY,        /* Queue: the next delay ends. */
-    TIMER_SAVED,        /* Queue: the first saved session expires. */
-    TIMER_STATS,        /* Queue: a statistics row is due. */
-    TIMER_USAGE,        /* Queue: a usage row is due. */
-    TIMER_LEASES,       /* Queue: the first lease expires. */
-    TIMER_PURGE,        /* Queue: the next purge step is due. */
-    TIMER_EXPIRY,       /* Queue: the next expiry step is due. */
-    TIMER_PRODUCERS,    /* Queue: the next expiry step for producers is due. */
-    TIMER_CATCH_UP,     /* Queue: the next catch-up step of a subscription is due. */
-    TIMER_NOTIFICATION, /* Queue: a notification is due. */
-    TIMER_PAGE_IN,      /* Queue: the next page-in step is due. */
-    TIMER_COMPACT,      /* Queue: the next compaction step is due. */
-    TIMER_PUSH,         /* Client: live statistics are due. */
-    TIMER_POLL,         /* Long poll: the wait times out. */
-    TIMER_TASK,         /* Task runner: the next step is due. */
+    TIMER_DELAY,          /* Queue: the next delay ends. */
+    TIMER_SAVED,          /* Queue: the first saved session expires. */
+    TIMER_STATS,          /* Queue: a statistics row is due. */
+    TIMER_USAGE,          /* Queue: a usage row is due. */
+    TIMER_LEASES,         /* Queue: the first lease expires. */
+    TIMER_PURGE,          /* Queue: the next purge step is due. */
+    TIMER_EXPIRY,         /* Queue: the next expiry step is due. */
+    TIMER_PRODUCERS,      /* Queue: the next expiry step for producers is due. */
+    TIMER_BACKLOG_EXPIRY, /* Queue: the search for expired segment data goes on. */
+    TIMER_CATCH_UP,       /* Queue: the next catch-up step of a subscription is due. */
+    TIMER_NOTIFICATION,   /* Queue: a notification is due. */
+    TIMER_PAGE_IN,        /* Queue: the next page-in step is due. */
+    TIMER_COMPACT,        /* Queue: the next compaction step is due. */
+    TIMER_PUSH,           /* Client: live statistics are due. */
+    TIMER_POLL,           /* Long poll: the wait times out. */
+    TIMER_SCAN,           /* Scan window: data has arrived, or a check is due. */
+    TIMER_PARKED,         /* Broker: the parked requests are handled again. */
+    TIMER_TASK,           /* Task runner: the next step is due. */
 };
 /* The timer kinds below this value belong to a queue and index leader_queue.timers. */
 #define LEADER_QUEUE_TIMERS TIMER_PUSH

@@ -124,7 +124,7 @@ function sampleNote({ top, scanned, total }) {
   if (others === 0 && scanned === total) return null;
   return h(
     "p.empty",
-    scanned < total && `The counts cover the newest ${number(scanned)} dead letters. `,
+    scanned < total && `The counts cover the newest ${number(scanned)} dead letters in memory. `,
     others > 0 && `${number(others)} more have other reasons.`,
   );
 }

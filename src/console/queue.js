@@ -70,7 +70,7 @@ function busiestKeys(keys) {
     h("li", h("span", entry.key || "(no key)"), h("span.n", number(entry.count)), bar(entry.count / keys.scanned));
   return section(
     "Most frequent message keys",
-    keys.scanned < keys.total && h("span.soft", `Among the oldest ${number(keys.scanned)}`),
+    keys.scanned < keys.total && h("span.soft", `Among the oldest ${number(keys.scanned)} in memory`),
     h("ul.shares", keys.top.map(item)),
   );
 }

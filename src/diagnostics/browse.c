@@ -4,8 +4,9 @@
 
 #include "base/text.h"
 #include "broker/message_history.h"
-#include "diagnostics/walk.h"
+#include "broker/scan.h"
 #include "protocol/content/content.h"
+#include "queue/backlog.h"
 #include "queue/envelope.h"
 #include "queue/message_history.h"
 
@@ -166,41 +167,78 @@ total_of(const struct state *s, const struct broker *b, const struct search *sea
     return totals[search->state];
 }
 
-void
+/* A page that is being written. */
+struct page {
+    struct json_writer *w;
+    const struct search *search;
+    uint64_t now_ms;
+    /* How many more messages can have the requested state. */
+    uint64_t unseen;
+    uint64_t read_bytes;
+    uint32_t scanned;
+    uint32_t found;
+};
+
+static enum scan_action
+put_message_cb(void *ctx, struct message *m)
+{
+    struct page *page = ctx;
+    const struct search *search = page->search;
+    if (page->unseen == 0 || page->found == search->count ||
+        page->scanned == SEARCH_SCANNED_MAX || page->read_bytes >= SEARCH_BYTES_MAX)
+        return SCAN_STOP;
+    page->scanned++;
+    if (state_of(search->queue, m, page->now_ms) == search->state) {
+        page->unseen--;
+        page->read_bytes += m->body->size;
+        page->found += put_if_matching(page->w, search, m);
+    }
+    return SCAN_CONTINUE;
+}
+
+/* Returns true if some segment of q has both delayed and ready messages. The numbers of
+ * waiting and of delayed messages are then estimates. */
+static bool
+has_estimated_totals(const struct queue *q, uint64_t now_ms)
+{
+    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
+        const struct backlog_segment *g =
+            CONTAINER_OF(n, struct backlog_segment, in_segments);
+        if (g->stream.kind != BACKLOG_DEAD && g->front.ready_ms <= now_ms &&
+            g->last_ready_ms > now_ms)
+            return true;
+    }
+    return false;
+}
+
+enum status
 browse_put_page(struct json_writer *w,
                 const struct state *s,
-                const struct broker *b,
+                struct broker *b,
                 const struct search *search)
 {
     const struct queue *q = search->queue;
-    struct walk walk = search->state == BROWSE_DEAD ? walk_dead(s, q, search->after)
-                                                    : walk_live(q, search->after);
-    uint64_t now_ms = broker_cluster_time_ms(b);
-    uint64_t unseen = total_of(s, b, search);
-    uint64_t read_bytes = 0;
-    uint32_t scanned = 0;
-    uint32_t found = 0;
-    const struct message *m = NULL;
+    struct page page = {w, search, broker_cluster_time_ms(b), total_of(s, b, search), 0,
+                        0, 0};
+    struct scan_range range = scan_range_of(s, q, search->state == BROWSE_DEAD);
+    struct scan_progress progress;
     json_put_string(w, "queue", q->name);
     json_put_string(w, "state", STATE_NAMES[search->state]);
-    json_put_u64(w, "total", unseen);
+    json_put_u64(w, "total", page.unseen);
+    if (search->state <= BROWSE_DELAYED && has_estimated_totals(q, page.now_ms))
+        page.unseen = UINT64_MAX;
+    range.after = search->after;
+    range.is_resident_only = search->state == BROWSE_IN_FLIGHT || page.unseen == 0;
     json_array_begin(w, "messages");
-    while (unseen > 0 && found < search->count && scanned < SEARCH_SCANNED_MAX &&
-           read_bytes < SEARCH_BYTES_MAX && (m = walk_next(&walk)) != NULL) {
-        scanned++;
-        if (state_of(q, m, now_ms) != search->state)
-            continue;
-        unseen--;
-        read_bytes += m->body->size;
-        found += put_if_matching(w, search, m);
-    }
+    enum status status = scan_range(b, &range, put_message_cb, &page, &progress);
     json_array_end(w);
-    json_put_u64(w, "scanned", scanned);
-    if (m != NULL && unseen > 0 && walk_next(&walk) != NULL) {
+    json_put_u64(w, "scanned", page.scanned);
+    if (page.unseen > 0 && !progress.is_end) {
         char id[UUID_TEXT_SIZE + 1] = "";
-        uuid_format(&m->id, id);
+        uuid_format(&progress.seen, id);
         json_put_string(w, "next", id);
     }
+    return status;
 }
 
 /* --- One message --- */

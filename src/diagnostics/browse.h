@@ -35,11 +35,11 @@ enum browse_state browse_find_state(const char *name);
 
 /* Writes one page of search results as members of the open JSON object. If more
  * messages remain, the member "next" gives the id to continue after. Call it only on
- * the leader. */
-void browse_put_page(struct json_writer *w,
-                     const struct state *s,
-                     const struct broker *b,
-                     const struct search *search);
+ * the leader. After an error of scan_range(), the caller must discard the output. */
+enum status browse_put_page(struct json_writer *w,
+                            const struct state *s,
+                            struct broker *b,
+                            const struct search *search) MUST_USE;
 /* Writes the fields, body, attributes and history of a message as members of the open
  * JSON object. m must be a message or a dead letter of q. Leader only. */
 void browse_put_message(struct json_writer *w,

@@ -84,8 +84,8 @@ count_groups(struct walk walk, uint32_t max, struct groups *groups)
 void
 groups_by_key(const struct queue *q, uint32_t max, struct groups *ret_groups)
 {
-    *ret_groups = (struct groups){.total = q->messages.count};
-    count_groups(walk_live(q, NULL), max, ret_groups);
+    *ret_groups = (struct groups){.total = q->counts.messages - q->counts.dead};
+    count_groups(walk_live(q), max, ret_groups);
 }
 
 void

@@ -2,7 +2,8 @@
  * letters.
  *
  * The publish and delivery paths maintain no counters for this. The groups are computed
- * on demand from a bounded number of messages, and the result includes that number. */
+ * on demand from a bounded number of resident messages, and the result includes that
+ * number. */
 #ifndef HF_DIAGNOSTICS_GROUPS_H
 #define HF_DIAGNOSTICS_GROUPS_H
 

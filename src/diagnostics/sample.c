@@ -3,6 +3,7 @@
 #include "diagnostics/sample.h"
 
 #include "broker/dead_letters.h"
+#include "queue/backlog.h"
 #include "queue/dedup.h"
 #include "queue/message_history.h"
 #include "queue/subscription.h"
@@ -41,19 +42,21 @@ sample_read_queue(struct queue_sample *f,
     struct queue_live live;
     broker_queue_live(b, q, &live);
     f->delayed = live.columns[STATS_DELAYED];
-    f->waiting = q->waiting.count - f->delayed;
+    f->waiting = q->counts.messages - q->counts.dead - q->counts.in_flight - f->delayed;
     f->in_flight = q->counts.in_flight;
     f->dead = dead_letters_count(s, q);
     f->dead_elsewhere =
         q->subscription == NULL ? queue_dead_letters(s, q) - f->dead : 0;
-    f->oldest_age_ms = sample_age_ms(waiting_next_ms(q, 0), now_ms);
+    f->oldest_age_ms = sample_age_ms(backlog_first_ready_ms(q), now_ms);
     f->consumers = live.columns[STATS_SUBSCRIBERS];
     f->consumers_ready = live.ready_consumers;
     f->polls = live.polls;
     f->messages_percent = 100 * q->counts.messages / q->settings[SETTING_MAX_MESSAGES];
     f->memory_percent =
         100 * queue_memory_bytes(q) / q->settings[SETTING_MAX_MESSAGES_MEMORY];
-    f->has_foreign_dead_letter = first != NULL && first->delivery.source_queue != 0;
+    f->has_foreign_dead_letter = first != NULL
+                                     ? first->delivery.source_queue != 0
+                                     : f->waiting > 0 && queue_is_dead_target(s, q);
     f->has_key_limit = key_mode == KEY_MODE_ORDERED || key_mode == KEY_MODE_LIMIT;
     read_tasks(f, q, now_ms);
     if (q->subscription == NULL)

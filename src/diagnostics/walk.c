@@ -3,24 +3,10 @@
 
 #include "broker/dead_letters.h"
 
-static const struct tree_node *
-first(const struct tree *ids, const struct uuid *after)
-{
-    return after == NULL ? tree_first(ids) : message_ids_lower(ids, after, true);
-}
-
 struct walk
-walk_live(const struct queue *q, const struct uuid *after)
+walk_live(const struct queue *q)
 {
-    return (struct walk){.next = {first(&q->messages, after)}};
-}
-
-struct walk
-walk_dead(const struct state *s, const struct queue *q, const struct uuid *after)
-{
-    const struct queue *dlq = dead_letters_queue(s, q);
-    return (struct walk){.next = {first(&q->dead, after),
-                                  dlq == NULL ? NULL : first(&dlq->messages, after)}};
+    return (struct walk){.next = {tree_first(&q->messages)}};
 }
 
 struct walk

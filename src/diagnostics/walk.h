@@ -1,4 +1,4 @@
-/* Iterates over the messages or the dead letters of a queue in id order.
+/* Iterates over the resident messages or dead letters of a queue in id order.
  *
  * The dead letters of a subscription are in two trees, its own and the message tree
  * of NAME.dlq, which the iterator merges. The state must not change during an
@@ -13,15 +13,9 @@ struct walk {
     bool is_backward;
 };
 
-/* Returns an iterator over the messages that are not dead letters, oldest first. It
- * starts with the first id greater than *after, or at the beginning if `after` is
- * NULL. */
-struct walk walk_live(const struct queue *q, const struct uuid *after);
+/* Returns an iterator over the messages that are not dead letters, oldest first. */
+struct walk walk_live(const struct queue *q);
 
-/* Returns an iterator over the dead letters, oldest first. It starts with the first id
- * greater than *after, or at the beginning if `after` is NULL. */
-struct walk
-walk_dead(const struct state *s, const struct queue *q, const struct uuid *after);
 /* Returns an iterator over the dead letters, newest first. */
 struct walk walk_dead_backward(const struct state *s, const struct queue *q);
 /* Returns the next message, or NULL at the end. */

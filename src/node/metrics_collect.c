@@ -5,10 +5,10 @@
 #include "base/mem.h"
 #include "node/members.h"
 #include "node/node.h"
+#include "queue/backlog.h"
 #include "queue/subscription.h"
 #include "queue/task.h"
 #include "queue/topic.h"
-#include "queue/waiting.h"
 #include "replica/archiving.h"
 
 #include <assert.h>
@@ -70,23 +70,17 @@ commit_watch_tick(struct commit_watch *w,
 
 /* --- the snapshot --- */
 
-/* Message ids increase with arrival time, so the first message in the tree is the
- * oldest. */
 static uint64_t
 oldest_age_ms(const struct queue *q, uint64_t now_ms)
 {
-    const struct tree_node *first = tree_first(&q->messages);
-    if (first == NULL)
-        return 0;
-    const struct message *m = CONTAINER_OF(first, struct message, in_ids);
-    uint64_t received_ms = m->fields.received_ms;
+    uint64_t received_ms = backlog_first_received_ms(q);
     return now_ms > received_ms ? now_ms - received_ms : 0;
 }
 
 static uint64_t
 backlog_age_ms(const struct queue *q, uint64_t now_ms)
 {
-    uint64_t ready_ms = waiting_next_ms(q, 0);
+    uint64_t ready_ms = backlog_first_ready_ms(q);
     return now_ms > ready_ms ? now_ms - ready_ms : 0;
 }
 

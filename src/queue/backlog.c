@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "queue/backlog_internal.h"
 #include "queue/keys.h"
+#include "queue/waiting.h"
 
 #include <string.h>
 
@@ -322,6 +323,36 @@ backlog_count_delayed(const struct queue *q, uint64_t now_ms)
          g != NULL && g->stream.kind != BACKLOG_DEAD; g = backlog_next_in_order(g))
         delayed += estimate_delayed(g, now_ms);
     return delayed;
+}
+
+uint64_t
+backlog_first_ready_ms(const struct queue *q)
+{
+    uint64_t first_ms = waiting_next_ms(q, 0);
+    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
+        const struct backlog_segment *g =
+            CONTAINER_OF(n, struct backlog_segment, in_segments);
+        if (g->stream.kind != BACKLOG_DEAD && g->front.ready_ms < first_ms)
+            first_ms = g->front.ready_ms;
+    }
+    return first_ms;
+}
+
+/* A message id begins with the time of acceptance, so the lowest id is the oldest. */
+uint64_t
+backlog_first_received_ms(const struct queue *q)
+{
+    const struct tree_node *first = tree_first(&q->messages);
+    uint64_t first_ms =
+        first == NULL ? UINT64_MAX
+                      : CONTAINER_OF(first, struct message, in_ids)->fields.received_ms;
+    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
+        const struct backlog_segment *g =
+            CONTAINER_OF(n, struct backlog_segment, in_segments);
+        if (g->stream.kind != BACKLOG_DEAD && uuid7_ms(&g->min_id) < first_ms)
+            first_ms = uuid7_ms(&g->min_id);
+    }
+    return first_ms;
 }
 
 /* --- The dispatch rule --- */

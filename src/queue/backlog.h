@@ -67,6 +67,12 @@ struct backlog_leader_fields {
     bool is_unreadable;
     uint32_t
         window_bytes; /* The read-ahead window of a key segment (broker/page_in.c). */
+    /* The size that the segment had when the leader last searched it for expired
+     * messages, or 0. While the size is unchanged, the next two fields replace the
+     * entry's fields of the same name with tighter bounds. */
+    uint32_t checked_bytes;
+    uint64_t min_retained_ms;
+    uint64_t min_ttl_end_ms;
     uint64_t append_batch; /* The batch that contains the last append. */
     uint64_t used_ms;      /* When messages were last paged out to it or in from it. */
 };
@@ -184,6 +190,15 @@ bool backlog_may_have_id(const struct backlog_segment *g, const struct uuid *id)
 /* Returns how many paged-out messages are not yet due at now_ms. The result is interpolated
  * for a segment in which only some messages are due. O(segments of the queue). */
 uint64_t backlog_count_delayed(const struct queue *q, uint64_t now_ms);
+
+/* Returns the earliest ready time of the queue's waiting messages, whether resident or
+ * paged out, or UINT64_MAX if there are none. O(segments of the queue). */
+uint64_t backlog_first_ready_ms(const struct queue *q);
+
+/* Returns when the queue's oldest message was accepted, or UINT64_MAX if there is none.
+ * Ignores dead letters. The result can be too early for a segment that is not sorted by
+ * id. O(segments of the queue). */
+uint64_t backlog_first_received_ms(const struct queue *q);
 
 /* --- The dispatch rule (backlog.c) --- */
 

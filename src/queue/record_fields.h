@@ -272,6 +272,13 @@ struct queue_task {
     uint8_t reasons;
     uint8_t key_size;
     uint8_t key[LIMIT_KEY_BYTES];
+    /* For TASK_REDRIVE, the maximum number of messages to move, or 0 for no limit. */
+    uint32_t max;
+    /* If has_text is set, a redrive selects only dead letters whose last failure reason
+     * from a consumer is `text`, which may be empty. */
+    bool has_text;
+    uint16_t text_size;
+    uint8_t text[LIMIT_REASON_BYTES];
     /* For TASK_MOVE, the target queue's number. If it is 0, each message moves back to
      * the queue that dead-lettered it. */
     uint32_t target;

@@ -12,6 +12,9 @@
 #include <assert.h>
 #include <string.h>
 
+/* The encoded text size of a redrive that has no text filter. */
+#define NO_TEXT UINT16_MAX
+
 static uint32_t
 count_tasks(const struct queue *q)
 {
@@ -59,13 +62,15 @@ task_matches(const struct queue_task *task, const struct message *m)
                                              : BULK_STATE_WAITING,
         .key = slice_of(task->key, task->key_size),
     };
+    const struct slice text = slice_of(task->text, task->text_size);
     uint64_t since_ms = m->ready_ms;
     if (task->kind == TASK_REDRIVE &&
         (task->reasons >> msg_history_dead_reason(m, &since_ms) & 1) == 0 &&
         task->reasons != 0)
         return false;
     return m->fields.durability > 0 && !m->is_damaged && since_ms < task->before_ms &&
-           bulk_matches(&rule, m);
+           bulk_matches(&rule, m) &&
+           (!task->has_text || msg_history_has_text(m, &text));
 }
 
 const char *
@@ -196,6 +201,11 @@ task_encode(struct bytes *out, const struct queue_task *task)
         bytes_put_u64(out, task->from_ms);
         cursor_encode(out, task->cursor);
     }
+    if (task->kind == TASK_REDRIVE) {
+        bytes_put_u32(out, task->max);
+        bytes_put_u16(out, task->has_text ? task->text_size : NO_TEXT);
+        bytes_put(out, task->text, task->text_size);
+    }
 }
 
 void
@@ -225,6 +235,15 @@ task_decode(struct reader *r, struct queue_task *ret_task)
     if (task_is_replay(task.kind)) {
         task.from_ms = read_u64(r);
         task.cursor = cursor_decode(r);
+    }
+    if (task.kind == TASK_REDRIVE) {
+        task.max = read_u32(r);
+        uint16_t text_size = read_u16(r);
+        task.has_text = text_size != NO_TEXT;
+        task.text_size = task.has_text ? text_size : 0;
+        sizes_fit = sizes_fit && task.text_size <= sizeof task.text;
+        if (sizes_fit)
+            read_copy(r, task.text, task.text_size);
     }
     if (!sizes_fit || strlen(task.target_name) != name_size ||
         !record_task_is_valid(&task))

@@ -213,6 +213,10 @@ enum failure_kind {
     X(FAILURE_LONG_SEARCH, 642, CONFLICT,                                              \
       "Too few of the oldest 50,000 dead letters match the filter. Redrive all "       \
       "matching messages instead of a count.")                                         \
+    X(FAILURE_BACKLOG_SEARCH, 643, SERVER,                                             \
+      "The search of the queue's messages on disk took too long. Try again.")          \
+    X(FAILURE_BACKLOG_READ, 644, SERVER,                                               \
+      "A file with messages of the queue is missing or corrupt.")                      \
     /* The audit log and notifications */                                              \
     X(FAILURE_EVENT_QUERY, 650, REQUEST,                                               \
       "Invalid after, count, name, from_ms, to_ms or subscribe.")                      \

@@ -299,6 +299,10 @@ struct admin_fields {
     bool has_id;
     struct uuid id;
     uint32_t count;
+    /* The broker's progress with a page of messages: how many it has examined, and the id
+     * after which it continues. These two fields are not encoded. */
+    uint32_t examined;
+    struct uuid cursor;
     struct publish_fields publish;
     struct record_settings_set settings;
     /* The filters for REDRIVE, PURGE and listings. The field `count` above limits the

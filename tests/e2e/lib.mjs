@@ -23,6 +23,8 @@ const CONDITION_MS = 30000;
 const CALM_ELECTION_MS = 4000;
 // Node 1 almost always leads a new cluster. Choosing another node exposes tests that rely on that by accident.
 const FIRST_LEADER = 2;
+// With a tiny HOLDFAST_RESIDENT_BYTES, the tests run against queues whose messages are paged out.
+const PAGING = process.env.HOLDFAST_RESIDENT_BYTES ? { "resident-bytes": process.env.HOLDFAST_RESIDENT_BYTES } : {};
 
 /** Returns the path of a built program, in HOLDFAST_BIN if that is set. `dir` is its directory below src. */
 export function program(dir, name) {
@@ -83,7 +85,7 @@ export class Cluster {
   /** Starts a cluster with the settings in `set`. `dataKiB` limits each node's memory (RLIMIT_DATA). */
   static async up({ nodes = 3, set = {}, dataKiB = "unlimited" } = {}) {
     const c = new Cluster();
-    const settings = Object.entries({ "election-timeout-ms": CALM_ELECTION_MS, ...set }).flatMap(([name, value]) => ["--set", `${name}=${value}`]);
+    const settings = Object.entries({ "election-timeout-ms": CALM_ELECTION_MS, ...PAGING, ...set }).flatMap(([name, value]) => ["--set", `${name}=${value}`]);
     for (let tries = 3; ; tries--) {
       c.dir = mkdtempSync(join(tmpdir(), "holdfast-e2e-"));
       const args = ["up", "--nodes", String(nodes), "--dir", c.dir, "--base-port", String(await freeBase()), "--json", ...settings];

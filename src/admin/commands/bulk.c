@@ -133,7 +133,7 @@ step_done_cb(struct command *command)
     const struct bulk_result *result = &job->result;
     job->done += result->count;
     job->records += result->count > 0;
-    job->left -= result->count;
+    job->left -= (uint32_t)result->count;
     if (!result->has_more || (!job->is_all && job->left == 0)) {
         reply(command, job);
         return;
@@ -152,6 +152,8 @@ step(struct command *command)
     enum status st =
         broker_bulk(replica_broker(command->node->replica), slice_from_text(job->queue),
                     &job->bulk, job->is_dry, &job->result);
+    if (!command_has_scanned(command, st, step))
+        return;
     if (st != ST_OK) {
         command_fail_status(command, st, "the queue no longer exists");
         return;
@@ -202,9 +204,15 @@ void
 command_bulk_task(struct command *command, enum task_kind kind)
 {
     const struct options *o = &command->options;
+    struct broker *b = replica_broker(command->node->replica);
     uint8_t states = kind == TASK_REDRIVE ? BULK_STATE_DEAD : BULK_STATE_WAITING;
     const struct queue *q = command_find_queue(command);
-    const struct bulk_job *job = q == NULL ? NULL : job_new(command, q, states);
+    if (q == NULL)
+        return;
+    if (kind == TASK_REDRIVE && o->count > 0 &&
+        !command_has_scanned(command, broker_prepare_redrive(b, q), command_run))
+        return;
+    const struct bulk_job *job = job_new(command, q, states);
     if (job == NULL)
         return;
     struct task_spec spec = {
@@ -217,7 +225,5 @@ command_bulk_task(struct command *command, enum task_kind kind)
         .max = (uint32_t)o->count,
         .text = job->bulk.text,
     };
-    command_reply_start(
-        command, q, &spec,
-        broker_start_task(replica_broker(command->node->replica), q, &spec));
+    command_reply_start(command, q, &spec, broker_start_task(b, q, &spec));
 }

@@ -11,9 +11,11 @@
 #include "admin/commands/table.h"
 #include "admin/commands/task.h"
 #include "broker/message_history.h"
+#include "broker/scan.h"
 #include "diagnostics/browse.h"
 #include "diagnostics/ranking.h"
 #include "diagnostics/report.h"
+#include "queue/subscription.h"
 
 #include <string.h>
 
@@ -314,13 +316,15 @@ handle_msg_search(struct command *command)
     if (search.queue == NULL)
         return;
     struct report r = begin(command);
-    browse_put_page(&r.w, r.state, r.broker, &search);
+    enum status status =
+        browse_put_page(&r.w, r.state, replica_broker(command->node->replica), &search);
     json_object_end(&r.w);
-    command_reply_query(command);
+    if (command_has_scanned(command, status, command_run))
+        command_reply_query(command);
 }
 
-/* Returns the next queue in name order that contains the message and that the caller
- * may read, or NULL. Starts at the first queue if after is NULL. A message in NAME.dlq
+/* Returns the next queue in name order that has the message in memory and that the
+ * caller may read, or NULL. Starts at the first queue if after is NULL. A message in NAME.dlq
  * is reported under its subscription. */
 static const struct queue *
 next_with(const struct command *command,
@@ -358,21 +362,56 @@ put_also_in(const struct command *command,
     json_array_end(w);
 }
 
+/* The search for a message to inspect. */
+struct inspection {
+    const struct command *command;
+    const struct queue *queue; /* The queue under which the message is reported. */
+    struct message *message;   /* Must be passed to scan_release(). */
+};
+
+static enum scan_action
+keep_readable_cb(void *ctx, struct message *m)
+{
+    struct inspection *found = ctx;
+    const struct state *s = replica_state(found->command->node->replica);
+    const struct queue *subscription = subscription_of_dlq(s, m->queue);
+    const struct queue *q = subscription != NULL ? subscription : m->queue;
+    if (!reads_cb(found->command, q))
+        return SCAN_CONTINUE;
+    found->queue = q;
+    found->message = m;
+    return SCAN_KEEP;
+}
+
+/* Searches found->queue for the message, or all readable queues if it is NULL. */
+static enum status
+find_to_inspect(struct broker *b, const struct uuid *id, struct inspection *found)
+{
+    const struct scan_ids everywhere = {.count = 1, .ids = {*id}};
+    if (found->queue == NULL)
+        found->queue = next_with(found->command, NULL, id);
+    if (found->queue == NULL)
+        return scan_ids(b, &everywhere, keep_readable_cb, found);
+    return scan_find(b, found->queue, id, FIND_LIVE | FIND_DEAD, &found->message);
+}
+
 void
 handle_msg_inspect(struct command *command)
 {
-    const struct state *s = replica_state(command->node->replica);
-    const struct queue *q;
+    struct broker *b = replica_broker(command->node->replica);
+    struct inspection found = {.command = command};
     struct uuid id;
     if (!command_read_id(command->args[0], &id)) {
         command_fail(command, EXIT_USAGE, "a valid message id is required");
         return;
     }
-    if (command->options.queue == NULL)
-        q = next_with(command, NULL, &id);
-    else if ((q = find_readable(command, command->options.queue)) == NULL)
+    if (command->options.queue != NULL &&
+        (found.queue = find_readable(command, command->options.queue)) == NULL)
         return;
-    const struct message *m = q != NULL ? message_history_find(s, q, &id) : NULL;
+    if (!command_has_scanned(command, find_to_inspect(b, &id, &found), command_run))
+        return;
+    const struct queue *q = found.queue;
+    struct message *m = found.message;
     if (m == NULL) {
         command_fail(command, EXIT_NOT_FOUND,
                      "there is no such message: acknowledged, deleted and expired "
@@ -382,6 +421,7 @@ handle_msg_inspect(struct command *command)
     struct report r = begin(command);
     browse_put_message(&r.w, q, m, r.now_ms);
     put_also_in(command, &r.w, q, m);
+    scan_release(b, m);
     json_object_end(&r.w);
     command_reply_query(command);
 }

@@ -3,7 +3,7 @@
 #include "admin/commands/bulk.h"
 #include "admin/commands/table.h"
 #include "base/json.h"
-#include "broker/dead_letters.h"
+#include "broker/scan.h"
 #include "queue/bulk.h"
 
 /* Redrives one dead letter of a subscription. Every such redrive is a task, so that the
@@ -34,15 +34,18 @@ redrive_one(struct command *command, const struct queue *q)
                      command->args[0]);
         return;
     }
-    struct message *m =
-        dead_letters_find(replica_state(command->node->replica), q, &id);
-    bool is_there = m != NULL;
+    struct broker *b = replica_broker(command->node->replica);
+    struct message *m = NULL;
+    enum status st =
+        scan_find(b, q, &id, o->is_dry_run ? FIND_DEAD : FIND_DEAD | FIND_PAGE_IN, &m);
+    if (!command_has_scanned(command, st, command_run))
+        return;
+    bool is_there = st == ST_OK;
     if (is_there && m->queue != q && !o->is_dry_run) {
         redrive_one_as_task(command, q, m);
         return;
     }
-    enum status st = is_there ? ST_OK : ST_NOTFOUND;
-    struct broker *b = replica_broker(command->node->replica);
+    scan_release(b, m);
     if (is_there && o->is_dry_run)
         batch = broker_barrier(b);
     else if (is_there)

@@ -5,6 +5,7 @@
 #include "admin/commands/table.h"
 #include "base/json.h"
 #include "broker/message_history.h"
+#include "broker/scan.h"
 #include "queue/bulk.h"
 #include "queue/message_history.h"
 
@@ -86,14 +87,17 @@ handle_msg_history(struct command *command)
     const struct queue *q = command_find_queue(command);
     if (q == NULL)
         return;
-    const struct message *m =
-        message_history_find(replica_state(command->node->replica), q, &id);
+    struct message *m = NULL;
+    if (!command_has_scanned(command, scan_find(b, q, &id, FIND_LIVE | FIND_DEAD, &m),
+                             command_run))
+        return;
     if (m == NULL) {
         command_fail(command, EXIT_NOT_FOUND, "there is no message %s in queue %s",
                      command->args[0], q->name);
         return;
     }
     message_history_report(q, m, broker_cluster_time_ms(b), &history_report);
+    scan_release(b, m);
     put_history_report(command, q, &history_report);
     /* Wait for a barrier, a batch that commits only if this node is still the
      * leader. */

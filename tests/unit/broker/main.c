@@ -28,6 +28,7 @@ main(void)
     srunner_add_suite(runner, suite_admission());
     srunner_add_suite(runner, suite_stats());
     srunner_add_suite(runner, suite_tasks());
+    srunner_add_suite(runner, suite_scan());
     srunner_add_suite(runner, suite_keys());
     srunner_add_suite(runner, suite_link());
     srunner_add_suite(runner, suite_late_delete());

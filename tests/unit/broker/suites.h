@@ -28,6 +28,7 @@ Suite *suite_queues(void);
 Suite *suite_admission(void);
 Suite *suite_stats(void);
 Suite *suite_tasks(void);
+Suite *suite_scan(void);
 Suite *suite_send(void);
 Suite *suite_topics(void);
 Suite *suite_replay(void);

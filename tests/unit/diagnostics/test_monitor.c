@@ -162,13 +162,13 @@ START_TEST(a_long_queue_is_sampled_and_searched_in_steps)
     pass(1000);
     report_queue(new_report(), search.queue);
     expect("'count':5000}],'scanned':5000,'total':50");
-    browse_put_page(&new_report()->w, w.state, w.b, &search);
+    ck_assert_int_eq(browse_put_page(&new_report()->w, w.state, w.b, &search), ST_OK);
     struct slice next =
         slice_of(out.data + out.size - 1 - UUID_TEXT_SIZE, UUID_TEXT_SIZE);
     ck_assert_int_eq(uuid_parse(next, &after), ST_OK);
     expect("'messages':[],'scanned':5000,'next':");
     search.after = &after;
-    browse_put_page(&new_report()->w, w.state, w.b, &search);
+    ck_assert_int_eq(browse_put_page(&new_report()->w, w.state, w.b, &search), ST_OK);
     expect("'body':'a needle'");
     ck_assert_ptr_null(strstr((const char *)out.data, "'next'"));
 }

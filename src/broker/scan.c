@@ -1,0 +1,389 @@
+/* Merges the trees of resident messages with a window of paged-out messages
+ * (broker/scan_window.h), and pages in the messages that the caller selects. */
+#include "broker/scan.h"
+
+#include "broker/dead_letters.h"
+#include "broker/internal.h"
+#include "broker/page_records.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* The sources that a scan merges. The resident ones come first. */
+enum source { SOURCE_QUEUE, SOURCE_ALSO, SOURCE_WINDOW, SOURCES };
+
+struct visit {
+    struct broker *b;
+    scan_visit_cb *visit_cb;
+    void *ctx;
+    struct bytes wanted; /* Pointers to the window entries that must be paged in. */
+};
+
+static struct stored_message
+decode(const struct window_entry *entry)
+{
+    struct slice bytes = slice_of(entry->encoded, entry->size_bytes);
+    struct stored_message stored;
+    enum status status = stored_message_next(&bytes, entry->segment, &stored);
+    assert(status == ST_OK && "a window contains only valid stored messages");
+    (void)status;
+    return stored;
+}
+
+/* Visits the entry's message unless it has left its segment. */
+static enum scan_action
+visit_entry(struct visit *visit, const struct tree_node *node)
+{
+    const struct window_entry *entry =
+        CONTAINER_OF(node, struct window_entry, in_window);
+    struct state *s = visit->b->state;
+    struct queue *q = state_queue(s, entry->queue);
+    const struct backlog_segment *g =
+        q == NULL ? NULL : backlog_find(q, entry->segment);
+    if (g == NULL || !backlog_has_message(g, entry->number))
+        return SCAN_CONTINUE;
+    struct stored_message stored = decode(entry);
+    struct message *copy = stored_message_load(s, q, &stored);
+    enum scan_action action = visit->visit_cb(visit->ctx, copy);
+    if (action != SCAN_KEEP)
+        stored_message_unload(s, copy);
+    if (action == SCAN_PAGE_IN)
+        bytes_put(&visit->wanted, &entry, sizeof(const struct window_entry *));
+    return action;
+}
+
+/* --- Page-in --- */
+
+static int
+compare_positions_cb(const void *a, const void *b)
+{
+    const struct window_entry *x = *(const struct window_entry *const *)a;
+    const struct window_entry *y = *(const struct window_entry *const *)b;
+    if (x->queue != y->queue)
+        return x->queue < y->queue ? -1 : 1;
+    if (x->segment != y->segment)
+        return x->segment < y->segment ? -1 : 1;
+    return (x->number > y->number) - (x->number < y->number);
+}
+
+/* Pages in as many of the first entries as fit into one record, and returns their
+ * number. */
+static size_t
+page_in_some(struct broker *b, const struct window_entry *const *entries, size_t count)
+{
+    const struct queue *q = state_queue(b->state, entries[0]->queue);
+    const struct backlog_segment *g = backlog_find(q, entries[0]->segment);
+    struct page_in_builder builder;
+    size_t taken = 0;
+    page_in_begin(&builder, g);
+    for (; taken < count && entries[taken]->queue == q->number &&
+           entries[taken]->segment == g->id;
+         taken++) {
+        struct stored_message stored = decode(entries[taken]);
+        if (!page_in_add(&builder, g, &stored, true))
+            break;
+    }
+    assert(taken > 0);
+    pager_page_in(b, leader_queue_of(q), &builder);
+    return taken;
+}
+
+/* A page-in has no effect that a client can see, so its records need not be in the same
+ * log entry as the current request's reply. They could be too large for that entry. */
+static void
+page_in_wanted(struct visit *visit)
+{
+    struct broker *b = visit->b;
+    const struct window_entry **entries = (void *)visit->wanted.data;
+    size_t count = visit->wanted.size / sizeof(const struct window_entry *);
+    if (count == 0)
+        return;
+    assert(b->batches.pins == 0);
+    struct current_request request = b->batches.current_request;
+    b->batches.current_request = (struct current_request){.rpc = NULL};
+    qsort(entries, count, sizeof(const struct window_entry *), compare_positions_cb);
+    for (size_t done = 0; done < count;)
+        done += page_in_some(b, entries + done, count - done);
+    b->batches.current_request = request;
+    bytes_fini(&visit->wanted);
+}
+
+/* --- Ranges --- */
+
+bool
+scan_step_id(struct uuid *id, bool is_backward)
+{
+    for (int i = UUID_SIZE - 1; i >= 0; i--)
+        if (is_backward ? id->b[i]-- != 0 : ++id->b[i] != 0)
+            return true;
+    return false;
+}
+
+struct scan_range
+scan_range_of(const struct state *s, const struct queue *q, bool is_dead)
+{
+    const struct queue *dlq = is_dead ? dead_letters_queue(s, q) : NULL;
+    /* A subscription has no paged-out messages of its own. */
+    return dlq != NULL ? (struct scan_range){.queue = dlq, .also = &q->dead}
+                       : (struct scan_range){.queue = q, .is_dead = is_dead};
+}
+
+/* Converts a range into a selection. Returns false if the range is empty. */
+static bool
+select_range(const struct scan_range *range, struct scan_selection *s)
+{
+    *s = (struct scan_selection){.class = range->class,
+                                 .queue = range->queue->number,
+                                 .has_live = !range->is_dead,
+                                 .has_dead = range->is_dead,
+                                 .is_backward = range->is_backward};
+    memset(&s->high, 0xff, sizeof s->high);
+    struct uuid *near = s->is_backward ? &s->high : &s->low;
+    if (range->last != NULL)
+        *(s->is_backward ? &s->low : &s->high) = *range->last;
+    if (range->after != NULL) {
+        *near = *range->after;
+        if (!scan_step_id(near, s->is_backward))
+            return false;
+    }
+    return uuid_compare(&s->low, &s->high) <= 0;
+}
+
+static struct tree_node *
+seek_resident(const struct tree *ids, const struct scan_selection *s)
+{
+    if (!s->is_backward)
+        return message_ids_lower(ids, &s->low, false);
+    struct tree_node *node = message_ids_lower(ids, &s->high, true);
+    return node == NULL ? tree_last(ids) : tree_prev(node);
+}
+
+static const struct uuid *
+id_at(const struct tree_node *node, enum source source)
+{
+    return source == SOURCE_WINDOW
+               ? &CONTAINER_OF(node, struct window_entry, in_window)->id
+               : &CONTAINER_OF(node, struct message, in_ids)->id;
+}
+
+/* Returns the source whose next message is the nearest within the selection, or
+ * SOURCES if there is none. */
+static enum source
+nearest_source(struct tree_node *const next[SOURCES], const struct scan_selection *s)
+{
+    enum source nearest = SOURCES;
+    const struct uuid *bound = s->is_backward ? &s->low : &s->high;
+    for (enum source source = 0; source < SOURCES; source++) {
+        if (next[source] == NULL)
+            continue;
+        const struct uuid *id = id_at(next[source], source);
+        int order = s->is_backward ? uuid_compare(bound, id) : uuid_compare(id, bound);
+        if (order < 0 || (order == 0 && nearest == SOURCES)) {
+            nearest = source;
+            bound = id;
+        }
+    }
+    return nearest;
+}
+
+/* Visits the selected messages of all sources. Returns false if the callback has ended
+ * the scan. */
+static bool
+merge(struct visit *visit,
+      struct tree_node *next[SOURCES],
+      const struct scan_selection *s,
+      struct uuid *seen)
+{
+    enum source source;
+    while ((source = nearest_source(next, s)) != SOURCES) {
+        struct tree_node *node = next[source];
+        enum scan_action action =
+            source == SOURCE_WINDOW
+                ? visit_entry(visit, node)
+                : visit->visit_cb(visit->ctx,
+                                  CONTAINER_OF(node, struct message, in_ids));
+        if (action == SCAN_STOP || action == SCAN_KEEP)
+            return false;
+        *seen = *id_at(node, source);
+        next[source] = s->is_backward ? tree_prev(node) : tree_next(node);
+    }
+    return true;
+}
+
+enum status
+scan_range(struct broker *b,
+           const struct scan_range *range,
+           scan_visit_cb *visit_cb,
+           void *ctx,
+           struct scan_progress *ret_progress)
+{
+    const struct queue *q = range->queue;
+    struct visit visit = {b, visit_cb, ctx, {0}};
+    struct window_view view = {.entries = NULL};
+    struct scan_selection s;
+    *ret_progress = (struct scan_progress){.is_end = true};
+    if (range->after != NULL)
+        ret_progress->seen = *range->after;
+    if (!select_range(range, &s))
+        return ST_OK;
+    if (!range->is_resident_only && q->segments.count > 0) {
+        enum status status = scan_window_request(b, &s, &view);
+        if (status != ST_OK)
+            return status;
+    }
+    struct tree_node *next[SOURCES] = {
+        [SOURCE_QUEUE] = seek_resident(range->is_dead ? &q->dead : &q->messages, &s)};
+    if (range->also != NULL)
+        next[SOURCE_ALSO] = seek_resident(range->also, &s);
+    if (view.entries != NULL)
+        next[SOURCE_WINDOW] = scan_window_seek(
+            view.entries, s.is_backward ? &s.high : &s.low, s.is_backward);
+    if (view.is_partial)
+        *(s.is_backward ? &s.low : &s.high) = view.horizon;
+    bool is_complete = merge(&visit, next, &s, &ret_progress->seen);
+    ret_progress->is_end = is_complete && !view.is_partial;
+    if (is_complete && view.is_partial)
+        ret_progress->seen = view.horizon;
+    page_in_wanted(&visit);
+    return ST_OK;
+}
+
+struct uuid
+scan_max_id(const struct queue *q, bool is_dead)
+{
+    const struct tree_node *last = tree_last(is_dead ? &q->dead : &q->messages);
+    struct uuid max = {{0}};
+    if (last != NULL)
+        max = *id_at(last, SOURCE_QUEUE);
+    for (struct tree_node *n = tree_first(&q->segments); n != NULL; n = tree_next(n)) {
+        const struct backlog_segment *g =
+            CONTAINER_OF(n, struct backlog_segment, in_segments);
+        if ((g->stream.kind == BACKLOG_DEAD) == is_dead &&
+            uuid_compare(&g->max_id, &max) > 0)
+            max = g->max_id;
+    }
+    return max;
+}
+
+/* --- Ids --- */
+
+/* Visits the paged-out messages with the ids that s lists. */
+static enum status
+visit_ids(struct visit *visit, struct scan_selection *s)
+{
+    struct window_view view;
+    s->low = s->high = s->ids[0];
+    for (uint32_t i = 1; i < s->id_count; i++) {
+        if (uuid_compare(&s->ids[i], &s->low) < 0)
+            s->low = s->ids[i];
+        if (uuid_compare(&s->ids[i], &s->high) > 0)
+            s->high = s->ids[i];
+    }
+    enum status status = scan_window_request(visit->b, s, &view);
+    if (status != ST_OK || view.entries == NULL)
+        return status;
+    struct tree_node *next[SOURCES] = {[SOURCE_WINDOW] = tree_first(view.entries)};
+    struct uuid seen;
+    (void)merge(visit, next, s, &seen);
+    page_in_wanted(visit);
+    return ST_OK;
+}
+
+enum status
+scan_ids(struct broker *b,
+         const struct scan_ids *ids,
+         scan_visit_cb *visit_cb,
+         void *ctx)
+{
+    struct visit visit = {b, visit_cb, ctx, {0}};
+    struct scan_selection s = {
+        .class = ids->class,
+        .queue = ids->queue == NULL ? 0 : ids->queue->number,
+        .requester = ids->requester == NULL ? 0 : ids->requester->number,
+        .has_live = true,
+        .has_dead = true,
+        .id_count = ids->count,
+    };
+    assert(ids->count > 0 && ids->count <= SCAN_IDS_MAX);
+    memcpy(s.ids, ids->ids, ids->count * sizeof s.ids[0]);
+    return visit_ids(&visit, &s);
+}
+
+static struct message *
+find_resident(const struct state *s,
+              const struct queue *q,
+              const struct uuid *id,
+              unsigned flags)
+{
+    struct message *m = queue_message(q, id);
+    if (m != NULL && m->state != MESSAGE_DEAD && (flags & FIND_LIVE) != 0)
+        return m;
+    return (flags & FIND_DEAD) != 0 ? dead_letters_find(s, q, id) : NULL;
+}
+
+static enum scan_action
+page_in_cb(void *ctx, struct message *m)
+{
+    (void)ctx;
+    (void)m;
+    return SCAN_PAGE_IN;
+}
+
+static enum scan_action
+keep_cb(void *ctx, struct message *m)
+{
+    *(struct message **)ctx = m;
+    return SCAN_KEEP;
+}
+
+enum status
+scan_find(struct broker *b,
+          const struct queue *q,
+          const struct uuid *id,
+          unsigned flags,
+          struct message **ret_message)
+{
+    struct message *m = find_resident(b->state, q, id, flags);
+    if (m == NULL) {
+        bool is_change = (flags & FIND_PAGE_IN) != 0;
+        struct scan_range range = scan_range_of(b->state, q, (flags & FIND_DEAD) != 0);
+        struct visit visit = {b, is_change ? page_in_cb : keep_cb, &m, {0}};
+        struct scan_selection s = {.queue = range.queue->number,
+                                   .has_live =
+                                       (flags & FIND_LIVE) != 0 || !range.is_dead,
+                                   .has_dead = range.is_dead,
+                                   .id_count = 1,
+                                   .ids = {*id}};
+        enum status status = visit_ids(&visit, &s);
+        if (status != ST_OK)
+            return status;
+        if (is_change)
+            m = find_resident(b->state, q, id, flags);
+    }
+    *ret_message = m;
+    return m != NULL ? ST_OK : ST_NOTFOUND;
+}
+
+bool
+scan_is_resident(const struct message *m)
+{
+    return queue_message(m->queue, &m->id) == m;
+}
+
+void
+scan_release(struct broker *b, struct message *m)
+{
+    if (m != NULL && !scan_is_resident(m))
+        stored_message_unload(b->state, m);
+}
+
+unsigned
+scan_failure(enum status status)
+{
+    if (status == ST_OK)
+        return 0;
+    if (status == ST_NOTFOUND)
+        return FAILURE_NO_MESSAGE;
+    return status == ST_IO ? FAILURE_BACKLOG_READ : FAILURE_BACKLOG_SEARCH;
+}

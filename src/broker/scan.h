@@ -1,0 +1,137 @@
+/* Finds messages by id or lists them in id order, whether they are resident or paged
+ * out (queue/backlog.h).
+ *
+ * A scan calls a function for each message. If it needs data from the disk, it starts
+ * to read that data and returns ST_AGAIN without having called the function. The caller
+ * then repeats the same call until it gets another result, at least once a second. The
+ * caller holds no resource in the meantime and may give up at any time.
+ *
+ * A paged-out message is presented as a temporary copy. To change such a message, the
+ * caller asks the scan to page it in, and then uses the code for resident messages. The
+ * message stays resident until the next broker_tick().
+ *
+ * Leader only, and core thread only. */
+#ifndef HF_BROKER_SCAN_H
+#define HF_BROKER_SCAN_H
+
+#include "queue/state.h"
+
+#define SCAN_IDS_MAX   16
+/* A scan for a client fails after it has read this much without a result. */
+#define SCAN_MAX_BYTES (UINT64_C(1) << 30)
+
+struct broker;
+
+/* Each class of scans has its own memory, so no class can starve another. */
+enum scan_class {
+    SCAN_FOR_REQUEST,
+    /* A search for the messages of receipt handles. Its read rate is limited, and it
+     * skips segments in which no message has ever been leased. */
+    SCAN_FOR_HANDLES,
+    SCAN_FOR_TASK, /* Background work, to which SCAN_MAX_BYTES does not apply. */
+    SCAN_CLASSES
+};
+
+enum scan_action {
+    SCAN_CONTINUE,
+    /* Continues, and makes the message resident before the scan returns. A scan that
+     * may get this result must not run while a batch is pinned. */
+    SCAN_PAGE_IN,
+    /* Ends the scan before this message, which does not count as visited. */
+    SCAN_STOP,
+    /* Ends the scan. The caller keeps the message and must call scan_release(). */
+    SCAN_KEEP,
+};
+
+/* Visits one message, and must not change the state. */
+typedef enum scan_action scan_visit_cb(void *ctx, struct message *m);
+
+struct scan_range {
+    enum scan_class class;
+    const struct queue *queue;
+    /* If set, the scan visits q's own dead letters instead of its other messages. */
+    bool is_dead;
+    /* If not NULL, the scan also visits this tree of resident messages. */
+    const struct tree *also;
+    bool is_backward;
+    bool is_resident_only;
+    /* The scan starts just beyond this id, or at the first message if it is NULL. */
+    const struct uuid *after;
+    const struct uuid *last; /* The last id to visit, or NULL for no limit. */
+};
+
+struct scan_progress {
+    /* True if the scan has visited all messages of its range. Otherwise the callback
+     * ended it, or the remaining messages need another read. */
+    bool is_end;
+    /* The scan has visited all messages up to this id. Unless is_end is set, another
+     * scan can continue after it. */
+    struct uuid seen;
+};
+
+/* Returns the range of q's waiting and in-flight messages, or of its dead letters if
+ * is_dead is true. The latter includes a subscription's NAME.dlq. */
+struct scan_range
+scan_range_of(const struct state *s, const struct queue *q, bool is_dead);
+
+/* Visits the first messages of the range in id order, and stores how far it got. One
+ * call visits at most LIMIT_BULK_MESSAGES paged-out messages with about 4 MiB. The
+ * callback must limit the number of resident messages. The errors are:
+ * - ST_AGAIN if the call must be repeated later.
+ * - ST_TIMEOUT if the scan has exceeded SCAN_MAX_BYTES.
+ * - ST_IO if a segment that it needs is missing or corrupt. */
+enum status scan_range(struct broker *b,
+                       const struct scan_range *range,
+                       scan_visit_cb *visit_cb,
+                       void *ctx,
+                       struct scan_progress *ret_progress) MUST_USE;
+
+struct scan_ids {
+    enum scan_class class;
+    const struct queue *queue; /* The queue to search, or NULL for all queues. */
+    /* For SCAN_FOR_HANDLES, the queue that received the request. */
+    const struct queue *requester;
+    uint32_t count;
+    struct uuid ids[SCAN_IDS_MAX];
+};
+
+/* Visits the paged-out messages and dead letters that have one of the ids. Does not
+ * visit resident messages. Has the errors of scan_range(). */
+enum status scan_ids(struct broker *b,
+                     const struct scan_ids *ids,
+                     scan_visit_cb *visit_cb,
+                     void *ctx) MUST_USE;
+
+/* The flags of scan_find(). At least one of the first two is required. */
+#define FIND_LIVE    1u /* Finds waiting and in-flight messages. */
+#define FIND_DEAD    2u /* Finds dead letters, also in a subscription's NAME.dlq. */
+#define FIND_PAGE_IN 4u /* Makes the message resident, so that it can be changed. */
+
+/* Stores q's message with this id in *ret_message. Unless FIND_PAGE_IN is set, it may
+ * be a copy, and the caller must pass it to scan_release(). Returns ST_NOTFOUND if there
+ * is no such message, or an error of scan_range(). */
+enum status scan_find(struct broker *b,
+                      const struct queue *q,
+                      const struct uuid *id,
+                      unsigned flags,
+                      struct message **ret_message) MUST_USE;
+
+/* Returns true if m is a resident message, and false if it is a copy. */
+bool scan_is_resident(const struct message *m);
+
+/* Frees m if it is a copy. m may be NULL. Call it before the state changes. */
+void scan_release(struct broker *b, struct message *m);
+
+/* Returns the error code (rpc/error.h) for a status from a function in this header, or 0
+ * for ST_OK. ST_AGAIN yields the code for a caller that cannot wait any longer. */
+unsigned scan_failure(enum status status);
+
+/* Changes *id to the next possible id, or to the previous one if is_backward is true.
+ * Returns false if there is no such id. */
+bool scan_step_id(struct uuid *id, bool is_backward);
+
+/* Returns the highest id that one of q's own dead letters can have, or one of its other
+ * messages if is_dead is false. Returns the zero id if there are none. O(segments). */
+struct uuid scan_max_id(const struct queue *q, bool is_dead);
+
+#endif

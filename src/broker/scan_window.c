@@ -1,0 +1,638 @@
+/* Fills windows from segment files.
+ *
+ * A new window lists the extents (byte ranges of segments) that may contain selected
+ * ids, and sorts them from the near end of its range to the far end. It then reads them
+ * in that order. It skips an extent whose ids lie outside the range, which shrinks as
+ * the window fills.
+ *
+ * The manifest has only one id range for each segment. While a window reads, it
+ * therefore records the id range of every ZONE_BYTES of the file in a zone map. Later
+ * windows read only the zones that they need. */
+#include "broker/scan_window.h"
+
+#include "base/mem.h"
+#include "broker/backlog_reader.h"
+#include "broker/internal.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#define ZONE_BYTES          (256u << 10)
+#define ZONES_MAX           ((BACKLOG_SEGMENT_BYTES + BACKLOG_PAGE_BYTES) / ZONE_BYTES + 1)
+#define CHUNK_BYTES         (1u << 20)
+/* A read counts as at least this many bytes towards the limits. */
+#define READ_MIN_BYTES      4096
+/* The read rate of one window of the class SCAN_FOR_HANDLES. */
+#define HANDLE_BYTES_PER_US 32
+/* A search for a list of ids fails if it finds more than this. Only the copies of a
+ * topic message in many dead-letter queues can reach this limit. */
+#define ID_WINDOW_BYTES     (SCAN_IDS_MAX * BACKLOG_PAGE_BYTES)
+/* How long a window survives without a request, before and after its first use. */
+#define ABANDONED_MS        1000
+#define CACHED_MS           10000
+#define CHECK_MS            100
+
+static const unsigned SLOTS[SCAN_CLASSES] = {
+    [SCAN_FOR_HANDLES] = 4, [SCAN_FOR_REQUEST] = WINDOW_SLOTS, [SCAN_FOR_TASK] = 4};
+
+/* A byte range of a segment, and bounds on the ids of the messages in it. */
+struct zone {
+    uint32_t offset;
+    uint32_t end;
+    struct uuid min_id;
+    struct uuid max_id;
+};
+
+/* The zones of one segment in file order. They cover all remaining messages before the
+ * end of the last zone. */
+struct zone_map {
+    uint32_t queue;
+    uint64_t segment;
+    uint32_t count;
+    struct zone zones[ZONES_MAX];
+};
+
+struct extent {
+    uint32_t queue;
+    uint64_t segment;
+    struct zone zone;
+};
+
+struct scan_window {
+    struct scan_selection selection;
+    unsigned slot;
+    struct timer timer;
+    /* ST_AGAIN while the window is being filled, ST_OK once it is complete, or the
+     * error for its requester. */
+    enum status status;
+    bool is_used;          /* True once a requester has received the complete window. */
+    bool is_shortened;     /* True if the far end of the range has moved. */
+    uint64_t requested_ms; /* The monotonic time of the last request. */
+    struct tree entries;
+    uint64_t entry_bytes;
+    struct bytes extents; /* An array of struct extent. */
+    size_t next_extent;
+    bool is_in_extent; /* True if the reader is positioned within the next extent. */
+    struct backlog_reader reader;
+    uint64_t read_bytes;
+};
+
+/* --- Selections --- */
+
+static bool
+is_between(const struct uuid *id, const struct uuid *min, const struct uuid *max)
+{
+    return uuid_compare(id, min) >= 0 && uuid_compare(id, max) <= 0;
+}
+
+/* Returns true if the selection includes an id between *min and *max. */
+static bool
+selects_ids(const struct scan_selection *s,
+            const struct uuid *min,
+            const struct uuid *max)
+{
+    for (uint32_t i = 0; i < s->id_count; i++)
+        if (is_between(&s->ids[i], min, max))
+            return true;
+    return s->id_count == 0 && uuid_compare(min, &s->high) <= 0 &&
+           uuid_compare(max, &s->low) >= 0;
+}
+
+static bool
+selects_stream(const struct scan_selection *s,
+               uint32_t queue,
+               const struct backlog_stream *stream)
+{
+    return (s->queue == 0 || s->queue == queue) &&
+           (stream->kind == BACKLOG_DEAD ? s->has_dead : s->has_live);
+}
+
+static bool
+selects_segment(const struct scan_selection *s, const struct backlog_segment *g)
+{
+    return selects_stream(s, g->queue, &g->stream) &&
+           (s->class != SCAN_FOR_HANDLES || g->left.with_handle > 0) &&
+           selects_ids(s, &g->min_id, &g->max_id);
+}
+
+/* Returns the selected segment that follows g, or the first one if g is NULL. Returns
+ * NULL at the end. */
+static const struct backlog_segment *
+next_segment(const struct state *state,
+             const struct scan_selection *s,
+             const struct backlog_segment *g)
+{
+    const struct queue *q;
+    if (g != NULL || s->queue != 0)
+        q = state_queue(state, g != NULL ? g->queue : s->queue);
+    else
+        q = state_queue_from(state, slice_from_text(""), false);
+    while (q != NULL) { /* bound: LIMIT_QUEUES */
+        struct tree_node *n =
+            g != NULL ? tree_next(&g->in_segments) : tree_first(&q->segments);
+        for (; n != NULL; n = tree_next(n)) {
+            g = CONTAINER_OF(n, struct backlog_segment, in_segments);
+            if (selects_segment(s, g))
+                return g;
+        }
+        g = NULL;
+        q = s->queue == 0 ? state_queue_next(q) : NULL;
+    }
+    return NULL;
+}
+
+/* Returns true if the window can serve a request for the selection s. */
+static bool
+serves(const struct scan_window *w, const struct scan_selection *s)
+{
+    const struct scan_selection *own = &w->selection;
+    if (own->queue != s->queue || own->has_live != s->has_live ||
+        own->has_dead != s->has_dead || own->is_backward != s->is_backward ||
+        own->id_count != s->id_count)
+        return false;
+    if (s->id_count > 0)
+        return memcmp(own->ids, s->ids, s->id_count * sizeof s->ids[0]) == 0;
+    return is_between(s->is_backward ? &s->high : &s->low, &own->low, &own->high) &&
+           (w->is_shortened ||
+            is_between(s->is_backward ? &s->low : &s->high, &own->low, &own->high));
+}
+
+/* --- Zone maps --- */
+
+static struct zone_map *
+find_zone_map(const struct broker *b, const struct backlog_segment *g)
+{
+    struct zone_map *map = b->scans.zone_maps[g->id % ZONE_MAPS];
+    return map != NULL && map->segment == g->id && map->queue == g->queue ? map : NULL;
+}
+
+/* Returns the offset from which the map, which may be NULL, does not describe g. */
+static uint32_t
+unmapped_offset(const struct zone_map *map, const struct backlog_segment *g)
+{
+    uint32_t end = map == NULL ? 0 : map->zones[map->count - 1].end;
+    return end > g->front.offset ? end : g->front.offset;
+}
+
+/* Adds a message to the segment's zone map if it is the first unmapped message. */
+static void
+map_message(struct broker *b,
+            const struct backlog_segment *g,
+            const struct stored_message *stored)
+{
+    const struct uuid *id = &stored->message.id;
+    struct zone_map *map = find_zone_map(b, g);
+    if (stored->offset != unmapped_offset(map, g))
+        return;
+    if (map == NULL) {
+        struct zone_map **slot = &b->scans.zone_maps[g->id % ZONE_MAPS];
+        if (*slot == NULL)
+            *slot = mem_alloc(sizeof **slot);
+        map = *slot;
+        map->queue = g->queue;
+        map->segment = g->id;
+        map->count = 0;
+    }
+    struct zone *zone = map->count == 0 ? NULL : &map->zones[map->count - 1];
+    if (zone == NULL ||
+        (zone->end - zone->offset >= ZONE_BYTES && map->count < ZONES_MAX)) {
+        zone = &map->zones[map->count++];
+        *zone = (struct zone){stored->offset, stored->offset, *id, *id};
+    }
+    zone->end = stored->offset + (uint32_t)stored->encoded.size;
+    if (uuid_compare(id, &zone->min_id) < 0)
+        zone->min_id = *id;
+    if (uuid_compare(id, &zone->max_id) > 0)
+        zone->max_id = *id;
+}
+
+/* --- Entries --- */
+
+static struct window_entry *
+entry_of(const struct tree_node *node)
+{
+    return CONTAINER_OF(node, struct window_entry, in_window);
+}
+
+static int
+compare_id_cb(const void *key, const struct tree_node *node)
+{
+    return uuid_compare(key, &entry_of(node)->id);
+}
+
+static int
+compare_entries_cb(const struct tree_node *a, const struct tree_node *b)
+{
+    const struct window_entry *x = entry_of(a);
+    const struct window_entry *y = entry_of(b);
+    int order = uuid_compare(&x->id, &y->id);
+    if (order != 0)
+        return order;
+    if (x->queue != y->queue)
+        return x->queue < y->queue ? -1 : 1;
+    if (x->segment != y->segment)
+        return x->segment < y->segment ? -1 : 1;
+    return (x->number > y->number) - (x->number < y->number);
+}
+
+/* Several entries can have the same id, so this function cannot use tree_find(). */
+struct tree_node *
+scan_window_seek(const struct tree *entries, const struct uuid *id, bool is_backward)
+{
+    struct tree_node *node = tree_lower(entries, id, is_backward, compare_id_cb);
+    if (!is_backward)
+        return node;
+    return node == NULL ? tree_last(entries) : tree_prev(node);
+}
+
+static void
+remove_entry(struct scan_window *w, struct tree_node *node)
+{
+    w->entry_bytes -= entry_of(node)->size_bytes;
+    tree_remove(&w->entries, node);
+    mem_free(entry_of(node));
+}
+
+/* Shortens the range until the window is within its limits or has only one id. */
+static void
+shorten(struct scan_window *w)
+{
+    struct scan_selection *s = &w->selection;
+    struct tree *entries = &w->entries;
+    while ((w->entry_bytes > WINDOW_BYTES || entries->count > LIMIT_BULK_MESSAGES) &&
+           compare_id_cb(&entry_of(entries->first)->id, entries->last) != 0) {
+        struct tree_node **far = s->is_backward ? &entries->first : &entries->last;
+        struct uuid *bound = s->is_backward ? &s->low : &s->high;
+        *bound = entry_of(*far)->id;
+        while (compare_id_cb(bound, *far) == 0)
+            remove_entry(w, *far);
+        (void)scan_step_id(bound, !s->is_backward);
+        w->is_shortened = true;
+    }
+}
+
+/* Adds a copy of a selected message to the window. */
+static void
+add_entry(struct scan_window *w, uint64_t segment, const struct stored_message *stored)
+{
+    struct window_entry *entry = mem_alloc(sizeof *entry + stored->encoded.size);
+    *entry = (struct window_entry){.id = stored->message.id,
+                                   .queue = stored->queue,
+                                   .number = stored->number,
+                                   .segment = segment,
+                                   .size_bytes = (uint32_t)stored->encoded.size};
+    memcpy(entry->encoded, stored->encoded.data, stored->encoded.size);
+    tree_insert(&w->entries, &entry->in_window);
+    w->entry_bytes += entry->size_bytes;
+    if (w->selection.id_count == 0)
+        shorten(w);
+    else if (w->entry_bytes > ID_WINDOW_BYTES)
+        w->status = ST_TIMEOUT;
+}
+
+/* --- Creating and freeing windows --- */
+
+static void
+add_extent(struct scan_window *w, const struct backlog_segment *g, struct zone zone)
+{
+    struct extent extent = {g->queue, g->id, zone};
+    if (zone.end > g->front.offset && zone.end > zone.offset &&
+        selects_ids(&w->selection, &zone.min_id, &zone.max_id))
+        bytes_put(&w->extents, &extent, sizeof extent);
+}
+
+static void
+add_extents(const struct broker *b,
+            struct scan_window *w,
+            const struct backlog_segment *g)
+{
+    const struct zone_map *map = find_zone_map(b, g);
+    struct zone rest = {unmapped_offset(map, g), g->size_bytes, g->min_id, g->max_id};
+    for (uint32_t i = 0; map != NULL && i < map->count; i++)
+        add_extent(w, g, map->zones[i]);
+    if (map != NULL && g->ids_ascend)
+        rest.min_id = map->zones[map->count - 1].max_id;
+    add_extent(w, g, rest);
+}
+
+/* Orders extents with equal ids, so that the order does not depend on the C library. */
+static int
+compare_positions(const struct extent *x, const struct extent *y)
+{
+    if (x->segment != y->segment)
+        return x->segment < y->segment ? -1 : 1;
+    return (x->zone.offset > y->zone.offset) - (x->zone.offset < y->zone.offset);
+}
+
+static int
+compare_forward_cb(const void *a, const void *b)
+{
+    const struct extent *x = a;
+    const struct extent *y = b;
+    int order = uuid_compare(&x->zone.min_id, &y->zone.min_id);
+    return order != 0 ? order : compare_positions(x, y);
+}
+
+static int
+compare_backward_cb(const void *a, const void *b)
+{
+    const struct extent *x = a;
+    const struct extent *y = b;
+    int order = uuid_compare(&y->zone.max_id, &x->zone.max_id);
+    return order != 0 ? order : compare_positions(x, y);
+}
+
+static struct scan_window *
+window_new(struct broker *b, const struct scan_selection *s, unsigned slot)
+{
+    struct scan_window *w = mem_calloc(1, sizeof *w);
+    w->selection = *s;
+    w->slot = slot;
+    w->status = ST_AGAIN;
+    w->timer = (struct timer){.kind = TIMER_SCAN, .owner = w};
+    tree_init(&w->entries, compare_entries_cb);
+    backlog_reader_init(
+        &w->reader, s->class == SCAN_FOR_TASK ? READ_BACKGROUND : READ_SCAN, &w->timer);
+    const struct backlog_segment *g = NULL;
+    while ((g = next_segment(b->state, s, g)) != NULL)
+        add_extents(b, w, g);
+    if (w->extents.size > 0)
+        qsort(w->extents.data, w->extents.size / sizeof(struct extent),
+              sizeof(struct extent),
+              s->is_backward ? compare_backward_cb : compare_forward_cb);
+    b->scans.windows[s->class][slot] = w;
+    b->scans.window_count++;
+    return w;
+}
+
+static void
+window_free(struct broker *b, struct scan_window *w)
+{
+    if (w == NULL)
+        return;
+    backlog_reader_release(b, &w->reader);
+    timer_cancel(b, &w->timer);
+    while (w->entries.count > 0)
+        remove_entry(w, tree_first(&w->entries));
+    bytes_fini(&w->extents);
+    b->scans.windows[w->selection.class][w->slot] = NULL;
+    b->scans.window_count--;
+    mem_free(w);
+}
+
+void
+scan_windows_drop(struct broker *b)
+{
+    for (unsigned class = 0; class < SCAN_CLASSES; class ++)
+        for (unsigned slot = 0; slot < WINDOW_SLOTS; slot++)
+            window_free(b, b->scans.windows[class][slot]);
+    for (unsigned i = 0; i < ZONE_MAPS; i++)
+        mem_free(b->scans.zone_maps[i]);
+    b->scans = (struct scans){.window_count = 0};
+}
+
+/* --- Filling windows --- */
+
+/* Returns true if the reader has passed the last message of the extent that the window
+ * needs. */
+static bool
+handle_message(struct broker *b,
+               struct scan_window *w,
+               const struct backlog_segment *g,
+               const struct stored_message *stored)
+{
+    const struct uuid *id = &stored->message.id;
+    w->read_bytes += stored->encoded.size;
+    map_message(b, g, stored);
+    if (backlog_has_message(g, stored->number) && selects_ids(&w->selection, id, id))
+        add_entry(w, g->id, stored);
+    return g->ids_ascend && uuid_compare(id, &w->selection.high) >= 0;
+}
+
+/* Processes the available bytes of an extent. Returns true if it is finished. */
+static bool
+read_extent(struct broker *b, struct scan_window *w, const struct extent *extent)
+{
+    const struct zone *zone = &extent->zone;
+    const struct queue *q = state_queue(b->state, extent->queue);
+    const struct backlog_segment *g =
+        q == NULL ? NULL : backlog_find(q, extent->segment);
+    if (g == NULL || g->front.offset >= zone->end ||
+        !selects_ids(&w->selection, &zone->min_id, &zone->max_id))
+        return true;
+    if (!w->is_in_extent) {
+        uint32_t offset =
+            zone->offset > g->front.offset ? zone->offset : g->front.offset;
+        uint32_t max_bytes = w->selection.id_count > 0 ? ZONE_BYTES : CHUNK_BYTES;
+        uint32_t bytes = zone->end - offset;
+        /* A zone is a little larger than ZONE_BYTES, but should need only one read. */
+        backlog_reader_seek(b, &w->reader, g, offset,
+                            bytes < max_bytes + ZONE_BYTES ? bytes : max_bytes);
+        w->is_in_extent = true;
+        w->read_bytes += READ_MIN_BYTES;
+    }
+    while (w->reader.offset < zone->end) { /* bound: the messages of one chunk */
+        struct stored_message stored;
+        enum reader_result result = backlog_reader_next(b, &w->reader, g, &stored);
+        if (result == READER_UNREADABLE)
+            w->status = ST_IO;
+        if (w->status != ST_AGAIN || result == READER_WAIT)
+            return false;
+        if (result == READER_END || handle_message(b, w, g, &stored))
+            break;
+    }
+    return true;
+}
+
+static void
+fill(struct broker *b, struct scan_window *w)
+{
+    const struct extent *extents = (const void *)w->extents.data;
+    size_t count = w->extents.size / sizeof *extents;
+    while (w->next_extent < count && read_extent(b, w, &extents[w->next_extent])) {
+        w->next_extent++;
+        w->is_in_extent = false;
+    }
+    if (w->status == ST_AGAIN && w->next_extent == count)
+        w->status = ST_OK;
+    if (w->status == ST_AGAIN && w->selection.class != SCAN_FOR_TASK &&
+        w->read_bytes > SCAN_MAX_BYTES)
+        w->status = ST_TIMEOUT;
+    if (w->status != ST_AGAIN) {
+        backlog_reader_release(b, &w->reader);
+        bytes_fini(&w->extents);
+    }
+}
+
+/* Fills a window of the class SCAN_FOR_HANDLES at no more than HANDLE_BYTES_PER_US. The
+ * limit belongs to the slot, so it also applies to a series of short searches. */
+static void
+fill_slowly(struct broker *b, struct scan_window *w)
+{
+    uint64_t *next_us = &b->scans.handle_reads_us[w->slot];
+    uint64_t now_us = 1000 * b->clock.mono_ms;
+    uint64_t before = w->read_bytes;
+    if (*next_us >= now_us + 1000) {
+        timer_set(b, &w->timer, b->clock.time_ms + (*next_us - now_us) / 1000);
+        return;
+    }
+    fill(b, w);
+    *next_us = (*next_us > now_us ? *next_us : now_us) +
+               (w->read_bytes - before) / HANDLE_BYTES_PER_US;
+}
+
+void
+scan_window_step(struct broker *b, struct scan_window *w)
+{
+    if (b->clock.mono_ms - w->requested_ms >= (w->is_used ? CACHED_MS : ABANDONED_MS)) {
+        window_free(b, w);
+        return;
+    }
+    timer_set(b, &w->timer, b->clock.time_ms + CHECK_MS);
+    if (w->status == ST_AGAIN && w->selection.class == SCAN_FOR_HANDLES)
+        fill_slowly(b, w);
+    else if (w->status == ST_AGAIN)
+        fill(b, w);
+}
+
+/* --- Requests --- */
+
+/* Returns a slot for a new window, after freeing the least recently used window if
+ * necessary. Returns WINDOW_SLOTS if the request must wait. A queue gets only one slot
+ * of SCAN_FOR_HANDLES, so that its clients cannot delay those of all other queues. */
+static unsigned
+take_slot(struct broker *b, const struct scan_selection *s)
+{
+    struct scan_window **windows = b->scans.windows[s->class];
+    unsigned best = WINDOW_SLOTS;
+    uint64_t best_ms = UINT64_MAX;
+    for (unsigned slot = 0; slot < SLOTS[s->class]; slot++) {
+        const struct scan_window *w = windows[slot];
+        if (w != NULL && s->requester != 0 && w->selection.requester == s->requester) {
+            best = w->is_used ? slot : WINDOW_SLOTS;
+            break;
+        }
+        uint64_t used_ms = w == NULL ? 0 : w->is_used ? w->requested_ms : UINT64_MAX;
+        if (used_ms < best_ms) {
+            best = slot;
+            best_ms = used_ms;
+        }
+    }
+    if (best < WINDOW_SLOTS)
+        window_free(b, windows[best]);
+    return best;
+}
+
+static struct scan_window *
+find_window(const struct broker *b, const struct scan_selection *s)
+{
+    for (unsigned slot = 0; slot < WINDOW_SLOTS; slot++) {
+        struct scan_window *w = b->scans.windows[s->class][slot];
+        if (w != NULL && serves(w, s))
+            return w;
+    }
+    return NULL;
+}
+
+enum status
+scan_window_request(struct broker *b,
+                    const struct scan_selection *s,
+                    struct window_view *ret_view)
+{
+    struct scan_window *w = find_window(b, s);
+    *ret_view = (struct window_view){.entries = NULL};
+    if (w == NULL) {
+        if (b->state->backlog_segments == 0 || next_segment(b->state, s, NULL) == NULL)
+            return ST_OK;
+        unsigned slot = take_slot(b, s);
+        if (slot == WINDOW_SLOTS)
+            return ST_AGAIN;
+        w = window_new(b, s, slot);
+        w->requested_ms = b->clock.mono_ms;
+        scan_window_step(b, w);
+    }
+    enum status status = w->status;
+    w->requested_ms = b->clock.mono_ms;
+    if (status != ST_OK) {
+        if (status != ST_AGAIN)
+            window_free(b, w);
+        return status;
+    }
+    const struct scan_selection *own = &w->selection;
+    w->is_used = true;
+    ret_view->entries = &w->entries;
+    ret_view->horizon = s->is_backward ? own->low : own->high;
+    ret_view->is_partial =
+        !is_between(s->is_backward ? &s->low : &s->high, &own->low, &own->high);
+    return ST_OK;
+}
+
+/* --- Page-out --- */
+
+static const struct uuid *
+listed_id(const struct record_page_out *page, size_t i)
+{
+    return (const struct uuid *)(page->ids.data + i * UUID_SIZE);
+}
+
+static bool
+selects_page(const struct scan_selection *s,
+             const struct queue *q,
+             const struct record_page_out *page)
+{
+    if (!selects_stream(s, q->number, &page->stream))
+        return false;
+    for (size_t i = 0; i < page->ids.size / UUID_SIZE; i++)
+        if (selects_ids(s, listed_id(page, i), listed_id(page, i)))
+            return true;
+    return false;
+}
+
+/* Encodes the page's messages as the segment will store them, and adds the selected
+ * ones to the window. Reading them from the file instead would have to wait for their
+ * commit, and the window might never catch up with further page-outs. */
+static void
+add_page(struct scan_window *w,
+         const struct queue *q,
+         const struct record_page_out *page)
+{
+    const struct backlog_segment *g = backlog_find(q, page->segment);
+    uint32_t number = g == NULL ? 0 : g->count;
+    uint32_t offset = page->offset;
+    struct bytes encoded = {0};
+    for (size_t i = 0; i < page->ids.size / UUID_SIZE; i++) {
+        const struct message *m = queue_message(q, listed_id(page, i));
+        bytes_clear(&encoded);
+        (void)stored_message_put(&encoded, m, page->segment, offset, number);
+        const struct stored_message stored = {
+            .encoded = slice_of(encoded.data, encoded.size),
+            .queue = q->number,
+            .number = number++,
+            .message.id = m->id,
+        };
+        offset += (uint32_t)encoded.size;
+        if (selects_ids(&w->selection, &m->id, &m->id))
+            add_entry(w, page->segment, &stored);
+    }
+    bytes_fini(&encoded);
+}
+
+void
+scan_windows_before_page_out(struct broker *b,
+                             const struct queue *q,
+                             const struct record_page_out *page)
+{
+    for (unsigned i = 0; b->scans.window_count > 0 && i < SCAN_CLASSES * WINDOW_SLOTS;
+         i++) {
+        struct scan_window *w = b->scans.windows[i / WINDOW_SLOTS][i % WINDOW_SLOTS];
+        if (w == NULL || (w->status != ST_OK && w->status != ST_AGAIN) ||
+            !selects_page(&w->selection, q, page))
+            continue;
+        /* Nobody waits for a window that has been used, so it is not worth updating. */
+        if (w->is_used)
+            window_free(b, w);
+        else
+            add_page(w, q, page);
+    }
+}

@@ -1,0 +1,103 @@
+/* Reads paged-out messages from backlog segments into windows, for broker/scan.h.
+ *
+ * A window is a cache of all paged-out messages that match a selection, which is an id
+ * range or a short list of ids. The first request for a selection creates the window
+ * and starts to fill it. The requester repeats its request until the window is
+ * complete. Nobody owns a window, so a requester may disappear at any time. A window
+ * that nobody requests is freed.
+ *
+ * A window over an id range holds at most WINDOW_BYTES or LIMIT_BULK_MESSAGES messages.
+ * If more messages match, the window shortens its range at the far end.
+ *
+ * Invariant W1: a complete window contains every paged-out message of its selection.
+ * To keep this true, the pager reports each page-out. A window may also contain
+ * messages that have left their segment, so its user must check the manifest.
+ *
+ * Private to src/broker. Leader only. */
+#ifndef HF_BROKER_SCAN_WINDOW_H
+#define HF_BROKER_SCAN_WINDOW_H
+
+#include "broker/scan.h"
+#include "queue/backlog.h"
+
+#define WINDOW_BYTES (4u << 20)
+#define WINDOW_SLOTS 8 /* The maximum number of windows in one enum scan_class. */
+#define ZONE_MAPS    256
+
+struct scan_window;
+struct zone_map;
+
+struct scans {
+    struct scan_window *windows[SCAN_CLASSES][WINDOW_SLOTS];
+    uint32_t window_count;
+    /* For each slot of SCAN_FOR_HANDLES, the monotonic time in microseconds before
+     * which its window must not read. */
+    uint64_t handle_reads_us[WINDOW_SLOTS];
+    /* A cache of the id ranges within segments, indexed by segment id modulo
+     * ZONE_MAPS. */
+    struct zone_map *zone_maps[ZONE_MAPS];
+};
+
+struct scan_selection {
+    enum scan_class class;
+    uint32_t queue; /* The number of the queue to search, or 0 for all queues. */
+    /* For SCAN_FOR_HANDLES, the number of the queue that received the request. */
+    uint32_t requester;
+    bool has_live; /* True if waiting messages are selected. */
+    bool has_dead; /* True if dead letters are selected. */
+    /* If set, the far end of the range is `low`, and otherwise it is `high`. */
+    bool is_backward;
+    struct uuid low; /* Both bounds are inclusive. */
+    struct uuid high;
+    /* If id_count is not 0, only these ids are selected. */
+    uint32_t id_count;
+    struct uuid ids[SCAN_IDS_MAX];
+};
+
+/* A stored message in a window. */
+struct window_entry {
+    /* The node in window_view.entries, which is ordered by id. */
+    struct tree_node in_window;
+    struct uuid id;
+    uint32_t queue;
+    uint32_t number; /* The message's number in its segment. */
+    uint64_t segment;
+    uint32_t size_bytes;
+    uint8_t encoded[];
+};
+
+/* The contents of a complete window. They are valid until the next call of a function
+ * in this header. */
+struct window_view {
+    /* NULL if no segment can contain a selected message. */
+    const struct tree *entries;
+    /* If set, the window ends at the id `horizon`, before the far end of the
+     * selection. */
+    bool is_partial;
+    struct uuid horizon;
+};
+
+/* Stores a view of a complete window that starts at or before the near end of the
+ * selection. Otherwise returns one of the errors of scan_range(). */
+enum status scan_window_request(struct broker *b,
+                                const struct scan_selection *selection,
+                                struct window_view *ret_view) MUST_USE;
+
+/* Returns the first entry with an id of at least *id, or the last entry with an id of
+ * at most *id if is_backward is true. Returns NULL if there is none. */
+struct tree_node *
+scan_window_seek(const struct tree *entries, const struct uuid *id, bool is_backward);
+
+/* Continues to fill a window when its timer fires, or frees it if it is unused. */
+void scan_window_step(struct broker *b, struct scan_window *w);
+
+/* Adds the selected messages of a PAGE_OUT record to the windows. The pager must call
+ * this just before backlog_page_out(). */
+void scan_windows_before_page_out(struct broker *b,
+                                  const struct queue *q,
+                                  const struct record_page_out *page);
+
+/* Frees all windows and cached id ranges when this node stops leading. */
+void scan_windows_drop(struct broker *b);
+
+#endif

@@ -1,0 +1,864 @@
+/* Tests the features that must find paged-out messages (broker/scan.h).
+ *
+ * Most tests page messages out themselves, so that they control the layout of the
+ * segments. */
+#include "tests/unit/broker/api_helpers.h"
+#include "tests/unit/broker/suites.h"
+
+#include "base/mem.h"
+#include "broker/api.h"
+#include "broker/delay.h"
+#include "broker/internal.h"
+#include "broker/operate.h"
+#include "broker/task.h"
+#include "queue/bulk.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define ADMIN        9 /* The connection of the admin client. */
+#define MESSAGES_MAX 12500
+#define WAIT_MAX_MS  20000
+
+static struct world w;
+static struct mail_list outgoing;
+static struct uuid ids[MESSAGES_MAX];
+static uint32_t id_count;
+static uint64_t last_segment;
+
+static void
+log_in_admin(void)
+{
+    world_log_in(&w, world_login(&w, ADMIN, ROLE_ADMIN), true);
+    world_commit(&w);
+    world_drain(&w);
+}
+
+/* Starts a leader whose pager has the given budget, or 0 to turn it off. */
+static void
+begin(uint64_t resident_bytes)
+{
+    world_init_paging(&w, &(struct broker_options){.seed = 1,
+                                                   .resident_bytes = resident_bytes,
+                                                   .segment_bytes = 1024});
+    world_lead(&w);
+    create_queue(&w, "demo");
+    log_in_admin();
+    id_count = 0;
+}
+
+static void
+setup(void)
+{
+    begin(0);
+}
+
+static void
+teardown(void)
+{
+    fixture_end(&w);
+}
+
+static struct queue *
+named(const char *name)
+{
+    return state_queue_by_name(w.state, slice_from_text(name));
+}
+
+static void
+advance(int ms)
+{
+    for (; ms > 0; ms--) {
+        world_commit(&w);
+        world_tick(&w, 1);
+    }
+    world_commit(&w);
+}
+
+/* Lets time pass until the broker sends something, and returns that. */
+static struct rpc_msg *
+await_rpc(void)
+{
+    struct rpc_msg *rpc;
+    world_commit(&w);
+    for (int ms = 0; (rpc = world_rpc(&w, &outgoing)) == NULL; ms++) {
+        ck_assert_int_lt(ms, WAIT_MAX_MS);
+        advance(1);
+    }
+    return rpc;
+}
+
+static struct api_request *
+call(struct api_request *request)
+{
+    broker_handle(w.b, &request->rpc);
+    ck_assert_ptr_eq(await_rpc(), request);
+    return request;
+}
+
+static struct request *
+admin_request(enum admin_command command, const struct uuid *id)
+{
+    struct request *r = world_request(RPC_ADMIN, ADMIN);
+    r->admin->command = command;
+    r->admin->has_id = id != NULL;
+    r->admin->is_open = id == NULL;
+    if (id != NULL)
+        r->admin->id = *id;
+    return r;
+}
+
+static struct request *
+run_admin(struct request *r)
+{
+    world_send(&w, r);
+    ck_assert_ptr_eq(await_rpc(), r);
+    return r;
+}
+
+static unsigned
+admin_code(enum admin_command command, const struct uuid *id)
+{
+    struct request *r = run_admin(admin_request(command, id));
+    unsigned code = r->reply.code;
+    rpc_free(&r->rpc);
+    return code;
+}
+
+/* Publishes a message with the key "a", "b" or "c" in turn, and adds its id to `ids`. */
+static void
+publish(size_t body_bytes, struct message_fields fields)
+{
+    struct api_request *request = demo_request(API_SEND, 1, 1);
+    struct api_send *send = &request->send[0];
+    send->publish.body = blob_new(body_bytes + 1);
+    memset(send->publish.body->data, 'x', body_bytes);
+    send->publish.body->data[body_bytes] = (uint8_t)('a' + id_count % 3);
+    send->publish.fields.type = 1;
+    send->publish.fields.key_size = 1;
+    send->publish.fields.ttl_ms = fields.ttl_ms;
+    send->publish.fields.delay_secs = fields.delay_secs;
+    send->has_delay = true;
+    if (fields.priority != 0)
+        send->publish.fields.priority = fields.priority;
+    call(request);
+    ck_assert_uint_eq(request->code + request->results[0].code, 0);
+    ids[id_count++] = request->results[0].id;
+    rpc_free(&request->rpc);
+}
+
+static void
+publish_many(uint32_t count, size_t body_bytes)
+{
+    for (; count > 0; count--)
+        publish(body_bytes, (struct message_fields){.ttl_ms = 0});
+}
+
+static uint32_t
+draw(uint64_t *seed, uint32_t below)
+{
+    *seed = *seed * UINT64_C(6364136223846793005) + UINT64_C(1442695040888963407);
+    return (uint32_t)(*seed >> 33) % below;
+}
+
+/* --- Paging out --- */
+
+static void
+write_segment(struct queue *q, struct message **messages, size_t count)
+{
+    struct bytes listed = {0};
+    for (size_t i = 0; i < count; i++) {
+        delay_message_leaves(leader_queue_of(q), messages[i]);
+        bytes_put(&listed, messages[i]->id.b, UUID_SIZE);
+    }
+    struct record record = {.type = RECORD_PAGE_OUT, .queue = q->number};
+    record.page_out = (struct record_page_out){
+        .segment = ++last_segment,
+        .stream = backlog_stream_of(messages[0], false),
+        .ids = slice_of(listed.data, listed.size),
+    };
+    batch_begin(w.b, false);
+    scan_windows_before_page_out(w.b, q, &record.page_out);
+    struct backlog_segment *g = backlog_page_out(w.state, q, &record.page_out);
+    batch_add(w.b, NULL, &record);
+    g->leader.append_batch = batch_open_number(w.b);
+    bytes_fini(&listed);
+}
+
+/* Pages out the queue's waiting messages and dead letters to segments of at most
+ * per_segment messages. If seed is not NULL, a random quarter stays resident and the dead
+ * letters are shuffled. */
+static void
+page_out(struct queue *q, size_t per_segment, uint64_t *seed)
+{
+    static struct message *all[MESSAGES_MAX];
+    size_t count = 0;
+    for (struct message *m = waiting_first(q); m != NULL; m = waiting_next(m))
+        if (seed == NULL || draw(seed, 4) > 0)
+            all[count++] = m;
+    size_t first_dead = count;
+    for (struct tree_node *n = tree_first(&q->dead); n != NULL; n = tree_next(n)) {
+        if (seed != NULL && draw(seed, 4) == 0)
+            continue;
+        size_t at = seed == NULL
+                        ? count
+                        : first_dead + draw(seed, (uint32_t)(count - first_dead + 1));
+        all[count++] = all[at];
+        all[at] = CONTAINER_OF(n, struct message, in_ids);
+    }
+    for (size_t begin = 0, end = 0; begin < count; begin = end) {
+        struct backlog_stream stream = backlog_stream_of(all[begin], false);
+        for (; end < count && end - begin < per_segment; end++) {
+            struct backlog_stream other = backlog_stream_of(all[end], false);
+            if (!backlog_is_same_stream(&stream, &other))
+                break;
+        }
+        write_segment(q, all + begin, end - begin);
+    }
+    world_commit(&w);
+}
+
+/* --- The same history with and without paging --- */
+
+static void
+describe_counts(struct bytes *out)
+{
+    struct queue_live live;
+    const struct queue *q = world_queue(&w);
+    broker_queue_live(w.b, q, &live);
+    bytes_printf(out, " | %llu %llu %llu %llu\n",
+                 (unsigned long long)live.columns[STATS_MESSAGES],
+                 (unsigned long long)live.columns[STATS_DEAD],
+                 (unsigned long long)q->totals.deleted,
+                 (unsigned long long)q->totals.redriven);
+}
+
+static void
+describe_id(struct bytes *out, const struct uuid *id)
+{
+    uint32_t i = 0;
+    while (i < id_count && uuid_compare(&ids[i], id) != 0)
+        i++;
+    bytes_printf(out, " #%u", i);
+}
+
+static void
+describe_reply(struct bytes *out, const struct request *r)
+{
+    const struct reply *reply = &r->reply;
+    const struct history_report *history = reply->history_report;
+    bytes_printf(out, "%d: %u %llu %d", r->admin->command, reply->code,
+                 (unsigned long long)reply->number, reply->has_more);
+    /* A purge that drops whole segments does not scan their ids. */
+    if (reply->has_more || r->admin->command != ADMIN_PURGE)
+        describe_id(out, &reply->id);
+    for (uint32_t i = 0; i < reply->row_count; i++) {
+        describe_id(out, &reply->rows[i].id);
+        bytes_printf(out, ":%u:%u", reply->rows[i].fields.body_size,
+                     reply->rows[i].body == NULL ? 0 : reply->rows[i].body->size);
+    }
+    for (uint32_t i = 0; history != NULL && i < history->count; i++)
+        bytes_printf(out, " %s/%s", history->state, history->events[i].name);
+}
+
+static struct request *
+random_admin_request(uint64_t *seed)
+{
+    static const enum admin_command commands[] = {
+        ADMIN_GETMSG,    ADMIN_GETDLQMSG,  ADMIN_HISTORY,   ADMIN_DELMSG,
+        ADMIN_MOVETODLQ, ADMIN_MOVETODLQ,  ADMIN_MOVETODLQ, ADMIN_DELDLQMSG,
+        ADMIN_GETMSGS,   ADMIN_GETDLQMSGS, ADMIN_REDRIVE,   ADMIN_PURGE};
+    enum admin_command command =
+        commands[draw(seed, sizeof commands / sizeof *commands)];
+    struct request *r = admin_request(command, &ids[draw(seed, id_count)]);
+    struct admin_fields *f = r->admin;
+    f->count = draw(seed, 12);
+    f->is_before = draw(seed, 2) == 0;
+    f->is_open = draw(seed, 4) == 0;
+    f->is_detailed = command == ADMIN_GETDLQMSGS;
+    f->bulk.scope =
+        command == ADMIN_REDRIVE ? BULK_DLQ : (enum bulk_scope)draw(seed, 3);
+    f->bulk.is_one = command == ADMIN_REDRIVE && draw(seed, 2) == 0;
+    f->bulk.is_dry = draw(seed, 2) == 0;
+    f->bulk.has_after = draw(seed, 2) == 0;
+    f->bulk.after = ids[draw(seed, id_count)];
+    f->bulk.key_size = command != ADMIN_GETMSGS && draw(seed, 2) == 0;
+    f->bulk.key[0] = (uint8_t)('a' + draw(seed, 3));
+    return r;
+}
+
+/* Runs a random request. A purge that has dropped segments ends its step early if it must
+ * read another segment, so a purge without a count is continued as a client would do it. */
+static struct request *
+run_random_admin(uint64_t *seed)
+{
+    struct request *r = run_admin(random_admin_request(seed));
+    while (r->admin->command == ADMIN_PURGE && r->admin->count == 0 &&
+           r->reply.has_more) {
+        struct request *next = admin_request(ADMIN_PURGE, NULL);
+        next->admin->bulk = r->admin->bulk;
+        next->admin->bulk.after = r->reply.id;
+        run_admin(next)->reply.number += r->reply.number;
+        rpc_free(&r->rpc);
+        r = next;
+    }
+    return r;
+}
+
+static void
+run_task(const char *name, struct task_spec spec, struct bytes *out)
+{
+    ck_assert_uint_eq(broker_start_task(w.b, named(name), &spec), 0);
+    for (int ms = 0; task_running(named(name), spec.kind) != NULL; ms++) {
+        ck_assert_int_lt(ms, WAIT_MAX_MS);
+        advance(1);
+    }
+    const struct queue_task *task = task_by_age(named(name), 0);
+    bytes_printf(out, "task: %d %llu/%llu", task->state,
+                 (unsigned long long)task->moved, (unsigned long long)task->total);
+}
+
+/* Receives the ready messages of "demo", and describes them in order. */
+static void
+describe_deliveries(struct bytes *out)
+{
+    for (uint32_t count = 1; count > 0;) {
+        struct api_request *request = demo_request(API_RECEIVE, 2, 10);
+        request->has_lease = true;
+        request->lease_secs = 3600;
+        count = call(request)->message_count;
+        for (uint32_t i = 0; i < count; i++)
+            describe_id(out, &request->messages[i].handle.id);
+        rpc_free(&request->rpc);
+    }
+}
+
+enum paging { PAGING_OFF, PAGING_RANDOM, PAGING_BY_PAGER };
+
+/* Runs random admin requests and tasks, and returns a description of their results. */
+static char *
+run_history(uint64_t seed, enum paging paging)
+{
+    struct bytes out = {0};
+    uint64_t paging_seed = seed;
+    begin(paging == PAGING_BY_PAGER ? 2048 : 0);
+    for (int i = 0; i < 90; i++) {
+        uint8_t priority = (uint8_t)(1 + draw(&seed, 3));
+        uint32_t delay_secs = draw(&seed, 8) == 0 ? 100000 - draw(&seed, 100) : 0;
+        publish(1 + draw(&seed, 50), (struct message_fields){.priority = priority,
+                                                             .delay_secs = delay_secs});
+    }
+    for (int i = 0; i < 120; i++) {
+        if (paging == PAGING_RANDOM && draw(&paging_seed, 3) == 0)
+            page_out(world_queue(&w), 1 + draw(&paging_seed, 20), &paging_seed);
+        if (i % 40 == 39) {
+            struct task_spec spec = {.kind = TASK_REDRIVE, .max = draw(&seed, 3)};
+            spec.key = slice_from_text(draw(&seed, 2) == 0 ? "a" : "");
+            run_task("demo", spec, &out);
+        } else {
+            struct request *r = run_random_admin(&seed);
+            describe_reply(&out, r);
+            rpc_free(&r->rpc);
+        }
+        describe_counts(&out);
+        advance(1);
+    }
+    describe_deliveries(&out);
+    ck_assert((paging != PAGING_OFF) == (w.read_bytes > 0));
+    teardown();
+    bytes_put_u8(&out, 0);
+    return (char *)out.data;
+}
+
+START_TEST(admin_requests_and_tasks_have_the_same_results_with_and_without_paging)
+{
+    char *resident = run_history((uint64_t)_i, PAGING_OFF);
+    char *paged =
+        run_history((uint64_t)_i, _i % 2 == 0 ? PAGING_RANDOM : PAGING_BY_PAGER);
+    size_t line = 0;
+    size_t at = 0;
+    for (; resident[at] != '\0' && resident[at] == paged[at]; at++)
+        if (resident[at] == '\n')
+            line = at + 1;
+    ck_assert_msg(resident[at] == paged[at], "resident: %.200s\npaged: %.200s",
+                  resident + line, paged + line);
+    mem_free(resident);
+    mem_free(paged);
+}
+END_TEST
+
+/* --- Parked requests --- */
+
+START_TEST(later_requests_of_a_connection_wait_behind_a_search)
+{
+    publish_many(3, 10);
+    page_out(world_queue(&w), 10, NULL);
+    struct request *requests[] = {
+        admin_request(ADMIN_DELMSG, &ids[1]), admin_request(ADMIN_GETLIVESTATS, NULL),
+        admin_request(ADMIN_GETMSG, &ids[1]), admin_request(ADMIN_GETMSG, &ids[2])};
+    static const unsigned codes[] = {0, 0, FAILURE_NO_MESSAGE, 0};
+    for (int i = 0; i < 4; i++)
+        world_send(&w, requests[i]);
+    for (int i = 0; i < 4; i++) {
+        ck_assert_ptr_eq(await_rpc(), requests[i]);
+        ck_assert_uint_eq(requests[i]->reply.code, codes[i]);
+    }
+    ck_assert_uint_eq(requests[1]->reply.live[STATS_MESSAGES], 2);
+    ck_assert_uint_eq(world_queue(&w)->counts.paged, 2); /* Reads page nothing in. */
+    for (int i = 0; i < 4; i++)
+        rpc_free(&requests[i]->rpc);
+}
+END_TEST
+
+START_TEST(a_closed_connection_or_a_failover_frees_a_parked_request)
+{
+    publish_many(3, 10);
+    page_out(world_queue(&w), 10, NULL);
+    world_send(&w, admin_request(ADMIN_DELMSG, &ids[1]));
+    world_send(&w, admin_request(ADMIN_DELMSG, &ids[2]));
+    if (_i == 0)
+        broker_handle(w.b, &world_signal(RPC_CLOSED, ADMIN)->rpc);
+    else
+        world_fail_over(&w);
+    advance(1200);
+    ck_assert_uint_eq(world_drain(&w), 0);
+    ck_assert(list_is_empty(&w.b->parking.requests));
+    ck_assert_uint_eq(w.b->scans.window_count, 0);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 3);
+}
+END_TEST
+
+START_TEST(an_operator_request_is_rejected_if_its_queue_is_deleted_meanwhile)
+{
+    uint64_t batch;
+    publish_many(3, 10);
+    page_out(world_queue(&w), 10, NULL);
+    struct request *r = admin_request(ADMIN_GETMSG, &ids[1]);
+    r->rpc.conn = 77;
+    ck_assert_int_eq(broker_admin_request(w.b, slice_from_text("demo"), r), ST_OK);
+    ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("demo"), &batch), ST_OK);
+    rpc_free(await_rpc()); /* Closes the admin client. */
+    ck_assert_ptr_eq(await_rpc(), r);
+    ck_assert_uint_eq(r->reply.code, FAILURE_NO_QUEUE);
+    ck_assert_uint_eq(w.state->backlog_segments, 0);
+    rpc_free(&r->rpc);
+}
+END_TEST
+
+START_TEST(an_unreadable_segment_is_an_error_and_not_a_missing_message)
+{
+    publish_many(3, 10);
+    page_out(world_queue(&w), 10, NULL);
+    w.files[0].is_unavailable = true;
+    ck_assert_uint_eq(admin_code(ADMIN_GETMSG, &ids[1]), FAILURE_BACKLOG_READ);
+    w.files[0].is_unavailable = false;
+    ck_assert_uint_eq(admin_code(ADMIN_GETMSG, &ids[1]), 0);
+}
+END_TEST
+
+/* The search has to read the first segment, whose id range includes the message. */
+START_TEST(a_search_finds_a_message_that_is_paged_out_meanwhile)
+{
+    publish(10, (struct message_fields){.priority = 1});
+    publish(10, (struct message_fields){.priority = 2});
+    publish(10, (struct message_fields){.priority = 1});
+    struct queue *q = world_queue(&w);
+    struct message *outer[] = {queue_message(q, &ids[0]), queue_message(q, &ids[2])};
+    struct message *inner = queue_message(q, &ids[1]);
+    write_segment(q, outer, 2);
+    struct request *r = admin_request(ADMIN_PURGE, NULL);
+    r->admin->bulk.key_size = 1;
+    r->admin->bulk.key[0] = 'b';
+    world_send(&w, r);
+    write_segment(q, &inner, 1);
+    ck_assert_ptr_eq(await_rpc(), r);
+    ck_assert_uint_eq(r->reply.number, 1);
+    ck_assert_uint_eq(q->counts.messages, 2);
+    rpc_free(&r->rpc);
+}
+END_TEST
+
+/* --- Lists --- */
+
+START_TEST(a_list_spans_windows_and_reads_a_sorted_backlog_about_once)
+{
+    const bool is_before = _i == 1;
+    const uint32_t total = 330;
+    publish_many(total, 40000);
+    page_out(world_queue(&w), 140, NULL);
+    for (uint32_t done = 0; done < total;) {
+        const struct uuid *from = &ids[is_before ? total - done : done - (done > 0)];
+        struct request *r = admin_request(ADMIN_GETMSGS, done == 0 ? NULL : from);
+        r->admin->is_before = is_before;
+        r->admin->count = done == 0 ? 230 : 10;
+        uint32_t count = run_admin(r)->reply.row_count;
+        ck_assert_uint_eq(count, r->admin->count);
+        for (uint32_t i = 0; i < count; i++)
+            ck_assert_mem_eq(&r->reply.rows[i].id,
+                             &ids[(is_before ? total - done - count : done) + i],
+                             UUID_SIZE);
+        done += count;
+        rpc_free(&r->rpc);
+    }
+    ck_assert_uint_lt(w.read_bytes, 2 * world_queue(&w)->counts.segment_bytes);
+}
+END_TEST
+
+START_TEST(sqs_inspection_visits_all_messages_and_wraps_around)
+{
+    uint64_t seed = 1;
+    publish_many(12, 10);
+    page_out(world_queue(&w), 3, &seed);
+    for (uint32_t at = 0; at < 24; at += 4) {
+        struct api_request *request = demo_request(API_RECEIVE, 2, 4);
+        request->flags = API_BROWSES;
+        ck_assert_uint_eq(call(request)->message_count, 4);
+        for (uint32_t i = 0; i < 4; i++)
+            ck_assert_mem_eq(&request->messages[i].handle.id, &ids[(at + i) % 12],
+                             UUID_SIZE);
+        rpc_free(&request->rpc);
+    }
+}
+END_TEST
+
+/* --- Receipt handles --- */
+
+static struct api_request *
+delete_request(struct api_receipt_handle handle, uint64_t conn)
+{
+    struct api_request *request = demo_request(API_DELETE, conn, 1);
+    request->handles[0] = handle;
+    request->flags = API_ACCEPTS_OVERDUE | API_ACCEPTS_OLD_HANDLE;
+    return request;
+}
+
+static unsigned
+delete_late(struct api_receipt_handle handle)
+{
+    struct api_request *request = call(delete_request(handle, 3));
+    unsigned code = request->code != 0 ? request->code : request->results[0].code;
+    rpc_free(&request->rpc);
+    return code;
+}
+
+/* Publishes and receives three messages, and lets their leases expire. Returns the second
+ * handle. */
+static struct api_receipt_handle
+expire_three_leases(void)
+{
+    publish_many(3, 10);
+    (void)receive(&w);
+    struct api_receipt_handle handle = receive(&w);
+    (void)receive(&w);
+    world_tick(&w, 60000);
+    return handle;
+}
+
+START_TEST(a_late_delete_removes_a_paged_out_message)
+{
+    struct api_receipt_handle handle = expire_three_leases();
+    struct api_receipt_handle forged = {handle.id, handle.lease + 1};
+    page_out(world_queue(&w), 10, NULL);
+    ck_assert_uint_eq(delete_late(forged), FAILURE_NO_LEASE);
+    ck_assert_uint_eq(world_queue(&w)->totals.paged_in, 0);
+    ck_assert_uint_eq(delete_late(handle), 0);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 2);
+    ck_assert_uint_eq(delete_late(handle), FAILURE_GONE);
+}
+END_TEST
+
+START_TEST(a_late_delete_of_a_paged_out_dead_letter_is_not_confirmed)
+{
+    create_queue(&w, "dlq");
+    set_setting(&w, SETTING_MAX_DELIVERIES, 1);
+    if (_i == 1)
+        set_setting(&w, SETTING_DEAD_LETTER_QUEUE, named("dlq")->number);
+    struct api_receipt_handle handle = expire_three_leases();
+    page_out(named(_i == 1 ? "dlq" : "demo"), 10, NULL);
+    ck_assert_uint_eq(w.state->messages_bytes, 0);
+    ck_assert_uint_eq(delete_late(handle), FAILURE_NO_LEASE);
+}
+END_TEST
+
+START_TEST(a_handle_causes_no_read_if_no_paged_out_message_was_leased)
+{
+    publish_many(3, 10);
+    page_out(world_queue(&w), 10, NULL);
+    struct api_receipt_handle forged = {ids[1], 1};
+    forged.id.b[UUID_SIZE - 1] ^= 1;
+    ck_assert_uint_eq(delete_late(forged), FAILURE_GONE);
+    ck_assert_uint_eq(w.read_bytes, 0);
+}
+END_TEST
+
+START_TEST(forged_handles_are_bounded_and_do_not_delay_an_admin)
+{
+    const uint32_t count = PARKED_PER_QUEUE + 10;
+    publish_many(1, 10);
+    (void)receive(&w);
+    world_tick(&w, 60000);
+    publish_many(50, 40000);
+    page_out(world_queue(&w), 100, NULL);
+    for (uint32_t i = 0; i < count; i++) {
+        struct api_receipt_handle forged = {ids[1 + i % 49], 1};
+        forged.id.b[UUID_SIZE - 1] ^= (uint8_t)(1 + i / 49);
+        broker_handle(w.b, &delete_request(forged, 100 + i)->rpc);
+    }
+    world_commit(&w);
+    ck_assert_uint_eq(world_drain(&w), 10);
+    world_send(&w, admin_request(ADMIN_DELMSG, &ids[1]));
+    advance(10);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 50);
+    advance(190);
+    ck_assert_uint_lt(w.read_bytes, 200 * 32000 + (2u << 20));
+    ck_assert_uint_gt(world_drain(&w), 5);
+    for (uint32_t i = 0; i < count; i++)
+        broker_handle(w.b, &world_signal(RPC_CLOSED, 100 + i)->rpc);
+    ck_assert(list_is_empty(&w.b->parking.requests));
+}
+END_TEST
+
+/* --- Purge, expiry and counters --- */
+
+START_TEST(a_purge_drops_segments_without_reading_them)
+{
+    publish_many(30, 10);
+    ck_assert_uint_eq(admin_code(ADMIN_MOVETODLQ, &ids[7]), 0);
+    page_out(world_queue(&w), 4, NULL);
+    struct api_request *request = call(demo_request(API_PURGE, 2, 0));
+    ck_assert_uint_eq(request->code, 0);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 1); /* The dead letter. */
+    ck_assert_uint_eq(world_queue(&w)->totals.deleted, 29);
+    ck_assert_uint_eq(w.read_bytes, 0);
+    rpc_free(&request->rpc);
+}
+END_TEST
+
+START_TEST(a_purge_spares_newer_messages_in_the_same_segment)
+{
+    publish_many(10, 10);
+    page_out(world_queue(&w), 4, NULL);
+    struct bulk bulk = {.states = BULK_STATE_WAITING, .has_last = true, .last = ids[5]};
+    struct bulk_result result = {.has_more = true};
+    uint64_t count = 0;
+    for (int ms = 0; result.has_more; ms++, advance(1)) {
+        ck_assert_int_lt(ms, 100);
+        if (broker_bulk(w.b, slice_from_text("demo"), &bulk, false, &result) == ST_OK)
+            count += result.count;
+    }
+    ck_assert_uint_eq(count, 6);
+    ck_assert_uint_eq(world_queue(&w)->totals.paged_in, 2);
+    ck_assert_uint_eq(admin_code(ADMIN_GETMSG, &ids[6]), 0);
+}
+END_TEST
+
+static struct api_queue
+queue_attributes(void)
+{
+    struct api_request *request = call(demo_request(API_QUEUE_GET, 2, 0));
+    struct api_queue info = *request->info;
+    rpc_free(&request->rpc);
+    return info;
+}
+
+START_TEST(retention_drops_expired_segments_and_searches_the_partly_expired_one)
+{
+    const bool is_dead = _i == 1;
+    set_setting(&w, is_dead ? SETTING_DLQ_RETENTION_SECS : SETTING_RETENTION_SECS, 100);
+    for (uint32_t i = 0; i < 12; i++) {
+        publish_many(1, 10);
+        if (is_dead)
+            ck_assert_uint_eq(admin_code(ADMIN_MOVETODLQ, &ids[i]), 0);
+        world_tick(&w, 1000);
+    }
+    page_out(world_queue(&w), 4, NULL);
+    world_tick(&w, 93500);
+    struct api_queue info = queue_attributes();
+    ck_assert_uint_eq(is_dead ? info.dead : info.waiting, 6);
+    ck_assert_uint_eq(world_queue(&w)->totals.paged_in, 2);
+    ck_assert_uint_eq(world_queue(&w)->totals.deleted, 6);
+}
+END_TEST
+
+START_TEST(a_segment_is_read_again_only_when_another_message_expires)
+{
+    publish(10, (struct message_fields){.ttl_ms = 0});
+    publish(10, (struct message_fields){.ttl_ms = 300000});
+    publish(10, (struct message_fields){.ttl_ms = 1000});
+    page_out(world_queue(&w), 10, NULL);
+    uint64_t size_bytes = world_queue(&w)->counts.segment_bytes;
+    for (int secs = 20; secs <= 320; secs += 20) {
+        world_tick(&w, 20000);
+        advance(5);
+        ck_assert_uint_eq(world_queue(&w)->counts.messages, secs < 300 ? 2 : 1);
+        ck_assert_uint_eq(w.read_bytes, secs < 300 ? size_bytes : 2 * size_bytes);
+    }
+}
+END_TEST
+
+START_TEST(a_large_queue_is_searched_slowly_for_expired_messages)
+{
+    for (int i = 0; i < 100; i++)
+        publish(40000, (struct message_fields){.ttl_ms = i % 10 == 9 ? 1000 : 0});
+    page_out(world_queue(&w), 50, NULL);
+    world_tick(&w, 20000);
+    advance(400);
+    ck_assert_uint_lt(w.read_bytes, 2500000);
+    advance(800);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 90);
+}
+END_TEST
+
+START_TEST(counters_and_ages_include_paged_out_messages)
+{
+    struct queue_live live;
+    const struct queue *q = world_queue(&w);
+    uint64_t first_ms = broker_cluster_time_ms(w.b);
+    publish_many(4, 10);
+    ck_assert_uint_eq(admin_code(ADMIN_MOVETODLQ, &ids[3]), 0);
+    world_tick(&w, 5000);
+    for (int i = 0; i < 3; i++)
+        publish(10, (struct message_fields){.delay_secs = 900});
+    page_out(world_queue(&w), 3, NULL);
+    struct api_queue info = queue_attributes();
+    ck_assert(info.waiting == 3 && info.delayed == 3 && info.dead == 1);
+    broker_queue_live(w.b, q, &live);
+    ck_assert(live.columns[STATS_DELAYED] == 3 && live.columns[STATS_DEAD] == 1);
+    ck_assert_uint_eq(backlog_first_ready_ms(q), first_ms);
+    ck_assert_uint_le(backlog_first_received_ms(q) - first_ms, LIMIT_ID_AHEAD_MS);
+}
+END_TEST
+
+/* --- Tasks --- */
+
+/* Makes `count` dead letters in "demo" or, for TASK_MOVE, in "dlq". Returns the name of
+ * that queue. */
+static const char *
+make_dead_letters(enum task_kind kind, uint32_t count)
+{
+    create_queue(&w, "dlq");
+    if (kind == TASK_MOVE)
+        set_setting(&w, SETTING_DEAD_LETTER_QUEUE, named("dlq")->number);
+    publish_many(count, 10);
+    for (uint32_t i = 0; i < count; i++)
+        ck_assert_uint_eq(admin_code(ADMIN_MOVETODLQ, &ids[i]), 0);
+    advance(1);
+    return kind == TASK_MOVE ? "dlq" : "demo";
+}
+
+/* There are more dead letters than fit into one window. */
+START_TEST(a_filtered_task_survives_a_failover_and_pages_in_only_matches)
+{
+    const struct task_spec spec = {.kind = (enum task_kind)_i,
+                                   .key = slice_from_text("b")};
+    const uint32_t total = 12000;
+    const char *name = make_dead_letters(spec.kind, total);
+    uint64_t seed = 1;
+    page_out(named(name), 3000, &seed);
+    page_out(named(name), 3000, NULL);
+    ck_assert_uint_eq(broker_start_task(w.b, named(name), &spec), 0);
+    for (int ms = 0; task_running(named(name), spec.kind) != NULL; ms++) {
+        ck_assert_int_lt(ms, WAIT_MAX_MS);
+        world_commit(&w);
+        world_tick(&w, 1);
+        /* The step that has just run is never committed. */
+        if (task_by_age(named(name), 0)->moved == 2000 && seed != 0) {
+            world_fail_over(&w);
+            seed = 0;
+        }
+    }
+    const struct queue_task *task = task_by_age(named(name), 0);
+    ck_assert(seed == 0 && task->state == TASK_FINISHED);
+    ck_assert(task->moved == total / 3 && task->total == total);
+    ck_assert_uint_eq(named(name)->counts.paged, total - total / 3);
+    const struct message *m = waiting_first(world_queue(&w));
+    for (uint32_t i = 1; i < total; i += 3, m = waiting_next(m))
+        ck_assert_mem_eq(&m->id, &ids[i], UUID_SIZE);
+}
+END_TEST
+
+START_TEST(a_new_leader_keeps_the_count_and_the_text_filter_of_a_redrive)
+{
+    const struct slice text = slice_from_text(_i == 0 ? "" : "no such reason");
+    const struct task_spec spec = {.kind = TASK_REDRIVE, .max = 2, .text = &text};
+    page_out(named(make_dead_letters(TASK_REDRIVE, 5)), 10, NULL);
+    ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &spec), 0);
+    world_commit(&w);
+    world_fail_over(&w);
+    ck_assert_ptr_nonnull(task_running(world_queue(&w), TASK_REDRIVE));
+    advance(20);
+    ck_assert_int_eq(task_by_age(world_queue(&w), 0)->state, TASK_FINISHED);
+    ck_assert_uint_eq(world_queue(&w)->counts.dead, _i == 0 ? 3 : 5);
+}
+END_TEST
+
+START_TEST(a_move_pages_in_no_more_than_its_target_accepts)
+{
+    const struct task_spec spec = {.kind = TASK_MOVE};
+    page_out(named(make_dead_letters(TASK_MOVE, 20)), 10, NULL);
+    set_setting(&w, SETTING_MAX_MESSAGES, 5);
+    ck_assert_uint_eq(broker_start_task(w.b, named("dlq"), &spec), 0);
+    advance(500);
+    ck_assert_uint_eq(task_running(named("dlq"), TASK_MOVE)->moved, 5);
+    ck_assert_uint_eq(named("dlq")->totals.paged_in, 5);
+}
+END_TEST
+
+START_TEST(a_task_fails_if_a_segment_remains_unreadable)
+{
+    const struct task_spec spec = {.kind = TASK_REDRIVE};
+    page_out(named(make_dead_letters(TASK_REDRIVE, 5)), 10, NULL);
+    w.files[0].is_unavailable = true;
+    ck_assert_uint_eq(broker_start_task(w.b, world_queue(&w), &spec), 0);
+    for (int ms = 0; task_running(world_queue(&w), TASK_REDRIVE) != NULL; ms += 500) {
+        ck_assert_int_lt(ms, TASK_STALL_TIMEOUT_MS + 20000);
+        world_commit(&w);
+        world_tick(&w, 500);
+    }
+    ck_assert_uint_eq(task_by_age(world_queue(&w), 0)->failure, FAILURE_BACKLOG_READ);
+}
+END_TEST
+
+Suite *
+suite_scan(void)
+{
+    Suite *s = suite_create("scan");
+    TCase *tc = tcase_create("comparison");
+    tcase_add_loop_test(
+        tc, admin_requests_and_tasks_have_the_same_results_with_and_without_paging, 0,
+        20);
+    suite_add_tcase(s, tc);
+    tc = tcase_create("scan");
+    tcase_add_checked_fixture(tc, setup, teardown);
+    tcase_add_test(tc, later_requests_of_a_connection_wait_behind_a_search);
+    tcase_add_loop_test(tc, a_closed_connection_or_a_failover_frees_a_parked_request, 0,
+                        2);
+    tcase_add_test(tc,
+                   an_operator_request_is_rejected_if_its_queue_is_deleted_meanwhile);
+    tcase_add_test(tc, an_unreadable_segment_is_an_error_and_not_a_missing_message);
+    tcase_add_test(tc, a_search_finds_a_message_that_is_paged_out_meanwhile);
+    tcase_add_loop_test(tc, a_list_spans_windows_and_reads_a_sorted_backlog_about_once,
+                        0, 2);
+    tcase_add_test(tc, sqs_inspection_visits_all_messages_and_wraps_around);
+    tcase_add_test(tc, a_late_delete_removes_a_paged_out_message);
+    tcase_add_loop_test(tc, a_late_delete_of_a_paged_out_dead_letter_is_not_confirmed,
+                        0, 2);
+    tcase_add_test(tc, a_handle_causes_no_read_if_no_paged_out_message_was_leased);
+    tcase_add_test(tc, forged_handles_are_bounded_and_do_not_delay_an_admin);
+    tcase_add_test(tc, a_purge_drops_segments_without_reading_them);
+    tcase_add_test(tc, a_purge_spares_newer_messages_in_the_same_segment);
+    tcase_add_loop_test(
+        tc, retention_drops_expired_segments_and_searches_the_partly_expired_one, 0, 2);
+    tcase_add_test(tc, a_segment_is_read_again_only_when_another_message_expires);
+    tcase_add_test(tc, a_large_queue_is_searched_slowly_for_expired_messages);
+    tcase_add_test(tc, counters_and_ages_include_paged_out_messages);
+    tcase_add_loop_test(tc,
+                        a_filtered_task_survives_a_failover_and_pages_in_only_matches,
+                        TASK_REDRIVE, TASK_MOVE + 1);
+    tcase_add_loop_test(
+        tc, a_new_leader_keeps_the_count_and_the_text_filter_of_a_redrive, 0, 2);
+    tcase_add_test(tc, a_move_pages_in_no_more_than_its_target_accepts);
+    tcase_add_test(tc, a_task_fails_if_a_segment_remains_unreadable);
+    suite_add_tcase(s, tc);
+    return s;
+}
