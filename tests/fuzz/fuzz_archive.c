@@ -73,8 +73,10 @@ take_step(struct stores *t, struct reader *r, bool *is_touched)
     }
     if (step == FLIP && x < file->size)
         file->data[x] ^= y;
-    if (step == CUT)
-        require(memfiles_table(&n->files).truncate(&n->files, s.name, x) == ST_OK);
+    if (step == CUT) {
+        const struct store_files files = memfiles_table(&n->files);
+        require(files.truncate(files.ctx, s.name, x) == ST_OK);
+    }
     if (step == RESTART) {
         memfiles_power_cut(&n->files, x);
         store_node_start(n);

@@ -199,8 +199,9 @@ START_TEST(a_segment_that_the_cluster_has_removed_is_not_awaited)
     hold_a_snapshot();
     change(1, 0);
     other->node->has_failed = true;
-    lagging->files.fails_writes = false;
-    await_install(5000);
+    /* The node's disk still rejects writes, but nothing remains to be written. */
+    three_run(&t, 5000);
+    ck_assert_uint_eq(lagging->node->disk.installs, 1);
     ck_assert_uint_eq(lagging->node->incomplete_installs, 0);
 }
 END_TEST
