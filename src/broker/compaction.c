@@ -5,7 +5,7 @@
  * of it remains. If the node has very many segments, small neighbours in a stream are
  * compacted too.
  *
- * Each queue empties one segment at a time, and pages in one chunk per step. */
+ * Each queue empties one segment at a time, and pages in at most one chunk every 10 ms. */
 #include "broker/pager.h"
 
 #include "base/mem.h"
@@ -21,6 +21,7 @@ struct compaction {
     /* Reads the segment that is being emptied. Its segment is 0 if there is none. */
     struct backlog_reader reader;
     uint64_t examined;  /* The id of the last segment that the search has examined. */
+    uint64_t next_ms;   /* The earliest time for the next chunk. */
     uint64_t neighbour; /* A small segment that must be compacted next, or 0. */
 };
 
@@ -151,10 +152,11 @@ continue_segment(struct broker *b, struct leader_queue *lq)
         end(b, lq);
         return;
     }
-    if (b->is_quiet) {
+    if (b->is_quiet || b->clock.time_ms < c->next_ms || pager_is_throttled(b)) {
         timer_advance(b, &lq->timers[TIMER_COMPACT], b->clock.time_ms + STEP_PAUSE_MS);
         return;
     }
+    c->next_ms = b->clock.time_ms + STEP_PAUSE_MS;
     enum reader_result result = page_in_chunk(b, lq, g);
     g = backlog_find(lq->queue, c->reader.segment);
     if (g != NULL && result == READER_WAIT)

@@ -35,8 +35,7 @@
 #define BLOCKED_MS      50
 /* For how long the look-ahead limit is reported after it last stopped a read. */
 #define REPORT_MS       30000
-/* Limits on the work in one iteration or step. */
-#define TICK_BYTES_MAX  (2u << 20)
+/* Limits on the work in one step. */
 #define STEP_KEYS_MAX   64
 #define STEP_VISITS_MAX (1u << 15)
 /* The number of overlapping segments that are counted exactly. */
@@ -459,7 +458,8 @@ run_fetches(struct step *s)
         struct backlog_segment *g = backlog_find(s->q, fetch->reader.segment);
         uint64_t max_bytes = min_u64(fetch->quota_bytes, capacity_bytes(s));
         if (g != NULL && max_bytes > 0) {
-            if (s->b->pager.tick_in_bytes < TICK_BYTES_MAX)
+            /* A fetch without data can always start its read. */
+            if (fetch->reader.read.state != READ_DONE || !pager_is_throttled(s->b))
                 run_fetch(s, fetch, g, max_bytes);
             else
                 timer_advance(s->b, timer, 0);

@@ -171,6 +171,29 @@ accepts(const struct broker *b,
     return backlog_can_append(g, first);
 }
 
+static bool
+ends_later(const struct backlog_segment *g, const struct backlog_segment *other)
+{
+    if (g->stream.kind == BACKLOG_WAITING && g->last_ready_ms != other->last_ready_ms)
+        return g->last_ready_ms > other->last_ready_ms;
+    return g->last_order > other->last_order;
+}
+
+/* Returns the segment of the stream that ends closest before m, or NULL. An append to any
+ * earlier segment would make the two overlap. */
+static const struct backlog_segment *
+find_predecessor(const struct backlog_stream *stream, const struct message *m)
+{
+    const struct backlog_segment *closest = NULL;
+    const struct backlog_segment *g = backlog_last_before(m->queue, stream, m);
+    for (unsigned i = 0; g != NULL && i < CANDIDATES_MAX; i++) {
+        if (backlog_sorts_after(g, m) && (closest == NULL || ends_later(g, closest)))
+            closest = g;
+        g = backlog_previous_in_stream(g);
+    }
+    return closest;
+}
+
 /* Returns the segment to which the selection can be appended from `first` on, or NULL. */
 static const struct backlog_segment *
 find_open_segment(const struct broker *b,
@@ -183,13 +206,8 @@ find_open_segment(const struct broker *b,
         q, is_dead ? selection->lq->pager.dead_segment : selection->segment);
     if (accepts(b, g, first))
         return g;
-    g = is_dead ? NULL : backlog_last_before(q, &selection->stream, first);
-    for (unsigned i = 0; g != NULL && i < CANDIDATES_MAX; i++) {
-        if (accepts(b, g, first))
-            return g;
-        g = backlog_previous_in_stream(g);
-    }
-    return NULL;
+    g = is_dead ? NULL : find_predecessor(&selection->stream, first);
+    return accepts(b, g, first) ? g : NULL;
 }
 
 /* Returns a random segment id that is not 0 and that the queue does not use. */

@@ -12,6 +12,7 @@
 /* Page-in continues under memory pressure, because only consumers and purges can relieve
  * it. Each record is then limited to this size. */
 #define PRESSURE_BYTES (64u << 10)
+#define TICK_BYTES_MAX (2u << 20)
 
 struct arrival {
     struct broker *b;
@@ -24,6 +25,21 @@ pager_page_in_capacity(const struct broker *b)
 {
     uint64_t free_bytes = excess_u64(b->messages_max, broker_stored_bytes(b));
     return b->has_memory_pressure ? min_u64(free_bytes, PRESSURE_BYTES) : free_bytes;
+}
+
+/* Consumers do not limit look-ahead and compaction, so without this limit the undo log would
+ * grow at the speed of the disk while the Raft log is stalled. */
+bool
+pager_is_throttled(struct broker *b)
+{
+    struct pager *p = &b->pager;
+    if (p->later_in_bytes >= 4 * (uint64_t)p->limits.append_bytes) {
+        if (p->awaited_batch > broker_committed_batch(b))
+            return true;
+        p->awaited_batch = batch_required_for_read(b);
+        p->later_in_bytes = 0;
+    }
+    return p->tick_in_bytes >= TICK_BYTES_MAX;
 }
 
 static void
@@ -56,6 +72,7 @@ add_page_in(struct broker *b,
         batch_add(b, lq, &record);
         q->totals.paged_in += builder->count;
         b->pager.tick_in_bytes += builder->memory_bytes;
+        b->pager.later_in_bytes += builder->memory_bytes;
         dispatch_soon(b, lq);
     }
     bytes_fini(&builder->messages);

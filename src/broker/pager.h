@@ -77,7 +77,10 @@ struct pager {
     uint64_t stored_bytes;  /* broker_stored_bytes() after the previous iteration. */
     bool has_work;          /* True if page-out must continue in the next iteration. */
     uint64_t tick_in_bytes; /* The bytes paged in during this iteration. */
-    uint64_t wait_ms;       /* See broker_page_in_wait_ms(). */
+    /* A batch whose commit page-in waits for, and the bytes paged in since that batch. */
+    uint64_t awaited_batch;
+    uint64_t later_in_bytes;
+    uint64_t wait_ms; /* See broker_page_in_wait_ms(). */
 };
 
 /* The pager's state for one queue. */
@@ -147,6 +150,10 @@ bool pager_is_starved(const struct broker *b, const struct leader_queue *lq);
 
 /* Returns true if the queue may hold more resident messages to find deliverable keys. */
 bool pager_may_look_ahead(const struct broker *b, const struct queue *q);
+
+/* Returns true if page-in must wait for a later iteration, because this iteration has paged in
+ * enough or too much of the earlier page-in is uncommitted. */
+bool pager_is_throttled(struct broker *b);
 
 /* Works like pager_page_in(), and marks the messages with is_read_ahead. */
 void pager_read_ahead(struct broker *b,

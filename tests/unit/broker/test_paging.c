@@ -646,6 +646,21 @@ START_TEST(look_ahead_moves_blocked_keys_from_shared_to_key_segments)
 }
 END_TEST
 
+START_TEST(look_ahead_pauses_while_the_log_does_not_commit)
+{
+    begin(BUDGET, SEGMENT, KEY_MODE_ORDERED);
+    publish_interleaved(10, 800);
+    block_keys(10);
+    subscribe(&w, 7);
+    uint64_t paged_in = demo()->totals.paged_in;
+    for (unsigned i = 0; i < 1000; i++)
+        world_tick(&w, 1);
+    ck_assert_uint_lt(demo()->totals.paged_in, paged_in + 2000);
+    run_for(1000, 1);
+    ck_assert_uint_gt(demo()->totals.paged_in, 6000);
+}
+END_TEST
+
 START_TEST(look_ahead_stops_at_its_limit_and_reports_it)
 {
     const uint64_t max_bytes = 2u << 20;
@@ -774,6 +789,7 @@ suite_paging(void)
     tcase_add_loop_test(c, a_blocked_or_busy_key_in_front_does_not_delay_a_new_key, 0,
                         2);
     tcase_add_test(c, look_ahead_moves_blocked_keys_from_shared_to_key_segments);
+    tcase_add_test(c, look_ahead_pauses_while_the_log_does_not_commit);
     tcase_add_test(c, look_ahead_stops_at_its_limit_and_reports_it);
     tcase_add_test(c, a_busy_key_does_not_starve_shared_segments);
     tcase_add_test(c, random_delays_are_punctual_and_compaction_frees_the_disk);
