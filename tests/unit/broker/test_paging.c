@@ -167,7 +167,8 @@ request_messages(struct world *in, enum api_operation operation, uint8_t max)
     await_reply(in, request);
     struct received r = {request->message_count, .waited_ms = in->now_ms - begun_ms};
     for (unsigned i = 0; i < r.count; i++) {
-        r.serials[i] = (uint32_t)atoi((const char *)request->messages[i].body->data);
+        r.serials[i] =
+            (uint32_t)strtoul((const char *)request->messages[i].body->data, NULL, 10);
         r.handles[i] = request->messages[i].handle;
     }
     rpc_free(&request->rpc);
@@ -765,7 +766,7 @@ suite_paging(void)
     Suite *s = suite_create("paging");
     TCase *c = tcase_create("paging");
     const char *seeds = getenv("HF_PAGING_SEEDS");
-    int histories = seeds == NULL ? 6 : atoi(seeds);
+    int histories = seeds == NULL ? 6 : (int)strtol(seeds, NULL, 10);
     tcase_add_checked_fixture(c, NULL, teardown);
     tcase_add_loop_test(c, paging_does_not_change_the_deliveries, 0, histories);
     tcase_add_loop_test(c, paging_keeps_the_order_within_each_key, 0, histories);
