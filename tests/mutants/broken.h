@@ -121,6 +121,14 @@ enum broken {
     BROKEN_DROPPED,
     BROKEN_MANIFEST,
 
+    BROKEN_BACKLOG_TRIM, /* The paging mutants, which tests/sim/mutant.c describes. */
+    BROKEN_KEEP_COPY,
+    BROKEN_REMOVAL,
+    BROKEN_REOPEN,
+    BROKEN_EVICT,
+    BROKEN_SHARED_RULE,
+    BROKEN_KEY_RULE,
+
     /* The transparent failover mutants, which tests/sim/mutant.c describes. */
     BROKEN_LOGGED_REPLY,
     BROKEN_APART,

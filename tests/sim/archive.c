@@ -1,14 +1,21 @@
 /* A simulated node's archive and backlog, which are the real segment stores on in-memory
  * files. Each store's thread is modelled. It processes jobs after each iteration of the
- * node's event loop, and an fsync keeps it busy for a random time. */
-#include "sim.h"
+ * node's event loop, and an fsync keeps it busy for a random time. The backlog is on
+ * the same disk as the log, so it is also affected when that disk is stalled, slow, full
+ * or failing. */
+#include "archive.h"
 
 #include "base/mem.h"
+#include "disk.h"
 #include "store/store.h"
 #include "tests/unit/store/memfiles.h"
 
 #define SYNC_US           20000
 #define DISTURBED_SYNC_US 1000000
+#define READ_US           2000
+#define DISTURBED_READ_US 100000
+/* The maximum number of background steps between two iterations of the event loop. */
+#define STEPS_MAX         16
 
 struct sim_store {
     struct sim_node *node;
@@ -42,16 +49,25 @@ post(void *ctx, struct store_job *job)
 {
     struct sim_store *a = ctx;
     struct sim_node *n = a->node;
+    struct sim *s = n->sim;
     const struct store_files files = memfiles_table(&a->files);
     if (a->store == NULL)
         a->store = segment_store_new(
             &files, &(struct segment_store_callbacks){give_cb, event_cb, a});
     mail_list_add(&a->jobs, &job->mail);
-    if (job->kind == STORE_JOB_SYNC && a->busy_until_us <= n->sim->now_us)
+    if (a->busy_until_us > s->now_us)
+        return;
+    if (job->kind == STORE_JOB_SYNC)
         a->busy_until_us =
-            n->sim->now_us +
-            sim_range(n->sim, 0,
+            s->now_us +
+            sim_range(s, 0,
                       sim_disk_is_disturbed(n->disk) ? DISTURBED_SYNC_US : SYNC_US);
+    else if (job->kind == STORE_JOB_READ && a->files.kind == STORE_BACKLOG &&
+             sim_chance(s, 300))
+        a->busy_until_us =
+            s->now_us +
+            sim_range(s, 0,
+                      s->now_us < n->disk->slow_until_us ? DISTURBED_READ_US : READ_US);
 }
 
 static struct mail *
@@ -83,6 +99,26 @@ sim_archive_open(struct sim_node *n, enum store_kind kind)
     return (struct store_worker){post, take, a, a->files.first != NULL};
 }
 
+/* Applies the faults of the log's disk to the backlog files. A disk that has just become full
+ * still has space for a few small appends. */
+static void
+apply_faults(struct sim *s, struct sim_store *a)
+{
+    const struct sim_disk *d = a->node->disk;
+    struct memfiles *files = &a->files;
+    if (a->busy_until_us < d->stall_until_us)
+        a->busy_until_us = d->stall_until_us;
+    files->fails_syncs = a->node->is_failing;
+    if (s->now_us >= d->full_until_us) {
+        files->total_bytes = 0;
+    } else if (files->total_bytes == 0) {
+        files->other_bytes = 1u << 30;
+        files->total_bytes = files->other_bytes + sim_range(s, 0, 2000);
+        for (const struct memfile *f = files->first; f != NULL; f = f->next)
+            files->total_bytes += f->bytes.size;
+    }
+}
+
 static uint64_t
 work(struct sim *s, struct sim_store *a)
 {
@@ -97,12 +133,16 @@ work(struct sim *s, struct sim_store *a)
                              now_ms);
     }
     uint64_t at_ms = segment_store_step(a->store, now_ms);
+    if (at_ms <= now_ms)
+        for (uint64_t i = sim_range(s, 1, STEPS_MAX); i > 1 && at_ms <= now_ms; i--)
+            at_ms = segment_store_step(a->store, now_ms);
     return a->done.first != NULL ? now_ms : at_ms;
 }
 
 uint64_t
 sim_archive_work(struct sim *s, struct sim_node *n)
 {
+    apply_faults(s, &n->archive->stores[STORE_BACKLOG]);
     uint64_t archive_ms = work(s, &n->archive->stores[STORE_ARCHIVE]);
     uint64_t backlog_ms = work(s, &n->archive->stores[STORE_BACKLOG]);
     return archive_ms < backlog_ms ? archive_ms : backlog_ms;
@@ -131,6 +171,18 @@ sim_archive_wipe(struct sim_node *n)
     n->archive = NULL;
 }
 
+struct memfile *
+sim_backlog_files(const struct sim_node *n)
+{
+    return n->archive == NULL ? NULL : n->archive->stores[STORE_BACKLOG].files.first;
+}
+
+void
+sim_backlog_wipe(struct sim_node *n)
+{
+    memfiles_clear(&n->archive->stores[STORE_BACKLOG].files);
+}
+
 const char *
 sim_archive_difference(struct sim_node *n)
 {
@@ -145,11 +197,14 @@ void
 sim_archives_finish(struct sim *s)
 {
     for (uint32_t i = 1; i <= s->node_count; i++) {
-        const char *what =
-            s->nodes[i].is_member ? sim_archive_difference(&s->nodes[i]) : NULL;
-        if (what != NULL)
-            sim_violation(s,
-                          "archive: the files of node %u differ from the manifest: %s",
-                          i, what);
+        struct sim_node *n = &s->nodes[i];
+        for (enum store_kind kind = 0; n->is_member && kind < STORE_KINDS; kind++) {
+            const char *what = memfiles_difference(&n->archive->stores[kind].files,
+                                                   replica_state(n->replica));
+            if (what != NULL)
+                sim_violation(s,
+                              "%s: the files of node %u differ from the manifest: %s",
+                              store_kind_name(kind), i, what);
+        }
     }
 }

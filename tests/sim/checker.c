@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "client.h"
 #include "outputs.h"
+#include "segments.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -207,8 +208,7 @@ checker_by_id(const struct checker *k, const struct uuid *id)
 static bool
 has_message(struct sim_node *n, const struct uuid *id)
 {
-    const struct queue *q = sim_queue(n);
-    return q != NULL && queue_message(q, id) != NULL;
+    return sim_find_message(sim_queue(n), id) != NULL;
 }
 
 static struct known *
@@ -470,6 +470,9 @@ checker_emitted(struct checker *k,
         return; /* checker_topics.c checks these when they reach the client. */
     if (s->clients[conn->client].kind == CLIENT_LINK) {
         links_reported(s, conn, rpc);
+    } else if (s->clients[conn->client].kind == CLIENT_BACKLOG &&
+               rpc->kind == RPC_API_REQUEST) {
+        deep_reported(s, conn, (const struct api_request *)(const void *)rpc);
     } else if (rpc->kind <= RPC_REFUSED) {
         checker_reported(k, s, conn, (const struct request *)(const void *)rpc);
     } else if (rpc->kind == RPC_API_REQUEST) {

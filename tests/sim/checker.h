@@ -208,6 +208,10 @@ void checker_replayed(struct sim *s, const struct sim_conn *conn);
 
 /* Starts to check the order of all deliveries in this process (checker_order.c). */
 void checker_watch_order(struct sim *s);
+/* Returns true if the waiting message a must be delivered before b, provided that both are
+ * ready. If the queue has a key mode, this applies only to messages with the same key. */
+bool
+order_precedes(const struct queue *q, const struct message *a, const struct message *b);
 /* Returns the running simulation, for the checks in linker wrappers. */
 struct sim *checker_world(void);
 
@@ -287,6 +291,13 @@ void oracle_members(struct sim *s, const struct sim_node *n);
 
 /* Checks that a new leader has every committed entry. */
 void oracle_elected(const struct oracle *o, struct sim *s, const struct sim_node *n);
+
+/* Returns true if the entry is committed, and no machine crash is known to have undone
+ * it. */
+bool oracle_is_committed(const struct oracle *o, struct log_position position);
+
+/* Returns true if the entry is committed and a quorum has fsynced it. */
+bool oracle_is_synced(const struct oracle *o, struct log_position position);
 
 /* Returns the highest log index that any node has applied. */
 uint64_t oracle_entries(const struct oracle *o);

@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "client.h"
 #include "outputs.h"
+#include "segments.h"
 
 #include <string.h>
 
@@ -170,7 +171,7 @@ links_finish(struct sim *s, const struct state *state)
     check_link_released(s, state, 0);
     for (unsigned long long number = 1; number <= s->linked_count; number++) {
         const struct linked *m = links_message(s, number);
-        bool is_there = q != NULL && queue_message(q, &m->id) != NULL;
+        bool is_there = sim_find_message(q, &m->id) != NULL;
         if (m->is_confirmed && !m->may_be_gone && !is_there && !links_may_presettle(s))
             sim_violation(s, "no-loss: l%llu is lost", number);
         if (m->is_gone && is_there && !m->has_duplicate)

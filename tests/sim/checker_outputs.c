@@ -31,8 +31,10 @@ struct tracked_output {
     /* The encoded output, including message bodies. Empty until the broker has produced
      * the output. */
     struct bytes item;
-    struct uuid id; /* The id of the delivered or received message. */
-    uint32_t lease; /* The lease of that message. */
+    struct uuid id; /* The id of the delivered message. */
+    /* The receipt handles of the received messages, or NULL. */
+    struct api_receipt_handle *handles;
+    uint32_t handle_count;
     /* The operation that this reply was checked against. Its number is 0 if there is
      * none. */
     struct op op;
@@ -78,6 +80,7 @@ tracked_free(struct tracked_output *w)
         list_remove(&w->in_unchecked);
     rpc_free(w->request);
     bytes_fini(&w->item);
+    mem_free(w->handles);
     mem_free(w);
 }
 
@@ -184,8 +187,10 @@ decide(struct sim *s, const struct broker *b, struct rpc_msg *rpc)
     const struct api_request *api_request =
         (const struct api_request *)(const void *)rpc;
     if (rpc->kind == RPC_API_REQUEST && api_request->message_count > 0) {
-        w->id = api_request->messages->handle.id;
-        w->lease = api_request->messages->handle.lease;
+        w->handle_count = api_request->message_count;
+        w->handles = mem_realloc(w->handles, w->handle_count * sizeof *w->handles);
+        for (uint32_t i = 0; i < w->handle_count; i++)
+            w->handles[i] = api_request->messages[i].handle;
     }
     if (w->item.size == 0)
         write_item(&w->item, rpc);
@@ -337,15 +342,25 @@ lacks_gone_message(struct sim *s,
         (const struct api_request *)(const void *)rpc;
     const struct sim_node *n = &s->nodes[w->conn->node];
     if (rpc->kind != RPC_API_REQUEST || api_request->operation != API_RECEIVE ||
-        api_request->code != 0 || api_request->message_count > 0)
+        api_request->code != 0)
         return false;
+    if (!n->is_recovering)
+        return w->is_revoked && api_request->message_count == 0;
     const struct queue *q =
         state_queue_by_name(replica_state(n->replica),
                             slice_of(api_request->queue, api_request->queue_size));
-    const struct message *m = q == NULL ? NULL : queue_message(q, &w->id);
-    bool has_ended =
-        m == NULL || m->state != MESSAGE_LEASED || m->delivery.lease != w->lease;
-    return n->is_recovering ? has_ended : w->is_revoked;
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < w->handle_count; i++) {
+        const struct api_receipt_handle *handle = &w->handles[i];
+        const struct message *m = q == NULL ? NULL : queue_message(q, &handle->id);
+        if (kept < api_request->message_count &&
+            memcmp(&api_request->messages[kept].handle, handle, sizeof *handle) == 0)
+            kept++;
+        else if (m != NULL && m->state == MESSAGE_LEASED &&
+                 m->delivery.lease == handle->lease)
+            return false;
+    }
+    return kept == api_request->message_count && kept < w->handle_count;
 }
 
 void

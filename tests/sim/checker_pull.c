@@ -17,6 +17,7 @@
 #include "client.h"
 #include "queue/message_history.h"
 #include "rpc/error.h"
+#include "segments.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -227,7 +228,7 @@ lives_before(const struct queue *q, const struct pulled *other, const struct pul
 {
     if (other->reported_us == 0 || uuid_compare(&other->id, &m->id) >= 0)
         return false;
-    const struct message *earlier = queue_message(q, &other->id);
+    const struct message *earlier = sim_find_message(q, &other->id);
     return earlier != NULL && earlier->state != MESSAGE_DEAD && !was_redriven(earlier);
 }
 
@@ -414,8 +415,8 @@ pull_finish(struct sim *s, const struct state *state)
     for (uint64_t i = 0; s->pulls != NULL && i < s->pulls->count; i++) {
         const struct pulled *m = &s->pulls->all[i];
         bool is_there =
-            q != NULL && (queue_message(q, &m->id) != NULL ||
-                          queue_message(pull_source(state, q), &m->id) != NULL);
+            q != NULL && (sim_find_message(q, &m->id) != NULL ||
+                          sim_find_message(pull_source(state, q), &m->id) != NULL);
         if (m->reported_us != 0 && !m->is_tried && !is_there &&
             pull_world(s).retention_secs == 0)
             sim_violation(s, "no-loss: p%llu, confirmed at %llu us, is lost",

@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "checker.h"
 #include "client.h"
+#include "segments.h"
 #include "topics.h"
 
 #include <assert.h>
@@ -82,40 +83,64 @@ checker_digest(struct checker *k, struct sim *s, struct sim_node *n)
 /* --- Counters --- */
 
 static void
-count_tree(const struct tree *tree, uint64_t now_ms, uint64_t *columns)
+count_messages(const struct queue *q, uint64_t now_ms, uint64_t *columns)
 {
-    for (struct tree_node *t = tree_first(tree); t != NULL; t = tree_next(t)) {
-        const struct message *m = CONTAINER_OF(t, struct message, in_ids);
+    struct message_walk walk = walk_begin(q, WALK_ALL);
+    for (const struct message *m; (m = walk_next(&walk)) != NULL;) {
         columns[0]++;
-        columns[5] += m->state == MESSAGE_UNACKED;
+        columns[5] += m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED;
         columns[6] += m->state == MESSAGE_DEAD;
         columns[7] += m->state == MESSAGE_WAITING && m->ready_ms > now_ms;
         columns[8] += m->fields.durability > 0;
     }
 }
 
-static void
-check_counters(struct sim *s, struct sim_node *n)
+/* Returns by how much the count of delayed messages may be wrong. That count is an estimate
+ * for a segment that has both due and delayed messages. */
+static uint64_t
+delayed_tolerance(const struct sim *s, const struct queue *q, uint64_t now_ms)
 {
-    const struct queue *q = sim_queue(n);
+    uint64_t tolerance = 0;
+    for (const struct backlog_segment *g = backlog_after(q, 0); g != NULL;
+         g = backlog_after(q, g->id)) {
+        const struct model_segment *model = segment_model_find(s, g->id);
+        uint32_t due = 0;
+        for (uint32_t i = 0; i < g->count; i++)
+            due += model->messages[i].message.ready_ms <= now_ms;
+        if (g->stream.kind != BACKLOG_DEAD && due > 0 && due < g->count)
+            tolerance += g->left.messages;
+    }
+    return tolerance;
+}
+
+static void
+check_counters(struct sim *s, struct sim_node *n, const char *name)
+{
+    const struct queue *q =
+        state_queue_by_name(replica_state(n->replica), slice_from_text(name));
     struct broker *b = replica_broker(n->replica);
     struct queue_live live;
     uint64_t columns[STATS_COLUMNS] = {0};
     if (q == NULL || !n->is_serving)
         return;
     broker_queue_live(b, q, &live);
-    count_tree(&q->messages, broker_cluster_time_ms(b), columns);
-    count_tree(&q->dead, 0, columns);
+    count_messages(q, broker_cluster_time_ms(b), columns);
+    uint64_t error = columns[7] > live.columns[7] ? columns[7] - live.columns[7]
+                                                  : live.columns[7] - columns[7];
+    if (error > 0 && error <= delayed_tolerance(s, q, broker_cluster_time_ms(b)))
+        columns[7] = live.columns[7];
     for (struct tree_node *t = tree_first(&q->session_order); t != NULL;
          t = tree_next(t))
         columns[3] += CONTAINER_OF(t, struct session, in_session_order)->is_saved;
     static const int counted[] = {0, 3, 5, 6, 7, 8};
     for (size_t i = 0; i < sizeof counted / sizeof counted[0]; i++)
         if (columns[counted[i]] != live.columns[counted[i]])
-            sim_violation(
-                s, "node %u: getlivestats column %d is %llu, but a recount gives %llu",
-                n->id, counted[i], (unsigned long long)live.columns[counted[i]],
-                (unsigned long long)columns[counted[i]]);
+            sim_violation(s,
+                          "node %u: getlivestats column %d of %s is %llu, but a "
+                          "recount gives %llu",
+                          n->id, counted[i], name,
+                          (unsigned long long)live.columns[counted[i]],
+                          (unsigned long long)columns[counted[i]]);
 }
 
 void
@@ -140,7 +165,8 @@ checker_node(struct checker *k, struct sim *s, struct sim_node *n)
     if (what != NULL)
         sim_violation(s, "node %u: broker_check: %s", n->id, what);
     if (n->is_serving) {
-        check_counters(s, n);
+        check_counters(s, n, "demo");
+        check_counters(s, n, DEEP_QUEUE);
     } else {
         if (state->applied != log.applied_index)
             sim_violation(s, "node %u: the state is at %llu, the log at %llu", n->id,
@@ -235,6 +261,7 @@ void
 checker_all_nodes(struct checker *k, struct sim *s)
 {
     checker_availability(s);
+    segments_check(s);
     for (uint32_t i = 1; i <= s->node_count; i++) {
         struct sim_node *n = &s->nodes[i];
         if (n->is_alive && !n->is_dying && s->now_us >= n->paused_until_us)
@@ -325,10 +352,10 @@ check_there(struct sim *s, struct known *m, const struct message *found)
 }
 
 static void
-check_tree(struct checker *k, struct sim *s, const struct tree *tree)
+check_messages(struct checker *k, struct sim *s, const struct queue *q)
 {
-    for (struct tree_node *t = tree_first(tree); t != NULL; t = tree_next(t)) {
-        const struct message *found = CONTAINER_OF(t, struct message, in_ids);
+    struct message_walk walk = walk_begin(q, WALK_ALL);
+    for (const struct message *found; (found = walk_next(&walk)) != NULL;) {
         struct known *m = checker_bind(k, s, sim_leader(s),
                                        checker_by_body(k, s, found->body), &found->id);
         checker_message(s, m, found->body, &found->fields);
@@ -376,18 +403,17 @@ checker_finish(struct checker *k, struct sim *s)
     pull_finish(s, replica_state(leader->replica));
     links_finish(s, replica_state(leader->replica));
     topics_finish(s, replica_state(leader->replica));
-    check_tree(k, s, &q->messages);
-    check_tree(k, s, &q->dead);
+    deep_finish(s, replica_state(leader->replica));
+    check_messages(k, s, q);
     for (uint64_t key = 1; key <= checker_count(k); key++)
         check_missing(s, checker_known(k, key));
     if (tree_first(&q->session_order) != NULL)
         sim_violation(s, "final-state: a session is left");
-    struct tree_node *left = tree_first(&q->messages);
+    struct message_walk walk = walk_begin(q, WALK_LIVE);
+    const struct message *left = walk_next(&walk);
     if (left != NULL)
         sim_violation(
             s, "no-stuck: %llu messages were never consumed, starting with m%llu",
-            (unsigned long long)q->messages.count,
-            (unsigned long long)checker_by_body(
-                k, s, CONTAINER_OF(left, struct message, in_ids)->body)
-                ->key);
+            (unsigned long long)(q->counts.messages - q->counts.dead),
+            (unsigned long long)checker_by_body(k, s, left->body)->key);
 }

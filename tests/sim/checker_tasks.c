@@ -2,7 +2,7 @@
  * moves a message. The others are checked against replies and the state of each node.
  *
  *   task-scope      Only a running task moves messages, and only those that were dead
- *                   letters at its start.
+ *                   letters at its start and that have the key of its filter.
  *   task-rate       A task does not exceed its rate.
  *   task-reset      A moved message has a delivery count of 0 and is last in its queue.
  *   task-monotonic  A task's count never decreases, and an ended task never changes.
@@ -11,8 +11,7 @@
 #include "client.h"
 #include "mutant.h"
 #include "queue/task.h"
-
-#include <string.h>
+#include "segments.h"
 
 static bool
 was_dead_at(const struct message *m, uint64_t at_ms)
@@ -22,11 +21,20 @@ was_dead_at(const struct message *m, uint64_t at_ms)
     return m->delivery.source_queue != 0 && m->ready_ms <= at_ms;
 }
 
+static bool
+belongs_to(const struct queue_task *task, const struct message *m)
+{
+    return was_dead_at(m, task->started_ms) &&
+           (task->key_size == 0 ||
+            slice_equal(slice_of(task->key, task->key_size), message_key(m)));
+}
+
 static void
 check_leaving(struct sim *s, const struct message *m, uint64_t now_ms)
 {
-    const struct queue_task *task = task_running(m->queue, pull_world(s).kind);
-    if (task == NULL || !was_dead_at(m, task->started_ms))
+    const struct queue_task *task =
+        task_running(m->queue, m->state == MESSAGE_DEAD ? TASK_REDRIVE : TASK_MOVE);
+    if (task == NULL || !belongs_to(task, m))
         sim_violation(s, "task-scope: a message is moved that belongs to no task");
     if (task->rate != 0 &&
         1000 * (task->moved + 1) > task->rate * (now_ms - task->started_ms))
@@ -62,11 +70,12 @@ __wrap_message_redrive(struct state *s,
      * leader, which has an undo log, because a follower's next_order can be higher
      * after a rollback. */
     uint64_t next_order = s->undo_log != NULL ? to->next_order : 0;
+    uint32_t source =
+        m->state == MESSAGE_DEAD ? m->queue->number : m->delivery.source_queue;
     if (s->undo_log != NULL)
         check_leaving(checker_world(), m, now_ms);
     __real_message_redrive(s, m, to, order, now_ms);
-    if (m->deliveries != 0 || m->order < next_order ||
-        strcmp(m->queue->name, PULL_QUEUE) != 0)
+    if (m->deliveries != 0 || m->order < next_order || m->queue->number != source)
         sim_violation(
             checker_world(),
             "task-reset: the moved message is in %s with %u deliveries and order %llu",
@@ -88,28 +97,37 @@ tasks_reported(struct sim *s, const struct sim_client *c, const struct queue_tas
                       task->state, (unsigned long long)task->moved);
 }
 
-void
-tasks_check_state(struct sim *s, const struct state *state)
+static void
+check_queue(struct sim *s, const struct state *state, const char *name)
 {
-    const struct queue *q = state_queue_by_name(state, slice_from_text(PULL_QUEUE));
+    const struct queue *q = state_queue_by_name(state, slice_from_text(name));
     if (q == NULL)
         return;
     const struct queue *source = pull_source(state, q);
     const struct queue_task *task = task_by_age(source, 0);
-    struct tree_node *n = tree_first(source == q ? &q->dead : &source->messages);
-    for (; n != NULL; n = tree_next(n)) {
-        const struct message *m = CONTAINER_OF(n, struct message, in_ids);
-        if (source != q && queue_message(q, &m->id) != NULL)
+    struct message_walk walk = walk_begin(source, source == q ? WALK_DEAD : WALK_LIVE);
+    for (const struct message *m; (m = walk_next(&walk)) != NULL;) {
+        if (source != q && sim_find_message(q, &m->id) != NULL)
             sim_violation(s, "one-queue: a message is in both queues");
         if (task != NULL && task->state == TASK_FINISHED &&
-            !message_is_expired(m, task->ended_ms) && was_dead_at(m, task->started_ms))
-            sim_violation(s, "task-ends: a finished task has skipped a message");
+            !message_is_expired(m, task->ended_ms) && belongs_to(task, m))
+            sim_violation(s, "task-ends: a finished task of %s has skipped a message",
+                          name);
     }
+}
+
+void
+tasks_check_state(struct sim *s, const struct state *state)
+{
+    check_queue(s, state, PULL_QUEUE);
+    check_queue(s, state, DEEP_QUEUE);
 }
 
 void
 tasks_finish(struct sim *s, const struct queue *source)
 {
-    if (task_running(source, pull_world(s).kind) != NULL)
-        sim_violation(s, "task-ends: a task is still running at the end");
+    if (task_running(source, TASK_REDRIVE) != NULL ||
+        task_running(source, TASK_MOVE) != NULL)
+        sim_violation(s, "task-ends: a task of %s is still running at the end",
+                      source->name);
 }

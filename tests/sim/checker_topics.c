@@ -15,6 +15,7 @@
 #include "queue/subscription.h"
 #include "queue/task.h"
 #include "queue/topic.h"
+#include "segments.h"
 
 #include <inttypes.h>
 
@@ -124,9 +125,9 @@ topics_check_delivery(struct sim *s, const struct message *m)
 static void
 count_copies(const struct queue *q, uint8_t *copies)
 {
-    for (struct tree_node *n = tree_first(&q->messages); n != NULL; n = tree_next(n))
-        copies[get_u64(CONTAINER_OF(n, struct message, in_ids)->body->data) %
-               (NEWS_MESSAGES + 1)]++;
+    struct message_walk walk = walk_begin(q, WALK_LIVE);
+    for (const struct message *m; (m = walk_next(&walk)) != NULL;)
+        copies[get_u64(m->body->data) % (NEWS_MESSAGES + 1)]++;
 }
 
 void

@@ -138,6 +138,17 @@ take_reply(struct sim *s, struct sim_client *c, const struct request *r)
 }
 
 static void
+take_api_reply(struct sim *s, struct sim_client *c, const struct api_request *reply)
+{
+    if (c->kind == CLIENT_TOPIC)
+        topics_got(s, c, reply);
+    else if (c->kind == CLIENT_BACKLOG)
+        deep_got(s, c, reply);
+    else
+        pull_got(s, c, reply);
+}
+
+static void
 take_rpc(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
 {
     if (c->kind == CLIENT_LINK) {
@@ -173,8 +184,7 @@ take_rpc(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
         break;
     case RPC_ADMIN_REQUEST:
     case RPC_API_REQUEST:
-        (c->kind == CLIENT_TOPIC ? topics_got : pull_got)(
-            s, c, (const struct api_request *)(const void *)rpc);
+        take_api_reply(s, c, CONTAINER_OF(rpc, const struct api_request, rpc));
         break;
     case RPC_REATTACH:
     case RPC_CLOSED:
@@ -189,8 +199,8 @@ take_rpc(struct sim *s, struct sim_client *c, const struct rpc_msg *rpc)
 static bool
 must_avoid_sync(const struct sim *s, const struct sim_client *c)
 {
-    bool needs_sync =
-        c->kind == CLIENT_PULL || c->kind == CLIENT_LINK || c->kind == CLIENT_TOPIC;
+    bool needs_sync = c->kind == CLIENT_PULL || c->kind == CLIENT_LINK ||
+                      c->kind == CLIENT_TOPIC || c->kind == CLIENT_BACKLOG;
     return needs_sync && sim_durability(s, 2) < 2;
 }
 
@@ -216,6 +226,8 @@ wake(struct sim *s, struct sim_client *c)
         links_wake(s, c);
     } else if (c->kind == CLIENT_TOPIC) {
         topics_wake(s, c);
+    } else if (c->kind == CLIENT_BACKLOG) {
+        deep_wake(s, c);
     } else {
         copy_wake(s, c);
     }
@@ -288,6 +300,11 @@ sim_clients_open(struct sim *s)
     for (enum news_role role = 0; s->news != NULL && role <= NEWS_PUBLISHER; role++) {
         s->clients[s->client_count].topic.role = role;
         open_one(s, CLIENT_TOPIC);
+    }
+    deep_open(s);
+    for (int i = 0; i < 3; i++) {
+        s->clients[s->client_count].deep.is_publisher = i == 0;
+        open_one(s, CLIENT_BACKLOG);
     }
     for (uint64_t i = 0; i < subscribers; i++)
         open_one(s, CLIENT_SUBSCRIBER);

@@ -2,6 +2,7 @@
 #ifndef HF_SIM_CLIENT_H
 #define HF_SIM_CLIENT_H
 
+#include "backlog.h"
 #include "checker.h"
 #include "conn.h"
 #include "links.h"
@@ -21,6 +22,7 @@ enum client_kind {
     CLIENT_PULL,
     CLIENT_LINK,
     CLIENT_TOPIC,
+    CLIENT_BACKLOG,
 };
 
 enum op_kind {
@@ -58,6 +60,8 @@ struct copy_mark {
 };
 
 struct redrive {
+    /* The paged-out message whose redrive must be requested again, or NULL. */
+    struct known *wanted;
     struct known *message; /* The message being redriven, or NULL if there is none. */
     uint32_t node;
     uint32_t incarnation;
@@ -88,6 +92,7 @@ struct sim_client {
     struct pull_client pull;
     struct link_client link;
     struct topic_client topic;
+    struct deep_client deep;
     /* The number of copy messages published on this connection. */
     uint64_t copy_number;
     /* The connection on which the messages in `copies` were received. */

@@ -92,14 +92,21 @@ begin(struct sim *s, struct sim_client *c)
     struct sim_node *n = sim_leader(s);
     if (n == NULL || replica_is_transferring(n->replica))
         return;
-    struct known *m = pick(s);
+    bool is_retry = x->wanted != NULL && is_fit(s, x->wanted);
+    struct known *m = is_retry ? x->wanted : pick(s);
+    x->wanted = NULL;
     if (m == NULL)
         return;
-    rotate(n, m);
-    change_access(n, m);
+    if (!is_retry) {
+        rotate(n, m);
+        change_access(n, m);
+    }
     enum status st = redrive(s, n, m, &x->batch);
+    if (st == ST_AGAIN)
+        x->wanted = m;
     sim_log_client(s, "c%u redrives m%llu on n%u: %s", c->id,
                    (unsigned long long)m->key, n->id, status_name(st));
+    sim_node_wake(s, n);
     if (st != ST_OK) /* A deposed leader may not have the dead letter. */
         return;
     m->is_uncertain = true;
@@ -107,7 +114,6 @@ begin(struct sim *s, struct sim_client *c)
     x->node = n->id;
     x->incarnation = n->incarnation;
     x->lead = replica_lead_count(n->replica);
-    sim_node_wake(s, n);
 }
 
 void

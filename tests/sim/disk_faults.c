@@ -83,6 +83,23 @@ sim_disk_snapshot(const struct sim_disk *d)
 }
 
 uint64_t
+sim_disk_next_snapshot(const struct sim_disk *d)
+{
+    uint64_t index = sim_disk_snapshot(d);
+    if (d->is_local_finished && d->local.meta.index > index)
+        index = d->local.meta.index;
+    return d->is_installing ? d->incoming.meta.index : index;
+}
+
+bool
+sim_disk_has_synced(const struct sim_disk *d, struct log_position position)
+{
+    const struct rlog_entry *e = sim_disk_entry(d, position.index);
+    return e != NULL && e->term == position.term &&
+           sim_disk_record(d, position.index) < d->synced;
+}
+
+uint64_t
 sim_disk_last(const struct sim_disk *d)
 {
     return d->view_first + d->view_count - 1;

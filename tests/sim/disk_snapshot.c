@@ -4,6 +4,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "segments.h"
 
 #include <assert.h>
 #include <string.h>
@@ -76,6 +77,7 @@ sim_snapshot_finish(void *ctx)
         at += d->slow_ms * 1000; /* A snapshot is fsynced too. */
     seal(&d->local);
     d->is_local_finished = has_capacity;
+    segments_check(d->sim);
     push_snapshot(d, has_capacity ? RLOG_SNAPSHOT_STORED : RLOG_SNAPSHOT_FAILED,
                   d->local_generation, 0, at + sim_range(d->sim, 1000, 80000));
 }
@@ -139,7 +141,13 @@ void
 sim_incoming_install(void *ctx)
 {
     struct sim_disk *d = ctx;
+    struct sim_node *n = &d->sim->nodes[d->node];
+    segments_check(d->sim); /* Records the copies that the install must preserve. */
     d->is_installing = true;
+    if (n->is_giving_up)
+        segments_forget(d->sim, n);
+    n->is_giving_up = false;
+    segments_check(d->sim);
     push_snapshot(d, RLOG_SNAPSHOT_INSTALLED, d->incoming_generation, 0,
                   sim_disk_done_at(d, 1000, 30000));
     sim_trigger(d->sim, TRIGGER_INSTALLING, d->node, 0);

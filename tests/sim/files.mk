@@ -3,9 +3,11 @@
 # and queue mutants are linker wrappers (mutant_wrap.c).
 check_PROGRAMS += tests/sim/holdfast-sim
 tests_sim_holdfast_sim_SOURCES = \
-	tests/sim/archive.c tests/unit/store/memfiles.c tests/unit/store/memfiles.h \
+	tests/sim/archive.c tests/sim/archive.h tests/unit/store/memfiles.c tests/unit/store/memfiles.h \
 	tests/sim/checker.c tests/sim/checker.h \
+	tests/sim/checker_backlog.c tests/sim/backlog.h \
 	tests/sim/checker_clock.c \
+	tests/sim/checker_segments.c \
 	tests/sim/checker_sessions.c \
 	tests/sim/checker_links.c \
 	tests/sim/checker_order.c \
@@ -19,6 +21,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/checker_outputs.c tests/sim/outputs.h \
 	tests/sim/client.c tests/sim/client.h \
 	tests/sim/client_admin.c \
+	tests/sim/client_backlog.c \
 	tests/sim/client_copy.c \
 	tests/sim/client_links.c tests/sim/links.h \
 	tests/sim/client_producer.c \
@@ -34,6 +37,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/link.c \
 	tests/sim/main.c \
 	tests/sim/mutant.c tests/sim/mutant.h \
+	tests/sim/mutant_backlog.c \
 	tests/sim/mutant_clock.c \
 	tests/sim/mutant_links.c \
 	tests/sim/mutant_pull.c \
@@ -49,6 +53,7 @@ tests_sim_holdfast_sim_SOURCES = \
 	tests/sim/producer.h \
 	tests/sim/pull.h \
 	tests/sim/runner.c tests/sim/runner.h \
+	tests/sim/segments.c tests/sim/segments.h \
 	tests/sim/shrink.c \
 	tests/sim/sim.h \
 	tests/sim/world.c \
@@ -78,6 +83,8 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=gateway_leader_tick,--wrap=broker_pause_origin,--wrap=channel_first_unsent \
 	-Wl,--wrap=api_new_release,--wrap=message_requeue \
 	-Wl,--wrap=entry_add \
+	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
+	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new \
 	-Wl,--wrap=link_credit,--wrap=link_detach,--wrap=settle_message,--wrap=publish_handle,--wrap=msg_history_set_text \
 	-Wl,--wrap=message_assign,--wrap=message_move,--wrap=waiting_ready,--wrap=keys_ready
 tests_sim_holdfast_sim_LDADD = tests/sim/libsmall.a $(BROKER_LIBS) $(RAFT_LIBS)

@@ -19,7 +19,7 @@ usage(void)
         "usage: holdfast-sim [--seeds N] [--from S] [--minutes M] [--jobs N]\n"
         "                    [--mode kills|chaos|both] [--nodes 1|3|5|mixed]\n"
         "                    [--members on|off|mixed] [--duration-ms D]\n"
-        "                    [--mutant NAME] [--no-shrink]\n"
+        "                    [--mutant NAME] [--no-paging] [--no-shrink]\n"
         "       holdfast-sim --seed S [--world W] [--plan PLAN] [--mode ..] [..]\n"
         "                    [--brief|--verbose|--frames] [--shrink] [--digest]\n"
         "       holdfast-sim --mutants [--seeds N] [--jobs N]\n"
@@ -138,6 +138,8 @@ set_flag(struct command *c, const char *name)
         c->action = ACTION_PLAN;
     else if (strcmp(name, "--shrink") == 0)
         c->action = ACTION_SHRINK;
+    else if (strcmp(name, "--no-paging") == 0)
+        c->run.options.is_paging_off = true;
     else if (strcmp(name, "--no-shrink") == 0)
         c->run.wants_shrink = false;
     else
@@ -186,6 +188,19 @@ print_faults(const struct sim_counts *c)
 }
 
 static void
+print_paging(const struct sim_counts *c)
+{
+    (void)printf("paging: %llu messages out, %llu in; segments %llu (key segments "
+                 "%llu, dropped %llu, "
+                 "corrupted %llu); backlog deliveries %llu; runs without paging %llu\n",
+                 (unsigned long long)c->paged_out, (unsigned long long)c->paged_in,
+                 (unsigned long long)c->segments, (unsigned long long)c->key_segments,
+                 (unsigned long long)c->segments_dropped,
+                 (unsigned long long)c->segments_corrupted,
+                 (unsigned long long)c->drained, (unsigned long long)c->unpaged_runs);
+}
+
+static void
 print_counts(const struct sim_counts *c)
 {
     (void)printf("nodes: elections %llu, leader epochs %llu, fenced %llu, recoveries "
@@ -221,6 +236,7 @@ print_counts(const struct sim_counts *c)
                  (unsigned long long)c->retried, (unsigned long long)c->duplicates,
                  (unsigned long long)c->closed, (unsigned long long)c->body_refs,
                  (unsigned long long)c->parts);
+    print_paging(c);
     print_faults(c);
 }
 
@@ -253,6 +269,12 @@ do_many(const struct run_settings *t)
         (double)total.counts.virtual_ms / 3600000.0,
         (unsigned long long)total.counts.entries,
         (unsigned long long)total.counts.events, (unsigned long long)total.repeated);
+    /* A long outage can keep a single run from paging, but that must be rare. */
+    if (!t->options.is_paging_off &&
+        total.counts.unpaged_runs > 1 + total.passed / 20) {
+        (void)printf("FAIL: too many runs did not page messages out and in\n");
+        total.failed++;
+    }
     (void)printf("%llu passed, %llu failed\n", (unsigned long long)total.passed,
                  (unsigned long long)total.failed);
     return total.failed > 0 || total.passed == 0 ? 1 : 0;
@@ -285,6 +307,7 @@ find_mutant(const struct command *c, const struct mutant *m)
         t.is_both = false;
         t.options.mode = MODE_CHAOS;
     }
+    t.options.is_paging_off |= m->needs_no_paging;
     if (m->plan != NULL) {
         set_plan(&t, &plan, m->plan);
         t.options.nodes = 3;

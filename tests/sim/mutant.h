@@ -20,6 +20,8 @@ struct mutant {
     /* True if only runs with membership changes can detect the mutant. */
     bool needs_members;
     bool needs_chaos; /* True if only MODE_CHAOS can detect the mutant. */
+    /* True if paging hides the mutant, usually because it causes frequent fsyncs. */
+    bool needs_no_paging;
 };
 
 size_t mutant_count(void);

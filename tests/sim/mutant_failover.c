@@ -25,7 +25,8 @@ WRAPPED(channel_receive);
 void
 __wrap_broker_handle(struct broker *b, struct rpc_msg *rpc)
 {
-    if (!api_is_release(rpc))
+    /* The broker handles a parked request repeatedly. */
+    if (!api_is_release(rpc) && b->parking.current == NULL)
         outputs_on_request(checker_world(), b, rpc);
     __real_broker_handle(b, rpc);
 }

@@ -4,11 +4,12 @@
  * crash at a time. A machine therefore crashes only if all others have recovered. In
  * both modes, only one node at a time has its data quarantined, because a second node
  * could have the last copy. Data is not quarantined during a membership change either,
- * when a node may not know yet that it is a voter. A fault that is not allowed or not
+ * when a node may not know yet that it is a voter. Backlog files are corrupted or
+ * destroyed only if the other nodes can replace them. A fault that is not allowed or not
  * possible is skipped. */
 #include "base/mem.h"
 #include "raft/rlog.h"
-#include "sim.h"
+#include "segments.h"
 
 #include <string.h>
 
@@ -142,13 +143,24 @@ static bool
 flip(struct sim *s, const struct injection *d)
 {
     if (d->who == NULL || !d->who->is_member || one_is_lossy(s) ||
-        member_count(s) < 3 || !sim_operator_is_idle(s))
+        member_count(s) < 3 || !sim_operator_is_idle(s) ||
+        !segments_may_lose(s, d->who))
         return false;
     if (d->who->is_alive)
         sim_node_kill(s, d->who, false);
+    if (d->fault->kind == FAULT_WIPE)
+        sim_backlog_wipe(d->who);
     sim_node_quarantine(s, d->who);
     restart_in(s, d->who, d->fault->length_ms * 1000);
     return true;
+}
+
+static bool
+corrupt(struct sim *s, const struct injection *d)
+{
+    return d->who != NULL && d->who->is_member && sim_operator_is_idle(s) &&
+           d->fault->value >= CORRUPT_BIT && d->fault->value <= CORRUPT_MISSING &&
+           segments_corrupt(s, d->who, (enum corruption)d->fault->value);
 }
 
 static bool
@@ -326,7 +338,10 @@ inject(struct sim *s, const struct injection *d)
     case FAULT_CRASH:
         return take_down(s, d, true);
     case FAULT_FLIP:
+    case FAULT_WIPE:
         return flip(s, d);
+    case FAULT_CORRUPT:
+        return corrupt(s, d);
     case FAULT_EIO:
         return fail_sync(s, d);
     case FAULT_PAUSE:
@@ -473,6 +488,7 @@ sim_heal(struct sim *s)
 {
     if (s->is_healed) {
         s->is_stopping = true;
+        segments_scrub(s);
         return;
     }
     s->is_healed = true;

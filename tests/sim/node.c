@@ -4,6 +4,7 @@
 #include "base/mem.h"
 #include "checker.h"
 #include "outputs.h"
+#include "segments.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -115,6 +116,9 @@ event_cb(void *ctx, const char *event, const char *fields)
         elected(s, n);
     if (strcmp(event, "snapshot.encoded") == 0)
         s->counts.snapshots++;
+    if (strcmp(event, "snapshot.held") == 0 ||
+        strcmp(event, "snapshot.incomplete") == 0)
+        n->is_giving_up = strstr(fields, "reason=no_progress") != NULL;
     if (strcmp(event, "leader.fenced") == 0)
         s->counts.fencings++;
     /* Counts only snapshots from a leader. While the node loads its own snapshot at
@@ -169,10 +173,13 @@ open_replica(struct sim *s, struct sim_node *n)
                 .seed = sim_random(s),
                 .random_cb = random_cb,
                 .random_ctx = n,
+                .resident_bytes = s->resident_bytes,
+                .segment_bytes = s->segment_bytes,
             },
         .stores = {sim_archive_open(n, STORE_ARCHIVE),
                    sim_archive_open(n, STORE_BACKLOG)},
-        .snapshot_bytes = 30000,
+        /* With paging, snapshots stay small, so a busy run would take very many. */
+        .snapshot_bytes = s->is_busy && s->resident_bytes > 0 ? 200000 : 30000,
     };
     const struct replica_callbacks callbacks = {
         .send_cb = send_cb,
@@ -236,6 +243,7 @@ sim_node_quarantine(struct sim *s, struct sim_node *n)
 {
     sim_log(s, "n%u data is quarantined", n->id);
     sim_disk_wipe(n->disk, false);
+    segments_forget(s, n);
     n->is_crashed = n->is_empty = true;
     n->fatal_count = 0;
     s->counts.rejoins++;
@@ -380,6 +388,7 @@ watch(struct sim *s, struct sim_node *n)
     rlog_get_status(replica_rlog(n->replica), &log);
     if (!log.is_recovering && (n->is_crashed || n->is_empty || n->is_joining)) {
         sim_log(s, "n%u has recovered", n->id);
+        segments_check(s); /* Records the segments that the node may lack. */
         n->is_crashed = n->is_empty = n->is_joining = false;
         s->counts.recoveries++;
         sim_trigger(s, TRIGGER_RECOVERED, n->id, 0);

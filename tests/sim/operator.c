@@ -8,7 +8,7 @@
 #include "raft/change.h"
 #include "raft/rlog.h"
 #include "replica/storage.h"
-#include "sim.h"
+#include "segments.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -83,7 +83,9 @@ sim_operator_request(struct sim *s, enum fault_kind kind, const struct sim_node 
     bool is_removal = kind != FAULT_GROW;
     if (!s->options.has_members || o->count + 2 > CHANGES_MAX)
         return false;
-    if (is_removal && (n == NULL || !n->is_member || is_wanted(o, n->id)))
+    /* While a corrupt file is unnoticed, the removed node could have the only intact copy. */
+    if (is_removal &&
+        (n == NULL || !n->is_member || is_wanted(o, n->id) || segments_are_corrupt(s)))
         return false;
     if (kind != FAULT_SHRINK) {
         uint32_t spare = find_spare(s);

@@ -17,6 +17,7 @@
 #include "raft/members.h"
 #include "raft/wire.h"
 #include "replica/clock.h"
+#include "segments.h"
 
 #include <string.h>
 
@@ -55,6 +56,19 @@ uint64_t
 oracle_entries(const struct oracle *o)
 {
     return o->last;
+}
+
+bool
+oracle_is_committed(const struct oracle *o, struct log_position position)
+{
+    return position.index > 0 && position.index <= o->last &&
+           o->entries[position.index].term == position.term;
+}
+
+bool
+oracle_is_synced(const struct oracle *o, struct log_position position)
+{
+    return position.index <= o->safe && oracle_is_committed(o, position);
 }
 
 void
@@ -322,12 +336,13 @@ record_applied(struct oracle *o,
         known->term = 0;
         o->last = e->index;
     }
+    if (e->index > o->last)
+        o->last = e->index;
     if (known->term == 0) {
         *known = (struct committed){e->term, term, e->crc};
         outputs_logged(s, e);
+        segments_committed(s, e);
     }
-    if (e->index > o->last)
-        o->last = e->index;
     if ((e->is_sync || e->type != RLOG_COMMAND) && e->index > o->safe)
         o->safe = e->index;
     if (e->type == RLOG_CHANGE && e->index > 1)

@@ -186,6 +186,8 @@ static const struct shape shapes[FAULT_KIND_COUNT] = {
     [FAULT_KILL] = {true, LENGTH_DOWN, 0, 0, 0, 0},
     [FAULT_CRASH] = {true, LENGTH_DOWN, 0, 0, 0, 0},
     [FAULT_FLIP] = {true, LENGTH_RANGE, 20, 1500, 0, 0},
+    [FAULT_WIPE] = {true, LENGTH_RANGE, 20, 1500, 0, 0},
+    [FAULT_CORRUPT] = {true, LENGTH_NONE, 0, 0, CORRUPT_BIT, CORRUPT_MISSING},
     [FAULT_EIO] = {true, LENGTH_DOWN, 0, 0, 0, 0},
     [FAULT_PAUSE] = {true, LENGTH_PAUSE, 0, 0, 0, 0},
     [FAULT_ISOLATE] = {true, LENGTH_CUT, 0, 0, 0, 0},
@@ -301,6 +303,22 @@ lag(struct generator *k)
     k->now_ms += away;
 }
 
+/* Makes both followers install a snapshot in turn, and then destroys the leader's disk.
+ * The paged-out messages must survive in the followers' files. */
+static void
+script_installs(struct generator *k)
+{
+    uint64_t away = range(k, 800, 2000);
+    uint64_t gap = range(k, 0, 300);
+    put(k, 0, FAULT_UNCUT, nobody, 0);
+    put(k, 0, FAULT_MARK, leader, 0);
+    put(k, 0, FAULT_ISOLATE, marked(1), away);
+    put(k, away + gap, FAULT_ISOLATE, marked(2), away);
+    on(put(k, 2 * away + gap, FAULT_WIPE, marked(0), range(k, 20, 1500)),
+       TRIGGER_INSTALLED, 1, range(k, 0, 50));
+    k->now_ms += 2 * away + gap;
+}
+
 /* Interrupts nodes just after they vote, win an election, start or truncate their
  * log. */
 static void
@@ -374,6 +392,7 @@ step_clocks(struct generator *k)
 enum script {
     SCRIPT_LAST_COPY,
     SCRIPT_LAG,
+    SCRIPT_INSTALLS,
     SCRIPT_ELECTIONS,
     SCRIPT_LOST_WRITES,
     SCRIPT_CHANGE,
@@ -392,6 +411,9 @@ put_kind(struct generator *k, uint32_t kind)
         break;
     case SCRIPT_LAG:
         lag(k);
+        break;
+    case SCRIPT_INSTALLS:
+        script_installs(k);
         break;
     case SCRIPT_ELECTIONS:
         script_elections(k);
@@ -422,8 +444,10 @@ weight(const struct plan_options *o, uint32_t kind)
     uint64_t x = (z ^ (z >> 27)) % 8;
     bool is_change = kind == FAULT_GROW || kind == FAULT_SHRINK ||
                      kind == FAULT_REPLACE || kind == FAULT_KIND_COUNT + SCRIPT_CHANGE;
-    bool is_for_three =
-        kind == FAULT_FLIP || kind == FAULT_KIND_COUNT + SCRIPT_LAST_COPY;
+    bool is_for_three = kind == FAULT_FLIP || kind == FAULT_WIPE ||
+                        kind == FAULT_CORRUPT ||
+                        kind == FAULT_KIND_COUNT + SCRIPT_LAST_COPY ||
+                        kind == FAULT_KIND_COUNT + SCRIPT_INSTALLS;
     if (kind == FAULT_MARK || (is_change && !o->has_members) ||
         (is_for_three && o->nodes < 3))
         return 0;
@@ -435,8 +459,10 @@ weight(const struct plan_options *o, uint32_t kind)
      * timeouts less strict. */
     if (kind == FAULT_KIND_COUNT + SCRIPT_CLOCKS)
         return x < 6 ? 0 : x;
-    if (kind == FAULT_TRANSFER)
+    if (kind == FAULT_TRANSFER || kind == FAULT_KIND_COUNT + SCRIPT_INSTALLS)
         return x;
+    if (kind == FAULT_CORRUPT)
+        return 2 * x;
     if (kind >= FAULT_KIND_COUNT)
         return 3 * x;
     return x < 3 ? 0 : x - 2;

@@ -32,6 +32,9 @@ enum fault_kind {
     FAULT_KILL,  /* Kills the target's process and restarts it after length_ms. */
     FAULT_CRASH, /* Crashes the target's machine, which can lose unsynced data. */
     FAULT_FLIP,  /* Kills the target and corrupts its data, so it restarts empty. */
+    FAULT_WIPE, /* Works like FAULT_FLIP, but also destroys the target's backlog files. */
+    /* Corrupts some backlog files of the target. `value` is an enum corruption. */
+    FAULT_CORRUPT,
     FAULT_EIO, /* Fails the target's next fsync. The node is then down for length_ms. */
     FAULT_PAUSE,    /* Pauses the target's process for length_ms. */
     FAULT_ISOLATE,  /* Drops all frames to and from the target. */
@@ -56,6 +59,12 @@ enum fault_kind {
     FAULT_SHRINK,   /* Removes the target from the cluster. */
     FAULT_REPLACE,  /* Adds a node and then removes the target. */
     FAULT_KIND_COUNT,
+};
+
+enum corruption {
+    CORRUPT_BIT,     /* One bit of the file is flipped. */
+    CORRUPT_TORN,    /* The file loses its end. */
+    CORRUPT_MISSING, /* The file is deleted. */
 };
 
 enum trigger {

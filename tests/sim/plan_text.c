@@ -22,6 +22,7 @@ static const char *const kind_names[FAULT_KIND_COUNT] = {
     [FAULT_CLIENTS] = "clients",   [FAULT_MARK] = "mark",
     [FAULT_GROW] = "grow",         [FAULT_SHRINK] = "shrink",
     [FAULT_REPLACE] = "replace",   [FAULT_DURABLE] = "durable",
+    [FAULT_WIPE] = "wipe",         [FAULT_CORRUPT] = "corrupt",
 };
 
 static const char *const trigger_names[TRIGGER_COUNT] = {

@@ -83,6 +83,8 @@ run_command(const struct run_settings *t, const struct sim_options *o)
                  o->mode == MODE_KILLS ? "kills" : "chaos",
                  (unsigned long long)o->nodes, o->has_members ? "on" : "off",
                  (unsigned long long)o->duration_ms);
+    if (o->is_paging_off)
+        (void)printf(" --no-paging");
     if (o->mutant != NULL)
         (void)printf(" --mutant %s", o->mutant->name);
     if (o->plan != NULL) {

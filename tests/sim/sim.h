@@ -25,7 +25,7 @@
 #include "rpc/rpc.h"
 
 #define SIM_NODES_MAX   5
-#define SIM_CLIENTS_MAX 31
+#define SIM_CLIENTS_MAX 33
 #define SIM_ELECTION_MS 300
 #define SIM_SAVED_SECS  2 /* The queue's setting saved-session-timeout-secs. */
 /* The maximum delay on a slow peer link (link.c), and so the maximum age of a node's
@@ -59,6 +59,7 @@ struct sim_options {
     uint64_t duration_ms; /* The length of the phase in which faults are injected. */
     enum sim_mode mode;
     bool has_members;            /* If set, the run includes membership changes. */
+    bool is_paging_off;          /* If set, all messages stay resident. */
     const struct plan *plan;     /* NULL to generate the plan from the seed. */
     const struct mutant *mutant; /* The deliberate bug to activate, or NULL. */
     enum sim_detail detail;
@@ -126,6 +127,15 @@ struct sim_counts {
     uint64_t copies, copies_delivered;
     uint64_t calls, leased, repeated, moved, linked, of_topics, replayed;
     uint64_t attached, recovered, retried, closed, duplicates, body_refs, parts;
+    uint64_t paged_out, paged_in, drained;
+    uint64_t segments, key_segments, segments_dropped, segments_corrupted;
+    uint64_t unpaged_runs; /* The runs that did not page both out and in. */
+};
+
+/* Identifies a log entry. */
+struct log_position {
+    uint64_t index;
+    uint64_t term;
 };
 
 struct sim_archive;  /* archive.c */
@@ -160,6 +170,9 @@ struct sim_node {
     /* True if the node is new and has not caught up. It may not vote in that time,
      * however long it takes. */
     bool is_joining;
+    /* True if the node is about to install a snapshot without some backlog segments, because
+     * it has waited for them for the grace period. */
+    bool is_giving_up;
     bool is_failing; /* If set, the node's next fsync fails. */
     /* True if the node had a fatal error. It ignores events until it is killed. */
     bool is_dying;
@@ -286,6 +299,11 @@ struct sim {
     uint64_t linked_count;
     /* The state of the topic checks (topics.h), or NULL if this run has no topics. */
     struct news *news;
+    struct deep *deep; /* The messages of the backlog clients (backlog.h). */
+    /* The nodes' resident budget and segment size (struct broker_options). */
+    uint64_t resident_bytes;
+    uint32_t segment_bytes;
+    struct segment_model *segments; /* segments.h */
     struct oracle *oracle;
     struct sim_counts counts;
 };
@@ -375,30 +393,14 @@ sim_disk_get_term(const struct sim_disk *d, uint64_t *ret_term, uint64_t *ret_vo
 
 /* Returns the newest snapshot's index, or 0. */
 uint64_t sim_disk_snapshot(const struct sim_disk *d);
+/* Works like sim_disk_snapshot(), but also considers a complete snapshot that is about to
+ * become the newest, because it can survive a crash. */
+uint64_t sim_disk_next_snapshot(const struct sim_disk *d);
+/* Returns true if the log has this entry and it is fsynced. */
+bool sim_disk_has_synced(const struct sim_disk *d, struct log_position position);
 uint64_t sim_disk_last(const struct sim_disk *d); /* Returns the last entry's index. */
 /* Finds the newest membership in the log or snapshot. Returns its index, or 0. */
 uint64_t sim_disk_members(const struct sim_disk *d, struct rlog_members *ret_members);
-
-/* archive.c */
-
-/* Opens one of the node's segment stores. Call it before each start of the node. */
-struct store_worker sim_archive_open(struct sim_node *n, enum store_kind kind);
-/* Processes the node's archive jobs after an iteration of its event loop. Returns the
- * time, on the node's clock, at which this function must be called again. */
-uint64_t sim_archive_work(struct sim *s, struct sim_node *n);
-
-/* Drops pending archive jobs. A machine crash also loses unsynced data. */
-void sim_archive_stop(struct sim *s, struct sim_node *n, bool is_machine);
-
-/* Deletes the node's archive files. The node must be down. */
-void sim_archive_wipe(struct sim_node *n);
-/* Describes how the node's archive files differ from the list of files in its state
- * (the manifest), or returns NULL if they match. A difference at the end of the run is
- * a violation. */
-const char *sim_archive_difference(struct sim_node *n);
-
-/* Checks that every member's archive files match its manifest. */
-void sim_archives_finish(struct sim *s);
 
 /* link.c */
 void sim_link_send(struct sim *s,

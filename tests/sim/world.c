@@ -7,6 +7,7 @@
 #include "checker.h"
 #include "client.h"
 #include "pull.h"
+#include "segments.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -276,6 +277,8 @@ close_world(struct sim *s)
     pull_free(s);
     mem_free(s->linked);
     mem_free(s->news);
+    mem_free(s->deep);
+    segment_model_close(s);
     checker_free(s->checker);
     mem_free(s->epochs);
     mem_free(s->heap);
@@ -334,8 +337,15 @@ make_world(const struct sim_options *options)
     s->is_busy = sim_chance(s, 250);
     s->is_lazy = sim_chance(s, 400);
     s->grace_ms = sim_chance(s, 500) ? 6000 : sim_range(s, 100, 1500);
+    /* A busy run has several times as many messages. With the usual sizes, it would spend
+     * most of its time on hundreds of segments. */
+    s->resident_bytes = (s->is_busy ? 8 : 1) * sim_range(s, 1024, 4096);
+    s->segment_bytes = (s->is_busy ? 8 : 1) * (uint32_t)sim_range(s, 512, 2048);
+    if (options->is_paging_off)
+        s->resident_bytes = 0;
     list_init(&s->unchecked);
     map_seed(1, 2);
+    segment_model_open(s);
     mutant_choose(options->mutant == NULL ? BROKEN_NOTHING : options->mutant->broken);
     s->checker = checker_new();
     checker_watch_order(s);
@@ -359,6 +369,7 @@ sim_run(const struct sim_options *options, struct sim_result *ret_result)
     checker_finish(s->checker, s);
     s->counts.virtual_ms = s->now_us / 1000;
     s->counts.events = s->event_count;
+    s->counts.unpaged_runs = s->counts.paged_out == 0 || s->counts.paged_in == 0;
     s->counts.entries = oracle_entries(s->oracle);
     ret_result->trace = s->trace;
     ret_result->events = s->event_count;

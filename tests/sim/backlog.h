@@ -1,0 +1,111 @@
+/* The simulated clients that build up a backlog and drain it, and their checks.
+ *
+ * One publisher sends batches with priorities, delays, times to live and message keys to
+ * the queue "deep". About half of the messages have the same key. Two consumers work only
+ * part of the time, so the queue is usually larger than the resident budget. The publisher
+ * also acts as the operator, which redrives, moves and purges. It fills and deletes a
+ * second queue, "spare", which only the comparisons of states and files check. */
+#ifndef HF_SIM_BACKLOG_H
+#define HF_SIM_BACKLOG_H
+
+#include "broker/operate.h"
+#include "rpc/api_request.h"
+#include "sim.h"
+
+#define DEEP_QUEUE       "deep"
+#define DEEP_DEAD_QUEUE  "deep-dead"
+#define DEEP_SPARE_QUEUE "spare"
+#define DEEP_MESSAGES    250
+#define DEEP_DELIVERIES  2 /* The delivery limit. */
+#define DEEP_KEY_LIMIT   2
+
+struct sim_client;
+
+struct deep_client {
+    bool is_publisher;
+    uint64_t conn; /* The connection with a pending request, or 0. */
+    uint64_t asked_us;
+    uint32_t first; /* The number of the first message in the last send request. */
+    /* The receipt handles of the last reply that contained messages. */
+    struct api_receipt_handle handles[API_ENTRIES];
+    uint8_t handle_count;
+    /* Handles that the consumer has abandoned. It uses them for a delete at old_us,
+     * when their messages may be paged out. */
+    struct api_receipt_handle old[API_ENTRIES];
+    uint8_t old_count;
+    uint64_t old_us;
+};
+
+/* A message of the queue "deep". Its number starts at 1 and is part of its body. */
+struct deep_message {
+    struct uuid id;
+    struct message_fields fields; /* The fields with which the message was sent. */
+    uint64_t confirmed_us;
+    uint64_t gone_us; /* When a delete was confirmed, or 0. */
+    /* True if a client has tried to delete or purge the message, or if it can expire. */
+    bool may_be_gone;
+    /* The leader epoch and the queue's count of deliveries at the last page-out to a
+     * shared segment while a consumer was idle. */
+    uint64_t shared_floor_ms;
+    uint64_t shared_delivered;
+};
+
+struct deep {
+    /* The first group of fields is chosen at the start of the run. */
+    enum key_mode key_mode;
+    bool has_dead_queue; /* If set, dead letters go to DEEP_DEAD_QUEUE. */
+    bool has_spare_queue;
+    uint32_t retention_secs;
+    uint32_t variety;  /* The share of priorities, delays and so on, in per mille. */
+    uint32_t failures; /* The share of deliveries that fail, in per mille. */
+    uint64_t purge_us; /* When the queue is purged, or 0. */
+
+    bool is_draining; /* True while the consumers work. */
+    uint64_t phase_ends_us;
+    bool is_purging; /* True from a purge request until its reply. */
+    /* The next step of a purge of one message key, and the leader epoch in which that
+     * purge runs, or 0. */
+    struct bulk bulk;
+    uint64_t bulk_epoch;
+    uint32_t count;
+    struct deep_message messages[DEEP_MESSAGES + 1];
+};
+
+/* client_backlog.c */
+
+/* Chooses the settings of the run. */
+void deep_open(struct sim *s);
+void deep_wake(struct sim *s, struct sim_client *c);
+
+/* Handles a reply that has reached the client. */
+void deep_got(struct sim *s, struct sim_client *c, const struct api_request *reply);
+
+/* checker_backlog.c */
+
+/* Returns the body and the message key of the message with this number, and sets their
+ * sizes in *fields. */
+struct blob *deep_body(uint32_t number, struct message_fields *fields);
+
+/* Returns the message with this id, which a reply must have contained. */
+struct deep_message *deep_by_id(struct sim *s, const struct uuid *id);
+
+/* Checks a reply that a broker sends to a connected client. */
+void deep_reported(struct sim *s,
+                   const struct sim_conn *conn,
+                   const struct api_request *reply);
+
+/* Records that the operator starts to purge the messages with this key. */
+void deep_try_purge(struct sim *s, struct slice key);
+
+/* Checks the leader's queue after the last step of such a purge. */
+void deep_purged(struct sim *s, const struct queue *q, const struct bulk *bulk);
+
+/* Checks a message of any queue that the leader is about to page out to a shared
+ * segment. */
+void
+deep_check_shared(struct sim *s, const struct state *state, const struct message *m);
+
+/* Checks that the queue is drained and that no message is lost. */
+void deep_finish(struct sim *s, const struct state *state);
+
+#endif

@@ -1,0 +1,69 @@
+/* The mutants of paging. mutant_wrap.c explains the wrapping. The two mutants that concern
+ * snapshots are in tests/mutants/edits. */
+#include "broker/batch.h"
+#include "broker/internal.h"
+#include "broker/pager.h"
+#include "mutant.h"
+#include "store/internal.h"
+
+WRAPPED(backlog_precedes);
+WRAPPED(batch_begin);
+WRAPPED(broker_lead);
+WRAPPED(pager_read_ahead);
+WRAPPED(segment_store_new);
+
+bool
+__wrap_backlog_precedes(const struct backlog_segment *g, const struct message *m)
+{
+    if (g != NULL &&
+        mutant_breaks(g->stream.key_size == 0 ? BROKEN_SHARED_RULE : BROKEN_KEY_RULE))
+        return false;
+    return __real_backlog_precedes(g, m);
+}
+
+static bool is_paging_in;
+
+void
+__wrap_pager_read_ahead(struct broker *b,
+                        struct leader_queue *lq,
+                        struct page_in_builder *builder)
+{
+    is_paging_in = true;
+    __real_pager_read_ahead(b, lq, builder);
+    is_paging_in = false;
+}
+
+uint64_t
+__wrap_batch_begin(struct broker *b, bool is_sync)
+{
+    bool is_broken = is_paging_in && mutant_breaks(BROKEN_REMOVAL);
+    return __real_batch_begin(b, is_sync && !is_broken);
+}
+
+void
+__wrap_broker_lead(struct broker *b, uint64_t now_ms, uint64_t time_ms)
+{
+    __real_broker_lead(b, now_ms, time_ms);
+    if (!mutant_breaks(BROKEN_REOPEN))
+        return;
+    LIST_FOREACH (node, &b->state->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        for (struct backlog_segment *g = backlog_after(q, 0); g != NULL;
+             g = backlog_after(q, g->id))
+            g->leader.is_open = true;
+    }
+}
+
+struct segment_store *
+__wrap_segment_store_new(const struct store_files *files,
+                         const struct segment_store_callbacks *callbacks)
+{
+    static struct store_rules evicting;
+    struct segment_store *k = __real_segment_store_new(files, callbacks);
+    if (k->rules == &BACKLOG_RULES && mutant_breaks(BROKEN_EVICT)) {
+        evicting = BACKLOG_RULES;
+        evicting.may_evict = true;
+        k->rules = &evicting;
+    }
+    return k;
+}
