@@ -234,6 +234,7 @@ command_list(struct command *command,
     json_write_begin(&w, &command->json);
     json_object_begin(&w, NULL);
     json_array_begin(&w, name);
+    size_t empty_bytes = command->json.size;
     LIST_FOREACH (node, &s->queues) {
         const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         bool is_fed = kind == KIND_TOPIC && q->subscription != NULL &&
@@ -246,5 +247,7 @@ command_list(struct command *command,
     }
     json_array_end(&w);
     json_object_end(&w);
+    if (command->json.size == empty_bytes + strlen("]}") && command->text.size == 0)
+        bytes_printf(&command->text, "there are no %s", name);
     command_reply_query(command);
 }

@@ -13,9 +13,8 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
-#define QUESTION_BYTES 256
+#define QUESTION_BYTES 1024
 #define VERSION_BYTES  128
 
 /* Returns true if an option specifies a remote node or queue. */
@@ -123,7 +122,7 @@ confirm_command(const struct options *o, const struct command_def *c, const char
     const char *at = c->question != NULL ? strstr(c->question, "%s") : NULL;
     if (c->question == NULL || o->is_dry_run || o->is_sure)
         return CTL_DONE;
-    if (h->question_cb != NULL && isatty(STDIN_FILENO) != 0) {
+    if (h->question_cb != NULL) {
         struct bytes prompt = {0};
         enum ctl_exit code = h->question_cb(o, o->state->is_client, &prompt);
         (void)snprintf(question, sizeof question, "%.*s", (int)prompt.size,

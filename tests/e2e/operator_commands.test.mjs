@@ -286,7 +286,7 @@ test("lowering a limit below the current usage removes nothing", async () => {
   const limits = [["max-messages", 20, 210], ["max-messages-memory", 1 << 20, 211]];
   for (const [name, value, code] of limits) {
     const r = await done("queue", "set", "demo", `${name}=${value}`);
-    assert.match(r.note, new RegExp(`they are retained, but publishes are rejected .${code}.`));
+    assert.match(r.note, new RegExp(`nothing is removed, but publishes are rejected .${code}.`));
     assert.equal((await publisher.ask({ body: "one more", durability: 1 })).code, code);
     assert.equal((await waiting()).length, 20);
     await done("queue", "set", "demo", `${name}=${settings[name]}`);
@@ -294,7 +294,7 @@ test("lowering a limit below the current usage removes nothing", async () => {
     assert.equal((await admin.ask({ cmd: "delmsg", id: (await waiting()).at(-1) })).status, "Success.");
   }
   const tight = await done("queue", "set", "demo", "max-tasks=1");
-  assert.match(tight.note, /2 connections: they stay/);
+  assert.match(tight.note, /2 connections: none is closed/);
   assert.ok(await publish("who is there stays"));
   await assert.rejects(cluster.publisher());
   await done("queue", "set", "demo", `max-tasks=${settings["max-tasks"]}`);

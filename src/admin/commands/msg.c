@@ -4,6 +4,7 @@
 #include "admin/commands/bulk.h"
 #include "admin/commands/table.h"
 #include "base/json.h"
+#include "base/plural.h"
 #include "broker/message_history.h"
 #include "broker/scan.h"
 #include "queue/bulk.h"
@@ -54,8 +55,8 @@ put_history_report(struct command *command,
     for (uint32_t i = 0; i < history_report->count; i++) {
         put_event(command, &w, &history_report->events[i]);
         if (history_report->dropped > 0 && i == MSG_HISTORY_FIRST)
-            bytes_printf(&command->text, "\n%-24s  (%u events were not retained)",
-                         "...", history_report->dropped);
+            bytes_printf(&command->text, "\n%-24s  (%u event%s not retained)", "...",
+                         history_report->dropped, plural(history_report->dropped));
     }
     json_array_end(&w);
     if (history_report->lease_until_ms != 0) {

@@ -6,6 +6,7 @@
 
 #include "admin/authz.h"
 #include "admin/commands/table.h"
+#include "base/plural.h"
 #include "broker/topics.h"
 #include "rpc/error.h"
 
@@ -206,21 +207,23 @@ put_note(struct bytes *out,
          uint64_t value)
 {
     if (id == SETTING_MAX_MESSAGES && q->counts.messages >= value)
-        bytes_printf(out,
-                     "\nthe queue has %llu messages: they are retained, but publishes "
-                     "are rejected (%d) until it has fewer than %llu",
-                     (unsigned long long)q->counts.messages, FAILURE_QUEUE_FULL,
-                     (unsigned long long)value);
+        bytes_printf(
+            out,
+            "\nthe queue has %llu message%s: nothing is removed, but publishes "
+            "are rejected (%d) until it has fewer than %llu",
+            (unsigned long long)q->counts.messages, plural(q->counts.messages),
+            FAILURE_QUEUE_FULL, (unsigned long long)value);
     else if (id == SETTING_MAX_MESSAGES_MEMORY && q->counts.memory_bytes >= value)
         bytes_printf(out,
-                     "\nthe queue's messages use %llu bytes: they are retained, but "
+                     "\nthe queue's messages use %llu bytes: nothing is removed, but "
                      "publishes are rejected (%d) until usage is below the limit",
                      (unsigned long long)q->counts.memory_bytes, FAILURE_QUEUE_MEMORY);
     else if (id == SETTING_MAX_TASKS && tasks >= value)
-        bytes_printf(out,
-                     "\nthe queue has %llu connections: they stay open, but new logins "
-                     "are rejected until there are fewer than %llu",
-                     (unsigned long long)tasks, (unsigned long long)value);
+        bytes_printf(
+            out,
+            "\nthe queue has %llu connection%s: none is closed, but new logins "
+            "are rejected until there are fewer than %llu",
+            (unsigned long long)tasks, plural(tasks), (unsigned long long)value);
     else if (id == SETTING_LOG_LEVEL)
         bytes_put_text(out, "\nthis log-level is only reported to clients; each node's "
                             "logging is configured in its holdfast.conf");

@@ -6,6 +6,7 @@
 
 #include "admin/authz.h"
 #include "admin/commands/table.h"
+#include "base/plural.h"
 
 #include <string.h>
 
@@ -81,8 +82,8 @@ command_put_task(struct command *command,
     if (task_is_replay(task->kind))
         put_replay(text, w, q, task);
     else
-        bytes_printf(text, " of %llu messages of queue %s %s%s%s",
-                     (unsigned long long)task->total, q->name,
+        bytes_printf(text, " of %llu message%s of queue %s %s%s%s",
+                     (unsigned long long)task->total, plural(task->total), q->name,
                      task->kind == TASK_REDRIVE ? "redriven" : "moved",
                      task->target != 0 ? " to " : "", task->target_name);
     const char *waits_for =

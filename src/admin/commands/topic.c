@@ -6,6 +6,7 @@
 #include "admin/authz.h"
 #include "admin/commands/table.h"
 #include "admin/commands/task.h"
+#include "base/plural.h"
 #include "broker/dead_letters.h"
 #include "broker/topics.h"
 
@@ -49,9 +50,9 @@ command_show_topic(struct command *command,
     put_topic(w, q);
     bytes_printf(&command->text,
                  "\npublished %llu, subscriptions %u"
-                 "\narchive: %llu messages, %llu bytes, all since %s",
+                 "\narchive: %llu message%s, %llu bytes, all since %s",
                  (unsigned long long)t->end.sequence - 1, t->subscription_count,
-                 (unsigned long long)archived(t),
+                 (unsigned long long)archived(t), plural(archived(t)),
                  (unsigned long long)topic_archive_bytes(t), since);
 }
 
@@ -188,10 +189,10 @@ command_refuse_range(struct command *command,
     command_time(topic->topic->since_ms, since);
     command_time(now_ms(command), now);
     command_refuse(command, FAILURE_RANGE,
-                   "the range begins at %s, which is %s: topic %s has %llu messages "
+                   "the range begins at %s, which is %s: topic %s has %llu message%s "
                    "from %s up to now, %s",
                    from, wrong, topic->name, (unsigned long long)archived(topic->topic),
-                   since, now);
+                   plural(archived(topic->topic)), since, now);
 }
 
 void

@@ -1,6 +1,7 @@
 /* Implements redrive and purge over WebSocket. A bulk operation is a single
  * command on the control socket, but here it needs one request per step. */
 #include "base/limits.h"
+#include "base/plural.h"
 #include "base/text.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/progress.h"
@@ -10,6 +11,7 @@
 #include "ctl/transport/socket.h"
 
 #include <string.h>
+#include <unistd.h>
 
 /* A bulk operation defined by --all, --count, --filter and --dry-run. */
 struct bulk {
@@ -58,7 +60,7 @@ reply(const struct bulk *b)
     json_put_bool(&w, "dry_run", b->o->is_dry_run);
     json_object_end(&w);
     bytes_printf(&text, "%s%s: %llu message%s", b->o->is_dry_run ? "would be " : "",
-                 b->done, (unsigned long long)b->count, b->count == 1 ? "" : "s");
+                 b->done, (unsigned long long)b->count, plural(b->count));
     ctl_reply(b->o, slice_of(json.data, json.size), slice_of(text.data, text.size));
     bytes_fini(&json);
     bytes_fini(&text);
@@ -236,14 +238,25 @@ build_purge_prompt(const struct options *o,
     struct options dry = *o;
     struct bytes name = {0};
     uint64_t count = 0;
+    enum ctl_exit code = CTL_DONE;
     dry.is_dry_run = true;
     dry.given[OPTION_DRY_RUN] = true;
-    enum ctl_exit code = is_wss ? count_via_websocket(&dry, target, &count, &name)
-                                : count_via_node(&dry, noun, &count, &name);
-    if (code == CTL_DONE)
-        bytes_printf(ret_question, "Delete %llu %s%s from %.*s?",
-                     (unsigned long long)count, what, count == 1 ? "" : "s",
-                     (int)name.size, (const char *)name.data);
+    if (isatty(STDIN_FILENO) == 0) {
+        /* Nobody can confirm, so the count is not worth a scan of the queue. */
+        bytes_printf(ret_question, "Delete the %ss", what);
+        bytes_printf(&name, "the queue%s%s", o->queue != NULL ? " " : "",
+                     o->queue != NULL ? o->queue : "");
+    } else {
+        code = is_wss ? count_via_websocket(&dry, target, &count, &name)
+                      : count_via_node(&dry, noun, &count, &name);
+        bytes_printf(ret_question, "Delete %llu %s%s", (unsigned long long)count, what,
+                     plural(count));
+    }
+    if (o->filter != NULL)
+        bytes_printf(ret_question, " matching '%s'", o->filter);
+    bytes_put_text(ret_question, " from ");
+    bytes_put(ret_question, name.data, name.size);
+    bytes_put_u8(ret_question, '?');
     bytes_fini(&name);
     return code;
 }

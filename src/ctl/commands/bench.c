@@ -3,6 +3,7 @@
  * after --count messages or --seconds, and prints the rates and the latency from
  * publish to confirmation. */
 #include "base/mem.h"
+#include "base/plural.h"
 #include "ctl/cli/answer.h"
 #include "ctl/cli/exit.h"
 #include "ctl/commands/admin.h"
@@ -365,8 +366,8 @@ ctl_bench(const struct options *o, int argc, char **argv)
         code = ctl_fail_reply(o, ST_CLOSED, close_code,
                               "the outcome of unconfirmed publishes is unknown");
     if (code == CTL_DONE && b->refused > 0)
-        code = ctl_fail(o, CTL_REFUSED, "the queue rejected %llu messages",
-                        (unsigned long long)b->refused);
+        code = ctl_fail(o, CTL_REFUSED, "the queue rejected %llu message%s",
+                        (unsigned long long)b->refused, plural(b->refused));
     bytes_fini(&b->publish);
     mem_free(b->workers);
     mem_free(b->fds);
