@@ -80,6 +80,39 @@ groups:
           summary: The disk of {{ $labels.instance }} has no space for the log
           description: If the disks of a majority are full, publishes fail with code 502. Acknowledgements continue by using reserved space. Free disk space, and the node recovers automatically.
 
+      # Adjust this to the time that you need to restart consumers or enlarge a disk.
+      - alert: HoldfastDiskFilling
+        expr: holdfast_disk_time_to_full_seconds < 24 * 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The disk of {{ $labels.instance }} will be full in about {{ $value | humanizeDuration }}
+          description: '{{ range query "topk(3, max by (queue) (deriv(holdfast_queue_disk_bytes[10m])) > 0)" }}{{ .Labels.queue }} grows by {{ .Value | humanize1024 }}B/s. {{ end }}Start consumers, purge or limit the growing queues, or enlarge the disk. See holdfastctl problems.'
+
+      - alert: HoldfastDiskFullSoon
+        expr: holdfast_disk_time_to_full_seconds < 2 * 3600
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of {{ $labels.instance }} will be full in about {{ $value | humanizeDuration }}
+          description: '{{ range query "topk(3, max by (queue) (deriv(holdfast_queue_disk_bytes[10m])) > 0)" }}{{ .Labels.queue }} grows by {{ .Value | humanize1024 }}B/s. {{ end }}When the disks of a majority are full, all queues reject durable publishes. See holdfastctl problems.'
+
+      - alert: HoldfastBacklogUnreadable
+        expr: max by (queue) (holdfast_queue_unreadable_messages) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No node can read {{ $value }} messages of queue {{ $labels.queue }}
+          description: The messages behind them wait. Start any node that is down. Otherwise run holdfastctl backlog status for the file name, and then holdfastctl backlog drop.
+
+      - alert: HoldfastBacklogIncomplete
+        expr: holdfast_backlog_missing_segments > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} is missing backlog segments'
+          description: Some queued messages have one copy fewer than they should. The node is new, its disk is full, or the nodes that have the segments are down. See holdfastctl backlog status.
+
       - alert: HoldfastArchiveLost
         expr: max(holdfast_archive_lost_segments) > 0
         for: 1m
@@ -155,19 +188,34 @@ groups:
           description: The queue has too few consumers, or its consumers are not acknowledging messages.
 
       - alert: HoldfastQueueNearlyFull
-        expr: max by (queue) (sum by (queue, instance) (holdfast_queue_messages) / on (queue, instance) holdfast_queue_messages_limit) > 0.8 or max by (queue) (holdfast_queue_bytes / holdfast_queue_bytes_limit) > 0.8
+        expr: max by (queue) (sum by (queue, instance) (holdfast_queue_messages) / on (queue, instance) holdfast_queue_messages_limit) > 0.8 or max by (queue) (holdfast_queue_bytes / holdfast_queue_bytes_limit) > 0.8 or max by (queue) (holdfast_queue_resident_bytes / holdfast_queue_resident_limit_bytes) > 0.9
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Queue {{ $labels.queue }} is more than 80% full
           description: When the queue is full, publishes fail with code 210 or 211.
 
-      - alert: HoldfastMemoryNearlyFull
-        expr: sum by (instance) (holdfast_queue_bytes) / on (instance) holdfast_memory_messages_limit_bytes > 0.8 or holdfast_memory_pressure == 1
+      - alert: HoldfastPublishesRejected
+        expr: sum by (queue, reason) (increase(holdfast_queue_rejected_total{reason!~"invalid|too_large"}[5m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Queue {{ $labels.queue }} is rejecting publishes ({{ $labels.reason }})
+          description: The queue, the leader's memory or the disks are full. See holdfastctl problems and the publish.rejected log event.
+
+      - alert: HoldfastLookAheadFull
+        expr: sum(holdfast_problems{kind="look-ahead"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Messages use more than 80% of their memory limit on {{ $labels.instance }}
+          summary: Blocked message keys are holding back the rest of a queue
+          description: A consumer is idle although messages wait on disk. holdfastctl problems names the queue.
+
+      - alert: HoldfastMemoryNearlyFull
+        expr: holdfast_memory_messages_bytes / holdfast_memory_messages_limit_bytes > 0.8 or holdfast_memory_pressure == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Resident messages use more than 80% of their memory limit on {{ $labels.instance }}
           description: At the limit, publishes fail with code 501. Acknowledge or purge messages, or raise the memory limit of the nodes.
 
       - alert: HoldfastSlowClients

@@ -97,6 +97,8 @@ put_setting(const struct broker *b, struct draft *d, enum setting_id id, uint64_
     if (id == SETTING_DEAD_LETTER_QUEUE) {
         const struct queue *target = state_queue(b->state, (uint32_t)value);
         json_put_string(&d->w, name, target == NULL ? "" : target->name);
+    } else if (setting_is_unlimited(id, value)) {
+        json_put_string(&d->w, name, SETTING_UNLIMITED);
     } else if (setting_value_name(id, value).size > 0) {
         json_put_text(&d->w, name, setting_value_name(id, value));
     } else {
@@ -323,6 +325,19 @@ audit_trim(struct broker *b,
     begin(b, &d, action, q);
     json_put_u64(&d.w, "bytes", size_bytes);
     json_put_u64(&d.w, "since_ms", q->topic->since_ms);
+    finish(b, &d);
+}
+
+void
+audit_backlog_drop(struct broker *b,
+                   const struct queue *q,
+                   uint64_t recovered,
+                   uint64_t dropped)
+{
+    struct draft d;
+    begin(b, &d, EVENT_BACKLOG_DROP, q);
+    json_put_u64(&d.w, "count", dropped);
+    json_put_u64(&d.w, "recovered", recovered);
     finish(b, &d);
 }
 

@@ -57,6 +57,13 @@ void audit_trim(struct broker *b,
                 enum event_action action,
                 uint64_t size_bytes);
 
+/* Adds the event for a backlog segment that an operator dropped. `recovered` of its messages
+ * were paged in, and `dropped` were deleted. */
+void audit_backlog_drop(struct broker *b,
+                        const struct queue *q,
+                        uint64_t recovered,
+                        uint64_t dropped);
+
 /* Sets the queue's notification timer if there is something to report to operators: new
  * dead letters, or topic messages that a subscription missed because they left the
  * archive first. The first notification is due immediately. Later ones are aggregated

@@ -24,6 +24,7 @@
 #include "broker/outbox.h"
 #include "broker/producer.h"
 #include "broker/publish.h"
+#include "broker/recovery.h"
 #include "broker/session.h"
 #include "broker/settle.h"
 #include "broker/stats.h"
@@ -154,6 +155,7 @@ broker_stop_leading(struct broker *b)
         return;
     parked_drop(b);
     scan_windows_drop(b);
+    broker_recovery_cancel(b);
     LIST_FOREACH (node, &s->queues) {
         struct queue *q = CONTAINER_OF(node, struct queue, in_state);
         drop_clients(b, leader_queue_of(q));
@@ -231,6 +233,9 @@ fire(struct broker *b, struct timer *timer)
         break;
     case TIMER_TASK:
         task_runner_step(b, timer->owner);
+        break;
+    case TIMER_RECOVERY:
+        recovery_step(b);
         break;
     case TIMER_PUSH:
         admin_push(b, timer->owner);

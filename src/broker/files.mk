@@ -51,6 +51,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/publish.c src/broker/publish.h \
 	src/broker/reads.c src/broker/reads.h \
 	src/broker/reattach.c \
+	src/broker/recovery.c src/broker/recovery.h \
 	src/broker/rejections.c src/broker/rejections.h \
 	src/broker/reply_log.c src/broker/reply_log.h \
 	src/broker/resident_walk.h \

@@ -247,8 +247,9 @@ struct broker {
     uint64_t config_version;
     uint64_t refusals[FAILURE_END - FAILURE_FIRST];
     struct rejections rejections;
-    uint32_t assigns_left; /* Assignments remaining in this iteration. */
-    uint32_t expired;      /* Messages expired in this iteration. */
+    struct recovery *recovery; /* The running segment recovery, or NULL. */
+    uint32_t assigns_left;     /* Assignments remaining in this iteration. */
+    uint32_t expired;          /* Messages expired in this iteration. */
     uint8_t has_ipv4;
     bool is_leading;
     bool is_output_paused;

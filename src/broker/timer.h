@@ -25,6 +25,7 @@ enum timer_kind {
     TIMER_SCAN,           /* Scan window: data has arrived, or a check is due. */
     TIMER_PARKED,         /* Broker: the parked requests are handled again. */
     TIMER_TASK,           /* Task runner: the next step is due. */
+    TIMER_RECOVERY,       /* Segment recovery: the next step is due. */
 };
 /* The timer kinds below this value belong to a queue and index leader_queue.timers. */
 #define LEADER_QUEUE_TIMERS TIMER_PUSH

@@ -18,6 +18,7 @@ const TASK_OUTCOMES = { finished: "finished", cancelled: "stopped", failed: "cou
 const ACTION_TEXTS = {
   "archive.drop": () => "dropped part of the archive of",
   "archive.trimmed": () => "freed disk space by trimming the archive of",
+  "backlog.drop": (details) => `deleted ${count(details.count, "unreadable message")} from`,
   "cluster.format_version": (details) => `raised the format version to ${details.format_version}`,
   "dlq.purge": (details) => `deleted ${count(details.count, "dead letter")} from`,
   "dlq.redrive": (details) => `retried ${count(details.count, "dead letter")} from`,

@@ -5,7 +5,7 @@ import { axis } from "./charts.js";
 import { connection, isLive } from "./connection.js";
 import { retryHandler } from "./dead-letters.js";
 import { h } from "./dom.js";
-import { MINUTE, SECOND, ago, count, duration, now, number, rate, route, size } from "./format.js";
+import { DAY, MINUTE, SECOND, ago, count, duration, now, number, rate, route, size } from "./format.js";
 import { mainButton, mark, section } from "./parts.js";
 import { noQueues, queueTable } from "./queues.js";
 import { isRecent, isRetrying, taskList } from "./tasks.js";
@@ -89,6 +89,7 @@ function nodeItem(node) {
       h(
         "p.soft",
         `Disk ${number(100 * (1 - node.disk_free_bytes / node.disk_bytes))} % full, ${size(node.disk_free_bytes)} free`,
+        node.disk_full_in_ms < 30 * DAY && `, full in about ${duration(node.disk_full_in_ms)}`,
       ),
   );
 }

@@ -7,7 +7,7 @@ import { h } from "./dom.js";
 import { capitalize, count, duration, now, number, route } from "./format.js";
 import { messageList } from "./messages.js";
 import { amount, confirmAction, button, head, mark, section, table } from "./parts.js";
-import { oldest } from "./queues.js";
+import { bytes, oldest } from "./queues.js";
 import { openReplayDialog } from "./replay.js";
 import { isRecent, taskList } from "./tasks.js";
 import { settingsList } from "./settings.js";
@@ -91,7 +91,14 @@ function summary(queue) {
       figure("Delayed", amount(queue.delayed)),
       figure("Dead", amount(queue.dead, queue.severity)),
       figure("Oldest", oldest(queue)),
+      figure("In memory", bytes(queue.resident_bytes)),
+      figure("On disk", bytes(queue.disk_bytes)),
     ),
+    queue.paged_messages > 0 &&
+      h(
+        "p.soft",
+        `${count(queue.paged_messages, "message is", "messages are")} on disk, in ${count(queue.segments, "segment")}.`,
+      ),
   ];
 }
 

@@ -5,11 +5,12 @@ import { sparkline } from "./charts.js";
 import { connection } from "./connection.js";
 import { openNewQueueDialog } from "./create.js";
 import { h } from "./dom.js";
-import { count, duration, number, rate, route } from "./format.js";
+import { count, duration, number, rate, route, size } from "./format.js";
 import { amount, buttonRow, filterField, head, mainButton, mark, section, table } from "./parts.js";
 import { draw, refresh } from "./screen.js";
 
 export const oldest = (queue) => (queue.waiting > 0 ? duration(queue.oldest_age_ms) : amount(null));
+export const bytes = (value) => (value > 0 ? size(value) : amount(null));
 const perSecond = (value) => (value > 0 ? rate(value) : amount(value));
 
 const COLUMNS = [
@@ -23,6 +24,7 @@ const COLUMNS = [
   { title: "In flight", field: "in_flight", kind: "n mid", cell: (queue) => amount(queue.in_flight) },
   { title: "Dead", field: "dead", kind: "n", cell: (queue) => amount(queue.dead, queue.severity) },
   { title: "Oldest", field: "oldest_age_ms", kind: "n", cell: oldest },
+  { title: "On disk", field: "disk_bytes", kind: "n mid", cell: (queue) => bytes(queue.disk_bytes) },
   { title: "Last 20 minutes", kind: "flow mid", cell: (queue) => sparkline(queue.history) },
   { title: "In /s", field: "in", kind: "n wide", cell: (queue) => perSecond(queue.in) },
   { title: "Out /s", field: "out", kind: "n wide", cell: (queue) => perSecond(queue.out) },

@@ -14,9 +14,13 @@ const HELP = {
   "key-mode": "How message keys affect delivery",
 };
 
-const shown = (value) => (typeof value === "number" ? number(value) : value || "none");
+/** Returns the text for a setting's current value, or for another value of that setting. */
+function shown(setting, value = setting.value) {
+  if (setting.max_is_unlimited && value >= setting.max) return "unlimited";
+  return typeof value === "number" ? number(value) : value || "none";
+}
 
-function valueField({ value, min, max, words }) {
+function valueField({ value, min, max, words, max_is_unlimited }) {
   const common = { name: "value", autofocus: true };
   if (words)
     return h(
@@ -29,6 +33,12 @@ function valueField({ value, min, max, words }) {
       ),
     );
   if (typeof value !== "number") return field("Value", { ...common, value });
+  if (max_is_unlimited)
+    return field(
+      "Value",
+      { ...common, value: value >= max ? "unlimited" : value, required: true },
+      `A number from ${number(min)}, or "unlimited".`,
+    );
   return field(
     "Value",
     { ...common, value, type: "number", min, max, required: true },
@@ -41,7 +51,7 @@ function openSettingDialog(queue, setting) {
   async function save({ value = "" }) {
     const { settings, before } = await runCommand("queue/set", { name: queue, settings: { [name]: value } });
     closeDialog();
-    showToast(`${name} is now ${shown(settings[name])}. It was ${shown(before[name])}.`);
+    showToast(`${name} is now ${shown(setting, settings[name])}. It was ${shown(setting, before[name])}.`);
   }
   openDialog({
     title: `Change ${name} of ${queue}`,
@@ -62,15 +72,15 @@ export function settingsList(queue) {
   }
 
   function item(setting) {
-    const { name, value } = setting;
+    const { name } = setting;
     const change = () => openSettingDialog(queue, setting);
     return h(
       "li.setting",
       { "data-key": name },
       h("span", name, h("small", HELP[name])),
       setting.may_set
-        ? button(shown(value), change, { "aria-label": `Change ${name}, now ${shown(value)}` })
-        : h("b", shown(value)),
+        ? button(shown(setting), change, { "aria-label": `Change ${name}, now ${shown(setting)}` })
+        : h("b", shown(setting)),
     );
   }
 

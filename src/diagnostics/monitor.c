@@ -177,7 +177,10 @@ record_changes(struct monitored_queue *sq, const struct queue *q, uint64_t now_m
         f->earlier_ms = sq->checkpoint_ms != 0 ? sq->checkpoint_ms : now_ms;
         f->earlier_waiting =
             sq->checkpoint_ms != 0 ? sq->checkpoint_waiting : f->waiting;
+        f->earlier_disk_bytes =
+            sq->checkpoint_ms != 0 ? sq->checkpoint_disk_bytes : f->disk_bytes;
         sq->checkpoint_ms = now_ms;
+        sq->checkpoint_disk_bytes = f->disk_bytes;
         sq->checkpoint_waiting = f->waiting;
     }
 }

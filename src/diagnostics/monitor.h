@@ -25,11 +25,12 @@ struct monitored_queue {
     /* The number of the last consumer session that was checked for being slow. The next
      * scan continues after it. */
     uint64_t last_session;
-    /* The time and the number of waiting messages, recorded once a minute to detect a
-     * growing backlog. The previous pair becomes sample.earlier_ms and
-     * sample.earlier_waiting. */
+    /* The time, the number of waiting messages and the size on disk, recorded once a minute
+     * to detect a growing backlog. The previous values become the sample's "earlier"
+     * fields. */
     uint64_t checkpoint_ms;
     uint64_t checkpoint_waiting;
+    uint64_t checkpoint_disk_bytes;
 };
 
 /* The results of the health monitor's scans. Other modules may read all fields but may

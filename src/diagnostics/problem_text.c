@@ -2,6 +2,7 @@
 #include "diagnostics/problem_text.h"
 
 #include "base/text.h"
+#include "diagnostics/forecast.h"
 #include "diagnostics/groups.h"
 #include "diagnostics/rates.h"
 
@@ -181,14 +182,40 @@ disk_full(struct problem_text *s, const struct problem_subject *of)
 }
 
 static void
+disk_filling(struct problem_text *s, const struct problem_subject *of)
+{
+    uint64_t free_bytes = of->node->health[HEALTH_DISK_FREE_BYTES];
+    uint64_t loss_bytes = of->node->health[HEALTH_DISK_LOSS_BYTES];
+    bytes_printf(
+        &s->text,
+        "The disk will be full in about %s: %s free, shrinking by %s per hour.",
+        duration(forecast_full_in_ms(free_bytes, loss_bytes)).text,
+        size(free_bytes).text, size(60 * loss_bytes).text);
+    if (of->growing[0].name == NULL) {
+        bytes_put_text(&s->cause,
+                       "No queue or topic has grown on disk in the last minute.");
+        s->next = "Look for other programs that write to the disk, or enlarge it.";
+        return;
+    }
+    bytes_put_text(&s->cause, "The fastest growth per hour is in ");
+    for (size_t i = 0; i < PROBLEM_GROWING_QUEUES && of->growing[i].name != NULL; i++)
+        bytes_printf(&s->cause, "%s%s (%s)", i > 0 ? ", " : "", of->growing[i].name,
+                     size(60 * of->growing[i].bytes_per_minute).text);
+    bytes_put_u8(&s->cause, '.');
+    s->next =
+        "Start or add consumers, purge or limit those queues, or enlarge the disk.";
+}
+
+static void
 disk_low(struct problem_text *s, const struct problem_subject *of)
 {
     const uint64_t *h = of->node->health;
     bytes_printf(&s->text, "Only %s of the disk's %s are free.",
                  size(h[HEALTH_DISK_FREE_BYTES]).text, size(h[HEALTH_DISK_BYTES]).text);
-    bytes_put_text(&s->cause, "The log, snapshots and archives share this space with "
-                              "all other files on the disk.");
-    s->next = "Free some space, enlarge the disk, or keep archives for fewer days.";
+    bytes_put_text(&s->cause, "Backlogs, archives, the log and snapshots share this "
+                              "space with all other files on the disk.");
+    s->next = "Free some space, enlarge the disk, drain the longest queues, or keep "
+              "archives for fewer days.";
 }
 
 static void
@@ -231,9 +258,12 @@ memory(struct problem_text *s, const struct problem_subject *of)
     else
         bytes_printf(&s->text, "%" PRIu64 "%% of the memory for messages is in use.",
                      h[HEALTH_MEMORY_PERCENT]);
-    bytes_put_text(&s->cause, "Every node keeps all messages in memory. If the leader "
-                              "runs out of memory, it rejects new messages.");
-    s->next = "Empty the longest queues, delete dead letters, or add memory.";
+    bytes_put_text(&s->cause, "In-flight messages, messages with durability 0 and "
+                              "deduplication ids cannot be paged out to disk. If the "
+                              "leader runs out of memory, it rejects new messages.");
+    s->next =
+        "Find the queues with the most resident bytes in 'holdfastctl queue list' "
+        "and drain them. Otherwise check resident-bytes, or add memory.";
 }
 
 static void
@@ -274,13 +304,68 @@ archive(struct problem_text *s, const struct problem_subject *of)
     s->next = "See 'holdfastctl archive status'.";
 }
 
+static void
+backlog_missing(struct problem_text *s, const struct problem_subject *of)
+{
+    bytes_printf(
+        &s->text, "%s missing.",
+        counted(of->node->health[HEALTH_BACKLOG_MISSING], "backlog segment").text);
+    bytes_put_text(&s->cause,
+                   "The messages in them have one copy fewer until the node has "
+                   "fetched them from its peers, which needs free disk space.");
+    s->next =
+        "Do not remove another node's data until 'holdfastctl backlog status' shows "
+        "no missing segments.";
+}
+
 /* --- Queues --- */
+
+static void
+unreadable(struct problem_text *s, const struct problem_subject *of)
+{
+    const struct queue_sample *f = of->queue;
+    bytes_printf(&s->text, "%s in %s cannot be read.",
+                 counted(f->unreadable_messages, "message").text,
+                 counted(f->unreadable_segments, "backlog segment").text);
+    bytes_put_text(&s->cause,
+                   "No reachable node has an intact copy. The messages behind "
+                   "them wait, and other queues are not affected.");
+    s->next =
+        "Start any node that is down. Otherwise get the file name from 'holdfastctl "
+        "backlog status', and restore the file or run 'holdfastctl backlog drop FILE'.";
+}
+
+static void
+look_ahead(struct problem_text *s, const struct problem_subject *of)
+{
+    (void)of;
+    bytes_put_text(&s->text,
+                   "A consumer is idle although messages are waiting on disk.");
+    bytes_put_text(&s->cause,
+                   "The leader has read ahead as far as its memory limit allows, and "
+                   "all those messages wait for others with the same key.");
+    s->next =
+        "Acknowledge or dead-letter the in-flight messages that block their keys.";
+}
 
 static void
 nearly_full(struct problem_text *s, const struct problem_subject *of)
 {
     const struct queue_sample *f = of->queue;
     bool is_memory = f->memory_percent > f->messages_percent;
+    if (f->resident_percent > f->memory_percent &&
+        f->resident_percent > f->messages_percent) {
+        bytes_printf(&s->text,
+                     "%" PRIu64 "%% of the memory that one queue may use is full.",
+                     f->resident_percent);
+        bytes_put_text(&s->cause,
+                       "The messages have durability 0, are in flight, or are not "
+                       "paged out because resident-bytes is 0. At 100%, the queue "
+                       "rejects new messages.");
+        s->next = "Add consumers, publish with durability 1 or 2, or set "
+                  "max-messages-memory.";
+        return;
+    }
     bytes_printf(&s->text, "%" PRIu64 "%% full.",
                  is_memory ? f->memory_percent : f->messages_percent);
     bytes_printf(
@@ -462,15 +547,19 @@ problem_text_init(struct problem_text *s,
         [PROBLEM_NODE_DOWN] = node_down,
         [PROBLEM_NODE_BEHIND] = node_behind,
         [PROBLEM_DISK_FULL] = disk_full,
+        [PROBLEM_DISK_FILLING] = disk_filling,
         [PROBLEM_DISK_LOW] = disk_low,
         [PROBLEM_DISK_SLOW] = disk_slow,
         [PROBLEM_CLOCK_SKEW] = clock_skew,
         [PROBLEM_MEMORY] = memory,
         [PROBLEM_CERTIFICATE] = certificate,
         [PROBLEM_ARCHIVE] = archive,
+        [PROBLEM_BACKLOG_MISSING] = backlog_missing,
+        [PROBLEM_UNREADABLE] = unreadable,
         [PROBLEM_NEARLY_FULL] = nearly_full,
         [PROBLEM_MISSED] = missed,
         [PROBLEM_DEAD_LETTERS] = dead_letters,
+        [PROBLEM_LOOK_AHEAD] = look_ahead,
         [PROBLEM_NO_CONSUMER] = no_consumer,
         [PROBLEM_GROWING] = growing,
         [PROBLEM_BACKLOG] = backlog,

@@ -1,11 +1,13 @@
 /* Describes a problem in human-readable text.
  *
  * The text does not name the affected queue or node, because callers display that name
- * as a label before it. The text never names any other queue. */
+ * as a label before it. A queue's problem never names any other queue. */
 #ifndef HF_DIAGNOSTICS_PROBLEM_TEXT_H
 #define HF_DIAGNOSTICS_PROBLEM_TEXT_H
 
 #include "diagnostics/problems.h"
+
+#define PROBLEM_GROWING_QUEUES 3
 
 /* The object that has the problem. This is the node or the queue if one of them is set,
  * and otherwise the cluster. */
@@ -18,6 +20,11 @@ struct problem_subject {
     /* The affected queue if the caller may read its message keys and dead-letter
      * reasons, and NULL otherwise. */
     const struct queue *readable;
+    /* For a node, the queues whose files grow fastest. Unused elements have no name. */
+    struct growing_queue {
+        const char *name;
+        uint64_t bytes_per_minute;
+    } growing[PROBLEM_GROWING_QUEUES];
 };
 
 struct problem_text {

@@ -2,6 +2,7 @@
  * condition, both use the same threshold. */
 #include "diagnostics/problems.h"
 
+#include "diagnostics/forecast.h"
 #include "diagnostics/rates.h"
 
 #include <stdlib.h>
@@ -9,9 +10,13 @@
 #define DAY_MS                  (24 * HOUR_MS)
 #define NODE_LAG_MS             5000
 #define DISK_LOW_PERCENT        10
+#define FILLING_WARN_MS         DAY_MS
+#define FILLING_CRITICAL_MS     (2 * HOUR_MS)
 #define CERTIFICATE_CRITICAL_MS (3 * DAY_MS)
 #define NEARLY_FULL_PERCENT     80
 #define FULL_PERCENT            98
+/* On a small node, the resident budget alone can be 80% of what a queue may keep in memory. */
+#define RESIDENT_FULL_PERCENT   90
 /* A message that has waited for less than this time is never a problem. */
 #define WAIT_MS                 MINUTE_MS
 #define BACKLOG_MS              (5 * MINUTE_MS)
@@ -84,6 +89,21 @@ certificate_severity(const struct node_sample *f, uint64_t wall_ms)
     return critical_if(end_ms < wall_ms + CERTIFICATE_CRITICAL_MS, SEVERITY_WARN);
 }
 
+/* Returns the severity of "disk-filling". A severity that was reached ends only when the
+ * estimated time exceeds its threshold by half, so that the problem does not flap. */
+static enum severity
+filling_severity(const uint64_t *h, enum severity before)
+{
+    uint64_t left_ms =
+        forecast_full_in_ms(h[HEALTH_DISK_FREE_BYTES], h[HEALTH_DISK_LOSS_BYTES]);
+    uint64_t warn_ms = FILLING_WARN_MS / 2 * (before >= SEVERITY_WARN ? 3 : 2);
+    uint64_t critical_ms =
+        FILLING_CRITICAL_MS / 2 * (before == SEVERITY_CRITICAL ? 3 : 2);
+    if (h[HEALTH_DISK_FULL] != 0)
+        return SEVERITY_NONE;
+    return critical_if(left_ms < critical_ms, warn_if(left_ms < warn_ms));
+}
+
 void
 problems_check_node(struct problems *p,
                     const struct node_sample *f,
@@ -101,6 +121,8 @@ problems_check_node(struct problems *p,
     set(p, PROBLEM_NODE_BEHIND, warn_if(f->is_connected && f->lag_ms >= NODE_LAG_MS),
         now_ms - f->lag_ms);
     set(p, PROBLEM_DISK_FULL, critical_if(is_full, SEVERITY_NONE), now_ms);
+    set(p, PROBLEM_DISK_FILLING, filling_severity(h, p->severity[PROBLEM_DISK_FILLING]),
+        now_ms);
     set(p, PROBLEM_DISK_LOW, warn_if(is_low && !is_full), now_ms);
     set(p, PROBLEM_DISK_SLOW, warn_if(h[HEALTH_DISK_SLOW] != 0), now_ms);
     set(p, PROBLEM_CLOCK_SKEW,
@@ -115,6 +137,7 @@ problems_check_node(struct problems *p,
         critical_if(h[HEALTH_SEGMENTS_LOST] > 0,
                     warn_if(h[HEALTH_SEGMENTS_MISSING] > 0)),
         now_ms);
+    set(p, PROBLEM_BACKLOG_MISSING, warn_if(h[HEALTH_BACKLOG_MISSING] > 0), now_ms);
 }
 
 static bool
@@ -126,13 +149,15 @@ is_recent(uint64_t then_ms, uint64_t now_ms)
 /* Sets at most one of the problems "no-consumer", "growing" and "backlog".
  *
  * Dead letters from other queues are expected to wait, so they raise none of these
- * problems. A consumer that uses short polling has no session or waiting poll, so a
+ * problems. Neither do messages that wait behind an unreadable segment, because more
+ * consumers would not help. A consumer that uses short polling has no session or waiting poll, so a
  * recent delivery also counts as proof of a consumer. */
 static void
 check_waiting(struct problems *p, const struct queue_sample *f, uint64_t now_ms)
 {
     uint64_t since_ms = now_ms - f->oldest_age_ms;
-    bool is_late = f->oldest_age_ms >= WAIT_MS && !f->has_foreign_dead_letter;
+    bool is_late = f->oldest_age_ms >= WAIT_MS && !f->has_foreign_dead_letter &&
+                   f->unreadable_segments == 0;
     bool has_no_consumer = f->consumers == 0 && f->polls == 0 && f->in_flight == 0 &&
                            sample_age_ms(f->delivered_ms, now_ms) >= WAIT_MS;
     bool is_growing = f->waiting >= f->earlier_waiting + GROWTH_MESSAGES;
@@ -162,8 +187,13 @@ problems_check_queue(struct problems *p, const struct queue_sample *f, uint64_t 
     p->worst = SEVERITY_NONE;
     check_waiting(p, f, now_ms);
     set(p, PROBLEM_NEARLY_FULL,
-        critical_if(percent >= FULL_PERCENT, warn_if(percent >= NEARLY_FULL_PERCENT)),
+        critical_if(percent >= FULL_PERCENT || f->resident_percent >= FULL_PERCENT,
+                    warn_if(percent >= NEARLY_FULL_PERCENT ||
+                            f->resident_percent >= RESIDENT_FULL_PERCENT)),
         now_ms);
+    set(p, PROBLEM_UNREADABLE, critical_if(f->unreadable_segments > 0, SEVERITY_NONE),
+        now_ms);
+    set(p, PROBLEM_LOOK_AHEAD, warn_if(f->is_look_ahead_full), now_ms);
     set(p, PROBLEM_MISSED, critical_if(is_recent(f->missed_ms, now_ms), SEVERITY_NONE),
         f->missed_ms);
     set(p, PROBLEM_DEAD_LETTERS, dead_letter_severity(f, now_ms), f->dead_lettered_ms);

@@ -20,15 +20,19 @@
     X(PROBLEM_NODE_DOWN, "node-down") \
     X(PROBLEM_NODE_BEHIND, "node-behind") \
     X(PROBLEM_DISK_FULL, "disk-full") \
+    X(PROBLEM_DISK_FILLING, "disk-filling") \
     X(PROBLEM_DISK_LOW, "disk-low") \
     X(PROBLEM_DISK_SLOW, "disk-slow") \
     X(PROBLEM_CLOCK_SKEW, "clock-skew") \
     X(PROBLEM_MEMORY, "memory") \
     X(PROBLEM_CERTIFICATE, "certificate") \
     X(PROBLEM_ARCHIVE, "archive") \
+    X(PROBLEM_BACKLOG_MISSING, "segments-missing") \
+    X(PROBLEM_UNREADABLE, "segment-unreadable") \
     X(PROBLEM_NEARLY_FULL, "nearly-full") \
     X(PROBLEM_MISSED, "missed") \
     X(PROBLEM_DEAD_LETTERS, "dead-letters") \
+    X(PROBLEM_LOOK_AHEAD, "look-ahead") \
     X(PROBLEM_NO_CONSUMER, "no-consumer") \
     X(PROBLEM_GROWING, "growing") \
     X(PROBLEM_BACKLOG, "backlog") \

@@ -4,6 +4,7 @@
 
 #include "broker/operate.h"
 #include "broker/session.h"
+#include "diagnostics/forecast.h"
 #include "diagnostics/groups.h"
 #include "diagnostics/problem_text.h"
 #include "diagnostics/ranking.h"
@@ -70,6 +71,28 @@ find_subject(const struct report *r,
     return q;
 }
 
+/* Fills of->growing with the visible queues and topics whose files have grown fastest in the
+ * last one to two minutes. */
+static void
+find_growing(const struct report *r, struct problem_subject *of)
+{
+    struct ranking ranking = {.max = PROBLEM_GROWING_QUEUES};
+    const struct monitored_queue *sq = NULL;
+    while ((sq = monitor_next(r->monitor, sq)) != NULL) {
+        const struct queue_sample *f = &sq->sample;
+        uint64_t secs = sample_age_ms(f->earlier_ms, r->monitor->at_ms) / 1000;
+        if (f->earlier_ms == 0 || secs == 0 || f->disk_bytes <= f->earlier_disk_bytes)
+            continue;
+        const struct queue *q = report_visible_queue(r, sq);
+        uint64_t rate = (f->disk_bytes - f->earlier_disk_bytes) * 60 / secs;
+        if (q != NULL)
+            ranking_offer(&ranking, (struct ranked){.score = rate, .item = q->name});
+    }
+    for (uint32_t i = 0; i < ranking.count; i++)
+        of->growing[i] =
+            (struct growing_queue){ranking.top[i].item, ranking.top[i].score};
+}
+
 static void
 put_problem(struct report *r,
             const struct problems *p,
@@ -80,6 +103,8 @@ put_problem(struct report *r,
     struct problem_subject of;
     struct problem_text s;
     const struct queue *q = find_subject(r, p, &of);
+    if (kind == PROBLEM_DISK_FILLING)
+        find_growing(r, &of);
     problem_text_init(&s, kind, &of);
     json_object_begin(w, NULL);
     json_put_string(w, "kind", problem_kind_name(kind));
@@ -161,6 +186,10 @@ report_nodes(struct report *r)
             json_put_u64(w, "disk_bytes", n->health[HEALTH_DISK_BYTES]);
             json_put_u64(w, "disk_free_bytes", n->health[HEALTH_DISK_FREE_BYTES]);
         }
+        uint64_t full_in_ms = forecast_full_in_ms(n->health[HEALTH_DISK_FREE_BYTES],
+                                                  n->health[HEALTH_DISK_LOSS_BYTES]);
+        if (full_in_ms != UINT64_MAX)
+            json_put_u64(w, "disk_full_in_ms", full_in_ms);
         if (n->health[HEALTH_SYNC_US] != 0)
             json_put_u64(w, "sync_us", n->health[HEALTH_SYNC_US]);
         put_severity(w, r->monitor->node_problems[i].worst);
@@ -232,6 +261,15 @@ put_sum(struct report *r, const char *key, const struct sum *sum)
     json_object_end(&r->w);
 }
 
+void
+report_storage(struct json_writer *w, const struct queue *q)
+{
+    json_put_u64(w, "resident_bytes", queue_resident_bytes(q));
+    json_put_u64(w, "disk_bytes", q->counts.segment_bytes);
+    json_put_u64(w, "paged_messages", q->counts.paged);
+    json_put_u64(w, "segments", q->segments.count);
+}
+
 static void
 put_row(struct report *r, const struct queue *q, const struct monitored_queue *sq)
 {
@@ -251,6 +289,7 @@ put_row(struct report *r, const struct queue *q, const struct monitored_queue *s
     sum_add(&sum, sq);
     put_counts(r, &sum);
     json_put_u64(w, "oldest_age_ms", sq->sample.oldest_age_ms);
+    report_storage(w, q);
     put_severity(w, sq->problems.worst);
     if (r->monitor->cluster.is_serving) {
         json_put_u64(w, "consumers", sq->sample.consumers);

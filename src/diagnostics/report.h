@@ -38,6 +38,10 @@ void report_nodes(struct report *r);
  * the matching queues that are not listed. */
 void report_queues(struct report *r, const char *match);
 
+/* Writes where the queue's messages are stored: their size in memory and on disk, and the
+ * number of paged-out messages and of segments. */
+void report_storage(struct json_writer *w, const struct queue *q);
+
 /* Writes the details of one queue: counts, rates, problems and consumers. Includes
  * message keys and dead-letter reasons if the caller may read messages. Call it only on
  * the leader. */

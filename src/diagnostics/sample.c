@@ -3,11 +3,14 @@
 #include "diagnostics/sample.h"
 
 #include "broker/dead_letters.h"
+#include "broker/paging.h"
+#include "broker/publish.h"
 #include "queue/backlog.h"
 #include "queue/dedup.h"
 #include "queue/message_history.h"
 #include "queue/subscription.h"
 #include "queue/task.h"
+#include "queue/topic.h"
 #include "queue/waiting.h"
 
 static void
@@ -28,6 +31,21 @@ read_tasks(struct queue_sample *f, const struct queue *q, uint64_t now_ms)
         if (last_ms > f->task_ms)
             f->task_ms = last_ms;
     }
+}
+
+static void
+read_backlog(struct queue_sample *f, const struct broker *b, const struct queue *q)
+{
+    const struct queue_paging paging = broker_queue_paging(q);
+    f->unreadable_segments = paging.unreadable_segments;
+    f->unreadable_messages = paging.unreadable_messages;
+    f->is_look_ahead_full = paging.is_at_look_ahead_limit;
+    /* A subscription that has no memory left falls behind and rejects nothing. */
+    if (q->subscription == NULL)
+        f->resident_percent =
+            100 * queue_resident_bytes(q) / publish_resident_max(b, q);
+    f->disk_bytes =
+        q->topic != NULL ? topic_archive_bytes(q->topic) : q->counts.segment_bytes;
 }
 
 void
@@ -59,6 +77,7 @@ sample_read_queue(struct queue_sample *f,
                                      : f->waiting > 0 && queue_is_dead_target(s, q);
     f->has_key_limit = key_mode == KEY_MODE_ORDERED || key_mode == KEY_MODE_LIMIT;
     read_tasks(f, q, now_ms);
+    read_backlog(f, b, q);
     if (q->subscription == NULL)
         return;
     f->is_paused = q->subscription->fields.is_paused;

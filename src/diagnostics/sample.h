@@ -21,6 +21,16 @@ struct queue_sample {
     uint64_t polls;
     uint64_t messages_percent; /* The percentage of max-messages in use. */
     uint64_t memory_percent;   /* The percentage of max-messages-memory in use. */
+    /* The percentage of publish_resident_max() that resident messages use. */
+    uint64_t resident_percent;
+    /* The size of the queue's backlog segments, or of a topic's archive. */
+    uint64_t disk_bytes;
+    /* The segments that the leader cannot read, and the messages that remain in them. */
+    uint64_t unreadable_segments;
+    uint64_t unreadable_messages;
+    /* True if a consumer is idle because the leader has no memory to read further ahead for
+     * a message key that is not blocked. */
+    bool is_look_ahead_full;
     /* True if the next waiting message is a dead letter from another queue. */
     bool has_foreign_dead_letter;
     /* True if the queue's key-mode can make a message wait for other messages with the
@@ -48,26 +58,29 @@ struct queue_sample {
     /* The time of an earlier scan, one to two minutes ago. It is used to detect a
      * growing backlog. */
     uint64_t earlier_ms;
-    uint64_t earlier_waiting; /* The value of `waiting` at earlier_ms. */
-    uint64_t slowest_session; /* The session with the oldest in-flight message. */
-    uint64_t slowest_age_ms;  /* How long that message has been in flight. */
+    uint64_t earlier_waiting;    /* The value of `waiting` at earlier_ms. */
+    uint64_t earlier_disk_bytes; /* The value of disk_bytes at earlier_ms. */
+    uint64_t slowest_session;    /* The session with the oldest in-flight message. */
+    uint64_t slowest_age_ms;     /* How long that message has been in flight. */
 };
 
 /* The values that each node measures locally and reports to the leader. */
 enum health {
     HEALTH_DISK_BYTES, /* If 0, both the disk size and the free space are unknown. */
     HEALTH_DISK_FREE_BYTES,
-    HEALTH_DISK_FULL, /* 1 if the disk is full, otherwise 0. */
-    HEALTH_DISK_SLOW, /* 1 if the disk is slow, otherwise 0. */
-    HEALTH_SYNC_US,   /* The mean duration of recent fsyncs, or 0 if there were none. */
+    HEALTH_DISK_LOSS_BYTES, /* The loss of free space per minute (forecast.h). */
+    HEALTH_DISK_FULL,       /* 1 if the disk is full, otherwise 0. */
+    HEALTH_DISK_SLOW,       /* 1 if the disk is slow, otherwise 0. */
+    HEALTH_SYNC_US, /* The mean duration of recent fsyncs, or 0 if there were none. */
     HEALTH_MEMORY_BYTES,
     HEALTH_MEMORY_PRESSURE, /* 1 if memory is short, otherwise 0. */
     HEALTH_MEMORY_PERCENT,  /* The percentage of the message memory budget in use. */
     /* The expiry time of the certificate that clients see, or 0 if it is unknown. */
     HEALTH_CLIENT_CERTIFICATE_MS,
     HEALTH_CLUSTER_CERTIFICATE_MS,
-    HEALTH_SEGMENTS_MISSING,
-    HEALTH_SEGMENTS_LOST,
+    HEALTH_SEGMENTS_MISSING, /* Archive segments that the node has yet to fetch. */
+    HEALTH_SEGMENTS_LOST,    /* Archive segments that no node has intact. */
+    HEALTH_BACKLOG_MISSING,  /* Backlog segments that the node has yet to fetch. */
     /* How far this node's wall clock is ahead of or behind the time on a majority of
      * the nodes. At most one of the two values is nonzero. */
     HEALTH_CLOCK_AHEAD_MS,

@@ -53,6 +53,8 @@ put_queue(struct json_writer *w, const struct metrics *m, const struct metrics_q
     json_put_u64(w, "durable", q->counts.durable);
     json_put_u64(w, "saved_sessions", q->counts.saved_sessions);
     json_put_u64(w, "memory_bytes", q->counts.memory_bytes);
+    json_put_u64(w, "resident_bytes", q->resident_bytes);
+    json_put_u64(w, "disk_bytes", q->counts.segment_bytes);
     if (m->replica.log.role == RLOG_LEADER) {
         json_put_u64(w, "delayed", q->delayed);
         json_put_u64(w, "polls", q->polls);

@@ -63,6 +63,10 @@ struct metrics_queue {
     uint64_t backlog_age_ms; /* How long the longest-waiting message has been ready. */
     uint64_t max_messages;
     uint64_t max_bytes;
+    uint64_t resident_bytes;
+    uint64_t max_resident_bytes;
+    uint64_t segments;
+    uint64_t unreadable_messages;
     uint64_t tasks; /* The number of running tasks. */
     /* The maximum number of messages that the tasks have yet to move. */
     uint64_t tasks_left;
@@ -92,10 +96,21 @@ struct metrics {
      * this node, or 0. */
     uint64_t verified_index;
     struct disk_status disk;
+    /* The estimated time until the disk is full, or UINT64_MAX if it is not filling. */
+    uint64_t disk_full_in_ms;
     struct store_status archive;
     uint64_t archive_trimmed_bytes;
+    struct {
+        struct store_status store;
+        uint64_t
+            segments; /* The number and total size of the segments in the manifest. */
+        uint64_t segment_bytes;
+        uint64_t budget_bytes;
+        uint64_t read_wait_ms;
+    } backlog;
     struct net_counts net;
     struct memory memory;
+    uint64_t stored_bytes; /* The part of memory.messages_bytes that is in use. */
     bool has_memory_pressure;
     struct commit_watch watch;
     struct rlog_members members;

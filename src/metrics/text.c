@@ -5,6 +5,7 @@
 #include "metrics/metrics.h"
 
 #include "base/version.h"
+#include "broker/rejections.h"
 #include "metrics/prometheus.h"
 #include "queue/events.h"
 
@@ -243,6 +244,47 @@ put_archives(struct prom *p, const struct metrics *m)
 }
 
 static void
+put_backlog(struct prom *p, const struct metrics *m)
+{
+    const struct store_status *s = &m->backlog.store;
+    prom_single(p, "holdfast_backlog_resident_budget_bytes", PROM_GAUGE,
+                "Resident bytes of all queues above which messages are paged out, or 0 "
+                "if paging is off.",
+                m->backlog.budget_bytes);
+    prom_single(p, "holdfast_backlog_segments", PROM_GAUGE,
+                "Backlog segments of all queues.", m->backlog.segments);
+    prom_single(p, "holdfast_backlog_bytes", PROM_GAUGE,
+                "Size of the backlog segments of all queues.",
+                m->backlog.segment_bytes);
+    prom_single(p, "holdfast_backlog_file_bytes", PROM_GAUGE,
+                "Size of the backlog files that this node has.", s->report.file_bytes);
+    prom_single(p, "holdfast_backlog_capacity_bytes", PROM_GAUGE,
+                "Disk space that this node can use for backlog files, or 0 if it has "
+                "never had any.",
+                s->report.capacity_bytes);
+    prom_single(p, "holdfast_backlog_missing_segments", PROM_GAUGE,
+                "Backlog segments that this node has yet to fetch from its peers.",
+                s->report.missing);
+    prom_single(p, "holdfast_backlog_lost_segments", PROM_GAUGE,
+                "Backlog segments of which no member has an intact copy.",
+                s->report.lost);
+    prom_single(p, "holdfast_backlog_failing", PROM_GAUGE,
+                "1 while this node cannot write its backlog files.", s->is_failing);
+    prom_single(p, "holdfast_backlog_written_bytes_total", PROM_COUNTER,
+                "Bytes of paged-out messages written to backlog files.",
+                s->written_bytes_total);
+    prom_single(p, "holdfast_backlog_fetched_bytes_total", PROM_COUNTER,
+                "Backlog bytes fetched from other nodes.", s->fetched_bytes_total);
+    prom_single(p, "holdfast_backlog_damaged_total", PROM_COUNTER,
+                "Backlog files that did not match the manifest.", s->damaged_total);
+    prom_family(p, "holdfast_backlog_read_wait_seconds_total", PROM_COUNTER,
+                "Time for which consumers were idle while their messages were being "
+                "read from disk, summed over all queues.");
+    prom_begin(p);
+    prom_seconds_of_ms(p, m->backlog.read_wait_ms);
+}
+
+static void
 put_net(struct prom *p, const struct metrics *m)
 {
     const struct net_counts *net = &m->net;
@@ -269,6 +311,10 @@ put_memory(struct prom *p, const struct metrics *m)
 {
     prom_single(p, "holdfast_memory_limit_bytes", PROM_GAUGE,
                 "Memory that this process may use.", m->memory.limit_bytes);
+    prom_single(
+        p, "holdfast_memory_messages_bytes", PROM_GAUGE,
+        "Memory that the resident messages and deduplication ids of all queues use.",
+        m->stored_bytes);
     prom_single(p, "holdfast_memory_messages_limit_bytes", PROM_GAUGE,
                 "Memory that the messages of all queues may use.",
                 m->memory.messages_bytes);
@@ -297,8 +343,23 @@ struct queue_family {
 
 static const struct queue_family GAUGES[] = {
     {"holdfast_queue_bytes",
-     "Memory used by the queue's messages, as counted against max-messages-memory.",
+     "Size of the queue's messages in memory and on disk, as counted against "
+     "max-messages-memory.",
      FIELD(counts.memory_bytes)},
+    {"holdfast_queue_resident_bytes", "Memory used by the queue's resident messages.",
+     FIELD(resident_bytes)},
+    {"holdfast_queue_resident_limit_bytes",
+     "Memory that the queue's resident messages may use.", FIELD(max_resident_bytes)},
+    {"holdfast_queue_disk_bytes",
+     "Size of the queue's backlog segments on each node's disk.",
+     FIELD(counts.segment_bytes)},
+    {"holdfast_queue_paged_messages",
+     "Messages of the queue that are paged out to disk.", FIELD(counts.paged)},
+    {"holdfast_queue_segments", "Number of the queue's backlog segments.",
+     FIELD(segments)},
+    {"holdfast_queue_unreadable_messages",
+     "Messages in backlog segments that the leader cannot read.",
+     FIELD(unreadable_messages)},
     {"holdfast_queue_durable_messages", "Messages in the queue with durability 1 or 2.",
      FIELD(counts.durable)},
     {"holdfast_queue_leased_messages",
@@ -308,9 +369,11 @@ static const struct queue_family GAUGES[] = {
      "SQS and SMQ receive requests that are waiting for a message.", FIELD(polls)},
     {"holdfast_queue_saved_sessions", "Sessions saved for disconnected consumers.",
      FIELD(counts.saved_sessions)},
-    {"holdfast_queue_messages_limit", "Value of the queue's max-messages setting.",
+    {"holdfast_queue_messages_limit",
+     "Value of the queue's max-messages setting. 2^40 means unlimited.",
      FIELD(max_messages)},
-    {"holdfast_queue_bytes_limit", "Value of the queue's max-messages-memory setting.",
+    {"holdfast_queue_bytes_limit",
+     "Value of the queue's max-messages-memory setting. 2^46 means unlimited.",
      FIELD(max_bytes)},
     {"holdfast_queue_tasks", "Running tasks (redrives, moves and replays).",
      FIELD(tasks)},
@@ -338,6 +401,10 @@ static const struct queue_family COUNTERS[] = {
     {"holdfast_queue_deleted_total",
      "Messages deleted by administrators, by purges, or after retention-secs.",
      FIELD(totals.deleted)},
+    {"holdfast_queue_paged_out_total", "Messages moved from memory to disk.",
+     FIELD(totals.paged_out)},
+    {"holdfast_queue_paged_in_total", "Messages moved from disk to memory.",
+     FIELD(totals.paged_in)},
 };
 #define COUNT_OF(table) (sizeof(table) / sizeof((table)[0]))
 
@@ -449,6 +516,20 @@ put_by_type(struct prom *p,
 }
 
 static void
+put_rejected(struct prom *p, const struct metrics *m)
+{
+    prom_family(p, "holdfast_queue_rejected_total", PROM_COUNTER,
+                "Messages whose publish the leader rejected, by reason.");
+    for (uint32_t i = 0; i < m->queue_count; i++) {
+        for (enum rejection_reason reason = 0; reason < REJECTION_REASONS; reason++) {
+            begin_queue(p, &m->queues[i]);
+            prom_label(p, "reason", rejection_reason_name(reason));
+            prom_u64(p, m->queues[i].totals.rejected[reason]);
+        }
+    }
+}
+
+static void
 put_queue_totals(struct prom *p, const struct metrics *m)
 {
     prom_family(p, "holdfast_queue_received_total", PROM_COUNTER,
@@ -466,6 +547,7 @@ put_queue_totals(struct prom *p, const struct metrics *m)
                 "Messages that became dead letters, by reason.");
     for (uint32_t i = 0; i < m->queue_count; i++)
         put_reasons(p, &m->queues[i], true);
+    put_rejected(p, m);
 }
 
 static void
@@ -591,6 +673,14 @@ put_disk(struct prom *p, const struct metrics *m)
     prom_single(p, "holdfast_disk_free_bytes", PROM_GAUGE,
                 "Free space on the data directory's file system at the last check.",
                 d->free_bytes);
+    prom_family(
+        p, "holdfast_disk_time_to_full_seconds", PROM_GAUGE,
+        "Estimated time until the disk is full, from the last ten minutes. Absent if "
+        "the disk will last more than a year.");
+    if (m->disk_full_in_ms != UINT64_MAX) {
+        prom_begin(p);
+        prom_u64(p, m->disk_full_in_ms / 1000);
+    }
     prom_single(p, "holdfast_disk_reserve_bytes", PROM_GAUGE,
                 "Space reserved for the log to use on a full disk.", d->reserve_bytes);
     prom_single(p, "holdfast_disk_full", PROM_GAUGE,
@@ -642,6 +732,7 @@ metrics_text(const struct metrics *m,
     put_disk(&p, m);
     put_clock(&p, m);
     put_archives(&p, m);
+    put_backlog(&p, m);
     put_net(&p, m);
     put_queues(&p, m);
     metrics_put_topics(&p, m);

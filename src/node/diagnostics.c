@@ -29,6 +29,7 @@ _Static_assert(CLUSTER_CLOCK_SKEW_MS == PROBLEM_SKEW_MS,
 static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
     [HEALTH_DISK_BYTES] = "disk_bytes",
     [HEALTH_DISK_FREE_BYTES] = "disk_free_bytes",
+    [HEALTH_DISK_LOSS_BYTES] = "disk_loss_bytes_per_minute",
     [HEALTH_DISK_FULL] = "disk_full",
     [HEALTH_DISK_SLOW] = "disk_slow",
     [HEALTH_SYNC_US] = "sync_us",
@@ -39,6 +40,7 @@ static const char *const HEALTH_NAMES[HEALTH_COUNT] = {
     [HEALTH_CLUSTER_CERTIFICATE_MS] = "cluster_certificate_ms",
     [HEALTH_SEGMENTS_MISSING] = "segments_missing",
     [HEALTH_SEGMENTS_LOST] = "segments_lost",
+    [HEALTH_BACKLOG_MISSING] = "backlog_segments_missing",
     [HEALTH_CLOCK_AHEAD_MS] = "clock_ahead_ms",
     [HEALTH_CLOCK_BEHIND_MS] = "clock_behind_ms",
 };
@@ -68,6 +70,7 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
     bool is_known = disk.free_bytes <= disk.capacity_bytes;
     health[HEALTH_DISK_BYTES] = is_known ? disk.capacity_bytes : 0;
     health[HEALTH_DISK_FREE_BYTES] = is_known ? disk.free_bytes : 0;
+    health[HEALTH_DISK_LOSS_BYTES] = is_known ? n->diagnostics.forecast.loss_bytes : 0;
     health[HEALTH_DISK_FULL] = rlog_is_full(rlog);
     health[HEALTH_DISK_SLOW] = rlog_slow_ms(rlog) != 0;
     health[HEALTH_SYNC_US] = latest_sync_us(&n->diagnostics, &disk.syncs);
@@ -81,6 +84,8 @@ collect_health(struct node *n, uint64_t health[HEALTH_COUNT])
         cluster_end_s > 0 ? 1000 * (uint64_t)cluster_end_s : 0;
     health[HEALTH_SEGMENTS_MISSING] = archive->missing;
     health[HEALTH_SEGMENTS_LOST] = archive->lost;
+    health[HEALTH_BACKLOG_MISSING] =
+        storage_status(n->replica, STORE_BACKLOG)->report.missing;
     /* Measure this node's clock against the majority of the clocks and not against
      * cluster time, which can itself be skewed. */
     struct replica_status status;
@@ -252,6 +257,16 @@ follow_leadership(struct node *n)
     r->count = r->due_ms = 0;
 }
 
+static void
+measure_disk(struct node *n, uint64_t now_ms)
+{
+    struct disk_status disk;
+    disk_get_status(n->disk, &disk);
+    if (disk.free_bytes <=
+        disk.capacity_bytes) /* Otherwise the free space is unknown. */
+        forecast_add(&n->diagnostics.forecast, now_ms, disk.free_bytes, disk.log_bytes);
+}
+
 bool
 node_diagnostics_tick(struct node *n, uint64_t now_ms)
 {
@@ -261,6 +276,7 @@ node_diagnostics_tick(struct node *n, uint64_t now_ms)
     if (now_ms < r->due_ms)
         return false;
     r->due_ms = now_ms + MONITOR_SCAN_MS;
+    measure_disk(n, now_ms);
     replica_get_status(n->replica, &status);
     if (r->leadership == 0 && status.log.leader != 0 && !n->is_removed) {
         monitor_clear(&r->monitor);

@@ -7,6 +7,7 @@
 #define HF_NODE_DIAGNOSTICS_H
 
 #include "base/histogram.h"
+#include "diagnostics/forecast.h"
 #include "diagnostics/monitor.h"
 
 /* The number of recent scans for which the leader's last log index is stored. A
@@ -35,6 +36,7 @@ struct diagnostics {
     } reported[LIMIT_PEERS];
     struct histogram syncs; /* The fsync histogram when sync_us was last computed. */
     uint64_t sync_us;
+    struct forecast forecast; /* Every node measures its own disk, in any role. */
 };
 
 /* Initializes the diagnostics state with an empty monitor. */

@@ -3,9 +3,12 @@
 #include "metrics/metrics.h"
 
 #include "base/mem.h"
+#include "broker/paging.h"
+#include "broker/publish.h"
 #include "node/members.h"
 #include "node/node.h"
 #include "queue/backlog.h"
+#include "queue/dedup.h"
 #include "queue/subscription.h"
 #include "queue/task.h"
 #include "queue/topic.h"
@@ -103,6 +106,10 @@ collect_queue(const struct broker *b,
     to->backlog_age_ms = backlog_age_ms(q, now_ms);
     to->max_messages = q->settings[SETTING_MAX_MESSAGES];
     to->max_bytes = q->settings[SETTING_MAX_MESSAGES_MEMORY];
+    to->resident_bytes = queue_resident_bytes(q);
+    to->max_resident_bytes = publish_resident_max(b, q);
+    to->segments = q->segments.count;
+    to->unreadable_messages = broker_queue_paging(q).unreadable_messages;
     to->connections[0][ROLE_PUBLISHER] = live.columns[STATS_PUBLISHERS];
     to->connections[0][ROLE_SUBSCRIBER] = live.columns[STATS_SUBSCRIBERS];
     to->connections[0][ROLE_ADMIN] = live.columns[STATS_ADMINS];
@@ -151,6 +158,9 @@ is_reported(const struct state *s, const struct broker *b, const struct queue *q
         (q->subscription->fields.is_behind || q->subscription->fields.missed > 0 ||
          queue_dead_letters(s, q) > 0))
         return true;
+    for (enum rejection_reason reason = 0; reason < REJECTION_REASONS; reason++)
+        if (q->totals.rejected[reason] > 0)
+            return true;
     broker_queue_live(b, q, &live);
     return (q->counts.messages | q->counts.saved_sessions | q->totals.received |
             q->totals.copy_received | live.tasks | live.polls) != 0;
@@ -170,9 +180,17 @@ metrics_collect(struct node *n)
     m->verified_index = replica_verified_index(n->replica);
     m->archive = *storage_status(n->replica, STORE_ARCHIVE);
     m->archive_trimmed_bytes = archiving_trimmed_bytes(n->replica);
+    m->backlog.store = *storage_status(n->replica, STORE_BACKLOG);
+    m->backlog.segments = s->backlog_segments;
+    m->backlog.segment_bytes = s->backlog_bytes;
+    m->backlog.budget_bytes = broker_resident_budget(b);
+    m->backlog.read_wait_ms = broker_page_in_wait_ms(b);
     disk_get_status(n->disk, &m->disk);
+    m->disk_full_in_ms =
+        forecast_full_in_ms(m->disk.free_bytes, n->diagnostics.forecast.loss_bytes);
     net_get_counts(n->net, &m->net);
     m->memory = n->memory;
+    m->stored_bytes = state_stored_bytes(s);
     m->has_memory_pressure = n->has_memory_pressure;
     m->watch = n->watch;
     rlog_get_members(replica_rlog(n->replica), &m->members);

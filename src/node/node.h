@@ -58,7 +58,8 @@ struct node {
     const struct command_handlers *command_handlers;
     struct http_dispatcher *http_dispatcher; /* Serves the admin port. */
     struct archive_scan *archive_tasks;
-    struct backup *backup; /* The backup in progress, or NULL. */
+    struct command *backlog_drop; /* The "backlog drop" in progress, or NULL. */
+    struct backup *backup;        /* The backup in progress, or NULL. */
     uint32_t
         backup_id; /* Identifies the backup that the node was restored from, or is 0. */
     struct endpoints *endpoints; /* NULL if metrics-listen is not set. */

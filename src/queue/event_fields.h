@@ -83,7 +83,8 @@ enum events_list {
     X(EVENT_TRIMMED, "archive.trimmed", EVENTS_AUDIT | EVENTS_NOTIFICATIONS) \
     X(EVENT_DEAD_LETTERS, "dlq.grown", EVENTS_NOTIFICATIONS) \
     X(EVENT_MISSED, "subscription.missed", EVENTS_NOTIFICATIONS) \
-    X(EVENT_DROP, "archive.drop", EVENTS_AUDIT)
+    X(EVENT_DROP, "archive.drop", EVENTS_AUDIT) \
+    X(EVENT_BACKLOG_DROP, "backlog.drop", EVENTS_AUDIT)
 
 enum event_action {
 #define X(constant, name, lists) constant,

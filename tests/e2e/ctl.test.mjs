@@ -198,6 +198,7 @@ function calls() {
     ["subscription list"], ["subscription set", ["s", "--kinds", "a"]], ...["show", "pause", "resume"].map((verb) => [`subscription ${verb}`, ["s"]]),
     ["replay start", ["--subscription", "s", "--from", "1h ago"]], ["replay list"], ...["show", "watch", "cancel"].map((verb) => [`replay ${verb}`, [id], EXIT.notFound]),
     ["archive status"], ["archive verify"], ["archive find", ["t"]], ["archive drop", ["0000000099-00000000000000000000.seg", "--yes"], EXIT.notFound],
+    ["backlog status"], ["backlog drop", ["0000000099-00000000000000000000.seg", "--yes"], EXIT.notFound],
     ["subscription delete", ["s", "--yes"]], ["topic delete", ["t", "--yes"]],
     ["key create", ["json", "--allow", "*:inspect"]], ["key list"], ["key self", [], EXIT.usage], ["problems"], ["key rotate", ["json", "--yes"]], ["key delete", ["json", "--yes"]],
     ["backup", [join(home, "backup"), "--yes"]], ["backup verify", [join(home, "backup")]], ["restore", [join(home, "backup"), "--config", join(home, "none")], EXIT.notFound],
@@ -773,7 +774,8 @@ test("the purge prompt names the queue and the number of messages", { skip: !can
   await no(["msg", "purge", ...node()], "Delete 2 waiting messages from the queue demo?");
   await no(["msg", "purge", "--count", "1", ...node()], "Delete 1 waiting message from the queue demo?");
   await no(["dlq", "purge", ...node()], "Delete 1 dead letter from the queue demo?");
-  await no(["dlq", "purge", "--filter", "reason=nack", ...wss()], `Delete 0 dead letters from the queue at ${cluster.info.url}?`);
+  await no(["dlq", "purge", "--filter", "reason=nack", ...wss()], `Delete 0 dead letters matching 'reason=nack' from the queue at ${cluster.info.url}?`);
+  assert.match(ctl(["msg", "purge", "--queue", "demo", "--filter", "key=a", ...node()]).stderr, /Delete the waiting messages matching 'key=a' from the queue demo\? Cannot ask/);
   const yes = await onTerminal(["msg", "purge", ...wss()], 100, [["Delete 2 waiting messages", "y\n"]]);
   assert.equal(yes.status, 0, yes.out);
   assert.match(yes.out, /purged: 2 messages/);

@@ -11,7 +11,7 @@ let cluster;
 let api;
 
 before(async () => {
-  cluster = await Cluster.up();
+  cluster = await Cluster.up({ set: { "resident-bytes": 65536 } });
   api = new Api(cluster, (await cluster.waitLeader()) % 3 + 1);
 });
 after(() => cluster.down());
@@ -79,6 +79,15 @@ test("topics, replays and archives", async () => {
   for (const name of ["news", "cms", "cms.dlq"]) await api.ok("queue/show", { name });
   for (const verb of ["pause", "resume", "show", "delete"]) await api.ok(`subscription/${verb}`, { name: "cms" });
   await api.ok("topic/delete", { name: "news" });
+});
+
+test("backlogs", async () => {
+  await api.ok("queue/create", { name: "deep" });
+  for (let i = 0; i < 20; i++) await api.administer("deep", { cmd: "addmsg", body: "x".repeat(10000), durability: 1 });
+  await until(async () => (await api.ok("backlog/status")).queues.length > 0);
+  const file = await until(() => readdirSync(`${cluster.info.nodes[api.nodeId - 1].dir}/data/backlog`)[0]);
+  assert.equal((await api.ok("backlog/drop", { file })).dropped, 0);
+  await api.ok("queue/delete", { name: "deep" });
 });
 
 test("keys, events and the cluster", async () => {

@@ -3,8 +3,10 @@
 #include "broker/archive.h"
 #include "admin/args.h"
 #include "admin/commands/archive_scan.h"
+#include "admin/commands/store_status.h"
 #include "admin/commands/table.h"
 #include "base/mem.h"
+#include "base/plural.h"
 #include "base/text.h"
 #include "queue/envelope.h"
 #include "queue/topic.h"
@@ -34,38 +36,11 @@ put_topic(struct bytes *text, struct json_writer *w, const struct queue *q)
     json_put_u64(w, "since_ms", t->since_ms);
     json_object_end(w);
     bytes_printf(text,
-                 "topic %s (number %u): %" PRIu64 " messages since %s, %" PRIu64
-                 " bytes in %u segments\n",
-                 q->name, q->number, messages, since, topic_archive_bytes(t),
-                 t->count - t->first);
-}
-
-static void
-put_node(struct bytes *text,
-         struct json_writer *w,
-         uint64_t id,
-         const struct store_report *report)
-{
-    json_object_begin(w, NULL);
-    json_put_u64(w, "node", id);
-    json_put_bool(w, "reported", report != NULL);
-    bytes_printf(text, "node %" PRIu64 ": ", id);
-    if (report == NULL) {
-        bytes_put_text(text, "no report received\n");
-    } else {
-        json_put_u64(w, "file_bytes", report->file_bytes);
-        json_put_u64(w, "capacity_bytes", report->capacity_bytes);
-        json_put_u64(w, "suspect", report->suspect);
-        json_put_u64(w, "missing", report->missing);
-        json_put_u64(w, "lost", report->lost);
-        bytes_printf(text,
-                     "%" PRIu64 " bytes, capacity %" PRIu64
-                     "; segments suspect: %" PRIu64 ", missing: %" PRIu64
-                     ", lost: %" PRIu64 "\n",
-                     report->file_bytes, report->capacity_bytes, report->suspect,
-                     report->missing, report->lost);
-    }
-    json_object_end(w);
+                 "topic %s (number %u): %" PRIu64 " message%s since %s, %" PRIu64
+                 " bytes in %u segment%s\n",
+                 q->name, q->number, messages, plural(messages), since,
+                 topic_archive_bytes(t), t->count - t->first,
+                 plural(t->count - t->first));
 }
 
 static void
@@ -90,8 +65,8 @@ put_lost(struct command *command, struct json_writer *w, struct segment_name nam
     json_put_u64(w, "first_ms", s->first_ms);
     json_put_u64(w, "last_ms", s->last_ms);
     json_object_end(w);
-    bytes_printf(&command->text, "lost: %s, %u messages of topic %s from %s to %s\n",
-                 file, s->count, q->name, first, last);
+    bytes_printf(&command->text, "lost: %s, %u message%s of topic %s from %s to %s\n",
+                 file, s->count, plural(s->count), q->name, first, last);
 }
 
 static void
@@ -100,7 +75,6 @@ status_cb(void *ctx, struct command *command, const struct store_listing *listin
     struct replica *r = command->node->replica;
     const struct store_status *status = storage_status(r, STORE_ARCHIVE);
     struct bytes *text = &command->text;
-    struct rlog_members members = {.count = 0};
     struct json_writer w;
     (void)ctx;
     (void)listing;
@@ -113,15 +87,10 @@ status_cb(void *ctx, struct command *command, const struct store_listing *listin
         if (q->topic != NULL)
             put_topic(text, &w, q);
     json_array_end(&w);
-    if (text->size == 0)
+    bool has_topics = text->size > 0;
+    if (!has_topics)
         bytes_put_text(text, "there are no topics\n");
-    else
-        rlog_get_members(replica_rlog(r), &members);
-    json_array_begin(&w, "nodes");
-    for (uint32_t i = 0; i < members.count; i++)
-        put_node(text, &w, members.members[i].id,
-                 storage_report(r, STORE_ARCHIVE, members.members[i].id));
-    json_array_end(&w);
+    store_status_put_nodes(command, &w, STORE_ARCHIVE, has_topics);
     json_array_begin(&w, "lost");
     for (size_t i = 0; i < status->report.lost && i < STORE_LOST_NAMES; i++)
         put_lost(command, &w, status->lost[i]);
@@ -174,8 +143,10 @@ drop(struct command *command,
     json_put_bool(&w, "dry_run", is_dry);
     json_object_end(&w);
     bytes_printf(&command->text,
-                 "%s %u segments of topic %s: %" PRIu64 " messages, accepted until %s",
-                 is_dry ? "would drop" : "dropped", count, q->name, messages, until);
+                 "%s %u segment%s of topic %s: %" PRIu64
+                 " message%s, accepted until %s",
+                 is_dry ? "would drop" : "dropped", count, plural(count), q->name,
+                 messages, plural(messages), until);
     if (!is_dry)
         broker_drop_segments(replica_broker(command->node->replica), q->number, count);
     command_reply(command);
@@ -346,9 +317,10 @@ reply_verify_cb(void *ctx, struct command *command, const struct store_listing *
     (void)listing;
     json_array_end(&v->draft.w);
     json_put_u64(&v->draft.w, "segments", v->segment_count);
-    bytes_printf(&v->draft.text,
-                 "node %" PRIu64 ": %" PRIu64 " segments, all match the manifest",
-                 v->node->config->node_id, v->segment_count);
+    bytes_printf(&v->draft.text, "node %" PRIu64 ": %" PRIu64 " %s the manifest",
+                 v->node->config->node_id, v->segment_count,
+                 v->segment_count == 1 ? "segment, which matches"
+                                       : "segments, all match");
     draft_reply(&v->draft, command);
 }
 
@@ -498,7 +470,7 @@ reply_find_cb(void *ctx, struct command *command, const struct store_listing *li
     (void)listing;
     json_array_end(&s->draft.w);
     json_put_u64(&s->draft.w, "read_bytes", s->read_bytes);
-    bytes_printf(&s->draft.text, "%u messages", s->count);
+    bytes_printf(&s->draft.text, "%u message%s", s->count, plural(s->count));
     if (s->next_ms != 0) {
         command_time(s->next_ms, next);
         json_put_u64(&s->draft.w, "next_ms", s->next_ms);

@@ -229,6 +229,8 @@ put_setting(const struct command *command,
         json_put_u64(w, "value", value);
         json_put_u64(w, "min", info->min);
         json_put_u64(w, "max", info->max);
+        if (setting_is_unlimited(id, info->max))
+            json_put_bool(w, "max_is_unlimited", true);
     }
     json_object_end(w);
 }

@@ -3,6 +3,7 @@ noinst_LIBRARIES += src/admin/commands/libadmin_commands.a
 src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/archive.c \
 	src/admin/commands/archive_scan.c src/admin/commands/archive_scan.h \
+	src/admin/commands/backlog.c \
 	src/admin/commands/backup.c \
 	src/admin/commands/backup_archive.c \
 	src/admin/commands/backup_section.c src/admin/commands/backup_section.h \
@@ -19,6 +20,7 @@ src_admin_commands_libadmin_commands_a_SOURCES = \
 	src/admin/commands/queue_request.c \
 	src/admin/commands/session.c \
 	src/admin/commands/settings.c src/admin/commands/settings.h \
+	src/admin/commands/store_status.c src/admin/commands/store_status.h \
 	src/admin/commands/table.c src/admin/commands/table.h \
 	src/admin/commands/task.c src/admin/commands/task.h \
 	src/admin/commands/topic.c src/admin/commands/topic.h

@@ -5,6 +5,7 @@
 #include "admin/commands/table.h"
 #include "admin/commands/topic.h"
 #include "broker/dead_letters.h"
+#include "diagnostics/report.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
 
@@ -31,6 +32,7 @@ put_queue(struct json_writer *w, const struct command *command, const struct que
     json_put_u64(w, "producers", q->producers.count);
     json_put_u64(w, "dedup_ids", q->dedups.count);
     json_put_u64(w, "memory_bytes", q->counts.memory_bytes);
+    report_storage(w, q);
     json_put_u64(w, "received_total", q->totals.received);
     json_put_u64(w, "delivered_total", q->totals.delivered);
     json_put_u64(w, "acked_total", q->totals.acked);
@@ -77,6 +79,8 @@ handle_queue_list(struct command *command)
     }
     json_array_end(&w);
     json_object_end(&w);
+    if (command->text.size == 0)
+        bytes_put_text(&command->text, "there are no queues");
     command_done(command);
 }
 
@@ -85,15 +89,20 @@ describe_counts(struct command *command, const struct queue *q)
 {
     struct queue_live live;
     broker_queue_live(replica_broker(command->node->replica), q, &live);
-    bytes_printf(&command->text,
-                 "\nmessages %llu, in flight %llu, dead letters %llu, memory %llu "
-                 "bytes\nleased %llu, waiting polls %llu",
-                 (unsigned long long)q->counts.messages,
-                 (unsigned long long)q->counts.in_flight,
-                 (unsigned long long)dead_letters_count(
-                     replica_state(command->node->replica), q),
-                 (unsigned long long)q->counts.memory_bytes,
-                 (unsigned long long)q->counts.leased, (unsigned long long)live.polls);
+    bytes_printf(
+        &command->text,
+        "\nmessages %llu, in flight %llu, dead letters %llu, size %llu "
+        "bytes\nleased %llu, waiting polls %llu"
+        "\nresident %llu bytes, on disk %llu bytes, paged-out messages %llu, segments "
+        "%llu",
+        (unsigned long long)q->counts.messages, (unsigned long long)q->counts.in_flight,
+        (unsigned long long)dead_letters_count(replica_state(command->node->replica),
+                                               q),
+        (unsigned long long)q->counts.memory_bytes,
+        (unsigned long long)q->counts.leased, (unsigned long long)live.polls,
+        (unsigned long long)queue_resident_bytes(q),
+        (unsigned long long)q->counts.segment_bytes,
+        (unsigned long long)q->counts.paged, (unsigned long long)q->segments.count);
 }
 
 void

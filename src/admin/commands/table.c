@@ -35,6 +35,7 @@ static void
 tick_cb(struct node *n, uint64_t now_ms)
 {
     archive_scans_tick(n, now_ms);
+    backlog_drop_tick(n, now_ms);
     backup_tick(n, now_ms);
     diagnostics_tick(n, now_ms);
 }
@@ -43,6 +44,7 @@ static void
 stop_cb(struct node *n)
 {
     archive_scans_stop(n);
+    backlog_drop_stop(n);
     backup_stop(n);
 }
 

@@ -15,6 +15,13 @@ extern const struct command_handlers COMMAND_HANDLERS;
  * hook. */
 void diagnostics_tick(struct node *n, uint64_t now_ms);
 
+/* Completes the "backlog drop" command in progress once the broker has read its segment. This
+ * is a tick hook. */
+void backlog_drop_tick(struct node *n, uint64_t now_ms);
+
+/* Fails the "backlog drop" command in progress, if there is one. This is a stop hook. */
+void backlog_drop_stop(struct node *n);
+
 /* Advances the backup in progress, if there is one. This is a tick hook. */
 void backup_tick(struct node *n, uint64_t now_ms);
 

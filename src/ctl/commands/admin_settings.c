@@ -34,6 +34,16 @@ value_of(const struct json_member *m)
     return slice_of(m->value.data + PREFIX_BYTES, m->value.size - PREFIX_BYTES - 1);
 }
 
+/* Returns true if the setting has the value that holdfast-protocol(7) defines as unlimited. */
+static bool
+is_unlimited(const struct json_member *m)
+{
+    return (slice_equal(m->key, slice_from_text("max-messages")) &&
+            slice_equal(value_of(m), slice_from_text("1099511627776"))) ||
+           (slice_equal(m->key, slice_from_text("max-messages-memory")) &&
+            slice_equal(value_of(m), slice_from_text("70368744177664")));
+}
+
 /* Logs in to the named queue and stores its getcfg reply in `a`. The name overrides the
  * URL, so the command never applies to a different queue. Call admin_end() afterwards,
  * also on failure. */
@@ -75,6 +85,8 @@ print_settings(const struct admin *a, const char *queue)
         json_put_raw(&w, (const char *)name.data, value);
         if (value.size >= 2 && value.data[0] == '"')
             value = slice_of(value.data + 1, value.size - 2);
+        if (is_unlimited(m))
+            value = slice_from_text("unlimited");
         bytes_printf(&text, "\n%-28s %.*s%s", (const char *)name.data, (int)value.size,
                      (const char *)value.data, is_writable(m) ? "" : " (read-only)");
         bytes_fini(&name);

@@ -22,7 +22,7 @@ struct column {
     enum cell kind;
 };
 
-#define COLUMNS_MAX 9
+#define COLUMNS_MAX 10
 
 struct list {
     const char *words[2];
@@ -40,9 +40,10 @@ static const struct list QUEUES = {{"queue", "list"},
                                     {"dead", "dead_letter", CELL_NUMBER},
                                     {"publishers", "publishers", CELL_NUMBER},
                                     {"subscribers", "subscribers", CELL_NUMBER},
-                                    {"bytes", "memory_bytes", CELL_NUMBER},
+                                    {"resident", "resident_bytes", CELL_NUMBER},
+                                    {"on disk", "disk_bytes", CELL_NUMBER},
                                     {"kind", "kind", CELL_TEXT}},
-                                   9};
+                                   10};
 static const struct list MEMBERS = {{"cluster", "members"},
                                     "members",
                                     {{"node", "id", CELL_NUMBER},

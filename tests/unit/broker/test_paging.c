@@ -5,6 +5,7 @@
 
 #include "broker/backlog_reader.h"
 #include "broker/internal.h"
+#include "broker/recovery.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -596,6 +597,40 @@ START_TEST(an_unreadable_segment_is_reported_until_it_can_be_read)
 }
 END_TEST
 
+/* In iteration 0 the file is unavailable, and in iteration 1 its first header is corrupt. */
+START_TEST(a_recovery_deletes_only_what_cannot_be_read)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    publish_many((struct publication){0}, 30);
+    uint64_t segment = first_file()->segment;
+    uint32_t messages = backlog_find(demo(), segment)->left.messages;
+    uint32_t unreadable = _i == 0 ? messages : 1;
+    ck_assert_uint_gt(messages, 1);
+    first_file()->is_unavailable = _i == 0;
+    first_file()->bytes.data[20] ^= (uint8_t)_i;
+    broker_recovery_start(w.b, demo()->number, segment);
+    run_for(READER_UNAVAILABLE_MS + 1000, 100);
+    const struct recovery_progress *p = broker_recovery_progress(w.b);
+    ck_assert_int_eq(p->stage, _i == 0 ? RECOVERY_UNAVAILABLE : RECOVERY_DONE);
+    ck_assert_uint_eq(p->recovered, messages - unreadable);
+    ck_assert_uint_eq(demo()->counts.messages, 30);
+    ck_assert_uint_eq(broker_recovery_finish(w.b), unreadable);
+    consume_in_order(unreadable, 30 - unreadable);
+}
+END_TEST
+
+START_TEST(a_recovery_ends_with_the_leadership)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    publish_many((struct publication){0}, 30);
+    broker_recovery_start(w.b, demo()->number, first_file()->segment);
+    tick(1);
+    broker_stop_leading(w.b);
+    ck_assert_ptr_null(broker_recovery_progress(w.b));
+    ck_assert_uint_eq(demo()->counts.messages, 30);
+}
+END_TEST
+
 /* --- Keys --- */
 
 START_TEST(a_blocked_or_busy_key_in_front_does_not_delay_a_new_key)
@@ -787,6 +822,8 @@ suite_paging(void)
     tcase_add_test(c, a_body_that_is_corrupt_everywhere_becomes_a_dead_letter);
     tcase_add_loop_test(c, an_unreadable_segment_is_reported_until_it_can_be_read, 0,
                         2);
+    tcase_add_loop_test(c, a_recovery_deletes_only_what_cannot_be_read, 0, 2);
+    tcase_add_test(c, a_recovery_ends_with_the_leadership);
     tcase_add_loop_test(c, a_blocked_or_busy_key_in_front_does_not_delay_a_new_key, 0,
                         2);
     tcase_add_test(c, look_ahead_moves_blocked_keys_from_shared_to_key_segments);

@@ -102,6 +102,31 @@ START_TEST(per_minute_rates_start_at_the_first_reading)
 }
 END_TEST
 
+START_TEST(a_filling_disk_names_the_queue_that_grows)
+{
+    struct cluster_sample c = {
+        .is_serving = true, .has_disk_space = true, .node_count = 1};
+    c.nodes[0] = (struct node_sample){
+        .id = 1,
+        .role = "leader",
+        .is_connected = true,
+        .health = {
+            [HEALTH_DISK_FREE_BYTES] = 1u << 30, [HEALTH_DISK_LOSS_BYTES] = 1u << 20}};
+    monitor_cluster(&monitor, &c, WORLD_WALL_MS);
+    pass(MINUTE_MS);
+    new_report()->can_see_nodes = true;
+    report_problems(&report, NULL, NULL);
+    expect("No queue or topic has grown");
+    /* The scan only reads this counter, so the test needs no real segments. */
+    world_queue(&w)->counts.segment_bytes = 2u << 20;
+    monitor_queues(&monitor, w.state, w.b, broker_cluster_time_ms(w.b) + MINUTE_MS);
+    world_queue(&w)->counts.segment_bytes = 0;
+    new_report()->can_see_nodes = true;
+    report_problems(&report, NULL, NULL);
+    expect("The fastest growth per hour is in demo (120 MiB).");
+}
+END_TEST
+
 START_TEST(missing_consumer_growth_and_stuck_consumer_are_reported)
 {
     send_many(&w, 2 * API_ENTRIES);
@@ -210,6 +235,7 @@ suite_monitor(void)
     tcase_set_timeout(tc, 60);
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, per_minute_rates_start_at_the_first_reading);
+    tcase_add_test(tc, a_filling_disk_names_the_queue_that_grows);
     tcase_add_test(tc, missing_consumer_growth_and_stuck_consumer_are_reported);
     tcase_add_test(tc, the_worst_queues_are_listed_and_the_rest_is_summed);
     tcase_add_test(tc, a_long_queue_is_sampled_and_searched_in_steps);

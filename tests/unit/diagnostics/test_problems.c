@@ -1,11 +1,13 @@
 /* Tests the health rules on both sides of each threshold, and the problem texts. */
 #include "tests/unit/diagnostics/suites.h"
 
+#include "diagnostics/forecast.h"
 #include "diagnostics/problem_text.h"
 #include "diagnostics/rates.h"
 
 #define NOW         UINT64_C(1796083200000)
 #define DAY         (24 * HOUR_MS)
+#define MIB         (UINT64_C(1) << 20)
 #define GIB         (UINT64_C(1) << 30)
 #define ROWS(table) ((int)(sizeof table / sizeof table[0]))
 
@@ -58,6 +60,17 @@ static const struct {
     {{.messages_percent = 79, .memory_percent = 79}, ""},
     {{.messages_percent = 80}, "warn nearly-full: 80% full."},
     {{.memory_percent = 98}, "critical nearly-full: 98% full."},
+    {{.resident_percent = 89}, ""},
+    {{.resident_percent = 90},
+     "warn nearly-full: 90% of the memory that one queue may use is full."},
+    {{.waiting = 9000,
+      .oldest_age_ms = DAY,
+      .unreadable_segments = 1,
+      .unreadable_messages = 1500},
+     "critical segment-unreadable: 1,500 messages in 1 backlog segment cannot be "
+     "read."},
+    {{.is_look_ahead_full = true},
+     "warn look-ahead: A consumer is idle although messages are waiting on disk."},
     {{.dead = 19, .dead_lettered_ms = NOW}, "warn dead-letters: 19 dead letters."},
     {{.dead = 20, .dead_lettered_ms = NOW}, "critical dead-letters: 20 dead letters."},
     {{.dead = 20, .dead_lettered_ms = NOW - HOUR_MS}, ""},
@@ -127,6 +140,15 @@ static const struct {
      "critical certificate: The certificate in cluster-cert expired 24 hours ago."},
     {HEALTH([HEALTH_SEGMENTS_MISSING] = 2),
      "warn archive: 2 archive segments missing."},
+    {HEALTH([HEALTH_BACKLOG_MISSING] = 1),
+     "warn segments-missing: 1 backlog segment missing."},
+    {HEALTH([HEALTH_DISK_FREE_BYTES] = 1440 * MIB, [HEALTH_DISK_LOSS_BYTES] = MIB), ""},
+    {HEALTH([HEALTH_DISK_FREE_BYTES] = 600 * MIB, [HEALTH_DISK_LOSS_BYTES] = MIB),
+     "warn disk-filling: The disk will be full in about 10 hours: 600 MiB free, "
+     "shrinking by 60 MiB per hour."},
+    {HEALTH([HEALTH_DISK_FREE_BYTES] = 30 * GIB, [HEALTH_DISK_LOSS_BYTES] = GIB),
+     "critical disk-filling: The disk will be full in about 30 minutes: 30 GiB free, "
+     "shrinking by 60 GiB per hour."},
     {HEALTH([HEALTH_SEGMENTS_LOST] = 1), "critical archive: 1 archive segment lost."},
 };
 
@@ -154,6 +176,83 @@ START_TEST(problem_keeps_its_start_time_until_it_ends)
 }
 END_TEST
 
+START_TEST(disk_filling_ends_only_well_above_its_threshold)
+{
+    static const struct {
+        uint64_t minutes;
+        enum severity severity;
+    } steps[] = {{1500, SEVERITY_NONE},    {1400, SEVERITY_WARN},
+                 {2100, SEVERITY_WARN},    {119, SEVERITY_CRITICAL},
+                 {170, SEVERITY_CRITICAL}, {190, SEVERITY_WARN},
+                 {2200, SEVERITY_NONE}};
+    struct problems p = {0};
+    for (int i = 0; i < ROWS(steps); i++) {
+        struct node_sample f = HEALTH([HEALTH_DISK_FREE_BYTES] = steps[i].minutes * MIB,
+                                      [HEALTH_DISK_LOSS_BYTES] = MIB);
+        problems_check_node(&p, &f, NOW, NOW);
+        ck_assert_int_eq(p.worst, steps[i].severity);
+    }
+}
+END_TEST
+
+/* A simulated disk on which the log is compacted every 97 seconds, and a snapshot of 2 GiB
+ * exists twice for the 20 seconds before each compaction. */
+struct noisy_disk {
+    struct forecast forecast;
+    uint64_t second;
+    uint64_t used_bytes;
+};
+
+/* Lets the data grow by `bytes` per second for some minutes. Returns the highest estimate in that
+ * time. */
+static uint64_t
+grow(struct noisy_disk *d, uint64_t minutes, uint64_t bytes)
+{
+    uint64_t max = 0;
+    for (uint64_t i = 0; i < 60 * minutes; i++, d->second++) {
+        uint64_t log_bytes = d->second % 97 * 5 * MIB;
+        uint64_t snapshot_bytes = d->second % 97 >= 77 ? 2 * GIB : 0;
+        d->used_bytes += bytes;
+        forecast_add(&d->forecast, 1000 * d->second,
+                     100 * GIB - d->used_bytes - log_bytes - snapshot_bytes, log_bytes);
+        max = d->forecast.loss_bytes > max ? d->forecast.loss_bytes : max;
+    }
+    return max;
+}
+
+START_TEST(the_forecast_ignores_compaction_snapshots_and_single_steps)
+{
+    struct noisy_disk d = {.second = 1};
+    ck_assert_uint_eq(grow(&d, 30, 0), 0);
+    d.used_bytes += 20 * GIB;
+    ck_assert_uint_eq(grow(&d, 30, 0), 0);
+    for (int i = 0; i < 10;
+         i++) { /* These files are deleted again every three minutes. */
+        grow(&d, 3, MIB);
+        d.used_bytes -= 180 * MIB;
+        ck_assert(i < 4 || d.forecast.loss_bytes < 10 * MIB);
+    }
+}
+END_TEST
+
+START_TEST(the_forecast_follows_steady_growth)
+{
+    struct noisy_disk d = {.second = 1};
+    ck_assert_uint_eq(grow(&d, 3, MIB), 0);
+    grow(&d, 7, MIB);
+    for (int minute = 0; minute < 60; minute++) {
+        grow(&d, 1, MIB);
+        ck_assert_uint_ge(d.forecast.loss_bytes, 50 * MIB);
+        ck_assert_uint_le(d.forecast.loss_bytes, 65 * MIB);
+    }
+    grow(&d, 7, 0);
+    ck_assert_uint_eq(d.forecast.loss_bytes, 0);
+    ck_assert_uint_eq(forecast_full_in_ms(GIB, 0), UINT64_MAX);
+    ck_assert_uint_eq(forecast_full_in_ms(UINT64_MAX, 1), UINT64_MAX);
+    ck_assert_uint_eq(forecast_full_in_ms(GIB, 2 * GIB), 30000);
+}
+END_TEST
+
 Suite *
 suite_problems(void)
 {
@@ -163,6 +262,9 @@ suite_problems(void)
     tcase_add_loop_test(tc, queue_sample_yields_the_expected_problem, 0, ROWS(QUEUES));
     tcase_add_loop_test(tc, node_sample_yields_the_expected_problem, 0, ROWS(NODES));
     tcase_add_test(tc, problem_keeps_its_start_time_until_it_ends);
+    tcase_add_test(tc, disk_filling_ends_only_well_above_its_threshold);
+    tcase_add_test(tc, the_forecast_ignores_compaction_snapshots_and_single_steps);
+    tcase_add_test(tc, the_forecast_follows_steady_growth);
     suite_add_tcase(suite, tc);
     return suite;
 }

@@ -1,0 +1,67 @@
+/* Computes the disk space forecast from one reading per minute. */
+#include "diagnostics/forecast.h"
+
+#include "diagnostics/rates.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#define PEAKS_MIN    4
+#define YEAR_MINUTES (365 * 24 * 60)
+
+static int
+compare_cb(const void *left, const void *right)
+{
+    uint64_t a = *(const uint64_t *)left;
+    uint64_t b = *(const uint64_t *)right;
+    return (a > b) - (a < b);
+}
+
+static uint64_t
+loss(uint64_t before, uint64_t after)
+{
+    return before > after ? before - after : 0;
+}
+
+static uint64_t
+loss_per_minute(const struct forecast *f)
+{
+    uint64_t losses[FORECAST_MINUTES];
+    if (f->peak_count < PEAKS_MIN)
+        return 0;
+    uint32_t count = f->peak_count - 1;
+    for (uint32_t i = 0; i < count; i++)
+        losses[i] = loss(f->peaks[i], f->peaks[i + 1]);
+    qsort(losses, count, sizeof *losses, compare_cb);
+    uint64_t median = losses[(count - 1) / 2];
+    uint64_t mean = loss(f->peaks[0], f->peaks[count]) / count;
+    return median < mean ? median : mean;
+}
+
+void
+forecast_add(struct forecast *f,
+             uint64_t now_ms,
+             uint64_t free_bytes,
+             uint64_t log_bytes)
+{
+    if (f->minute_end_ms == 0 || now_ms >= f->minute_end_ms + MINUTE_MS)
+        *f = (struct forecast){.minute_end_ms = now_ms + MINUTE_MS};
+    if (now_ms >= f->minute_end_ms) {
+        if (f->peak_count == FORECAST_MINUTES)
+            memmove(f->peaks, f->peaks + 1, --f->peak_count * sizeof *f->peaks);
+        f->peaks[f->peak_count++] = f->minute_peak;
+        f->loss_bytes = loss_per_minute(f);
+        f->minute_end_ms += MINUTE_MS;
+        f->minute_peak = 0;
+    }
+    if (free_bytes + log_bytes > f->minute_peak)
+        f->minute_peak = free_bytes + log_bytes;
+}
+
+uint64_t
+forecast_full_in_ms(uint64_t free_bytes, uint64_t loss_bytes)
+{
+    if (loss_bytes == 0 || free_bytes / loss_bytes >= YEAR_MINUTES)
+        return UINT64_MAX;
+    return (uint64_t)((double)free_bytes / (double)loss_bytes * (double)MINUTE_MS);
+}
