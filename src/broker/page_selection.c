@@ -246,7 +246,7 @@ front_takes(const struct selector *s,
             uint64_t window_bytes)
 {
     if (pager_has_consumers(s->b, s->lq))
-        return bytes < window_bytes + window_bytes / 2;
+        return bytes < window_bytes + window_bytes / 8;
     return bytes + message_cost_bytes(m) <= s->b->pager.limits.min_bytes;
 }
 

@@ -102,7 +102,8 @@ pager_window_of(const struct broker *b, const struct queue *q, uint64_t bytes)
         max_u64(limits->min_bytes,
                 min_u64(limits->min_messages * pager_average_bytes(q), max_bytes / 4));
     uint64_t low_bytes = max_u64(min_u64(bytes, max_bytes), min_bytes);
-    return (struct window){low_bytes, low_bytes + max_u64(low_bytes / 8, min_bytes)};
+    return (struct window){low_bytes,
+                           low_bytes + max_u64(low_bytes / 8, (min_bytes + 1) / 2)};
 }
 
 struct window

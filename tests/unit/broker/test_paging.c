@@ -778,6 +778,39 @@ START_TEST(random_delays_are_punctual_and_compaction_frees_the_disk)
 }
 END_TEST
 
+/* The next two tests raise the node's segment count instead of creating that many. */
+START_TEST(small_segments_are_merged_if_the_node_has_very_many)
+{
+    begin(BUDGET / 16, SEGMENT * 4, KEY_MODE_NONE);
+    for (uint32_t i = 0; i < 20; i++) {
+        publish_many((struct publication){.serial = 20 * i}, 20);
+        fail_over(); /* The next leader starts a new segment. */
+    }
+    run_for(30000, 10);
+    size_t before = w.file_count;
+    ck_assert_uint_ge(before, 15);
+    w.state->backlog_segments += PAGER_SEGMENTS_MAX / 2;
+    run_for(120000, 10);
+    w.state->backlog_segments -= PAGER_SEGMENTS_MAX / 2;
+    ck_assert_uint_le(w.file_count, before / 2);
+    consume_in_order(0, 400);
+}
+END_TEST
+
+START_TEST(no_segment_is_created_beyond_the_limit)
+{
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    w.state->backlog_segments += PAGER_SEGMENTS_MAX - 3;
+    publish_many((struct publication){0}, 100);
+    run_for(3000, 10);
+    w.state->backlog_segments -= PAGER_SEGMENTS_MAX - 3;
+    ck_assert_uint_eq(w.file_count, 3);
+    run_for(3000, 10);
+    ck_assert_uint_le(w.state->messages_bytes, TINY_BUDGET);
+    consume_in_order(0, 100);
+}
+END_TEST
+
 START_TEST(overdue_overlapping_segments_are_merged_in_order)
 {
     begin(BUDGET, SEGMENT, KEY_MODE_NONE);
@@ -831,6 +864,8 @@ suite_paging(void)
     tcase_add_test(c, look_ahead_stops_at_its_limit_and_reports_it);
     tcase_add_test(c, a_busy_key_does_not_starve_shared_segments);
     tcase_add_test(c, random_delays_are_punctual_and_compaction_frees_the_disk);
+    tcase_add_test(c, small_segments_are_merged_if_the_node_has_very_many);
+    tcase_add_test(c, no_segment_is_created_beyond_the_limit);
     tcase_add_test(c, overdue_overlapping_segments_are_merged_in_order);
     suite_add_tcase(s, c);
     return s;
