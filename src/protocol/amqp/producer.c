@@ -42,7 +42,7 @@ publish(struct amqp *a, struct amqp_link *link, struct slice message)
 {
     const struct amqp_transfer *transfer = &link->transfer;
     struct amqp_sections sections;
-    struct publish_fields fields;
+    struct publish_fields fields = {.body = NULL};
     /* The client resumes a delivery from an earlier link without resending the message.
      * The server keeps no state from earlier links, so it reports the outcome
      * "released". */
