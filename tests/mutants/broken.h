@@ -46,6 +46,7 @@ enum broken {
     BROKEN_DEMOTED,
     BROKEN_EPOCH,
     BROKEN_TRIM,
+    BROKEN_KEEP_COPY,
     /* One node's applied hash is wrong, and the nodes must detect that themselves. */
     BROKEN_CHAIN,
 
@@ -121,8 +122,7 @@ enum broken {
     BROKEN_DROPPED,
     BROKEN_MANIFEST,
 
-    BROKEN_BACKLOG_TRIM, /* The paging mutants, which tests/sim/mutant.c describes. */
-    BROKEN_KEEP_COPY,
+    BROKEN_BACKLOG_SYNC, /* The paging mutants, which tests/sim/mutant.c describes. */
     BROKEN_REMOVAL,
     BROKEN_REOPEN,
     BROKEN_EVICT,

@@ -16,8 +16,7 @@
 
 #include <string.h>
 
-/* The order is not checked in queues with more resident messages and segments than this,
- * because the scan would be too slow. */
+/* The order is not checked in larger queues, because the scan would be too slow. */
 #define SCAN_MAX 500
 
 static struct sim *world; /* A process runs one simulation. */
@@ -79,7 +78,7 @@ __wrap_message_assign(struct state *s,
                       uint64_t now_ms)
 {
     if (s->undo_log != NULL &&
-        m->queue->messages.count + m->queue->segments.count <= SCAN_MAX)
+        m->queue->counts.messages - m->queue->counts.dead <= SCAN_MAX)
         check_order(m, now_ms);
     if (m->fields.ttl_ms != 0 && now_ms >= m->fields.received_ms + LINKS_TTL_MS)
         sim_violation(world, "not-late: a message is delivered after its time to live");

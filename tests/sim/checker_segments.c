@@ -246,7 +246,8 @@ update_node(struct sim *s,
             continue;
         if (n->is_member && has_copy(g, m, n, is_complete))
             m->holders |= bit;
-        else if (is_injected || (g->corrupted & bit) != 0 || !n->is_member || has_taken_out(s, m, n))
+        else if (is_injected || (g->corrupted & bit) != 0 || !n->is_member ||
+                 has_taken_out(s, m, n))
             m->holders &= (uint8_t)~bit;
         else if ((m->holders & bit) != 0)
             sim_violation(s,

@@ -82,5 +82,7 @@ publisher_wake(struct sim *s, struct sim_client *c)
     uint64_t burst = sim_chance(s, 100) ? c->window : 1;
     for (; burst > 0 && c->is_open && c->next_op - c->first_op < c->window; burst--)
         publish(s, c);
-    client_wake_in(s, c, sim_range(s, 500, s->is_busy ? 5000 : 30000));
+    /* After the fault phase, a low rate is enough to show that the cluster works. */
+    uint64_t max_us = s->is_healed ? 80000 : s->is_busy ? 5000 : 30000;
+    client_wake_in(s, c, sim_range(s, 500, max_us));
 }

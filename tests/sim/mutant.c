@@ -337,7 +337,7 @@ static const struct mutant mutants[] = {
     /* The mutants of paging. */
     {.name = "unsynced-backlog",
      .what = "a snapshot is finished before the backlog files are synced",
-     .broken = BROKEN_BACKLOG_TRIM},
+     .broken = BROKEN_BACKLOG_SYNC},
     {.name = "early-install",
      .what = "a snapshot is installed without waiting for the backlog segments",
      .broken = BROKEN_KEEP_COPY,

@@ -1,9 +1,10 @@
-/* The mutants of paging. mutant_wrap.c explains the wrapping. The two mutants that concern
- * snapshots are in tests/mutants/edits. */
+/* The mutants of paging, except for BROKEN_KEEP_COPY, which is in tests/mutants/edits.
+ * mutant_wrap.c explains the wrapping. */
 #include "broker/batch.h"
 #include "broker/internal.h"
 #include "broker/pager.h"
 #include "mutant.h"
+#include "replica/internal.h"
 #include "store/internal.h"
 
 WRAPPED(backlog_precedes);
@@ -11,6 +12,7 @@ WRAPPED(batch_begin);
 WRAPPED(broker_lead);
 WRAPPED(pager_read_ahead);
 WRAPPED(segment_store_new);
+WRAPPED(storage_is_synced);
 
 bool
 __wrap_backlog_precedes(const struct backlog_segment *g, const struct message *m)
@@ -66,4 +68,15 @@ __wrap_segment_store_new(const struct store_files *files,
         k->rules = &evicting;
     }
     return k;
+}
+
+/* The wait before the installation of a received snapshot stays intact. */
+bool
+__wrap_storage_is_synced(const struct storage *s)
+{
+    if (s->kind == STORE_BACKLOG && mutant_breaks(BROKEN_BACKLOG_SYNC) &&
+        !rlog_is_holding(
+            CONTAINER_OF(s, const struct replica, stores[STORE_BACKLOG])->rlog))
+        return true;
+    return __real_storage_is_synced(s);
 }

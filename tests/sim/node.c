@@ -178,8 +178,10 @@ open_replica(struct sim *s, struct sim_node *n)
             },
         .stores = {sim_archive_open(n, STORE_ARCHIVE),
                    sim_archive_open(n, STORE_BACKLOG)},
-        /* With paging, snapshots stay small, so a busy run would take very many. */
-        .snapshot_bytes = s->is_busy && s->resident_bytes > 0 ? 200000 : 30000,
+        /* With paging, snapshots stay small, so a run would otherwise take very many. */
+        .snapshot_bytes = s->resident_bytes == 0 ? 30000
+                          : s->is_busy           ? 200000
+                                                 : 40000,
     };
     const struct replica_callbacks callbacks = {
         .send_cb = send_cb,
