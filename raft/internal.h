@@ -66,7 +66,9 @@ _Static_assert(RAFT_VERSION_NUMBER == 2201,
 struct rlog_outgoing {
     bool is_active;
     bool is_replied; /* True after the peer has replied with its starting offset. */
-    uint64_t term;   /* This node's term when the transfer started. */
+    /* True if the Raft library has requested a newer snapshot during this transfer. */
+    bool is_superseded;
+    uint64_t term; /* This node's term when the transfer started. */
     struct rlog_snapshot_meta meta;
     uint64_t next;  /* The offset of the next chunk to send. */
     uint64_t acked; /* The offset up to which the peer has written. */

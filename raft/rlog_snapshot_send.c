@@ -30,6 +30,7 @@ void
 rlog_offer_start(struct rlog *r, struct rlog_peer *p, uint64_t index)
 {
     struct rlog_outgoing *out = &p->out;
+    out->is_superseded = index != out->meta.index;
     /* Ignore the request if a transfer to this peer is making progress. The Raft
      * library keeps emitting INSTALL_SNAPSHOT while a snapshot is being sent (rule G12
      * in docs/internals/raft.md). */
@@ -141,10 +142,16 @@ rlog_offer_replied(struct rlog *r,
         return;
     switch (ack->reply) {
     case RLOG_SNAPSHOT_ABORT:
+        rlog_offer_stop(r, p);
+        return;
     case RLOG_SNAPSHOT_DONE:
         /* The Raft library need not be notified here. It learns that the transfer is
-         * complete from the peer's next AppendEntries result. */
+         * complete from the peer's next AppendEntries result. If it has requested a newer
+         * snapshot in the meantime, it would wait for that one until its timeout. */
         rlog_offer_stop(r, p);
+        if (out->is_superseded && rlog_is_leader(r) &&
+            out->term == raft_current_term(&r->raft))
+            rlog_offer_start(r, p, r->snapshot.index);
         return;
     case RLOG_SNAPSHOT_CONTINUE:
         break;

@@ -262,10 +262,15 @@ START_TEST(a_second_snapshot_in_a_row_is_installed_at_once)
     hold_a_snapshot();
     change(2, BODY_BYTES);
     outrun_the_log();
+    /* The Raft library requests the newer snapshot. After yet another snapshot, it no longer
+     * recognizes the node's rejections and stops repeating that request. */
+    three_run(&t, 2000);
+    change(2, BODY_BYTES);
+    take_snapshot(leader);
     lagging->files.fails_writes = false;
     await_install(2000);
     lagging->is_stuck = true;
-    await_install(5000);
+    await_install(1500);
     ck_assert_uint_eq(lagging->node->incomplete_installs, 0);
 }
 END_TEST
