@@ -294,7 +294,7 @@ async function fullFollowerWithBacklog() {
   const leader = await until(serving, "there is a leader");
   const id = cluster.ids().find((x) => x !== leader);
   subscribing = false;
-  bodyBytes = 2000;
+  bodyBytes = 4000; // The backlog grows larger than the log's reserved space.
   await until(() => segmentCounts(cluster).every((files) => files > 0), "every node has segment files");
   enterPhase(`the follower ${id} is full, with a backlog on disk`);
   fill(id);
@@ -315,7 +315,8 @@ async function fullAll() {
   if (arg.backlog) check(segmentCounts(cluster).every((files) => files > 0), `every node has segment files (${segmentCounts(cluster)})`);
   enterPhase("all are full");
   isRefusing = true;
-  for (const id of cluster.ids()) fill(id);
+  // Paging in writes each body to the log again, so a drain depends on reusing the space of old log segments.
+  for (const id of cluster.ids()) (arg.backlog ? fillOnce : fill)(id);
   const mark = refused;
   await until(() => refused > mark + 50, "publishers get 502");
   await staysLeader(serving(), 5000, "all full");
@@ -325,12 +326,14 @@ async function fullAll() {
   await until(() => refused > later + 50, "publishers get 502 again");
   check(confirmed.size - had < 300, `few publishes are confirmed meanwhile (${confirmed.size - had})`);
   await deleteSome();
+  publishing = !arg.backlog; // The deleted segment files make space for publishes.
   subscribing = true;
   await until(async () => (await waiting()) === 0, "acks go on until nothing is left", 90000);
   await until(() => segmentCounts(cluster).every((files) => files === 0), "no segment file is left");
-  check(cluster.ids().every((id) => status(id)?.disk_full), "and the disks are full all the time");
+  if (!arg.backlog) check(cluster.ids().every((id) => status(id)?.disk_full), "and the disks are full all the time");
   const pids = cluster.ids().map(pidOf).join();
   for (const id of cluster.ids()) free(id);
+  publishing = true;
   await moreConfirmed(200, "publishing works again");
   isRefusing = false;
   await until(() => cluster.ids().every((id) => status(id)?.disk_full === false), "all have disk space");
