@@ -115,6 +115,18 @@ subscription_apply(struct broker *b,
 }
 
 void
+subscription_skip_lag(struct broker *b, const struct queue *q)
+{
+    struct subscription_fields fields = q->subscription->fields;
+    if (!fields.is_behind || fields.is_paused)
+        return;
+    backfill_fini(b, &leader_queue_of(q)->backfill);
+    fields.is_behind = false;
+    fields.cursor = q->subscription->topic->topic->end;
+    subscription_apply(b, q, &fields, true);
+}
+
+void
 subscription_enqueued_cb(void *ctx, struct message *m)
 {
     struct leader_queue *lq = leader_queue_of(m->queue);

@@ -83,6 +83,9 @@ void subscription_apply(struct broker *b,
                         const struct queue *q,
                         const struct subscription_fields *fields,
                         bool is_sync);
+/* Makes a subscription that is behind live again without the messages that it has not
+ * reached, which do not count as missed. Does nothing if it is live or paused. */
+void subscription_skip_lag(struct broker *b, const struct queue *q);
 /* Updates counters and schedules a dispatch after a message has entered a subscription.
  * ctx is the broker. */
 void subscription_enqueued_cb(void *ctx, struct message *m);

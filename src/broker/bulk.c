@@ -336,6 +336,16 @@ run_step(struct broker *b,
     return ST_OK;
 }
 
+/* Returns true for the first step of a purge that selects all waiting messages. */
+static bool
+begins_complete_purge(const struct bulk *bulk)
+{
+    return (bulk->states & BULK_STATE_WAITING) != 0 && !bulk->is_redrive &&
+           !bulk->is_expiry && !bulk->has_after && bulk->only == NULL &&
+           bulk->max == 0 && bulk->key.size == 0 && bulk->text == NULL &&
+           bulk->reasons == 0 && bulk->before_ms == 0;
+}
+
 enum status
 bulk_execute(struct broker *b,
              struct leader_queue *lq,
@@ -365,6 +375,9 @@ bulk_execute(struct broker *b,
     enum status status = run_step(b, lq, bulk, is_dry, &result);
     if (status != ST_OK)
         return status;
+    /* Most of a subscription's backlog is in the archive, and would otherwise refill it. */
+    if (lq->queue->subscription != NULL && !is_dry && begins_complete_purge(bulk))
+        subscription_skip_lag(b, lq->queue);
     result.batch = batch_barrier(b);
     dispatch(b, lq);
     *ret_result = result;

@@ -3,7 +3,9 @@
 #include "base/crc32c.h"
 #include "broker/archive.h"
 #include "broker/internal.h"
+#include "broker/operate.h"
 #include "broker/subscription_budget.h"
+#include "queue/bulk.h"
 #include "tests/unit/broker/news.h"
 #include "tests/unit/broker/suites.h"
 
@@ -406,6 +408,26 @@ START_TEST(a_subscription_looks_ahead_for_a_deliverable_message_within_the_reser
 }
 END_TEST
 
+START_TEST(only_a_complete_purge_also_removes_the_lag)
+{
+    struct bulk bulk = {.states = BULK_STATE_WAITING, .max = 1};
+    struct bulk_result result;
+    n.w.b->subscription_budget_bytes = BUDGET_BYTES;
+    news_publish_many(&n, 300);
+    ck_assert_int_eq(broker_bulk(n.w.b, slice_from_text("demo"), &bulk, false, &result),
+                     ST_OK);
+    bulk.max = 0;
+    ck_assert_int_eq(broker_bulk(n.w.b, slice_from_text("demo"), &bulk, true, &result),
+                     ST_OK);
+    ck_assert(demo()->is_behind);
+    ck_assert_int_eq(broker_bulk(n.w.b, slice_from_text("demo"), &bulk, false, &result),
+                     ST_OK);
+    news_publish_many(&n, 1);
+    ck_assert_str_eq(news_consume(&n), "301");
+    ck_assert_uint_eq(demo()->missed, 0);
+}
+END_TEST
+
 START_TEST(without_an_archive_the_budget_rejects_no_publish)
 {
     n.w.b->subscription_budget_bytes = BUDGET_BYTES;
@@ -452,6 +474,7 @@ suite_topics(void)
     tcase_add_test(tc, the_budget_counts_a_shared_body_once_and_no_dead_letters);
     tcase_add_test(tc, a_subscription_with_a_consumer_stays_live_beside_stalled_ones);
     tcase_add_test(tc, messages_in_flight_do_not_stop_a_subscription);
+    tcase_add_test(tc, only_a_complete_purge_also_removes_the_lag);
     tcase_add_test(tc, without_an_archive_the_budget_rejects_no_publish);
     tcase_add_test(tc,
                    a_low_resident_budget_does_not_shrink_the_budget_of_subscriptions);
