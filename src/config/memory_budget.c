@@ -302,7 +302,7 @@ memory_needed_bytes(const struct memory *m,
         (resident_bytes + (uint64_t)(expansion * (double)left_bytes)) / 3 * 4;
     if (m->configured_bytes > m->limit_bytes)
         needed += min(needed, ADDRESS_OVERHEAD);
-    /* The current limit has proved too low, whatever the estimate says. */
+    /* The current limit has proved too low, even if the estimate is below it. */
     uint64_t least = m->configured_bytes / 4 * 5;
     return ((needed > least ? needed : least) + MIB - 1) / MIB * MIB;
 }

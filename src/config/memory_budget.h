@@ -59,7 +59,7 @@ uint64_t memory_needed_bytes(const struct memory *m,
                              uint64_t resident_bytes,
                              uint64_t done_bytes,
                              uint64_t left_bytes);
-/* Returns a static text that tells an operator which setting determines the limit. */
+/* Returns a static text that names the setting that determines the limit. */
 const char *memory_limit_name(const struct memory *m);
 
 #endif

@@ -1,4 +1,4 @@
-// Tests a node whose memory limit is too low for the resident messages. It must say how much memory it needs, exit
+// Tests a node whose memory limit is too low for the resident messages. It must report how much memory it needs, exit
 // without an abort, and start with that amount.
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
