@@ -48,14 +48,19 @@ parked_free(struct parked *p)
     mem_free(p);
 }
 
+/* Requests with and without a logged-in client are counted separately, so that forged receipt
+ * handles cannot lock out an admin. */
 static bool
-is_full(const struct parking *parking, uint32_t queue)
+is_full(const struct parking *parking, uint32_t queue, bool has_client)
 {
     uint32_t all = 0;
     uint32_t own = 0;
     LIST_FOREACH (node, &parking->requests) {
-        all += parked_of(node)->client == NULL;
-        own += parked_of(node)->client == NULL && parked_of(node)->queue == queue;
+        const struct parked *p = parked_of(node);
+        if ((p->client != NULL) != has_client)
+            continue;
+        all++;
+        own += p->queue == queue;
     }
     return all >= PARKED_MAX || own >= PARKED_PER_QUEUE;
 }
@@ -78,7 +83,7 @@ park(struct broker *b,
     /* Handling one request can complete another, such as a long poll. */
     struct parked *p = parking->current_rpc == rpc ? parking->current : NULL;
     if (p == NULL) {
-        if (c == NULL && is_full(parking, lq->queue->number))
+        if (is_full(parking, lq->queue->number, c != NULL))
             return false;
         p = mem_calloc(1, sizeof *p);
         p->queue = lq->queue->number;

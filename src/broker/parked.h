@@ -16,7 +16,8 @@
 /* How long a request may wait for a scan. This is less than the deadline of an admin
  * command. */
 #define PARKED_MAX_MS    8000
-/* The limits on parked requests that have no logged-in client. */
+/* The limits on parked requests, which bound the work of one pass over them. They apply once to
+ * the requests of logged-in clients, and once to all others. */
 #define PARKED_MAX       4096
 #define PARKED_PER_QUEUE 256
 

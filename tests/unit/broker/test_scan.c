@@ -410,6 +410,31 @@ START_TEST(later_requests_of_a_connection_wait_behind_a_search)
 }
 END_TEST
 
+START_TEST(the_number_of_waiting_admin_clients_is_limited)
+{
+    enum { CLIENTS = PARKED_PER_QUEUE + 5, FIRST_CONN = 100 };
+    unsigned rejected = 0;
+    publish_many(3, 10);
+    page_out(world_queue(&w), 10, NULL);
+    for (unsigned i = 0; i < CLIENTS; i++)
+        world_log_in(&w, world_login(&w, FIRST_CONN + i, ROLE_ADMIN), true);
+    world_commit(&w);
+    world_drain(&w);
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        struct request *r = admin_request(ADMIN_GETMSG, &ids[1]);
+        r->rpc.conn = FIRST_CONN + i;
+        world_send(&w, r);
+    }
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        struct request *r = CONTAINER_OF(await_rpc(), struct request, rpc);
+        ck_assert(r->reply.code == 0 || r->reply.code == FAILURE_BACKLOG_SEARCH);
+        rejected += r->reply.code != 0;
+        rpc_free(&r->rpc);
+    }
+    ck_assert_uint_eq(rejected, CLIENTS - PARKED_PER_QUEUE);
+}
+END_TEST
+
 START_TEST(a_closed_connection_or_a_failover_frees_a_parked_request)
 {
     publish_many(3, 10);
@@ -831,6 +856,7 @@ suite_scan(void)
     tc = tcase_create("scan");
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, later_requests_of_a_connection_wait_behind_a_search);
+    tcase_add_test(tc, the_number_of_waiting_admin_clients_is_limited);
     tcase_add_loop_test(tc, a_closed_connection_or_a_failover_frees_a_parked_request, 0,
                         2);
     tcase_add_test(tc,
