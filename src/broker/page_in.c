@@ -378,18 +378,29 @@ plan(struct step *s)
 
 /* --- Fetching --- */
 
+/* Returns how much of its share of the node's memory the queue can still use for page-in. A
+ * consumer that never acknowledges must not fill the memory of the whole node.
+ *
+ * The size of the messages in flight is only an estimate, so the resident size has a limit too.
+ * That limit is higher than the one for publishes, which therefore cannot block page-in. */
+static uint64_t
+share_left_bytes(const struct broker *b, const struct queue *q)
+{
+    uint64_t max_bytes = publish_resident_max(b, q);
+    return min_u64(
+        excess_u64(max_bytes, q->counts.in_flight * pager_average_bytes(q)),
+        excess_u64(max_bytes + b->messages_max / 16, queue_resident_bytes(q)));
+}
+
 /* Returns how much the queue may page in now. If memory is exhausted, a queue that has
  * nothing in flight still gets one message, because consuming frees memory. */
 static uint64_t
 capacity_bytes(const struct step *s)
 {
     uint64_t bytes = pager_page_in_capacity(s->b);
-    /* A consumer that never acknowledges must not fill the memory of the whole node. */
     if (setting_is_unlimited(SETTING_MAX_MESSAGES_MEMORY,
                              s->q->settings[SETTING_MAX_MESSAGES_MEMORY]))
-        bytes = min_u64(bytes,
-                        excess_u64(publish_resident_max(s->b, s->q),
-                                   s->q->counts.in_flight * pager_average_bytes(s->q)));
+        bytes = min_u64(bytes, share_left_bytes(s->b, s->q));
     if (s->b->has_memory_pressure && !s->is_starved)
         return 0;
     return bytes == 0 && s->is_starved && s->q->counts.in_flight == 0 &&

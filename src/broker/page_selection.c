@@ -357,6 +357,17 @@ members_of(const struct message *m)
     return keys_members(m->queue, message_key(m), m->fields.priority);
 }
 
+/* Returns the resident size at which a key stream is paged out to key segments. Segments of
+ * different keys are never merged, so small keys must not use up the node's segments. */
+static uint64_t
+min_key_bytes(const struct selector *s, const struct backlog_stream *stream)
+{
+    const struct pager_limits *limits = &s->b->pager.limits;
+    if (s->b->state->backlog_segments >= PAGER_SEGMENTS_MAX / 8)
+        return limits->segment_bytes / 4;
+    return first_segment(s->q, stream) == NULL ? limits->key_bytes : 0;
+}
+
 /* Selects from the key stream that contains m, if that stream is large enough. */
 static bool
 select_key_of(struct selector *s, const struct message *m)
@@ -367,8 +378,7 @@ select_key_of(struct selector *s, const struct message *m)
         .is_delayed = is_delayed(s, m),
         .walk = {WALK_KEY, tree_last(members)},
     };
-    if (members->count * message_cost_bytes(m) < s->b->pager.limits.key_bytes &&
-        first_segment(s->q, &c.stream) == NULL)
+    if (members->count * message_cost_bytes(m) < min_key_bytes(s, &c.stream))
         return false;
     if (!is_allowed(s, &c.stream))
         return false;

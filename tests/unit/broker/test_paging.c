@@ -646,6 +646,43 @@ START_TEST(a_blocked_or_busy_key_in_front_does_not_delay_a_new_key)
 }
 END_TEST
 
+/* Each message is large enough for key segments of its own. */
+START_TEST(many_keys_do_not_use_up_the_segments_of_the_node)
+{
+    char key[16];
+    begin(4u << 20, 0, KEY_MODE_ORDERED);
+    w.state->backlog_segments += PAGER_SEGMENTS_MAX / 2;
+    for (uint32_t i = 0; i < 120; i++) {
+        (void)snprintf(key, sizeof key, "k%u", i);
+        publish(&w, (struct publication){i, .key = key, .size_bytes = 64u << 10});
+        tick(1);
+    }
+    w.state->backlog_segments -= PAGER_SEGMENTS_MAX / 2;
+    ck_assert_uint_gt(demo()->counts.paged, 50);
+    ck_assert_uint_lt(demo()->segments.count, 5);
+}
+END_TEST
+
+/* The many small messages make the queue's average size much lower than that of the messages
+ * in flight. */
+START_TEST(large_unacknowledged_messages_leave_memory_for_other_queues)
+{
+    begin_with(&(struct broker_options){.seed = 1,
+                                        .resident_bytes = BUDGET,
+                                        .segment_bytes = SEGMENT,
+                                        .messages_bytes = 2u << 20},
+               KEY_MODE_NONE);
+    create_queue(&w, "other");
+    for (uint32_t i = 0; i < 100; i++)
+        publish_many((struct publication){i, .size_bytes = 32u << 10}, 1);
+    publish_many((struct publication){100, .size_bytes = 10}, 2000);
+    while (request_messages(&w, API_RECEIVE, 1).count > 0)
+        continue;
+    ck_assert_uint_gt(demo()->counts.in_flight, 30);
+    ck_assert_uint_eq(try_publish(&w, (struct publication){.queue = "other"}), 0);
+}
+END_TEST
+
 /* Publishes `rounds` messages for each of `keys` keys, interleaved. */
 static void
 publish_interleaved(uint32_t keys, uint32_t rounds)
@@ -859,6 +896,8 @@ suite_paging(void)
     tcase_add_test(c, a_recovery_ends_with_the_leadership);
     tcase_add_loop_test(c, a_blocked_or_busy_key_in_front_does_not_delay_a_new_key, 0,
                         2);
+    tcase_add_test(c, many_keys_do_not_use_up_the_segments_of_the_node);
+    tcase_add_test(c, large_unacknowledged_messages_leave_memory_for_other_queues);
     tcase_add_test(c, look_ahead_moves_blocked_keys_from_shared_to_key_segments);
     tcase_add_test(c, look_ahead_pauses_while_the_log_does_not_commit);
     tcase_add_test(c, look_ahead_stops_at_its_limit_and_reports_it);
