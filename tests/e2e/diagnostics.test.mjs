@@ -3,8 +3,6 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { request } from "node:https";
-import { connect } from "node:net";
-import { createInterface } from "node:readline";
 import { json } from "node:stream/consumers";
 import { after, before, test } from "node:test";
 import { until } from "./lib.mjs";
@@ -14,15 +12,7 @@ import { Topics, numbered } from "./subscriptions.mjs";
 const TIMEOUT = 'smtp, "timeout"';
 let t;
 
-/** Sends a command to the control socket and returns its JSON result. `line` is split at spaces, and `more` is not. */
-async function ask(line, ...more) {
-  const socket = connect(t.cluster.info.nodes[t.node].socket);
-  socket.write(`${JSON.stringify({ argv: [...line.split(" "), ...more] })}\n`);
-  const [answer] = await once(createInterface({ input: socket }), "line");
-  socket.destroy();
-  return JSON.parse(answer).json;
-}
-
+const ask = (...args) => t.ask(...args);
 const problem = async (kind, on) => (await ask("problem list")).problems.find((p) => p.kind === kind && (p.queue ?? p.node) === on);
 const groups = async (name) => (await ask(`queue inspect ${name}`)).reasons.top;
 const sum = (numbers) => numbers.reduce((a, b) => a + b, 0);

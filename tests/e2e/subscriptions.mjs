@@ -1,6 +1,9 @@
 // The shared helpers of the topic tests: holdfastctl commands, and clients of any queue, topic or subscription.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { connect } from "node:net";
+import { createInterface } from "node:readline";
 import { Client, Cluster, program, until } from "./lib.mjs";
 
 /** A time that is earlier than every message of a test. */
@@ -34,6 +37,15 @@ export class Topics {
     const document = JSON.parse(r.out);
     if (document.logins) this.made[document.queue] = document;
     return document;
+  }
+
+  /** Sends a command to the control socket and returns its JSON result. `line` is split at spaces, and `more` is not. */
+  async ask(line, ...more) {
+    const socket = connect(this.cluster.info.nodes[this.node].socket);
+    socket.write(`${JSON.stringify({ argv: [...line.split(" "), ...more] })}\n`);
+    const [answer] = await once(createInterface({ input: socket }), "line");
+    socket.destroy();
+    return JSON.parse(answer).json;
   }
 
   async refused(exit, pattern, line, ...more) {
