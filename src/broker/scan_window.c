@@ -33,6 +33,10 @@
 #define CACHED_MS           10000
 #define CHECK_MS            100
 
+/* A parked request repeats its scan every millisecond. If a window for receipt handles has
+ * had no request for this long, the queue's next request may replace it. */
+#define REPLACEABLE_MS 10
+
 static const unsigned SLOTS[SCAN_CLASSES] = {
     [SCAN_FOR_HANDLES] = 4, [SCAN_FOR_REQUEST] = WINDOW_SLOTS, [SCAN_FOR_TASK] = 4};
 
@@ -510,7 +514,9 @@ take_slot(struct broker *b, const struct scan_selection *s)
     for (unsigned slot = 0; slot < SLOTS[s->class]; slot++) {
         const struct scan_window *w = windows[slot];
         if (w != NULL && s->requester != 0 && w->selection.requester == s->requester) {
-            best = w->is_used ? slot : WINDOW_SLOTS;
+            bool is_needed =
+                !w->is_used && b->clock.mono_ms - w->requested_ms < REPLACEABLE_MS;
+            best = is_needed ? WINDOW_SLOTS : slot;
             break;
         }
         uint64_t used_ms = w == NULL ? 0 : w->is_used ? w->requested_ms : UINT64_MAX;

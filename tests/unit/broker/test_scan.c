@@ -481,6 +481,28 @@ START_TEST(an_unreadable_segment_is_an_error_and_not_a_missing_message)
 }
 END_TEST
 
+/* Each read takes half a second, and the message is at the end of a 6 MB segment. */
+START_TEST(a_slow_search_fails_and_its_retry_continues_it)
+{
+    struct rpc_msg *reply = NULL;
+    publish_many(150, 40000);
+    page_out(world_queue(&w), 150, NULL);
+    struct request *r = admin_request(ADMIN_GETMSG, &ids[149]);
+    world_send(&w, r);
+    for (int ms = 0; reply == NULL; ms += 500) {
+        ck_assert_int_le(ms, PARKED_MAX_MS);
+        world_tick(&w, 500);
+        world_commit(&w);
+        reply = world_rpc(&w, &outgoing);
+    }
+    ck_assert_uint_eq(r->reply.code, FAILURE_BACKLOG_SEARCH);
+    rpc_free(reply);
+    world_tick(&w, 2000); /* Frees the abandoned window. */
+    ck_assert_uint_eq(admin_code(ADMIN_GETMSG, &ids[149]), 0);
+    ck_assert_uint_lt(w.read_bytes, world_queue(&w)->counts.segment_bytes / 2 * 3);
+}
+END_TEST
+
 /* The search has to read the first segment, whose id range includes the message. */
 START_TEST(a_search_finds_a_message_that_is_paged_out_meanwhile)
 {
@@ -589,6 +611,19 @@ START_TEST(a_late_delete_removes_a_paged_out_message)
     ck_assert_uint_eq(delete_late(handle), 0);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 2);
     ck_assert_uint_eq(delete_late(handle), FAILURE_GONE);
+}
+END_TEST
+
+START_TEST(an_abandoned_search_does_not_delay_the_next_handle)
+{
+    struct api_receipt_handle handle = expire_three_leases();
+    page_out(world_queue(&w), 10, NULL);
+    broker_handle(w.b, &delete_request((struct api_receipt_handle){ids[0], 1}, 4)->rpc);
+    broker_handle(w.b, &world_signal(RPC_CLOSED, 4)->rpc);
+    uint64_t start_ms = w.now_ms;
+    ck_assert_uint_eq(delete_late(handle), 0);
+    ck_assert_uint_lt(w.now_ms - start_ms, 50);
+    ck_assert_uint_eq(world_queue(&w)->counts.messages, 2);
 }
 END_TEST
 
@@ -866,6 +901,8 @@ suite_scan(void)
     tcase_add_loop_test(tc, a_list_spans_windows_and_reads_a_sorted_backlog_about_once,
                         0, 2);
     tcase_add_test(tc, sqs_inspection_visits_all_messages_and_wraps_around);
+    tcase_add_test(tc, a_slow_search_fails_and_its_retry_continues_it);
+    tcase_add_test(tc, an_abandoned_search_does_not_delay_the_next_handle);
     tcase_add_test(tc, a_late_delete_removes_a_paged_out_message);
     tcase_add_loop_test(tc, a_late_delete_of_a_paged_out_dead_letter_is_not_confirmed,
                         0, 2);
