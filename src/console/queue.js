@@ -93,12 +93,9 @@ function summary(queue) {
       figure("Oldest", oldest(queue)),
       figure("In memory", bytes(queue.resident_bytes)),
       figure("On disk", bytes(queue.disk_bytes)),
+      queue.segments > 0 && figure("Paged out", amount(queue.paged_messages)),
+      queue.segments > 0 && figure("Segments", amount(queue.segments)),
     ),
-    queue.paged_messages > 0 &&
-      h(
-        "p.soft",
-        `${count(queue.paged_messages, "message is", "messages are")} on disk, in ${count(queue.segments, "segment")}.`,
-      ),
   ];
 }
 

@@ -6,8 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define PEAKS_MIN    4
-#define YEAR_MINUTES (365 * 24 * 60)
+#define PEAKS_MIN 4
 
 static int
 compare_cb(const void *left, const void *right)
@@ -61,7 +60,7 @@ forecast_add(struct forecast *f,
 uint64_t
 forecast_full_in_ms(uint64_t free_bytes, uint64_t loss_bytes)
 {
-    if (loss_bytes == 0 || free_bytes / loss_bytes >= YEAR_MINUTES)
+    if (loss_bytes == 0 || free_bytes / loss_bytes >= FORECAST_MAX_MS / MINUTE_MS)
         return UINT64_MAX;
     return (uint64_t)((double)free_bytes / (double)loss_bytes * (double)MINUTE_MS);
 }

@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #define FORECAST_MINUTES 10
+#define FORECAST_MAX_MS  (UINT64_C(365) * 86400 * 1000)
 
 /* A zeroed struct has no readings. */
 struct forecast {
@@ -38,7 +39,7 @@ void forecast_add(struct forecast *f,
                   uint64_t log_bytes);
 
 /* Returns the time until free_bytes are used up at a loss of loss_bytes per minute. Returns
- * UINT64_MAX if there is no loss or the time exceeds a year. */
+ * UINT64_MAX if there is no loss or the time exceeds FORECAST_MAX_MS. */
 uint64_t forecast_full_in_ms(uint64_t free_bytes, uint64_t loss_bytes);
 
 #endif

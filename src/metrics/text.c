@@ -4,8 +4,10 @@
  * metrics. */
 #include "metrics/metrics.h"
 
+#include "base/minmax.h"
 #include "base/version.h"
 #include "broker/rejections.h"
+#include "diagnostics/forecast.h"
 #include "metrics/prometheus.h"
 #include "queue/events.h"
 
@@ -673,14 +675,11 @@ put_disk(struct prom *p, const struct metrics *m)
     prom_single(p, "holdfast_disk_free_bytes", PROM_GAUGE,
                 "Free space on the data directory's file system at the last check.",
                 d->free_bytes);
-    prom_family(
-        p, "holdfast_disk_time_to_full_seconds", PROM_GAUGE,
-        "Estimated time until the disk is full, from the last ten minutes. Absent if "
-        "the disk will last more than a year.");
-    if (m->disk_full_in_ms != UINT64_MAX) {
-        prom_begin(p);
-        prom_u64(p, m->disk_full_in_ms / 1000);
-    }
+    prom_single(p, "holdfast_disk_time_to_full_seconds", PROM_GAUGE,
+                "Estimated time until the disk is full, from the last ten minutes. The "
+                "value is "
+                "one year if the disk will last longer.",
+                min_u64(m->disk_full_in_ms, FORECAST_MAX_MS) / 1000);
     prom_single(p, "holdfast_disk_reserve_bytes", PROM_GAUGE,
                 "Space reserved for the log to use on a full disk.", d->reserve_bytes);
     prom_single(p, "holdfast_disk_full", PROM_GAUGE,

@@ -22,7 +22,7 @@ struct column {
     enum cell kind;
 };
 
-#define COLUMNS_MAX 10
+#define COLUMNS_MAX 9
 
 struct list {
     const char *words[2];
@@ -34,16 +34,15 @@ struct list {
 static const struct list QUEUES = {{"queue", "list"},
                                    "queues",
                                    {{"name", "queue", CELL_TEXT},
-                                    {"tier", "tier", CELL_TEXT},
                                     {"messages", "messages", CELL_NUMBER},
                                     {"unacked", "unacknowledged", CELL_NUMBER},
                                     {"dead", "dead_letter", CELL_NUMBER},
                                     {"publishers", "publishers", CELL_NUMBER},
                                     {"subscribers", "subscribers", CELL_NUMBER},
                                     {"resident", "resident_bytes", CELL_NUMBER},
-                                    {"on disk", "disk_bytes", CELL_NUMBER},
+                                    {"disk", "disk_bytes", CELL_NUMBER},
                                     {"kind", "kind", CELL_TEXT}},
-                                   10};
+                                   9};
 static const struct list MEMBERS = {{"cluster", "members"},
                                     "members",
                                     {{"node", "id", CELL_NUMBER},

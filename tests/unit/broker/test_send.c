@@ -131,6 +131,11 @@ START_TEST(a_duplicate_send_returns_the_first_id)
     set_setting(&w, SETTING_MAX_MESSAGES, 1);
     again = send_with_dedup_id("one", "a");
     ck_assert(IS_SAME(first, again));
+    ck_assert_uint_eq(world_queue(&w)->totals.rejected[REJECTED_MAX_MESSAGES], 0);
+    struct api_request *request = demo_request(API_SEND, 1, 1);
+    fill_send(&request->send[0], "no duplicate");
+    rpc_free(&execute(&w, request)->rpc);
+    ck_assert_uint_eq(world_queue(&w)->totals.rejected[REJECTED_MAX_MESSAGES], 1);
     world_fail_over(&w);
     again = send_with_dedup_id("one", "a");
     ck_assert(IS_SAME(first, again));

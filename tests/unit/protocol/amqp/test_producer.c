@@ -147,6 +147,8 @@ START_TEST(full_queue_rejects_and_deleted_queue_detaches)
     send_frames("TRANSFER(0 0); TRANSFER(0 1)");
     EXPECT("*ACCEPTED()); DISPOSITION(yes 1 1 yes "
            "REJECTED(amqp:resource-limit-exceeded))");
+    ck_assert_uint_eq(world_queue(&rig.world)->totals.rejected[REJECTED_MAX_MESSAGES],
+                      1);
     ck_assert(broker_delete_queue(rig.world.b, slice_from_text("demo"), &batch) ==
               ST_OK);
     send_frames("TRANSFER(0 2)");
