@@ -128,7 +128,8 @@ backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded)
         code = check_state(o, &l);
     if (code == EXIT_DONE)
         code = backup_read_segments(o, &l);
-    /* The source of an extraction needs only the segments of the queues that remain. */
+    /* If o->to is set, the caller copies some queues to a new backup file. The input
+     * then needs only the segments of those queues, so it may lack the others. */
     if (code == EXIT_DONE && o->to == NULL)
         code = backup_check_backlog(o, &l);
     if (code == EXIT_DONE)

@@ -26,7 +26,8 @@ struct backlog_expiry {
     /* The reader's segment is the one that the pass is reading or has last read. */
     struct backlog_reader reader;
     bool is_reading;
-    /* The earliest times among the messages that were read and have not expired. */
+    /* The earliest start of a retention period and the earliest end of a time to live,
+     * among the segment's messages that the pass has read and that have not expired. */
     struct expiry_times earliest;
 };
 

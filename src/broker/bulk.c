@@ -375,7 +375,8 @@ bulk_execute(struct broker *b,
     enum status status = run_step(b, lq, bulk, is_dry, &result);
     if (status != ST_OK)
         return status;
-    /* Most of a subscription's backlog is in the archive, and would otherwise refill it. */
+    /* Most of a subscription's backlog is in the archive. Skip that part too, because
+     * it would refill the subscription. */
     if (lq->queue->subscription != NULL && !is_dry && begins_complete_purge(bulk))
         subscription_skip_lag(b, lq->queue);
     result.batch = batch_barrier(b);

@@ -33,7 +33,8 @@
 #define TAKE_MS         3000
 #define CHECK_EVERY_MS  500
 #define BLOCKED_MS      50
-/* For how long the look-ahead limit is reported after it last stopped a read. */
+/* The problem "look-ahead" is reported for this long after the memory limit for
+ * look-ahead last prevented a read. */
 #define REPORT_MS       30000
 /* Limits on the work in one step. */
 #define STEP_KEYS_MAX   64
@@ -53,16 +54,20 @@ struct page_in {
     /* The key stream at which planning continues, if is_in_keys is set. */
     struct backlog_stream next_key;
     bool is_in_keys;
-    /* How many more times planning must reach the last key stream. */
+    /* The number of passes over the key streams that planning must still finish. It is
+     * 2 if a new pass was requested in the middle of the current one. */
     unsigned key_passes;
-    /* Half of the consumed bytes may be read for keys that have no resident message, and
-     * for shared segments in a `fair` queue. A busy key therefore cannot starve them. */
+    /* The number of bytes that may be read for keys that have no resident message, and
+     * from the shared segments of a `fair` queue. It grows by half of the delivered
+     * bytes, so a busy key cannot starve the other keys. */
     int64_t share_bytes;
     uint64_t delivered;   /* The value of totals.delivered that share_bytes includes. */
     uint64_t progress_ms; /* When the last message was paged in, or reading began. */
     uint64_t starved_ms;  /* The last step's time if a consumer then waited, or 0. */
     bool is_stepping;
-    bool is_finished; /* True during a step that found nothing more to read. */
+    /* True while deliver() runs if waiting requests should expect no more messages,
+     * because no read is in progress or the reads have stalled. */
+    bool is_finished;
 };
 
 struct step {
@@ -595,7 +600,8 @@ page_in_step(struct broker *b, struct leader_queue *lq)
     bool is_reading = run_fetches(&s);
     if (s.has_progress)
         restart_keys(s.in);
-    /* Without a free fetch, the keys are planned further when a read completes. */
+    /* If no fetch is free, planning of the key streams continues when a read
+     * completes. */
     bool continues = s.has_progress || (s.in->key_passes > 0 && free_fetch(&s) != NULL);
     uint64_t delivered = s.q->totals.delivered;
     deliver(&s, is_reading || continues);

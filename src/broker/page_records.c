@@ -27,8 +27,8 @@ pager_page_in_capacity(const struct broker *b)
     return b->has_memory_pressure ? min_u64(free_bytes, PRESSURE_BYTES) : free_bytes;
 }
 
-/* Consumers do not limit look-ahead and compaction, so without this limit the undo log would
- * grow at the speed of the disk while the Raft log is stalled. */
+/* Look-ahead and compaction do not wait for consumers. Without this limit, the undo log
+ * would grow at the speed of the disk while the Raft log is stalled. */
 bool
 pager_is_throttled(struct broker *b)
 {

@@ -138,7 +138,7 @@ is_candidate(const struct selector *s,
            !pager_has_consumers(s->b, s->lq);
 }
 
-/* Returns true if the backward walk has left the candidates when it reaches m. */
+/* Returns true if the backward walk must stop at m, because no candidate remains. */
 static bool
 is_before_candidates(const struct selector *s,
                      const struct candidates *c,
@@ -199,7 +199,8 @@ sort_selection(struct selection *selection, const struct candidates *c)
         qsort(all, count, sizeof *all, compare_orders);
 }
 
-/* Selects the candidates behind the stream's last segment, or else older ones. */
+/* Selects the candidates that sort after the stream's last segment. If those are too
+ * few, also selects earlier ones. */
 static bool
 select_candidates(struct selector *s, struct candidates *c)
 {
@@ -211,8 +212,9 @@ select_candidates(struct selector *s, struct candidates *c)
         g = NULL;
     /* The higher limit avoids leaving a few resident messages between two appends. */
     uint64_t bytes = g == NULL ? 0 : collect(s, c, g, 2 * s->wanted_bytes);
-    /* Delayed messages that cannot be appended wait until the budget is exceeded. Larger
-     * selections then produce fewer overlapping segments. */
+    /* If too few messages can be appended to g, try earlier messages for a new segment.
+     * For delayed messages, do so only when the node is above its memory budget. More
+     * of them have accumulated by then, so they form fewer overlapping segments. */
     if (bytes < s->b->pager.limits.append_bytes &&
         !(c->is_delayed && s->is_deep_only)) {
         struct bytes tail = *messages;
@@ -237,7 +239,8 @@ select_candidates(struct selector *s, struct candidates *c)
 
 /* --- The front --- */
 
-/* Returns true if a front of `bytes` so far should also include m. A queue with consumers
+/* Returns true if m belongs to the front, which is the next messages to deliver and
+ * stays resident. `bytes` is the size of the front before m. A queue with consumers
  * keeps at least everything that page-in would read for this window. */
 static bool
 front_takes(const struct selector *s,

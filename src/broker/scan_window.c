@@ -25,8 +25,9 @@
 #define READ_MIN_BYTES      4096
 /* The read rate of one window of the class SCAN_FOR_HANDLES. */
 #define HANDLE_BYTES_PER_US 32
-/* A search for a list of ids fails if it finds more than this. Only the copies of a
- * topic message in many dead-letter queues can reach this limit. */
+/* A search for a list of ids fails if the matching messages exceed this many bytes.
+ * That can happen only if many dead-letter queues have a copy of the same topic
+ * message. */
 #define ID_WINDOW_BYTES     (SCAN_IDS_MAX * BACKLOG_PAGE_BYTES)
 /* How long a window survives without a request, before and after its first use. */
 #define ABANDONED_MS        1000
@@ -70,7 +71,8 @@ struct scan_window {
     /* ST_AGAIN while the window is being filled, ST_OK once it is complete, or the
      * error for its requester. */
     enum status status;
-    bool is_used;          /* True once a requester has received the complete window. */
+    /* True once the filled window has been returned to a caller. */
+    bool is_used;
     bool is_shortened;     /* True if the far end of the range has moved. */
     uint64_t requested_ms; /* The monotonic time of the last request. */
     struct tree entries;
@@ -635,7 +637,8 @@ scan_windows_before_page_out(struct broker *b,
         if (w == NULL || (w->status != ST_OK && w->status != ST_AGAIN) ||
             !selects_page(&w->selection, q, page))
             continue;
-        /* Nobody waits for a window that has been used, so it is not worth updating. */
+        /* A window that was already returned to its caller is only a cache, so free it
+         * instead of updating it. */
         if (w->is_used)
             window_free(b, w);
         else

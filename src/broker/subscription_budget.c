@@ -35,9 +35,9 @@ subscription_budget_total(uint64_t resident_bytes, uint64_t messages_max)
     return min_u64(max_u64(resident_bytes / 2, BUDGET_MIN_BYTES), messages_max / 4);
 }
 
-/* Returns true if only more messages can give the subscription's consumers work. A consumer
- * that polls without waiting is not connected between its requests, so a subscription without
- * sessions is assumed to have one. */
+/* Returns true if a consumer wants a message but none of the subscription's messages
+ * can be delivered. A consumer that uses short polls is invisible between its requests,
+ * so a subscription without sessions is assumed to have a waiting consumer. */
 static bool
 is_starved(const struct broker *b, const struct queue *q)
 {

@@ -267,8 +267,9 @@ memory_has_pressure(const struct memory *m,
 
 /* --- loading the state --- */
 
-/* The kernel kills a process that exceeds its cgroup or the machine's memory, so only the
- * resident size can warn of that. A resource limit makes allocations fail instead. */
+/* The kernel kills a process that exceeds its cgroup or the machine's memory, so only
+ * the process's resident set size (RSS) can warn of that. A resource limit makes
+ * allocations fail instead. */
 bool
 memory_can_load(const struct memory *m, const struct memory_use *use)
 {

@@ -15,7 +15,8 @@
 #define CERTIFICATE_CRITICAL_MS (3 * DAY_MS)
 #define NEARLY_FULL_PERCENT     80
 #define FULL_PERCENT            98
-/* On a small node, the resident budget alone can be 80% of what a queue may keep in memory. */
+/* On a small node, a queue can reach 80% of its memory share before page-out even
+ * starts. */
 #define RESIDENT_FULL_PERCENT   90
 /* A message that has waited for less than this time is never a problem. */
 #define WAIT_MS                 MINUTE_MS

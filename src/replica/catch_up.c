@@ -1,4 +1,5 @@
-/* Selects the segments that a received snapshot requires, and waits for the backlog store. */
+/* Determines which backlog segments this node needs before it may install a snapshot
+ * from the leader, and waits until the backlog store has fetched and synced them. */
 #include "replica/catch_up.h"
 
 #include "queue/record.h"
@@ -39,8 +40,9 @@ catch_up_incoming_cb(void *ctx, uint64_t offset, struct slice bytes)
 /* Returns the cluster time of the last entry that this node may have acknowledged, or 0 if no
  * commit can have relied on this node.
  *
- * A node that has stored no entry since its last installation already met its obligations then.
- * It installs a second snapshot at once, so a busy leader cannot keep it waiting repeatedly. */
+ * If the node has stored no entry since it last installed a snapshot, it has already
+ * waited for the segments with its own messages. It then installs the next snapshot at
+ * once, so a busy leader cannot keep it waiting repeatedly. */
 static uint64_t
 acknowledged_ms(struct replica *r)
 {
@@ -59,8 +61,9 @@ acknowledged_ms(struct replica *r)
     return time_ms;
 }
 
-/* Returns true if the store has already received all bytes of the segment, or knows that it lacks
- * them. That does not follow from a leader's manifest, which includes uncommitted changes. */
+/* Returns true if the store has already received all bytes of the segment, or knows
+ * that it lacks them. On a leader, the manifest cannot show this, because it includes
+ * uncommitted changes. */
 static bool
 is_known(const struct replica *r, const struct listed_segment *listed)
 {

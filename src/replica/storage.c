@@ -14,8 +14,8 @@
 #define WRITE_MS    100
 #define POLL_MS     500
 #define REPORT_MS   3000
-/* A leader keeps its role until it has lacked backlog segments for this long, which is enough to
- * repair a single file. */
+/* A leader that lacks backlog segments transfers its leadership only after this time,
+ * which is long enough to repair a single file. */
 #define MISSING_MS  2000
 /* The maximum number of peer frames that can wait for a store. Further frames are dropped,
  * and the peers retry them. */

@@ -31,8 +31,9 @@ space_margin_bytes(const struct segment_store *k)
     return part < MARGIN_BYTES ? part : MARGIN_BYTES;
 }
 
-/* Returns true if the given sixteenths of the margin would remain free after size_bytes
- * were added. A disk of unknown size always has space. */
+/* Returns true if at least the given fraction of the margin, in sixteenths, would
+ * remain free after size_bytes were written. A disk of unknown size always has
+ * space. */
 static bool
 leaves_free(const struct segment_store *k, uint32_t sixteenths, uint64_t size_bytes)
 {

@@ -211,7 +211,8 @@ take_step(struct command *command, struct rlog_change *change)
     bool is_removal = change->target == RLOG_TARGET_REMOVED;
     struct storage_lack lack =
         storage_find_lack(r, STORE_BACKLOG, is_removal ? change->id : 0);
-    /* An addition does not wait for the archives, because a small disk may never hold them all. */
+    /* Adding a member does not wait until it has all archive segments, because its disk
+     * may be too small for them. */
     if (is_removal && lack.node == 0)
         lack = storage_find_lack(r, STORE_ARCHIVE, change->id);
     change->is_needed = lack.node != 0;
