@@ -35,7 +35,8 @@ static struct backlog_segment *
 copy_segment(const struct backlog_segment *g, uint32_t gone_bytes)
 {
     struct backlog_segment *copy = mem_calloc(1, sizeof *copy + gone_bytes);
-    memcpy(copy, g, sizeof *g);
+    /* The bitmap can start in the padding at the end of the struct. */
+    memcpy(copy, g, offsetof(struct backlog_segment, gone));
     memcpy(copy->gone, g->gone,
            gone_bytes < g->gone_bytes ? gone_bytes : g->gone_bytes);
     copy->in_segments = copy->in_streams = (struct tree_node){0};

@@ -159,6 +159,39 @@ START_TEST(files_change_only_when_the_record_commits)
 }
 END_TEST
 
+/* Pages in the messages whose numbers are the bits of `wanted`. */
+static void
+page_in_numbers(struct queue *q, uint64_t id, unsigned wanted)
+{
+    const struct backlog_segment *g = backlog_find(q, id);
+    struct slice rest = rig_file(&rig, id);
+    struct page_in_builder builder;
+    struct stored_message stored;
+    page_in_begin(&builder, g);
+    while (stored_message_next(&rest, id, &stored) == ST_OK)
+        ck_assert(
+            page_in_add(&builder, g, &stored, (wanted >> stored.number & 1) != 0));
+    rig_apply(&rig, &(struct record){.type = RECORD_PAGE_IN,
+                                     .queue = q->number,
+                                     .page_in = builder.page});
+    bytes_fini(&builder.messages);
+}
+
+/* A node that loads a snapshot in between does not know the first bitmap, so any trace of it
+ * would make the digests differ. */
+START_TEST(a_new_bitmap_has_no_bits_of_a_discarded_one)
+{
+    struct queue *q = make_queue("q", KEY_MODE_NONE);
+    uint64_t id = page_out_new(q, 8, 0);
+    commit();
+    page_in_numbers(q, id, 1u << 1);
+    page_in_numbers(q, id, 1u << 0);
+    ck_assert_uint_eq(backlog_find(q, id)->gone_bytes, 0);
+    page_in_numbers(q, id, 1u << 5);
+    ck_assert_uint_eq(backlog_find(q, id)->gone[0], 1u << 5);
+}
+END_TEST
+
 START_TEST(every_corrupt_bit_of_a_stored_message_is_detected)
 {
     struct queue *q = make_queue("q", KEY_MODE_NONE);
@@ -417,6 +450,7 @@ suite_backlog(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, paging_out_and_in_restores_every_field_of_a_message);
     tcase_add_test(tc, files_change_only_when_the_record_commits);
+    tcase_add_test(tc, a_new_bitmap_has_no_bits_of_a_discarded_one);
     tcase_add_test(tc, every_corrupt_bit_of_a_stored_message_is_detected);
     tcase_add_test(tc, a_log_with_a_corrupt_body_can_be_replayed_through_a_page_out);
     tcase_add_test(tc, a_corrupt_body_in_a_page_in_marks_only_that_message);
