@@ -323,6 +323,12 @@ write_sync_step(struct segment_store *k)
                 s->is_beyond_retry = true;
             fetch_later(k, s); /* Do not retry a failing disk immediately. */
         }
+        /* A membership change relies on the report that no segment is missing, so the names
+         * of fetched files must not wait for the next snapshot. If this call fails, the
+         * next sync job repeats it. */
+        if (k->sync == NULL && list_is_empty(&k->syncing) &&
+            k->counts[SEGMENT_MISSING] == 0)
+            (void)k->files.sync_names(k->files.ctx);
         return k->now_ms;
     }
     if (k->sync == NULL)
