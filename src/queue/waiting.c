@@ -101,6 +101,8 @@ waiting_due(const struct queue *q, const struct message *after, uint64_t now_ms)
 struct message *
 waiting_ready(const struct queue *q, uint64_t now_ms)
 {
+    if (q->waiting.count == 0)
+        return NULL;
     if (keys_are_used(q))
         return keys_ready(q, now_ms);
     struct message *m = waiting_due(q, NULL, now_ms);
