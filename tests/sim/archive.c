@@ -108,7 +108,9 @@ apply_faults(struct sim *s, struct sim_store *a)
     struct memfiles *files = &a->files;
     if (a->busy_until_us < d->stall_until_us)
         a->busy_until_us = d->stall_until_us;
-    files->fails_syncs = a->node->is_failing;
+    /* A node that waits for its backlog may never reach the fsync of the log that ends this
+     * fault. */
+    files->fails_syncs = a->node->is_failing && !s->is_healed;
     if (s->now_us >= d->full_until_us) {
         files->total_bytes = 0;
     } else if (files->total_bytes == 0) {

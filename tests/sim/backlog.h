@@ -44,8 +44,10 @@ struct deep_message {
     uint64_t gone_us; /* When a delete was confirmed, or 0. */
     /* True if a client has tried to delete or purge the message, or if it can expire. */
     bool may_be_gone;
-    /* The leader epoch and the queue's count of deliveries at the last page-out to a
-     * shared segment while a consumer was idle. */
+    /* True if the message was paged out to a shared segment while a consumer was idle. The
+     * next two fields have the leader epoch and the queue's count of deliveries at the last
+     * such page-out. */
+    bool was_shared;
     uint64_t shared_floor_ms;
     uint64_t shared_delivered;
 };

@@ -193,12 +193,13 @@ deep_check_shared(struct sim *s, const struct state *state, const struct message
         m->ready_ms > state->timestamp_ms || list_is_empty(&leader_queue_of(q)->polls))
         return;
     struct deep_message *known = &s->deep->messages[get_u32(m->body->data)];
-    if (known->shared_floor_ms == state->epoch_floor_ms &&
+    if (known->was_shared && known->shared_floor_ms == state->epoch_floor_ms &&
         known->shared_delivered == q->totals.delivered)
         sim_violation(s,
                       "no-circle: b%u is paged out to a shared segment again while a "
                       "consumer is idle",
                       number_of(s, known));
+    known->was_shared = true;
     known->shared_floor_ms = state->epoch_floor_ms;
     known->shared_delivered = q->totals.delivered;
 }

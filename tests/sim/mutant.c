@@ -11,6 +11,12 @@
     "0 durable - 3000 2, 2000 mark leader, 2000 isolate m2 3000, 2600 flip m1 100, "   \
     "2600/installed kill m0 8000, 2600/installed uncut -"
 
+/* Only the leader and one follower have the newest entries, and that follower loses them in
+ * a machine crash. The leader fails as soon as the follower has recovered. */
+#define PLAN_LAST_COPY                                                                 \
+    "0 durable - 3000 1, 1500 mark leader, 1500 sluggish m1 700 2000, "                \
+    "1800 isolate m2 400, 2200 crash m1 20, 2200/recovered isolate m0 2000"
+
 /* All nodes are down for 8 hours. Two return, one of them with a stale clock. */
 #define PLAN_STALE_CLOCK                                                               \
     "2000 kill n1 500, 2000 kill n2 500, 2000 kill n3 4000, 2100 jump n2 0 28800000, " \
@@ -108,10 +114,14 @@ static const struct mutant mutants[] = {
      .broken = BROKEN_GATE},
     {.name = "recovery-any-term",
      .what = "a commit of any term ends recovery",
-     .broken = BROKEN_GATE_TERM},
+     .broken = BROKEN_GATE_TERM,
+     .plan = PLAN_LAST_COPY,
+     .needs_no_paging = true},
     {.name = "recovery-ends-early",
      .what = "the first commit of a leader's term ends recovery",
-     .broken = BROKEN_GATE_END},
+     .broken = BROKEN_GATE_END,
+     .plan = PLAN_LAST_COPY,
+     .needs_no_paging = true},
     {.name = "recovery-never-votes",
      .what = "a recovering node never votes, even if all voters are present",
      .broken = BROKEN_GATE_RELAX,
@@ -149,6 +159,7 @@ static const struct mutant mutants[] = {
      .broken = BROKEN_TRIM,
      .plan = "1000 kill f1 5000, 1000 sluggish all 5000 1, 2000/stored crash it 2000, "
              "2000/stored*2 crash all 200",
+     .needs_no_paging = true,
      .needs_chaos = true},
     {.name = "no-fencing",
      .what = "a leader sends output immediately after a pause",
@@ -394,12 +405,20 @@ static const struct mutant mutants[] = {
      .what = "a presettled delivery is not logged",
      .broken = BROKEN_TAKEN,
      .plan = PLAN_UNHEARD},
+    /* One follower reattaches its clients late after each leadership transfer. */
     {.name = "missed-copies",
      .what = "a copy subscriber stays connected although it has missed messages",
-     .broken = BROKEN_MISSED},
+     .broken = BROKEN_MISSED,
+     .plan = "2000 transfer -, 2000/serving pause f1 250, 4000 transfer -, "
+             "4000/serving pause f2 250, 6000 transfer -, 6000/serving pause f1 250, "
+             "8000 transfer -, 8000/serving pause f2 250"},
     {.name = "transfer-drops-replies",
      .what = "a leadership transfer omits the replies for durability 0",
-     .broken = BROKEN_PASSED},
+     .broken = BROKEN_PASSED,
+     .plan = "1000 durable - 9000 0, 1000 slow - 9000 100, 2000 transfer -, 3000 "
+             "transfer -, "
+             "4000 transfer -, 5000 transfer -, 6000 transfer -, 7000 transfer -, "
+             "8000 transfer -, 9000 transfer -"},
     /* The mutants of the handling of unresponsive followers. */
     {.name = "no-pause",
      .what = "a stopped follower gets new deliveries",
