@@ -251,6 +251,15 @@ adapt_window(const struct step *s, struct backlog_segment *g)
     return window;
 }
 
+/* Returns the size of a full reply if a receive request waits for a page-in, and otherwise 0. */
+static uint64_t
+reply_bytes(const struct step *s)
+{
+    return list_is_empty(&s->lq->pager.polls)
+               ? 0
+               : min_u64(API_ENTRIES * pager_average_bytes(s->q), LIMIT_RECEIVE_BYTES);
+}
+
 /* Reads from the first shared segment regardless of the resident messages before it, if a
  * consumer cannot use those messages. In a queue with keys, this is the look-ahead. */
 static void
@@ -275,10 +284,7 @@ plan_look_ahead(struct step *s)
     } else if (keys_are_used(s->q)) {
         window = adapt_window(s, g);
     }
-    if (!list_is_empty(&s->lq->pager.polls))
-        window.high_bytes =
-            max_u64(window.high_bytes, min_u64(API_ENTRIES * pager_average_bytes(s->q),
-                                               LIMIT_RECEIVE_BYTES));
+    window.high_bytes = max_u64(window.high_bytes, reply_bytes(s));
     (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, window);
 }
 
@@ -305,6 +311,15 @@ plan_shared(struct step *s)
     }
 }
 
+/* Returns true if the next deliverable message has this message key. A receive request can then
+ * get several messages with that key. */
+static bool
+is_next_key(const struct step *s, struct slice key)
+{
+    const struct message *next = waiting_ready(s->q, s->now_ms);
+    return next != NULL && slice_equal(message_key(next), key);
+}
+
 /* Plans the key stream whose first segment is g. Each key has its own window. */
 static void
 plan_key(struct step *s, struct backlog_segment *g)
@@ -316,8 +331,10 @@ plan_key(struct step *s, struct backlog_segment *g)
     struct resident_walk walk = {WALK_KEY,
                                  members == NULL ? NULL : tree_first(members)};
     struct window window = pager_window_of(s->b, s->q, g->leader.window_bytes);
-    uint64_t bytes = measure_before(&walk, g, window.low_bytes);
-    if (bytes >= window.low_bytes)
+    uint64_t min_bytes = is_next_key(s, key) ? reply_bytes(s) : 0;
+    uint64_t low_bytes = max_u64(window.low_bytes, min_bytes);
+    uint64_t bytes = measure_before(&walk, g, low_bytes);
+    if (bytes >= low_bytes)
         return;
     bool is_needed_now = s->is_starved && bytes == 0;
     bool uses_share = !s->is_starved && !keys_is_resident(s->q, key);
@@ -327,6 +344,8 @@ plan_key(struct step *s, struct backlog_segment *g)
     window = adapt_window(s, g);
     if (uses_share)
         s->in->share_bytes -= (int64_t)window.high_bytes;
+    window.low_bytes = max_u64(window.low_bytes, min_bytes);
+    window.high_bytes = max_u64(window.high_bytes, window.low_bytes);
     (void)plan_stream(s, g, walk, bytes, window);
 }
 

@@ -378,6 +378,22 @@ END_TEST
 
 /* --- Page-out --- */
 
+START_TEST(a_receive_gets_a_full_batch_of_a_key_that_is_partly_on_disk)
+{
+    begin(2048, SEGMENT, KEY_MODE_ORDERED);
+    /* The pager keeps the front of a key resident only if the queue has consumers. */
+    leader_queue_of(demo())->pager.active_until_ms = UINT64_MAX;
+    for (uint32_t i = 0; i < API_ENTRIES; i++) {
+        publish(&w, (struct publication){.serial = i, .key = "g", .size_bytes = 100});
+        run_for(5, 1);
+    }
+    ck_assert_uint_gt(demo()->counts.paged, 0);
+    ck_assert_ptr_nonnull(waiting_ready(demo(), broker_cluster_time_ms(w.b)));
+    ck_assert_uint_eq(request_messages(&w, API_RECEIVE, API_ENTRIES).count,
+                      API_ENTRIES);
+}
+END_TEST
+
 START_TEST(a_queue_below_the_budget_is_not_paged_out)
 {
     begin(BUDGET, SEGMENT, KEY_MODE_NONE);
@@ -875,6 +891,7 @@ suite_paging(void)
     tcase_add_checked_fixture(c, NULL, teardown);
     tcase_add_loop_test(c, paging_does_not_change_the_deliveries, 0, histories);
     tcase_add_loop_test(c, paging_keeps_the_order_within_each_key, 0, histories);
+    tcase_add_test(c, a_receive_gets_a_full_batch_of_a_key_that_is_partly_on_disk);
     tcase_add_test(c, a_queue_below_the_budget_is_not_paged_out);
     tcase_add_test(c,
                    a_plain_backlog_is_a_row_of_full_segments_and_passes_the_disk_once);
