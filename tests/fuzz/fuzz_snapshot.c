@@ -7,11 +7,15 @@
  * The result must not depend on how the input is split. A loaded state must satisfy the
  * invariants of queue/state.h, have its rows in time order, and survive a round trip.
  * It must also survive a new leader epoch and the deletion of every queue. Memory use
- * is bounded by a multiple of the input size. */
+ * is bounded by a multiple of the input size.
+ *
+ * The same input goes to queue/snapshot_scan, which must find the segments of a valid snapshot
+ * and must also be independent of how the input is split. */
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "queue/digest.h"
 #include "queue/snapshot_format.h"
+#include "queue/snapshot_scan.h"
 #include "queue/snapshot_write.h"
 #include "queue/stats_history.h"
 #include "tests/fuzz/valid_state.h"
@@ -109,6 +113,58 @@ load(struct slice snapshot, size_t chunk_size, struct state **ret_state)
     require(status == ST_OK || status == ST_CORRUPT || status == ST_VERSION);
     require((status == ST_OK) == (*ret_state != NULL));
     return status;
+}
+
+/* A summary of a set of segments that does not depend on their order. */
+struct segment_sum {
+    uint64_t count;
+    uint64_t hash;
+};
+
+static void
+add_segment_cb(void *ctx, const struct backlog_segment *g)
+{
+    struct segment_sum *sum = ctx;
+    const uint64_t fields[] = {g->queue, g->id, g->size_bytes, g->crc};
+    sum->count++;
+    sum->hash += crc32c(0, (const uint8_t *)fields, sizeof fields);
+}
+
+static struct segment_sum
+scan(struct slice snapshot, size_t chunk_size)
+{
+    struct snapshot_scanner scanner = {0};
+    struct segment_sum sum = {0};
+    for (size_t at = 0; at < snapshot.size; at += chunk_size) {
+        size_t left = snapshot.size - at;
+        size_t count = left < chunk_size ? left : chunk_size;
+        uint8_t *chunk = mem_alloc(count); /* Exact size, for AddressSanitizer. */
+        memcpy(chunk, snapshot.data + at, count);
+        snapshot_scanner_feed(&scanner, slice_of(chunk, count), add_segment_cb, &sum);
+        mem_free(chunk);
+    }
+    snapshot_scanner_fini(&scanner);
+    return sum;
+}
+
+/* `loaded` is the snapshot's state, or NULL if the snapshot is invalid. */
+static void
+check_scanner(struct slice snapshot, size_t chunk_size, const struct state *loaded)
+{
+    struct segment_sum whole = scan(snapshot, snapshot.size);
+    struct segment_sum cut = scan(snapshot, chunk_size);
+    struct segment_sum expected = {0};
+    require(whole.count == cut.count && whole.hash == cut.hash);
+    if (loaded == NULL)
+        return;
+    LIST_FOREACH (node, &loaded->queues) {
+        const struct queue *q = CONTAINER_OF(node, struct queue, in_state);
+        for (struct tree_node *n = tree_first(&q->segments); n != NULL;
+             n = tree_next(n))
+            add_segment_cb(&expected,
+                           CONTAINER_OF(n, struct backlog_segment, in_segments));
+    }
+    require(whole.count == expected.count && whole.hash == expected.hash);
 }
 
 static void
@@ -209,6 +265,7 @@ LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     enum status status = load(bytes, snapshot.size, &complete);
     require(load(bytes, (size_t)(data[0] >> 2) + 1, &cut) == status);
     is_digest_given = false;
+    check_scanner(bytes, (size_t)(data[0] >> 2) + 1, complete);
     if (status == ST_OK) {
         require(state_digest(complete) == state_digest(cut));
         check_state(complete);
