@@ -541,6 +541,62 @@ START_TEST(publishes_leave_memory_for_page_in)
 }
 END_TEST
 
+static struct request *
+send_admin_delete(const struct uuid *id)
+{
+    world_log_in(&w, world_login(&w, 9, ROLE_ADMIN), true);
+    world_commit(&w);
+    world_drain(&w);
+    struct request *r = world_request(RPC_ADMIN, 9);
+    r->admin->command = ADMIN_DELMSG;
+    r->admin->has_id = true;
+    r->admin->id = *id;
+    world_send(&w, r);
+    return r;
+}
+
+/* Bit 0 of _i aborts the transfer. Bit 1 completes the read after the transfer, not during it. */
+START_TEST(a_transfer_with_a_pending_read_page_out_and_parked_request_loses_nothing)
+{
+    struct mail_list outgoing = {NULL, NULL};
+    struct segment_read read;
+    begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
+    publish_many((struct publication){0}, 40);
+    const struct uuid id = scan_max_id(demo(), false);
+    publish_many((struct publication){.serial = 40}, 40);
+    for (uint32_t serial = 80; serial < 100; serial++)
+        publish(&w, (struct publication){.serial = serial});
+    struct request *parked = send_admin_delete(&id);
+    ck_assert(broker_take_segment_read(w.b, &read));
+    const uint8_t *file = world_file(&w, read.segment)->bytes.data;
+    struct blob *bytes = blob_copy(slice_of(file + read.offset, read.size_bytes));
+    world_tick(&w, 1);
+    ck_assert(!list_is_empty(&w.b->parking.requests));
+    ck_assert_uint_gt(w.state->backlog_bytes, w.other->backlog_bytes);
+    ck_assert_uint_eq(broker_begin_transfer(w.b), 0);
+    world_commit(&w);
+    if ((_i & 2) == 0)
+        broker_segment_was_read(w.b, read.id, bytes);
+    ck_assert_uint_eq(broker_open_bytes(w.b), 0);
+    if ((_i & 1) != 0) {
+        broker_abort_transfer(w.b);
+    } else {
+        world_fail_over(&w);
+        parked = send_admin_delete(&id); /* The gateway repeats the request. */
+    }
+    if ((_i & 2) != 0)
+        broker_segment_was_read(w.b, read.id, bytes);
+    run_for(20, 1);
+    ck_assert_ptr_eq(world_rpc(&w, &outgoing), parked);
+    ck_assert_uint_eq(parked->reply.code, 0);
+    rpc_free(&parked->rpc);
+    consume_in_order(0, 39);
+    consume_in_order(40, 60);
+    ck_assert(demo()->counts.messages == 0 && w.file_count == 0);
+    ck_assert_uint_eq(w.b->reads.issued_count, 0);
+}
+END_TEST
+
 /* --- Page-in --- */
 
 START_TEST(a_message_larger_than_a_read_is_paged_in)
@@ -903,6 +959,9 @@ suite_paging(void)
     tcase_add_test(c, a_full_disk_stops_page_out_but_not_page_in);
     tcase_add_test(c, paging_adds_no_record_while_a_snapshot_waits);
     tcase_add_test(c, publishes_leave_memory_for_page_in);
+    tcase_add_loop_test(
+        c, a_transfer_with_a_pending_read_page_out_and_parked_request_loses_nothing, 0,
+        4);
     tcase_add_test(c, a_message_larger_than_a_read_is_paged_in);
     tcase_add_test(c, an_amqp_drain_waits_for_the_page_in);
     tcase_add_loop_test(c, corruption_that_the_store_repairs_is_invisible, 0, 12);
