@@ -38,11 +38,22 @@ admin_find_message(struct broker *b,
         return FAILURE_NO_MESSAGE;
     if (command == ADMIN_HISTORY)
         flags |= FIND_DEAD;
-    if (command == ADMIN_DELMSG || command == ADMIN_MOVETODLQ ||
-        command == ADMIN_DELDLQMSG)
+    /* A delete frees the message again, but a new dead letter stays resident. Like a publish, it
+     * must leave the last eighth of the memory for the page-in of consumers. */
+    bool lacks_memory =
+        command == ADMIN_MOVETODLQ &&
+        (b->has_memory_pressure ||
+         broker_stored_bytes(b) >= b->messages_max - b->messages_max / 8);
+    if (command == ADMIN_DELMSG || command == ADMIN_DELDLQMSG ||
+        (command == ADMIN_MOVETODLQ && !lacks_memory))
         flags |= FIND_PAGE_IN;
-    return admin_code_of_scan(
-        scan_find(b, lq->queue, &r->admin->id, flags, ret_message));
+    enum status status = scan_find(b, lq->queue, &r->admin->id, flags, ret_message);
+    if (status == ST_OK && lacks_memory && !scan_is_resident(*ret_message)) {
+        scan_release(b, *ret_message);
+        *ret_message = NULL;
+        return FAILURE_NO_MEMORY;
+    }
+    return admin_code_of_scan(status);
 }
 
 static struct message_view

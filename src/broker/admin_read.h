@@ -22,7 +22,8 @@ unsigned admin_code_of_scan(enum status status);
 /* Stores the message that the request names in *ret_message, as scan_find() does.
  * Dead-letter commands find only dead letters, the history command finds any message,
  * and other commands find only waiting or in-flight messages. The message is resident if
- * the command changes it. */
+ * the command changes it. Returns FAILURE_NO_MEMORY if there is no memory to dead-letter a
+ * paged-out message. */
 unsigned admin_find_message(struct broker *b,
                             const struct leader_queue *lq,
                             const struct request *r,

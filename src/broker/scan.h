@@ -22,11 +22,12 @@
 
 struct broker;
 
-/* Each class of scans has its own memory, so no class can starve another. */
+/* Each class of scans has its own memory and its own read rate, so no class can starve
+ * another. */
 enum scan_class {
     SCAN_FOR_REQUEST,
-    /* A search for the messages of receipt handles. Its read rate is limited, and it
-     * skips segments in which no message has ever been leased. */
+    /* A search for the messages of receipt handles. It skips segments in which no message
+     * has ever been leased. */
     SCAN_FOR_HANDLES,
     SCAN_FOR_TASK, /* Background work, to which SCAN_MAX_BYTES does not apply. */
     SCAN_CLASSES

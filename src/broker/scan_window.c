@@ -18,21 +18,23 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define ZONE_BYTES          (256u << 10)
-#define ZONES_MAX           ((BACKLOG_SEGMENT_BYTES + BACKLOG_PAGE_BYTES) / ZONE_BYTES + 1)
-#define CHUNK_BYTES         (1u << 20)
+#define ZONE_BYTES        (256u << 10)
+#define ZONES_MAX         ((BACKLOG_SEGMENT_BYTES + BACKLOG_PAGE_BYTES) / ZONE_BYTES + 1)
+#define CHUNK_BYTES       (1u << 20)
 /* A read counts as at least this many bytes towards the limits. */
-#define READ_MIN_BYTES      4096
-/* The read rate of one window of the class SCAN_FOR_HANDLES. */
-#define HANDLE_BYTES_PER_US 32
+#define READ_MIN_BYTES    4096
+/* Searches for receipt handles may examine this many queues and manifest entries per
+ * microsecond. A search that examines at most SHORT_WALK_STEPS is exempt. */
+#define WALK_STEPS_PER_US 4
+#define SHORT_WALK_STEPS  256
 /* A search for a list of ids fails if the matching messages exceed this many bytes.
  * That can happen only if many dead-letter queues have a copy of the same topic
  * message. */
-#define ID_WINDOW_BYTES     (SCAN_IDS_MAX * BACKLOG_PAGE_BYTES)
+#define ID_WINDOW_BYTES   (SCAN_IDS_MAX * BACKLOG_PAGE_BYTES)
 /* How long a window survives without a request, before and after its first use. */
-#define ABANDONED_MS        1000
-#define CACHED_MS           10000
-#define CHECK_MS            100
+#define ABANDONED_MS      1000
+#define CACHED_MS         10000
+#define CHECK_MS          100
 
 /* A parked request repeats its scan every millisecond. If a window for receipt handles has
  * had no request for this long, the queue's next request may replace it. */
@@ -40,6 +42,10 @@
 
 static const unsigned SLOTS[SCAN_CLASSES] = {
     [SCAN_FOR_HANDLES] = 4, [SCAN_FOR_REQUEST] = WINDOW_SLOTS, [SCAN_FOR_TASK] = 4};
+
+/* The read rate of all windows of a class together, in bytes per microsecond. */
+static const unsigned BYTES_PER_US[SCAN_CLASSES] = {
+    [SCAN_FOR_HANDLES] = 32, [SCAN_FOR_REQUEST] = 128, [SCAN_FOR_TASK] = 128};
 
 /* A byte range of a segment, and bounds on the ids of the messages in it. */
 struct zone {
@@ -75,6 +81,9 @@ struct scan_window {
     bool is_used;
     bool is_shortened;     /* True if the far end of the range has moved. */
     uint64_t requested_ms; /* The monotonic time of the last request. */
+    /* The monotonic time since which the window has waited for its turn to read, or
+     * UINT64_MAX if it is not waiting. */
+    uint64_t waiting_ms;
     struct tree entries;
     uint64_t entry_bytes;
     struct bytes extents; /* An array of struct extent. */
@@ -356,6 +365,7 @@ window_new(struct broker *b, const struct scan_selection *s, unsigned slot)
     w->selection = *s;
     w->slot = slot;
     w->status = ST_AGAIN;
+    w->waiting_ms = UINT64_MAX;
     w->timer = (struct timer){.kind = TIMER_SCAN, .owner = w};
     tree_init(&w->entries, compare_entries_cb);
     backlog_reader_init(
@@ -471,35 +481,88 @@ fill(struct broker *b, struct scan_window *w)
     }
 }
 
-/* Fills a window of the class SCAN_FOR_HANDLES at no more than HANDLE_BYTES_PER_US. The
- * limit belongs to the slot, so it also applies to a series of short searches. */
-static void
-fill_slowly(struct broker *b, struct scan_window *w)
+/* Returns true if a rate limit that is used up until until_us allows no more work in this
+ * millisecond. The clock is constant during an iteration, so this also limits each iteration. */
+static bool
+is_used_up(const struct broker *b, uint64_t until_us)
 {
-    uint64_t *next_us = &b->scans.handle_reads_us[w->slot];
-    uint64_t now_us = 1000 * b->clock.mono_ms;
+    return until_us >= 1000 * (b->clock.mono_ms + 1);
+}
+
+static void
+use_rate(const struct broker *b, uint64_t *until_us, uint64_t cost_us)
+{
+    *until_us = max_u64(*until_us, 1000 * b->clock.mono_ms) + cost_us;
+}
+
+/* Returns true if no other window of the class has waited longer for its turn to read. */
+static bool
+is_first_in_line(const struct broker *b, const struct scan_window *w)
+{
+    for (unsigned slot = 0; slot < WINDOW_SLOTS; slot++) {
+        const struct scan_window *other = b->scans.windows[w->selection.class][slot];
+        if (other != NULL && other->status == ST_AGAIN &&
+            other->waiting_ms < w->waiting_ms)
+            return false;
+    }
+    return true;
+}
+
+/* Fills a window within the read rate of its class. The windows of a class take turns. */
+static void
+fill_in_turn(struct broker *b, struct scan_window *w)
+{
+    uint64_t *until_us = &b->scans.reads_us[w->selection.class];
     uint64_t before = w->read_bytes;
-    if (*next_us >= now_us + 1000) {
-        timer_set(b, &w->timer, b->clock.time_ms + (*next_us - now_us) / 1000);
+    if (is_used_up(b, *until_us) || !is_first_in_line(b, w)) {
+        w->waiting_ms = min_u64(w->waiting_ms, b->clock.mono_ms);
+        timer_set(b, &w->timer,
+                  b->clock.time_ms + excess_u64(*until_us / 1000, b->clock.mono_ms));
         return;
     }
+    w->waiting_ms = UINT64_MAX;
     fill(b, w);
-    *next_us = (*next_us > now_us ? *next_us : now_us) +
-               (w->read_bytes - before) / HANDLE_BYTES_PER_US;
+    use_rate(b, until_us, (w->read_bytes - before) / BYTES_PER_US[w->selection.class]);
+}
+
+/* A window for a list of ids cannot be shortened, so it can exceed WINDOW_BYTES. */
+static bool
+is_oversized(const struct scan_window *w)
+{
+    return w->selection.id_count > 0 && w->entry_bytes > WINDOW_BYTES;
+}
+
+/* Returns true if w must not grow now. Only the largest oversized window may grow. */
+static bool
+must_wait_for_memory(const struct broker *b, const struct scan_window *w)
+{
+    for (unsigned i = 0; is_oversized(w) && i < SCAN_CLASSES * WINDOW_SLOTS; i++) {
+        const struct scan_window *other =
+            b->scans.windows[i / WINDOW_SLOTS][i % WINDOW_SLOTS];
+        if (other != NULL && is_oversized(other) && other->entry_bytes > w->entry_bytes)
+            return true;
+    }
+    return false;
 }
 
 void
 scan_window_step(struct broker *b, struct scan_window *w)
 {
-    if (b->clock.mono_ms - w->requested_ms >= (w->is_used ? CACHED_MS : ABANDONED_MS)) {
+    uint64_t cached_ms = is_oversized(w) ? 0 : CACHED_MS;
+    if (b->clock.mono_ms - w->requested_ms >= (w->is_used ? cached_ms : ABANDONED_MS)) {
         window_free(b, w);
         return;
     }
     timer_set(b, &w->timer, b->clock.time_ms + CHECK_MS);
-    if (w->status == ST_AGAIN && w->selection.class == SCAN_FOR_HANDLES)
-        fill_slowly(b, w);
-    else if (w->status == ST_AGAIN)
-        fill(b, w);
+    if (w->status != ST_AGAIN)
+        return;
+    if (must_wait_for_memory(b, w)) {
+        /* The larger window may need this window's read slot and its turn. */
+        backlog_reader_release(b, &w->reader);
+        w->waiting_ms = UINT64_MAX;
+        return;
+    }
+    fill_in_turn(b, w);
 }
 
 /* --- Requests --- */
@@ -543,6 +606,24 @@ find_window(const struct broker *b, const struct scan_selection *s)
     return NULL;
 }
 
+/* Returns true if a search may walk the manifest now, and charges the walk to the rate limit.
+ * Any consumer can send stale receipt handles, and a search for one may have to examine every
+ * segment of every queue even if it then reads nothing. */
+static bool
+admit_walk(struct broker *b, const struct scan_selection *s)
+{
+    if (s->class != SCAN_FOR_HANDLES)
+        return true;
+    uint64_t steps = s->queue == 0 ? b->state->queue_count + b->state->backlog_segments
+                                   : state_queue(b->state, s->queue)->segments.count;
+    if (steps <= SHORT_WALK_STEPS)
+        return true;
+    if (is_used_up(b, b->scans.walks_us))
+        return false;
+    use_rate(b, &b->scans.walks_us, steps / WALK_STEPS_PER_US);
+    return true;
+}
+
 enum status
 scan_window_request(struct broker *b,
                     const struct scan_selection *s,
@@ -551,6 +632,8 @@ scan_window_request(struct broker *b,
     struct scan_window *w = find_window(b, s);
     *ret_view = (struct window_view){.entries = NULL};
     if (w == NULL) {
+        if (!admit_walk(b, s))
+            return ST_AGAIN;
         if (b->state->backlog_segments == 0 || next_segment(b->state, s, NULL) == NULL)
             return ST_OK;
         unsigned slot = take_slot(b, s);

@@ -30,9 +30,11 @@ struct zone_map;
 struct scans {
     struct scan_window *windows[SCAN_CLASSES][WINDOW_SLOTS];
     uint32_t window_count;
-    /* For each slot of SCAN_FOR_HANDLES, the monotonic time in microseconds before
-     * which its window must not read. */
-    uint64_t handle_reads_us[WINDOW_SLOTS];
+    /* For each class, the monotonic time in microseconds until which its windows have used
+     * up their read rate. */
+    uint64_t reads_us[SCAN_CLASSES];
+    /* The same for the rate at which searches for receipt handles walk the manifest. */
+    uint64_t walks_us;
     /* A cache of the id ranges within segments, indexed by segment id modulo
      * ZONE_MAPS. */
     struct zone_map *zone_maps[ZONE_MAPS];

@@ -27,9 +27,10 @@ static uint32_t id_count;
 static uint64_t last_segment;
 
 static void
-log_in_admin(void)
+log_in_admins(uint64_t first_conn, unsigned count)
 {
-    world_log_in(&w, world_login(&w, ADMIN, ROLE_ADMIN), true);
+    for (unsigned i = 0; i < count; i++)
+        world_log_in(&w, world_login(&w, first_conn + i, ROLE_ADMIN), true);
     world_commit(&w);
     world_drain(&w);
 }
@@ -43,7 +44,7 @@ begin(uint64_t resident_bytes)
                                                    .segment_bytes = 1024});
     world_lead(&w);
     create_queue(&w, "demo");
-    log_in_admin();
+    log_in_admins(ADMIN, 1);
     id_count = 0;
 }
 
@@ -416,10 +417,7 @@ START_TEST(the_number_of_waiting_admin_clients_is_limited)
     unsigned rejected = 0;
     publish_many(3, 10);
     page_out(world_queue(&w), 10, NULL);
-    for (unsigned i = 0; i < CLIENTS; i++)
-        world_log_in(&w, world_login(&w, FIRST_CONN + i, ROLE_ADMIN), true);
-    world_commit(&w);
-    world_drain(&w);
+    log_in_admins(FIRST_CONN, CLIENTS);
     for (unsigned i = 0; i < CLIENTS; i++) {
         struct request *r = admin_request(ADMIN_GETMSG, &ids[1]);
         r->rpc.conn = FIRST_CONN + i;
@@ -522,6 +520,50 @@ START_TEST(a_search_finds_a_message_that_is_paged_out_meanwhile)
     ck_assert_uint_eq(r->reply.number, 1);
     ck_assert_uint_eq(q->counts.messages, 2);
     rpc_free(&r->rpc);
+}
+END_TEST
+
+/* Each search is for a different message near the end of a 6 MB segment. */
+START_TEST(concurrent_searches_share_one_read_rate_and_all_finish)
+{
+    enum { CLIENTS = WINDOW_SLOTS, FIRST_CONN = 100 };
+    publish_many(150, 40000);
+    page_out(world_queue(&w), 150, NULL);
+    log_in_admins(FIRST_CONN, CLIENTS);
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        struct request *r = admin_request(ADMIN_GETMSG, &ids[149 - i]);
+        r->rpc.conn = FIRST_CONN + i;
+        world_send(&w, r);
+    }
+    advance(1); /* Serves the first read of each search. */
+    uint64_t first_bytes = w.read_bytes;
+    world_tick(&w, 500); /* A long iteration does not increase the next one's share. */
+    world_tick(&w, 1);
+    ck_assert_uint_le(w.read_bytes - first_bytes, 1u << 20);
+    advance(20);
+    ck_assert_uint_le(w.read_bytes - first_bytes, 20 * 128000 + (1u << 20));
+    for (unsigned i = 0; i < CLIENTS; i++) {
+        struct request *r = CONTAINER_OF(await_rpc(), struct request, rpc);
+        ck_assert_uint_eq(r->reply.code, 0);
+        rpc_free(&r->rpc);
+    }
+}
+END_TEST
+
+START_TEST(a_memory_shortage_rejects_a_move_from_disk_but_not_a_delete)
+{
+    publish_many(4, 10);
+    page_out(world_queue(&w), 10, NULL);
+    publish_many(1, 10);
+    if (_i == 0)
+        w.b->has_memory_pressure = true;
+    else
+        w.b->messages_max = broker_stored_bytes(w.b) + 1;
+    ck_assert_uint_eq(admin_code(ADMIN_MOVETODLQ, &ids[1]), FAILURE_NO_MEMORY);
+    ck_assert_uint_eq(world_queue(&w)->totals.paged_in, 0);
+    ck_assert_uint_eq(admin_code(ADMIN_MOVETODLQ, &ids[4]), 0);
+    ck_assert_uint_eq(admin_code(ADMIN_DELMSG, &ids[1]), 0);
+    ck_assert_uint_eq(admin_code(ADMIN_MOVETODLQ, &ids[1]), FAILURE_NO_MESSAGE);
 }
 END_TEST
 
@@ -675,6 +717,64 @@ START_TEST(forged_handles_are_bounded_and_do_not_delay_an_admin)
     for (uint32_t i = 0; i < count; i++)
         broker_handle(w.b, &world_signal(RPC_CLOSED, 100 + i)->rpc);
     ck_assert(list_is_empty(&w.b->parking.requests));
+}
+END_TEST
+
+START_TEST(stale_handles_walk_a_large_manifest_at_a_limited_rate)
+{
+    enum { REQUESTS = 50 };
+    publish_many(1000, 10);
+    page_out(world_queue(&w), 1, NULL);
+    w.state->max_untracked_id = ids[999]; /* Loading a snapshot has this effect. */
+    struct api_receipt_handle stale = {ids[500], 1};
+    stale.id.b[UUID_SIZE - 1] ^= 1;
+    for (unsigned i = 0; i < REQUESTS; i++)
+        broker_handle(w.b, &delete_request(stale, 100 + i)->rpc);
+    world_commit(&w);
+    size_t replies = world_drain(&w);
+    ck_assert(replies > 0 && replies <= 5);
+    for (; replies < REQUESTS; replies++) {
+        struct api_request *request =
+            CONTAINER_OF(await_rpc(), struct api_request, rpc);
+        ck_assert_uint_eq(request->code, 0);
+        ck_assert_uint_eq(request->results[0].code, FAILURE_GONE);
+        rpc_free(&request->rpc);
+    }
+}
+END_TEST
+
+/* Two queues search for the same 12 MB of messages, with their handles in opposite orders. */
+START_TEST(only_one_search_for_handles_holds_more_than_a_window)
+{
+    static const char *const names[] = {"demo", "other"};
+    create_queue(&w, "other");
+    publish_many(API_ENTRIES, 750000);
+    for (unsigned i = 0; i < API_ENTRIES; i++)
+        (void)receive(&w);
+    world_tick(&w, 60000);
+    page_out(world_queue(&w), 8, NULL);
+    ck_assert_uint_eq(world_queue(&w)->counts.paged, id_count);
+    w.state->max_untracked_id = ids[API_ENTRIES - 1];
+    for (unsigned k = 0; k < 2; k++) {
+        struct api_request *request = api_request_new(
+            API_DELETE, 100 + k, slice_from_text(names[k]), API_ENTRIES);
+        for (unsigned i = 0; i < API_ENTRIES; i++)
+            request->handles[i].id = ids[k == 0 ? i : API_ENTRIES - 1 - i];
+        broker_handle(w.b, &request->rpc);
+    }
+    uint64_t first_bytes = 0;
+    for (unsigned k = 0; k < 2; k++) {
+        struct api_request *request =
+            CONTAINER_OF(await_rpc(), struct api_request, rpc);
+        ck_assert_uint_eq(request->code, 0);
+        for (unsigned i = 0; i < API_ENTRIES; i++)
+            ck_assert_uint_eq(request->results[i].code, FAILURE_NO_LEASE);
+        first_bytes = k == 0 ? w.read_bytes : first_bytes;
+        rpc_free(&request->rpc);
+    }
+    ck_assert_uint_lt(first_bytes, w.read_bytes / 6 * 5);
+    advance(200);
+    ck_assert_uint_eq(w.b->scans.window_count, 0);
 }
 END_TEST
 
@@ -908,6 +1008,11 @@ suite_scan(void)
                         0, 2);
     tcase_add_test(tc, a_handle_causes_no_read_if_no_paged_out_message_was_leased);
     tcase_add_test(tc, forged_handles_are_bounded_and_do_not_delay_an_admin);
+    tcase_add_test(tc, concurrent_searches_share_one_read_rate_and_all_finish);
+    tcase_add_test(tc, stale_handles_walk_a_large_manifest_at_a_limited_rate);
+    tcase_add_test(tc, only_one_search_for_handles_holds_more_than_a_window);
+    tcase_add_loop_test(tc, a_memory_shortage_rejects_a_move_from_disk_but_not_a_delete,
+                        0, 2);
     tcase_add_test(tc, a_purge_drops_segments_without_reading_them);
     tcase_add_test(tc, a_purge_spares_newer_messages_in_the_same_segment);
     tcase_add_loop_test(
