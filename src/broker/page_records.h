@@ -19,8 +19,9 @@ uint64_t pager_page_in_capacity(const struct broker *b);
  *
  * Marks delayed messages, and dead-letters waiting messages whose body is corrupt. It
  * only schedules a dispatch, and messages are paged out only in broker_tick(), so the
- * caller can use the other messages immediately. The record can be large, so it must
- * not be added while a request is handled or a batch is pinned. */
+ * caller can use the other messages immediately. The record can be large, so no batch
+ * may be pinned, and batches.current_request must be empty. A scan clears that field
+ * during the call. */
 void pager_page_in(struct broker *b,
                    struct leader_queue *lq,
                    struct page_in_builder *builder);

@@ -77,7 +77,8 @@ struct pager {
     uint64_t stored_bytes;  /* broker_stored_bytes() after the previous iteration. */
     bool has_work;          /* True if page-out must continue in the next iteration. */
     uint64_t tick_in_bytes; /* The bytes paged in during this iteration. */
-    /* A batch whose commit page-in waits for, and the bytes paged in since that batch. */
+    /* later_in_bytes counts the bytes that were paged in after the batch awaited_batch.
+     * When that amount reaches a limit, page-in pauses until the batch commits. */
     uint64_t awaited_batch;
     uint64_t later_in_bytes;
     uint64_t wait_ms; /* See broker_page_in_wait_ms(). */
@@ -92,7 +93,7 @@ struct pager_queue {
      * until which that result is trusted. */
     uint64_t floor_bytes;
     uint64_t floor_until_ms;
-    /* The same size for page-out from a deep backlog below the budget. */
+    /* Like floor_bytes, but for the page-out of deep streams below the budget. */
     uint64_t deep_floor_bytes;
     uint64_t dead_segment; /* The segment that last received dead letters, or 0. */
 
@@ -135,7 +136,7 @@ void pager_queue_fini(struct broker *b, struct leader_queue *lq);
 /* Returns the average size of the queue's messages, which is above 0. */
 uint64_t pager_average_bytes(const struct queue *q);
 
-/* Returns the window whose low mark is `bytes`, limited to the allowed range. */
+/* Returns the window whose low_bytes is `bytes`, limited to the allowed range. */
 struct window
 pager_window_of(const struct broker *b, const struct queue *q, uint64_t bytes);
 

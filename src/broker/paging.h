@@ -6,7 +6,7 @@
 
 struct broker;
 
-/* The paging problems of one queue, as far as this leader has met them. */
+/* The paging problems of one queue, as far as this leader has detected them. */
 struct queue_paging {
     /* True if a consumer is idle because the message keys of all resident messages are
      * blocked, and the leader may not read further ahead to find other keys. */

@@ -17,8 +17,9 @@
 /* A queue retains at most this many producers in addition to its max-tasks. */
 #define PRODUCERS_EXTRA_MAX 10000
 #define PRODUCERS_MAX       200000 /* The limit for all queues together. */
-/* A window can always hold this many publishes, even if the windows of all producers
- * have reached their memory limit. */
+/* Each producer can always remember this many publishes in its window
+ * (queue/producer.h), even if all producers together have reached their memory
+ * limit. */
 #define PRODUCER_WINDOW_MIN 8
 
 struct broker;

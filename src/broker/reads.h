@@ -20,7 +20,7 @@ enum read_class {
     READ_SCAN,       /* A search for which a client waits. */
     READ_BACKGROUND, /* Expiry, compaction and tasks on a backlog. */
     READ_BACKFILL,
-    READ_DRY_REPLAY, /* Neither a consumer nor a daily limit slows these down. */
+    READ_DRY_REPLAY, /* Dry runs of replays, which have no rate limit. */
     READ_CLASSES
 };
 

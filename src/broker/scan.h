@@ -17,7 +17,7 @@
 #include "queue/state.h"
 
 #define SCAN_IDS_MAX   16
-/* A scan for a client fails after it has read this much without a result. */
+/* A scan for a client fails after it has read this many bytes without a result. */
 #define SCAN_MAX_BYTES (UINT64_C(1) << 30)
 
 struct broker;
@@ -131,8 +131,10 @@ unsigned scan_failure(enum status status);
  * Returns false if there is no such id. */
 bool scan_step_id(struct uuid *id, bool is_backward);
 
-/* Returns the highest id that one of q's own dead letters can have, or one of its other
- * messages if is_dead is false. Returns the zero id if there are none. O(segments). */
+/* Returns an upper bound on the ids of q's dead letters if is_dead is true, and
+ * otherwise of its waiting and in-flight messages. Includes paged-out messages, but not
+ * a subscription's NAME.dlq. Returns the zero id if there are no such messages.
+ * O(segments). */
 struct uuid scan_max_id(const struct queue *q, bool is_dead);
 
 #endif

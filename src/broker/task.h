@@ -52,9 +52,10 @@ struct task_spec {
 unsigned broker_start_task(struct broker *b,
                            const struct queue *q,
                            const struct task_spec *spec) MUST_USE;
-/* Starts to read the first paged-out dead letters of q, so that a redrive with
- * task_spec.max can finish at once. Returns ST_AGAIN until they are available, or another
- * error of scan_range(). */
+/* Reads the first paged-out dead letters of q into the scan cache. A redrive that sets
+ * task_spec.max can then move them within broker_start_task(), without waiting for the
+ * disk. Returns ST_AGAIN until the read is complete, and has the other errors of
+ * scan_range(). */
 enum status broker_prepare_redrive(struct broker *b, const struct queue *q) MUST_USE;
 /* Cancels a running task. Messages that were already moved are not moved back. Returns
  * FAILURE_NO_TASK if no such task is running. */

@@ -51,8 +51,8 @@ bool memory_has_pressure(const struct memory *m,
 /* Returns true if the process has enough free memory for another step of loading its
  * state. Under a resource limit, it makes a trial allocation. */
 bool memory_can_load(const struct memory *m, const struct memory_use *use);
-/* Estimates the value of m->configured_bytes with which the node can finish a load and then
- * run without memory pressure. The resident size has grown from base_bytes to
+/* Estimates the value of m->configured_bytes with which the node can finish a load and
+ * then run without memory pressure. The process's RSS has grown from base_bytes to
  * resident_bytes while done_bytes of data were loaded, and left_bytes remain. */
 uint64_t memory_needed_bytes(const struct memory *m,
                              uint64_t base_bytes,

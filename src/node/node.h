@@ -84,10 +84,12 @@ struct node {
     uint64_t traffic_bytes; /* The total client traffic at the last collection. */
     uint64_t started_ms;    /* The start of the process, in UNIX time. */
     struct memory memory;
-    uint64_t memory_at_ms;     /* When to check memory use next. */
-    uint64_t load_base_bytes;  /* The resident size when a load stage began. */
-    uint64_t load_check_bytes; /* The stage's progress at which to check memory next. */
-    uint64_t memory_trim_ms;   /* The earliest time for the next mem_trim(). */
+    uint64_t memory_at_ms; /* When to check memory use next. */
+    /* The process's RSS when it began to load a snapshot or to replay the log. */
+    uint64_t load_base_bytes;
+    /* The value of replica_load.done_bytes at which to check memory next. */
+    uint64_t load_check_bytes;
+    uint64_t memory_trim_ms;     /* The earliest time for the next mem_trim(). */
     uint64_t certificates_at_ms; /* When to check certificate expiry next. */
     uint64_t rejections_at_ms; /* The earliest time to log rejected publishes again. */
     /* The deadline for the leadership transfer, or 0 if not stopping. */

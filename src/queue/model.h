@@ -160,8 +160,8 @@ struct queue_counts {
     uint64_t shared_bytes;
     uint64_t paged;      /* Messages that are paged out, including dead letters. */
     uint64_t paged_dead; /* Dead letters that are paged out. */
-    /* The portion of memory_bytes that belongs to paged-out messages, and that is therefore
-     * not in use. */
+    /* The portion of memory_bytes that paged-out messages would use if they were
+     * resident. This memory is counted but not allocated. */
     uint64_t paged_bytes;
     uint64_t segment_bytes; /* The total size of the queue's segment files. */
     uint64_t saved_sessions;
@@ -242,14 +242,15 @@ struct queue {
     struct tree leased;
     struct keys *keys; /* The index of message keys (queue/keys.h). May be NULL. */
     /* The manifest of the segments that contain the queue's paged-out messages
-     * (queue/backlog.h). `segments` is ordered by id, and `streams` by delivery order. */
+     * (queue/backlog.h). `segments` is ordered by id, and `streams` by stream and then
+     * by each segment's first remaining message. */
     struct tree segments;
     struct tree streams;
     struct tree session_order; /* Sessions by number. */
     struct map dedups; /* The deduplication ids of recent publishes (queue/dedup.h). */
     struct tree dedup_order;
     struct tree producers;    /* The producers by number (queue/producer.h). */
-    uint64_t producers_bytes; /* The memory that the producers count as. */
+    uint64_t producers_bytes; /* The memory that is accounted to the producers. */
     /* The running and recent redrives, moves and replays (queue/task.h). May be
      * NULL. */
     struct task_list *tasks;

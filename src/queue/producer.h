@@ -18,9 +18,9 @@
 
 #include "queue/state.h"
 
-/* The memory that a producer counts as, without its window. */
+/* The memory that is accounted to a producer, without its window. */
 #define PRODUCER_COST_BYTES         256
-/* The memory that one publish in a window counts as, including unused slots. */
+/* The memory that is accounted to one publish in a window, including unused slots. */
 #define PRODUCER_PUBLISH_COST_BYTES 96
 
 struct undo_record;
@@ -54,7 +54,7 @@ struct producer {
     /* The oldest ring position that a rollback may need. It equals fields.first if no
      * change is uncommitted. */
     uint32_t retained;
-    /* The remaining fields are leader only (broker/producer.h). */
+    /* Only the leader uses the remaining fields (broker/producer.h). */
     void *client; /* The connected client, or NULL while the producer is idle. */
     struct list_node in_idle;
     uint64_t idle_ms; /* The time from which the producer counts as idle. */

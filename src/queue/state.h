@@ -91,7 +91,7 @@ struct state {
     uint64_t subscription_bytes;
     uint64_t dedups;          /* The number of deduplication ids in all queues. */
     uint64_t producers;       /* The number of producers in all queues. */
-    uint64_t producers_bytes; /* The memory that those producers count as. */
+    uint64_t producers_bytes; /* The memory accounted to those producers. */
     uint32_t format_version;  /* See queue/format_version.h. */
     uint32_t next_queue;      /* The number for the next new queue. */
     /* A counter that shows when the network threads' cache of queues is outdated. It

@@ -53,8 +53,9 @@ void archiving_begin_iteration(struct replica *r);
  * the store is active. */
 void archiving_watch(struct replica *r);
 
-/* Returns true if the running snapshot can be finished without endangering archived
- * messages. Either the fsync from storage_sync() is complete, or the local store is stalled
+/* Returns true if the archived messages are durable without the log, so that the
+ * running snapshot may finish and the log may be trimmed. That is the case if the fsync
+ * from storage_sync() is complete. It is also the case if the local store is stalled
  * and a majority of the voters has intact archives. */
 bool archiving_is_safe(const struct replica *r);
 

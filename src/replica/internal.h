@@ -37,8 +37,8 @@ struct restore {
      * applied. */
     uint64_t replay_bytes;
     uint64_t replayed_bytes;
-    /* The wall time of the start. Older entries that the node fetches from the leader count
-     * as part of the replay. */
+    /* The wall time at which the replica was opened. Older entries that the node
+     * fetches from the leader count as part of the replay. */
     uint64_t opened_ms;
 };
 
@@ -125,7 +125,8 @@ void replica_continue_restoring(struct replica *r);
 
 /* Returns the monotonic time of the next restore step, or UINT64_MAX. */
 uint64_t replica_restore_deadline(const struct replica *r);
-/* Calls load_cb before an entry from before the start is applied. */
+/* Reports the progress of log recovery to load_cb. Call it before applying an entry
+ * that is older than this process. */
 void replica_report_replay(struct replica *r, uint64_t entry_bytes);
 /* Creates the objects that carry clients' requests between the nodes: this node's
  * gateway, and the leader's side of all gateways (gateway/leader.h). Also creates the

@@ -67,8 +67,9 @@ struct replica_callbacks {
     void (*fatal_cb)(void *ctx, enum status reason, const char *what);
     /* Reports the progress of loading a snapshot during replica_open(). May be NULL. */
     void (*progress_cb)(void *ctx, uint64_t done_bytes, uint64_t total_bytes);
-    /* Called before each step that loads a part of a snapshot or replays an entry from
-     * before the start, so that the node can check its memory. May be NULL. */
+    /* Called before each step that loads a part of a snapshot or applies a log entry
+     * that is older than this process, so that the node can check its memory. May be
+     * NULL. */
     void (*load_cb)(void *ctx, const struct replica_load *load);
     /* Reports a log event, such as "leader.elected" with the fields "term=7". */
     void (*event_cb)(void *ctx, const char *event, const char *fields);

@@ -29,7 +29,7 @@ enum store_frame_type {
 
 struct store_frame {
     enum store_frame_type type;
-    /* The status of the sender's store. An STORE_FRAME_REPORT frame uses only this
+    /* The status of the sender's store. A STORE_FRAME_REPORT frame uses only this
      * field. */
     struct store_report report;
     /* The manifest entry of the segment that is requested or sent. Its times are not

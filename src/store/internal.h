@@ -421,7 +421,8 @@ enum status merge_copy(struct segment_store *k,
 /* Measures the free disk space if the last measurement has expired. */
 void space_refresh(struct segment_store *k);
 
-/* Returns the free disk space that the stores use as their unit of safety (space.c). */
+/* Returns the margin, which is the amount of free disk space from which the stores
+ * derive their limits (space.c). */
 uint64_t space_margin_bytes(const struct segment_store *k);
 
 /* Returns true if a fetch may use the disk space that the segment's file still needs. */

@@ -37,8 +37,9 @@ struct listed_topic {
     uint64_t end;
 };
 
-/* A listing, which is a copy of a committed manifest. When a store receives a listing, it
- * has already received all writes that the listing reflects, and possibly later ones. */
+/* A listing is a copy of a committed manifest, which tells the store which segments it
+ * should have. The core thread posts a listing after the writes for all bytes that it
+ * lists. The store may also have received newer writes by then. */
 struct store_listing {
     /* The segments, ordered by name. An archive listing can omit the segments that have
      * not changed since the previous listing. A backlog listing is always complete. */
