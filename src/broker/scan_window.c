@@ -481,8 +481,9 @@ fill(struct broker *b, struct scan_window *w)
     }
 }
 
-/* Returns true if a rate limit that is used up until until_us allows no more work in this
- * millisecond. The clock is constant during an iteration, so this also limits each iteration. */
+/* Returns true if a rate limit allows no more work in this millisecond. until_us is the
+ * time up to which earlier work has used the limit. The clock is constant during an
+ * iteration, so this also limits each iteration. */
 static bool
 is_used_up(const struct broker *b, uint64_t until_us)
 {
