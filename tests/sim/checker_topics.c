@@ -15,6 +15,7 @@
 #include "queue/subscription.h"
 #include "queue/task.h"
 #include "queue/topic.h"
+#include "rpc/error.h"
 #include "segments.h"
 
 #include <inttypes.h>
@@ -150,6 +151,15 @@ topics_check_state(struct sim *s, const struct state *state)
                           copies[number]);
 }
 
+/* A redrive of a limited number of messages does not wait for disk space. It fails if the
+ * disks become full while it waits for a page-in. */
+static bool
+has_met_full_disk(const struct sim *s, const struct queue_task *task)
+{
+    return task->state == TASK_FAILED && task->max != 0 &&
+           task->failure == FAILURE_NO_DISK_SPACE && s->counts.faults[FAULT_FULL] > 0;
+}
+
 void
 topics_finish(struct sim *s, const struct state *state)
 {
@@ -165,6 +175,7 @@ topics_finish(struct sim *s, const struct state *state)
                           q->name, q->counts.messages,
                           subscription_lag(q->subscription));
         if (task != NULL && task->state != TASK_FINISHED &&
+            !has_met_full_disk(s, task) &&
             (task->state == TASK_RUNNING || !has_lost_archive(s)))
             sim_violation(s, "topic-no-gap: the task of %s has not finished", q->name);
         for (uint64_t i = 1; role != NEWS_LATE && i <= NEWS_KEYS; i++) {

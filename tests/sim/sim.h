@@ -4,6 +4,7 @@
  * src/gateway. The simulator models the disks (disk.c), the peer links (link.c), the
  * clients (client.c) and an operator that adds and removes nodes (operator.c).
  * checker.c checks the promises made to clients, and oracle.c checks the rules of Raft.
+ * The nodes page messages out to disk, and segments.h lets the checks see those messages.
  *
  * A run starts with the fault phase, in which nemesis.c injects the faults that the
  * run's plan lists (plan.h). The cluster then heals, the clients finish, and the final
