@@ -401,8 +401,9 @@ code_of(enum status st)
     case ST_TIMEOUT:
     case ST_IO:
         return admin_code_of_scan(st);
-    case ST_VERSION:
     case ST_NOMEM:
+        return FAILURE_NO_MEMORY;
+    case ST_VERSION:
     case ST_INVALID:
     case ST_RANGE:
     case ST_EXISTS:

@@ -40,10 +40,7 @@ admin_find_message(struct broker *b,
         flags |= FIND_DEAD;
     /* A delete frees the message again, but a new dead letter stays resident. Like a publish, it
      * must leave the last eighth of the memory for the page-in of consumers. */
-    bool lacks_memory =
-        command == ADMIN_MOVETODLQ &&
-        (b->has_memory_pressure ||
-         broker_stored_bytes(b) >= b->messages_max - b->messages_max / 8);
+    bool lacks_memory = command == ADMIN_MOVETODLQ && pager_is_short_of_memory(b);
     if (command == ADMIN_DELMSG || command == ADMIN_DELDLQMSG ||
         (command == ADMIN_MOVETODLQ && !lacks_memory))
         flags |= FIND_PAGE_IN;

@@ -356,6 +356,9 @@ bulk_execute(struct broker *b,
     assert(!bulk->is_redrive || bulk->states == BULK_STATE_DEAD);
     if (bulk->is_redrive && b->is_full && !is_dry)
         return ST_FULL;
+    if (bulk->is_redrive && !is_dry && bulk->only == NULL &&
+        lq->queue->counts.paged_dead > 0 && pager_is_short_of_memory(b))
+        return ST_NOMEM;
     /* A subscription's dead letters are in NAME.dlq, so operate on that queue.
      * Automatic expiry is the exception, because NAME.dlq has its own retention. */
     const struct queue *dlq = dead_letters_queue(b->state, lq->queue);

@@ -55,7 +55,8 @@ struct bulk_result {
  * or purges them. Redriving them requires a task (broker/task.h).
  *
  * Returns ST_NOTLEADER, ST_NOTFOUND if the queue does not exist, or ST_FULL for a
- * redrive when the disks are full. Also has the errors of scan_range(), so the caller
+ * redrive when the disks are full. Returns ST_NOMEM for a redrive if dead letters are paged out
+ * and the node is short of memory. Also has the errors of scan_range(), so the caller
  * must repeat the call after ST_AGAIN. Nothing has changed after an error. */
 enum status broker_bulk(struct broker *b,
                         struct slice name,

@@ -27,6 +27,13 @@ pager_page_in_capacity(const struct broker *b)
     return b->has_memory_pressure ? min_u64(free_bytes, PRESSURE_BYTES) : free_bytes;
 }
 
+bool
+pager_is_short_of_memory(const struct broker *b)
+{
+    return b->has_memory_pressure ||
+           broker_stored_bytes(b) >= b->messages_max - b->messages_max / 8;
+}
+
 /* Look-ahead and compaction do not wait for consumers. Without this limit, the undo log
  * would grow at the speed of the disk while the Raft log is stalled. */
 bool

@@ -14,6 +14,10 @@ struct leader_queue;
  * memory is full. Background work must also wait while broker.is_quiet is set. */
 uint64_t pager_page_in_capacity(const struct broker *b);
 
+/* Returns true if the remaining memory is reserved for the page-in of consumers. A command must
+ * then not page in messages that would stay resident. */
+bool pager_is_short_of_memory(const struct broker *b);
+
 /* Applies the builder's PAGE_IN record and adds it to the open batch, unless it has no
  * effect. Frees builder->messages. Pointers to the queue's segments become invalid.
  *

@@ -5,7 +5,9 @@
 
 #include "broker/backlog_reader.h"
 #include "broker/internal.h"
+#include "broker/operate.h"
 #include "broker/recovery.h"
+#include "queue/bulk.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -461,7 +463,7 @@ START_TEST(an_urgent_message_overtakes_the_backlog_without_a_read)
 }
 END_TEST
 
-START_TEST(dead_letters_are_paged_out)
+START_TEST(dead_letters_are_paged_out_and_need_memory_for_a_redrive)
 {
     begin(TINY_BUDGET, TINY_SEGMENT, KEY_MODE_NONE);
     set_setting(&w, SETTING_MAX_DELIVERIES, 1);
@@ -472,6 +474,12 @@ START_TEST(dead_letters_are_paged_out)
     ck_assert_uint_eq(demo()->counts.dead, 50);
     ck_assert_uint_gt(demo()->counts.paged_dead, 45);
     ck_assert_uint_eq(request_messages(&w, API_RECEIVE, 1).waited_ms, 0);
+
+    const struct bulk redrive = {.is_redrive = true, .states = BULK_STATE_DEAD};
+    struct bulk_result result;
+    broker_set_memory(w.b, false);
+    ck_assert_int_eq(
+        broker_bulk(w.b, slice_from_text("demo"), &redrive, false, &result), ST_NOMEM);
 }
 END_TEST
 
@@ -954,7 +962,7 @@ suite_paging(void)
     tcase_add_test(c, the_largest_queue_is_paged_out_and_a_short_one_stays_resident);
     tcase_add_test(c, many_queues_together_stay_near_the_budget);
     tcase_add_test(c, an_urgent_message_overtakes_the_backlog_without_a_read);
-    tcase_add_test(c, dead_letters_are_paged_out);
+    tcase_add_test(c, dead_letters_are_paged_out_and_need_memory_for_a_redrive);
     tcase_add_loop_test(c, an_idle_queue_with_a_consumer_stops_paging, 0, 2);
     tcase_add_test(c, a_full_disk_stops_page_out_but_not_page_in);
     tcase_add_test(c, paging_adds_no_record_while_a_snapshot_waits);
