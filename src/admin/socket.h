@@ -143,10 +143,11 @@ bool command_may_propose(struct command *command) MUST_USE;
 /* Takes ownership of the command. When the batch commits, calls then_cb or sends the
  * reply. Fails the command if leadership is lost or the deadline passes first. */
 void command_wait_batch(struct command *command, uint64_t batch);
-/* Returns true if `status`, the result of a scan (broker/scan.h), is not one of the errors
- * of scan_range(). Otherwise takes ownership of the command and discards its output. For
- * ST_AGAIN, calls retry_cb in the next event loop iteration, unless the deadline is near.
- * In all other cases, fails the command. */
+/* Checks `status`, the result of a scan (broker/scan.h), and returns true if the caller
+ * can continue with the command. For ST_AGAIN, ST_TIMEOUT and ST_IO, it returns false,
+ * takes ownership of the command and discards the command's output. ST_AGAIN makes it
+ * call retry_cb in the next event loop iteration. The command fails instead if its
+ * deadline is near, or if the status is ST_TIMEOUT or ST_IO. */
 bool command_has_scanned(struct command *command,
                          enum status status,
                          void (*retry_cb)(struct command *command)) MUST_USE;

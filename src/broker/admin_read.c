@@ -157,7 +157,7 @@ fill_page(struct broker *b, struct scan_range *range, struct page *page)
     struct reply *reply = page->reply;
     struct scan_progress progress = {.is_end = false};
     range->after = &page->fields->cursor;
-    while (!progress.is_end && !is_full(page)) { /* bound: the cached windows */
+    while (!progress.is_end && !is_full(page)) { /* bound: the cached scan windows */
         enum status status = scan_range(b, range, add_row_cb, page, &progress);
         if (status != ST_OK)
             return status;

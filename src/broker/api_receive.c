@@ -162,7 +162,7 @@ browse(struct broker *b, const struct queue *q, struct api_request *request)
     struct scan_progress progress;
     enum status status = ST_OK;
     bool is_empty = false;
-    /* bound: the cached windows, and one restart */
+    /* bound: the cached scan windows, and one restart */
     while (status == ST_OK && browsing.examined == 0 && !is_empty) {
         bool was_at_start = uuid_is_zero(&lq->browsed);
         status = scan_range(b, &range, browse_cb, &browsing, &progress);

@@ -28,8 +28,9 @@
 #include "queue/message_history.h"
 #include "queue/waiting.h"
 
-/* Returns true if m, a message in another queue or NULL, is the message that `handle`
- * refers to, which left q after the handle was issued. */
+/* Returns true if m is the message for which q issued the receipt handle, and has since
+ * moved from q to another queue. m is a message of that other queue with the handle's
+ * id, or NULL. */
 static bool
 is_moved_message(const struct message *m,
                  const struct queue *q,

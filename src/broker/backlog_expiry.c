@@ -1,9 +1,9 @@
 /* A pass reads each partly expired segment of a queue once, in the order of segment ids.
  *
- * The time ranges in the manifest do not shrink when messages leave. After it has read a
- * segment, the leader therefore stores the earliest times of the remaining messages in
- * the entry's leader fields. It reads the segment again only when one of those messages
- * expires or the segment grows. */
+ * The time ranges in the manifest do not shrink when messages leave. After it has read
+ * a segment, the leader therefore stores the earliest times of the remaining messages
+ * in the manifest entry (struct backlog_leader_fields). It reads the segment again only
+ * when one of those messages expires or the segment grows. */
 #include "broker/backlog_expiry.h"
 
 #include "base/mem.h"
@@ -164,8 +164,9 @@ find_expired(struct broker *b,
             include(&pass->earliest, times_of(m));
         else if (is_wanted)
             bytes_put(ids, &m->id, sizeof m->id);
-        /* If the ids ascend, no later message was accepted before this one, and no
-         * retention period starts before the acceptance. */
+        /* If the file is sorted by id, all later messages were accepted after this one.
+         * A retention period never starts before a message is accepted, so this
+         * message's acceptance time is a lower bound for all of them. */
         struct expiry_times later = {m->fields.received_ms, ttl_end_ms};
         if (g->ids_ascend && !is_expired(lq->queue, g, later, now_ms)) {
             include(&pass->earliest, later);
@@ -174,8 +175,9 @@ find_expired(struct broker *b,
     }
 }
 
-/* Deletes the resident messages with these ids if they have expired. The queue may have
- * another copy of a replayed message, which replaces the copy that was paged in. */
+/* Deletes the resident messages with these ids if they have expired. Expiry must be
+ * checked again, because a replay may have added a newer message with the same id.
+ * Page-in then keeps that message and discards the expired copy. */
 static void
 remove_expired(struct broker *b, struct leader_queue *lq, const struct bytes *ids)
 {
@@ -191,8 +193,8 @@ remove_expired(struct broker *b, struct leader_queue *lq, const struct bytes *id
     }
 }
 
-/* Processes the available messages of g. Returns true if the pass waits for its
- * reader. */
+/* Processes the available messages of g. Returns true if the pass must wait for more
+ * data from the disk. */
 static bool
 read_segment(struct broker *b, struct leader_queue *lq, struct backlog_segment *g)
 {

@@ -14,14 +14,15 @@
  * queues together are read at EXPIRY_BYTES_PER_MS. */
 #define EXPIRY_SMALL_BYTES  (1u << 20)
 #define EXPIRY_BYTES_PER_MS 4000
-/* How long a request for the counters of a small queue waits for a pass. */
+/* How long a request for a queue's counters waits for expired messages to be removed.
+ * It waits only if the queue has at most EXPIRY_SMALL_BYTES of segments. */
 #define EXPIRY_WAIT_MS      1000
 
 struct broker;
 struct leader_queue;
 
-/* Drops the queue's expired segments, and starts a pass over its partly expired segments
- * unless one is running. O(segments). */
+/* Drops the queue's expired segments, and starts a pass, which reads each of its partly
+ * expired segments once. Starts no pass if one is already running. O(segments). */
 void backlog_expiry_begin(struct broker *b, struct leader_queue *lq);
 
 /* Continues the pass when TIMER_BACKLOG_EXPIRY fires. */

@@ -9,8 +9,8 @@
 #define PREFIX_BYTES    8
 #define CHUNK_MIN_BYTES 256
 #define RETRY_MAX_MS    500
-/* A suspect read makes the store verify a whole file, so a header that is corrupt on all
- * nodes is retried only this often. */
+/* The pause before the reader retries a header that is corrupt on all nodes. It is long
+ * because each retry makes the store verify the whole file. */
 #define RETRY_LOST_MS   10000
 
 void
@@ -54,7 +54,7 @@ request_chunk(struct broker *b,
               struct backlog_reader *reader,
               const struct backlog_segment *g)
 {
-    /* The read of a large message includes the size of the following one. */
+    /* Read a little beyond a large message, to learn the size of the next message. */
     uint32_t size_bytes = reader->need_bytes + CHUNK_MIN_BYTES;
     if (size_bytes < reader->chunk_bytes)
         size_bytes = reader->chunk_bytes;
@@ -102,8 +102,8 @@ on_unavailable(const struct broker *b, struct backlog_reader *reader)
     reader->retry_ms = now_ms + (pause_ms < RETRY_MAX_MS ? pause_ms : RETRY_MAX_MS);
 }
 
-/* Decodes the message at the reader's offset, at which `rest` starts. Returns ST_AGAIN if
- * the message continues in the file after `rest`. */
+/* Decodes the message at the reader's offset. `rest` is the part of the chunk from that
+ * offset on. Returns ST_AGAIN if the message continues in the file after `rest`. */
 static enum status
 decode(struct backlog_reader *reader,
        const struct backlog_segment *g,
@@ -126,8 +126,9 @@ decode(struct backlog_reader *reader,
     return status;
 }
 
-/* Advances past a corrupt header to the next position that contains its own offset, as a
- * header does. Stops near the end of `rest` if there is none. */
+/* Advances the reader from a corrupt header to the next possible header. Every header
+ * contains its own file offset, so the function searches for such a value. Stops near
+ * the end of `rest` if it finds none. */
 static void
 skip_corrupt(struct backlog_reader *reader, struct slice rest)
 {

@@ -4,8 +4,9 @@
  * The owner calls backlog_reader_seek() once, and then backlog_reader_next() from its
  * timer until the result is not a message. The reader requests the bytes in chunks and
  * fires the timer when a chunk arrives. It enlarges a read for a large message. If it
- * finds corruption, it repeats the read as a suspect one, which makes the store repair
- * the file from the other nodes. The owner therefore sees only permanent corruption.
+ * finds corruption, it repeats the read with segment_read.is_suspect set, which makes
+ * the store repair the file from the other nodes. The owner therefore sees only
+ * permanent corruption.
  *
  * The reader also returns messages that have left the segment, so the owner must check
  * backlog_has_message(). A chunk occupies a read slot (broker/reads.h), so an owner that
@@ -38,10 +39,11 @@ struct backlog_reader {
     /* If the owner sets this, the reader skips permanently corrupt headers and continues
      * at the next valid one. */
     bool skips_corrupt;
-    /* Replaces READER_UNAVAILABLE_MS if the owner changes it. */
+    /* How long reads may fail before the segment counts as unreadable. The default is
+     * READER_UNAVAILABLE_MS, and the owner may change it. */
     uint32_t unavailable_ms;
     /* The remaining fields are private. */
-    bool is_suspect;     /* True if the next read must be a suspect one. */
+    bool is_suspect;     /* True if the next read must set segment_read.is_suspect. */
     bool is_lost;        /* True if the header at `offset` is permanently corrupt. */
     uint32_t need_bytes; /* The size of the next message if it is known, or 0. */
     uint64_t failing_ms; /* The time since which reads have failed, or 0. */

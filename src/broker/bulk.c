@@ -116,7 +116,8 @@ find_matches(struct broker *b,
     return scan_range(b, &range, add_match_cb, &search, &progress);
 }
 
-/* Returns true if the operation purges every message of its states and id range. */
+/* Returns true if the operation is a purge that selects messages only by state and id
+ * range, without any other filter or a limit on their number. */
 static bool
 purges_all(const struct bulk *bulk)
 {

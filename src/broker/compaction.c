@@ -70,7 +70,8 @@ end(struct broker *b, struct leader_queue *lq)
 
 /* --- Finding a segment --- */
 
-/* Returns false while the messages of a compacted segment could not be paged out again. */
+/* Returns true if the node has enough memory to page a segment in, and is able to page
+ * those messages out again. */
 static bool
 may_compact(const struct broker *b)
 {

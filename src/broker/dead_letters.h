@@ -12,8 +12,9 @@ struct queue *dead_letters_queue(const struct state *s, const struct queue *q);
 
 /* Returns the number of dead letters of q, including those in its NAME.dlq. */
 uint64_t dead_letters_count(const struct state *s, const struct queue *q);
-/* Returns the resident dead letter with this id from q or its NAME.dlq, or NULL.
- * scan_find() also finds one that is paged out. */
+/* Returns the dead letter with this id if it is in memory, and otherwise NULL. If q is
+ * a subscription, also searches its dead-letter queue, NAME.dlq. Use scan_find() to
+ * include dead letters that are paged out to disk. */
 struct message *
 dead_letters_find(const struct state *s, const struct queue *q, const struct uuid *id);
 

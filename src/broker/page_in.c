@@ -3,15 +3,17 @@
  * Each step has three phases:
  *
  * 1. Planning walks the resident messages and the segments in delivery order. A segment
- *    is needed if less than a window of messages sorts before its front. A needed segment
- *    gets a fetch, which is a reader and the amount that it must page in.
+ *    is needed if the messages that sort before its front (its first remaining message)
+ *    do not fill the read-ahead window. A needed segment gets a fetch, which consists
+ *    of a reader and the number of bytes to page in.
  * 2. Each fetch whose data has arrived writes one PAGE_IN record, and the others start
  *    their reads. Several fetches run at once, which merges overlapping segments.
  * 3. The new messages are delivered. If nothing more is being read, short polls and AMQP
  *    drains that waited for the page-in are completed.
  *
- * A step runs when a read completes, when the consumers have taken a part of the window,
- * when a consumer starts to wait, and twice a second for delayed messages. */
+ * A step runs when a read completes, when the consumers have taken a part of the
+ * read-ahead window, when a consumer starts to wait, and twice a second for delayed
+ * messages. */
 #include "broker/pager.h"
 
 #include "base/mem.h"
@@ -51,7 +53,8 @@ struct fetch {
 /* The page-in state of a queue that has consumers and segments. */
 struct page_in {
     struct fetch fetches[FETCHES_MAX];
-    /* The key stream at which planning continues, if is_in_keys is set. */
+    /* The key stream (the segments of one message key) at which planning continues, if
+     * is_in_keys is set. */
     struct backlog_stream next_key;
     bool is_in_keys;
     /* The number of passes over the key streams that planning must still finish. It is
@@ -63,7 +66,9 @@ struct page_in {
     int64_t share_bytes;
     uint64_t delivered;   /* The value of totals.delivered that share_bytes includes. */
     uint64_t progress_ms; /* When the last message was paged in, or reading began. */
-    uint64_t starved_ms;  /* The last step's time if a consumer then waited, or 0. */
+    /* The time of the last step if it left a consumer waiting for a read, and otherwise
+     * 0. */
+    uint64_t starved_ms;
     bool is_stepping;
     /* True while deliver() runs if waiting requests should expect no more messages,
      * because no read is in progress or the reads have stalled. */
@@ -157,9 +162,10 @@ overlaps(const struct backlog_segment *g, const struct backlog_segment *next)
     return next->front.order < g->last_order;
 }
 
-/* Returns how much one fetch may take from g. Messages from overlapping segments stay
- * resident until the other segments have caught up, so these segments share a part of the
- * budget. */
+/* Returns how many bytes one fetch may page in from g, or UINT64_MAX for no limit. If
+ * segments overlap in the delivery order, the messages from one segment cannot be
+ * delivered until the earlier messages of the others are paged in. Such segments
+ * therefore share one memory limit. */
 static uint64_t
 merge_share_bytes(const struct step *s, const struct backlog_segment *g)
 {
@@ -200,10 +206,10 @@ measure_before(struct resident_walk *walk,
     return bytes;
 }
 
-/* Requests the segments of one stream, from g on, that are needed to fill the window.
- * `bytes` is the size of the messages that are known to precede g, and `walk` is at the
- * first resident message that it does not include. Returns the requested size that is
- * already due. */
+/* Requests the segments of one stream, from g on, that are needed to fill the
+ * read-ahead window. `bytes` is the size of the messages that are known to precede g,
+ * and `walk` is at the first resident message that `bytes` does not include. Returns
+ * the number of bytes that were requested from segments whose front is already due. */
 static uint64_t
 plan_stream(struct step *s,
             const struct backlog_segment *g,
@@ -235,8 +241,9 @@ plan_stream(struct step *s,
     return due_bytes;
 }
 
-/* Adapts and returns the segment's own window, before a new fetch. The window doubles if
- * fetches follow each other quickly, and it shrinks if they do not. */
+/* Adapts and returns the segment's own read-ahead window, before a new fetch. The
+ * read-ahead window doubles if fetches follow each other quickly, and it shrinks if
+ * they do not. */
 static struct window
 adapt_window(const struct step *s, struct backlog_segment *g)
 {
@@ -260,8 +267,10 @@ reply_bytes(const struct step *s)
                : min_u64(API_ENTRIES * pager_average_bytes(s->q), LIMIT_RECEIVE_BYTES);
 }
 
-/* Reads from the first shared segment regardless of the resident messages before it, if a
- * consumer cannot use those messages. In a queue with keys, this is the look-ahead. */
+/* Requests the first due shared segment even if many resident messages sort before it.
+ * This happens if a consumer cannot receive any of those messages, or if share_bytes
+ * allows a read in a `fair` queue. In a queue with message keys, this search for other
+ * keys is called look-ahead. */
 static void
 plan_look_ahead(struct step *s)
 {
@@ -288,8 +297,8 @@ plan_look_ahead(struct step *s)
     (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, window);
 }
 
-/* Plans the shared streams. A stream's window also contains the ready messages of the
- * priorities before it. */
+/* Plans the shared streams. The ready messages of more urgent priorities count towards
+ * a stream's read-ahead window. */
 static void
 plan_shared(struct step *s)
 {
@@ -320,7 +329,8 @@ is_next_key(const struct step *s, struct slice key)
     return next != NULL && slice_equal(message_key(next), key);
 }
 
-/* Plans the key stream whose first segment is g. Each key has its own window. */
+/* Plans the key stream whose first segment is g. Each key has its own read-ahead
+ * window. */
 static void
 plan_key(struct step *s, struct backlog_segment *g)
 {
@@ -470,7 +480,8 @@ run_fetch(struct step *s,
     pager_read_ahead(s->b, s->lq, &builder);
 }
 
-/* Returns true if a finished fetch should keep its data for the next one. */
+/* Returns true if a finished fetch should keep its unused data, because the same
+ * segment will probably be needed again soon. */
 static bool
 may_linger(const struct step *s, const struct fetch *fetch)
 {

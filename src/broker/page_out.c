@@ -1,10 +1,11 @@
 /* Decides when and from which queue to page out, and writes the PAGE_OUT records.
  *
- * Nothing happens while the node is below its budget and has no deep backlog. Otherwise
- * a scan visits a bounded number of queues per iteration. It sorts them into size
- * classes, and it estimates how much resident memory cannot be paged out. The pager then
- * selects messages from a queue of the largest class (page_selection.c), and writes them
- * in records of at most 1 MiB.
+ * The budget is the memory that resident messages may use. Nothing happens while the
+ * node is below its budget and no queue has a large backlog on disk. Otherwise the
+ * pager measures a bounded number of queues per iteration. It sorts them into size
+ * classes, and it estimates how much resident memory cannot be paged out. The pager
+ * then selects messages from a queue of the largest class (page_selection.c), and
+ * writes them in records of at most 1 MiB.
  *
  * A queue whose backlog on disk exceeds the budget is paged out even below the budget.
  * Its new messages would be paged out anyway, and doing so early keeps snapshots
@@ -65,8 +66,8 @@ rank_queue(struct broker *b, struct leader_queue *lq)
     return bytes;
 }
 
-/* Continues or starts the scan of the queues. The pause between two scans grows with the
- * number of queues, so the average cost per iteration is constant. */
+/* Continues or starts the pass that measures all queues. The pause between two passes
+ * grows with the number of queues, so the average cost per iteration is constant. */
 static void
 scan_queues(struct broker *b)
 {
@@ -135,7 +136,8 @@ try_next_queue(struct broker *b)
 {
     struct pager *p = &b->pager;
     uint64_t excess = excess_bytes(b);
-    /* A selection is much larger than the excess, so that it fills a segment. */
+    /* Select at least a quarter of the budget even if the excess is small, so that the
+     * messages fill a segment. */
     uint64_t wanted_bytes =
         min_u64(max_u64(excess, p->limits.budget_bytes / 4), BACKLOG_SEGMENT_BYTES);
     struct leader_queue *lq = excess > 0 ? pop_largest(p) : NULL;
@@ -155,7 +157,8 @@ try_next_queue(struct broker *b)
 /* --- Writing records --- */
 
 /* Returns true if the leader should append `first` and its successors to g. Delayed
- * messages do not follow ready ones, because no later ready message could follow them. */
+ * messages are not appended to ready ones. A segment is sorted by ready time, so it
+ * could then accept no more ready messages. */
 static bool
 accepts(const struct broker *b,
         const struct backlog_segment *g,

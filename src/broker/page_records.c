@@ -34,8 +34,9 @@ pager_is_short_of_memory(const struct broker *b)
            broker_stored_bytes(b) >= b->messages_max - b->messages_max / 8;
 }
 
-/* Look-ahead and compaction do not wait for consumers. Without this limit, the undo log
- * would grow at the speed of the disk while the Raft log is stalled. */
+/* Look-ahead and compaction page messages in even if consumers take none. Without a
+ * limit on uncommitted page-in, the undo log would grow at the speed of the disk while
+ * the Raft log is stalled. */
 bool
 pager_is_throttled(struct broker *b)
 {

@@ -21,11 +21,12 @@ bool pager_is_short_of_memory(const struct broker *b);
 /* Applies the builder's PAGE_IN record and adds it to the open batch, unless it has no
  * effect. Frees builder->messages. Pointers to the queue's segments become invalid.
  *
- * Marks delayed messages, and dead-letters waiting messages whose body is corrupt. It
- * only schedules a dispatch, and messages are paged out only in broker_tick(), so the
- * caller can use the other messages immediately. The record can be large, so no batch
- * may be pinned, and batches.current_request must be empty. A scan clears that field
- * during the call. */
+ * Passes each waiting message to delay_message_waits(), and dead-letters waiting
+ * messages whose body is corrupt. The caller can use all other paged-in messages
+ * immediately, because this function only schedules their delivery and only
+ * broker_tick() pages messages out. The record can be large, so no batch may be pinned,
+ * and batches.current_request must be empty. A scan clears that field during the
+ * call. */
 void pager_page_in(struct broker *b,
                    struct leader_queue *lq,
                    struct page_in_builder *builder);

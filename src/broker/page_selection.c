@@ -7,8 +7,8 @@
  * Within a stream, the selection starts at the message that will be delivered last and
  * extends towards the front. It is written in ascending order. If enough messages sort
  * after the stream's last segment, only those are selected, so they continue that
- * segment. Otherwise older messages form a new segment. Ready and delayed messages are
- * never selected together. */
+ * segment. Otherwise earlier messages form a new segment. Ready and delayed messages
+ * are never selected together. */
 #include "broker/pager.h"
 
 #include "broker/internal.h"
@@ -20,7 +20,8 @@
 #define KEY_ATTEMPTS 8
 /* The number of messages that one selection may visit. */
 #define VISITS_MAX   (1u << 17)
-/* The number of segments that are added up to decide whether a stream is deep. */
+/* A stream is deep if it has more than the memory budget on disk, or at least this many
+ * segments. */
 #define DEEP_MAX     64
 
 struct selector {
@@ -38,8 +39,8 @@ struct candidates {
     struct backlog_stream stream;
     bool is_delayed;           /* Always false for BACKLOG_ORDERED. */
     struct resident_walk walk; /* Starts at the last message and moves backwards. */
-    /* The last message of the front, which stays resident with all that precede it. May be
-     * NULL. */
+    /* The last of the messages that will be delivered next, or NULL. This message and
+     * all messages before it stay resident. */
     const struct message *front_end;
 };
 
@@ -199,8 +200,10 @@ sort_selection(struct selection *selection, const struct candidates *c)
         qsort(all, count, sizeof *all, compare_orders);
 }
 
-/* Selects the candidates that sort after the stream's last segment. If those are too
- * few, also selects earlier ones. */
+/* Selects the candidates that can be appended to an existing segment, because they sort
+ * after its last message. If they amount to less than append_bytes, selects the earlier
+ * candidates instead, provided that those amount to more. Returns false if the result
+ * is too small to page out. */
 static bool
 select_candidates(struct selector *s, struct candidates *c)
 {
@@ -210,7 +213,8 @@ select_candidates(struct selector *s, struct candidates *c)
         last == NULL ? NULL : backlog_last_before(s->q, &c->stream, last);
     if (g != NULL && c->is_delayed && g->last_ready_ms <= s->now_ms)
         g = NULL;
-    /* The higher limit avoids leaving a few resident messages between two appends. */
+    /* Collect up to twice the wanted size. The walk runs backwards, so stopping early
+     * would leave a few resident messages between g and the appended messages. */
     uint64_t bytes = g == NULL ? 0 : collect(s, c, g, 2 * s->wanted_bytes);
     /* If too few messages can be appended to g, try earlier messages for a new segment.
      * For delayed messages, do so only when the node is above its memory budget. More
@@ -241,7 +245,8 @@ select_candidates(struct selector *s, struct candidates *c)
 
 /* Returns true if m belongs to the front, which is the next messages to deliver and
  * stays resident. `bytes` is the size of the front before m. A queue with consumers
- * keeps at least everything that page-in would read for this window. */
+ * keeps slightly more than window_bytes, the size of its read-ahead window, so that
+ * page-in does not read the messages back at once. */
 static bool
 front_takes(const struct selector *s,
             uint64_t bytes,

@@ -12,9 +12,11 @@
 #define DEFAULT_BUDGET_BYTES (64u << 20)
 #define LOOK_AHEAD_BYTES     (256u << 20)
 #define COMPACT_AFTER_MS     600000
-/* The window holds what the consumers take in this time. */
+/* The read-ahead window is the size of the messages that the consumers take in this
+ * time. */
 #define WINDOW_MS            200
-/* A queue counts as having consumers for this long after the last sign of one. */
+/* A queue counts as having consumers for this long after the pager last saw a connected
+ * consumer, a waiting receive request or a delivery. */
 #define ACTIVE_MS            10000
 
 void
@@ -44,7 +46,8 @@ pager_init(struct broker *b, const struct broker_options *options)
         list_init(&p->ranks[i]);
 }
 
-/* Counts expired and purged messages too, because they also empty the window. */
+/* Counts expired and purged messages too, because they also empty the read-ahead
+ * window. */
 static uint64_t
 consumed_count(const struct queue *q)
 {

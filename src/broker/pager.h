@@ -34,10 +34,11 @@ struct page_in;
 struct pager_limits {
     uint64_t budget_bytes;  /* 64 MiB, or 0 if page-out is off. */
     uint32_t segment_bytes; /* 16 MiB: the file size at which a segment is full. */
-    uint32_t min_bytes;     /* 16 KiB: the smallest page-out and the smallest window. */
-    uint32_t min_messages;  /* 16: the smallest window in messages. */
-    uint32_t key_bytes;     /* 64 KiB: the size at which a key gets key segments. */
-    uint32_t append_bytes;  /* 1 MiB: the smallest page-out below the budget. */
+    /* 16 KiB: the smallest page-out and the smallest read-ahead window. */
+    uint32_t min_bytes;
+    uint32_t min_messages; /* 16: the smallest read-ahead window in messages. */
+    uint32_t key_bytes;    /* 64 KiB: the size at which a key gets key segments. */
+    uint32_t append_bytes; /* 1 MiB: the smallest page-out below the budget. */
     /* 256 MiB: the resident size at which a queue stops looking for other keys. */
     uint64_t look_ahead_bytes;
     uint32_t compact_after_ms; /* 10 minutes. */
@@ -62,16 +63,19 @@ struct selection {
 /* The pager's state for the node. */
 struct pager {
     struct pager_limits limits;
-    /* All leader queues. The scan that measures them rotates this list. */
+    /* All leader queues. Page-out measures them in passes, and rotates this list as it
+     * does so. */
     struct list queues;
-    uint32_t scan_left;  /* The number of queues that the current scan has not seen. */
-    uint64_t scan_bytes; /* The pageable bytes that the current scan has found. */
-    uint64_t scan_at_ms; /* The earliest time for the next scan. */
-    /* The resident bytes that could not be paged out at the end of the last scan. */
+    /* The number of queues that the current pass has not measured. */
+    uint32_t scan_left;
+    uint64_t scan_bytes; /* The pageable bytes that the current pass has found. */
+    uint64_t scan_at_ms; /* The earliest time for the next pass. */
+    /* The resident bytes that could not be paged out at the end of the last pass. */
     uint64_t fixed_bytes;
     /* The queues that have messages to page out, by the logarithm of their size. */
     struct list ranks[PAGER_RANKS];
-    /* The queues with a deep backlog that may have enough messages for an append. */
+    /* The queues that have more than the budget on disk (a deep backlog) and may have
+     * enough resident messages for another page-out. */
     struct list deep;
     struct selection selection;
     uint64_t stored_bytes;  /* broker_stored_bytes() after the previous iteration. */
@@ -103,10 +107,12 @@ struct pager_queue {
     uint64_t previous_count;  /* The messages consumed in the previous period. */
     uint64_t delivered;       /* totals.delivered at the last measurement. */
     uint64_t active_until_ms; /* Until when the queue counts as having consumers. */
-    uint64_t peak_bytes;      /* The largest recent window, and when it occurred. */
+    /* The largest recent read-ahead window, and when it occurred. */
+    uint64_t peak_bytes;
     uint64_t peak_ms;
 
-    /* The value of totals.delivered at which the window must be checked again. */
+    /* When the queue's totals.delivered reaches this value, a page-in step checks
+     * whether the read-ahead window needs to be refilled. */
     uint64_t check_at_delivered;
     /* Receive requests that wait for a page-in, in order of arrival. */
     struct list polls;
@@ -130,23 +136,27 @@ void pager_init(struct broker *b, const struct broker_options *options);
 /* Initializes lq->pager, and resets the leader's fields in the queue's segments. */
 void pager_queue_init(struct broker *b, struct leader_queue *lq);
 
-/* Cancels all paging work of the queue. Its polls must be gone. */
+/* Cancels all paging work of the queue. No receive request may still be waiting in
+ * lq->pager.polls. */
 void pager_queue_fini(struct broker *b, struct leader_queue *lq);
 
 /* Returns the average size of the queue's messages, which is above 0. */
 uint64_t pager_average_bytes(const struct queue *q);
 
-/* Returns the window whose low_bytes is `bytes`, limited to the allowed range. */
+/* Returns the read-ahead window whose low_bytes is `bytes`, limited to the allowed
+ * range. */
 struct window
 pager_window_of(const struct broker *b, const struct queue *q, uint64_t bytes);
 
-/* Measures the queue's consumers, and returns the window that their rate requires. */
+/* Measures the queue's consumers, and returns the read-ahead window that their rate
+ * requires. */
 struct window pager_measure(const struct broker *b, struct leader_queue *lq);
 
 /* Returns true if pager_measure() has recently seen a consumer of the queue. */
 bool pager_has_consumers(const struct broker *b, const struct leader_queue *lq);
 
-/* Returns true if a consumer waits although no resident message can be delivered. */
+/* Returns true if a receive request waits for a page-in, or if a consumer waits while
+ * no resident message can be delivered. */
 bool pager_is_starved(const struct broker *b, const struct leader_queue *lq);
 
 /* Returns true if the queue may hold more resident messages to find deliverable keys. */
@@ -166,10 +176,10 @@ void pager_read_ahead(struct broker *b,
 /* Pages out a bounded amount if that is necessary. Call it once in each iteration. */
 void page_out_tick(struct broker *b);
 
-/* Selects messages of the queue for page-out, about wanted_bytes of them at most, and
- * stores them in *ret_selection. If is_deep_only is true, selects only a large append to
- * a stream that already has more than the budget on disk. Returns false if there is
- * nothing to select. */
+/* Selects about wanted_bytes of the queue's messages for page-out, and stores them in
+ * *ret_selection. An append to an existing segment can be up to twice as large. If
+ * is_deep_only is true, selects only a large append to a stream that already has more
+ * than the budget on disk. Returns false if there is nothing to select. */
 bool selection_make(struct broker *b,
                     struct leader_queue *lq,
                     uint64_t wanted_bytes,

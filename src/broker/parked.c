@@ -80,7 +80,8 @@ park(struct broker *b,
      uint64_t max_ms)
 {
     struct parking *parking = &b->parking;
-    /* Handling one request can complete another, such as a long poll. */
+    /* Reuse the current entry only for its own request. While the broker retries that
+     * request, it may also try to park another one, such as a long poll. */
     struct parked *p = parking->current_rpc == rpc ? parking->current : NULL;
     if (p == NULL) {
         if (is_full(parking, lq->queue->number, c != NULL))
@@ -215,9 +216,10 @@ queue_of_handles(const struct broker *b, const struct parked *p)
                : NULL;
 }
 
-/* A queue has only one search for receipt handles at a time, so a pass skips the
- * requests with handles that are behind one that still waits. No request that can be
- * parked frees a client or a queue, so only the current entry can leave the list. */
+/* A queue runs only one search for receipt handles at a time. If such a request still
+ * has to wait, the pass therefore skips the queue's later requests with receipt
+ * handles. No request that can be parked frees a client or a queue, so only the current
+ * entry can leave the list. */
 void
 parked_retry(struct broker *b)
 {

@@ -16,8 +16,9 @@
 /* How long a request may wait for a scan. This is less than the deadline of an admin
  * command. */
 #define PARKED_MAX_MS    8000
-/* The limits on parked requests, which bound the work of one pass over them. They apply once to
- * the requests of logged-in clients, and once to all others. */
+/* The limits on parked requests, which bound the work of one pass over them. The
+ * requests of logged-in clients and all other requests are counted separately, and each
+ * group may reach these limits. */
 #define PARKED_MAX       4096
 #define PARKED_PER_QUEUE 256
 
@@ -59,7 +60,8 @@ void park_or_refuse_api(struct broker *b,
 /* Queues a request behind the parked request of c, and takes ownership of it. */
 void park_behind(struct client *c, struct rpc_msg *rpc);
 
-/* Returns the cluster time at which the request that is being handled first arrived. */
+/* Returns the cluster time at which the broker first tried to handle the current
+ * request. */
 uint64_t parked_arrival_ms(const struct broker *b);
 
 /* Handles the parked requests again when TIMER_PARKED fires. */

@@ -16,11 +16,11 @@
 #define EXPIRY_EVERY_MAX_MS   20000
 #define EXPIRY_RECORDS_MAX    1024 /* The records that one expiry step may add. */
 #define EVICTIONS_MAX         16   /* The producers that one login may evict. */
-/* A producer is evicted for the size of its window only after it has been idle this long,
- * so that a client has time to reconnect. */
+/* A producer is evicted for the size of its in-flight window only after it has been
+ * idle this long, so that a client has time to reconnect. */
 #define EVICT_WINDOW_AFTER_MS 30000
-/* The memory limit of all windows, unless the node has little memory. It also bounds the
- * time that snapshot_begin() needs to encode them. */
+/* The memory limit of all in-flight windows, unless the node has little memory. It also
+ * bounds the time that snapshot_begin() needs to encode them. */
 #define WINDOWS_MAX_BYTES     (96u << 20)
 /* Idle producers are evicted if there is more than one producer for this many bytes of
  * the node's message memory. */
@@ -126,7 +126,7 @@ producers_begin(struct broker *b, struct leader_queue *lq)
         all[count++] = p;
     qsort(all, count, sizeof(struct producer *), compare_use);
     for (size_t i = 0; i < count; i++) {
-        /* The node may still point into a list of this node's earlier leadership. */
+        /* in_idle may still point into a list from an earlier leader epoch. */
         all[i]->in_idle = (struct list_node){0};
         make_idle(lq, all[i], b->clock.time_ms + LIMIT_FAILOVER_WAIT_MS);
     }
@@ -191,9 +191,9 @@ find_largest(const struct broker *b, uint64_t idle_ms)
     return largest;
 }
 
-/* Returns the queue that must lose an idle producer before lq gets a new one, or NULL.
- * Idle producers may use only half of the memory for windows, so that the windows of
- * connected producers can grow. */
+/* Returns the queue from which an idle producer must be evicted before lq gets a new
+ * producer, or NULL. Idle producers may use only half of the memory for in-flight
+ * windows, so that the in-flight windows of connected producers can grow. */
 static struct leader_queue *
 find_queue_to_evict_from(const struct broker *b, struct leader_queue *lq)
 {

@@ -17,7 +17,7 @@
 /* A queue retains at most this many producers in addition to its max-tasks. */
 #define PRODUCERS_EXTRA_MAX 10000
 #define PRODUCERS_MAX       200000 /* The limit for all queues together. */
-/* Each producer can always remember this many publishes in its window
+/* Each producer can always remember this many publishes in its in-flight window
  * (queue/producer.h), even if all producers together have reached their memory
  * limit. */
 #define PRODUCER_WINDOW_MIN 8
@@ -29,8 +29,8 @@ struct leader_queue;
 /* Marks all producers of the queue as idle, when this node becomes the leader. */
 void producers_begin(struct broker *b, struct leader_queue *lq);
 /* Deletes the producers that have been idle for dedup-window-secs, and empties the
- * windows of connected producers that have stored nothing for that time. Performs a
- * bounded amount of work and schedules the next call. */
+ * in-flight windows of connected producers that have stored nothing for that time.
+ * Performs a bounded amount of work and schedules the next call. */
 void producers_expire(struct broker *b, struct leader_queue *lq);
 
 /* Returns 0 if the login may open or resume its producer. Returns FAILURE_NO_MEMORY if
@@ -48,8 +48,8 @@ bool producer_reattach(struct client *c, const struct login_token *token);
 void producer_detach(struct broker *b, struct client *c);
 
 /* Completes the sequence fields of a new publish of the client's producer. If the
- * windows have reached their memory limit, it raises `forgotten` so that this window
- * does not grow. */
+ * in-flight windows have reached their memory limit, it raises `forgotten` so that this
+ * in-flight window does not grow. */
 void producer_complete_sequence(const struct broker *b,
                                 const struct client *c,
                                 struct producer_sequence *sequence);

@@ -62,7 +62,8 @@ struct reads {
 /* Initializes the scheduler with all slots free. */
 void reads_init(struct reads *reads);
 
-/* Returns how many slots of the class are free. */
+/* Returns how many slots of the class are free, or 0 if a read of the class is
+ * queued. */
 uint32_t reads_free_slots(const struct broker *b, enum read_class class);
 
 /* Starts an idle read. The caller must have set class, request (except for its id),

@@ -1,4 +1,4 @@
-/* Merges the trees of resident messages with a window of paged-out messages
+/* Merges the trees of resident messages with a scan window of paged-out messages
  * (broker/scan_window.h), and pages in the messages that the caller selects. */
 #include "broker/scan.h"
 
@@ -17,7 +17,8 @@ struct visit {
     struct broker *b;
     scan_visit_cb *visit_cb;
     void *ctx;
-    struct bytes wanted; /* Pointers to the window entries that must be paged in. */
+    /* Pointers to the scan window entries that must be paged in. */
+    struct bytes wanted;
 };
 
 static struct stored_message

@@ -117,10 +117,13 @@ enum status scan_find(struct broker *b,
                       unsigned flags,
                       struct message **ret_message) MUST_USE;
 
-/* Returns true if m is a resident message, and false if it is a copy. */
+/* Returns true if m is a resident message, and false if it is a temporary copy of a
+ * paged-out message. */
 bool scan_is_resident(const struct message *m);
 
-/* Frees m if it is a copy. m may be NULL. Call it before the state changes. */
+/* Releases a message from scan_find() or SCAN_KEEP. Frees m if it is a temporary copy
+ * of a paged-out message, and does nothing if m is resident or NULL. Call it before any
+ * operation changes the replicated state. */
 void scan_release(struct broker *b, struct message *m);
 
 /* Returns the error code (rpc/error.h) for a status from a function in this header, or 0

@@ -1,13 +1,13 @@
-/* Fills windows from segment files.
+/* Fills scan windows from segment files.
  *
- * A new window lists the extents (byte ranges of segments) that may contain selected
- * ids, and sorts them from the near end of its range to the far end. It then reads them
+ * A new scan window lists the extents (byte ranges of segments) that may contain
+ * selected ids, and sorts them by id in the direction of the scan. It then reads them
  * in that order. It skips an extent whose ids lie outside the range, which shrinks as
- * the window fills.
+ * the scan window fills.
  *
- * The manifest has only one id range for each segment. While a window reads, it
+ * The manifest has only one id range for each segment. While a scan window reads, it
  * therefore records the id range of every ZONE_BYTES of the file in a zone map. Later
- * windows read only the zones that they need. */
+ * scan windows read only the zones that they need. */
 #include "broker/scan_window.h"
 
 #include "base/mem.h"
@@ -31,19 +31,19 @@
  * That can happen only if many dead-letter queues have a copy of the same topic
  * message. */
 #define ID_WINDOW_BYTES   (SCAN_IDS_MAX * BACKLOG_PAGE_BYTES)
-/* How long a window survives without a request, before and after its first use. */
+/* How long a scan window survives without a request, before and after its first use. */
 #define ABANDONED_MS      1000
 #define CACHED_MS         10000
 #define CHECK_MS          100
 
-/* A parked request repeats its scan every millisecond. If a window for receipt handles has
- * had no request for this long, the queue's next request may replace it. */
+/* A parked request repeats its scan every millisecond. If a scan window for receipt
+ * handles has had no request for this long, the queue's next request may replace it. */
 #define REPLACEABLE_MS 10
 
 static const unsigned SLOTS[SCAN_CLASSES] = {
     [SCAN_FOR_HANDLES] = 4, [SCAN_FOR_REQUEST] = WINDOW_SLOTS, [SCAN_FOR_TASK] = 4};
 
-/* The read rate of all windows of a class together, in bytes per microsecond. */
+/* The read rate of all scan windows of a class together, in bytes per microsecond. */
 static const unsigned BYTES_PER_US[SCAN_CLASSES] = {
     [SCAN_FOR_HANDLES] = 32, [SCAN_FOR_REQUEST] = 128, [SCAN_FOR_TASK] = 128};
 
@@ -74,15 +74,15 @@ struct scan_window {
     struct scan_selection selection;
     unsigned slot;
     struct timer timer;
-    /* ST_AGAIN while the window is being filled, ST_OK once it is complete, or the
+    /* ST_AGAIN while the scan window is being filled, ST_OK once it is complete, or the
      * error for its requester. */
     enum status status;
-    /* True once the filled window has been returned to a caller. */
+    /* True once the filled scan window has been returned to a caller. */
     bool is_used;
     bool is_shortened;     /* True if the far end of the range has moved. */
     uint64_t requested_ms; /* The monotonic time of the last request. */
-    /* The monotonic time since which the window has waited for its turn to read, or
-     * UINT64_MAX if it is not waiting. */
+    /* The monotonic time since which the scan window has waited for its turn to read,
+     * or UINT64_MAX if it is not waiting. */
     uint64_t waiting_ms;
     struct tree entries;
     uint64_t entry_bytes;
@@ -157,7 +157,7 @@ next_segment(const struct state *state,
     return NULL;
 }
 
-/* Returns true if the window can serve a request for the selection s. */
+/* Returns true if the scan window can serve a request for the selection s. */
 static bool
 serves(const struct scan_window *w, const struct scan_selection *s)
 {
@@ -269,7 +269,7 @@ remove_entry(struct scan_window *w, struct tree_node *node)
     mem_free(entry_of(node));
 }
 
-/* Shortens the range until the window is within its limits or has only one id. */
+/* Shortens the range until the scan window is within its limits or has only one id. */
 static void
 shorten(struct scan_window *w)
 {
@@ -287,7 +287,7 @@ shorten(struct scan_window *w)
     }
 }
 
-/* Adds a copy of a selected message to the window. */
+/* Adds a copy of a selected message to the scan window. */
 static void
 add_entry(struct scan_window *w, uint64_t segment, const struct stored_message *stored)
 {
@@ -306,7 +306,7 @@ add_entry(struct scan_window *w, uint64_t segment, const struct stored_message *
         w->status = ST_TIMEOUT;
 }
 
-/* --- Creating and freeing windows --- */
+/* --- Creating and freeing scan windows --- */
 
 static void
 add_extent(struct scan_window *w, const struct backlog_segment *g, struct zone zone)
@@ -408,10 +408,10 @@ scan_windows_drop(struct broker *b)
     b->scans = (struct scans){.window_count = 0};
 }
 
-/* --- Filling windows --- */
+/* --- Filling scan windows --- */
 
-/* Returns true if the reader has passed the last message of the extent that the window
- * needs. */
+/* Adds a message that was read to the zone map and, if it is selected, to the scan
+ * window. Returns true if the rest of the extent cannot contain a selected message. */
 static bool
 handle_message(struct broker *b,
                struct scan_window *w,
@@ -496,7 +496,8 @@ use_rate(const struct broker *b, uint64_t *until_us, uint64_t cost_us)
     *until_us = max_u64(*until_us, 1000 * b->clock.mono_ms) + cost_us;
 }
 
-/* Returns true if no other window of the class has waited longer for its turn to read. */
+/* Returns true if no other scan window of the class has waited longer for its turn to
+ * read. */
 static bool
 is_first_in_line(const struct broker *b, const struct scan_window *w)
 {
@@ -509,7 +510,8 @@ is_first_in_line(const struct broker *b, const struct scan_window *w)
     return true;
 }
 
-/* Fills a window within the read rate of its class. The windows of a class take turns. */
+/* Fills a scan window within the read rate of its class. The scan windows of a class
+ * take turns. */
 static void
 fill_in_turn(struct broker *b, struct scan_window *w)
 {
@@ -526,14 +528,16 @@ fill_in_turn(struct broker *b, struct scan_window *w)
     use_rate(b, until_us, (w->read_bytes - before) / BYTES_PER_US[w->selection.class]);
 }
 
-/* A window for a list of ids cannot be shortened, so it can exceed WINDOW_BYTES. */
+/* A scan window for a list of ids cannot be shortened, so it can exceed
+ * WINDOW_BYTES. */
 static bool
 is_oversized(const struct scan_window *w)
 {
     return w->selection.id_count > 0 && w->entry_bytes > WINDOW_BYTES;
 }
 
-/* Returns true if w must not grow now. Only the largest oversized window may grow. */
+/* Returns true if w must not grow now. Only the largest oversized scan window may
+ * grow. */
 static bool
 must_wait_for_memory(const struct broker *b, const struct scan_window *w)
 {
@@ -558,7 +562,7 @@ scan_window_step(struct broker *b, struct scan_window *w)
     if (w->status != ST_AGAIN)
         return;
     if (must_wait_for_memory(b, w)) {
-        /* The larger window may need this window's read slot and its turn. */
+        /* The larger scan window may need this scan window's read slot and its turn. */
         backlog_reader_release(b, &w->reader);
         w->waiting_ms = UINT64_MAX;
         return;
@@ -568,9 +572,10 @@ scan_window_step(struct broker *b, struct scan_window *w)
 
 /* --- Requests --- */
 
-/* Returns a slot for a new window, after freeing the least recently used window if
- * necessary. Returns WINDOW_SLOTS if the request must wait. A queue gets only one slot
- * of SCAN_FOR_HANDLES, so that its clients cannot delay those of all other queues. */
+/* Returns a slot for a new scan window, after freeing the least recently used scan
+ * window if necessary. Returns WINDOW_SLOTS if the request must wait. A queue gets only
+ * one slot of SCAN_FOR_HANDLES, so that its clients cannot delay those of all other
+ * queues. */
 static unsigned
 take_slot(struct broker *b, const struct scan_selection *s)
 {
@@ -682,8 +687,8 @@ selects_page(const struct scan_selection *s,
 }
 
 /* Encodes the page's messages as the segment will store them, and adds the selected
- * ones to the window. Reading them from the file instead would have to wait for their
- * commit, and the window might never catch up with further page-outs. */
+ * ones to the scan window. Reading them from the file instead would have to wait for
+ * their commit, and the scan window might never catch up with further page-outs. */
 static void
 add_page(struct scan_window *w,
          const struct queue *q,
@@ -721,8 +726,8 @@ scan_windows_before_page_out(struct broker *b,
         if (w == NULL || (w->status != ST_OK && w->status != ST_AGAIN) ||
             !selects_page(&w->selection, q, page))
             continue;
-        /* A window that was already returned to its caller is only a cache, so free it
-         * instead of updating it. */
+        /* A scan window that was already returned to its caller is only a cache, so
+         * free it instead of updating it. */
         if (w->is_used)
             window_free(b, w);
         else

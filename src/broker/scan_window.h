@@ -1,17 +1,19 @@
-/* Reads paged-out messages from backlog segments into windows, for broker/scan.h.
+/* Reads paged-out messages from backlog segments into scan windows, for broker/scan.h.
  *
- * A window is a cache of all paged-out messages that match a selection, which is an id
- * range or a short list of ids. The first request for a selection creates the window
- * and starts to fill it. The requester repeats its request until the window is
- * complete. Nobody owns a window, so a requester may disappear at any time. A window
- * that nobody requests is freed.
+ * A scan window is a cache of all paged-out messages that match a selection, which is
+ * an id range or a short list of ids. The first request for a selection creates the
+ * scan window and starts to fill it. The requester repeats its request until the scan
+ * window is complete. A requester does not own the scan window, so it may give up at
+ * any time. A scan window is freed when it is no longer requested.
  *
- * A window over an id range holds at most WINDOW_BYTES or LIMIT_BULK_MESSAGES messages.
- * If more messages match, the window shortens its range at the far end.
+ * A scan window over an id range holds at most WINDOW_BYTES or LIMIT_BULK_MESSAGES
+ * messages. The near end of the range is where the scan starts, and the far end is
+ * where it stops. If more messages match, the scan window shortens its range at the far
+ * end.
  *
- * Invariant W1: a complete window contains every paged-out message of its selection.
- * To keep this true, the pager reports each page-out. A window may also contain
- * messages that have left their segment, so its user must check the manifest.
+ * Invariant W1: a complete scan window contains every paged-out message of its
+ * selection. To keep this true, the pager reports each page-out. A scan window may also
+ * contain messages that have left their segment, so its user must check the manifest.
  *
  * Private to src/broker. Leader only. */
 #ifndef HF_BROKER_SCAN_WINDOW_H
@@ -21,7 +23,7 @@
 #include "queue/backlog.h"
 
 #define WINDOW_BYTES (4u << 20)
-#define WINDOW_SLOTS 8 /* The maximum number of windows in one enum scan_class. */
+#define WINDOW_SLOTS 8 /* The maximum number of scan windows in one enum scan_class. */
 #define ZONE_MAPS    256
 
 struct scan_window;
@@ -30,10 +32,11 @@ struct zone_map;
 struct scans {
     struct scan_window *windows[SCAN_CLASSES][WINDOW_SLOTS];
     uint32_t window_count;
-    /* For each class, the monotonic time in microseconds until which its windows have used
-     * up their read rate. */
+    /* For each class, the monotonic time in microseconds until which its scan windows
+     * have used up their read rate. */
     uint64_t reads_us[SCAN_CLASSES];
-    /* The same for the rate at which searches for receipt handles walk the manifest. */
+    /* The monotonic time in microseconds until which searches for receipt handles have
+     * used up their rate of examining manifest entries. */
     uint64_t walks_us;
     /* A cache of the id ranges within segments, indexed by segment id modulo
      * ZONE_MAPS. */
@@ -56,7 +59,7 @@ struct scan_selection {
     struct uuid ids[SCAN_IDS_MAX];
 };
 
-/* A stored message in a window. */
+/* A stored message in a scan window. */
 struct window_entry {
     /* The node in window_view.entries, which is ordered by id. */
     struct tree_node in_window;
@@ -68,18 +71,18 @@ struct window_entry {
     uint8_t encoded[];
 };
 
-/* The contents of a complete window. They are valid until the next call of a function
- * in this header. */
+/* The contents of a complete scan window. They are valid until the next call of a
+ * function in this header. */
 struct window_view {
     /* NULL if no segment can contain a selected message. */
     const struct tree *entries;
-    /* If set, the window ends at the id `horizon`, before the far end of the
+    /* If set, the scan window ends at the id `horizon`, before the far end of the
      * selection. */
     bool is_partial;
     struct uuid horizon;
 };
 
-/* Stores a view of a complete window that starts at or before the near end of the
+/* Stores a view of a complete scan window that starts at or before the near end of the
  * selection. Otherwise returns one of the errors of scan_range(). */
 enum status scan_window_request(struct broker *b,
                                 const struct scan_selection *selection,
@@ -90,16 +93,16 @@ enum status scan_window_request(struct broker *b,
 struct tree_node *
 scan_window_seek(const struct tree *entries, const struct uuid *id, bool is_backward);
 
-/* Continues to fill a window when its timer fires, or frees it if it is unused. */
+/* Continues to fill a scan window when its timer fires, or frees it if it is unused. */
 void scan_window_step(struct broker *b, struct scan_window *w);
 
-/* Adds the selected messages of a PAGE_OUT record to the windows. The pager must call
- * this just before backlog_page_out(). */
+/* Adds the selected messages of a PAGE_OUT record to the scan windows. The pager must
+ * call this just before backlog_page_out(). */
 void scan_windows_before_page_out(struct broker *b,
                                   const struct queue *q,
                                   const struct record_page_out *page);
 
-/* Frees all windows and cached id ranges when this node stops leading. */
+/* Frees all scan windows and cached id ranges when this node stops leading. */
 void scan_windows_drop(struct broker *b);
 
 #endif

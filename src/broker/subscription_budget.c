@@ -9,8 +9,8 @@
  * Stalled subscriptions can still use up the budget one after another, and they never give
  * memory back. A reserve beyond the budget keeps the other subscriptions working:
  *
- * - A subscription that has consumers may grow to a small part of the free reserve, so that
- *   it stays live during a burst.
+ * - A subscription that has consumers may grow to a small part of the free reserve, so
+ *   that it does not fall behind its topic during a burst.
  * - If all waiting messages are delayed or blocked by their keys, a subscription may grow
  *   while it is smaller than the free reserve, so that it finds later messages to deliver.
  * - A subscription without waiting messages may always accept more. Its messages in flight

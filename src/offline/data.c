@@ -408,8 +408,10 @@ data_repair(const struct data_options *options)
     }
     bool is_done = quarantine[0] != '\0' && code == EXIT_DONE;
     if (is_done && m.lost_first != 0) {
-        /* The node will delete the files that only the lost entries listed. It may also need
-         * files that it deleted after those entries. */
+        /* The repair has discarded log entries. At its next start, the node deletes the
+         * backlog files that those entries created, so preserve the files in the
+         * quarantine directory. The repaired state may also need files that the node
+         * deleted when it applied those entries, so report any missing files. */
         code =
             data_preserve_backlog(options->dir, quarantine) ? EXIT_DONE : EXIT_FAILED;
         (void)data_report_missing_backlog(&disk);

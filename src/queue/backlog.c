@@ -286,7 +286,7 @@ backlog_may_have_id(const struct backlog_segment *g, const struct uuid *id)
 }
 
 /* Estimates how many of a segment's remaining messages are not due at now_ms, by linear
- * interpolation between the two samples around that time. */
+ * interpolation between the two sampled ready times (g->samples) around now_ms. */
 static uint64_t
 estimate_delayed(const struct backlog_segment *g, uint64_t now_ms)
 {
@@ -308,7 +308,9 @@ estimate_delayed(const struct backlog_segment *g, uint64_t now_ms)
     double fraction =
         (double)(now_ms - due.ready_ms) / (double)(delayed.ready_ms - due.ready_ms);
     uint32_t between = delayed.number - due.number;
-    /* The two samples are the same message if the front is only a lower bound. */
+    /* `due` and `delayed` can have the same message number, because front.ready_ms can
+     * be earlier than the ready time of the first remaining message (see struct
+     * backlog_front). */
     uint32_t first_delayed =
         between == 0 ? delayed.number : due.number + 1 + (uint32_t)(fraction * between);
     return (uint64_t)(g->count - first_delayed) * g->left.messages /

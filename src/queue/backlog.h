@@ -13,11 +13,13 @@
  * The state contains only the manifest, which has one entry for each segment. A segment
  * leaves the manifest when its last message has left.
  *
- * The dispatch rule keeps the delivery order: a resident message is not delivered while a
- * segment's front sorts before it. A shared segment holds back all messages of its queue,
- * and a key segment holds back only the messages with its key. A BACKLOG_WAITING segment
- * holds nothing back until its front is due, and dead letters never do. The rule needs only
- * the manifest, so it is correct whatever the leader has paged out or in.
+ * The dispatch rule keeps the delivery order: a resident message is not delivered while
+ * a segment's front (its first remaining message) sorts before it. A shared segment may
+ * contain any message keys, and holds back all messages of its queue. A key segment
+ * contains one message key, and holds back only the messages with that key. A
+ * BACKLOG_WAITING segment holds nothing back until its front is due, and dead letters
+ * never do. The rule needs only the manifest, so it is correct whatever the leader has
+ * paged out or in.
  *
  * Invariants:
  *
@@ -74,7 +76,9 @@ struct backlog_leader_fields {
     uint64_t min_retained_ms;
     uint64_t min_ttl_end_ms;
     uint64_t append_batch; /* The batch that contains the last append. */
-    uint64_t used_ms;      /* When messages were last paged out to it or in from it. */
+    /* When the leader last paged messages out to this segment or in from it. Compaction
+     * waits until the segment has been unused for some time. */
+    uint64_t used_ms;
 };
 
 /* A segment's entry in the manifest.
@@ -118,8 +122,8 @@ struct backlog_segment {
         uint32_t number;
         uint64_t ready_ms;
     } samples[BACKLOG_SAMPLES];
-    /* A bitmap, indexed by message number, of the messages behind the front that have
-     * left. Its size is 0 if there are none. */
+    /* A bitmap, indexed by message number, of the messages after the front that have
+     * left the segment. Its size is 0 if there are none. */
     uint32_t gone_bytes;
     uint8_t gone[];
 };
@@ -218,8 +222,9 @@ bool backlog_precedes(const struct backlog_segment *g, const struct message *m);
  * or dead letter that is not in a subscription and not larger than BACKLOG_MESSAGE_BYTES. */
 bool backlog_can_page_out(const struct message *m);
 
-/* Returns true if m, a message of the segment's stream, sorts after the last message in the
- * segment's file. */
+/* Returns true if m, a message of the segment's stream, sorts after the last message in
+ * the segment's file. Dead letters have no order, so the result is always true for
+ * them. */
 bool backlog_sorts_after(const struct backlog_segment *g, const struct message *m);
 
 /* Returns true if a PAGE_OUT record may append `first`, a message of the segment's stream, to

@@ -71,8 +71,10 @@ report(struct state *s, const struct backlog_change *change)
         s->backlog_cb(s->backlog_ctx, change);
 }
 
-/* Reports a committed update if it concerns the segment's file, and releases the update's
- * references, including one to the old entry. */
+/* Finishes an update whose record has committed. If the update appends to the segment
+ * or removes it, calls state.backlog_cb so that the node changes the file. Then
+ * releases the appended bytes and the references to the old and new manifest
+ * entries. */
 static void
 commit(struct state *s, struct segment_update *update)
 {
@@ -394,8 +396,9 @@ count_remaining_before(const struct backlog_segment *g, uint32_t end)
     return count;
 }
 
-/* Removes the record's messages from the new entry's counters, and marks those that stay behind
- * the new front in its bitmap. Returns a static description of a mismatch, or NULL. */
+/* Removes the record's messages from the new entry's counters, and marks those that lie
+ * after the new front in its `gone` bitmap. Returns a static description of a mismatch,
+ * or NULL. */
 static const char *
 remove_paged_in(const struct record_page_in *page, struct segment_update *update)
 {
@@ -442,7 +445,7 @@ prepare_page_in(const struct queue *q,
         g->min_id = g->front.id;
     if (g->left.messages > 0 && g->left.messages < g->count - g->front.number)
         return backlog_segment_is_valid(g) ? NULL : "the segment's counters are wrong";
-    /* No message behind the front has left, so the entry needs no bitmap. */
+    /* No message after the front has left, so the entry needs no bitmap. */
     update->now = g->left.messages == 0 ? NULL : copy_segment(g, 0);
     backlog_segment_put(g);
     return update->now == NULL || backlog_segment_is_valid(update->now)
@@ -456,7 +459,8 @@ make_resident(struct state *s, struct queue *q, const struct stored_message *sto
     struct message *m = stored_message_load(s, q, stored);
     struct message_position position = message_position(m);
     m->state = MESSAGE_NONE;
-    /* A snapshot in progress has the message in its segment, so it must skip this copy. */
+    /* A snapshot in progress already includes this message, so it must skip the new
+     * resident copy. */
     m->snapshot_generation = s->snapshot_generation;
     s->has_damaged = s->has_damaged || m->is_damaged;
     message_move(s, m, &position, NULL);

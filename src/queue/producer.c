@@ -1,8 +1,9 @@
-/* Keeps each producer's window in a ring buffer that grows and shrinks by powers of two.
+/* Keeps each producer's in-flight window in a ring buffer that grows and shrinks by
+ * powers of two.
  *
- * Forgetting a publish only advances the start of the window. On the leader, the ring
- * retains the forgotten publishes until that change commits, so an undo record needs no
- * copy of them. */
+ * Forgetting a publish only advances the start of the in-flight window. On the leader,
+ * the ring retains the forgotten publishes until that change commits, so an undo record
+ * needs no copy of them. */
 #include "queue/producer.h"
 
 #include "base/mem.h"
@@ -113,7 +114,7 @@ resize(struct producer *p, uint32_t capacity)
 }
 
 /* Releases the slots before the ring position `first`, and shrinks the ring until more
- * than a quarter of it is in use. */
+ * than a quarter of it is in use or it has RING_MIN slots. */
 static void
 release_before(struct producer *p, uint32_t first)
 {

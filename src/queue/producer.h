@@ -1,15 +1,16 @@
 /* Stores the producers of a queue or topic. A producer is a publisher that numbers its
  * publishes, so that the leader recognizes a retry (holdfast-protocol(7), "Producers").
  *
- * A producer's window lists its stored publishes whose sequence numbers are above
- * `forgotten`, with their message ids. Each publish raises `forgotten` past the
- * publishes whose replies the client has received. The size of the window therefore
- * depends on the number of publishes in flight, and not on their rate.
+ * A producer's in-flight window lists its stored publishes whose sequence numbers are
+ * above `forgotten`, with their message ids. Each publish raises `forgotten` past the
+ * publishes whose replies the client has received. The size of the in-flight window
+ * therefore depends on the number of publishes in flight, and not on their rate.
  *
  * Invariants, which state_check() verifies:
  *
- *   The sequence numbers in a window increase, and all are above `forgotten`.
- *   A window has at most LIMIT_PRODUCER_WINDOW publishes.
+ *   The sequence numbers in an in-flight window increase, and all are above
+ *   `forgotten`.
+ *   An in-flight window has at most LIMIT_PRODUCER_WINDOW publishes.
  *
  * The operations ignore an unknown producer and a sequence number that is too low. The
  * log therefore still applies after an operator has skipped one of its records. */
@@ -18,9 +19,10 @@
 
 #include "queue/state.h"
 
-/* The memory that is accounted to a producer, without its window. */
+/* The memory that is accounted to a producer, without its in-flight window. */
 #define PRODUCER_COST_BYTES         256
-/* The memory that is accounted to one publish in a window, including unused slots. */
+/* The memory that is accounted to one publish in an in-flight window, including unused
+ * slots. */
 #define PRODUCER_PUBLISH_COST_BYTES 96
 
 struct undo_record;
@@ -36,8 +38,8 @@ struct producer_fields {
     uint64_t used_ms;    /* The time of the last login or stored publish. */
     /* The outcomes of the sequence numbers up to this one are no longer known. */
     uint64_t forgotten;
-    /* The window consists of the ring positions from `first` to `end` - 1. Positions
-     * wrap around at 2^32. */
+    /* The in-flight window consists of the ring positions from `first` to `end` - 1.
+     * Positions wrap around at 2^32. */
     uint32_t first;
     uint32_t end;
 };
@@ -68,14 +70,14 @@ enum producer_outcome {
     PRODUCER_FORGOTTEN,
 };
 
-/* Returns the number of publishes in the producer's window. */
+/* Returns the number of publishes in the producer's in-flight window. */
 static inline uint32_t
 producer_window_size(const struct producer *p)
 {
     return p->fields.end - p->fields.first;
 }
 
-/* Returns publish i of the window, counted from the oldest. i must be below
+/* Returns publish i of the in-flight window, counted from the oldest. i must be below
  * producer_window_size(). */
 static inline const struct producer_publish *
 producer_window_at(const struct producer *p, uint32_t i)
@@ -106,8 +108,8 @@ struct producer *
 producer_set(struct state *s, struct queue *q, const struct record_producer *fields);
 /* Removes the producer with this id. */
 void producer_delete(struct state *s, struct queue *q, const struct uuid *id);
-/* Adds a publish to the window of the producer that publish->producer names. If the
- * window is full, its oldest publish is forgotten. */
+/* Adds a publish to the in-flight window of the producer that publish->producer names.
+ * If the in-flight window is full, its oldest publish is forgotten. */
 void producer_add_publish(struct state *s,
                           struct queue *q,
                           const struct record_publish *publish);
@@ -116,7 +118,8 @@ void producer_add_publish(struct state *s,
 
 /* Rolls back an UNDO_PRODUCER record. */
 void producer_undo(struct state *s, const struct undo_record *undo);
-/* Commits an UNDO_PRODUCER record, which frees what only a rollback needed. */
+/* Commits an UNDO_PRODUCER record, and frees the memory that was kept for a
+ * rollback. */
 void producer_commit_undo(const struct undo_record *undo);
 
 /* Mixes the queue's producers into the digest h and returns the result. */

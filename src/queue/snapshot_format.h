@@ -49,8 +49,9 @@ enum snapshot_frame {
     /* What the notifications about a queue have already reported (struct notified).
      * This frame follows the queue's previous credentials. */
     SNAPSHOT_NOTIFIED = 19,
-    SNAPSHOT_BACKLOG = 20,  /* The manifest entry of one backlog segment. */
-    SNAPSHOT_PRODUCER = 21, /* A producer of the preceding queue, with its window. */
+    SNAPSHOT_BACKLOG = 20, /* The manifest entry of one backlog segment. */
+    /* A producer of the preceding queue, with its in-flight window. */
+    SNAPSHOT_PRODUCER = 21,
 };
 
 struct snapshot_counts {

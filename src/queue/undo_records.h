@@ -126,7 +126,7 @@ struct undo_record {
             /* The undo record owns the producer if `change` is PRODUCER_DELETED. */
             struct producer *producer;
             struct producer_fields old;
-            uint32_t first; /* The start of the window after the change. */
+            uint32_t first; /* The start of the in-flight window after the change. */
             enum producer_change change;
         } producer;
         struct {

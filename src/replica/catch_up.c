@@ -41,8 +41,8 @@ catch_up_incoming_cb(void *ctx, uint64_t offset, struct slice bytes)
  * commit can have relied on this node.
  *
  * If the node has stored no entry since it last installed a snapshot, it has already
- * waited for the segments with its own messages. It then installs the next snapshot at
- * once, so a busy leader cannot keep it waiting repeatedly. */
+ * waited for the segments that contain the messages it acknowledged. It then installs
+ * the next snapshot at once, so a busy leader cannot keep it waiting repeatedly. */
 static uint64_t
 acknowledged_ms(struct replica *r)
 {
@@ -74,7 +74,8 @@ is_known(const struct replica *r, const struct listed_segment *listed)
            g->size_bytes == listed->size_bytes && g->crc == listed->crc;
 }
 
-/* Takes the offered segments, and returns a job with those that are required. */
+/* Returns a job that lists the snapshot's segments that this node needs before the
+ * installation, and stores their total size in ret_bytes. Empties catch_up.offered. */
 static struct store_job *
 select_required(struct replica *r, uint64_t time_ms, uint64_t *ret_bytes)
 {

@@ -1,5 +1,6 @@
-/* Holds back a snapshot from the leader until this node has synced the backlog segments that can
- * contain its own messages (rule KEEP_COPY in docs/internals/raft.md).
+/* Holds back a snapshot from the leader until this node has synced the backlog segments
+ * that can contain messages from its own log (rule KEEP_COPY in
+ * docs/internals/raft.md).
  *
  * Installing a snapshot discards the node's log and state. A snapshot contains no paged-out
  * messages, so the node could otherwise give up a copy that a commit has relied on.
@@ -15,8 +16,8 @@
  * meantime, a majority has committed that removal without this node, and the segment is no
  * longer needed. The set of required segments therefore only shrinks.
  *
- * Nothing is stored about the wait. After a crash or a change of leader, it starts again with the
- * next snapshot and finds the files that it has already fetched.
+ * The node stores nothing about the wait. After a crash or a change of leader, the node
+ * starts again with the next snapshot and reuses the files that it has already fetched.
  *
  * The node installs the snapshot without some required segments, and logs snapshot.incomplete, in
  * two cases:

@@ -1,9 +1,10 @@
 /* Supplies the backlog store (replica/storage.h) with the committed appends and removals that
  * result from paging (queue/backlog.h).
  *
- * Unlike the archives, the backlog never relies on the peers. A snapshot finishes only when
- * all earlier appends are synced, so a node that cannot append keeps its log. Such a node
- * counts as having a full disk, and so does a node whose free space is low (store/space.c).
+ * Unlike the archive store, the backlog store never counts the peers' copies as a
+ * substitute for its own. A snapshot finishes only when all earlier appends are synced,
+ * so a node that cannot append keeps its log. Such a node counts as having a full disk,
+ * and so does a node whose free space is low (store/space.c).
  *
  * The module is inactive until a backlog segment or file exists. Private to src/replica.
  * Core thread only. */

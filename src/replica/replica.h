@@ -56,7 +56,8 @@ struct replica_load {
     /* "snapshot" or "replay" at startup, or "install" for a snapshot from the leader. */
     const char *stage;
     uint64_t done_bytes; /* The bytes that this stage has loaded. It starts at 0. */
-    uint64_t left_bytes; /* The bytes of the snapshot and the log that remain. */
+    /* The bytes of the snapshot and the log that are not loaded yet. */
+    uint64_t left_bytes;
 };
 
 struct replica_callbacks {

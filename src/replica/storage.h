@@ -51,8 +51,8 @@ struct storage_lack {
 struct storage_lack
 storage_find_lack(const struct replica *r, enum store_kind kind, uint64_t except);
 
-/* Returns true if the given node may have the only copy of an archive or backlog segment,
- * because storage_find_lack() finds another member. */
+/* Returns true if the given node may have the only copy of an archive or backlog
+ * segment, because storage_find_lack() finds that another member may lack segments. */
 bool storage_needs(const struct replica *r, uint64_t node);
 
 /* Asks a store for its status now. Returns a number that identifies this poll for
@@ -129,12 +129,14 @@ void storage_sync(struct storage *s);
 /* Returns true if the fsync from the last storage_sync() is complete. */
 bool storage_is_synced(const struct storage *s);
 
-/* Returns the peer's latest report with its history, or NULL if it has no recent report. */
+/* Returns the peer's latest report and the time since which its files have been intact,
+ * or NULL if it has no recent report. */
 const struct storage_peer *
 storage_find_peer(const struct replica *r, enum store_kind kind, uint64_t node);
 
-/* Returns a voter that should replace this leader because the leader lacks backlog segments, or 0.
- * That voter lacks none and has a healthy disk, so it has no reason to pass the leadership on. */
+/* Returns a voter that should replace this leader because the leader lacks backlog
+ * segments, or 0. That voter lacks no segment and has a healthy disk, so it has no
+ * reason to pass the leadership on. */
 uint64_t storage_better_leader(const struct replica *r);
 
 /* Processes an ARCHIVE_FRAME or BACKLOG_FRAME from a peer. body is borrowed. Returns

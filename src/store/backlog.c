@@ -24,7 +24,8 @@ append(struct segment_store *k,
     uint32_t crc_before = s->listed.crc;
     s->listed.size_bytes = c->offset + c->bytes->size;
     s->listed.crc = c->crc;
-    /* A peer that lacks the newest bytes of a growing segment is only lagging. */
+    /* Restart the wait before the segment is declared lost. A peer that lacks the
+     * newest bytes of a growing segment may only be lagging. */
     s->refused_ms = 0;
     /* A damaged Raft log (queue/salvage.h) can produce a corrupt body when it is replayed.
      * That body must not overwrite an intact copy in the file. */

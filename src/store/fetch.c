@@ -171,8 +171,9 @@ next_peer(struct segment_store *k, bool may_exist)
     }
 }
 
-/* Handles a chunk of a required segment. The file is written only when the copy is complete and
- * verified, and the segment's state does not change (require.c). */
+/* Handles a chunk of a segment that a snapshot from the leader requires. The file is
+ * written only when the copy is complete and verified, and the segment's state does not
+ * change (require.c). */
 static void
 receive_required(struct segment_store *k, struct slice chunk)
 {
@@ -357,7 +358,8 @@ fetch_step(struct segment_store *k)
 {
     if (k->fetch.segment != NULL)
         return request_chunk(k);
-    /* The other missing segments wait, because the node cannot catch up without these. */
+    /* Fetch the segments that a snapshot from the leader requires (require.c) before
+     * all other missing segments, because the node cannot catch up without them. */
     if (k->required.job != NULL)
         return require_step(k);
     if (!k->view.is_current ||

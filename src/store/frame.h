@@ -39,7 +39,9 @@ struct store_frame {
     /* For STORE_FRAME_CHUNK: the borrowed data, which is nonempty and within the
      * segment. */
     struct slice chunk;
-    uint64_t index; /* For STORE_FRAME_GONE: a log index that the peer has applied. */
+    /* For STORE_FRAME_GONE: a log index that the sender has applied. The receiver uses
+     * it to tell whether the segment was removed or the sender is only lagging. */
+    uint64_t index;
 };
 
 /* Returns the encoded frame body, which the caller owns. */

@@ -63,8 +63,8 @@ struct stored_segment {
     /* True if bytes from the Raft log could not be written or fsynced to this segment.
      * This delays sync jobs (invariant K2 in store.h). */
     bool has_failed_write;
-    /* True if the retries do not cover all of those bytes, so that only a successful
-     * verification can clear has_failed_write. */
+    /* True if the `retries` list does not cover all of the failed bytes, so that only a
+     * successful verification can clear has_failed_write. */
     bool is_beyond_retry;
 };
 
@@ -86,7 +86,8 @@ struct fetch {
     bool may_exist;
     /* True if no peer had an intact copy and partial copies are being requested. */
     bool is_merging;
-    /* True if the fetch is for the current segment of the store's requirement. */
+    /* True if the segment is fetched for a snapshot from the leader (struct
+     * requirement). */
     bool is_required;
     bool had_file;
     /* The chunks received so far from the current peer. They are collected here,
@@ -157,7 +158,8 @@ struct segment_store {
     struct store_files files;
     struct segment_store_callbacks callbacks;
     struct store_view view;
-    /* True if a backlog change or a listing has arrived after the view. */
+    /* True if a backlog change or a listing has arrived since `view` was last
+     * updated. */
     bool is_view_outdated;
     /* The store's status. Only the cumulative counters and file_bytes are kept up to
      * date here. */
@@ -285,7 +287,8 @@ void segments_prune(struct segment_store *k);
 void
 archive_write(struct segment_store *k, const struct store_entry *entries, size_t count);
 
-/* Appends to and deletes backlog segments as the committed changes specify. */
+/* Applies committed changes to the backlog files. Each change either appends bytes to a
+ * segment or deletes the segment. */
 void backlog_write(struct segment_store *k,
                    const struct backlog_change *changes,
                    size_t count);
@@ -393,7 +396,8 @@ void require_settle(struct segment_store *k);
  * reported that they lack it. */
 void require_postpone(struct segment_store *k, bool may_exist);
 
-/* Asks the view's peer_ahead, if there is one, whether the next few segments still exist. */
+/* Asks the peer k->view.peer_ahead whether the next few segments still exist, so that a
+ * node with a full disk can delete obsolete files. Does nothing if that field is 0. */
 void reclaim_query(struct segment_store *k);
 
 /* Deletes a segment if this STORE_FRAME_GONE reply proves that the cluster has removed it. */

@@ -72,8 +72,9 @@ struct store_view {
     bool is_current;
     /* The last log index that the node has applied. The store has received all writes up to it. */
     uint64_t index;
-    /* Backlogs only. If this node's disk is full, a peer that has applied more of the log, and
-     * otherwise 0 (store/reclaim.c). */
+    /* Backlogs only. The id of a peer that has applied more of the log than this node
+     * (store/reclaim.c). It is 0 if there is no such peer or this node's disk is not
+     * full. */
     uint64_t peer_ahead;
 };
 
@@ -118,12 +119,14 @@ struct store_status {
 enum store_job_kind {
     /* Writes the topic messages in the job's log entries to the archive files. */
     STORE_JOB_WRITE,
-    /* Appends to and deletes backlog files as the job's changes specify. */
+    /* Applies the job's changes, each of which appends bytes to a backlog file or
+     * deletes the file. */
     STORE_JOB_CHANGE,
     STORE_JOB_LIST,
-    /* Completes the files of the segments in the job's `listing`, which need not be sorted, ahead
-     * of the manifest (store/require.c). The job returns with the segments that no node has. It
-     * replaces an earlier job of this kind, and an empty listing withdraws the requirement. */
+    /* Fetches the segments in the job's `listing` before the store's manifest includes
+     * them (store/require.c). The listing need not be sorted. When the job returns, its
+     * listing contains only the segments that no node has. It replaces an earlier job
+     * of this kind, and an empty listing withdraws the requirement. */
     STORE_JOB_REQUIRE,
     /* Makes all earlier writes durable. If an earlier sync job is still pending, this
      * job replaces it. */

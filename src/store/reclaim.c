@@ -32,8 +32,9 @@ void
 reclaim_gone(struct segment_store *k, const struct store_frame *gone)
 {
     struct stored_segment *s = segment_find(k, gone->segment.name);
-    /* The peer must have applied the record that created the segment. That is certain only if the
-     * peer is ahead of the view and the store has learned nothing since the view. */
+    /* The peer must have applied the record that created the segment. That is certain
+     * only if the peer's index is above k->view.index, and the store has received no
+     * change or listing since k->view was updated. */
     if (s == NULL || s->listed.size_bytes == 0 || k->view.peer_ahead == 0 ||
         k->is_view_outdated || gone->index <= k->view.index)
         return;

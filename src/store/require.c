@@ -1,9 +1,10 @@
 /* Obtains the segments that a snapshot from the leader requires before it may be installed
  * (replica/catch_up.h).
  *
- * Those segments are not in the store's manifest yet, or are shorter there. They therefore do
- * not affect the states of store.h. The store only completes their files, and keeps all bytes
- * that its manifest does not account for until the requirement is withdrawn.
+ * Those segments are not in the store's manifest yet, or are shorter there. They
+ * therefore do not affect the segment states that store.h defines. The store only
+ * completes their files, and keeps all bytes that its manifest does not account for
+ * until the requirement is withdrawn.
  *
  * Each pass visits the remaining segments in order. A segment is settled when its file matches,
  * or when a peer reports that a committed record has removed it. */
@@ -52,8 +53,8 @@ require_progress_bytes(const struct segment_store *k)
     return k->required.settled_bytes + (is_fetching ? k->fetch.offset : 0);
 }
 
-/* Returns the job if no segment remains, or if all peers have lacked the remaining segments for
- * STORE_LOST_MS. Otherwise schedules the next pass. */
+/* Returns the job to the core thread if no segment remains, or if all peers have lacked
+ * the remaining segments for STORE_LOST_MS. Otherwise schedules the next pass. */
 static void
 end_pass(struct segment_store *k)
 {

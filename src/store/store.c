@@ -34,7 +34,8 @@ segment_store_free(struct segment_store *k)
     mem_free(k);
 }
 
-/* Writes the names of the first segments that are in the given state to ret_names. */
+/* Writes the names of up to STORE_LOST_NAMES segments that are in the given state to
+ * ret_names, in ascending order. */
 static void
 name_segments(const struct segment_store *k,
               enum segment_state state,
