@@ -37,8 +37,9 @@ enum rlog_change_state {
     /* Too few of the nodes that would be voters after the change are connected and up
      * to date to form a quorum. */
     RLOG_CHANGE_TOO_FEW,
-    /* Some members lack segment files (rlog_change.is_needed). A running node cannot be removed
-     * yet, and the addition of a voter is not complete. */
+    /* The change waits because a member may lack segment files (rlog_change.is_needed).
+     * While that is so, a running node is not removed, and the addition of a voter is
+     * not reported as complete. */
     RLOG_CHANGE_NEEDED,
     RLOG_CHANGE_LEADS, /* The node is the leader and must transfer leadership first. */
     /* The cluster is full, the address is invalid or in use, or the node is the last
@@ -52,8 +53,9 @@ struct rlog_change {
     /* The node's address, or NULL to leave it unchanged. Ignored for
      * RLOG_TARGET_REMOVED. */
     const char *address;
-    /* True if a member may lack segment files. For RLOG_TARGET_REMOVED, the node itself does not
-     * count. Ignored for RLOG_TARGET_STANDBY. */
+    /* True if a member may lack archive or backlog files, so that the change must wait
+     * (RLOG_CHANGE_NEEDED). For RLOG_TARGET_REMOVED, files that the departing node
+     * lacks do not count. Ignored for RLOG_TARGET_STANDBY. */
     bool is_needed;
 };
 

@@ -93,10 +93,10 @@ struct rlog_callbacks {
      * of 0 starts a new snapshot. The bytes are borrowed, and the snapshot as a whole is
      * not verified yet. This callback may be NULL. */
     void (*incoming_cb)(void *ctx, uint64_t offset, struct slice bytes);
-    /* Reports that the snapshot at `index` has arrived completely and is verified. If
-     * the callback returns true, the log holds the snapshot back until the caller calls
-     * rlog_install_held() (rule KEEP_COPY in docs/internals/raft.md). It may call
-     * rlog_last_command() and rlog_get_status(). This callback may be NULL. */
+    /* Reports that the leader's snapshot at `index` has arrived completely and is
+     * verified. If the callback returns true, the log postpones the installation until
+     * the caller calls rlog_install_held() (rule KEEP_COPY in docs/internals/raft.md).
+     * The callback may call rlog_last_command() and rlog_get_status(). It may be NULL. */
     bool (*hold_cb)(void *ctx, uint64_t index);
     /* Reports a fatal error, after which the caller must stop the node. ST_CONFLICT
      * means that locally committed entries contradict the leader's log. ST_CORRUPT
@@ -304,8 +304,9 @@ uint64_t rlog_snapshot_bytes(const struct rlog *r);
  * fatal. */
 void rlog_restored(struct rlog *r, enum status st, uint64_t now_ms);
 
-/* Returns true while the log holds back a snapshot from the leader (see hold_cb). The
- * log discards that snapshot if it stores an entry or is offered another snapshot. */
+/* Returns true while the installation of a snapshot from the leader is postponed (see
+ * hold_cb). Storing a new entry or receiving the offer of another snapshot discards the
+ * postponed snapshot. */
 bool rlog_is_holding(const struct rlog *r);
 
 /* Installs the snapshot that the log holds back, or discards it if its sender's term is

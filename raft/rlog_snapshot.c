@@ -339,9 +339,9 @@ incoming_complete(struct rlog *r)
     struct rlog_incoming *in = &r->incoming;
     if (!in->is_active || r->is_installing)
         return;
-    /* Installing the snapshot discards the log, which may be this node's only copy of
-     * data that the snapshot merely refers to (rule KEEP_COPY in
-     * docs/internals/raft.md). */
+    /* Installing the snapshot discards the log. The log may be this node's only copy of
+     * data that the snapshot refers to but does not contain, so the caller may postpone
+     * the installation (rule KEEP_COPY in docs/internals/raft.md). */
     in->is_held = r->callbacks.hold_cb != NULL &&
                   r->callbacks.hold_cb(r->callbacks.ctx, in->meta.index);
     if (!in->is_held && !r->is_stopped)

@@ -145,9 +145,10 @@ rlog_offer_replied(struct rlog *r,
         rlog_offer_stop(r, p);
         return;
     case RLOG_SNAPSHOT_DONE:
-        /* The Raft library need not be notified here. It learns that the transfer is
-         * complete from the peer's next AppendEntries result. If it has requested a newer
-         * snapshot in the meantime, it would wait for that one until its timeout. */
+        /* The Raft library learns from the peer's next AppendEntries result that the
+         * transfer is complete. If the library has requested a newer snapshot during
+         * the transfer, offer that snapshot now. Otherwise the library would wait until
+         * its request times out. */
         rlog_offer_stop(r, p);
         if (out->is_superseded && rlog_is_leader(r) &&
             out->term == raft_current_term(&r->raft))

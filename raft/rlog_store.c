@@ -16,8 +16,9 @@ rlog_store_entries(struct rlog *r,
                    uint32_t count)
 {
     assert(count > 0 && index <= r->log.last + 1 && !r->is_installing);
-    /* The caller decided from the log what a held snapshot must wait for. That decision
-     * does not cover these entries (rule KEEP_COPY in docs/internals/raft.md). */
+    /* Discard a snapshot whose installation is postponed (hold_cb). The caller chose
+     * the data to fetch before the installation by looking at the log, which did not
+     * have these entries yet (rule KEEP_COPY in docs/internals/raft.md). */
     if (rlog_is_holding(r))
         rlog_drop_incoming(r);
     /* Drop the entries that are being replaced. Their writes may still complete, but

@@ -1,8 +1,11 @@
-/* Maintains the indexes of the backlog manifest, and evaluates the dispatch rule.
+/* Maintains the indexes of the backlog manifest (the list of a queue's segment files),
+ * and decides whether a paged-out message must be delivered before a message in memory
+ * (the dispatch rule in queue/backlog.h).
  *
- * Each entry is in two trees of its queue. q->segments is ordered by id. q->streams is ordered
- * by stream and then by front, so the first entry of a stream is the only one that the
- * dispatch rule has to compare with a message. */
+ * Each manifest entry is in two trees of its queue. q->segments is ordered by id.
+ * q->streams is ordered by stream (the group of messages that may share a segment), and
+ * then by the segment's first remaining message. The dispatch rule therefore has to
+ * compare a message only with the first segment of a stream. */
 #include "queue/backlog.h"
 
 #include "base/mem.h"
@@ -192,7 +195,7 @@ backlog_next_in_order(const struct backlog_segment *g)
     return stream_segment_of(tree_next(&g->in_streams));
 }
 
-/* Returns the segment at `node` if it belongs to the stream, and otherwise NULL. */
+/* Returns the segment at a node of q->streams, or NULL unless it belongs to `stream`. */
 static struct backlog_segment *
 segment_in_stream(const struct tree_node *node, const struct backlog_stream *stream)
 {
@@ -285,8 +288,9 @@ backlog_may_have_id(const struct backlog_segment *g, const struct uuid *id)
     return uuid_compare(id, &g->min_id) >= 0 && uuid_compare(id, &g->max_id) <= 0;
 }
 
-/* Estimates how many of a segment's remaining messages are not due at now_ms, by linear
- * interpolation between the two sampled ready times (g->samples) around now_ms. */
+/* Estimates how many of a segment's remaining messages are still delayed at now_ms. The
+ * manifest has the ready times of only a few messages (g->samples), so this function
+ * interpolates linearly between the two that are on either side of now_ms. */
 static uint64_t
 estimate_delayed(const struct backlog_segment *g, uint64_t now_ms)
 {
@@ -308,9 +312,9 @@ estimate_delayed(const struct backlog_segment *g, uint64_t now_ms)
     double fraction =
         (double)(now_ms - due.ready_ms) / (double)(delayed.ready_ms - due.ready_ms);
     uint32_t between = delayed.number - due.number;
-    /* `due` and `delayed` can have the same message number, because front.ready_ms can
-     * be earlier than the ready time of the first remaining message (see struct
-     * backlog_front). */
+    /* `between` can be 0. front.ready_ms is only a lower bound (see struct
+     * backlog_front), so the first remaining message can be both the `due` sample and
+     * the `delayed` sample. */
     uint32_t first_delayed =
         between == 0 ? delayed.number : due.number + 1 + (uint32_t)(fraction * between);
     return (uint64_t)(g->count - first_delayed) * g->left.messages /
@@ -363,7 +367,8 @@ struct backlog_segment *
 backlog_first_due(const struct queue *q, struct slice key, uint64_t now_ms)
 {
     struct stream_key wanted = {(uint8_t)waiting_kind(q), 0, key};
-    /* Shared segments sort first, so they need no search. */
+    /* An empty key selects the shared segments, which may contain any message keys.
+     * They are at the start of the tree, so no search is needed. */
     struct backlog_segment *g = stream_segment_of(
         key.size == 0 ? tree_first(&q->streams)
                       : tree_lower(&q->streams, &wanted, false, compare_with_stream));

@@ -55,7 +55,9 @@ struct backlog_counts {
     uint32_t with_handle;
     uint32_t dead_for[DEAD_REASONS];
     uint32_t stored_bytes; /* The size of the messages in the file. */
-    uint32_t memory_bytes; /* The memory that they would use (message_cost_bytes()). */
+    /* The memory that the messages would use if they were paged in
+     * (message_cost_bytes()). */
+    uint32_t memory_bytes;
 };
 
 /* The leader's own notes about a segment. They are not replicated, but they survive changes
@@ -65,13 +67,16 @@ struct backlog_leader_fields {
     /* True if this leader created the segment in its current leader epoch and may append
      * to it (invariant P4). */
     bool is_open;
-    /* True if the last attempt to read the segment's front failed permanently. */
+    /* True if the last attempt to read the segment's first remaining messages failed
+     * permanently. */
     bool is_unreadable;
-    uint32_t
-        window_bytes; /* The read-ahead window of a key segment (broker/page_in.c). */
+    /* For a segment of a single message key: the bytes of that key's messages that the
+     * leader tries to keep in memory ahead of the consumers (broker/page_in.c). */
+    uint32_t window_bytes;
     /* The size that the segment had when the leader last searched it for expired
-     * messages, or 0. While the size is unchanged, the next two fields replace the
-     * entry's fields of the same name with tighter bounds. */
+     * messages, or 0. That search computed min_retained_ms and min_ttl_end_ms below.
+     * While the size is unchanged, the leader uses them instead of the less exact
+     * values in struct backlog_segment. */
     uint32_t checked_bytes;
     uint64_t min_retained_ms;
     uint64_t min_ttl_end_ms;
@@ -103,9 +108,9 @@ struct backlog_segment {
     uint64_t last_ready_ms; /* The ready time and order number of the last message. */
     uint64_t last_order;
     struct backlog_counts left;
-    /* The following ranges include every remaining message. They can be wider than
-     * necessary, because they do not shrink when messages leave. The exception is min_id,
-     * which follows the front if ids_ascend is set. */
+    /* The following minima and maxima are bounds for the remaining messages. They are
+     * not updated when messages leave, so they can be wider than necessary. The
+     * exception is min_id, which advances with front.id if ids_ascend is set. */
     struct uuid min_id;
     struct uuid max_id;
     bool ids_ascend; /* True if the file is also sorted by message id. */
@@ -113,7 +118,8 @@ struct backlog_segment {
      * dead-lettering. */
     uint64_t min_retained_ms;
     uint64_t max_retained_ms;
-    /* When the times to live end. A message to which none applies counts as UINT64_MAX. */
+    /* The earliest and latest time at which a message's time to live ends. A message
+     * without a time to live counts as UINT64_MAX. */
     uint64_t min_ttl_end_ms;
     uint64_t max_ttl_end_ms;
     /* The ready times of some messages in file order, for backlog_count_delayed(). */
@@ -149,23 +155,28 @@ struct backlog_segment *backlog_find(const struct queue *q, uint64_t id);
  * first one. An iteration by id can continue across paging operations. */
 struct backlog_segment *backlog_after(const struct queue *q, uint64_t after);
 
-/* Returns the segment of `stream`, or else of the next stream, whose front sorts first, or
- * NULL. Streams are ordered by kind, then by message key with shared segments first, and
- * then by priority. If `strictly` is true, skips the segments of `stream` itself. */
+/* Returns the first segment of `stream` (a group of messages that may share a segment).
+ * If that stream has no segment or `strictly` is true, returns the first segment of a
+ * later stream, or NULL if there is none.
+ *
+ * Streams are ordered by kind, then by message key with the empty key first, and then
+ * by priority. The segments of one stream are ordered by their first remaining
+ * messages. */
 struct backlog_segment *backlog_from_stream(const struct queue *q,
                                             const struct backlog_stream *stream,
                                             bool strictly);
 
-/* Returns the segment that follows g in the order of backlog_from_stream(), or NULL. The
- * segments of one stream are ordered by their fronts. */
+/* Returns the segment that follows g in the order of backlog_from_stream(), or NULL.
+ * The result may belong to a later stream. */
 struct backlog_segment *backlog_next_in_order(const struct backlog_segment *g);
 
 /* Returns the segment before g in the order of backlog_from_stream(), or NULL if g is the
  * first of its stream. */
 struct backlog_segment *backlog_previous_in_stream(const struct backlog_segment *g);
 
-/* Returns the last segment of a stream of waiting messages whose front sorts before m, or
- * NULL. m must belong to that stream. */
+/* Among the segments of `stream` whose first remaining message sorts before m, returns
+ * the last one, or NULL if there is none. m must be a waiting message that belongs to
+ * `stream`. */
 struct backlog_segment *backlog_last_before(const struct queue *q,
                                             const struct backlog_stream *stream,
                                             const struct message *m);
@@ -181,8 +192,9 @@ backlog_stream_key(const struct backlog_stream *stream)
 bool backlog_is_same_stream(const struct backlog_stream *a,
                             const struct backlog_stream *b);
 
-/* Returns the stream of a waiting message or a dead letter. If is_keyed is true, returns
- * the stream of its key segments, and otherwise the stream of the shared segments. */
+/* Returns the stream of m, which determines the segments that m can be paged out to. m
+ * is a waiting message or a dead letter. If is_keyed is true, those segments contain
+ * only m's message key. Otherwise they may contain any keys. */
 struct backlog_stream backlog_stream_of(const struct message *m, bool is_keyed);
 
 /* Returns true if the message with this number has not left the segment. */
@@ -206,14 +218,15 @@ uint64_t backlog_first_received_ms(const struct queue *q);
 
 /* --- The dispatch rule (backlog.c) --- */
 
-/* Returns the segment that must be read first to deliver waiting messages at now_ms, or NULL
- * if no segment holds anything back at that time. Considers the key segments of `key`, or the
- * shared segments if `key` is empty. */
+/* Returns the segment that must be paged in first to deliver waiting messages at
+ * now_ms, or NULL if no segment blocks a delivery at that time. Considers only the
+ * segments that are dedicated to the message key `key`. If `key` is empty, considers
+ * only the shared segments, which may contain any keys. */
 struct backlog_segment *
 backlog_first_due(const struct queue *q, struct slice key, uint64_t now_ms);
 
-/* Returns true if the segment's front sorts before the waiting message m. g may be NULL, and
- * the result is then false. */
+/* Returns true if the segment's first remaining message (g->front) sorts before the
+ * waiting message m. Returns false if g is NULL. */
 bool backlog_precedes(const struct backlog_segment *g, const struct message *m);
 
 /* --- State operations (backlog_ops.c) --- */
@@ -222,14 +235,14 @@ bool backlog_precedes(const struct backlog_segment *g, const struct message *m);
  * or dead letter that is not in a subscription and not larger than BACKLOG_MESSAGE_BYTES. */
 bool backlog_can_page_out(const struct message *m);
 
-/* Returns true if m, a message of the segment's stream, sorts after the last message in
- * the segment's file. Dead letters have no order, so the result is always true for
- * them. */
+/* Returns true if m sorts after the last message in the segment's file. m must belong
+ * to g->stream. Dead letters have no order, so the result is always true for them. */
 bool backlog_sorts_after(const struct backlog_segment *g, const struct message *m);
 
-/* Returns true if a PAGE_OUT record may append `first`, a message of the segment's stream, to
- * the segment. The segment must have space, and `first` must not sort before its last
- * message. The caller must also check invariant P4. */
+/* Returns true if a PAGE_OUT record whose first message is `first` may append to the
+ * segment. That requires that the segment has space and that `first` does not sort
+ * before the segment's last message. `first` must belong to g->stream. The caller must
+ * also check that this leader created the segment in its current epoch (invariant P4). */
 bool backlog_can_append(const struct backlog_segment *g, const struct message *first);
 
 /* Moves the resident messages that page->ids lists to a segment, and creates the segment if
@@ -265,17 +278,18 @@ struct page_in_builder {
     uint64_t memory_bytes; /* The memory that those messages will use. */
 };
 
-/* Starts a record for the segment that takes no message and leaves the front unchanged. The
- * caller frees builder->messages. */
+/* Starts an empty PAGE_IN record for the segment g. Add messages with page_in_add().
+ * The caller frees builder->messages. */
 void page_in_begin(struct page_in_builder *builder, const struct backlog_segment *g);
 
-/* Passes the next stored message that was read from the segment to the builder. Messages must
- * be passed in file order, starting anywhere. If is_wanted is true and the message has not
- * left the segment, the record takes it. The front advances as far as possible.
+/* Passes a stored message that was read from the segment to the builder. Messages must
+ * be passed in file order, starting anywhere. If is_wanted is true and the message has
+ * not left the segment, it is added to the record. The record's front (the position of
+ * the first message that will remain in the segment) advances as far as possible.
  *
- * Also pass the message after the last wanted one if it was read, because that makes the new
- * front exact. Returns false, and leaves the message in the segment, if it is wanted but the
- * record is full. */
+ * If the message after the last wanted one was read, pass it too, so that the new front
+ * has its exact sort key. Returns false if the message is wanted but the record is
+ * full. The message then stays in the segment. */
 bool page_in_add(struct page_in_builder *builder,
                  const struct backlog_segment *g,
                  const struct stored_message *stored,

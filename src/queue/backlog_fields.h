@@ -29,7 +29,8 @@ enum backlog_kind {
     BACKLOG_KINDS
 };
 
-/* A stream is the class of messages that may share a segment. */
+/* Identifies a stream, which is a group of a queue's messages that may be stored in the
+ * same segment. All messages of a segment belong to one stream. */
 struct backlog_stream {
     uint8_t kind;     /* An enum backlog_kind. */
     uint8_t priority; /* The priority for BACKLOG_WAITING, otherwise 0. */
@@ -40,13 +41,12 @@ struct backlog_stream {
     uint8_t key[LIMIT_KEY_BYTES];
 };
 
-/* The front of a segment, which is the place where reading continues. Every message
- * before the front has left the segment.
+/* The front of a segment is the position at which the next page-in starts to read.
+ * Every message before the front has left the segment.
  *
- * ready_ms, order and id describe the first message that remains. If the leader had not
- * read that message when it last moved the front, they describe a point just after the
- * previous message instead. No remaining message sorts before the front in either
- * case. */
+ * ready_ms, order and id normally describe the first remaining message. If the leader
+ * moved the front without reading that message, they are only a lower bound, just after
+ * the previous message. In both cases, no remaining message sorts before the front. */
 struct backlog_front {
     uint32_t offset; /* The byte offset of a stored message in the segment's file. */
     uint32_t number; /* The position of that message in the segment, counted from 0. */

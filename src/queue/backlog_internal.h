@@ -43,8 +43,8 @@ void backlog_apply_page_out(struct state *s,
  * match the queue, or NULL if it matches. */
 const char *backlog_mismatch(const struct queue *q, const struct record *record);
 
-/* Reports to state.backlog_cb that all segment files of q must be deleted. Call it when the
- * deletion of the queue is committed. */
+/* Calls state.backlog_cb for each segment of q, so that the node deletes the segment's
+ * file. Call this function when the deletion of the queue is committed. */
 void backlog_report_deleted(struct state *s, const struct queue *q);
 
 /* Makes the change in an UNDO_BACKLOG undo record final, and reports it to

@@ -18,8 +18,9 @@
 /* The result of an operation's first phase. */
 struct segment_update {
     struct backlog_segment *old; /* The current entry, or NULL for a new segment. */
-    struct backlog_segment
-        *now;              /* The next entry, or NULL if the segment ends. Owned. */
+    /* The entry that replaces `old`, or NULL if the segment is removed. The update owns
+     * a reference to it. */
+    struct backlog_segment *now;
     struct blob *appended; /* The bytes that a page-out appends, or NULL. Owned. */
 };
 
@@ -30,7 +31,8 @@ update_discard(struct segment_update *update)
     blob_put(update->appended);
 }
 
-/* Returns an unlinked copy of an entry whose bitmap has gone_bytes bytes. */
+/* Returns a copy of a manifest entry. The copy is not in any tree, and its `gone`
+ * bitmap is truncated or extended to gone_bytes bytes. */
 static struct backlog_segment *
 copy_segment(const struct backlog_segment *g, uint32_t gone_bytes)
 {
@@ -123,7 +125,8 @@ backlog_undo(struct state *s, const struct undo_record *undo)
     struct segment_update update = {undo->backlog.old, undo->backlog.now,
                                     undo->backlog.appended};
     backlog_swap(s, undo->backlog.queue, update.now, update.old);
-    /* Both the manifest and the undo record had a reference to the new entry. */
+    /* Release the manifest's reference to the new entry. update_discard() releases the
+     * undo record's reference. */
     if (update.now != NULL)
         update.now->refs--;
     update_discard(&update);
@@ -164,7 +167,8 @@ backlog_can_append(const struct backlog_segment *g, const struct message *first)
     return g->size_bytes < BACKLOG_SEGMENT_BYTES && backlog_sorts_after(g, first);
 }
 
-/* Returns true if a message with this key belongs to the stream. m need not have a body. */
+/* Returns true if m, whose message key is `key`, may be stored in a segment of
+ * `stream`. The key is passed separately so that m does not need a body. */
 static bool
 is_in_stream(const struct backlog_stream *stream,
              const struct message *m,
@@ -260,8 +264,9 @@ append_message(struct segment_update *update,
     size_t body_at = stored_message_put(scratch, m, g->id, g->size_bytes, g->count);
     size_t done = 0;
     if (m->is_damaged) {
-        /* A single node found the body corrupt while it replayed its log. The segment's
-         * checksum must remain that of the original bytes. */
+        /* The body was corrupt when this node replayed its log (queue/salvage.h). Use
+         * the body's original CRC, so that the segment's checksum still matches the
+         * PAGE_OUT record. */
         g->crc = crc32c_join(crc32c(g->crc, scratch->data, body_at), m->fields.body_crc,
                              m->fields.body_size);
         done = body_at + m->fields.body_size;

@@ -29,8 +29,8 @@ struct keys {
     /* The sub-queues whose first message may be delivered once it is ready, ordered by
      * their sort_key. */
     struct tree eligible;
-    /* The sub-queues of an `ordered` queue that wait for a shared segment, by the order number
-     * of their first message. */
+    /* If key-mode is `ordered`, the sub-queues in the state SUBQUEUE_PARKED, sorted by
+     * the order number of their first message. */
     struct tree parked;
     uint64_t members;
 };
@@ -46,10 +46,15 @@ struct sort_key {
 };
 
 enum subqueue_state {
-    SUBQUEUE_BLOCKED,  /* Its key has too many messages in flight. It is in no tree. */
-    SUBQUEUE_ELIGIBLE, /* It is in the `eligible` tree. */
-    SUBQUEUE_PARKED,   /* It waits for a shared segment, in the `parked` tree. */
-    SUBQUEUE_PAGED,    /* It waits for one of its key's segments. It is in no tree. */
+    /* The message key has too many messages in flight. The sub-queue is in no tree. */
+    SUBQUEUE_BLOCKED,
+    SUBQUEUE_ELIGIBLE, /* The sub-queue is in the `eligible` tree. */
+    /* An earlier message is paged out in a segment that may contain any message keys.
+     * The sub-queue is in the `parked` tree. */
+    SUBQUEUE_PARKED,
+    /* An earlier message is paged out in a segment that contains only this message key.
+     * The sub-queue is in no tree. */
+    SUBQUEUE_PAGED,
 };
 
 struct subqueue {
@@ -473,7 +478,8 @@ keys_free(struct keys *keys)
 
 /* --- Message selection --- */
 
-/* Returns true if one of the key segments of m's message key precedes m. */
+/* Returns true if m must wait for an earlier message in a segment that contains only
+ * m's message key. */
 static bool
 is_behind_key_segment(const struct queue *q, const struct message *m, uint64_t now_ms)
 {
@@ -481,7 +487,8 @@ is_behind_key_segment(const struct queue *q, const struct message *m, uint64_t n
            backlog_precedes(backlog_first_due(q, message_key(m), now_ms), m);
 }
 
-/* Returns the shared segment that holds messages back at now_ms, or NULL. */
+/* Among the shared segments, which may contain any message keys, returns the one that
+ * must be paged in first at now_ms. Returns NULL if none of them blocks a delivery. */
 static const struct backlog_segment *
 first_shared_segment(const struct queue *q, uint64_t now_ms)
 {
@@ -489,7 +496,8 @@ first_shared_segment(const struct queue *q, uint64_t now_ms)
                                 : backlog_first_due(q, slice_of(NULL, 0), now_ms);
 }
 
-/* Makes the parked sub-queues eligible that no longer wait for the shared segment. */
+/* Moves a parked sub-queue back to the `eligible` tree if the segment `shared` no
+ * longer precedes its first message. Does so for all sub-queues if `shared` is NULL. */
 static void
 unpark(struct keys *keys, const struct backlog_segment *shared)
 {

@@ -93,7 +93,8 @@ bool message_fields_are_valid(const struct message_fields *f);
 struct producer_sequence {
     uint64_t producer; /* The producer's number. */
     uint64_t seq;      /* The sequence number, or 0 if the publish has none. */
-    /* The producer forgets the outcomes of the sequence numbers up to this one. */
+    /* The leader need no longer recognize retries of the sequence numbers up to this
+     * one. */
     uint64_t forgotten;
 };
 

@@ -113,8 +113,8 @@ resize(struct producer *p, uint32_t capacity)
     p->capacity = capacity;
 }
 
-/* Releases the slots before the ring position `first`, and shrinks the ring until more
- * than a quarter of it is in use or it has RING_MIN slots. */
+/* Releases the slots before the ring position `first`. Then halves the ring's capacity
+ * while at most a quarter is in use, down to RING_MIN slots. */
 static void
 release_before(struct producer *p, uint32_t first)
 {

@@ -38,16 +38,17 @@ struct producer_fields {
     uint64_t used_ms;    /* The time of the last login or stored publish. */
     /* The outcomes of the sequence numbers up to this one are no longer known. */
     uint64_t forgotten;
-    /* The in-flight window consists of the ring positions from `first` to `end` - 1.
-     * Positions wrap around at 2^32. */
+    /* The producer's recent publishes (its in-flight window) occupy the positions from
+     * `first` to `end` - 1 of its ring buffer. Positions wrap around at 2^32. */
     uint32_t first;
     uint32_t end;
 };
 
 struct producer {
     struct tree_node in_producers; /* The node in q->producers, ordered by number. */
-    /* The value of uuid7_sequence() for `id`. PUBLISH records contain only the number,
-     * because they are copied to archives and the id is a secret. */
+    /* The producer's number, which is uuid7_sequence() of `id`. PUBLISH records
+     * identify the producer by this number, because they are copied to archives and
+     * `id` is a secret. */
     uint64_t number;
     struct uuid id;
     struct producer_fields fields;
@@ -64,7 +65,8 @@ struct producer {
 
 /* What a producer knows about one sequence number. */
 enum producer_outcome {
-    PRODUCER_NEW, /* The number is above that of every stored publish. */
+    /* The sequence number is above that of every stored publish. */
+    PRODUCER_NEW,
     PRODUCER_STORED,
     PRODUCER_OVERTAKEN, /* The publish was not stored, but a later one was. */
     PRODUCER_FORGOTTEN,

@@ -19,8 +19,8 @@ struct shared_body {
     /* The number of messages that use the blob, including messages that only the undo
      * log retains. */
     uint32_t message_count;
-    /* The number of those messages that are in a subscription, and not in a dead-letter
-     * queue or the undo log. */
+    /* The part of message_count that is in subscriptions. It excludes the messages in
+     * dead-letter queues and in the undo log. */
     uint32_t subscription_count;
     /* The generation number of the last snapshot that wrote the blob. */
     uint32_t snapshot_generation;

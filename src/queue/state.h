@@ -219,8 +219,9 @@ struct message *queue_message(const struct queue *q, const struct uuid *id);
 bool queue_may_have_moved(const struct state *s,
                           const struct queue *q,
                           const struct uuid *id);
-/* Returns true if no resident message in q has this id. If the id is above all others, as new
- * ids are, this avoids the cache misses of a hash lookup. */
+/* Returns true if none of q's messages in memory has this id. Paged-out messages are
+ * not checked. A new id is normally above all others, and the function then needs no
+ * hash lookup. */
 bool queue_id_is_free(const struct queue *q, const struct uuid *id);
 /* Returns the first node of the tree `ids` (q->messages or q->dead) whose message id is
  * at least *id, or NULL. If `strictly` is true, skips an exact match. */

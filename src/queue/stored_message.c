@@ -62,8 +62,9 @@ stored_message_put(struct bytes *out,
     if (message_was_delivered(m))
         snapshot_delivery_put(out, m);
     size_t fields_at = out->size;
-    /* A single node may find a body corrupt while it replays its log. The header must still be
-     * the one that it wrote originally, so the header does not record that damage. */
+    /* Encode the message without is_damaged, which a node sets if it finds the body
+     * corrupt while it replays its log. The encoding must equal the one that the node
+     * wrote originally. */
     struct message intact = *m;
     intact.is_damaged = false;
     snapshot_message_put(out, &intact);

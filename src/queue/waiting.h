@@ -44,7 +44,8 @@ struct message *waiting_first(const struct queue *q);
 /* Returns the waiting message after m, or NULL. */
 struct message *waiting_next(const struct message *m);
 
-/* Returns the first waiting message with this priority or a later one, or NULL. */
+/* Returns the first waiting message whose priority value is at least `priority`, or
+ * NULL. */
 struct message *waiting_first_of(const struct queue *q, uint8_t priority);
 
 /* Returns the last waiting message that has this priority and a ready time up to until_ms,

@@ -37,12 +37,13 @@ catch_up_incoming_cb(void *ctx, uint64_t offset, struct slice bytes)
     snapshot_scanner_feed(&r->catch_up.scanner, bytes, found_cb, &r->catch_up);
 }
 
-/* Returns the cluster time of the last entry that this node may have acknowledged, or 0 if no
- * commit can have relied on this node.
+/* Returns the cluster time of the last log entry that this node may have acknowledged
+ * to a leader. The node must fetch the segments with messages up to that time before it
+ * installs a snapshot.
  *
- * If the node has stored no entry since it last installed a snapshot, it has already
- * waited for the segments that contain the messages it acknowledged. It then installs
- * the next snapshot at once, so a busy leader cannot keep it waiting repeatedly. */
+ * Returns 0 if no segment is needed. That includes a node that has stored no entry
+ * since it last installed a snapshot, because it waited for the segments then. A busy
+ * leader therefore cannot make the node wait for one snapshot after another. */
 static uint64_t
 acknowledged_ms(struct replica *r)
 {
@@ -61,9 +62,9 @@ acknowledged_ms(struct replica *r)
     return time_ms;
 }
 
-/* Returns true if the store has already received all bytes of the segment, or knows
- * that it lacks them. On a leader, the manifest cannot show this, because it includes
- * uncommitted changes. */
+/* Returns true if this node's own manifest lists the segment with the same size and
+ * checksum. The backlog store then has the segment or knows that it is missing. Returns
+ * false on a leader, because a leader's manifest includes uncommitted changes. */
 static bool
 is_known(const struct replica *r, const struct listed_segment *listed)
 {
@@ -192,7 +193,9 @@ catch_up_watch(struct replica *r)
         return;
     if (c->step == CATCH_UP_IDLE || !rlog_is_holding(r->rlog)) {
         c->step = CATCH_UP_IDLE;
-        /* Withdraw the requirement once the store's own manifest covers the fetched files. */
+        /* Once the snapshot's index is applied, the node's own manifest protects the
+         * fetched files from deletion. An empty job tells the store to stop keeping
+         * unlisted files. */
         if (r->last_applied >= c->index)
             post_required(r, store_job_new(STORE_JOB_REQUIRE), 0);
         return;

@@ -47,11 +47,13 @@ struct catch_up {
     /* The backlog segments of the snapshot that is arriving, with the times of their oldest
      * messages in last_ms. An array of struct listed_segment. */
     struct bytes offered;
-    /* The index of the snapshot for which the store keeps files, or 0. */
+    /* The log index of the snapshot whose segments the backlog store must fetch and
+     * keep, or 0. */
     uint64_t index;
     uint64_t jobs;    /* The number of STORE_JOB_REQUIRE jobs that were posted. */
     uint64_t lacking; /* The number of required segments that no node has. */
-    /* The store's status reflects the current job once the poll with this number is done. */
+    /* The number of the first status poll (storage_has_polled()) that reports the
+     * progress of the latest STORE_JOB_REQUIRE. */
     uint64_t first_poll;
     uint64_t progress_bytes; /* The highest store_status.required_bytes so far. */
     uint64_t stalled_ms;     /* The time spent with a leader since the last progress. */

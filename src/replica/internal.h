@@ -33,8 +33,8 @@ struct restore {
     /* True once startup is complete. Snapshots then load incrementally. */
     bool is_open;
     uint64_t total; /* Snapshots from peers installed since startup. */
-    /* The size of the log after the snapshot at startup, and how much of it is
-     * applied. */
+    /* The bytes of log entries that followed the snapshot at startup, and how many of
+     * those bytes have been applied. */
     uint64_t replay_bytes;
     uint64_t replayed_bytes;
     /* The wall time at which the replica was opened. Older entries that the node

@@ -35,7 +35,8 @@ change_cb(void *ctx, const struct backlog_change *change)
         post_change(r, change);
 }
 
-/* Directs the state's changes to the store. Returns true if the store is active. */
+/* Registers the callback that passes committed segment changes to the backlog store,
+ * and activates the store if it is needed. Returns true if the store is active. */
 static bool
 connect_state(struct replica *r)
 {

@@ -83,8 +83,8 @@ send_frame(struct replica *r,
     r->callbacks.send_cb(r->callbacks.ctx, peer, &frame);
 }
 
-/* Returns true if the store has failed to write, and the node does not already count as full
- * for that reason. */
+/* Returns true if the store has failed to write. Returns false if the store also
+ * reports a full disk, because a full disk is handled separately. */
 static bool
 is_failing(const struct storage *s)
 {
@@ -262,9 +262,9 @@ storage_report(const struct replica *r, enum store_kind kind, uint64_t node)
     return peer == NULL ? NULL : &peer->report;
 }
 
-/* Returns true if the node may lack a segment that another node has. A peer's report counts only
- * if the peer can continue from this node's log, because a snapshot would list further
- * segments. */
+/* Returns true if `node` may lack a segment that another node has. That includes a peer
+ * that is too far behind to catch up from this node's log. Such a peer needs a
+ * snapshot, which may list segments that the peer's report does not cover. */
 static bool
 may_lack(const struct replica *r,
          enum store_kind kind,

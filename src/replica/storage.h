@@ -20,8 +20,8 @@
 
 #define STORAGE_BUSY_BYTES (32u << 20)
 #define STORAGE_MAX_BYTES  (96u << 20)
-/* A store counts as stalled if it has not responded or has failed to write for this long.
- * The value exceeds the lifetime of a report, so the peers have stopped relying on this
+/* A store counts as stalled if it has not responded or has failed to write for this
+ * long. A status report expires in less time, so the peers have stopped relying on this
  * node's store by then. */
 #define STORAGE_STALLED_MS 5000
 
@@ -41,8 +41,8 @@ storage_report(const struct replica *r, enum store_kind kind, uint64_t node);
 struct storage_lack {
     enum store_kind kind;
     uint64_t node; /* One of those members, or 0 if there is none. */
-    uint64_t
-        segments; /* The sum of the missing and suspect segments that they report. */
+    /* The total number of missing and suspect segments that those members report. */
+    uint64_t segments;
 };
 
 /* Finds the connected members, including this node but excluding `except`, that have a missing or
@@ -74,7 +74,8 @@ struct storage {
     enum store_kind kind;
     struct store_worker worker;
     bool is_active;
-    /* True once the Raft log has been replayed after startup (see struct store_view). */
+    /* True once the Raft log has been replayed after startup. The store receives this
+     * flag in struct store_view. */
     bool is_current;
     bool is_stalled;
     struct store_job *write; /* The write job being filled, or NULL. */
@@ -105,8 +106,8 @@ struct storage {
     } peers[RLOG_MEMBERS_MAX];
 };
 
-/* Activates the store if is_needed is true or the store has files. Returns true if the store
- * is active. A store without a worker never is. */
+/* Activates the store if is_needed is true or the store has files. Returns true if the
+ * store is active. A store whose `worker` is zeroed is never activated. */
 bool storage_activate(struct storage *s, bool is_needed);
 
 /* Returns the active store's write job, which has space for one more entry or change. The

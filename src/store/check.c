@@ -40,8 +40,8 @@ check_file(struct segment_store *k, const struct listed_segment *listed)
     return v.crc == listed->crc;
 }
 
-/* Updates the state of a segment after its file was compared with a manifest entry.
- * Returns true if the segment is intact. */
+/* Updates the state of a segment after a verification. is_matching tells whether the
+ * file matched the manifest entry `listed`. Returns true if the segment is intact. */
 static bool
 conclude(struct segment_store *k,
          struct stored_segment *s,

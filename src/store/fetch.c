@@ -171,9 +171,10 @@ next_peer(struct segment_store *k, bool may_exist)
     }
 }
 
-/* Handles a chunk of a segment that a snapshot from the leader requires. The file is
- * written only when the copy is complete and verified, and the segment's state does not
- * change (require.c). */
+/* Handles a fetched chunk of a segment that this node needs before it installs a
+ * snapshot from the leader (require.c). The chunks are collected in memory, and the
+ * file is written only when they are complete and verified. The segment's state does
+ * not change. */
 static void
 receive_required(struct segment_store *k, struct slice chunk)
 {
@@ -197,9 +198,12 @@ receive_required(struct segment_store *k, struct slice chunk)
     fetch_stop(k, s);
 }
 
-/* Handles the reply of a peer that has applied the log up to `index` and does not know the
- * segment. If the peer is ahead of the manifest that lists the segment, the cluster has removed it.
- * A required segment is then no longer needed, and any other segment must not be declared lost. */
+/* Handles STORE_FRAME_GONE, the reply of a peer that has applied the log up to `index`
+ * and does not know the segment.
+ *
+ * If the peer is ahead of the manifest that lists the segment, the cluster has removed
+ * the segment. A snapshot that waits for the segment (require.c) then no longer needs
+ * it. If the fetch was an ordinary repair, the segment must not be declared lost. */
 static void
 receive_gone(struct segment_store *k, uint64_t index)
 {

@@ -22,8 +22,9 @@ enum store_frame_type {
     /* Requests a chunk of whatever copy of the segment the peer has, even if that copy
      * is incomplete or corrupt. */
     STORE_FRAME_WANT_ANY = 5,
-    /* Replaces NONE if the peer has neither a file nor a manifest entry for a backlog segment. If
-     * the segment existed at or before the frame's index, a committed record has removed it. */
+    /* The peer has neither a file nor a manifest entry for the requested backlog
+     * segment. It sends this reply instead of STORE_FRAME_NONE. If the segment existed
+     * at or before the log index in the frame, a committed record has removed it. */
     STORE_FRAME_GONE = 6,
 };
 

@@ -86,8 +86,8 @@ struct fetch {
     bool may_exist;
     /* True if no peer had an intact copy and partial copies are being requested. */
     bool is_merging;
-    /* True if the segment is fetched for a snapshot from the leader (struct
-     * requirement). */
+    /* True if the node needs the segment before it can install a snapshot from the
+     * leader (require.c). */
     bool is_required;
     bool had_file;
     /* The chunks received so far from the current peer. They are collected here,
@@ -100,9 +100,11 @@ struct fetch {
 struct requirement {
     struct store_job *job; /* The job, or NULL if none is in progress. */
     size_t at; /* The position of the current segment in the job's listing. */
-    /* The number of segments that this pass has moved to the front of the listing. */
+    /* The number of segments that the current pass over the job's listing could not
+     * obtain. They are moved to the start of the listing for the next pass. */
     size_t postponed;
-    bool may_exist; /* True if a peer might have one of the postponed segments. */
+    /* True if a peer might have one of the segments that this pass could not obtain. */
+    bool may_exist;
     /* The time since which all peers have lacked all remaining segments, or 0. */
     uint64_t refused_ms;
     uint64_t pass_at_ms;
@@ -139,7 +141,8 @@ struct store_rules {
     /* If true, the store deletes files and abandons writes when its disk is full.
      * Otherwise it keeps everything and reports that it is full. */
     bool may_evict;
-    /* A fetch must leave this many sixteenths of the disk's margin free (space.c). */
+    /* The free disk space that a fetch must leave, in sixteenths of
+     * space_margin_bytes(). */
     uint32_t fetch_sixteenths;
     /* If more files than this need an fsync, the whole file system is synced instead. */
     size_t sync_files_max;
@@ -158,8 +161,8 @@ struct segment_store {
     struct store_files files;
     struct segment_store_callbacks callbacks;
     struct store_view view;
-    /* True if a backlog change or a listing has arrived since `view` was last
-     * updated. */
+    /* True if the store has received a backlog change or a copy of the manifest since
+     * `view` was last updated. view.index may then be too low. */
     bool is_view_outdated;
     /* The store's status. Only the cumulative counters and file_bytes are kept up to
      * date here. */
@@ -201,7 +204,8 @@ struct segment_store {
     uint64_t silent_until_ms;
     /* The following fields belong to require.c, which fetches segments for a snapshot. */
     struct requirement required;
-    /* If true, no file is deleted or truncated merely because the manifest does not list it. */
+    /* True while the store keeps files for a snapshot that is not installed yet. The
+     * store then retains the files and bytes that its manifest does not list. */
     bool keeps_unlisted;
     /* The name at which reclaim.c continues to look for obsolete segments. */
     struct segment_name reclaim_from;
@@ -210,7 +214,8 @@ struct segment_store {
      * writes and deletions. */
     struct store_space space;
     uint64_t space_at_ms; /* The time at which the free disk space is next measured. */
-    /* True if a file was deleted or truncated since space.c last fsynced the directory. */
+    /* True if a file was deleted or truncated after space_refresh() last fsynced the
+     * directory. Some file systems free the space only at that fsync. */
     bool has_removed;
     bool is_low; /* True if a store that cannot evict has too little free space. */
 };
@@ -266,9 +271,9 @@ void segment_event(struct segment_store *k,
                    const char *event,
                    const char *consequence);
 
-/* Records the size and checksum that the manifest lists for one segment, and returns the
- * segment. If is_trusted is set, a file that is long enough counts as intact until a read
- * or the scrub shows otherwise. */
+/* Records the size and checksum that the manifest lists for one segment, and returns
+ * the segment. If is_trusted is set, a file of at least that size counts as intact
+ * until a read or the periodic verification finds it corrupt. */
 struct stored_segment *segment_list(struct segment_store *k,
                                     const struct listed_segment *listed,
                                     bool is_trusted);
@@ -293,7 +298,8 @@ void backlog_write(struct segment_store *k,
                    const struct backlog_change *changes,
                    size_t count);
 
-/* Returns the segment with this name for write_gather(), and creates it if necessary. */
+/* Returns the segment with this name, and creates it if necessary. Pass the result to
+ * write_gather(). */
 struct stored_segment *write_target(struct segment_store *k, struct segment_name name);
 
 /* Collects committed bytes for a segment from write_target(). Consecutive ranges form a
@@ -392,12 +398,15 @@ uint64_t require_step(struct segment_store *k);
 /* Records that the current required segment is complete or no longer needed. */
 void require_settle(struct segment_store *k);
 
-/* Leaves the current required segment for the next pass. may_exist is false if all peers have
- * reported that they lack it. */
+/* Skips the segment that STORE_JOB_REQUIRE is working on, so that the next pass over
+ * the job's segments retries it. may_exist is false if all peers have reported that
+ * they lack the segment. */
 void require_postpone(struct segment_store *k, bool may_exist);
 
-/* Asks the peer k->view.peer_ahead whether the next few segments still exist, so that a
- * node with a full disk can delete obsolete files. Does nothing if that field is 0. */
+/* Asks a peer that has applied more of the log (k->view.peer_ahead) whether a few of
+ * this store's segments still exist, so that a node with a full disk can delete
+ * obsolete files. Each call continues with the next segments. Does nothing if there is
+ * no such peer. */
 void reclaim_query(struct segment_store *k);
 
 /* Deletes a segment if this STORE_FRAME_GONE reply proves that the cluster has removed it. */
@@ -425,8 +434,8 @@ enum status merge_copy(struct segment_store *k,
 /* Measures the free disk space if the last measurement has expired. */
 void space_refresh(struct segment_store *k);
 
-/* Returns the margin, which is the amount of free disk space from which the stores
- * derive their limits (space.c). */
+/* Returns the amount of disk space that the stores try to leave free for the Raft log.
+ * Each of their free space limits is a fraction of this margin (space.c). */
 uint64_t space_margin_bytes(const struct segment_store *k);
 
 /* Returns true if a fetch may use the disk space that the segment's file still needs. */

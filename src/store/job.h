@@ -53,9 +53,9 @@ struct store_listing {
     uint32_t next_queue;
     /* True if the listing is from the snapshot with which the node started. */
     bool is_from_startup;
-    /* True if this copy of the manifest is from a snapshot that a leader sent. It then
-     * includes every segment, and the store has received no log entries that
-     * are newer than the snapshot. */
+    /* True if this copy of the manifest is from a snapshot that a leader sent. In that
+     * case, the copy includes every segment, and the store has received no log entries
+     * that are newer than the snapshot. */
     bool is_from_install;
     /* For STORE_JOB_REQUIRE only. The log index of the snapshot that lists the segments. */
     uint64_t index;
@@ -103,8 +103,9 @@ struct store_status {
     struct segment_name missing[STORE_LOST_NAMES];
     uint64_t written_bytes_total; /* The bytes written from log entries. */
     uint64_t fetched_bytes_total;
-    /* The progress of the latest STORE_JOB_REQUIRE, in bytes that are verified, fetched or no
-     * longer needed. It decreases when a fetch fails. */
+    /* The progress of the latest STORE_JOB_REQUIRE, which obtains the segments for a
+     * snapshot. Counts the bytes that are verified, fetched or no longer needed. The
+     * count decreases when a fetch fails. */
     uint64_t required_bytes;
     uint64_t damaged_total; /* The number of files that failed verification. */
     uint64_t evicted_total; /* The number of files deleted to free disk space. */

@@ -32,9 +32,10 @@ void
 reclaim_gone(struct segment_store *k, const struct store_frame *gone)
 {
     struct stored_segment *s = segment_find(k, gone->segment.name);
-    /* The peer must have applied the record that created the segment. That is certain
-     * only if the peer's index is above k->view.index, and the store has received no
-     * change or listing since k->view was updated. */
+    /* A lagging peer does not know the segment either, so the reply counts only if the
+     * peer has applied the record that created the segment. That is certain if the
+     * peer's index is above this node's applied index (k->view.index), and the store
+     * has learned of no segment changes since that index was reported. */
     if (s == NULL || s->listed.size_bytes == 0 || k->view.peer_ahead == 0 ||
         k->is_view_outdated || gone->index <= k->view.index)
         return;

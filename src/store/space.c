@@ -31,9 +31,8 @@ space_margin_bytes(const struct segment_store *k)
     return part < MARGIN_BYTES ? part : MARGIN_BYTES;
 }
 
-/* Returns true if at least the given fraction of the margin, in sixteenths, would
- * remain free after size_bytes were written. A disk of unknown size always has
- * space. */
+/* Returns true if at least sixteenths / 16 of space_margin_bytes() would remain free
+ * after size_bytes were written. A disk of unknown size always has space. */
 static bool
 leaves_free(const struct segment_store *k, uint32_t sixteenths, uint64_t size_bytes)
 {
@@ -66,7 +65,8 @@ bool
 space_allows_fetch(const struct segment_store *k, const struct stored_segment *s)
 {
     uint64_t size_bytes = s->end > s->file_bytes ? s->end - s->file_bytes : 0;
-    /* The log cannot be trimmed until these bytes are stored, so they may use the margin. */
+    /* The Raft log cannot be trimmed until the failed write is repaired, so this fetch
+     * may use all free space. */
     if (s->has_failed_write && !k->rules->may_evict)
         return leaves_free(k, 0, size_bytes);
     if (size_bytes == 0)

@@ -106,7 +106,8 @@ write_bytes(struct segment_store *k,
     if (rest.size == 0)
         return ST_OK;
     if (offset + present < k->verification.offset)
-        /* The verification has already read bytes that now change. */
+        /* This write changes bytes that the background verification has already read,
+         * so cancel the verification. */
         check_stop(k, s);
     enum status st =
         k->files.write(k->files.ctx, s->listed.name, offset + present, rest);
@@ -169,8 +170,9 @@ write_retry_step(struct segment_store *k)
         k->retry_at_ms = k->now_ms + RETRY_MS;
         return k->retry_at_ms;
     }
-    /* Do not wait for a verification to clear has_failed_write, because the segment may
-     * also be corrupt beyond repair in another place. */
+    /* Clear has_failed_write as soon as the last retry has succeeded. A verification of
+     * the whole file might never succeed, because another part of the segment may be
+     * corrupt beyond repair. */
     if (s != NULL && s->retries > 0 && --s->retries == 0 && s->has_failed_write &&
         !s->is_beyond_retry) {
         write_set_failed(k, s, false);
@@ -323,9 +325,10 @@ write_sync_step(struct segment_store *k)
                 s->is_beyond_retry = true;
             fetch_later(k, s); /* Do not retry a failing disk immediately. */
         }
-        /* A membership change relies on the report that no segment is missing, so the names
-         * of fetched files must not wait for the next snapshot. If this call fails, the
-         * next sync job repeats it. */
+        /* Fsync the directory now instead of at the next snapshot, so that the fetched
+         * files survive a crash. A membership change relies on that once this store
+         * reports no missing segments. If the fsync fails, the next sync job repeats
+         * it. */
         if (k->sync == NULL && list_is_empty(&k->syncing) &&
             k->counts[SEGMENT_MISSING] == 0)
             (void)k->files.sync_names(k->files.ctx);
