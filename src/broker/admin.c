@@ -43,7 +43,9 @@ refuse(struct broker *b, struct client *c, struct request *r, unsigned code)
     reply_refuse(b, c, r, code, batch_barrier(b));
 }
 
-/* Rejects the request, or parks it if `code` stands for a scan that is still reading. */
+/* Rejects the request with the error `code`. If `code` is ADMIN_WAITS, parks the
+ * request instead, so that it is handled again while its messages are read from the
+ * disk (broker/parked.h). */
 static void
 refuse_or_park(struct broker *b, struct client *c, struct request *r, unsigned code)
 {

@@ -38,8 +38,9 @@ admin_find_message(struct broker *b,
         return FAILURE_NO_MESSAGE;
     if (command == ADMIN_HISTORY)
         flags |= FIND_DEAD;
-    /* A delete frees the message again, but a new dead letter stays resident. Like a publish, it
-     * must leave the last eighth of the memory for the page-in of consumers. */
+    /* Paging a message in to delete it uses no memory for long, but a message that is
+     * dead-lettered stays resident. Dead-lettering therefore must not use the last
+     * eighth of the memory, which is reserved for paging in messages for consumers. */
     bool lacks_memory = command == ADMIN_MOVETODLQ && pager_is_short_of_memory(b);
     if (command == ADMIN_DELMSG || command == ADMIN_DELDLQMSG ||
         (command == ADMIN_MOVETODLQ && !lacks_memory))
@@ -135,7 +136,7 @@ add_row_cb(void *ctx, struct message *m)
     struct reply *reply = page->reply;
     if (is_full(page))
         return SCAN_STOP;
-    /* The reply names the highest id that was examined. */
+    /* reply->id is the highest id examined. A backward scan visits that id first. */
     if (page->fields->examined++ == 0 || !page->fields->is_before)
         reply->id = m->id;
     if (!bulk_matches(&page->filter, m))
@@ -194,7 +195,8 @@ admin_read_list(struct broker *b, const struct leader_queue *lq, struct request 
         reply->is_detailed = fields->is_detailed;
         if (max == 0 || all == 0)
             return 0;
-        /* More messages can arrive while the request waits for paged-out ones. */
+        /* If the queue has paged-out messages, allocate a full page of rows, because
+         * more messages can arrive while the request waits for the disk. */
         size_t capacity = all < max && range.queue->counts.paged == 0 ? all : max;
         reply->rows = mem_try_calloc(capacity, sizeof *reply->rows);
         if (reply->rows == NULL)

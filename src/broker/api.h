@@ -63,8 +63,9 @@ void api_refuse(struct broker *b, struct api_request *request, unsigned code);
 void polls_serve(struct broker *b, struct leader_queue *lq);
 /* Sends an empty reply to a long poll that has timed out, and frees the poll. */
 void poll_end(struct broker *b, struct poll *poll);
-/* Serves the polls that wait for a page-in and can now get a full reply. If no further
- * page-in is expected, completes the short polls and lets the others wait as usual. */
+/* Replies to each receive request that waits for a page-in and can now get a full
+ * reply. If no further page-in is expected, requests without a wait time are completed,
+ * and the others continue as ordinary long polls. */
 void polls_after_page_in(struct broker *b, struct leader_queue *lq);
 /* Frees the long polls of a connection that has closed, without replying. */
 void poll_forget(struct broker *b, const struct rpc_msg *closed);

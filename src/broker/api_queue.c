@@ -155,7 +155,8 @@ set(struct broker *b, struct api_request *request)
 static void
 get(struct broker *b, const struct queue *q, struct api_request *request)
 {
-    /* The counters of a small queue must not include expired messages. */
+    /* If the queue has little data on disk, wait briefly until its expired messages are
+     * removed, so that the reported counters do not include them. */
     if (backlog_expiry_catch_up(b, leader_queue_of(q), parked_arrival_ms(b)) &&
         park_api(b, leader_queue_of(q), request, EXPIRY_WAIT_MS))
         return;

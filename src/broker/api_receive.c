@@ -20,11 +20,11 @@
 #include <assert.h>
 #include <string.h>
 
-/* How long a receive request without a wait time still waits if messages are ready but
- * cannot be delivered yet. Either they must be paged in, or deliveries to the client's node
- * are paused. The latter happens when an unresponsive node comes back, because its first
- * requests arrive before the pause ends. Without this wait, the client would see an empty
- * queue. */
+/* How long a receive request without a wait time is held if the queue has ready
+ * messages that cannot be delivered yet. Without this wait, the client would see an
+ * empty queue. There are two such cases: the messages must be paged in first, or
+ * deliveries to the client's node are paused. When an unresponsive node comes back, its
+ * first requests arrive before that pause ends. */
 #define SHORT_WAIT_SECS    1
 /* How long a request waits for a page-in if it could already get some messages. */
 #define FULL_REPLY_WAIT_MS 250
@@ -94,8 +94,10 @@ lease_messages(struct broker *b, const struct queue *q, struct api_request *requ
     return required_batch;
 }
 
-/* Returns the first ready resident message after `after`, or from the start if that is NULL,
- * that no paged-out message precedes. Visits at most *left messages and decreases *left. */
+/* Returns the next ready resident message that does not have to wait for a paged-out
+ * message, or NULL. Starts after the message `after`, or at the head of the queue if
+ * `after` is NULL. Visits at most *left messages, and subtracts their number from
+ * *left. */
 static const struct message *
 next_visible(const struct queue *q,
              const struct message *after,
@@ -215,8 +217,9 @@ is_of_conn(const void *key, const struct map_node *node)
     return own->conn == other->conn && own->origin == other->origin;
 }
 
-/* Makes the request wait in `list`, unless its gateway is paused. secs is the request's wait
- * time, which may be 0. */
+/* Turns the request into a poll that waits in `list`, or in lq->paused_polls if
+ * deliveries to the client's node are paused. secs is the request's wait time, which
+ * may be 0. */
 static void
 poll_begin(struct broker *b,
            struct leader_queue *lq,
@@ -297,7 +300,8 @@ poll_forget(struct broker *b, const struct rpc_msg *closed)
         rpc_free(&poll_take(b, poll_of(node))->rpc);
 }
 
-/* Moves the polls with this origin from a list to the place in front of `before`. */
+/* Takes the polls that came through the gateway `origin` out of the list `from`, and
+ * inserts them in front of the list node `before`. */
 static void
 move_polls(struct list *from, uint16_t origin, struct list_node *before)
 {
@@ -364,8 +368,9 @@ has_any(struct broker *b, const struct queue *q, const struct api_request *reque
                 : expiry_next_ready(b, leader_queue_of(q), NULL)) != NULL;
 }
 
-/* Returns true if the resident messages at the front are enough for a full reply. In a queue
- * with keys, this ignores whether their keys are blocked. */
+/* Returns true if the request can get a full reply from resident messages, without
+ * skipping a paged-out message. Messages whose message key is blocked are counted
+ * too. */
 static bool
 can_fill_reply(const struct broker *b,
                const struct queue *q,
@@ -378,7 +383,8 @@ can_fill_reply(const struct broker *b,
          count++) {
         m = next_visible(q, m, b->clock.time_ms, &left);
         if (m == NULL)
-            /* The search may have ended among messages that wait behind key segments. */
+            /* If the search reached its limit, it only saw messages that wait behind
+             * paged-out messages of their key. Later ones may be deliverable. */
             return left == 0;
         bytes += m->body->size;
     }

@@ -28,9 +28,8 @@
 #include "queue/message_history.h"
 #include "queue/waiting.h"
 
-/* Returns true if m is the message for which q issued the receipt handle, and has since
- * moved from q to another queue. m is a message of that other queue with the handle's
- * id, or NULL. */
+/* Returns true if m is the message for which q issued the receipt handle. The caller
+ * has found m, which may be NULL, under the handle's id in a queue other than q. */
 static bool
 is_moved_message(const struct message *m,
                  const struct queue *q,
@@ -49,11 +48,10 @@ is_moved_message(const struct message *m,
            (m->delivery.source_queue == q->number || msg_history_may_be_redriven(m));
 }
 
-/* Returns true if a message that q no longer contains is now resident in another
- * queue.
- *
- * Repeated deletes are common. They usually refer to a message that is newer than every
- * message that has moved out of q, and then need no search. */
+/* Returns true if the handle's message has moved from q to another queue and is
+ * resident there. Clients often repeat a delete, so the usual case avoids searching all
+ * queues: a message cannot have moved if it is newer than every message that has moved
+ * out of q. */
 static bool
 is_in_other_queue(const struct state *s,
                   const struct queue *q,
@@ -136,12 +134,13 @@ counts_as_gone(const struct broker *b,
     return !is_late_delete && message_is_expired(m, b->clock.time_ms);
 }
 
-/* The search for the paged-out messages of a request's handles. */
+/* The state of locate(), which searches the disk for the messages that a request's
+ * receipt handles refer to. */
 struct located {
     const struct broker *b;
     const struct queue *queue;
     const struct api_request *request;
-    /* For each handle, true if its message exists on disk and stays there. */
+    /* For each receipt handle, true if its message exists but was not paged in. */
     bool is_on_disk[API_ENTRIES];
 };
 

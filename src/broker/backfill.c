@@ -54,9 +54,9 @@ left_of(uint64_t max, uint64_t used)
     return max - min(max, used);
 }
 
-/* Returns how many messages and bytes the subscription can accept before it reaches a
- * fraction of its limits and of its share of the memory budget. `quarters` gives that
- * fraction, so 4 means the full limits.
+/* Returns how many more messages and bytes the subscription can accept. The result is
+ * bounded by quarters/4 of the subscription's limits and of its share of the memory
+ * budget (broker/subscription_budget.h).
  *
  * If more than half of the node's message memory is in use, the subscription's byte
  * limit drops to CROWDED_BYTES, because its backlog can wait in the archive instead. */
@@ -162,8 +162,9 @@ backfill_fini(struct broker *b, struct backfill *f)
     bytes_fini(&f->tail);
 }
 
-/* Requests a read of the topic's archive at this byte position, if a read slot is free.
- * Reading ahead occupies a slot continuously, so it never takes the last one. */
+/* Requests a read of the topic's archive at this byte position, if a read slot
+ * (broker/reads.h) is free. If is_ahead is true, the data is not needed yet. Such reads
+ * follow each other without a pause, so they never take the last free slot. */
 static void
 request_read(
     struct broker *b, struct backfill *f, uint64_t position, bool is_dry, bool is_ahead)

@@ -22,7 +22,8 @@ struct backfill {
     struct leader_queue *lq; /* The subscription. */
     struct timer *timer;     /* The owner's timer, which runs the next step. */
     struct read read;
-    /* Links the backfill into broker.backfills while its read is not idle. */
+    /* The node in the list broker.backfills. The backfill is in that list while `read`
+     * is in progress or holds data. */
     struct list_node in_backfills;
     /* The encoded messages that were published to the topic while the read was pending.
      * In the archive, they directly follow the range that is being read. */
@@ -83,8 +84,9 @@ void subscription_apply(struct broker *b,
                         const struct queue *q,
                         const struct subscription_fields *fields,
                         bool is_sync);
-/* Makes a subscription that is behind live again without the messages that it has not
- * reached, which do not count as missed. Does nothing if it is live or paused. */
+/* Makes a subscription that has fallen behind its topic skip to the topic's end, so
+ * that it receives new messages directly again. The skipped messages do not count as
+ * missed. Does nothing if the subscription is paused or is not behind. */
 void subscription_skip_lag(struct broker *b, const struct queue *q);
 /* Updates counters and schedules a dispatch after a message has entered a subscription.
  * ctx is the broker. */

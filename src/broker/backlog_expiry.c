@@ -23,7 +23,8 @@ struct expiry_times {
 };
 
 struct backlog_expiry {
-    /* The reader's segment is the one that the pass is reading or has last read. */
+    /* Reads the segment that is being checked. Between two segments, reader.segment is
+     * the id of the segment that was checked last. */
     struct backlog_reader reader;
     bool is_reading;
     /* The earliest start of a retention period and the earliest end of a time to live,
@@ -31,7 +32,8 @@ struct backlog_expiry {
     struct expiry_times earliest;
 };
 
-/* Returns true if a message of g with these times has expired at now_ms. */
+/* Returns true if a message in the segment g has expired at now_ms, given the start of
+ * its retention period and the end of its time to live in `times`. */
 static bool
 is_expired(const struct queue *q,
            const struct backlog_segment *g,

@@ -21,11 +21,13 @@
 struct broker;
 struct leader_queue;
 
-/* Drops the queue's expired segments, and starts a pass, which reads each of its partly
- * expired segments once. Starts no pass if one is already running. O(segments). */
+/* Drops the queue's fully expired segments. Unless a search is already running, also
+ * starts a background search that reads each partly expired segment once and deletes
+ * its expired messages. O(segments). */
 void backlog_expiry_begin(struct broker *b, struct leader_queue *lq);
 
-/* Continues the pass when TIMER_BACKLOG_EXPIRY fires. */
+/* Continues to read the queue's partly expired segments and to delete their expired
+ * messages. Call it when TIMER_BACKLOG_EXPIRY fires. */
 void backlog_expiry_step(struct broker *b, struct leader_queue *lq);
 
 /* Returns true if the queue has at most EXPIRY_SMALL_BYTES of segments, and they may

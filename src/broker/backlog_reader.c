@@ -9,8 +9,8 @@
 #define PREFIX_BYTES    8
 #define CHUNK_MIN_BYTES 256
 #define RETRY_MAX_MS    500
-/* The pause before the reader retries a header that is corrupt on all nodes. It is long
- * because each retry makes the store verify the whole file. */
+/* The delay before the reader rereads a message header that is corrupt on all nodes.
+ * The delay is long because each retry makes the store verify the whole file. */
 #define RETRY_LOST_MS   10000
 
 void
@@ -72,7 +72,8 @@ request_chunk(struct broker *b,
     read_start(b, &reader->read);
 }
 
-/* Makes sure that a read is pending or that the timer fires for a retry. */
+/* Starts to read the next chunk unless a read is pending. If a failed read may not be
+ * retried yet, sets the owner's timer to the time of the retry instead. */
 static enum reader_result
 await_chunk(struct broker *b,
             struct backlog_reader *reader,
@@ -149,7 +150,7 @@ backlog_reader_next(struct broker *b,
     assert(g->id == reader->segment);
     if (read->state == READ_DONE && read->bytes == NULL)
         on_unavailable(b, reader);
-    /* Each repetition skips at least one byte of the chunk. */
+    /* The loop ends because each iteration skips at least one byte of the chunk. */
     while (read->bytes != NULL && reader->offset < g->size_bytes) {
         uint32_t used = reader->offset - read->request.offset;
         struct slice rest =

@@ -78,9 +78,9 @@ add_match_cb(void *ctx, struct message *m)
     return search->is_dry ? SCAN_CONTINUE : SCAN_PAGE_IN;
 }
 
-/* Finds the matching messages up to result->last and makes them resident, unless is_dry
- * is true. Fills in the id range and count of found->fields. Has the errors of
- * scan_range(). */
+/* Finds the messages with ids up to result->last that match the bulk operation, and
+ * stores their id range and count in found->fields. Unless is_dry is true, also pages
+ * them in. Has the errors of scan_range(). */
 static enum status
 find_matches(struct broker *b,
              const struct queue *q,
@@ -314,8 +314,8 @@ run_step(struct broker *b,
     }
     if (!is_dry && purges_all(bulk))
         dropped = drop_segments(b, lq, bulk, &result->last);
-    /* If segments were dropped, this step must report them. The next step then waits for
-     * the scan or returns its error. */
+    /* If segments were dropped, return their message count even if the scan is not done
+     * or has failed. The next call repeats the scan. */
     enum status status = find_matches(b, q, bulk, is_dry, &found, result);
     if (is_dry || (status != ST_OK && dropped == 0))
         return status;

@@ -18,11 +18,14 @@
 #define STEP_SEGMENTS_MAX 1024
 
 struct compaction {
-    /* Reads the segment that is being emptied. Its segment is 0 if there is none. */
+    /* Reads the segment that is being emptied. reader.segment is 0 if there is none. */
     struct backlog_reader reader;
-    uint64_t examined;  /* The id of the last segment that the search has examined. */
-    uint64_t next_ms;   /* The earliest time for the next chunk. */
-    uint64_t neighbour; /* A small segment that must be compacted next, or 0. */
+    /* The id of the segment that was last checked for the need to compact it. */
+    uint64_t examined;
+    uint64_t next_ms; /* The earliest time for the next chunk. */
+    /* The id of the small segment that precedes the one being emptied, or 0. It is
+     * emptied next, so that page-out can combine the messages of both. */
+    uint64_t neighbour;
 };
 
 static struct compaction *

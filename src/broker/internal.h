@@ -94,10 +94,12 @@ struct leader_queue {
     /* The id of the last message that a receive with API_BROWSES examined. The next
      * such receive continues after it. */
     struct uuid browsed;
-    /* The pass over partly expired segments (broker/backlog_expiry.h), or NULL. */
+    /* The state of the search for expired paged-out messages (broker/backlog_expiry.h),
+     * or NULL. */
     struct backlog_expiry *backlog_expiry;
-    /* The last value of parking.pass at which a request with receipt handles still had
-     * to wait. */
+    /* The last retry pass (parking.pass) in which a parked request with receipt handles
+     * for this queue still had to wait. That pass skips the queue's other such
+     * requests. */
     uint64_t handles_pass;
     /* Links the queue into the list broker.dirty while a dispatch is scheduled for
      * it. */
@@ -226,8 +228,9 @@ struct broker {
     struct map polls;
     struct parking parking;
     struct scans scans;
-    /* The cluster time until which large queues have used up the read rate for expiry
-     * (broker/backlog_expiry.h). */
+    /* Limits the rate at which the segments of large queues are read to find expired
+     * messages (broker/backlog_expiry.h). Earlier reads have used up the rate until
+     * this cluster time. */
     uint64_t backlog_expiry_ms;
     struct origin origins[BROKER_ORIGINS];
     /* The last origin number given to a gateway. It is not reset when leadership

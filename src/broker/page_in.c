@@ -26,22 +26,25 @@
 
 #define FETCHES_MAX     16
 #define CHUNK_BYTES     (1u << 20)
-/* A fetch whose reads are at least this large keeps its unused data for LINGER_MS. */
+/* If a fetch reads chunks of at least LINGER_BYTES, it keeps the data that it did not
+ * page in for LINGER_MS, because that data is likely to be needed soon. */
 #define LINGER_BYTES    (256u << 10)
 #define LINGER_MS       100
-/* A segment is read when its front is due within LEAD_MS. The read then takes the messages
- * that are due within TAKE_MS, so that the next read is not needed at once. */
+/* A segment of delayed messages is read when its first remaining message is due within
+ * LEAD_MS. All messages that are due within TAKE_MS are then paged in, so that the next
+ * read is not needed at once. */
 #define LEAD_MS         1000
 #define TAKE_MS         3000
 #define CHECK_EVERY_MS  500
 #define BLOCKED_MS      50
-/* The problem "look-ahead" is reported for this long after the memory limit for
- * look-ahead last prevented a read. */
+/* When lack of memory stops the search on disk for unblocked message keys, the operator
+ * sees the problem "look-ahead" for this long. */
 #define REPORT_MS       30000
 /* Limits on the work in one step. */
 #define STEP_KEYS_MAX   64
 #define STEP_VISITS_MAX (1u << 15)
-/* The number of overlapping segments that are counted exactly. */
+/* merge_share_bytes() counts overlapping segments up to this number. If it reaches the
+ * number, it assumes that all segments of the queue overlap. */
 #define OVERLAPS_MAX    32
 
 struct fetch {
@@ -57,21 +60,22 @@ struct page_in {
      * is_in_keys is set. */
     struct backlog_stream next_key;
     bool is_in_keys;
-    /* The number of passes over the key streams that planning must still finish. It is
-     * 2 if a new pass was requested in the middle of the current one. */
+    /* How many more times planning must reach the end of the key streams. The value is
+     * 2 if a new pass over them was requested in the middle of the current pass. */
     unsigned key_passes;
-    /* The number of bytes that may be read for keys that have no resident message, and
-     * from the shared segments of a `fair` queue. It grows by half of the delivered
-     * bytes, so a busy key cannot starve the other keys. */
+    /* A read allowance that keeps a busy message key from starving the other keys. The
+     * allowance grows by half of the delivered bytes. It is spent on keys that have no
+     * resident message, and on the segments that all keys of a `fair` queue share. */
     int64_t share_bytes;
-    uint64_t delivered;   /* The value of totals.delivered that share_bytes includes. */
+    /* totals.delivered when share_bytes was last increased. */
+    uint64_t delivered;
     uint64_t progress_ms; /* When the last message was paged in, or reading began. */
-    /* The time of the last step if it left a consumer waiting for a read, and otherwise
-     * 0. */
+    /* The time of the last page_in_step() if a consumer was still waiting for a read
+     * afterwards, and otherwise 0. */
     uint64_t starved_ms;
     bool is_stepping;
-    /* True while deliver() runs if waiting requests should expect no more messages,
-     * because no read is in progress or the reads have stalled. */
+    /* Tells waiting requests to expect no more messages, because no read is in progress
+     * or the reads have stalled. Set only while deliver() runs. */
     bool is_finished;
 };
 
@@ -119,8 +123,8 @@ end_fetch(struct broker *b, struct leader_queue *lq, struct fetch *fetch)
     backlog_reader_init(&fetch->reader, READ_PAGE_IN, &lq->timers[TIMER_PAGE_IN]);
 }
 
-/* Returns a free fetch, ending one that only keeps unused data if necessary. Returns NULL
- * if all fetches are at work. */
+/* Returns a free entry of page_in.fetches. If there is none, frees an entry that has
+ * finished paging in and only caches data. Returns NULL if all entries are busy. */
 static struct fetch *
 free_fetch(struct step *s)
 {
@@ -145,13 +149,15 @@ request(struct step *s,
     if (fetch == NULL && (fetch = free_fetch(s)) == NULL)
         return;
     fetch->quota_bytes = max_u64(fetch->quota_bytes, quota_bytes);
-    /* The read should include the message after the last needed one. */
+    /* Read two average messages more, to include the message after the last needed
+     * one. */
     chunk_bytes += 2 * (uint64_t)g->left.stored_bytes / g->left.messages;
     backlog_reader_seek(s->b, &fetch->reader, g, g->front.offset,
                         (uint32_t)min_u64(chunk_bytes, CHUNK_BYTES));
 }
 
-/* Returns true if the front of `next` sorts before the last message of g. */
+/* Returns true if `next` is in the same stream as g, and its first remaining message
+ * sorts before the last message of g. */
 static bool
 overlaps(const struct backlog_segment *g, const struct backlog_segment *next)
 {
@@ -195,7 +201,8 @@ measure_before(struct resident_walk *walk,
         if (m == NULL)
             break;
         bool is_behind = backlog_precedes(g, m);
-        /* A redriven message can have a low id although it sorts behind the segment. */
+        /* A walk in id order must not stop at a redriven message, which can have a low
+         * id although it is delivered after the segment's first message. */
         if (is_behind &&
             (walk->index != WALK_IDS || uuid_compare(&m->id, &g->front.id) > 0))
             break;
@@ -206,10 +213,12 @@ measure_before(struct resident_walk *walk,
     return bytes;
 }
 
-/* Requests the segments of one stream, from g on, that are needed to fill the
- * read-ahead window. `bytes` is the size of the messages that are known to precede g,
- * and `walk` is at the first resident message that `bytes` does not include. Returns
- * the number of bytes that were requested from segments whose front is already due. */
+/* Requests page-ins from g and the following segments of its stream until the
+ * read-ahead window is full. Returns the number of bytes requested from segments whose
+ * first remaining message is already due.
+ *
+ * `bytes` is the size of the messages that are known to be delivered before those of g.
+ * `walk` is at the first resident message that `bytes` does not include. */
 static uint64_t
 plan_stream(struct step *s,
             const struct backlog_segment *g,
@@ -241,9 +250,9 @@ plan_stream(struct step *s,
     return due_bytes;
 }
 
-/* Adapts and returns the segment's own read-ahead window, before a new fetch. The
- * read-ahead window doubles if fetches follow each other quickly, and it shrinks if
- * they do not. */
+/* Adapts and returns the read-ahead window that is stored for the segment g. Call it
+ * before each new fetch from g. The window doubles if fetches follow each other
+ * quickly, and halves after a long pause. */
 static struct window
 adapt_window(const struct step *s, struct backlog_segment *g)
 {
@@ -267,10 +276,10 @@ reply_bytes(const struct step *s)
                : min_u64(API_ENTRIES * pager_average_bytes(s->q), LIMIT_RECEIVE_BYTES);
 }
 
-/* Requests the first due shared segment even if many resident messages sort before it.
- * This happens if a consumer cannot receive any of those messages, or if share_bytes
- * allows a read in a `fair` queue. In a queue with message keys, this search for other
- * keys is called look-ahead. */
+/* Requests a page-in from the first due segment that all message keys share, even if
+ * many resident messages sort before that segment. Does so only if a consumer cannot
+ * receive any resident message, or if share_bytes allows a read in a `fair` queue. In a
+ * queue with message keys, this search for other keys is called look-ahead. */
 static void
 plan_look_ahead(struct step *s)
 {
@@ -297,8 +306,9 @@ plan_look_ahead(struct step *s)
     (void)plan_stream(s, g, resident_walk_waiting(NULL), 0, window);
 }
 
-/* Plans the shared streams. The ready messages of more urgent priorities count towards
- * a stream's read-ahead window. */
+/* Requests the needed segments of each shared stream, which is a sequence of segments
+ * that is not specific to one message key. Ready messages of more urgent priorities
+ * count towards a stream's read-ahead window, because they are delivered first. */
 static void
 plan_shared(struct step *s)
 {
@@ -365,7 +375,8 @@ static void
 plan_keys(struct step *s)
 {
     struct page_in *in = s->in;
-    /* This is the last possible shared stream, so the key streams follow it. */
+    /* No shared stream sorts after this value, so a search from it finds the key
+     * streams. */
     const struct backlog_stream shared = {
         .kind = keys_keep_order(s->q) ? BACKLOG_ORDERED : BACKLOG_WAITING,
         .priority = UINT8_MAX};
@@ -412,11 +423,14 @@ plan(struct step *s)
 
 /* --- Fetching --- */
 
-/* Returns how much of its share of the node's memory the queue can still use for page-in. A
- * consumer that never acknowledges must not fill the memory of the whole node.
+/* Returns how many more bytes the queue may page in within its share of the node's
+ * memory. There are two limits:
  *
- * The size of the messages in flight is only an estimate, so the resident size has a limit too.
- * That limit is higher than the one for publishes, which therefore cannot block page-in. */
+ * - The messages in flight must fit into the share, so that a consumer that never
+ *   acknowledges cannot fill the memory of the whole node.
+ * - Their size is only an estimate, so the size of all resident messages is limited
+ *   too. This limit is higher than the one for publishes, so that publishes cannot
+ *   block page-in. */
 static uint64_t
 share_left_bytes(const struct broker *b, const struct queue *q)
 {

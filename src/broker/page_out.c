@@ -41,8 +41,8 @@ pageable_bytes(const struct leader_queue *lq)
     return min_u64(count * average, excess_u64(resident, lq->pager.floor_bytes));
 }
 
-/* Puts the queue into the lists from which page-out chooses, and returns its pageable
- * size. */
+/* Updates the queue's membership in pager.ranks and pager.deep, from which page-out
+ * chooses the next queue. Returns how many of the queue's bytes can be paged out. */
 static uint64_t
 rank_queue(struct broker *b, struct leader_queue *lq)
 {
@@ -136,8 +136,8 @@ try_next_queue(struct broker *b)
 {
     struct pager *p = &b->pager;
     uint64_t excess = excess_bytes(b);
-    /* Select at least a quarter of the budget even if the excess is small, so that the
-     * messages fill a segment. */
+    /* Select at least a quarter of the memory budget even if the node is only slightly
+     * above that budget, so that the messages fill a segment. */
     uint64_t wanted_bytes =
         min_u64(max_u64(excess, p->limits.budget_bytes / 4), BACKLOG_SEGMENT_BYTES);
     struct leader_queue *lq = excess > 0 ? pop_largest(p) : NULL;
@@ -156,9 +156,9 @@ try_next_queue(struct broker *b)
 
 /* --- Writing records --- */
 
-/* Returns true if the leader should append `first` and its successors to g. Delayed
- * messages are not appended to ready ones. A segment is sorted by ready time, so it
- * could then accept no more ready messages. */
+/* Returns true if the leader should append the selected messages, starting with
+ * `first`, to the segment g. Delayed messages are not appended to ready ones. A segment
+ * is sorted by ready time, so no ready message could be appended after them. */
 static bool
 accepts(const struct broker *b,
         const struct backlog_segment *g,
@@ -335,7 +335,9 @@ continue_selection(struct broker *b)
     return bytes;
 }
 
-/* Pages out up to quota_bytes. Returns true if more work may remain. */
+/* Pages out about quota_bytes of messages. Returns true if it stopped at this quota or
+ * at another limit on one iteration's work, and false if nothing is left to page
+ * out. */
 static bool
 page_out(struct broker *b, uint64_t quota_bytes)
 {

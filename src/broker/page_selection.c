@@ -20,8 +20,9 @@
 #define KEY_ATTEMPTS 8
 /* The number of messages that one selection may visit. */
 #define VISITS_MAX   (1u << 17)
-/* A stream is deep if it has more than the memory budget on disk, or at least this many
- * segments. */
+/* A stream counts as deep if its segments hold more than the memory budget, or if it
+ * has at least this many. A deep stream is paged out even while the node is below the
+ * budget. */
 #define DEEP_MAX     64
 
 struct selector {
@@ -65,7 +66,8 @@ first_segment(const struct queue *q, const struct backlog_stream *stream)
     return g != NULL && backlog_is_same_stream(&g->stream, stream) ? g : NULL;
 }
 
-/* Returns false if only deep streams may be paged out now, and this one is not deep. */
+/* Returns true if messages of this stream may be selected. If s->is_deep_only is set,
+ * the stream must be deep (see DEEP_MAX). */
 static bool
 is_allowed(const struct selector *s, const struct backlog_stream *stream)
 {
@@ -91,8 +93,9 @@ is_pageable(const struct selector *s, const struct message *m)
         return false;
     if (m->state == MESSAGE_DEAD || !keys_keep_order(s->q))
         return true;
-    /* In an `ordered` queue, a segment holds later messages back even before it is due. A
-     * message that was requeued or that has a long delay would be read again at once. */
+    /* In an `ordered` queue, a paged-out message blocks later messages even before it
+     * is due. A requeued message or one with a long delay therefore stays resident,
+     * because it would have to be paged in again at once. */
     return m->deliveries == m->delivery.deliveries_before &&
            m->ready_ms <= s->now_ms + 1000 * s->q->settings[SETTING_DELAY_SECS];
 }
@@ -123,9 +126,9 @@ is_in_front(const struct candidates *c, const struct message *m)
     return !sorts_after(m, c->front_end);
 }
 
-/* Returns true if m may be selected. A message that was read ahead can still move from a
- * shared segment to a key segment, but it never returns to a shared one while the queue has
- * consumers. */
+/* Returns true if m may be selected for page-out. While the queue has consumers, a
+ * message that was read ahead for them may be paged out only to a segment of its own
+ * message key, and not to a segment that all keys share. */
 static bool
 is_candidate(const struct selector *s,
              const struct candidates *c,
@@ -151,9 +154,9 @@ is_before_candidates(const struct selector *s,
            (c->is_delayed && m->ready_ms <= s->now_ms);
 }
 
-/* Adds candidates in descending order until they reach max_bytes, and returns their size.
- * Unless `after` is NULL, stops at the first message that does not sort after that
- * segment. */
+/* Adds messages of c to the selection in reverse delivery order until their size
+ * reaches max_bytes, and returns that size. If the segment `after` is not NULL, stops
+ * at the first message that does not sort after it. */
 static uint64_t
 collect(struct selector *s,
         struct candidates *c,
@@ -200,10 +203,10 @@ sort_selection(struct selection *selection, const struct candidates *c)
         qsort(all, count, sizeof *all, compare_orders);
 }
 
-/* Selects the candidates that can be appended to an existing segment, because they sort
- * after its last message. If they amount to less than append_bytes, selects the earlier
- * candidates instead, provided that those amount to more. Returns false if the result
- * is too small to page out. */
+/* Selects messages of c for page-out. Prefers the messages that sort after the end of
+ * an existing segment, because they can be appended to it. If those total less than
+ * append_bytes and the earlier messages total more, selects the earlier messages
+ * instead. Returns false if the selection is too small to page out. */
 static bool
 select_candidates(struct selector *s, struct candidates *c)
 {
@@ -217,8 +220,8 @@ select_candidates(struct selector *s, struct candidates *c)
      * would leave a few resident messages between g and the appended messages. */
     uint64_t bytes = g == NULL ? 0 : collect(s, c, g, 2 * s->wanted_bytes);
     /* If too few messages can be appended to g, try earlier messages for a new segment.
-     * For delayed messages, do so only when the node is above its memory budget. More
-     * of them have accumulated by then, so they form fewer overlapping segments. */
+     * For delayed messages, wait with this until the node is above its memory budget.
+     * More delayed messages have accumulated by then, so fewer segments overlap. */
     if (bytes < s->b->pager.limits.append_bytes &&
         !(c->is_delayed && s->is_deep_only)) {
         struct bytes tail = *messages;
@@ -338,8 +341,8 @@ sample_at(const struct selector *s, unsigned index)
     return CONTAINER_OF(node, struct message, in_waiting);
 }
 
-/* Returns the index of the largest size and sets that size to 0, or returns `count` if all
- * are 0. */
+/* Finds the largest element of `sizes`, sets it to 0 and returns its index. Returns
+ * `count` if all elements are 0. */
 static unsigned
 take_largest(uint64_t *sizes, unsigned count)
 {
@@ -423,8 +426,9 @@ select_large_key(struct selector *s, const struct message *const *samples)
     return false;
 }
 
-/* Returns true if look-ahead would immediately read ready messages back from a new shared
- * segment, because a consumer is waiting for a message key that is not blocked. */
+/* Returns true if ready messages that are paged out to a new shared segment would be
+ * paged in again at once. That happens if a consumer is idle because all resident
+ * messages have blocked keys, so that page-in searches the disk for other keys. */
 static bool
 would_read_back(const struct selector *s)
 {

@@ -166,8 +166,8 @@ broker_queue_paging(const struct queue *q)
     struct queue_paging paging = {.is_at_look_ahead_limit = false};
     if (lq == NULL)
         return paging;
-    /* A queue that has consumers is measured at least twice a second, so period_ms is close
-     * to the current time. */
+    /* period_ms serves as the current time here. It is recent, because pager_measure()
+     * runs at least twice a second for a queue that has consumers. */
     paging.is_at_look_ahead_limit = lq->pager.page_in != NULL &&
                                     lq->pager.period_ms < lq->pager.look_ahead_until_ms;
     for (struct tree_node *n = tree_first(&q->segments);

@@ -39,7 +39,8 @@ struct pager_limits {
     uint32_t min_messages; /* 16: the smallest read-ahead window in messages. */
     uint32_t key_bytes;    /* 64 KiB: the size at which a key gets key segments. */
     uint32_t append_bytes; /* 1 MiB: the smallest page-out below the budget. */
-    /* 256 MiB: the resident size at which a queue stops looking for other keys. */
+    /* 256 MiB: if a queue has this many resident bytes, it stops paging in more
+     * messages to find message keys that are not blocked. */
     uint64_t look_ahead_bytes;
     uint32_t compact_after_ms; /* 10 minutes. */
 };
@@ -51,7 +52,8 @@ struct selected_message {
     uint64_t order;
 };
 
-/* Messages of one stream that are being paged out, over several iterations. */
+/* The messages that are being paged out, which can take several iterations. They belong
+ * to one stream, which is a sequence of segments with a common delivery order. */
 struct selection {
     struct leader_queue *lq; /* NULL if there is no selection. */
     struct backlog_stream stream;
@@ -63,8 +65,8 @@ struct selection {
 /* The pager's state for the node. */
 struct pager {
     struct pager_limits limits;
-    /* All leader queues. Page-out measures them in passes, and rotates this list as it
-     * does so. */
+    /* All leader queues. Page-out measures the pageable size of a few queues in each
+     * iteration and rotates this list. One full rotation is called a pass. */
     struct list queues;
     /* The number of queues that the current pass has not measured. */
     uint32_t scan_left;
@@ -74,15 +76,17 @@ struct pager {
     uint64_t fixed_bytes;
     /* The queues that have messages to page out, by the logarithm of their size. */
     struct list ranks[PAGER_RANKS];
-    /* The queues that have more than the budget on disk (a deep backlog) and may have
+    /* The queues that are paged out early, even while the node is below its memory
+     * budget. Each has more than that budget on disk (a deep backlog), and may have
      * enough resident messages for another page-out. */
     struct list deep;
     struct selection selection;
     uint64_t stored_bytes;  /* broker_stored_bytes() after the previous iteration. */
     bool has_work;          /* True if page-out must continue in the next iteration. */
     uint64_t tick_in_bytes; /* The bytes paged in during this iteration. */
-    /* later_in_bytes counts the bytes that were paged in after the batch awaited_batch.
-     * When that amount reaches a limit, page-in pauses until the batch commits. */
+    /* These two fields limit uncommitted page-in. later_in_bytes counts the bytes that
+     * were paged in after the batch awaited_batch. When the count reaches a limit,
+     * page-in pauses until that batch commits. */
     uint64_t awaited_batch;
     uint64_t later_in_bytes;
     uint64_t wait_ms; /* See broker_page_in_wait_ms(). */
@@ -93,11 +97,11 @@ struct pager_queue {
     struct list_node in_queues;
     struct list_node in_rank;
     struct list_node in_deep;
-    /* The resident size at which page-out last found nothing to select, and the time
-     * until which that result is trusted. */
+    /* The queue's resident size when page-out last found no message to select. Until
+     * floor_until_ms, page-out assumes that this many bytes cannot be paged out. */
     uint64_t floor_bytes;
     uint64_t floor_until_ms;
-    /* Like floor_bytes, but for the page-out of deep streams below the budget. */
+    /* Like floor_bytes, but for the early page-out of the queues in pager.deep. */
     uint64_t deep_floor_bytes;
     uint64_t dead_segment; /* The segment that last received dead letters, or 0. */
 
@@ -159,7 +163,8 @@ bool pager_has_consumers(const struct broker *b, const struct leader_queue *lq);
  * no resident message can be delivered. */
 bool pager_is_starved(const struct broker *b, const struct leader_queue *lq);
 
-/* Returns true if the queue may hold more resident messages to find deliverable keys. */
+/* Returns true if the queue has memory left to page in more messages in search of
+ * message keys that are not blocked. */
 bool pager_may_look_ahead(const struct broker *b, const struct queue *q);
 
 /* Returns true if page-in must wait for a later iteration, because this iteration has paged in

@@ -80,8 +80,9 @@ park(struct broker *b,
      uint64_t max_ms)
 {
     struct parking *parking = &b->parking;
-    /* Reuse the current entry only for its own request. While the broker retries that
-     * request, it may also try to park another one, such as a long poll. */
+    /* If rpc is the request that is being retried, reuse its entry. During a retry, the
+     * broker may also park a different request, such as a long poll, which needs a new
+     * entry. */
     struct parked *p = parking->current_rpc == rpc ? parking->current : NULL;
     if (p == NULL) {
         if (is_full(parking, lq->queue->number, c != NULL))
@@ -173,8 +174,9 @@ pop_behind(struct parked *p)
     return CONTAINER_OF(mail, struct rpc_msg, mail);
 }
 
-/* Handles the entry's request and then those behind it, until one of them is parked.
- * Returns true in that case, and otherwise frees the entry. */
+/* Handles the parked request p again, and then the requests that its client sent after
+ * it. Returns true as soon as one of them is parked. Otherwise frees p and returns
+ * false. */
 static bool
 retry(struct broker *b, struct parked *p)
 {
@@ -216,10 +218,12 @@ queue_of_handles(const struct broker *b, const struct parked *p)
                : NULL;
 }
 
-/* A queue runs only one search for receipt handles at a time. If such a request still
- * has to wait, the pass therefore skips the queue's later requests with receipt
- * handles. No request that can be parked frees a client or a queue, so only the current
- * entry can leave the list. */
+/* A queue runs only one disk search for receipt handles at a time. If a request with
+ * receipt handles still has to wait, the loop therefore skips all later requests with
+ * receipt handles for the same queue.
+ *
+ * The iteration is safe because a retry can remove only its own entry from the list. A
+ * request that can be parked never frees a client or a queue. */
 void
 parked_retry(struct broker *b)
 {

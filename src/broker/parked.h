@@ -30,7 +30,8 @@ struct parking {
     struct list requests; /* The struct parked objects in order of arrival. */
     struct timer timer;
     uint64_t pass; /* Counts the passes over the list. */
-    /* The request that is being handled again and its entry, or NULL. */
+    /* The parked request that is being retried, and its element of `requests`. Both are
+     * NULL outside a retry. */
     const struct rpc_msg *current_rpc;
     struct parked *current;
 };

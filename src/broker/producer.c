@@ -16,8 +16,9 @@
 #define EXPIRY_EVERY_MAX_MS   20000
 #define EXPIRY_RECORDS_MAX    1024 /* The records that one expiry step may add. */
 #define EVICTIONS_MAX         16   /* The producers that one login may evict. */
-/* A producer is evicted for the size of its in-flight window only after it has been
- * idle this long, so that a client has time to reconnect. */
+/* When the producers' in-flight windows (queue/producer.h) use too much memory, only a
+ * producer that has been idle this long is evicted, so that its client has time to
+ * reconnect. */
 #define EVICT_WINDOW_AFTER_MS 30000
 /* The memory limit of all in-flight windows, unless the node has little memory. It also
  * bounds the time that snapshot_begin() needs to encode them. */
@@ -110,9 +111,10 @@ compare_use(const void *a, const void *b)
     return (x->number > y->number) - (x->number < y->number);
 }
 
-/* The idle time starts after the time that gateways have to reattach their clients. The
- * least recently used producers come first, because their clients are the least likely
- * to retry a publish. */
+/* A producer's idle time starts only after LIMIT_FAILOVER_WAIT_MS, which gives the
+ * gateways time to reattach their clients. The least recently used producers go to the
+ * front of the idle list, because their clients are the least likely to retry a
+ * publish. */
 void
 producers_begin(struct broker *b, struct leader_queue *lq)
 {

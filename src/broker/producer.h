@@ -47,9 +47,10 @@ bool producer_reattach(struct client *c, const struct login_token *token);
 /* Makes the client's producer idle. c->producer must not be NULL. */
 void producer_detach(struct broker *b, struct client *c);
 
-/* Completes the sequence fields of a new publish of the client's producer. If the
- * in-flight windows have reached their memory limit, it raises `forgotten` so that this
- * in-flight window does not grow. */
+/* Stores the number of the client's producer in the `sequence` of a new publish. If the
+ * in-flight windows of all producers have reached their memory limit, also raises
+ * sequence->forgotten, so that the new publish replaces the oldest one in the
+ * producer's window. A window below PRODUCER_WINDOW_MIN may still grow. */
 void producer_complete_sequence(const struct broker *b,
                                 const struct client *c,
                                 struct producer_sequence *sequence);

@@ -236,11 +236,11 @@ refuse(struct broker *b, struct client *c, struct request *r, unsigned code)
     reply_refuse(b, c, r, code, batch_required_for_read(b));
 }
 
-/* Handles a publish with a sequence number. Returns true if the caller must treat it like
- * any other publish. Otherwise this function has replied.
+/* Checks the sequence number of a publish. Returns true if the caller must continue
+ * with the publish as usual, and false if this function has replied.
  *
- * An overtaken publish is rejected, as its first attempt was, because storing it now
- * would break the order of the producer's messages. */
+ * If the publish was not stored but a later one of its producer was, the retry is
+ * rejected too. Storing it now would break the order of the producer's messages. */
 static bool
 admit_sequence(struct broker *b, struct client *c, struct request *r)
 {

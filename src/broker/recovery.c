@@ -34,8 +34,9 @@ broker_recovery_start(struct broker *b, uint32_t queue, uint64_t segment)
     r->progress = (struct recovery_progress){.queue = queue, .segment = segment};
     r->timer.kind = TIMER_RECOVERY;
     struct backlog_segment *g = find_segment(b, &r->progress);
-    g->leader.is_open =
-        false; /* The pager must add no messages that could be deleted unread. */
+    /* Prevent appends, because messages that are appended after the reader has finished
+     * would be deleted with the segment. */
+    g->leader.is_open = false;
     backlog_reader_init(&r->reader, READ_SCAN, &r->timer);
     backlog_reader_seek(b, &r->reader, g, g->front.offset, CHUNK_BYTES);
     r->reader.skips_corrupt = true;

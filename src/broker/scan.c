@@ -32,7 +32,8 @@ decode(const struct window_entry *entry)
     return stored;
 }
 
-/* Visits the entry's message unless it has left its segment. */
+/* Calls the scan's callback with a temporary copy of the paged-out message in this scan
+ * window entry. Skips a message that is no longer in its segment. */
 static enum scan_action
 visit_entry(struct visit *visit, const struct tree_node *node)
 {
@@ -68,8 +69,8 @@ compare_positions_cb(const void *a, const void *b)
     return (x->number > y->number) - (x->number < y->number);
 }
 
-/* Pages in as many of the first entries as fit into one record, and returns their
- * number. */
+/* Pages in messages from the start of `entries`, as long as they are in the same
+ * segment and fit into one PAGE_IN record. Returns their number. */
 static size_t
 page_in_some(struct broker *b, const struct window_entry *const *entries, size_t count)
 {
@@ -168,8 +169,8 @@ id_at(const struct tree_node *node, enum source source)
                : &CONTAINER_OF(node, struct message, in_ids)->id;
 }
 
-/* Returns the source whose next message is the nearest within the selection, or
- * SOURCES if there is none. */
+/* Returns the source whose next message comes first in the direction of the scan, or
+ * SOURCES if no source has another message in the selected id range. */
 static enum source
 nearest_source(struct tree_node *const next[SOURCES], const struct scan_selection *s)
 {

@@ -50,7 +50,8 @@ typedef enum scan_action scan_visit_cb(void *ctx, struct message *m);
 struct scan_range {
     enum scan_class class;
     const struct queue *queue;
-    /* If set, the scan visits q's own dead letters instead of its other messages. */
+    /* If set, the scan visits the dead letters stored in `queue` instead of its waiting
+     * and in-flight messages. */
     bool is_dead;
     /* If not NULL, the scan also visits this tree of resident messages. */
     const struct tree *also;

@@ -43,7 +43,8 @@
 static const unsigned SLOTS[SCAN_CLASSES] = {
     [SCAN_FOR_HANDLES] = 4, [SCAN_FOR_REQUEST] = WINDOW_SLOTS, [SCAN_FOR_TASK] = 4};
 
-/* The read rate of all scan windows of a class together, in bytes per microsecond. */
+/* The combined read rate of all scan windows in each enum scan_class, in bytes per
+ * microsecond. */
 static const unsigned BYTES_PER_US[SCAN_CLASSES] = {
     [SCAN_FOR_HANDLES] = 32, [SCAN_FOR_REQUEST] = 128, [SCAN_FOR_TASK] = 128};
 
@@ -88,7 +89,8 @@ struct scan_window {
     uint64_t entry_bytes;
     struct bytes extents; /* An array of struct extent. */
     size_t next_extent;
-    bool is_in_extent; /* True if the reader is positioned within the next extent. */
+    /* True if the reader has started on the extent at index next_extent. */
+    bool is_in_extent;
     struct backlog_reader reader;
     uint64_t read_bytes;
 };
@@ -182,7 +184,8 @@ find_zone_map(const struct broker *b, const struct backlog_segment *g)
     return map != NULL && map->segment == g->id && map->queue == g->queue ? map : NULL;
 }
 
-/* Returns the offset from which the map, which may be NULL, does not describe g. */
+/* Returns the file offset in the segment g at which the part that its zone map does not
+ * cover begins. `map` may be NULL. */
 static uint32_t
 unmapped_offset(const struct zone_map *map, const struct backlog_segment *g)
 {
@@ -190,7 +193,8 @@ unmapped_offset(const struct zone_map *map, const struct backlog_segment *g)
     return end > g->front.offset ? end : g->front.offset;
 }
 
-/* Adds a message to the segment's zone map if it is the first unmapped message. */
+/* Adds a message to the segment's zone map if it directly follows the part of the file
+ * that the map covers. */
 static void
 map_message(struct broker *b,
             const struct backlog_segment *g,
@@ -481,9 +485,10 @@ fill(struct broker *b, struct scan_window *w)
     }
 }
 
-/* Returns true if a rate limit allows no more work in this millisecond. until_us is the
- * time up to which earlier work has used the limit. The clock is constant during an
- * iteration, so this also limits each iteration. */
+/* Returns true if a rate limit allows no more work in this millisecond. Work is charged
+ * as time, and until_us is the monotonic time up to which earlier work has been
+ * charged. The clock does not advance during an event loop iteration, so the work of
+ * one iteration is limited too. */
 static bool
 is_used_up(const struct broker *b, uint64_t until_us)
 {
@@ -536,8 +541,8 @@ is_oversized(const struct scan_window *w)
     return w->selection.id_count > 0 && w->entry_bytes > WINDOW_BYTES;
 }
 
-/* Returns true if w must not grow now. Only the largest oversized scan window may
- * grow. */
+/* Returns true if w must stop reading to limit memory use. Among the scan windows for
+ * lists of ids that exceed WINDOW_BYTES, only the largest may grow. */
 static bool
 must_wait_for_memory(const struct broker *b, const struct scan_window *w)
 {
@@ -562,7 +567,8 @@ scan_window_step(struct broker *b, struct scan_window *w)
     if (w->status != ST_AGAIN)
         return;
     if (must_wait_for_memory(b, w)) {
-        /* The larger scan window may need this scan window's read slot and its turn. */
+        /* Give up w's read slot and its place in the read order, so that the larger
+         * scan window that w waits for can finish. */
         backlog_reader_release(b, &w->reader);
         w->waiting_ms = UINT64_MAX;
         return;
@@ -612,9 +618,10 @@ find_window(const struct broker *b, const struct scan_selection *s)
     return NULL;
 }
 
-/* Returns true if a search may walk the manifest now, and charges the walk to the rate limit.
- * Any consumer can send stale receipt handles, and a search for one may have to examine every
- * segment of every queue even if it then reads nothing. */
+/* Returns true if a search may examine the list of segments (the manifest) now, and
+ * charges that work to a rate limit. Only searches for receipt handles are limited. Any
+ * consumer can send a stale handle, for which the search may have to examine the
+ * manifest entries of all queues. */
 static bool
 admit_walk(struct broker *b, const struct scan_selection *s)
 {

@@ -50,7 +50,7 @@ struct scan_selection {
     uint32_t requester;
     bool has_live; /* True if waiting messages are selected. */
     bool has_dead; /* True if dead letters are selected. */
-    /* If set, the far end of the range is `low`, and otherwise it is `high`. */
+    /* If set, the scan runs from `high` down to `low`, and otherwise from `low` up. */
     bool is_backward;
     struct uuid low; /* Both bounds are inclusive. */
     struct uuid high;
@@ -82,8 +82,9 @@ struct window_view {
     struct uuid horizon;
 };
 
-/* Stores a view of a complete scan window that starts at or before the near end of the
- * selection. Otherwise returns one of the errors of scan_range(). */
+/* Stores in *ret_view a complete scan window that covers at least the first part of the
+ * selection, in the direction of the scan. Returns ST_AGAIN while the scan window is
+ * being filled, and has the other errors of scan_range(). */
 enum status scan_window_request(struct broker *b,
                                 const struct scan_selection *selection,
                                 struct window_view *ret_view) MUST_USE;

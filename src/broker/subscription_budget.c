@@ -21,11 +21,13 @@
 #include "broker/internal.h"
 #include "queue/subscription.h"
 
-/* The counters, lists and priorities of a subscription cover only the messages that it has
- * accepted. A low resident-bytes therefore does not lower the budget below this size. */
+/* A low resident-bytes setting does not lower the budget below this size. A
+ * subscription's counters, message lists and priorities ignore the messages that are
+ * still in the archive, so a tiny budget would make them useless. */
 #define BUDGET_MIN_BYTES (32u << 20)
-#define RESERVE_BUDGETS  4  /* The size of the reserve as a multiple of the budget. */
-#define BURST_DIVISOR    32 /* A burst may use this fraction of the free reserve. */
+#define RESERVE_BUDGETS  4 /* The size of the reserve as a multiple of the budget. */
+/* A subscription with consumers may grow to 1/BURST_DIVISOR of the free reserve. */
+#define BURST_DIVISOR    32
 
 uint64_t
 subscription_budget_total(uint64_t resident_bytes, uint64_t messages_max)

@@ -32,8 +32,8 @@ struct task_runner {
     struct leader_queue *lq;
     enum task_kind kind;
     struct uuid seen; /* The last id that was examined. */
-    /* The highest id that the source queue had at the first step, or zero before that
-     * step. Later messages cannot match. */
+    /* The highest id in the source queue when the task ran its first step, or zero
+     * before that. The task ignores messages with higher ids. */
     struct uuid last;
     uint64_t examined; /* The number of messages that this runner has examined. */
     /* The batch that contains the previous step's record. The next step waits for its
@@ -53,7 +53,8 @@ struct step {
     const struct queue_task *task;
     uint32_t max;
     uint32_t examined;
-    /* The ids of the messages to move, their number and their memory. */
+    /* The ids of the messages that this step will move, their count, and their size in
+     * memory. */
     struct bytes chosen;
     uint32_t chosen_count;
     uint64_t chosen_bytes;
@@ -314,7 +315,8 @@ walk(struct step *step)
         task_runner->last = scan_max_id(range.queue, range.is_dead);
     range.after = &task_runner->seen;
     range.last = &task_runner->last;
-    /* The batch is pinned only for a task that needs no paged-out message. */
+    /* While a batch is pinned, the scan must not page messages in. A task pins the
+     * batch only if it needs no paged-out message. */
     range.is_resident_only = b->batches.pins > 0;
     enum status status = scan_range(b, &range, choose_cb, step, &progress);
     step->is_waiting = status == ST_AGAIN;
@@ -554,7 +556,8 @@ copy_filters(const struct task_spec *spec, struct queue_task *task)
     if (!task->has_text || spec->text->size == 0)
         return;
     if (spec->text->size > sizeof task->text) {
-        task->before_ms = 1; /* No failure reason is that long, so nothing matches. */
+        /* No failure reason is this long, so select no message. */
+        task->before_ms = 1;
         return;
     }
     task->text_size = (uint16_t)spec->text->size;
@@ -606,7 +609,8 @@ broker_start_task(struct broker *b, const struct queue *q, const struct task_spe
     decide(b, leader_queue_of(q), &task);
     audit_task(b, q, &task, spec->text != NULL);
     task_runner_new(b, leader_queue_of(q), &task);
-    /* The whole task is one log entry, unless it may have to page messages in. */
+    /* Keep the batch pinned, which puts the whole task into one log entry, unless the
+     * task may have to page messages in. */
     bool is_atomic =
         spec->only != NULL || task_source(b->state, q, task.kind)->counts.paged == 0;
     if (!is_atomic)

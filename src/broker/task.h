@@ -32,7 +32,8 @@ struct task_spec {
      * 0 for all. Must not exceed TASK_STEP_MESSAGES. A task with such a limit runs to
      * completion within broker_start_task(), unless it must wait for the disk. */
     uint32_t max;
-    /* If `max` is set, the only dead letter to redrive, or NULL. It must be resident. */
+    /* If not NULL, the task redrives only this dead letter, which must be resident.
+     * Used only if `max` is set. */
     struct message *only;
     /* If not NULL, selects only dead letters whose last failure reason from a consumer
      * equals this text. */
