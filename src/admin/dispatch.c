@@ -12,8 +12,9 @@
 #include "protocol/websocket/reply.h"
 
 #define REPLY_MAX_BYTES (LIMIT_FRAME_BYTES - 64)
-/* A command stops waiting for a scan this long before its deadline, so that the error
- * reaches a node that has forwarded the command. */
+/* A command that waits for a scan of paged-out messages (broker/scan.h) fails this long
+ * before its deadline. If another node has forwarded the command, the error then
+ * reaches that node before it times out. */
 #define SCAN_MARGIN_MS  1000
 
 /* The return address of a command that another node has forwarded here. */
@@ -322,8 +323,8 @@ tick_waiting(struct dispatcher *e, uint64_t now_ms)
     }
 }
 
-/* Repeats each command that waits for a scan once. A command that must wait again returns
- * to the end of the list. */
+/* Makes one more attempt at each command that is waiting for a scan to read from disk.
+ * A command that must wait again returns to the end of the list. */
 static void
 tick_scanning(struct dispatcher *e, uint64_t now_ms)
 {

@@ -143,11 +143,12 @@ bool command_may_propose(struct command *command) MUST_USE;
 /* Takes ownership of the command. When the batch commits, calls then_cb or sends the
  * reply. Fails the command if leadership is lost or the deadline passes first. */
 void command_wait_batch(struct command *command, uint64_t batch);
-/* Checks `status`, the result of a scan (broker/scan.h), and returns true if the caller
- * can continue with the command. For ST_AGAIN, ST_TIMEOUT and ST_IO, it returns false,
- * takes ownership of the command and discards the command's output. ST_AGAIN makes it
- * call retry_cb in the next event loop iteration. The command fails instead if its
- * deadline is near, or if the status is ST_TIMEOUT or ST_IO. */
+/* Returns true if the caller can continue with the command after a scan of messages
+ * (broker/scan.h) has returned `status`. If `status` is ST_AGAIN, ST_TIMEOUT or ST_IO,
+ * this function takes ownership of the command, discards the command's output and
+ * returns false. After ST_AGAIN, the dispatcher calls retry_cb in the next event loop
+ * iteration, or fails the command if its deadline is near. After ST_TIMEOUT or ST_IO,
+ * the command fails. */
 bool command_has_scanned(struct command *command,
                          enum status status,
                          void (*retry_cb)(struct command *command)) MUST_USE;

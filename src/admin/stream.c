@@ -59,10 +59,11 @@ work_cb(uv_work_t *work)
     s->filled = s->source.fill_cb(s->source.ctx, &s->chunk);
 }
 
-/* Replaces the chunk with an error reply on a line of its own. The client still expects data,
- * so it finds that line when the connection closes early. If the line would reach the end of the
- * announced data, the data is completed with zeros instead, and the reply takes the place of the
- * final line. */
+/* Replaces the chunk with an error reply on a line of its own. The client expects
+ * total_bytes of data and then a final status line. If the connection closes earlier,
+ * the client looks for an error reply at the end of the data that it has received. If
+ * the reply is too long to end before total_bytes, this function pads the data with
+ * zeros and sends the reply as the final status line. */
 static void
 put_error(struct control_stream *s, const char *text)
 {

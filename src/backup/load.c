@@ -128,8 +128,8 @@ backup_load(const struct backup_options *o, struct loaded_backup *ret_loaded)
         code = check_state(o, &l);
     if (code == EXIT_DONE)
         code = backup_read_segments(o, &l);
-    /* If o->to is set, the caller copies some queues to a new backup file. The input
-     * then needs only the segments of those queues, so it may lack the others. */
+    /* If o->to is set, the caller copies some queues to a new backup file. The original
+     * backup may then lack the segments of the queues that are not copied. */
     if (code == EXIT_DONE && o->to == NULL)
         code = backup_check_backlog(o, &l);
     if (code == EXIT_DONE)

@@ -99,8 +99,8 @@ int backup_each_segment(const struct backup_options *o,
                                    const struct listed_segment *s,
                                    struct slice bytes),
                         void *ctx);
-/* Copies the backup's segments into the data directory. Trims each topic's
- * manifest (its list of archive segments) to the segments that the backup has. Returns
+/* Copies the backup's segments into the data directory. Removes the segments that the
+ * backup lacks from each topic's manifest (its list of archive segments). Returns
  * EXIT_FAILED if reading or writing fails. */
 int backup_restore_segments(const struct backup_options *o, struct loaded_backup *l);
 

@@ -41,8 +41,8 @@ read_next(struct reading *r, size_t size)
     return ferror(file) ? strerror(errno) : INCOMPLETE;
 }
 
-/* Looks up the manifest entry that covers the named segment. Returns false if there is
- * none. */
+/* Looks up the named segment in the manifests of the backup's state. Returns false if
+ * no manifest lists it. */
 static bool
 find_listed(const struct reading *r,
             struct segment_name name,
@@ -67,8 +67,9 @@ find_listed(const struct reading *r,
 /* Verifies the segment that was just read and records its offset. Returns an error text
  * or NULL.
  *
- * Archive segments are listed after the snapshot is taken. Such a segment can therefore be
- * longer than the manifest states, or be absent from the manifest. */
+ * The node lists its archive segments after it has taken the backup's snapshot. An
+ * archive segment can therefore be longer than the snapshot's manifest states, or be
+ * absent from that manifest. */
 static const char *
 check_segment(struct reading *r, const struct listed_segment *s)
 {

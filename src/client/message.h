@@ -24,7 +24,9 @@ void message_put(struct json_writer *w, const struct holdfast_publication *m);
 int message_make_request(const struct holdfast_publication *m,
                          struct bytes *out,
                          struct holdfast_error *error);
-/* Adds the members producerseq and producerack to a complete publish request. */
+/* Adds two JSON members to an encoded publish request. "producerseq" is the sequence
+ * number seq. "producerack" is replied_seq, the sequence number up to which the client
+ * has received all replies. */
 void message_add_sequence(struct bytes *request, uint64_t seq, uint64_t replied_seq);
 
 /* Fills error for an oversized message and returns HOLDFAST_TOO_LARGE. */

@@ -59,7 +59,9 @@ struct publisher {
     size_t fits_bytes; /* The largest request size that the queue is known to accept. */
     char producer_id[HOLDFAST_ID_SIZE]; /* Empty before the first login. */
     uint64_t last_seq;
-    uint64_t replied_seq; /* No publish up to this sequence number is sent again. */
+    /* The highest sequence number that has received its final reply. The client never
+     * resends a publish with this number or a lower one. */
+    uint64_t replied_seq;
     bool is_closing;
 };
 

@@ -303,7 +303,7 @@ set_setting(struct reading *r, const char *name, const char *value)
         if (setting_parse(id, slice_from_text(value), &number) != ST_OK)
             return fail(r, "%s: the value must be %s", name, range);
     } else if (setting_parse(id, slice_from_text(value), &number) != ST_OK) {
-        /* The file may exceed the range that clients can set. */
+        /* The configuration file may specify a higher value than clients can set. */
         const struct key key = {
             .name = name, .type = KEY_NUMBER, .min = 1, .max = setting_hard_max(id)};
         if (!config_parse_number(value, &number) || number < key.min ||

@@ -38,8 +38,8 @@
 #define PARTS_MIN        4
 #define CONNECTION_BYTES (20 << 10) /* The memory of an idle TLS connection. */
 #define PREAUTH_MAX      (32 * MIB)
-/* A step of a load may allocate this much, plus a sixteenth of the limit for the growth of
- * hash tables. */
+/* While the node loads its state, it may allocate this much between two memory checks,
+ * plus a sixteenth of the memory limit for the growth of hash tables. */
 #define LOAD_STEP_BYTES  (16 * MIB)
 /* The range of the ratio between the memory of a state and its size on disk. The ratio is
  * lowest for large messages and highest for empty ones. */
@@ -267,9 +267,10 @@ memory_has_pressure(const struct memory *m,
 
 /* --- loading the state --- */
 
-/* The kernel kills a process that exceeds its cgroup or the machine's memory, so only
- * the process's resident set size (RSS) can warn of that. A resource limit makes
- * allocations fail instead. */
+/* If the process exceeds its cgroup's limit or the machine's memory, the kernel kills
+ * it without failing an allocation first. This function therefore checks the resident
+ * set size (RSS). RLIMIT_AS and RLIMIT_DATA make allocations fail instead, so a trial
+ * allocation checks those limits. */
 bool
 memory_can_load(const struct memory *m, const struct memory_use *use)
 {
@@ -303,7 +304,8 @@ memory_needed_bytes(const struct memory *m,
         (resident_bytes + (uint64_t)(expansion * (double)left_bytes)) / 3 * 4;
     if (m->configured_bytes > m->limit_bytes)
         needed += min(needed, ADDRESS_OVERHEAD);
-    /* The current limit has proved too low, even if the estimate is below it. */
+    /* The node has run short of memory with the current limit, so recommend at least
+     * 25% more, even if the estimate is lower. */
     uint64_t least = m->configured_bytes / 4 * 5;
     return ((needed > least ? needed : least) + MIB - 1) / MIB * MIB;
 }

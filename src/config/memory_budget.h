@@ -14,8 +14,9 @@ struct memory {
     /* The source of the limit, as a static string: "machine", "cgroup", "address-space"
      * or "data". */
     const char *limited_by;
-    /* The value that the operator has set for that source. For a resource limit it is
-     * above limit_bytes, because it also covers address space that is never resident. */
+    /* The limit as the operator has set it in the source that limited_by names. For
+     * RLIMIT_AS and RLIMIT_DATA, this value is above limit_bytes, because those limits
+     * also count address space that is never resident. */
     uint64_t configured_bytes;
     bool has_resource_limit; /* True if RLIMIT_AS or RLIMIT_DATA is set. */
     uint64_t address_bytes;  /* RLIMIT_AS, or UINT64_MAX if it is unlimited. */
@@ -48,8 +49,9 @@ bool memory_has_pressure(const struct memory *m,
                          const struct memory_use *use,
                          bool had_pressure);
 
-/* Returns true if the process has enough free memory for another step of loading its
- * state. Under a resource limit, it makes a trial allocation. */
+/* Returns true if the process has enough free memory to continue loading its snapshot
+ * or log. If RLIMIT_AS or RLIMIT_DATA is set, this function makes a trial
+ * allocation. */
 bool memory_can_load(const struct memory *m, const struct memory_use *use);
 /* Estimates the value of m->configured_bytes with which the node can finish a load and
  * then run without memory pressure. The process's RSS has grown from base_bytes to

@@ -172,7 +172,8 @@ struct page {
     struct json_writer *w;
     const struct search *search;
     uint64_t now_ms;
-    /* How many more messages can have the requested state. */
+    /* An upper bound on the number of messages that are in the requested state and that
+     * the search has not visited yet. */
     uint64_t unseen;
     uint64_t read_bytes;
     uint32_t scanned;

@@ -26,8 +26,8 @@ struct monitored_queue {
      * scan continues after it. */
     uint64_t last_session;
     /* The time, the number of waiting messages and the size on disk, recorded once a minute
-     * to detect a growing backlog. The previous values become the sample's "earlier"
-     * fields. */
+     * to detect a growing backlog. The values that they replace move to the earlier_*
+     * fields of struct queue_sample. */
     uint64_t checkpoint_ms;
     uint64_t checkpoint_waiting;
     uint64_t checkpoint_disk_bytes;

@@ -20,7 +20,8 @@ struct problem_subject {
     /* The affected queue if the caller may read its message keys and dead-letter
      * reasons, and NULL otherwise. */
     const struct queue *readable;
-    /* For a node, the queues whose files grow fastest. Unused elements have no name. */
+    /* If the problem concerns a node's disk, this array lists the queues whose files
+     * grow fastest. In unused elements, `name` is NULL. */
     struct growing_queue {
         const char *name;
         uint64_t bytes_per_minute;

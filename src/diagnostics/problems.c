@@ -15,8 +15,9 @@
 #define CERTIFICATE_CRITICAL_MS (3 * DAY_MS)
 #define NEARLY_FULL_PERCENT     80
 #define FULL_PERCENT            98
-/* On a small node, a queue can reach 80% of its memory share before page-out even
- * starts. */
+/* The threshold for a queue's resident messages is above NEARLY_FULL_PERCENT. On a node
+ * with little memory, they can reach 80% of their limit before the leader starts to
+ * page them out. */
 #define RESIDENT_FULL_PERCENT   90
 /* A message that has waited for less than this time is never a problem. */
 #define WAIT_MS                 MINUTE_MS
@@ -90,8 +91,9 @@ certificate_severity(const struct node_sample *f, uint64_t wall_ms)
     return critical_if(end_ms < wall_ms + CERTIFICATE_CRITICAL_MS, SEVERITY_WARN);
 }
 
-/* Returns the severity of "disk-filling". A severity that was reached ends only when the
- * estimated time exceeds its threshold by half, so that the problem does not flap. */
+/* Returns the severity of "disk-filling". To keep the problem from flapping, the
+ * previous severity `before` remains until the estimated time to a full disk reaches
+ * 1.5 times that severity's threshold. */
 static enum severity
 filling_severity(const uint64_t *h, enum severity before)
 {

@@ -40,7 +40,9 @@ read_backlog(struct queue_sample *f, const struct broker *b, const struct queue 
     f->unreadable_segments = paging.unreadable_segments;
     f->unreadable_messages = paging.unreadable_messages;
     f->is_look_ahead_full = paging.is_at_look_ahead_limit;
-    /* A subscription that has no memory left falls behind and rejects nothing. */
+    /* resident_percent warns of rejected publishes, so it does not apply to a
+     * subscription. A subscription without free memory falls behind its topic
+     * instead. */
     if (q->subscription == NULL)
         f->resident_percent =
             100 * queue_resident_bytes(q) / publish_resident_max(b, q);

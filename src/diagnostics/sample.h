@@ -21,7 +21,8 @@ struct queue_sample {
     uint64_t polls;
     uint64_t messages_percent; /* The percentage of max-messages in use. */
     uint64_t memory_percent;   /* The percentage of max-messages-memory in use. */
-    /* The percentage of publish_resident_max() that resident messages use. */
+    /* The size of the queue's resident messages, as a percentage of their limit
+     * (publish_resident_max()). */
     uint64_t resident_percent;
     /* The size of the queue's backlog segments, or of a topic's archive. */
     uint64_t disk_bytes;

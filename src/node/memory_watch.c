@@ -101,8 +101,8 @@ exit_without_memory(const struct node *n,
               " limited_by=%s consequence=%s",
               load->stage, needed_bytes, n->memory.configured_bytes,
               n->memory.limited_by, log_quote(consequence));
-    /* The load cannot be unwound in the middle of the log. The files are in the same
-     * condition as after a kill, which loses nothing. */
+    /* Exit at once, because the node cannot shut down cleanly while it replays its log.
+     * The effect on the files is the same as that of SIGKILL, so no data is lost. */
     _exit(1);
 }
 

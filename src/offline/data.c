@@ -410,8 +410,9 @@ data_repair(const struct data_options *options)
     if (is_done && m.lost_first != 0) {
         /* The repair has discarded log entries. At its next start, the node deletes the
          * backlog files that those entries created, so preserve the files in the
-         * quarantine directory. The repaired state may also need files that the node
-         * deleted when it applied those entries, so report any missing files. */
+         * quarantine directory. The node may also have deleted backlog files when it
+         * applied the discarded entries. The repaired state needs those files again, so
+         * report any that are missing. */
         code =
             data_preserve_backlog(options->dir, quarantine) ? EXIT_DONE : EXIT_FAILED;
         (void)data_report_missing_backlog(&disk);

@@ -15,10 +15,10 @@ const char *data_segment_fault(const struct store_files *files,
 /* Returns true if the node has none of the bytes that the snapshot lists for a
  * segment. Either the file is missing, or those bytes are all zeros.
  *
- * The zeros occur if the segment was dropped after the snapshot. At startup, log
- * recovery appends the messages that are newer than the snapshot, which recreates the
- * file until recovery reaches the drop. The part of the file before those messages is a
- * hole. */
+ * The zeros occur if the segment was dropped after the snapshot and the node then
+ * restarted. Log recovery appends the messages that are newer than the snapshot again,
+ * which recreates the deleted file with a hole in place of the older messages. That
+ * file exists until log recovery reaches the record that dropped the segment. */
 bool data_segment_is_absent(const struct store_files *files,
                             const struct listed_segment *s);
 

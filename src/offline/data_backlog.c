@@ -104,7 +104,8 @@ data_check_backlog(const struct backlog_check *check)
     uint32_t damaged = 0;
     if (check->snapshot_index == 0)
         return 0;
-    /* A snapshot that does not load is reported by the check of the log. */
+    /* If the snapshot does not load, the separate check of the log records reports the
+     * error. */
     if (log_trial_load_snapshot(check->dir, check->snapshot_index, &state) != ST_OK)
         return 0;
     backlog_listing_make(state, &listing);
@@ -133,8 +134,10 @@ data_report_missing_backlog(const struct disk_options *disk)
     struct disk_entries *entries = NULL;
     struct disk_error error;
     struct log_trial trial;
+    /* If the log cannot be opened, the caller reports the error when it opens the data
+     * directory. */
     if (disk_entries_open(disk, false, &entries, &error) != ST_OK)
-        return 0; /* The caller reports this error when it opens the directory. */
+        return 0;
     bool is_applicable =
         log_trial_run(&trial, disk->dir, entries, false, &error) == ST_OK &&
         trial.failure_count == 0;

@@ -11,8 +11,9 @@
 struct backlog_check {
     const char *dir;
     uint64_t snapshot_index;
-    /* The node's log, in which every record can be applied (offline/log_trial.h). If it is NULL,
-     * an absent file is not reported, because the log may have removed its segment. */
+    /* The node's log, or NULL. The caller must have verified that every record can be
+     * applied (offline/log_trial.h). Without the log, the check does not report missing
+     * files, because a log record may have removed their segments. */
     struct disk_entries *entries;
     bool reads_files; /* If false, only the sizes of the files are checked. */
     void (*found_cb)(void *ctx, const struct disk_finding *finding);

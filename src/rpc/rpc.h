@@ -135,8 +135,10 @@ struct publish_fields {
     /* True if the client's kind or subject label was invalid. A topic then rejects the
      * message. A queue ignores labels. */
     bool has_bad_labels;
-    /* The client's sequence number, and in `forgotten` the number up to which it has all
-     * replies. The broker fills in the producer's number. */
+    /* Lets the broker recognize a retried publish. The client supplies `seq`, the
+     * sequence number of this publish, and `forgotten`, the sequence number up to which
+     * it has received all replies. The broker fills in the number that identifies the
+     * producer. */
     struct producer_sequence producer;
 };
 
@@ -299,8 +301,9 @@ struct admin_fields {
     bool has_id;
     struct uuid id;
     uint32_t count;
-    /* The broker's progress with a page of messages: how many it has examined, and the id
-     * after which it continues. These two fields are not encoded. */
+    /* While the broker lists messages for this request, it records here how many it has
+     * examined and the id after which it will continue. These two fields are not
+     * encoded. */
     uint32_t examined;
     struct uuid cursor;
     struct publish_fields publish;

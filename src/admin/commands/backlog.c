@@ -1,7 +1,8 @@
 /* Implements the backlog commands.
  *
- * "status" reads no files. "drop" starts a recovery in the broker (broker/recovery.h), and
- * backlog_drop_tick() waits for its end. A node runs one such command at a time. */
+ * "backlog status" reads no files. "backlog drop" asks the broker to recover the
+ * readable messages of a corrupt segment (broker/recovery.h), and backlog_drop_tick()
+ * waits until that recovery ends. A node runs only one "backlog drop" at a time. */
 #include "queue/backlog.h"
 #include "admin/args.h"
 #include "admin/commands/store_status.h"
@@ -115,8 +116,9 @@ put_unreadable(struct command *command,
     return true;
 }
 
-/* Writes the segments that the store has found lost, and then any others that the leader has
- * failed to read. Returns their number. */
+/* Writes the JSON array "unreadable" and returns its length. The array lists the
+ * segments of which no member has an intact copy, and then any other segments that the
+ * leader has failed to read. */
 static unsigned
 put_all_unreadable(struct command *command,
                    struct json_writer *w,

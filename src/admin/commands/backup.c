@@ -9,9 +9,10 @@
  * 4. BACKUP_LISTING: A pool thread finds the backlog segments that the snapshot lists.
  * 5. The node streams the snapshot in the format of backup/format.h, and then the segments.
  *
- * The open snapshot file stays readable even if it is deleted. The segment files are pinned
- * (replica/backlog_pins.h) from before step 1. The index of step 1 is not older than that, so no
- * segment of the snapshot can have been deleted earlier.
+ * The open snapshot file stays readable even if it is deleted. Before step 1, the node
+ * pins the segment files, which postpones their deletion (replica/backlog_pins.h). The
+ * snapshot contains a state from after that moment, so none of the segments that it
+ * lists can have been deleted.
  *
  * A backup therefore costs one snapshot, and a slow reader costs only the disk space of the
  * files that are not sent yet. Only one backup at a time can be in steps 1 to 4. */
@@ -67,7 +68,8 @@ struct backup_source {
 
 struct backup {
     struct node *node;
-    /* NULL if the node is stopping, and the command has failed during BACKUP_LISTING. */
+    /* The command that requested the backup. If the node stops during BACKUP_LISTING,
+     * the command fails and this field becomes NULL. */
     struct command *command;
     struct backup_source *source; /* NULL once the stream owns it. */
     enum backup_stage stage;
@@ -80,8 +82,9 @@ struct backup {
     uint64_t bytes; /* The snapshot's size at the last check. */
     /* The remaining fields belong to the pool thread during BACKUP_LISTING. */
     uv_work_t work;
-    /* True if only the segments of the queues with the numbers in `queues` are sent. A backup of
-     * one queue includes at most three (backup_includes()). */
+    /* True for a backup of one queue, which sends only the segments of the queues whose
+     * numbers are in `queues`. Such a backup includes at most three queues: a
+     * subscription, its topic and its dead-letter queue (backup_includes()). */
     bool is_filtered;
     uint32_t queues[3];
     enum status listed; /* The result of reading the snapshot. */
@@ -117,7 +120,8 @@ fill_cb(void *ctx, struct bytes *out)
     return ST_OK;
 }
 
-/* Releases the segments that have been read. Aborts the backup if the last of them is damaged,
+/* Unpins the segment files that the backup has already read, so that the node may
+ * delete them. Aborts the backup if the file that was read last is missing or corrupt,
  * or if the node has deleted files that the backup still needs. */
 static const char *
 amend_cb(void *ctx, struct bytes *chunk)
@@ -289,8 +293,9 @@ listed_cb(uv_work_t *work, int cancelled)
         begin_stream(b);
 }
 
-/* Limits the backlog segments to the queues that a backup of the named queue includes. If there
- * is no such queue, holdfastctl reports that when it extracts the queue from the state. */
+/* Selects the queues whose backlog segments are sent in a backup of the queue `name`.
+ * If that queue does not exist, no queue is selected, and holdfastctl reports the error
+ * after the download. */
 static void
 select_queues(struct backup *b, const char *name)
 {

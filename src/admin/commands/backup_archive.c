@@ -34,10 +34,11 @@ free_cb(void *ctx)
     mem_free(source);
 }
 
-/* Corrects the last chunk of the stream if its archive segment is missing or corrupt. It
- * runs on the core thread, where the manifest (the list of archive segments) is
- * available. If the segment has been dropped from the archive, its header is marked
- * with topic 0, so that readers skip it. Otherwise the backup fails verification. */
+/* Handles a missing or corrupt archive file in the chunk that was just filled. This
+ * function runs on the core thread, where the manifest (the list of archive segments)
+ * is available. If the manifest no longer lists the segment, the function sets the
+ * topic number in the segment's header to 0, so that readers skip the segment.
+ * Otherwise the backup will fail verification. */
 static const char *
 amend_cb(void *ctx, struct bytes *chunk)
 {

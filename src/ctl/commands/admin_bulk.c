@@ -242,7 +242,8 @@ build_purge_prompt(const struct options *o,
     dry.is_dry_run = true;
     dry.given[OPTION_DRY_RUN] = true;
     if (isatty(STDIN_FILENO) == 0) {
-        /* Nobody can confirm, so the count is not worth a scan of the queue. */
+        /* Without a terminal, nobody can answer the confirmation prompt. Do not count
+         * the messages for the prompt, because that would scan the queue. */
         bytes_printf(ret_question, "Delete the %ss", what);
         bytes_printf(&name, "the queue%s%s", o->queue != NULL ? " " : "",
                      o->queue != NULL ? o->queue : "");

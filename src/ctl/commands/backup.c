@@ -19,7 +19,8 @@
 #include <unistd.h>
 
 #define LINE_MAX_BYTES  (1u << 20)
-/* The error reply that ends an aborted stream is shorter than this. */
+/* An upper bound on the size of the error reply that a node sends when it aborts a
+ * backup. */
 #define ERROR_MAX_BYTES 1024
 
 struct download {

@@ -94,7 +94,8 @@ request_step(struct change *c, enum ctl_exit *ret_code)
     bool is_new_state = strcmp(state, c->state) != 0;
     if (is_new_state && c->is_fetching)
         c->max_lag = 0;
-    /* The number of missing segments is 0 until the members have reported it. */
+    /* A rising count of missing segments also counts as progress, because the count is
+     * 0 until the members have sent their reports. */
     if (is_new_state || (is_catching && (c->lag < c->min_lag ||
                                          (c->is_fetching && c->lag > c->max_lag)))) {
         c->moved_ms = now_monotonic_ms();
