@@ -183,6 +183,20 @@ broker_queue_paging(const struct queue *q)
     return paging;
 }
 
+void
+broker_segments_repaired(struct broker *b)
+{
+    LIST_FOREACH (node, &b->pager.queues) {
+        struct leader_queue *lq =
+            CONTAINER_OF(node, struct leader_queue, pager.in_queues);
+        for (struct tree_node *n = tree_first(&lq->queue->segments);
+             n != NULL && lq->pager.has_had_unreadable; n = tree_next(n))
+            CONTAINER_OF(n, struct backlog_segment, in_segments)->leader.is_unreadable =
+                false;
+        lq->pager.has_had_unreadable = false;
+    }
+}
+
 uint64_t
 broker_resident_budget(const struct broker *b)
 {

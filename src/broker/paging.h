@@ -20,6 +20,10 @@ struct queue_paging {
  * time unless the queue has had an unreadable segment. */
 struct queue_paging broker_queue_paging(const struct queue *q);
 
+/* Stops reporting any segment as unreadable. Call it when the node has repaired all its segment
+ * files, because the leader does not read the segments of a queue that has no consumers. */
+void broker_segments_repaired(struct broker *b);
+
 /* Returns the memory budget in effect, which is resident-bytes limited to half of the
  * memory for messages. Returns 0 if page-out is off. */
 uint64_t broker_resident_budget(const struct broker *b);

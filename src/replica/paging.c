@@ -1,6 +1,7 @@
 /* Implements the parts of the backlog store that run on the core thread. */
 #include "replica/paging.h"
 
+#include "broker/paging.h"
 #include "queue/backlog.h"
 #include "replica/internal.h"
 #include "store/listing.h"
@@ -64,11 +65,22 @@ paging_restored(struct replica *r)
     storage_post(&r->stores[STORE_BACKLOG], job);
 }
 
+/* Returns true if the store's last status shows a segment file that may need repair. */
+static bool
+lacks_segments(const struct storage *s)
+{
+    const struct store_report *report = &s->status.report;
+    return report->suspect + report->missing + report->lost > 0;
+}
+
 void
 paging_begin_iteration(struct replica *r)
 {
     struct storage *s = &r->stores[STORE_BACKLOG];
+    bool lacked_segments = lacks_segments(s);
     storage_begin_iteration(r, s);
+    if (lacked_segments && !lacks_segments(s))
+        broker_segments_repaired(r->broker);
     rlog_report_full(r->rlog, s->status.is_full);
     if (storage_take_poll(r, s)) {
         backlog_pins_collect(&r->pins, rlog_is_full(r->rlog), remove_cb, r);

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { readdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { Cluster, until } from "./lib.mjs";
+import { Cluster, sleep, until } from "./lib.mjs";
 import { readLog, scrape, value } from "./monitoring.mjs";
 import { Topics } from "./subscriptions.mjs";
 
@@ -138,6 +138,20 @@ test("without an intact copy, a problem names the queue, other queues go on, and
   assert.match((await t.ctl("audit broken")).out, new RegExp(`backlog.drop.*count\\W+1\\W+recovered\\W+${result.recovered}`));
   await until(async () => (await t.json("problems")).problems.every((p) => p.kind !== "segment-unreadable"));
   await t.refused(4, /no queue has a segment/, `backlog drop ${file} --yes`);
+});
+
+test("the problem ends when an operator restores the file, even if the queue has no consumer", async () => {
+  const file = await fill("restored");
+  const intact = read(1, file);
+  for (const id of ALL) corrupt(id, file);
+  const consumer = await t.client("restored", "subscriber", { capacity: COUNT });
+  await problem("segment-unreadable");
+  consumer.drop();
+  await sleep(11000); // The leader stops reading ahead 10 seconds after the last consumer has left.
+  writeFileSync(join(directory(1), file), intact, { flag: "r+" });
+  await until(async () => (await t.json("problems")).problems.every((p) => p.kind !== "segment-unreadable"), 60000);
+  assert.equal((await t.show("restored")).messages, COUNT);
+  await t.json("queue delete restored --yes");
 });
 
 test("backlog drop deletes nothing while a stopped node may have the segment, and recovers a truncated one", async () => {
