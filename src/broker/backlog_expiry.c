@@ -27,8 +27,9 @@ struct backlog_expiry {
      * the id of the segment that was checked last. */
     struct backlog_reader reader;
     bool is_reading;
-    /* The earliest start of a retention period and the earliest end of a time to live,
-     * among the segment's messages that the pass has read and that have not expired. */
+    /* The earliest retention start and the earliest time-to-live end of the messages
+     * that were read so far and stay in the segment. The leader remembers both times,
+     * so that later passes can skip the segment until a message may have expired. */
     struct expiry_times earliest;
 };
 

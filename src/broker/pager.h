@@ -37,7 +37,9 @@ struct pager_limits {
     /* 16 KiB: the smallest page-out and the smallest read-ahead window. */
     uint32_t min_bytes;
     uint32_t min_messages; /* 16: the smallest read-ahead window in messages. */
-    uint32_t key_bytes;    /* 64 KiB: the size at which a key gets key segments. */
+    /* 64 KiB: once the resident messages with one message key reach this size, they can
+     * be paged out to key segments, which hold only that key's messages. */
+    uint32_t key_bytes;
     uint32_t append_bytes; /* 1 MiB: the smallest page-out below the budget. */
     /* 256 MiB: if a queue has this many resident bytes, it stops paging in more
      * messages to find message keys that are not blocked. */

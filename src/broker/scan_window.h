@@ -76,8 +76,8 @@ struct window_entry {
 struct window_view {
     /* NULL if no segment can contain a selected message. */
     const struct tree *entries;
-    /* If set, the scan window ends at the id `horizon`, before the far end of the
-     * selection. */
+    /* True if the scan window covers only the first part of the requested id range, in
+     * the direction of the scan. `horizon` is then the last id that it covers. */
     bool is_partial;
     struct uuid horizon;
 };

@@ -93,8 +93,10 @@ bool message_fields_are_valid(const struct message_fields *f);
 struct producer_sequence {
     uint64_t producer; /* The producer's number. */
     uint64_t seq;      /* The sequence number, or 0 if the publish has none. */
-    /* The leader need no longer recognize retries of the sequence numbers up to this
-     * one. */
+    /* The producer's publishes up to and including this sequence number are removed
+     * from its in-flight window. Normally the client already has their replies and will
+     * not retry them. The leader may raise the number if the windows reach their memory
+     * limit. */
     uint64_t forgotten;
 };
 

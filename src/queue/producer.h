@@ -1,10 +1,11 @@
 /* Stores the producers of a queue or topic. A producer is a publisher that numbers its
  * publishes, so that the leader recognizes a retry (holdfast-protocol(7), "Producers").
  *
- * A producer's in-flight window lists its stored publishes whose sequence numbers are
- * above `forgotten`, with their message ids. Each publish raises `forgotten` past the
- * publishes whose replies the client has received. The size of the in-flight window
- * therefore depends on the number of publishes in flight, and not on their rate.
+ * To recognize retries, each producer has an in-flight window, which holds the sequence
+ * numbers and message ids of its recent publishes. A client does not retry a publish
+ * once it has the reply. Each new publish therefore carries `forgotten`, the sequence
+ * number up to which the window's entries can be removed. As a result, the window's
+ * size depends on the number of publishes in flight, and not on their rate.
  *
  * Invariants, which state_check() verifies:
  *
@@ -12,8 +13,10 @@
  *   `forgotten`.
  *   An in-flight window has at most LIMIT_PRODUCER_WINDOW publishes.
  *
- * The operations ignore an unknown producer and a sequence number that is too low. The
- * log therefore still applies after an operator has skipped one of its records. */
+ * If an operator skips a log record, later records may not match the state, but they
+ * must still apply. producer_add_publish() and producer_delete() therefore do nothing
+ * if the producer is unknown. producer_add_publish() also does nothing if the sequence
+ * number is not above the producer's last one. */
 #ifndef HF_QUEUE_PRODUCER_H
 #define HF_QUEUE_PRODUCER_H
 

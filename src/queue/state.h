@@ -13,10 +13,11 @@
  * Durability-0 messages use the same structures, but exist only on the leader.
  * Snapshots and state_digest() exclude them, and state_drop_volatile() removes them.
  *
- * During a leadership transfer, the leader logs each durability-0 message as a PUBLISH
- * record, with an ASSIGN or LEASE record if it is in flight. Only the new leader, which
- * writes the following EPOCH record, retains these messages (state_accept_transfer()).
- * Other followers drop them at the next unrelated record.
+ * A leadership transfer passes the durability-0 messages to the new leader through the
+ * log. The old leader logs a PUBLISH record for each message, and also an ASSIGN or
+ * LEASE record if the message is in flight. Every follower applies these records. The
+ * follower that takes over keeps the messages (state_accept_transfer()). The others
+ * drop them at the first record that is not part of the transfer.
  *
  * Waiting messages and dead letters can be paged out to files (queue/backlog.h). The state
  * then has only a manifest of those files, and I1 to I3 apply to the resident messages.
@@ -37,13 +38,17 @@
  *      are below q->next_order, and session numbers are below q->next_session. The
  *      unacked_order of a session's durable messages is below its next_unacked.
  *
- * Durability-0 messages also use up order numbers, so q->next_order may be higher on
- * the leader than on followers. It only has to exceed every order number in use.
- * Snapshots include it, the digest excludes it, and a rollback does not change it.
+ * Each message takes its order number from the counter q->next_order. Durability-0
+ * messages do so only on the leader, so the leader's counter may be higher than a
+ * follower's. That is harmless, because the counter only has to exceed every order
+ * number in use. For the same reason, state_digest() excludes the counter and a
+ * rollback does not lower it. Snapshots do include it.
  *
- * next_session, next_queue, next_unacked and a session's previous id change only
- * through records, so they are identical on all nodes. session_forget_prev() affects
- * only the leader and lasts until the next EPOCH record. */
+ * In contrast, the counters next_session, next_queue and next_unacked change only
+ * through records, so they are identical on all nodes. So is the id that a session had
+ * before its last resume. The leader can stop accepting that id
+ * (session_forget_prev()), but this decision is not replicated and lasts only until the
+ * next EPOCH record. */
 #ifndef HF_QUEUE_STATE_H
 #define HF_QUEUE_STATE_H
 

@@ -44,8 +44,10 @@ void archiving_applied(struct replica *r, const struct rlog_entry *entry);
 /* Sends the new manifest to the store after a snapshot was loaded. */
 void archiving_restored(struct replica *r);
 
-/* Collects the store's finished jobs and decides whether to rely on the peers. Call it
- * before broker_tick(), and only while the store is active. */
+/* Collects the store's finished jobs. If the store is stalled and a majority of the
+ * voters has intact archives, lets the node continue without waiting for the store (see
+ * the top of this file). Call it before broker_tick(), and only while the store is
+ * active. */
 void archiving_begin_iteration(struct replica *r);
 
 /* Does the periodic archive work: trims the archives if this node leads, sends the manifest

@@ -4,14 +4,19 @@
  * therefore sees all earlier committed writes. archiving.h and paging.h supply the writes
  * and the manifests.
  *
- * Writes wait in memory until the store has handled them. If more than STORAGE_BUSY_BYTES
- * are waiting for one store, a leader accepts no requests. Above STORAGE_MAX_BYTES, the core
- * thread waits for the store. Only the recovery of a long log or a hung disk can cause that.
+ * Writes wait in memory until the store has handled them. If more than
+ * STORAGE_BUSY_BYTES are waiting for one store, a leader accepts no requests. If more
+ * than STORAGE_MAX_BYTES are waiting, the core thread blocks until the store catches
+ * up. That second limit is reached only if the node recovers a long log or its disk
+ * hangs.
  *
- * A store is stalled if it has not responded or has failed to write for several seconds.
- * The node's disk then counts as slow, so a leader transfers its leadership.
+ * A store is stalled if, for STORAGE_STALLED_MS, it does not respond or its writes keep
+ * failing. The node's disk then counts as slow, so a leader transfers its leadership.
  *
- * A store is inactive until it has files or the state needs it. Core thread only. */
+ * A store that has no files at startup is inactive and receives no jobs until it is
+ * first needed, for example when a topic is created or messages are paged out.
+ *
+ * Core thread only. */
 #ifndef HF_REPLICA_STORAGE_H
 #define HF_REPLICA_STORAGE_H
 

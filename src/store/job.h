@@ -25,8 +25,9 @@ struct listed_segment {
     uint32_t size_bytes;
     uint32_t crc;
     uint64_t last_ms; /* Archives only. The time of the newest message. */
-    /* Backlogs only. The ready time of the first remaining message, or UINT64_MAX for
-     * dead letters. Missing segments are fetched in this order. */
+    /* Backlogs only. The time at which the segment's first remaining message becomes
+     * deliverable, or UINT64_MAX for dead letters. If several segments are missing, the
+     * store fetches the one with the earliest time first. */
     uint64_t needed_ms;
 };
 
@@ -124,10 +125,12 @@ enum store_job_kind {
      * deletes the file. */
     STORE_JOB_CHANGE,
     STORE_JOB_LIST,
-    /* Fetches the segments in the job's `listing` before the store's manifest includes
-     * them (store/require.c). The listing need not be sorted. When the job returns, its
-     * listing contains only the segments that no node has. It replaces an earlier job
-     * of this kind, and an empty listing withdraws the requirement. */
+    /* Fetches the segments that the node needs before it can install a leader's
+     * snapshot (store/require.c). The job's `listing` names them in any order. When the
+     * store returns the job, the listing contains only the segments that no node has.
+     *
+     * A new job of this kind cancels the previous one. To cancel without fetching
+     * anything else, post a job with an empty listing. */
     STORE_JOB_REQUIRE,
     /* Makes all earlier writes durable. If an earlier sync job is still pending, this
      * job replaces it. */
@@ -159,7 +162,8 @@ struct store_job {
     union {
         struct {
             struct store_entry *entries; /* For STORE_JOB_WRITE. */
-            /* For STORE_JOB_CHANGE. Each change owns a reference to its bytes. */
+            /* The appends and deletions that a STORE_JOB_CHANGE applies to backlog
+             * files. Each append owns a reference to its data. */
             struct backlog_change *changes;
             size_t count;
             /* The memory that stays allocated until this job is freed. */
