@@ -240,6 +240,22 @@ duplicate_of(struct checker *k,
     return duplicate;
 }
 
+/* Returns true if m may have a lower id than the message `earlier`, which was confirmed
+ * before m was sent. That is allowed only for durability 0, if a newer leader confirmed
+ * `earlier` and the deposed `leader` may not have fenced itself yet. */
+static bool
+may_sort_before(const struct sim *s,
+                const struct sim_node *leader,
+                const struct known *m,
+                const struct known *earlier)
+{
+    if (m->fields.durability != 0 || leader->epoch == 0 ||
+        leader->epoch >= earlier->epoch)
+        return false;
+    return s->now_us <=
+           s->epochs[leader->epoch + 1].began_us + UINT64_C(1000) * SIM_ELECTION_MS;
+}
+
 struct known *
 checker_bind(struct checker *k,
              struct sim *s,
@@ -255,7 +271,8 @@ checker_bind(struct checker *k,
     if (other != NULL)
         sim_violation(s, "published-once: m%llu and m%llu have the same id",
                       (unsigned long long)m->key, (unsigned long long)other->key);
-    if (uuid_compare(id, &m->floor) <= 0) {
+    if (uuid_compare(id, &m->floor) <= 0 &&
+        !may_sort_before(s, leader, m, checker_by_id(k, &m->floor))) {
         other = checker_by_id(k, &m->floor);
         sim_violation(s,
                       "id-order: m%llu (d%u, %llu ms) has a lower id than m%llu (d%u, "
@@ -337,6 +354,7 @@ checker_unknown(struct checker *k, struct sim_client *c, const struct op *op)
     (void)k;
     if (op->kind == OP_LOGIN && op->is_resume && c->session != NULL) {
         c->session->doubts++;
+        c->session->doubt_conn = c->conn->number;
         c->session->doubt_epoch = c->conn->epoch;
     }
     if (c->session != NULL && op->capacity > c->session->max)

@@ -93,6 +93,9 @@ struct known_session {
     struct uuid id;
     /* The newest session id, which may still be on its way to the client. */
     struct uuid next_id;
+    /* The connection of the last resume attempt that got no reply, and the last leader
+     * epoch in which that attempt may have taken effect. */
+    uint64_t doubt_conn;
     uint64_t doubt_epoch;
     uint64_t conn;     /* The connection on which the client last logged in. */
     bool is_known;     /* True if the client has received the session id. */

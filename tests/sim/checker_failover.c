@@ -52,6 +52,12 @@ checker_on_request(struct checker *k, struct sim *s, const struct rpc_msg *rpc)
                               : rpc->kind == RPC_ADMIN ? r->admin->publish.body
                                                        : NULL;
     enum client_kind kind = s->clients[conn->client].kind;
+    struct known_session *session = s->clients[conn->client].session;
+    /* A node that has not noticed a disconnect retries the pending resume with the next
+     * leader, so the resume can take effect after its client has given up. */
+    if (rpc->kind == RPC_LOGIN && session != NULL &&
+        session->doubt_conn == conn->number)
+        session->doubt_epoch = conn->epoch;
     if (body != NULL && kind == CLIENT_COPY_PUBLISHER)
         copy_on_request(s, conn, body);
     if (body == NULL || kind == CLIENT_COPY_PUBLISHER || kind == CLIENT_LINK)
