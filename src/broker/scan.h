@@ -26,8 +26,8 @@ struct broker;
  * another. */
 enum scan_class {
     SCAN_FOR_REQUEST,
-    /* A search for the messages of receipt handles. It skips segments in which no message
-     * has ever been leased. */
+    /* A search for the messages of receipt handles. It skips segments whose messages
+     * were all published in the current leader epoch and have never been leased. */
     SCAN_FOR_HANDLES,
     SCAN_FOR_TASK, /* Background work, to which SCAN_MAX_BYTES does not apply. */
     SCAN_CLASSES

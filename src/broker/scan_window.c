@@ -125,11 +125,25 @@ selects_stream(const struct scan_selection *s,
            (stream->kind == BACKLOG_DEAD ? s->has_dead : s->has_live);
 }
 
+/* Returns true if a client may have a receipt handle for a message in g. A machine crash
+ * can undo a lease that a client has received. The count of leased messages is therefore
+ * reliable only if all messages in g were published in the current leader epoch. */
 static bool
-selects_segment(const struct scan_selection *s, const struct backlog_segment *g)
+may_have_handle(const struct state *state, const struct backlog_segment *g)
+{
+    /* The time in an id exceeds the timestamp of its log entry by less than this. */
+    const uint64_t ahead_ms = 2 * LIMIT_ID_AHEAD_MS;
+    return g->left.with_handle > 0 ||
+           uuid7_ms(&g->min_id) < state->epoch_floor_ms + ahead_ms;
+}
+
+static bool
+selects_segment(const struct state *state,
+                const struct scan_selection *s,
+                const struct backlog_segment *g)
 {
     return selects_stream(s, g->queue, &g->stream) &&
-           (s->class != SCAN_FOR_HANDLES || g->left.with_handle > 0) &&
+           (s->class != SCAN_FOR_HANDLES || may_have_handle(state, g)) &&
            selects_ids(s, &g->min_id, &g->max_id);
 }
 
@@ -150,7 +164,7 @@ next_segment(const struct state *state,
             g != NULL ? tree_next(&g->in_segments) : tree_first(&q->segments);
         for (; n != NULL; n = tree_next(n)) {
             g = CONTAINER_OF(n, struct backlog_segment, in_segments);
-            if (selects_segment(s, g))
+            if (selects_segment(state, s, g))
                 return g;
         }
         g = NULL;

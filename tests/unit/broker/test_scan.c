@@ -433,7 +433,7 @@ START_TEST(the_number_of_waiting_admin_clients_is_limited)
 }
 END_TEST
 
-START_TEST(a_closed_connection_or_a_failover_frees_a_parked_request)
+START_TEST(a_disconnect_or_a_failover_frees_a_parked_request)
 {
     publish_many(3, 10);
     page_out(world_queue(&w), 10, NULL);
@@ -669,7 +669,7 @@ START_TEST(an_abandoned_search_does_not_delay_the_next_handle)
 }
 END_TEST
 
-START_TEST(a_late_delete_of_a_paged_out_dead_letter_is_not_confirmed)
+START_TEST(a_late_delete_of_a_paged_out_dead_letter_fails)
 {
     create_queue(&w, "dlq");
     set_setting(&w, SETTING_MAX_DELIVERIES, 1);
@@ -682,14 +682,16 @@ START_TEST(a_late_delete_of_a_paged_out_dead_letter_is_not_confirmed)
 }
 END_TEST
 
-START_TEST(a_handle_causes_no_read_if_no_paged_out_message_was_leased)
+START_TEST(a_handle_causes_a_read_only_if_a_lease_may_have_existed)
 {
     publish_many(3, 10);
     page_out(world_queue(&w), 10, NULL);
-    struct api_receipt_handle forged = {ids[1], 1};
+    struct api_receipt_handle handle = {ids[1], 1}, forged = handle;
     forged.id.b[UUID_SIZE - 1] ^= 1;
     ck_assert_uint_eq(delete_late(forged), FAILURE_GONE);
     ck_assert_uint_eq(w.read_bytes, 0);
+    world_fail_over(&w); /* A machine crash could have undone the handle's lease. */
+    ck_assert_uint_eq(delete_late(handle), FAILURE_NO_LEASE);
 }
 END_TEST
 
@@ -992,8 +994,7 @@ suite_scan(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_test(tc, later_requests_of_a_connection_wait_behind_a_search);
     tcase_add_test(tc, the_number_of_waiting_admin_clients_is_limited);
-    tcase_add_loop_test(tc, a_closed_connection_or_a_failover_frees_a_parked_request, 0,
-                        2);
+    tcase_add_loop_test(tc, a_disconnect_or_a_failover_frees_a_parked_request, 0, 2);
     tcase_add_test(tc,
                    an_operator_request_is_rejected_if_its_queue_is_deleted_meanwhile);
     tcase_add_test(tc, an_unreadable_segment_is_an_error_and_not_a_missing_message);
@@ -1004,9 +1005,8 @@ suite_scan(void)
     tcase_add_test(tc, a_slow_search_fails_and_its_retry_continues_it);
     tcase_add_test(tc, an_abandoned_search_does_not_delay_the_next_handle);
     tcase_add_test(tc, a_late_delete_removes_a_paged_out_message);
-    tcase_add_loop_test(tc, a_late_delete_of_a_paged_out_dead_letter_is_not_confirmed,
-                        0, 2);
-    tcase_add_test(tc, a_handle_causes_no_read_if_no_paged_out_message_was_leased);
+    tcase_add_loop_test(tc, a_late_delete_of_a_paged_out_dead_letter_fails, 0, 2);
+    tcase_add_test(tc, a_handle_causes_a_read_only_if_a_lease_may_have_existed);
     tcase_add_test(tc, forged_handles_are_bounded_and_do_not_delay_an_admin);
     tcase_add_test(tc, concurrent_searches_share_one_read_rate_and_all_finish);
     tcase_add_test(tc, stale_handles_walk_a_large_manifest_at_a_limited_rate);
