@@ -201,7 +201,11 @@ cluster_clock_node_skew_ms(const struct cluster_clock *t, uint64_t now_ms)
 bool
 cluster_clock_can_lead(const struct cluster_clock *t, uint64_t now_ms)
 {
-    return majority_interval(t, now_ms).min_ms != 0;
+    uint64_t majority_ms = majority_interval(t, now_ms).min_ms;
+    uint64_t time_ms = later(cluster_clock_time_ms(t, now_ms), majority_ms);
+    bool may_be_stale = now_ms < t->stale_until_ms &&
+                        extrapolate(t->wall, now_ms) > time_ms + CLUSTER_CLOCK_AHEAD_MS;
+    return majority_ms != 0 && !may_be_stale;
 }
 
 uint64_t
@@ -272,10 +276,22 @@ check_own_clock(struct cluster_clock *t, uint64_t now_ms)
     return (struct clock_event){is_skewed ? "clock.skewed" : "clock.in_sync", skew_ms};
 }
 
+/* Sets t->stale_until_ms if the time since the last tick shows that this process was suspended.
+ * The periods of distrust are at least CLUSTER_CLOCK_EVERY_MS apart, so a node that stalls
+ * repeatedly can still become the leader. */
+static void
+detect_suspension(struct cluster_clock *t, uint64_t now_ms)
+{
+    if (t->wall.ms != 0 && elapsed_ms(t->wall.at_ms, now_ms) > CLUSTER_CLOCK_AHEAD_MS &&
+        elapsed_ms(t->stale_until_ms, now_ms) >= CLUSTER_CLOCK_EVERY_MS)
+        t->stale_until_ms = now_ms + CLUSTER_CLOCK_EVERY_MS + CLUSTER_CLOCK_AHEAD_MS;
+}
+
 struct clock_event
 cluster_clock_tick(struct cluster_clock *t, uint64_t now_ms, uint64_t wall_ms)
 {
     struct clock_event event = {NULL, 0};
+    detect_suspension(t, now_ms);
     t->wall = (struct clock_sample){wall_ms, now_ms};
     if (t->is_leader)
         event = correct_time(t, now_ms);

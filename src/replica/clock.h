@@ -90,6 +90,9 @@ struct cluster_clock {
     /* The term of the leader from which the cluster time in `time` comes. */
     uint64_t term;
     bool is_leader;
+    /* The monotonic time until which the peers' readings may be older than they appear, because
+     * their frames waited in the sockets while this process was suspended. */
+    uint64_t stale_until_ms;
     bool is_slowed; /* True while cluster time runs at half speed. */
     /* Where cluster time is relative to the clocks of a majority (struct
      * clock_interval). It is -1 if cluster time is behind by more than
@@ -141,7 +144,10 @@ cluster_clock_tick(struct cluster_clock *t, uint64_t now_ms, uint64_t wall_ms);
 /* Returns true if this node knows the wall clocks of a majority of the voters. A new
  * leader must wait for that before it sets cluster time. Its own clock may be wrong,
  * and its copy of cluster time may be outdated if it came from a node that was
- * suspended. */
+ * suspended.
+ *
+ * If this process has just been suspended and its own clock is ahead of the others, it also waits
+ * for the peers' next frames, which takes little more than CLUSTER_CLOCK_EVERY_MS. */
 bool cluster_clock_can_lead(const struct cluster_clock *t, uint64_t now_ms);
 /* Makes this node, as the leader of `term`, the source of cluster time. Sets cluster
  * time to the latest of these values, and returns it:

@@ -226,6 +226,23 @@ START_TEST(a_leader_that_knows_cluster_time_also_waits_for_a_majority)
 }
 END_TEST
 
+/* The node reads a frame that has waited for 700 ms. With loop index 0, the next frame shows that
+ * the peer's clock is correct. With index 1, the peer's clock is really late. */
+START_TEST(a_leader_that_was_suspended_waits_for_a_current_clock_frame)
+{
+    const int64_t skew_ms = _i == 0 ? 0 : -700;
+    start(3);
+    run(100, (const int64_t[5]){0, ABSENT, ABSENT});
+    now_ms += 5000;
+    run(100, (const int64_t[5]){0, -700, ABSENT});
+    ck_assert(!cluster_clock_can_lead(&t, now_ms));
+    run(_i == 0 ? 100 : 1300, (const int64_t[5]){0, skew_ms, ABSENT});
+    ck_assert(cluster_clock_can_lead(&t, now_ms));
+    (void)cluster_clock_lead(&t, 1, 1, now_ms);
+    ck_assert_int_eq(error_ms(), skew_ms);
+}
+END_TEST
+
 START_TEST(a_follower_takes_the_time_of_the_newest_term)
 {
     start(3);
@@ -260,6 +277,8 @@ cluster_clock_suite(void)
     tcase_add_test(tc, a_skewed_clock_is_reported_until_it_is_corrected);
     tcase_add_test(tc, a_first_leader_waits_for_the_clocks_of_a_majority);
     tcase_add_test(tc, a_leader_that_knows_cluster_time_also_waits_for_a_majority);
+    tcase_add_loop_test(tc, a_leader_that_was_suspended_waits_for_a_current_clock_frame,
+                        0, 2);
     tcase_add_test(tc, a_follower_takes_the_time_of_the_newest_term);
     suite_add_tcase(suite, tc);
     return suite;
