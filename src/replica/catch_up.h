@@ -12,9 +12,9 @@
  * node's last log entry, unless its own manifest already lists that segment with the same
  * contents. It fetches the other segments after the installation.
  *
- * The sender keeps no files for this purpose. If the cluster removes a required segment in the
- * meantime, a majority has committed that removal without this node, and the segment is no
- * longer needed. The set of required segments therefore only shrinks.
+ * The sender retains removed files only for a short time (backlog_pins.h). If the cluster has
+ * deleted a required segment, a majority has committed that removal without this node, and the
+ * segment is no longer needed. The set of required segments therefore only shrinks.
  *
  * The node stores nothing about the wait. After a crash or a change of leader, the node
  * starts again with the next snapshot and reuses the files that it has already fetched.

@@ -27,12 +27,44 @@ remove_cb(void *ctx, struct segment_name name)
     post_change(ctx, &(struct backlog_change){.queue = name.queue, .segment = name.id});
 }
 
+/* Returns true if the store's last status shows a segment file that may need repair. */
+static bool
+lacks_segments(const struct storage *s)
+{
+    const struct store_report *report = &s->status.report;
+    return report->suspect + report->missing + report->lost > 0;
+}
+
+/* Returns the index of this node's newest snapshot if another member may need that snapshot, or
+ * the one in progress, in order to catch up. The files of segments that were removed after that
+ * index must be retained (backlog_pins.h).
+ *
+ * Returns UINT64_MAX if no file must be retained. A node with a full disk retains none. Neither
+ * does a node that lacks a file, because its store would try to repair a removed segment. */
+static uint64_t
+retain_after(const struct replica *r)
+{
+    struct rlog_status log;
+    if (r->rlog == NULL || rlog_is_full(r->rlog) ||
+        lacks_segments(&r->stores[STORE_BACKLOG]))
+        return UINT64_MAX;
+    rlog_get_status(r->rlog, &log);
+    for (uint32_t i = 0; i < log.peer_count; i++) {
+        uint64_t applied = consistency_applied_index(&r->consistency, log.peers[i].id);
+        if (applied < log.snapshot_index || applied < r->snapshotter.index)
+            return log.snapshot_index;
+    }
+    return UINT64_MAX;
+}
+
 static void
 change_cb(void *ctx, const struct backlog_change *change)
 {
     struct replica *r = ctx;
-    const struct segment_name name = {change->queue, change->segment};
-    if (change->bytes != NULL || !backlog_pins_postpone(&r->pins, name))
+    const struct postponed_deletion deletion = {
+        {change->queue, change->segment}, r->last_applied, r->now_ms};
+    if (change->bytes != NULL ||
+        !backlog_pins_postpone(&r->pins, &deletion, retain_after(r)))
         post_change(r, change);
 }
 
@@ -65,12 +97,17 @@ paging_restored(struct replica *r)
     storage_post(&r->stores[STORE_BACKLOG], job);
 }
 
-/* Returns true if the store's last status shows a segment file that may need repair. */
-static bool
-lacks_segments(const struct storage *s)
+/* Deletes the files that no longer have to be retained. Requests a snapshot if the previous
+ * snapshot has kept a file on disk for PAGING_RETAIN_MS. */
+static void
+delete_postponed(struct replica *r)
 {
-    const struct store_report *report = &s->status.report;
-    return report->suspect + report->missing + report->lost > 0;
+    uint64_t index = retain_after(r);
+    backlog_pins_collect(&r->pins, index, rlog_is_full(r->rlog), remove_cb, r);
+    const struct postponed_deletion *first =
+        backlog_pins_first_retained(&r->pins, index);
+    if (first != NULL && r->now_ms >= first->since_ms + PAGING_RETAIN_MS)
+        replica_request_snapshot(r, first->index);
 }
 
 void
@@ -83,7 +120,7 @@ paging_begin_iteration(struct replica *r)
         broker_segments_repaired(r->broker);
     rlog_report_full(r->rlog, s->status.is_full);
     if (storage_take_poll(r, s)) {
-        backlog_pins_collect(&r->pins, rlog_is_full(r->rlog), remove_cb, r);
+        delete_postponed(r);
         (void)storage_poll(r, STORE_BACKLOG);
     }
     catch_up_watch(r);

@@ -11,6 +11,10 @@
 #ifndef HF_REPLICA_PAGING_H
 #define HF_REPLICA_PAGING_H
 
+/* The time after which a node takes a snapshot only in order to delete the files that it retains
+ * for a lagging member (backlog_pins.h). */
+#define PAGING_RETAIN_MS 10000
+
 struct replica;
 
 /* Connects the replica's new, empty state to the store. */

@@ -4,6 +4,7 @@
 #include "queue/snapshot_scan.h"
 #include "queue/snapshot_write.h"
 #include "replica/backlog_pins.h"
+#include "replica/paging.h"
 #include "replica/storage.h"
 #include "store/frame.h"
 #include "suites.h"
@@ -199,10 +200,42 @@ START_TEST(a_segment_that_the_cluster_has_removed_is_not_awaited)
     hold_a_snapshot();
     change(1, 0);
     other->node->has_failed = true;
-    /* The node's disk still rejects writes, but nothing remains to be written. */
-    three_run(&t, 5000);
+    /* The node's disk still rejects writes, but nothing remains to be written once the leader
+     * has deleted its file. */
+    three_run(&t, PAGING_RETAIN_MS + 5000);
     ck_assert_uint_eq(lagging->node->disk.installs, 1);
     ck_assert_uint_eq(lagging->node->incomplete_installs, 0);
+}
+END_TEST
+
+/* After its restart, the leader's state is that of its snapshot, which lists the removed
+ * segment. The leader cannot commit anything until the lagging node has caught up. */
+START_TEST(a_restarted_leader_can_supply_all_segments_of_its_snapshot)
+{
+    hold_a_snapshot();
+    lagging->node->has_failed = true;
+    change(1, 0);
+    three_run(&t, 2000);
+    other->node->has_failed = true;
+    lagging->files.fails_writes = false;
+    worker_restart(leader);
+    worker_restart(lagging);
+    await_install(5000);
+    ck_assert_uint_eq(lagging->node->incomplete_installs, 0);
+}
+END_TEST
+
+START_TEST(a_node_that_stays_down_delays_deletions_only_until_the_next_snapshot)
+{
+    change(1, BODY_BYTES);
+    lagging->node->has_failed = true;
+    outrun_the_log();
+    change(1, 0);
+    three_run(&t, 2000);
+    ck_assert_uint_gt(file_of(leader, 1)->size, 0);
+    three_run(&t, PAGING_RETAIN_MS);
+    ck_assert_uint_eq(file_of(leader, 1)->size, 0);
+    ck_assert_uint_eq(file_of(other, 1)->size, 0);
 }
 END_TEST
 
@@ -378,6 +411,9 @@ catch_up_suite(void)
         tc, a_snapshot_is_installed_only_after_the_nodes_own_messages_are_synced, 0, 3);
     tcase_add_test(tc, a_snapshot_waits_for_the_sync_of_applied_appends);
     tcase_add_test(tc, a_segment_that_the_cluster_has_removed_is_not_awaited);
+    tcase_add_test(tc, a_restarted_leader_can_supply_all_segments_of_its_snapshot);
+    tcase_add_test(
+        tc, a_node_that_stays_down_delays_deletions_only_until_the_next_snapshot);
     tcase_add_test(tc, a_segment_that_no_node_has_is_not_awaited);
     tcase_add_test(
         tc,
