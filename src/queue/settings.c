@@ -85,6 +85,13 @@ static const struct setting_info table[SETTING_COUNT] = {
     [SETTING_MAX_REDRIVES_PER_DAY] = {"max-redrives-per-day", false, 0, 1000000, 0, 0},
     [SETTING_NOTIFICATION_INTERVAL_SECS] = {"notification-interval-secs", false, 1,
                                             DAY_SECS, 300, 300},
+    [SETTING_MAX_RETRIES] = {"max-retries", false, 0, 1000000, 20, 20},
+    [SETTING_CONSUMER_TIMEOUT_SECS] = {"consumer-timeout-secs", false, 0, DAY_SECS, 300,
+                                       300},
+    [SETTING_ACK_TIMEOUT_SECS] = {"ack-timeout-secs", false, 0, YEAR_SECS, 0, 0},
+    [SETTING_DISPATCH] = {"dispatch", false, DISPATCH_FIRST_AVAILABLE,
+                          DISPATCH_ROUND_ROBIN, DISPATCH_FIRST_AVAILABLE,
+                          DISPATCH_FIRST_AVAILABLE},
 };
 
 const struct setting_info *
@@ -133,6 +140,7 @@ static const char *const words[SETTING_COUNT][WORDS_MAX] = {
     [SETTING_ON_REJECT] = {"dead", "discard"},
     [SETTING_CONTENT_DEDUP] = {"no", "yes"},
     [SETTING_KEY_MODE] = {"none", "ordered", "limit", "fair"},
+    [SETTING_DISPATCH] = {"first-available", "round-robin"},
 };
 
 struct slice

@@ -70,7 +70,25 @@ enum setting_id {
     SETTING_MAX_REDRIVES_PER_DAY,
     /* The minimum time between notifications about new dead letters. */
     SETTING_NOTIFICATION_INTERVAL_SECS,
+    /* The number of retries that WebSocket consumers may request for a message before it
+     * is dead-lettered. 0 means no limit. Ignored if max-deliveries is set. */
+    SETTING_MAX_RETRIES,
+    /* How long an extended-mode consumer may send nothing before it is disconnected. 0
+     * means no limit. */
+    SETTING_CONSUMER_TIMEOUT_SECS,
+    /* How long a message may be in flight to a WebSocket or AMQP consumer. 0 means no
+     * limit. */
+    SETTING_ACK_TIMEOUT_SECS,
+    SETTING_DISPATCH, /* An enum dispatch_mode. */
     SETTING_COUNT
+};
+
+/* How a queue selects the WebSocket or AMQP consumer that receives the next message. */
+enum dispatch_mode {
+    /* The longest-connected consumer that has spare capacity, as the base protocol
+     * specifies. */
+    DISPATCH_FIRST_AVAILABLE,
+    DISPATCH_ROUND_ROBIN, /* The consumers that have spare capacity take turns. */
 };
 
 /* The action for a message that is rejected or reaches max-deliveries. */
