@@ -45,7 +45,8 @@ function forward(from, to, mayPass) {
 }
 
 function kindOf(request) {
-  if ("role" in request) return "login";
+  if ("username" in request) return "role" in request ? "login" : "control";
+  if ("cmd" in request) return "command";
   return "body" in request ? "publish" : ["ack", "logout", "capacity"].find((field) => field in request);
 }
 
@@ -57,6 +58,7 @@ class ProxiedConnection {
   isSilent = false;
   #mayStillPass = PASS_WHEN_CAUGHT;
   #held = [];
+  #awaitingReply = []; // The kinds of the requests that the node has not replied to, in order.
 
   constructor(proxy, driver, node, nodeId) {
     Object.assign(this, { proxy, driver, node, nodeId });
@@ -88,6 +90,7 @@ class ProxiedConnection {
     const seen = (distinct[kind] ??= new Set());
     events.push({ ...json, event: kind, repeated: seen.has(identity), password: undefined });
     seen.add(identity);
+    this.#awaitingReply.push(kind);
     this.unanswered++;
     if (seen.size >= trap[kind]) this.caught ??= kind;
     if (!this.caught || this.#mayStillPass-- > 0) return true;
@@ -96,9 +99,14 @@ class ProxiedConnection {
   }
 
   #fromNode({ json }) {
-    if (!json.status) this.proxy.events.push({ event: "delivery", id: json.id });
-    else if (!this.caught) this.unanswered--;
-    else if (this.caught !== "login" || !json.code) this.lostReplies++;
+    const { events } = this.proxy;
+    const to = json.status && this.#awaitingReply.shift();
+    if (!json.status) {
+      events.push("body" in json ? { event: "delivery", id: json.id } : { ...json, event: "revocation" });
+    } else if (!this.caught) {
+      this.unanswered--;
+      events.push({ event: "reply", to, code: json.code });
+    } else if (this.caught !== "login" || !json.code) this.lostReplies++;
     else this.caught = undefined; // Only a successful login triggers the trap.
     return !this.caught;
   }
@@ -126,7 +134,7 @@ export class Proxy {
   }
 
   get urls() {
-    return this.#servers.map((server) => `wss://${this.host ?? "localhost"}:${server.address().port}/`);
+    return this.#servers.map((server) => `wss://${this.host ?? "localhost"}:${server.address().port}`);
   }
 
   /** Returns the open connection that was trapped by this kind of request and has lost at least one reply. */

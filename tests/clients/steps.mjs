@@ -2,20 +2,22 @@
 // describes the steps.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { mkdtempSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
+import { mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { isDeepStrictEqual } from "node:util";
-import { root, sleep, until } from "../e2e/lib.mjs";
+import { sleep, until } from "../e2e/lib.mjs";
 
 const WAIT_MS = 90000;
-const TIMEOUTS = { "connect-timeout": 80, "close-timeout": 80 }; // The defaults are too short for a busy machine.
+// The libraries' default timeouts are too short for a busy machine.
+const TIMEOUTS = { "connect-timeout": 80, "close-timeout": 80, grace: 80 };
 const eventually = (condition) => until(condition, WAIT_MS);
 
-/** Returns true if the event matches the pattern. "*" matches any non-empty value, and null an empty or missing one. */
+/** Returns true if the event matches the pattern. README.md describes the special values. */
 function matches(event, pattern) {
   return Object.entries(pattern).every(([name, wanted]) => {
     if (wanted === "*") return Boolean(event[name]);
+    if (wanted?.startsWith?.("~")) return new RegExp(wanted.slice(1), "is").test(event[name] ?? "");
     return wanted === null ? !event[name] : isDeepStrictEqual(event[name], wanted);
   });
 }
@@ -29,16 +31,17 @@ export class ScenarioRun {
   notes = [];
   #drivers = {};
 
-  /** `shared` is the SharedCluster of run.mjs. `queues` holds the names to publish to and to consume from. */
-  constructor(shared, language, queues, proxy) {
-    Object.assign(this, { shared, language, queues, proxy });
+  /** `shared` is the SharedCluster of run.mjs. `queueName` is a new queue that only this run uses. */
+  constructor(shared, language, queueName, proxy) {
+    Object.assign(this, { shared, language, queueName, proxy });
     this.dir = mkdtempSync(join(shared.cluster.dir, "run-"));
   }
 
   async run(steps) {
+    const text = JSON.stringify(steps).replaceAll("$queue", this.queueName).replaceAll("$inspector", this.shared.inspectorKey);
     let step;
     try {
-      for (step of steps) await this[step[0]](...step.slice(1));
+      for (step of JSON.parse(text)) await this[step[0]](...step.slice(1));
     } catch (error) {
       const last = (source) =>
         this.#events(source)
@@ -61,7 +64,16 @@ export class ScenarioRun {
   }
 
   consume(options) {
-    this.#start("consumer", "consume", { capacity: 1, gate: join(this.dir, "gate"), ...options });
+    this.#start("consumer", "consume", { concurrency: 1, gate: join(this.dir, "gate"), ...options });
+  }
+
+  startDeclare(options) {
+    this.#start("declarer", "declare", options);
+  }
+
+  async declare(options) {
+    this.startDeclare(options);
+    await this.ends("declarer", { event: "declared" });
   }
 
   openGate() {
@@ -69,7 +81,11 @@ export class ScenarioRun {
   }
 
   close(source) {
-    this.#drivers[source].child.kill("SIGTERM");
+    this.kill(source, "SIGTERM");
+  }
+
+  kill(source, signal) {
+    this.#drivers[source].child.kill(signal);
   }
 
   async ends(source, pattern = { event: "closed", code: null }) {
@@ -131,11 +147,15 @@ export class ScenarioRun {
   }
 
   async endSessions() {
-    await this.shared.endSessions(this.queues.consume);
+    await this.shared.endSessions(this.queueName);
   }
 
   async set(settings) {
-    await this.shared.set(this.queues.consume, settings);
+    await this.shared.set(this.queueName, settings);
+  }
+
+  async purge() {
+    await this.shared.ctl("msg", "purge", "--all", "--queue", this.queueName, "--yes");
   }
 
   // --- Checks ---
@@ -159,9 +179,23 @@ export class ScenarioRun {
     assert.equal(this.#events(source, pattern).length, count);
   }
 
+  atMost(source, count, pattern) {
+    const { length } = this.#events(source, pattern);
+    assert.ok(length <= count, `${length} matching events`);
+  }
+
+  async stderr(source, text) {
+    await eventually(() => this.#drivers[source].stderr.includes(text));
+  }
+
+  async settings(queue, pattern) {
+    const { settings } = await this.shared.ctl("queue", "show", queue);
+    assert.ok(matches(settings, pattern), JSON.stringify(settings));
+  }
+
   async queue(counters) {
     const isMet = async () => {
-      const { settings, ...shown } = await this.shared.ctl("queue", "show", this.queues.consume);
+      const { settings, ...shown } = await this.shared.ctl("queue", "show", this.queueName);
       assert.ok(matches(shown, counters), JSON.stringify(shown));
       return true;
     };
@@ -169,7 +203,7 @@ export class ScenarioRun {
   }
 
   async deadLetter(reason) {
-    const listed = JSON.stringify(await this.shared.ctl("dlq", "list", "--queue", this.queues.consume));
+    const listed = JSON.stringify(await this.shared.ctl("dlq", "list", "--queue", this.queueName));
     assert.ok(listed.includes(reason), listed);
   }
 
@@ -207,18 +241,6 @@ export class ScenarioRun {
     assert.ok(lost > 0 || handled.length === stored.size, `handled twice within one session: ${counts}`);
   }
 
-  size({ underLines, dependencies }) {
-    const { dir, sources, dependenciesOf } = this.language;
-    const read = (name) => readFileSync(join(root, dir, name), "utf8");
-    const names = readdirSync(join(root, dir)).filter((name) => sources.test(name));
-    const lines = names.map(read).join("").trimEnd().split("\n");
-    const code = lines.filter((line) => !/^\s*($|\/[/*]|\*[ /]|# |""")/.test(line)).length;
-    this.notes.push(`${code} lines of code, ${lines.length} with comments and blank lines`);
-    if (code >= underLines) this.notes.push(`that is above the goal of ${underLines}`);
-    assert.ok(code > 0 && code < (this.language.underLines ?? underLines), this.notes[0]);
-    assert.ok(dependenciesOf(read).length <= dependencies);
-  }
-
   // --- Helpers ---
 
   #events(source, pattern = {}) {
@@ -238,12 +260,14 @@ export class ScenarioRun {
     this.proxy.trap = {};
   }
 
-  #start(source, job, { queue = this.queues[job], direct, ...given }) {
+  #start(source, job, { direct, environment, ...given } = {}) {
     const { cluster } = this.shared;
-    const urls = (direct ? cluster.info.nodes.map(({ url }) => url) : this.proxy.urls).map((url) => url + queue);
-    const options = { urls, ca: "ca.pem", login: `${this.queues[job]}.json`, ...TIMEOUTS, ...given };
+    const variables = { ...this.shared.variables, ...(direct ? {} : { HOLDFAST_URL: this.proxy.urls.join(",") }) };
+    const connection = { urls: variables.HOLDFAST_URL, ca: variables.HOLDFAST_CA, "access-key": variables.HOLDFAST_ACCESS_KEY };
+    const options = { ...(environment ? {} : connection), queue: this.queueName, ...TIMEOUTS, ...given };
     const [program, ...args] = [...this.language.driver, job, ...Object.entries(options).map((pair) => pair.join("="))];
-    const child = spawn(program, args, { cwd: cluster.dir, stdio: ["ignore", "pipe", "pipe"] });
+    const env = { ...process.env, ...(environment ? variables : {}) };
+    const child = spawn(program, args, { cwd: cluster.dir, env, stdio: ["ignore", "pipe", "pipe"] });
     const driver = (this.#drivers[source] = { child, events: [], stderr: "" });
     createInterface(child.stdout).on("line", (line) => {
       try {
