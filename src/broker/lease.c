@@ -62,12 +62,9 @@ return_one(struct broker *b, struct message *m, const struct record_return *back
     record.queue = q->number;
     record.back = *back;
     record.back.dead_order = how.dead_order;
-    how.order = back->order;
-    how.ready_ms = back->ready_ms;
-    how.kind = MSG_HISTORY_RELEASED;
-    how.is_unseen = back->is_unseen != 0;
-    message_requeue(b->state, m, &how);
+    message_return(b->state, m, &record.back, &how);
     requeue_end(q, &how);
+    q->totals.requeued++;
     if (!is_durable)
         return b->volatile_batch;
     batch_add(b, leader_queue_of(q), &record);
@@ -77,30 +74,42 @@ return_one(struct broker *b, struct message *m, const struct record_return *back
 void
 requeue_unseen(struct broker *b, struct message *m, uint64_t order)
 {
-    struct record_return back = {.id = m->id, .order = order, .is_unseen = 1};
-    m->queue->totals.requeued++;
+    struct record_return back = {.id = m->id, .order = order, .cause = RETURN_UNSEEN};
     return_one(b, m, &back);
 }
 
 uint64_t
 requeue_in_place(struct broker *b, struct message *m)
 {
-    struct record_return back = {
-        .id = m->id, .ready_ms = m->ready_ms, .order = m->order, .is_unseen = 1};
-    m->queue->totals.requeued++;
+    struct record_return back = {.id = m->id,
+                                 .ready_ms = m->ready_ms,
+                                 .order = m->order,
+                                 .cause = RETURN_UNSEEN};
+    return return_one(b, m, &back);
+}
+
+uint64_t
+requeue_interrupted(struct broker *b, struct message *m)
+{
+    struct record_return back = {.id = m->id,
+                                 .ready_ms = m->ready_ms,
+                                 .order = m->order,
+                                 .cause = RETURN_INTERRUPTED};
+    m->was_retried = true;
     return return_one(b, m, &back);
 }
 
 uint64_t
 requeue_released(struct broker *b, struct message *m, uint64_t ready_ms)
 {
+    bool is_websocket = m->state == MESSAGE_UNACKED && !m->consumer->is_link;
     m->was_retried = true;
     struct record_return back = {
         .id = m->id,
         .ready_ms = ready_ms,
         .order = m->queue->next_order,
+        .cause = is_websocket ? RETURN_RETRY : RETURN_RELEASED,
     };
-    m->queue->totals.requeued++;
     return return_one(b, m, &back);
 }
 

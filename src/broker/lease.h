@@ -28,7 +28,7 @@ void leases_schedule(struct broker *b, struct leader_queue *lq);
 struct requeue
 requeue_begin(struct broker *b, const struct queue *q, uint64_t timestamp_ms);
 /* Completes a requeue that used the parameters from requeue_begin(). Adds the number of
- * messages that reached max-deliveries to the queue's metrics. */
+ * messages that reached max-deliveries or max-retries to the queue's metrics. */
 void requeue_end(struct queue *q, const struct requeue *how);
 /* Requeues an in-flight message that was never sent. `order` is its new place in the
  * delivery order. The delivery is not counted. */
@@ -36,7 +36,11 @@ void requeue_unseen(struct broker *b, struct message *m, uint64_t order);
 /* Requeues an in-flight message at its old position, without counting the delivery.
  * Returns the batch that the reply must wait for. */
 uint64_t requeue_in_place(struct broker *b, struct message *m);
-/* Requeues a message that its consumer released, at the end of the ready queue. It
+/* Works like requeue_in_place() for a message whose consumer shut down while it was
+ * processing it. The delivery counts towards max-deliveries, so m may be freed. */
+uint64_t requeue_interrupted(struct broker *b, struct message *m);
+/* Requeues a message that its consumer released, at the end of the ready queue. For a
+ * WebSocket consumer, this counts towards max-retries. The message
  * becomes ready at ready_ms, or after the queue's retry delay if ready_ms is 0. Returns
  * the batch that the reply must wait for. m may be freed. The caller must call
  * dispatch(). */

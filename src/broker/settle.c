@@ -71,15 +71,28 @@ settle_message(struct broker *b,
     return batch_open_number(b);
 }
 
+/* Returns when a released message may be delivered again, or 0 if the queue's retry delay
+ * applies. */
+static uint64_t
+release_time_ms(const struct broker *b,
+                const struct message *m,
+                const struct settle_fields *settle)
+{
+    if (settle->has_retry)
+        return b->clock.time_ms + settle->retry_ms;
+    return m->consumer->is_link ? 0 : b->clock.time_ms + message_backoff_ms(m);
+}
+
 /* Applies the requested outcome and returns the batch that the reply must wait for. */
 static uint64_t
 apply_outcome(struct broker *b, struct message *m, const struct settle_fields *settle)
 {
     if (settle->outcome == OUTCOME_UNSEEN)
         return requeue_in_place(b, m);
+    if (settle->outcome == OUTCOME_INTERRUPTED)
+        return requeue_interrupted(b, m);
     if (settle->outcome == OUTCOME_RELEASE)
-        return requeue_released(
-            b, m, settle->has_retry ? b->clock.time_ms + settle->retry_ms : 0);
+        return requeue_released(b, m, release_time_ms(b, m, settle));
     return settle_message(b, leader_queue_of(m->queue), m,
                           settle->outcome == OUTCOME_ACK);
 }

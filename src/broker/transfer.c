@@ -43,8 +43,10 @@ forward_assignment(struct broker *b, struct leader_queue *lq, const struct messa
         struct record record;
         record.type = RECORD_RETURN;
         record.queue = m->queue->number;
-        record.back = (struct record_return){
-            .id = m->id, .is_unseen = 1, .ready_ms = m->ready_ms, .order = m->order};
+        record.back = (struct record_return){.id = m->id,
+                                             .cause = RETURN_UNSEEN,
+                                             .ready_ms = m->ready_ms,
+                                             .order = m->order};
         batch_add(b, lq, &record);
     }
     struct record_message fields = {.id = m->id, .session = m->consumer->number};

@@ -137,15 +137,8 @@ apply_return(struct state *s,
              const struct record_return *back,
              uint64_t now_ms)
 {
-    struct requeue how = {
-        .now_ms = now_ms,
-        .ready_ms = back->ready_ms,
-        .order = back->order,
-        .dead_order = back->dead_order,
-        .kind = MSG_HISTORY_RELEASED,
-        .is_unseen = back->is_unseen != 0,
-    };
-    message_requeue(s, need_message(q, &back->id), &how);
+    struct requeue how = {.now_ms = now_ms};
+    message_return(s, need_message(q, &back->id), back, &how);
 }
 
 static void

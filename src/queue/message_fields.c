@@ -419,12 +419,29 @@ snapshot_message_get(struct reader *r,
     return is_valid ? ST_OK : ST_CORRUPT;
 }
 
+/* The flags in the encoded delivery details. */
+#define DELIVERY_BLOCKED 1
+#define DELIVERY_FLAGS   DELIVERY_BLOCKED
+
+static uint8_t
+delivery_flags(const struct delivery_info *delivery)
+{
+    return delivery->is_blocked ? DELIVERY_BLOCKED : 0;
+}
+
+/* Returns true if the encoded delivery details end with the retry count and the flags. */
+static bool
+has_failure_details(const struct delivery_info *delivery)
+{
+    return delivery->retries != 0 || delivery_flags(delivery) != 0;
+}
+
 bool
 message_was_delivered(const struct message *m)
 {
     return m->delivery.first_ms != 0 || m->delivery.lease != 0 ||
            m->delivery.source_queue != 0 || m->delivery.deliveries_before != 0 ||
-           m->delivery.renewed_secs != 0;
+           m->delivery.renewed_secs != 0 || has_failure_details(&m->delivery);
 }
 
 void
@@ -434,8 +451,12 @@ snapshot_delivery_put(struct bytes *out, const struct message *m)
     bytes_put_u32(out, m->delivery.lease);
     bytes_put_u32(out, m->delivery.source_queue);
     bytes_put_u32(out, m->delivery.deliveries_before);
-    if (m->delivery.renewed_secs != 0)
+    if (m->delivery.renewed_secs != 0 || has_failure_details(&m->delivery))
         bytes_put_u32(out, m->delivery.renewed_secs);
+    if (has_failure_details(&m->delivery)) {
+        bytes_put_u16(out, m->delivery.retries);
+        bytes_put_u8(out, delivery_flags(&m->delivery));
+    }
 }
 
 void
@@ -447,7 +468,13 @@ snapshot_delivery_get(struct reader *r, struct message *m)
     m->delivery.deliveries_before = read_u32(r);
     if (reader_left(r) > 0)
         m->delivery.renewed_secs = read_u32(r);
-    if (m->delivery.deliveries_before > m->deliveries)
+    uint8_t flags = 0;
+    if (reader_left(r) > 0) {
+        m->delivery.retries = read_u16(r);
+        flags = read_u8(r);
+        m->delivery.is_blocked = (flags & DELIVERY_BLOCKED) != 0;
+    }
+    if (m->delivery.deliveries_before > m->deliveries || (flags & ~DELIVERY_FLAGS) != 0)
         r->bad = true;
 }
 
@@ -494,6 +521,9 @@ digest_message(const struct message *m)
         h = digest_mix(h, (uint64_t)m->delivery.lease << 32 | m->delivery.source_queue);
         if (m->delivery.renewed_secs != 0)
             h = digest_mix(h, m->delivery.renewed_secs);
+        if (has_failure_details(&m->delivery))
+            h = digest_mix(h, (uint64_t)m->delivery.retries << 40 |
+                                  (uint64_t)delivery_flags(&m->delivery) << 32);
     }
 #define MIX(number, name, min, max)                                                    \
     if (IS_WRITTEN(f, name))                                                           \

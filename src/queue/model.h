@@ -46,6 +46,13 @@ struct delivery_info {
      * the message was accepted. 0 if it never restarted. It restarts when the message
      * is redriven, is replayed or moves to a subscription's dead-letter queue. */
     uint32_t renewed_secs;
+    /* The number of failed deliveries that count towards max-retries, up to
+     * LIMIT_RETRIES. It restarts at 0 in a dead-letter queue and after a redrive. */
+    uint16_t retries;
+    /* True if the message is leased, and an earlier message with the same ordered key has
+     * failed during this lease. If the lease ends without a delete, the delivery does not
+     * count (queue/requeue.c). */
+    bool is_blocked;
 };
 
 struct message {
@@ -192,6 +199,9 @@ struct queue_totals {
     uint64_t acked;
     uint64_t nacked;
     uint64_t requeued; /* Messages requeued because a session or lease ended. */
+    /* Deliveries that ended with a nack, an expired lease, a timeout or the loss of the
+     * consumer. */
+    uint64_t failed;
     uint64_t redriven;
     uint64_t replayed;
     uint64_t tasks_failed;
@@ -320,6 +330,14 @@ static inline uint64_t
 queue_resident_bytes(const struct queue *q)
 {
     return q->counts.memory_bytes - q->counts.paged_bytes;
+}
+
+/* Returns the number of deliveries from the message's current queue, which excludes the
+ * deliveries from a dead letter's source queue. */
+static inline uint32_t
+message_own_deliveries(const struct message *m)
+{
+    return m->deliveries - m->delivery.deliveries_before;
 }
 
 /* Returns the time at which the message's retention period and time to live started. */

@@ -52,7 +52,7 @@ message_extend(struct state *s, struct message *m, const struct record_lease *le
 void
 message_release(struct state *s, struct message *m, uint64_t order, uint64_t now_ms);
 /* Moves a dead letter or a waiting message to the queue `to`, where it waits like a new
- * message. Resets its delivery count and restarts its expiry. If `to` is another queue
+ * message. Resets its delivery and retry counts and restarts its expiry. If `to` is another queue
  * that already has a message with this id (a topic copy or a replay), removes m
  * instead. */
 void message_redrive(struct state *s,
@@ -84,10 +84,14 @@ struct requeue {
     /* The event to add to the history of each requeued message, as an enum
      * msg_history_kind. */
     uint8_t kind;
-    /* Output: incremented for each message that has reached max-deliveries. */
+    /* Output: incremented for each message that has reached max-deliveries or
+     * max-retries. */
     uint32_t exhausted;
+    /* Output: incremented for each message whose delivery has counted as an attempt. */
+    uint32_t attempts;
     /* If set, the message was never sent, so the delivery does not count. */
     bool is_unseen;
+    bool is_retry; /* If set, the failed delivery counts towards max-retries. */
     /* Leader only, may be NULL. Called for each message that becomes waiting, possibly
      * in another queue. */
     void (*waits_cb)(void *ctx, struct message *m);
@@ -98,8 +102,18 @@ struct requeue {
 };
 
 /* Requeues an in-flight message, or calls message_dead_letter() if it has reached
- * max-deliveries. */
+ * max-deliveries or max-retries. */
 void message_requeue(struct state *s, struct message *m, struct requeue *how);
+/* Applies a RETURN record with message_requeue(). The caller sets how->now_ms and the
+ * callbacks, and this function takes the other parameters from the record. */
+void message_return(struct state *s,
+                    struct message *m,
+                    const struct record_return *back,
+                    struct requeue *how);
+/* Returns the delay before the next retry that a WebSocket consumer requests without a
+ * time. It starts at retry-delay-secs, or at 1 second if that is 0, and doubles with each
+ * retry up to retry-delay-max-secs. */
+uint64_t message_backoff_ms(const struct message *m);
 /* Applies the queue's dead-letter policy. The message becomes a dead letter in its own
  * queue, moves to the dead-letter queue, or is removed. With the reason DEAD_DAMAGED, it is
  * neither moved nor discarded by the policy, so that no consumer receives it. */

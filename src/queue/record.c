@@ -217,7 +217,7 @@ static void
 put_return(struct bytes *out, const struct record_return *back)
 {
     bytes_put(out, back->id.b, UUID_SIZE);
-    bytes_put_u8(out, back->is_unseen);
+    bytes_put_u8(out, back->cause);
     bytes_put_u64(out, back->ready_ms);
     bytes_put_u64(out, back->order);
     put_dead_order(out, back->dead_order);
@@ -615,7 +615,7 @@ static void
 get_return(struct reader *r, struct record_return *back)
 {
     read_id(r, &back->id);
-    back->is_unseen = read_u8(r);
+    back->cause = read_u8(r);
     back->ready_ms = read_u64(r);
     back->order = read_u64(r);
     back->dead_order = get_dead_order(r);

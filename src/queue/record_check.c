@@ -214,8 +214,8 @@ session_is_valid(enum record_type type, const struct record_session *session)
 static bool
 return_is_valid(const struct record_return *back)
 {
-    return back->is_unseen <= 1 && is_time(back->ready_ms) && is_number(back->order) &&
-           is_number(back->dead_order);
+    return back->cause < RETURN_CAUSES && is_time(back->ready_ms) &&
+           is_number(back->order) && is_number(back->dead_order);
 }
 
 static bool

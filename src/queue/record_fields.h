@@ -111,7 +111,7 @@ enum dead_reason {
     DEAD_NACK = 1,
     DEAD_MOVED = 2,
     DEAD_DAMAGED = 3,
-    DEAD_ATTEMPTS = 4, /* The message reached max-deliveries. */
+    DEAD_ATTEMPTS = 4, /* The message reached max-deliveries or max-retries. */
 };
 /* The size of an array indexed by enum dead_reason, including the unused value 0. */
 #define DEAD_REASONS 5
@@ -169,13 +169,26 @@ struct record_leases_over {
     uint64_t dead_order;
 };
 
+/* The reason for which a RETURN record requeues a message. */
+enum return_cause {
+    /* An SQS, SMQ or AMQP consumer returned the message. */
+    RETURN_RELEASED,
+    /* No consumer has started to process the message, so the delivery does not count. */
+    RETURN_UNSEEN,
+    /* A WebSocket consumer asked for a retry, which counts towards max-retries. */
+    RETURN_RETRY,
+    /* The consumer shut down while it was processing the message, which is not a failure. */
+    RETURN_INTERRUPTED,
+    RETURN_CAUSES
+};
+
 struct record_return {
     struct uuid id;
     /* The earliest time of redelivery, or 0 to use the queue's retry delay. */
     uint64_t ready_ms;
     uint64_t order;
     uint64_t dead_order;
-    uint8_t is_unseen; /* 1 if the message was never sent to its consumer. */
+    uint8_t cause; /* An enum return_cause. */
 };
 
 struct record_reason {

@@ -2,7 +2,7 @@
  *
  *   in flight ──► waiting, at the back of the queue, after the retry delay
  *        │
- *        │ delivered max-deliveries times, or rejected
+ *        │ reached max-deliveries or max-retries, or was rejected
  *        ▼
  *     failed ──► removed (on-exhausted, on-reject, or durability 0)
  *            ──► waiting in the dead-letter-queue, if that queue exists
@@ -23,35 +23,44 @@
 
 #include <assert.h>
 
-/* Returns the number of deliveries from the current queue, excluding deliveries from a
- * dead letter's source queue. */
-static uint32_t
-own_deliveries(const struct message *m)
-{
-    return m->deliveries - m->delivery.deliveries_before;
-}
-
+/* Returns true if the delivery that has just failed was the message's last attempt. */
 static bool
-is_exhausted(const struct message *m)
+is_exhausted(const struct message *m, const struct requeue *how)
 {
-    uint64_t max = m->queue->settings[SETTING_MAX_DELIVERIES];
-    return max > 0 && own_deliveries(m) >= max;
+    uint64_t max_deliveries = m->queue->settings[SETTING_MAX_DELIVERIES];
+    uint64_t max_retries = m->queue->settings[SETTING_MAX_RETRIES];
+    if (max_deliveries > 0)
+        return message_own_deliveries(m) >= max_deliveries;
+    return how->is_retry && max_retries > 0 && m->delivery.retries + 1u >= max_retries;
 }
 
-/* Returns the retry delay, which doubles with each delivery up to
- * retry-delay-max-secs. */
+/* Returns the delay after a message's nth failure. The delay starts at secs and doubles
+ * with each failure up to retry-delay-max-secs. */
 static uint64_t
-retry_delay_ms(const struct message *m)
+doubled_delay_ms(const struct queue *q, uint64_t secs, uint32_t nth)
 {
-    uint64_t secs = m->queue->settings[SETTING_RETRY_DELAY_SECS];
-    uint64_t max = m->queue->settings[SETTING_RETRY_DELAY_MAX_SECS];
+    uint64_t max = q->settings[SETTING_RETRY_DELAY_MAX_SECS];
     if (max > LIMIT_RETRY_DELAY_SECS)
         max = LIMIT_RETRY_DELAY_SECS;
     if (secs == 0)
         return 0;
-    for (uint32_t times = 1; times < own_deliveries(m) && secs < max; times++)
+    for (uint32_t times = 1; times < nth && secs < max; times++)
         secs *= 2; /* The delay reaches its maximum after at most 20 doublings. */
     return 1000 * (secs < max ? secs : max);
+}
+
+static uint64_t
+retry_delay_ms(const struct message *m)
+{
+    return doubled_delay_ms(m->queue, m->queue->settings[SETTING_RETRY_DELAY_SECS],
+                            message_own_deliveries(m));
+}
+
+uint64_t
+message_backoff_ms(const struct message *m)
+{
+    uint64_t secs = m->queue->settings[SETTING_RETRY_DELAY_SECS];
+    return doubled_delay_ms(m->queue, secs > 0 ? secs : 1, m->delivery.retries + 1u);
 }
 
 static void
@@ -65,7 +74,8 @@ void
 message_requeue(struct state *s, struct message *m, struct requeue *how)
 {
     assert(m->state == MESSAGE_UNACKED || m->state == MESSAGE_LEASED);
-    if (!how->is_unseen && is_exhausted(m)) {
+    how->attempts += !how->is_unseen;
+    if (!how->is_unseen && is_exhausted(m, how)) {
         how->exhausted++;
         message_dead_letter(s, m, DEAD_ATTEMPTS, how);
         return;
@@ -76,9 +86,26 @@ message_requeue(struct state *s, struct message *m, struct requeue *how)
     uint64_t order = keys_keep_order(m->queue) ? m->order : how->order++;
     struct message_position position = message_waiting_position(m, order, ready_ms);
     position.deliveries -= how->is_unseen;
+    if (how->is_retry && position.delivery.retries < LIMIT_RETRIES)
+        position.delivery.retries++;
     struct msg_history_event event = {how->now_ms, message_consumer(m), how->kind};
     message_move(s, m, &position, &event);
     waits(how, m);
+}
+
+void
+message_return(struct state *s,
+               struct message *m,
+               const struct record_return *back,
+               struct requeue *how)
+{
+    how->ready_ms = back->ready_ms;
+    how->order = back->order;
+    how->dead_order = back->dead_order;
+    how->kind = MSG_HISTORY_RELEASED;
+    how->is_unseen = back->cause == RETURN_UNSEEN;
+    how->is_retry = back->cause == RETURN_RETRY;
+    message_requeue(s, m, how);
 }
 
 void
@@ -116,6 +143,7 @@ message_dead_letter(struct state *s,
     position.queue = to;
     position.delivery.source_queue = q->number;
     position.delivery.deliveries_before = m->deliveries;
+    position.delivery.retries = 0;
     /* Only a subscription's dead letter starts a new retention period. For other queues
      * the period continues, as in SQS. */
     if (q->subscription != NULL)

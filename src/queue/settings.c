@@ -85,7 +85,7 @@ static const struct setting_info table[SETTING_COUNT] = {
     [SETTING_MAX_REDRIVES_PER_DAY] = {"max-redrives-per-day", false, 0, 1000000, 0, 0},
     [SETTING_NOTIFICATION_INTERVAL_SECS] = {"notification-interval-secs", false, 1,
                                             DAY_SECS, 300, 300},
-    [SETTING_MAX_RETRIES] = {"max-retries", false, 0, 1000000, 20, 20},
+    [SETTING_MAX_RETRIES] = {"max-retries", false, 0, LIMIT_RETRIES, 20, 20},
     [SETTING_CONSUMER_TIMEOUT_SECS] = {"consumer-timeout-secs", false, 0, DAY_SECS, 300,
                                        300},
     [SETTING_ACK_TIMEOUT_SECS] = {"ack-timeout-secs", false, 0, YEAR_SECS, 0, 0},

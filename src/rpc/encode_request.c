@@ -101,7 +101,7 @@ code_settle(struct codec *c, struct settle_fields *s)
     CODE(c, s->has_id);
     CODE_UP_TO(c, s->outcome, OUTCOME_UNSEEN);
     if (CODE(c, s->has_retry))
-        CODE(c, s->retry_ms);
+        CODE_UP_TO(c, s->retry_ms, (uint64_t)1000 * UINT32_MAX);
     code_blob(c, &s->reason);
 }
 

@@ -185,8 +185,11 @@ enum outcome {
     OUTCOME_REJECT, /* Dead-letters or discards the message, according to on-reject. */
     OUTCOME_ACK,
     OUTCOME_RELEASE, /* Requeues the message at the back of the queue. */
-    /* The protocol could not send the message. It is requeued, and the delivery does
-     * not count. */
+    /* The consumer shut down while it was processing the message. The message returns to
+     * its old position. The delivery counts, but not as a retry or a failure. */
+    OUTCOME_INTERRUPTED,
+    /* The protocol could not send the message, or the consumer has not started to process
+     * it. The message returns to its old position, and the delivery does not count. */
     OUTCOME_UNSEEN,
 };
 
@@ -196,7 +199,7 @@ struct settle_fields {
     /* If set, for OUTCOME_RELEASE, retry_ms overrides the queue's retry delay. */
     bool has_retry;
     enum outcome outcome;
-    uint32_t retry_ms;
+    uint64_t retry_ms;
     struct blob *reason; /* The consumer's failure reason from reason_new(), or NULL. */
 };
 

@@ -132,15 +132,19 @@ __wrap_api_new_release(const struct rpc_msg *reply)
     return release;
 }
 
-WRAPPED(message_requeue);
+WRAPPED(message_return);
 
 /* A node without an undo log is applying a committed record. */
 void
-__wrap_message_requeue(struct state *s, struct message *m, struct requeue *how)
+__wrap_message_return(struct state *s,
+                      struct message *m,
+                      const struct record_return *back,
+                      struct requeue *how)
 {
-    if (s->undo_log == NULL && how->is_unseen && m->state == MESSAGE_LEASED)
+    if (s->undo_log == NULL && back->cause == RETURN_UNSEEN &&
+        m->state == MESSAGE_LEASED)
         pull_released(checker_world(), m);
-    __real_message_requeue(s, m, how);
+    __real_message_return(s, m, back, how);
 }
 
 /* --- Mutants --- */

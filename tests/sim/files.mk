@@ -81,7 +81,7 @@ tests_sim_holdfast_sim_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=reply_log_close_origin,--wrap=session_reattach \
 	-Wl,--wrap=gateway_failover,--wrap=gateway_receive,--wrap=channel_receive \
 	-Wl,--wrap=gateway_leader_tick,--wrap=broker_pause_origin,--wrap=channel_first_unsent \
-	-Wl,--wrap=api_new_release,--wrap=message_requeue \
+	-Wl,--wrap=api_new_release,--wrap=message_return \
 	-Wl,--wrap=entry_add \
 	-Wl,--wrap=backlog_page_out,--wrap=backlog_precedes,--wrap=batch_begin,--wrap=broker_lead \
 	-Wl,--wrap=pager_read_ahead,--wrap=segment_store_new,--wrap=storage_is_synced \

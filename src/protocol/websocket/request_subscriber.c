@@ -20,19 +20,39 @@ parse_logout(const struct request_source *source,
     return r;
 }
 
-/* Reads the nack fields "retry" and "reason", which extend the base protocol. */
+/* Returns true if the nack has this boolean field and its value is true. */
+static bool
+read_flag(const struct request_parser *p, const char *name, uint16_t *code)
+{
+    const struct json_member *m = json_find(&p->object, name);
+    bool value = false;
+    if (m != NULL && !field_bool(m, &value))
+        code_add(code, FAILURE_RETRY);
+    return value;
+}
+
+/* Reads the nack fields "unseen", "requeue", "retry" and "reason", which extend the base
+ * protocol. The first of the first three that is present determines the outcome. */
 static void
 read_nack(struct request_parser *p, struct settle_fields *settle, uint16_t *code)
 {
+    if (read_flag(p, "unseen", code)) {
+        settle->outcome = OUTCOME_UNSEEN;
+        return;
+    }
+    if (read_flag(p, "requeue", code)) {
+        settle->outcome = OUTCOME_INTERRUPTED;
+        return;
+    }
     const struct json_member *retry = json_find(&p->object, "retry");
     const struct json_member *reason = json_find(&p->object, "reason");
     struct slice text;
     uint32_t secs = 0;
-    if (retry != NULL && !field_integer(retry, 0, LIMIT_RETRY_DELAY_SECS, &secs))
-        code_add(code, FAILURE_RETRY);
     settle->outcome = retry != NULL ? OUTCOME_RELEASE : OUTCOME_REJECT;
-    settle->has_retry = retry != NULL;
-    settle->retry_ms = 1000 * secs;
+    settle->has_retry = retry != NULL && retry->type != JSON_TRUE;
+    if (settle->has_retry && !field_integer(retry, 0, LIMIT_RETRY_DELAY_SECS, &secs))
+        code_add(code, FAILURE_RETRY);
+    settle->retry_ms = (uint64_t)1000 * secs;
     if (field_text(p, reason, LIMIT_ENTRY_BYTES, &text))
         settle->reason = reason_new(text);
     else if (reason != NULL)

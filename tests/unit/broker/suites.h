@@ -32,5 +32,6 @@ Suite *suite_scan(void);
 Suite *suite_send(void);
 Suite *suite_topics(void);
 Suite *suite_replay(void);
+Suite *suite_retry(void);
 
 #endif

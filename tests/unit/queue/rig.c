@@ -410,7 +410,7 @@ rig_sample(enum record_type type)
         record.back.ready_ms = 1796000030123u;
         record.back.order = 4711;
         record.back.dead_order = 815;
-        record.back.is_unseen = 1;
+        record.back.cause = RETURN_UNSEEN;
     } else if (type != RECORD_NOOP && type != RECORD_QUEUE_DELETE) {
         record.message.id = uuid7_make(1796000000123u, 5, 77);
         record.message.session = type == RECORD_ASSIGN ? 3 : 0;

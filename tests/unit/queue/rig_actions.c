@@ -194,15 +194,16 @@ act_requeue(struct rig *rig, struct queue *q)
     if (m == NULL && node != NULL && rig_random(rig, 2) == 0)
         m = CONTAINER_OF(node, struct message, in_leased);
     if (m != NULL) {
-        how.is_unseen = m->state == MESSAGE_UNACKED && rig_random(rig, 3) == 0;
+        uint8_t cause = m->state == MESSAGE_UNACKED
+                            ? (uint8_t)rig_random(rig, RETURN_CAUSES)
+                            : RETURN_RELEASED;
         how.ready_ms = rig_random(rig, 2) * (rig->now_ms + rig_random(rig, 1000));
-        how.kind = MSG_HISTORY_RELEASED;
         record.type = RECORD_RETURN;
         record.back = (struct record_return){m->id, how.ready_ms, how.order,
-                                             how.dead_order, how.is_unseen};
+                                             how.dead_order, cause};
         if (m->fields.durability > 0)
             rig_log(rig, &record);
-        message_requeue(rig->a, m, &how);
+        message_return(rig->a, m, &record.back, &how);
         return;
     }
     record.over = (struct record_leases_over){0, how.order, how.dead_order};
@@ -221,15 +222,13 @@ act_settings(struct rig *rig, const struct queue *q)
     static const struct {
         enum setting_id id;
         uint64_t below;
-    } settings[] = {{SETTING_MAX_DELIVERIES, 4},
-                    {SETTING_ON_EXHAUSTED, 2},
-                    {SETTING_ON_REJECT, 2},
-                    {SETTING_RETRY_DELAY_SECS, 3},
-                    {SETTING_DEAD_LETTER_QUEUE, 0},
-                    {SETTING_KEY_LIMIT, 3},
-                    {SETTING_KEY_MODE, KEY_MODE_FAIR + 1}};
+    } settings[] = {
+        {SETTING_MAX_DELIVERIES, 4},   {SETTING_MAX_RETRIES, 3},
+        {SETTING_ON_EXHAUSTED, 2},     {SETTING_ON_REJECT, 2},
+        {SETTING_RETRY_DELAY_SECS, 3}, {SETTING_DEAD_LETTER_QUEUE, 0},
+        {SETTING_KEY_LIMIT, 3},        {SETTING_KEY_MODE, KEY_MODE_FAIR + 1}};
     /* The key mode can change only while the queue is empty. */
-    uint32_t count = q->counts.messages == 0 ? 7 : 6;
+    uint32_t count = q->counts.messages == 0 ? 8 : 7;
     for (size_t i = 0; i < count; i++) {
         uint64_t below =
             settings[i].below == 0 ? rig->a->next_queue : settings[i].below;

@@ -184,9 +184,33 @@ START_TEST(nack_accepts_a_retry_delay_and_a_sanitized_reason)
         {"{\"ack\":0,\"retry\":0,\"reason\":\"\"}", "0"},
         {"{\"ack\":1,\"retry\":\"not looked at\"}", "0"},
         {"{\"ack\":0,\"retry\":604801}", "307"},
+        {"{\"ack\":0,\"retry\":false}", "307"},
+        {"{\"ack\":0,\"requeue\":1}", "307"},
+        {"{\"ack\":0,\"unseen\":null}", "307"},
         {"{\"ack\":0,\"reason\":5}", "308"},
     };
     CHECK_CODES(cases, ROLE_SUBSCRIBER, QUEUE_DISTRIBUTE);
+}
+END_TEST
+
+START_TEST(nack_flags_select_the_outcome)
+{
+    static const struct {
+        const char *text;
+        enum outcome outcome;
+    } cases[] = {
+        {"{\"ack\":0,\"retry\":true}", OUTCOME_RELEASE},
+        {"{\"ack\":0,\"retry\":true,\"requeue\":true}", OUTCOME_INTERRUPTED},
+        {"{\"ack\":0,\"requeue\":true,\"unseen\":true}", OUTCOME_UNSEEN},
+        {"{\"ack\":0,\"requeue\":false,\"unseen\":false}", OUTCOME_REJECT},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        struct request *r =
+            parse_text(ROLE_SUBSCRIBER, QUEUE_DISTRIBUTE, cases[i].text);
+        ck_assert(r->code == 0 && !r->settle.has_retry);
+        ck_assert_int_eq(r->settle.outcome, cases[i].outcome);
+        parse_free(r);
+    }
 }
 END_TEST
 
@@ -197,6 +221,7 @@ suite_request_subscriber(void)
         acks_and_nacks_have_an_id,
         ack_without_a_valid_id_is_left_to_the_broker,
         other_acks_are_302,
+        nack_flags_select_the_outcome,
         capacities_are_from_1_to_1024,
         logout_must_be_true,
         precedence_is_logout_then_ack_then_capacity,
