@@ -350,9 +350,17 @@ tick_scanning(struct dispatcher *e, uint64_t now_ms)
     }
 }
 
+/* Returns true if the command has the same effect when it runs twice. */
+static bool
+is_idempotent(const struct command *command)
+{
+    const struct command_def *def = command_definition(command);
+    return def != NULL &&
+           (def->routing == COMMAND_AT_LEADER_IF_ANY || def->allows_control);
+}
+
 /* Routes a forwarded command again, so that it does not keep waiting for a former
- * leader that may be unable to reply. Use it only for read-only commands, which are
- * safe to run twice. */
+ * leader that may be unable to reply. The command must be idempotent. */
 static void
 redispatch(struct dispatcher *e, struct command *command)
 {
@@ -374,8 +382,7 @@ tick_forwarded(struct dispatcher *e, uint64_t now_ms)
         replica_get_status(n->replica, &status);
         bool is_connected = cluster_peer(n->cluster, command->peer, &info) == ST_OK &&
                             info.is_connected;
-        if (command->peer != status.log.leader &&
-            command_routing(command) == COMMAND_AT_LEADER_IF_ANY)
+        if (command->peer != status.log.leader && is_idempotent(command))
             redispatch(e, command);
         else if (is_connected)
             (void)is_late(command, now_ms);

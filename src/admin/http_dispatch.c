@@ -1,4 +1,5 @@
-/* Tracks each admin HTTP request as a job until its response is complete.
+/* Tracks each request of the admin port or of a control connection as a job until its
+ * response is complete.
  *
  *   request --> JOB_WAITING --> JOB_RUNNING --> JOB_DONE --> all sent: freed
  *                    ^                             |
@@ -179,6 +180,13 @@ done_cb(void *ctx, struct command *command)
         command_write_reply(command, &job->out);
         job->stream = command->stream;
         command->stream = NULL;
+    } else if (job->form == ADMIN_REQUEST_CONTROL) {
+        command_find_failure(command);
+        job->admin_request->code = (uint16_t)json_request_code(command);
+        bytes_put_slice(&job->out,
+                        command->exit == EXIT_DONE
+                            ? command_json(command)
+                            : slice_of(command->text.data, command->text.size));
     } else {
         command_find_failure(command);
         job->status = status_of(command);
@@ -195,34 +203,38 @@ is_watch(const struct http_job *job)
     return job->form == ADMIN_REQUEST_WATCH;
 }
 
-static bool
-is_request(const struct http_job *job)
-{
-    return !is_watch(job);
-}
-
 /* A completed command still counts as running while its output is sent, because a
  * backup keeps a file open and a chunk in memory. */
 static bool
 is_running(const struct http_job *job)
 {
-    return is_request(job) && job->state != JOB_WAITING;
+    return !is_watch(job) && job->state != JOB_WAITING;
 }
 
-/* Returns true if both the access key's limit and the node's limit allow another job of
- * this kind. */
+/* Returns true if requests of the two forms count against the same limit. Event streams
+ * and control connections each have a limit of their own, so that they cannot cause an
+ * operator's requests to be rejected. */
+static bool
+shares_limit(enum admin_request_form a, enum admin_request_form b)
+{
+    return (a == ADMIN_REQUEST_WATCH) == (b == ADMIN_REQUEST_WATCH) &&
+           (a == ADMIN_REQUEST_CONTROL) == (b == ADMIN_REQUEST_CONTROL);
+}
+
+/* Returns true if both the access key's limit and the node's limit allow a job for the
+ * request q. */
 static bool
 has_capacity(const struct http_dispatcher *d,
-             const char *key,
-             bool (*is_kind)(const struct http_job *),
+             const struct admin_request *q,
              unsigned max)
 {
     unsigned all = 0;
     unsigned own = 0;
     LIST_FOREACH (node, &d->jobs) {
         const struct http_job *job = CONTAINER_OF(node, struct http_job, link);
-        all += is_kind(job);
-        own += is_kind(job) && strcmp(job->key, key) == 0;
+        bool is_counted = shares_limit(job->form, q->form);
+        all += is_counted;
+        own += is_counted && strcmp(job->key, q->login.id) == 0;
     }
     return own < max && all < LIMIT_ADMIN_SHARES * max;
 }
@@ -264,7 +276,9 @@ run(struct http_job *job)
     command_set_login(command, &q->login);
     if (job->form == ADMIN_REQUEST_LINE)
         dispatcher_begin(control_dispatcher(n->control), command, text);
-    else if (json_request_read_fields(command, q->name, text))
+    else if (job->form == ADMIN_REQUEST_CONTROL
+                 ? json_request_read(command, text)
+                 : json_request_read_fields(command, q->name, text))
         dispatcher_run(control_dispatcher(n->control), command);
 }
 
@@ -279,19 +293,31 @@ find(const struct http_dispatcher *d, uint64_t conn)
     return NULL;
 }
 
+/* Rejects a request that exceeds the limit of max requests per access key. */
+static void
+reject(struct http_dispatcher *d, struct admin_request *q, unsigned max)
+{
+    bool is_json = q->form != ADMIN_REQUEST_CONTROL;
+    q->status = 429;
+    q->code = FAILURE_LOGINS;
+    bytes_put_text(&q->reply, is_json ? "{\"error\":\"" : "");
+    bytes_printf(
+        &q->reply,
+        "too many %s at once: a node accepts %u per access key and %u in total",
+        q->form == ADMIN_REQUEST_WATCH ? "streams" : "requests", max,
+        LIMIT_ADMIN_SHARES * max);
+    if (is_json)
+        bytes_printf(&q->reply, "\",\"exit\":%d}", EXIT_REFUSED);
+    return_request(d, q);
+}
+
 static void
 begin(struct http_dispatcher *d, struct admin_request *q)
 {
-    bool watches = q->form == ADMIN_REQUEST_WATCH;
-    unsigned max = watches ? LIMIT_ADMIN_WATCHES : LIMIT_ADMIN_REQUESTS;
-    if (!has_capacity(d, q->login.id, watches ? is_watch : is_request, max)) {
-        q->status = 429;
-        bytes_printf(&q->reply,
-                     "{\"error\":\"too many %s at once: a node accepts %u per access "
-                     "key and %u in total\",\"exit\":%d}",
-                     watches ? "streams" : "requests", max, LIMIT_ADMIN_SHARES * max,
-                     EXIT_REFUSED);
-        return_request(d, q);
+    unsigned max =
+        q->form == ADMIN_REQUEST_WATCH ? LIMIT_ADMIN_WATCHES : LIMIT_ADMIN_REQUESTS;
+    if (!has_capacity(d, q, max)) {
+        reject(d, q, max);
         return;
     }
     struct http_job *job = mem_alloc(sizeof *job);

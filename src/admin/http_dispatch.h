@@ -1,5 +1,6 @@
-/* Converts requests from the admin port (http_api.h) into admin commands. All functions
- * except http_dispatcher_post() run on the core thread.
+/* Converts requests from the admin port (http_api.h) and from WebSocket control
+ * connections (protocol/websocket/control.h) into admin commands. All functions except
+ * http_dispatcher_post() run on the core thread.
  *
  * The dispatcher has its own mailbox, so operators can still diagnose a node that has
  * stopped accepting client requests. */

@@ -172,6 +172,16 @@ read_fields(struct command *command, const struct json_object *o, bool is_wss)
     return wrong == NULL;
 }
 
+/* Returns true if a WebSocket client may run the command. Only a control connection has
+ * no queue of its own. */
+static bool
+is_allowed(const struct command *command)
+{
+    const struct command_def *def = command_definition(command);
+    return def != NULL &&
+           (command->own_queue != NULL ? def->allows_websocket : def->allows_control);
+}
+
 bool
 json_request_read(struct command *command, struct slice request)
 {
@@ -179,8 +189,7 @@ json_request_read(struct command *command, struct slice request)
     json_object_init(&o);
     bool is_known = json_parse(&o, request) == JSON_IS_OBJECT &&
                     add_noun_and_verb(command, json_find(&o, "cmd")) &&
-                    command_definition(command) != NULL &&
-                    command_definition(command)->allows_websocket;
+                    is_allowed(command);
     if (!is_known)
         command_fail_code(command, FAILURE_COMMAND);
     bool is_valid = is_known && read_fields(command, &o, true);

@@ -4,8 +4,8 @@
  *   {"cmd":"subscription set","name":"cms","kinds":"a,b","settings":{"lease-secs":90}}
  *
  * It runs as an ordinary struct command with a caller. WebSocket clients can run only
- * the commands whose definition has allows_websocket. Core
- * thread only. */
+ * the commands whose definition has allows_websocket, or allows_control on a control
+ * connection. Core thread only. */
 #ifndef HF_ADMIN_JSON_REQUEST_H
 #define HF_ADMIN_JSON_REQUEST_H
 

@@ -94,6 +94,8 @@ choose_transport(const struct options *o,
     enum ctl_exit code = target_find(o, target);
     if (code != CTL_DONE)
         return code;
+    if ((command_transports(c) & ON_SOCKET) != 0)
+        target_prefer_admin_port(o, target);
     bool is_https = target->url != NULL && dial_is_https(target->url);
     if (is_https && (command_transports(c) & ON_SOCKET) == 0)
         return ctl_fail(

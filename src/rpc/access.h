@@ -40,6 +40,7 @@ enum access_permission {
 #define ACCESS_TO_SEE  (ACCESS_INSPECT | ACCESS_MANAGE | ACCESS_ADMIN)
 #define ACCESS_TO_SET  (ACCESS_MANAGE | ACCESS_ADMIN)
 #define ACCESS_TO_READ (ACCESS_INSPECT | ACCESS_MANAGE) /* Allows reading messages. */
+#define ACCESS_ANY     (ACCESS_PUBLISH | ACCESS_CONSUME | ACCESS_TO_SEE)
 
 struct access_rule {
     uint8_t pattern_size;

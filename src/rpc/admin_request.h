@@ -1,6 +1,6 @@
-/* Defines the RPC message for a command that arrives on the admin port. The message
- * goes to the core thread of the same node and returns with the reply. It never reaches
- * the broker. */
+/* Defines the RPC message for a command that arrives on the admin port or on a WebSocket
+ * control connection. The message goes to the core thread of the same node and returns
+ * with the reply. It never reaches the broker. */
 #ifndef HF_RPC_ADMIN_REQUEST_H
 #define HF_RPC_ADMIN_REQUEST_H
 
@@ -17,6 +17,9 @@ enum admin_request_form {
     /* `text` is a command line of the control socket, and the reply has that socket's
      * format. The request returns to the core thread for each chunk of the reply. */
     ADMIN_REQUEST_LINE,
+    /* `text` is a request of a control connection, which names the command in its field
+     * "cmd". The reply is JSON if `code` is 0, and an error text otherwise. */
+    ADMIN_REQUEST_CONTROL,
 };
 
 struct admin_request {
@@ -27,6 +30,7 @@ struct admin_request {
     struct bytes text;
     /* Set by the core thread: */
     unsigned status; /* The HTTP status, or 0 if there is no reply yet. */
+    uint16_t code;   /* For ADMIN_REQUEST_CONTROL, an error from rpc/error.h or 0. */
     bool has_more;
     struct bytes reply;
     /* Private to the HTTP handler: */

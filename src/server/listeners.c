@@ -52,6 +52,11 @@ configure_websocket(struct node *n, struct listener *l)
         .queue_domain = c->queue_domain,
         .allowed_origins = c->allowed_origins,
         .names = {.instance_type = c->instance_type, .region = c->region},
+        .control = {.wall_ms_cb = wall_ms_cb,
+                    .keys_cb = keyring_get,
+                    .context = &n->keyring,
+                    .put_cb = http_dispatcher_post,
+                    .put_context = n->http_dispatcher},
     };
 }
 

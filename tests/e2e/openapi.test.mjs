@@ -36,6 +36,7 @@ test("the description has every command and option of the node", async () => {
 test("queues, messages and sessions", async () => {
   const queue = "demo";
   await api.ok("queue/create", { name: "other", tier: "dev", settings: { "max-messages": 100 } });
+  await api.ok("queue/declare", { name: "other", tier: "standard", settings: { "max-messages": 7, dispatch: "round-robin" } });
   await api.ok("queue/set", { name: "other", settings: { "max-messages": 50, "dead-letter-queue": queue } });
   const id = await api.addDeadLetter(queue);
   await api.ok("msg/history", { queue, id });
@@ -67,6 +68,8 @@ test("topics, replays and archives", async () => {
   await api.ok("topic/set", { name: "news", settings: { "archive-days": 2 } });
   for (let i = 0; i < 40; i++) await api.administer("news", { cmd: "addmsg", body: "story", durability: 1, publisherkey: "k", kind: "a", topic: "b/c" });
   await api.ok("subscription/create", { name: "cms", topic: "news", kinds: "a" });
+  await api.ok("topic/declare", { name: "news" });
+  await api.ok("subscription/declare", { name: "cms", topic: "news", kinds: "b" });
   await api.ok("subscription/set", { name: "cms", prefix: "b" });
   const from = new Date((await api.ok("topic/show", { name: "news" })).archive_since_ms).toISOString();
   const { task: run } = await api.ok("replay/start", { subscription: "cms", from, key: "k", rate: 1 });

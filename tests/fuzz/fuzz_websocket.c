@@ -26,7 +26,7 @@ reply_all(struct sockets *s)
 int
 LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static const struct websocket_options options = {"demo", "", "", {"", ""}};
+    static const struct websocket_options options = {"demo", "", "", {"", ""}, {0}};
     if (size < 2)
         return 0;
     struct sockets s;

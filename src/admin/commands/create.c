@@ -1,5 +1,9 @@
-/* Implements the create commands for queues, topics and subscriptions, including their
- * credentials. */
+/* Implements the create and declare commands for queues, topics and subscriptions.
+ *
+ * A create command generates three passwords and fails if the name is taken. A declare
+ * command generates no passwords, and only reports the differences if the object exists.
+ * It checks and proposes in one step on the leader, so concurrent declarations cannot
+ * conflict. */
 #include "admin/authz.h"
 #include "admin/commands/settings.h"
 #include "admin/commands/table.h"
@@ -14,13 +18,14 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A create command in progress. Hashing the three passwords with scrypt takes 0.3 s, so
+/* A creation in progress. Hashing the three passwords with scrypt takes 0.3 s, so
  * it runs on the libuv thread pool. */
 struct creation {
     uv_work_t work;
     struct command *command;
     enum queue_kind kind;
     const char *name;
+    bool is_declared;              /* True for a declare command. */
     struct subscription_spec spec; /* Queues and topics use only spec.queue. */
     /* The settings that were given in the command's arguments. */
     struct record_settings_set settings;
@@ -110,6 +115,8 @@ create(struct creation *c)
     node_queue_settings(n, spec->tier, spec->settings);
     if (c->kind == KIND_SUBSCRIPTION)
         subscription_defaults(spec->settings);
+    if (c->is_declared && c->kind != KIND_TOPIC)
+        spec->settings[SETTING_DISPATCH] = DISPATCH_ROUND_ROBIN;
     for (uint32_t i = 0; i < c->settings.count; i++)
         spec->settings[c->settings.items[i].id] = c->settings.items[i].value;
     if (c->kind == KIND_SUBSCRIPTION)
@@ -125,7 +132,12 @@ reply(const struct creation *c, unsigned code)
     const struct queue *q = state_queue_by_name(s, c->spec.queue.name);
     const char *name = c->name;
     size_t suffix = c->kind == KIND_SUBSCRIPTION ? strlen(SUBSCRIPTION_DLQ_SUFFIX) : 0;
-    if (code == 0) {
+    if (code == 0 && c->is_declared) {
+        bytes_put_text(&command->json, "{\"created\":true,\"differences\":{}}");
+        bytes_printf(&command->text, "%s %s is created", command_kind_name(c->kind),
+                     name);
+        command_reply(command);
+    } else if (code == 0) {
         describe_creation(c);
         command_reply(command);
     } else if (code == FAILURE_NAME_TAKEN) {
@@ -177,21 +189,112 @@ read_subscription(struct command *command, struct subscription_spec *spec)
            command_read_time(command, o->from, &spec->from_ms);
 }
 
+/* Checks that the caller may create the object, and reads the command's arguments into c.
+ * On failure, sends an error reply, frees the command and returns false. */
+static bool
+read_creation(struct command *command, struct creation *c)
+{
+    c->command = command;
+    c->kind = command_noun_kind(command);
+    c->name = command->args[0];
+    return caller_require(command, ACCESS_ADMIN, c->name) &&
+           command_read_settings(command, c->kind, SETTINGS_TO_APPLY, &c->settings) &&
+           (c->kind != KIND_SUBSCRIPTION || read_subscription(command, &c->spec));
+}
+
 void
 handle_create(struct command *command)
 {
     struct creation *c = mem_calloc(1, sizeof *c);
-    c->command = command;
-    c->kind = command_noun_kind(command);
     c->work.data = c;
-    c->name = command->args[0];
-    if (!caller_require(command, ACCESS_ADMIN, c->name) ||
-        !command_read_settings(command, c->kind, &c->settings) ||
-        (c->kind == KIND_SUBSCRIPTION && !read_subscription(command, &c->spec))) {
+    if (!read_creation(command, c)) {
         mem_free(c);
         return;
     }
     for (int i = 0; i < ROLE_COUNT; i++)
         command_login_name(c->name, (enum login_role)i, c->names[i]);
     (void)uv_queue_work(&command->node->loop, &c->work, create_work_cb, create_done_cb);
+}
+
+/* --- Declarations --- */
+
+/* Reports an option whose requested value, if any, differs from the actual value. */
+static void
+compare_option(struct command *command,
+               struct json_writer *w,
+               const char *name,
+               const char *requested,
+               const char *actual)
+{
+    if (requested == NULL || strcmp(requested, actual) == 0)
+        return;
+    json_put_string(w, name, actual);
+    bytes_printf(&command->text, "\n%-28s remains '%s'", name, actual);
+}
+
+/* Replies to the declaration of the existing object q. */
+static void
+compare(struct command *command, const struct queue *q, enum queue_kind kind)
+{
+    const struct state *s = replica_state(command->node->replica);
+    const struct options *o = &command->options;
+    struct record_settings_set set;
+    struct json_writer w;
+    if (!command_read_settings(command, kind, SETTINGS_TO_COMPARE, &set))
+        return;
+    bytes_printf(&command->text, "%s %s already exists and is unchanged",
+                 command_kind_name(kind), q->name);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_put_bool(&w, "created", false);
+    json_object_begin(&w, "differences");
+    compare_option(command, &w, "tier", o->tier,
+                   q->tier == TIER_DEV ? "dev" : "standard");
+    if (kind == KIND_SUBSCRIPTION) {
+        const struct filter *filter = &q->subscription->fields.filter;
+        compare_option(command, &w, "topic", o->topic, q->subscription->topic->name);
+        compare_option(command, &w, "kinds", o->kinds, filter->kinds);
+        compare_option(command, &w, "prefix", o->prefix, filter->prefix);
+    }
+    for (uint32_t i = 0; i < set.count; i++) {
+        enum setting_id id = set.items[i].id;
+        char actual[COMMAND_SETTING_BYTES];
+        if (set.items[i].value == q->settings[id])
+            continue;
+        command_put_setting(&w, s, id, q->settings[id]);
+        command_format_setting(s, id, q->settings[id], actual);
+        bytes_printf(&command->text, "\n%-28s remains %s", setting_info(id)->name,
+                     actual);
+    }
+    json_object_end(&w);
+    json_object_end(&w);
+    /* The object's creation may still be uncommitted, so the reply must wait. */
+    command_reply(command);
+}
+
+void
+handle_declare(struct command *command)
+{
+    const char *name = command->args[0];
+    const struct queue *q = state_queue_by_name(replica_state(command->node->replica),
+                                                slice_from_text(name));
+    enum queue_kind kind = command_noun_kind(command);
+    struct creation c = {.is_declared = true};
+    if (!caller_has(command, ACCESS_ANY, name))
+        command_refuse(command, FAILURE_DENIED,
+                       "the access key has no permission on '%.200s'", name);
+    else if (q == NULL && !caller_has(command, ACCESS_ADMIN, name))
+        command_refuse(command, FAILURE_DENIED,
+                       "there is no %s '%.200s', and creating it requires the admin "
+                       "permission on that name",
+                       command_kind_name(kind), name);
+    else if (q != NULL && command_kind_of(command, q) != kind)
+        command_refuse(command, FAILURE_NAME_TAKEN,
+                       "cannot declare the %s '%s': that name belongs to a %s",
+                       command_kind_name(kind), name,
+                       command_kind_name(command_kind_of(command, q)));
+    else if (q != NULL)
+        compare(command, q, kind);
+    else if (read_creation(command, &c))
+        reply(&c, create(&c));
 }

@@ -108,15 +108,30 @@ read_target(struct command *command, const char *name, uint64_t *ret_number)
     return true;
 }
 
+/* Resolves the value of dead-letter-queue for a comparison, which needs no permission on
+ * the named queue. An unknown name gives a number that no queue has. */
+static uint64_t
+compared_target(const struct command *command, const char *name)
+{
+    const struct queue *q = state_queue_by_name(replica_state(command->node->replica),
+                                                slice_from_text(name));
+    return name[0] == '\0' ? 0 : q != NULL ? q->number : UINT64_MAX;
+}
+
 /* Parses a setting's value. On failure, sends an error reply, frees the command and
  * returns false. */
 static bool
 read_value(struct command *command,
+           enum settings_use use,
            enum setting_id id,
            const char *text,
            uint64_t *ret_value)
 {
     char range[SETTING_RANGE_BYTES];
+    if (id == SETTING_DEAD_LETTER_QUEUE && use == SETTINGS_TO_COMPARE) {
+        *ret_value = compared_target(command, text);
+        return true;
+    }
     if (id == SETTING_DEAD_LETTER_QUEUE)
         return read_target(command, text, ret_value);
     if (setting_parse(id, slice_from_text(text), ret_value) == ST_OK)
@@ -139,6 +154,7 @@ has_setting(const struct record_settings_set *set, enum setting_id id)
 bool
 command_read_settings(struct command *command,
                       enum queue_kind kind,
+                      enum settings_use use,
                       struct record_settings_set *ret_set)
 {
     struct record_settings_set set = {.count = 0};
@@ -161,7 +177,7 @@ command_read_settings(struct command *command,
         else if (has_setting(&set, id))
             command_fail(command, EXIT_USAGE, "%s is given twice",
                          setting_info(id)->name);
-        else if (read_value(command, id, equals + 1, &value)) {
+        else if (read_value(command, use, id, equals + 1, &value)) {
             set.items[set.count].id = id;
             set.items[set.count++].value = value;
             continue;
@@ -333,7 +349,8 @@ handle_set(struct command *command)
         return;
     }
     const struct queue *q = command_find(command, noun, command->args[0]);
-    if (q == NULL || !command_read_settings(command, command_kind_of(command, q), &set))
+    if (q == NULL || !command_read_settings(command, command_kind_of(command, q),
+                                            SETTINGS_TO_APPLY, &set))
         return;
     for (uint32_t i = 0; i < set.count; i++) {
         struct setting_permission needed =

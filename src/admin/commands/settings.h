@@ -18,11 +18,20 @@ struct setting_permission {
  * is borrowed from q or its topic. */
 struct setting_permission command_setting_permission(const struct queue *q,
                                                      enum setting_id id);
+
+enum settings_use {
+    SETTINGS_TO_APPLY,
+    /* The values are only compared with those of an existing queue. The queue that
+     * dead-letter-queue names then need not exist or be accessible to the caller. */
+    SETTINGS_TO_COMPARE,
+};
+
 /* Parses the arguments after the name into ret_set. Each setting must apply to the
  * kind, appear at most once and be in range. On failure, sends an error reply, frees
  * the command and returns false. */
 bool command_read_settings(struct command *command,
                            enum queue_kind kind,
+                           enum settings_use use,
                            struct record_settings_set *ret_set) MUST_USE;
 /* Updates filter from --kinds and --prefix, where present, and validates it. On
  * failure, sends an error reply, frees the command and returns false. */

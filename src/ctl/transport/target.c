@@ -25,7 +25,8 @@ first_of(const char *option, const char *of_context, const char *variable)
 enum ctl_exit
 target_find(const struct options *o, struct target *target)
 {
-    bool has_url = o->url != NULL || or_null(getenv("HOLDFAST_URL")) != NULL;
+    bool has_url = o->url != NULL || or_null(getenv("HOLDFAST_URL")) != NULL ||
+                   or_null(getenv("HOLDFAST_ADMIN_URL")) != NULL;
     if (o->context != NULL || (!has_url && context_is_in_use())) {
         enum ctl_exit code = context_load(o, o->context, &target->context);
         if (code != CTL_DONE)
@@ -35,6 +36,14 @@ target_find(const struct options *o, struct target *target)
     target->ca = first_of(o->ca, target->context.ca, "HOLDFAST_CA");
     target->host = first_of(o->host, target->context.host, "HOLDFAST_HOST");
     return CTL_DONE;
+}
+
+void
+target_prefer_admin_port(const struct options *o, struct target *target)
+{
+    const char *url = or_null(getenv("HOLDFAST_ADMIN_URL"));
+    if (url != NULL && o->url == NULL && o->context == NULL && o->login_file == NULL)
+        target->url = url;
 }
 
 void

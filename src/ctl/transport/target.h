@@ -20,6 +20,9 @@ struct target {
  * NULL if no source has one. On failure, prints an error and returns the exit code. */
 enum ctl_exit target_find(const struct options *o, struct target *target) MUST_USE;
 
+/* Replaces the target's URLs with HOLDFAST_ADMIN_URL, if that variable is set and the
+ * options name no other target. Call it only for a command that an admin port supports. */
+void target_prefer_admin_port(const struct options *o, struct target *target);
 /* Releases the target's context and wipes its secrets. */
 void target_fini(struct target *target);
 /* Checks that the URLs are well formed and the CA file is readable. On failure, prints

@@ -1,5 +1,5 @@
 /* Declares the field readers and the other functions that the files of the request
- * parser share. Private to request*.c. */
+ * parser share. Private to request*.c and control.c. */
 #ifndef HF_PROTOCOL_WEBSOCKET_FIELDS_H
 #define HF_PROTOCOL_WEBSOCKET_FIELDS_H
 

@@ -1,8 +1,9 @@
-/* Declares the connection state and the functions that websocket.c, upgrade.c and
- * send.c share. Private to those files. */
+/* Declares the connection state and the functions that websocket.c, upgrade.c, send.c
+ * and control.c share. Private to those files. */
 #ifndef HF_PROTOCOL_WEBSOCKET_INTERNAL_H
 #define HF_PROTOCOL_WEBSOCKET_INTERNAL_H
 
+#include "protocol/websocket/control.h"
 #include "protocol/websocket/frame.h"
 #include "protocol/websocket/request.h"
 #include "protocol/websocket/websocket.h"
@@ -41,6 +42,7 @@ struct websocket {
     uint16_t closing_code;
     struct request_source source;
     struct login *login;
+    struct control_conn *control; /* Owned. NULL unless this is a control connection. */
     struct ws_decoder decoder;
 };
 

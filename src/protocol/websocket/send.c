@@ -212,8 +212,10 @@ websocket_deliver(struct stream *s, struct rpc_msg *rpc)
     case RPC_CLOSE:
         s->ending = ENDING_SILENT;
         break;
-    case RPC_REATTACH:
     case RPC_ADMIN_REQUEST:
+        control_conn_deliver(s, rpc);
+        return;
+    case RPC_REATTACH:
     case RPC_API_REQUEST:
     case RPC_DRAINED:
     case RPC_CLOSED:

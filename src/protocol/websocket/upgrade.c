@@ -1,5 +1,6 @@
 /* Handles the HTTP request that opens a WebSocket connection. The request's path or, if
- * the path is empty, its host name selects the queue. */
+ * the path is empty, its host name selects the queue. The path CONTROL_PATH opens a
+ * control connection instead. */
 #include "protocol/websocket/internal.h"
 
 #include "protocol/websocket/handshake.h"
@@ -35,6 +36,21 @@ find_queue(struct stream *s, struct slice host, uint32_t *ret_number)
     struct slice wanted = size > 0 ? slice_of(name, size)
                                    : slice_from_text(context->options.default_queue);
     return wanted.size == 0 ? ST_NOTFOUND : s->ops->find_queue(s, wanted, ret_number);
+}
+
+/* Binds the connection to a queue or makes it a control connection. */
+static enum status
+select_target(struct stream *s, const struct http_upgrade *upgrade)
+{
+    struct websocket *ws = s->state;
+    const struct websocket_thread_context *context = s->thread_context;
+    if (context->options.control.put_cb != NULL &&
+        slice_equal(upgrade->path, slice_from_text(CONTROL_PATH))) {
+        ws->control = control_conn_new();
+        return ws->control != NULL ? ST_OK : ST_AGAIN;
+    }
+    return upgrade->path.size > 0 ? s->ops->find_queue(s, upgrade->path, &ws->queue)
+                                  : find_queue(s, upgrade->host, &ws->queue);
 }
 
 static void
@@ -75,8 +91,7 @@ websocket_upgrade(struct stream *s, const uint8_t *data, size_t size)
     const struct websocket_thread_context *context = s->thread_context;
     if (outcome == HTTP_UPGRADE &&
         is_origin_allowed(context->options.allowed_origins, upgrade.origin))
-        status = upgrade.path.size > 0 ? s->ops->find_queue(s, upgrade.path, &ws->queue)
-                                       : find_queue(s, upgrade.host, &ws->queue);
+        status = select_target(s, &upgrade);
     if (status == ST_OK) {
         begin(s, &upgrade);
         return used;

@@ -115,9 +115,9 @@ on_message(struct stream *s, const struct ws_event *e)
 {
     const struct websocket *ws = s->state;
     if (ws->phase == WEBSOCKET_LOGIN)
-        on_login(s, e);
+        (ws->control != NULL ? control_conn_log_in : on_login)(s, e);
     else if (ws->phase == WEBSOCKET_OPEN)
-        on_request(s, e);
+        (ws->control != NULL ? control_conn_request : on_request)(s, e);
     else
         s->ending = ENDING_SILENT; /* The client did not wait for the login reply. */
 }
@@ -178,15 +178,22 @@ on_event(struct stream *s, const struct ws_event *e)
     }
 }
 
+/* Returns the size limit for the client's next message. */
+static uint32_t
+max_message_bytes(const struct stream *s)
+{
+    const struct websocket *ws = s->state;
+    return ws->control != NULL ? CONTROL_MESSAGE_BYTES : stream_max_message_bytes(s);
+}
+
 /* Reports an incomplete message to src/net. */
 static void
 report_partial(struct stream *s, bool had_message)
 {
     const struct ws_decoder *d = &((const struct websocket *)s->state)->decoder;
     s->partial.held_bytes = ws_decoder_memory_bytes(d);
-    s->partial.max_bytes = ws_has_begun_message(d)
-                               ? ws_message_max_bytes(d, stream_max_message_bytes(s))
-                               : 0;
+    s->partial.max_bytes =
+        ws_has_begun_message(d) ? ws_message_max_bytes(d, max_message_bytes(s)) : 0;
     if (!ws_is_within_message(d))
         s->partial.since_ms = 0;
     else if (had_message || s->partial.since_ms == 0)
@@ -205,7 +212,7 @@ parse_frames(struct stream *s, uint8_t *data, size_t size)
     while (stream_may_request(s)) {
         size_t used = 0;
         struct ws_event e = ws_decode(&ws->decoder, context->codec, data + at,
-                                      size - at, stream_max_message_bytes(s), &used);
+                                      size - at, max_message_bytes(s), &used);
         at += used;
         had_message = had_message || e.kind == WS_EVENT_MESSAGE;
         if (e.kind == WS_EVENT_NONE)
@@ -261,6 +268,7 @@ close_state(struct stream *s)
 {
     struct websocket *ws = s->state;
     ws_decoder_fini(&ws->decoder);
+    control_conn_free(ws->control);
     mem_free(ws);
 }
 
@@ -270,13 +278,14 @@ parse(struct stream *s, uint8_t *data, size_t size)
     const struct websocket *ws = s->state;
     const struct websocket_thread_context *context = s->thread_context;
     size_t used = 0;
+    bool was_authenticated = s->is_authenticated;
     if (ws->phase == WEBSOCKET_UPGRADE) {
         used = websocket_upgrade(s, data, size);
         if (ws->phase == WEBSOCKET_UPGRADE || used == size)
             return used;
     }
     used += parse_frames(s, data + used, size - used);
-    if (!s->is_authenticated && ws->decoder.may_compress)
+    if (!was_authenticated && ws->decoder.may_compress)
         /* The codec may have decompressed a password. */
         ws_codec_wipe(context->codec);
     return used;
@@ -285,6 +294,10 @@ parse(struct stream *s, uint8_t *data, size_t size)
 static void
 tick(struct stream *s)
 {
+    if (((const struct websocket *)s->state)->control != NULL) {
+        control_conn_tick(s);
+        return;
+    }
     uint64_t now_ms = s->tick->now_ms;
     uint64_t silent_ms = now_ms - s->active_ms;
     if (silent_ms >= PING_IDLE_MS && output_unsent_bytes(&s->out) == 0) {

@@ -6,6 +6,18 @@
 #include "protocol/protocol.h"
 #include "protocol/websocket/reply.h"
 
+/* The services that control connections need. All network threads call the callbacks. */
+struct websocket_control_options {
+    uint64_t (*wall_ms_cb)(void *context);
+    /* Returns a reference to the current access keys. */
+    struct access_keys *(*keys_cb)(void *context);
+    void *context;
+    /* Receives admin requests (rpc/admin_request.h) and takes ownership of them. If this
+     * callback is NULL, the listener accepts no control connections. */
+    void (*put_cb)(void *put_context, struct mail_list *rpcs);
+    void *put_context;
+};
+
 struct websocket_options {
     const char *default_queue; /* Empty if there is no default queue. */
     /* The domain whose subdomains name queues, or empty. See http_queue_name(). */
@@ -13,6 +25,7 @@ struct websocket_options {
     /* A space-separated list, or empty to allow all origins. */
     const char *allowed_origins;
     struct reply_names names;
+    struct websocket_control_options control;
 };
 
 /* Returns the WebSocket protocol table. Its thread_new() expects a struct

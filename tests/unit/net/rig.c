@@ -169,7 +169,11 @@ open_net(struct rig *r, const struct rig_options *options)
     snprintf(cert, sizeof(cert), "%s/cert.pem", r->dir);
     snprintf(key_file, sizeof(key_file), "%s/key.pem", r->dir);
     const struct websocket_options websocket = {
-        "demo", "", OR_DEFAULT(options->allowed_origins, ""), {"self-hosted", "local"}};
+        "demo",
+        "",
+        OR_DEFAULT(options->allowed_origins, ""),
+        {"self-hosted", "local"},
+        {0}};
     const struct net_listener protocols[] = {
         {"websocket", websocket_protocol(), &websocket, false, false, false, addresses,
          1},

@@ -1,0 +1,226 @@
+/* Implements the control connection, which belongs to no queue and is not a client of the
+ * broker. Its commands take the same route as those of the admin port
+ * (admin/http_dispatch.h), so a follower forwards them to the leader.
+ *
+ * The network thread checks the login against its copy of the access keys, so an
+ * unauthenticated client causes no work on the core thread. An unknown key is checked
+ * again for a short time, because a follower may learn of a new key after the client
+ * does. The leader checks the key again for every command.
+ *
+ * A connection has at most one pending command. Its socket is not read meanwhile, so a
+ * client cannot start more commands by disconnecting. All allowed commands are
+ * idempotent. If there is no leader or the dispatcher is full, the command is therefore
+ * sent again for up to LIMIT_LEADER_WAIT_MS. */
+#include "protocol/websocket/control.h"
+
+#include "protocol/websocket/internal.h"
+
+#include "base/mem.h"
+#include "protocol/websocket/fields.h"
+#include "rpc/admin_request.h"
+
+#include <openssl/crypto.h>
+
+#define LOGIN_WAIT_MS 500
+#define RETRY_MS      100
+#define IDLE_MS       60000
+
+struct control_conn {
+    struct access_login login;
+    /* The login or command that awaits its reply, or NULL. The connection owns it. */
+    struct request *request;
+    uint64_t retry_until_ms; /* The time after which `request` is not retried. */
+};
+
+struct control_conn *
+control_conn_new(void)
+{
+    return mem_try_calloc(1, sizeof(struct control_conn));
+}
+
+void
+control_conn_free(struct control_conn *c)
+{
+    if (c != NULL && c->request != NULL)
+        rpc_free(&c->request->rpc);
+    mem_free_secret(c);
+}
+
+static struct control_conn *
+control_of(const struct stream *s)
+{
+    return ((const struct websocket *)s->state)->control;
+}
+
+/* Writes the reply to the pending request, resumes input and starts the idle timeout.
+ * code is 0 for success. */
+static void
+reply(struct stream *s, uint16_t code)
+{
+    struct control_conn *c = control_of(s);
+    struct request *r = c->request;
+    c->request = NULL;
+    r->reply.code = code;
+    if (r->ends || code == FAILURE_LOGIN)
+        r->reply.after = AFTER_CLOSE;
+    websocket_deliver(s, &r->rpc);
+    s->is_busy = false;
+    s->pending_bytes = 0;
+    s->due_ms = s->tick->now_ms + IDLE_MS;
+}
+
+/* Schedules another attempt at the pending request. Returns false if the time for retries
+ * has passed. */
+static bool
+retry_later(struct stream *s)
+{
+    if (s->tick->now_ms >= control_of(s)->retry_until_ms)
+        return false;
+    s->due_ms = s->tick->now_ms + RETRY_MS;
+    return true;
+}
+
+/* --- Login --- */
+
+static void
+check_key(struct stream *s)
+{
+    const struct websocket_thread_context *context = s->thread_context;
+    const struct websocket_control_options *o = &context->options.control;
+    struct access_keys *keys = o->keys_cb(o->context);
+    if (access_log_in(keys, &control_of(s)->login, o->wall_ms_cb(o->context)) != NULL)
+        reply(s, 0);
+    else if (!retry_later(s))
+        reply(s, keys->may_be_old ? FAILURE_UNKNOWN : FAILURE_LOGIN);
+    access_keys_put(keys);
+}
+
+/* Reads the access key from p->object and adds any failure to *code. */
+static void
+read_key(struct request_parser *p, struct access_login *ret_login, uint16_t *code)
+{
+    struct bytes pair = {.is_secret = true};
+    struct slice text;
+    if (field_text(p, json_find(&p->object, "username"), LIMIT_USERNAME_BYTES, &text))
+        bytes_put_slice(&pair, text);
+    else
+        code_add(code, FAILURE_USERNAME);
+    bytes_put_u8(&pair, ':');
+    if (field_text(p, json_find(&p->object, "password"), LIMIT_PASSWORD_BYTES, &text))
+        bytes_put_slice(&pair, text);
+    else
+        code_add(code, FAILURE_PASSWORD);
+    if (!access_login_read(slice_of(pair.data, pair.size), ret_login))
+        code_add(code, FAILURE_LOGIN);
+    bytes_fini(&pair);
+    if (p->scratch.size > 0)
+        OPENSSL_cleanse(p->scratch.data, p->scratch.size);
+}
+
+void
+control_conn_log_in(struct stream *s, const struct ws_event *e)
+{
+    struct websocket *ws = s->state;
+    struct control_conn *c = ws->control;
+    const struct websocket_thread_context *context = s->thread_context;
+    struct request_parser *p = context->parser;
+    struct slice echoed = slice_of(NULL, 0);
+    uint16_t code = 0;
+    if (e->opcode != WS_TEXT) {
+        code = FAILURE_LOGIN_BINARY;
+    } else if (json_parse(&p->object, e->payload) != JSON_IS_OBJECT) {
+        code = FAILURE_JSON;
+    } else {
+        echoed = field_context(json_find(&p->object, "context"), &code);
+        read_key(p, &c->login, &code);
+    }
+    /* The request is RPC_REFUSED even if it succeeds, because it only carries the context
+     * and the code to the reply. */
+    c->request = request_refused(s->number, echoed, code, false);
+    OPENSSL_cleanse((void *)(uintptr_t)e->payload.data, e->payload.size);
+    c->retry_until_ms = s->tick->now_ms + LOGIN_WAIT_MS;
+    ws->phase = WEBSOCKET_LOGIN_WAIT;
+    if (c->request == NULL)
+        s->ending = ENDING_NO_MEMORY;
+    else if (code != 0)
+        reply(s, code);
+    else
+        check_key(s);
+}
+
+/* --- Commands --- */
+
+static void
+send_command(struct stream *s)
+{
+    const struct websocket_thread_context *context = s->thread_context;
+    const struct websocket_control_options *o = &context->options.control;
+    const struct control_conn *c = control_of(s);
+    struct admin_request *q = mem_try_calloc(1, sizeof *q);
+    struct mail_list rpcs = {NULL, NULL};
+    if (q == NULL) {
+        reply(s, FAILURE_NO_MEMORY);
+        return;
+    }
+    q->rpc = (struct rpc_msg){.kind = RPC_ADMIN_REQUEST, .conn = s->number};
+    q->form = ADMIN_REQUEST_CONTROL;
+    q->login = c->login;
+    bytes_put_slice(&q->text, blob_slice(c->request->admin->remote.request));
+    s->is_busy = true;
+    /* The command's text is in memory twice, in the connection and in q. */
+    s->pending_bytes = 2 * q->text.size + sizeof *q + sizeof *c->request->admin;
+    s->due_ms =
+        UINT64_MAX; /* The dispatcher always replies by the command's deadline. */
+    mail_list_add(&rpcs, &q->rpc.mail);
+    o->put_cb(o->put_context, &rpcs);
+}
+
+void
+control_conn_request(struct stream *s, const struct ws_event *e)
+{
+    const struct websocket_thread_context *context = s->thread_context;
+    const struct request_source source = {.conn = s->number, .role = ROLE_ADMIN};
+    struct control_conn *c = control_of(s);
+    c->request =
+        request_parse(context->parser, &source, e->opcode == WS_TEXT, e->payload);
+    c->retry_until_ms = s->tick->now_ms + LIMIT_LEADER_WAIT_MS;
+    if (c->request == NULL)
+        s->ending = ENDING_NO_MEMORY;
+    else if (c->request->rpc.kind == RPC_ADMIN && !request_is_remote(c->request))
+        reply(s, FAILURE_COMMAND); /* The commands of the base protocol need a queue. */
+    else if (c->request->code != 0)
+        reply(s, c->request->code);
+    else
+        send_command(s);
+}
+
+void
+control_conn_deliver(struct stream *s, struct rpc_msg *rpc)
+{
+    const struct admin_request *q = CONTAINER_OF(rpc, struct admin_request, rpc);
+    struct request *r = control_of(s)->request;
+    bool is_transient = q->code == FAILURE_UNKNOWN || q->code == FAILURE_LOGINS;
+    if (!is_transient || !retry_later(s)) {
+        struct blob *output = blob_copy(slice_of(q->reply.data, q->reply.size));
+        if (q->code == 0)
+            r->admin->remote.result = output;
+        else
+            r->admin->remote.text = output;
+        r->reply.shape = REPLY_RESULT;
+        reply(s, q->code);
+    }
+    rpc_free(rpc);
+}
+
+void
+control_conn_tick(struct stream *s)
+{
+    const struct websocket *ws = s->state;
+    s->due_ms = UINT64_MAX;
+    if (ws->phase == WEBSOCKET_LOGIN_WAIT)
+        check_key(s);
+    else if (ws->control->request != NULL)
+        send_command(s);
+    else
+        websocket_close(s, WS_CODE_LOGOUT, ENDING_CLOSE_HANDSHAKE);
+}
