@@ -219,6 +219,7 @@ admin_settings_changed(struct broker *b, struct leader_queue *lq)
     stats_schedule(b, lq);
     notifications_schedule(b, lq);
     sessions_schedule(b, lq);
+    dispatch_settings_changed(b, lq);
 }
 
 static void

@@ -354,6 +354,15 @@ polls_drop(struct broker *b, struct leader_queue *lq)
         rpc_free(&poll_take(b, poll)->rpc);
 }
 
+/* Returns true if the request would lease messages from a paused queue. A request that only
+ * inspects messages still works on such a queue. */
+static bool
+must_wait_for_resume(const struct queue *q, const struct api_request *request)
+{
+    return q->is_paused && request->operation != API_PEEK &&
+           (request->flags & API_BROWSES) == 0;
+}
+
 /* Returns true if the request would return a message. Unlike a receive, a peek also
  * finds messages that must wait for other messages with the same message key. */
 static bool
@@ -361,6 +370,8 @@ has_any(struct broker *b, const struct queue *q, const struct api_request *reque
 {
     uint64_t now_ms = b->clock.time_ms;
     unsigned left = LIMIT_BULK_MESSAGES;
+    if (must_wait_for_resume(q, request))
+        return false;
     if ((request->flags & API_BROWSES) != 0)
         return q->counts.messages > q->counts.dead;
     return (request->operation == API_PEEK
@@ -398,7 +409,8 @@ needs_page_in(const struct broker *b,
               const struct api_request *request,
               bool has_messages)
 {
-    return (request->flags & API_BROWSES) == 0 && page_in_is_expected(b, lq) &&
+    return (request->flags & API_BROWSES) == 0 &&
+           !must_wait_for_resume(lq->queue, request) && page_in_is_expected(b, lq) &&
            !(has_messages && can_fill_reply(b, lq->queue, request));
 }
 

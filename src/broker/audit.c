@@ -201,6 +201,14 @@ audit_key(struct broker *b, const struct record_access *key, bool is_deleted)
     finish(b, &d);
 }
 
+static void
+audit_pause(struct broker *b, const struct queue *q, bool is_paused)
+{
+    struct draft d;
+    begin(b, &d, is_paused ? EVENT_QUEUE_PAUSE : EVENT_QUEUE_RESUME, q);
+    finish(b, &d);
+}
+
 void
 audit_record(struct broker *b, const struct record *record)
 {
@@ -209,6 +217,8 @@ audit_record(struct broker *b, const struct record *record)
         audit_deletion(b, q);
     else if (record->type == RECORD_SETTINGS_SET)
         audit_settings(b, q, &record->settings);
+    else if (record->type == RECORD_QUEUE_PAUSE)
+        audit_pause(b, q, record->is_paused != 0);
     else if (record->type == RECORD_LOGIN_SET)
         audit_login(b, q, &record->login);
     else if (record->type == RECORD_ACCESS_SET || record->type == RECORD_ACCESS_DELETE)

@@ -21,7 +21,7 @@ void broker_set_actor(struct broker *b, const struct actor *actor);
  * batch. The caller must have called batch_begin() with is_sync set, so that the batch
  * is fsynced, because an event that a client has read must never be lost. */
 
-/* Adds the audit event for a log record that deletes a queue or changes settings,
+/* Adds the audit event for a log record that deletes or pauses a queue or changes settings,
  * credentials or an access key. Does nothing for other records. Call it before applying
  * the record. */
 void audit_record(struct broker *b, const struct record *record);

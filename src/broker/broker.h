@@ -163,6 +163,10 @@ enum status broker_set_settings(struct broker *b,
                                 struct slice name,
                                 const struct record_settings_set *set,
                                 uint64_t *ret_batch) MUST_USE;
+/* Pauses or resumes the delivery of the queue's messages in all protocols. Publishes and
+ * settlements continue. Does nothing if the queue is already in that state. The broker must
+ * be leading, and the change is durable when broker_barrier()'s batch has committed. */
+void broker_pause_queue(struct broker *b, const struct queue *q, bool is_paused);
 
 /* Requeues one dead letter with its original id. Returns ST_NOTLEADER, ST_NOTFOUND if
  * the queue or the dead letter does not exist, ST_CORRUPT if its body is corrupt, or

@@ -130,9 +130,8 @@ check_leases(const struct broker *b, const struct leader_queue *lq)
 static const char *
 check_idle(const struct broker *b, const struct leader_queue *lq)
 {
-    if ((lq->ready_consumers.count == 0 && list_is_empty(&lq->polls)) ||
-        list_is_linked(&lq->in_dirty) || expiry_is_due(b, lq) ||
-        waiting_ready(lq->queue, b->clock.time_ms) == NULL)
+    if (!leader_queue_has_demand(lq) || list_is_linked(&lq->in_dirty) ||
+        expiry_is_due(b, lq) || waiting_ready(lq->queue, b->clock.time_ms) == NULL)
         return NULL;
     return "a ready message was not dispatched to a waiting consumer";
 }

@@ -179,6 +179,38 @@ consumer_update(struct broker *b, struct consumer *consumer)
         tree_remove(&consumer->lq->ready_consumers, &consumer->in_ready);
 }
 
+/* Changes the consumer's place in the order in which consumers are served. The caller must
+ * call consumer_update(). */
+static void
+set_turn(struct consumer *consumer, uint64_t seq)
+{
+    if (tree_is_linked(&consumer->in_ready))
+        tree_remove(&consumer->lq->ready_consumers, &consumer->in_ready);
+    consumer->round_robin_seq = seq;
+}
+
+void
+consumer_move_back(struct consumer *consumer)
+{
+    set_turn(consumer, ++consumer->lq->round_robin_seq);
+}
+
+void
+dispatch_settings_changed(struct broker *b, struct leader_queue *lq)
+{
+    if (lq->queue->settings[SETTING_DISPATCH] == DISPATCH_ROUND_ROBIN)
+        return;
+    for (struct tree_node *n = tree_first(&lq->queue->session_order); n != NULL;
+         n = tree_next(n)) {
+        struct consumer *consumer =
+            consumer_of(CONTAINER_OF(n, struct session, in_session_order));
+        if (consumer->session->is_link || consumer->round_robin_seq == 0)
+            continue;
+        set_turn(consumer, 0);
+        consumer_update(b, consumer);
+    }
+}
+
 void
 consumer_message_leaves(struct consumer *consumer, struct message *m)
 {
@@ -254,15 +286,20 @@ deliver_next(struct broker *b, struct leader_queue *lq, struct message *m)
     }
     lq->prefers_polls = true;
     struct consumer *consumer = CONTAINER_OF(first, struct consumer, in_ready);
-    if (consumer->session->is_link && lq->ready_consumers.count > 1) {
-        /* consumer_update() reinserts the link behind the other ready consumers. */
-        tree_remove(&lq->ready_consumers, first);
-        consumer->round_robin_seq = ++lq->round_robin_seq;
-    }
+    if (lq->queue->settings[SETTING_DISPATCH] == DISPATCH_ROUND_ROBIN ||
+        (consumer->session->is_link && lq->ready_consumers.count > 1))
+        consumer_move_back(consumer);
     if (consumer->is_presettled)
         deliver_presettled(b, lq, m, consumer);
     else
         assign(b, lq, m, consumer);
+}
+
+static bool
+has_nothing_to_deliver(const struct broker *b, const struct leader_queue *lq)
+{
+    return lq->queue->is_paused || (!page_in_is_expected(b, lq) &&
+                                    waiting_ready(lq->queue, b->clock.time_ms) == NULL);
 }
 
 static void
@@ -299,8 +336,7 @@ dispatch(struct broker *b, struct leader_queue *lq)
     }
     if (lq->queue->counts.paged > 0)
         page_in_on_demand(b, lq);
-    if (!list_is_empty(&lq->draining) && !page_in_is_expected(b, lq) &&
-        waiting_ready(lq->queue, b->clock.time_ms) == NULL)
+    if (!list_is_empty(&lq->draining) && has_nothing_to_deliver(b, lq))
         end_drains(b, lq);
     if (list_is_linked(&lq->in_dirty))
         list_remove(&lq->in_dirty);

@@ -1,6 +1,7 @@
 /* Assigns messages to consumers and sends them to their connections.
  *
- * The first ready message goes to the first consumer with capacity. The number of
+ * The first ready message goes to the first consumer with capacity. An AMQP link then moves
+ * behind the other consumers, as does every consumer if dispatch is round-robin. The number of
  * assignments per iteration is limited, and the remainder waits for the next
  * iteration. An assigned message is sent (emitted) while the connection's unsent
  * bytes are below half of its write queue limit. An empty write queue accepts one
@@ -27,6 +28,12 @@ void dispatch_dirty(struct broker *b);
  * to or removes it from the queue's ready_consumers. Call it after a change to its
  * capacity, unacked messages, unsent bytes or connection. */
 void consumer_update(struct broker *b, struct consumer *consumer);
+/* Moves the consumer behind the other consumers in the order in which they are served. The
+ * caller must call consumer_update(). */
+void consumer_move_back(struct consumer *consumer);
+/* Restores the login order of WebSocket consumers unless the queue's dispatch is round-robin.
+ * Call it after the queue's settings have changed. */
+void dispatch_settings_changed(struct broker *b, struct leader_queue *lq);
 /* Returns true if the consumer can accept a message now. */
 bool consumer_is_ready(const struct consumer *consumer);
 /* If m is the next message to be sent to the consumer (consumer->next_emit), makes the

@@ -66,9 +66,8 @@ struct leader_queue {
      * by consumer.round_robin_seq, and then by session number. */
     struct tree ready_consumers;
     struct list draining; /* AMQP links with a drain in progress. */
-    /* A counter for serving AMQP links round-robin. A link that receives a message gets
-     * the next value as its consumer.round_robin_seq, which moves it behind the other
-     * consumers. */
+    /* A counter for serving consumers round-robin. A consumer that gets the next value as its
+     * consumer.round_robin_seq moves behind the other consumers. */
     uint64_t round_robin_seq;
     uint64_t used_ms; /* When the queue last had a client, request or message. */
     /* The consumers whose disconnected sessions are saved for a resume, ordered by
@@ -151,9 +150,9 @@ struct consumer {
     /* True while the session is retained for its gateway to reattach it
      * (broker_await_gateways()). It is then not in lq->saved. */
     bool is_awaited;
+    uint64_t round_robin_seq; /* See leader_queue.round_robin_seq. */
     /* These fields are zero except for AMQP links (broker/link.h). */
     bool is_presettled;
-    uint64_t round_robin_seq;
     struct credit_fields credit;
     struct list_node in_draining;
 };
@@ -288,11 +287,13 @@ broker_stored_bytes(const struct broker *b)
     return state_stored_bytes(b->state) + b->presettled_bytes;
 }
 
-/* Returns true if a consumer or long poll can accept a message. */
+/* Returns true if a consumer or long poll can accept a message, and the queue is not
+ * paused. */
 static inline bool
 leader_queue_has_demand(const struct leader_queue *lq)
 {
-    return lq->ready_consumers.count > 0 || !list_is_empty(&lq->polls);
+    return (lq->ready_consumers.count > 0 || !list_is_empty(&lq->polls)) &&
+           !lq->queue->is_paused;
 }
 
 /* Returns the leader state of a queue, or NULL on a follower. */

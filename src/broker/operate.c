@@ -282,6 +282,18 @@ broker_set_settings(struct broker *b,
     return ST_OK;
 }
 
+void
+broker_pause_queue(struct broker *b, const struct queue *q, bool is_paused)
+{
+    struct record record = {
+        .type = RECORD_QUEUE_PAUSE, .queue = q->number, .is_paused = is_paused};
+    assert(b->is_leading);
+    if (q->is_paused == is_paused)
+        return;
+    operate_apply(b, &record);
+    dispatch(b, leader_queue_of(q));
+}
+
 enum status
 broker_admin_request(struct broker *b, struct slice name, struct request *r)
 {

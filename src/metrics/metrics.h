@@ -59,6 +59,7 @@ struct metrics_queue {
     uint64_t waiting; /* Messages that are ready for delivery. */
     uint64_t delayed;
     uint64_t polls;
+    uint64_t paused;         /* 1 if delivery is paused. */
     uint64_t oldest_age_ms;  /* The age of the oldest waiting or in-flight message. */
     uint64_t backlog_age_ms; /* How long the longest-waiting message has been ready. */
     uint64_t max_messages;

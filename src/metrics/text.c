@@ -369,6 +369,8 @@ static const struct queue_family GAUGES[] = {
      FIELD(counts.leased)},
     {"holdfast_queue_long_polls",
      "SQS and SMQ receive requests that are waiting for a message.", FIELD(polls)},
+    {"holdfast_queue_paused",
+     "1 while an operator has paused the delivery of messages.", FIELD(paused)},
     {"holdfast_queue_saved_sessions", "Sessions saved for disconnected consumers.",
      FIELD(counts.saved_sessions)},
     {"holdfast_queue_messages_limit",

@@ -100,6 +100,7 @@ collect_queue(const struct broker *b,
     to->totals = q->totals;
     to->delayed = live.columns[STATS_DELAYED];
     to->polls = live.polls;
+    to->paused = q->is_paused;
     uint64_t elsewhere = q->counts.in_flight + q->counts.dead + to->delayed;
     to->waiting = q->counts.messages > elsewhere ? q->counts.messages - elsewhere : 0;
     to->oldest_age_ms = oldest_age_ms(q, now_ms);
@@ -152,7 +153,7 @@ static bool
 is_reported(const struct state *s, const struct broker *b, const struct queue *q)
 {
     struct queue_live live;
-    if (s->queue_count <= QUEUES_ALL || q->topic != NULL)
+    if (s->queue_count <= QUEUES_ALL || q->topic != NULL || q->is_paused)
         return true;
     if (q->subscription != NULL &&
         (q->subscription->fields.is_behind || q->subscription->fields.missed > 0 ||

@@ -102,6 +102,17 @@ queue_set_settings(struct state *s,
     q->changed = ++s->queue_cache_version;
 }
 
+void
+queue_set_paused(struct state *s, struct queue *q, bool is_paused)
+{
+    struct undo_record *undo = undo_log_add(s, UNDO_PAUSE);
+    if (undo != NULL) {
+        undo->pause.queue = q;
+        undo->pause.was_paused = q->is_paused;
+    }
+    q->is_paused = is_paused;
+}
+
 static void
 add_row(struct state *s,
         struct stats_history *history,

@@ -27,6 +27,9 @@ void queue_set_settings(struct state *s,
                         const struct record_settings_set *set,
                         uint64_t now_ms);
 
+/* Pauses or resumes the delivery of the queue's messages. */
+void queue_set_paused(struct state *s, struct queue *q, bool is_paused);
+
 /* Appends a row to the queue's statistics. */
 void
 queue_add_stats(struct state *s, struct queue *q, const struct record_stats_row *row);

@@ -223,6 +223,9 @@ apply_in_queue(struct state *s,
     case RECORD_LOGIN_SET:
         queue_set_login(s, q, &record->login);
         break;
+    case RECORD_QUEUE_PAUSE:
+        queue_set_paused(s, q, record->is_paused != 0);
+        break;
     case RECORD_SETTINGS_SET:
         queue_set_settings(s, q, &record->settings, now_ms);
         break;

@@ -62,7 +62,8 @@ mix_login(uint64_t h, const struct login_secret *login)
 static uint64_t
 mix_queue(uint64_t h, const struct queue *q)
 {
-    h = digest_mix(h, (uint64_t)q->number << 8 | (uint64_t)q->tier);
+    h = digest_mix(h, (uint64_t)q->is_paused << 40 | (uint64_t)q->number << 8 |
+                          (uint64_t)q->tier);
     h = digest_mix_bytes(h, slice_from_text(q->name));
     h = digest_mix(h, q->created_ms);
     h = digest_mix(h, q->changed_ms);

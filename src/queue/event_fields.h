@@ -84,7 +84,9 @@ enum events_list {
     X(EVENT_DEAD_LETTERS, "dlq.grown", EVENTS_NOTIFICATIONS) \
     X(EVENT_MISSED, "subscription.missed", EVENTS_NOTIFICATIONS) \
     X(EVENT_DROP, "archive.drop", EVENTS_AUDIT) \
-    X(EVENT_BACKLOG_DROP, "backlog.drop", EVENTS_AUDIT)
+    X(EVENT_BACKLOG_DROP, "backlog.drop", EVENTS_AUDIT) \
+    X(EVENT_QUEUE_PAUSE, "queue.pause", EVENTS_AUDIT) \
+    X(EVENT_QUEUE_RESUME, "queue.resume", EVENTS_AUDIT)
 
 enum event_action {
 #define X(constant, name, lists) constant,

@@ -239,6 +239,9 @@ struct queue {
     uint64_t created_ms;
     uint64_t changed_ms; /* The time of the last settings change. */
     uint64_t settings[SETTING_COUNT];
+    /* True while an operator has paused delivery. This is independent of a subscription's
+     * own pause, which stops it from receiving the messages of its topic. */
+    bool is_paused;
     struct login_secret logins[ROLE_COUNT];
     struct previous_login previous_logins[ROLE_COUNT];
     struct map by_session; /* Sessions by id. */

@@ -243,6 +243,8 @@ fields_are_valid(const struct record *record)
         return record->queue != UINT32_MAX && create_is_valid(&record->create);
     case RECORD_LOGIN_SET:
         return login_is_valid(&record->login);
+    case RECORD_QUEUE_PAUSE:
+        return record->is_paused <= 1;
     case RECORD_SETTINGS_SET:
         return settings_are_valid(&record->settings);
     case RECORD_PUBLISH:

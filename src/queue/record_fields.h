@@ -78,6 +78,7 @@ enum record_type {
     RECORD_SEGMENT_DROP = 55,
     RECORD_PRODUCER_SET = 56, /* Creates or updates a producer (queue/producer.h). */
     RECORD_PRODUCER_DELETE = 57,
+    RECORD_QUEUE_PAUSE = 59, /* Pauses or resumes the delivery of a queue's messages. */
     RECORD_TYPE_COUNT
 };
 

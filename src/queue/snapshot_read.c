@@ -245,6 +245,9 @@ read_queue_body(struct reader *r, struct queue *q)
         return status;
     for (int i = 0; i < ROLE_COUNT; i++)
         login_secret_decode(r, &q->logins[i]);
+    q->is_paused = reader_left(r) > 0;
+    if (q->is_paused && read_u8(r) != 1)
+        return ST_CORRUPT;
     bool is_valid = reader_done(r) && strlen(q->name) == name_size &&
                     q->created_ms < RECORD_TIME_LIMIT &&
                     q->changed_ms < RECORD_TIME_LIMIT &&

@@ -234,6 +234,8 @@ write_queue(struct snapshot *snapshot, const struct queue *q)
     settings_put(b, q->settings);
     for (int i = 0; i < ROLE_COUNT; i++)
         login_secret_encode(b, &q->logins[i]);
+    if (q->is_paused)
+        bytes_put_u8(b, 1);
     write_frame(snapshot, SNAPSHOT_QUEUE, slice_of(NULL, 0));
     snapshot->counts.queues++;
     if (q->topic != NULL)

@@ -227,6 +227,7 @@ forget(struct state *s, const struct undo_record *undo)
     case UNDO_EVENT_NEW:
     case UNDO_NOTIFIED:
     case UNDO_SETTING:
+    case UNDO_PAUSE:
     case UNDO_ROW:
     case UNDO_EPOCH:
     case UNDO_FORMAT_VERSION:
@@ -328,6 +329,9 @@ undo_one(struct state *s, const struct undo_record *undo)
         index_set_setting(undo->setting.queue, undo->setting.id, undo->setting.old);
         undo->setting.queue->changed_ms = undo->setting.old_changed_ms;
         undo->setting.queue->changed = ++s->queue_cache_version;
+        break;
+    case UNDO_PAUSE:
+        undo->pause.queue->is_paused = undo->pause.was_paused;
         break;
     case UNDO_ROW:
         stats_history_remove_last(undo->history.history);

@@ -27,6 +27,7 @@ enum undo_kind {
     UNDO_NOTIFIED,
     UNDO_LOGIN,
     UNDO_SETTING,
+    UNDO_PAUSE,
     UNDO_ROW,  /* A stats history row was added. */
     UNDO_TRIM, /* Stats history rows were trimmed. */
     UNDO_EPOCH,
@@ -89,6 +90,10 @@ struct undo_record {
             uint64_t old;
             uint64_t old_changed_ms;
         } setting;
+        struct {
+            struct queue *queue;
+            bool was_paused;
+        } pause;
         struct {
             struct stats_history *history;
             /* The rows that were trimmed, for UNDO_TRIM. The undo record owns them. */

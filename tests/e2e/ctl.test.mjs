@@ -193,6 +193,7 @@ function calls() {
     ["msg history", [id, "--queue", "demo"], EXIT.notFound], ["msg purge", ["--queue", "demo", "--dry-run"]], ["dlq redrive", ["--all", "--queue", "demo", "--dry-run"]],
     ["dlq purge", ["--queue", "demo", "--yes"]], ["session list", ["--queue", "demo"]], ["session end", ["77", "--queue", "demo", "--yes"], EXIT.notFound],
     ["msg move", ["--queue", "second"]], ["task list"], ...["show", "watch", "cancel"].map((verb) => [`task ${verb}`, [id], EXIT.notFound]),
+    ["queue pause", ["second"]], ["queue resume", ["second"]],
     ["login list", ["--queue", "demo"]], ["login rotate", ["subscriber", "--queue", "second", "--yes"]], ["queue delete", ["second", "--yes"]],
     ["topic create", ["t"]], ["topic list"], ["topic show", ["t"]], ["topic set", ["t", "archive-days=1"]], ["subscription create", ["s", "--topic", "t"]],
     ["subscription list"], ["subscription set", ["s", "--kinds", "a"]], ...["show", "pause", "resume"].map((verb) => [`subscription ${verb}`, ["s"]]),

@@ -80,6 +80,7 @@ test("topics, replays and archives", async () => {
   await api.ok("archive/find", { name: "news", count: 1 });
   await api.ok("archive/drop", { file: readdirSync(`${cluster.info.nodes[api.nodeId - 1].dir}/data/archive`)[0], "dry-run": true });
   for (const name of ["news", "cms", "cms.dlq"]) await api.ok("queue/show", { name });
+  for (const verb of ["pause", "resume"]) await api.ok(`queue/${verb}`, { name: "cms" });
   for (const verb of ["pause", "resume", "show", "delete"]) await api.ok(`subscription/${verb}`, { name: "cms" });
   await api.ok("topic/delete", { name: "news" });
 });

@@ -1,4 +1,4 @@
-/* Implements queue list, and the show and delete commands for queues, topics and
+/* Implements queue list, pause and resume, and the show and delete commands for queues, topics and
  * subscriptions. */
 #include "admin/authz.h"
 #include "admin/commands/settings.h"
@@ -8,6 +8,8 @@
 #include "diagnostics/report.h"
 #include "queue/subscription.h"
 #include "queue/topic.h"
+
+#include <string.h>
 
 /* If there are more queues than this, queue list omits their settings, because a
  * forwarded reply must fit in one frame. queue show still returns them. */
@@ -25,6 +27,7 @@ put_queue(struct json_writer *w, const struct command *command, const struct que
     json_put_string(w, "queue", q->name);
     json_put_string(w, "kind", command_kind_name(command_kind_of(command, q)));
     json_put_string(w, "tier", q->tier == TIER_DEV ? "dev" : "standard");
+    json_put_bool(w, "paused", q->is_paused);
     for (size_t i = 0; i < STATS_COLUMNS; i++)
         json_put_u64(w, columns[i], live.columns[i]);
     json_put_u64(w, "leased", q->counts.leased);
@@ -71,11 +74,12 @@ handle_queue_list(struct command *command)
             put_settings(&w, command, q);
         json_object_end(&w);
         bytes_printf(&command->text,
-                     "%s%-24s %10llu messages %8llu in flight %8llu dead",
+                     "%s%-24s %10llu messages %8llu in flight %8llu dead%s",
                      command->text.size > 0 ? "\n" : "", q->name,
                      (unsigned long long)q->counts.messages,
                      (unsigned long long)q->counts.in_flight,
-                     (unsigned long long)dead_letters_count(s, q));
+                     (unsigned long long)dead_letters_count(s, q),
+                     q->is_paused ? ", paused" : "");
     }
     json_array_end(&w);
     json_object_end(&w);
@@ -119,6 +123,9 @@ handle_show(struct command *command)
     put_queue(&w, command, q);
     bytes_printf(&command->text, "%s %s (%s)", command_kind_name(kind), q->name,
                  q->tier == TIER_DEV ? "dev" : "standard");
+    if (q->is_paused)
+        bytes_printf(&command->text,
+                     "\ndelivery is paused: 'queue resume %s' resumes it", q->name);
     if (kind == KIND_TOPIC)
         command_show_topic(command, &w, q);
     else
@@ -135,6 +142,34 @@ handle_show(struct command *command)
             bytes_printf(&command->text, "\n%-28s %s", setting_info(id)->name, value);
     }
     command_reply_query(command);
+}
+
+void
+handle_queue_pause_or_resume(struct command *command)
+{
+    const struct queue *q = command_find(command, KIND_QUEUE, command->args[0]);
+    bool is_pause = strcmp(command->argv[1], "pause") == 0;
+    struct json_writer w;
+    if (q == NULL)
+        return;
+    if (q->topic != NULL) {
+        command_refuse(command, FAILURE_IS_TOPIC,
+                       "%s is a topic, which has no consumers: run 'queue %s' for its "
+                       "subscriptions",
+                       q->name, command->argv[1]);
+        return;
+    }
+    broker_pause_queue(replica_broker(command->node->replica), q, is_pause);
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    put_queue(&w, command, q);
+    json_object_end(&w);
+    bytes_printf(&command->text,
+                 "delivery from %s is %s; messages %llu, in flight %llu", q->name,
+                 is_pause ? "paused" : "resumed",
+                 (unsigned long long)q->counts.messages,
+                 (unsigned long long)q->counts.in_flight);
+    command_reply(command);
 }
 
 void

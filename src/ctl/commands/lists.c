@@ -22,7 +22,7 @@ struct column {
     enum cell kind;
 };
 
-#define COLUMNS_MAX 9
+#define COLUMNS_MAX 10
 
 struct list {
     const char *words[2];
@@ -41,8 +41,9 @@ static const struct list QUEUES = {{"queue", "list"},
                                     {"subscribers", "subscribers", CELL_NUMBER},
                                     {"resident", "resident_bytes", CELL_NUMBER},
                                     {"disk", "disk_bytes", CELL_NUMBER},
-                                    {"kind", "kind", CELL_TEXT}},
-                                   9};
+                                    {"kind", "kind", CELL_TEXT},
+                                    {"paused", "paused", CELL_YES}},
+                                   10};
 static const struct list MEMBERS = {{"cluster", "members"},
                                     "members",
                                     {{"node", "id", CELL_NUMBER},

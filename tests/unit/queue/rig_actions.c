@@ -344,11 +344,13 @@ act_session(struct rig *rig, struct queue *q)
 static void
 act_admin(struct rig *rig, struct queue *q)
 {
-    static const enum record_type types[] = {RECORD_LOGIN_SET, RECORD_SETTINGS_SET,
-                                             RECORD_STATS_ROW, RECORD_USAGE_ROW,
-                                             RECORD_HISTORY_TRIM};
-    struct record record = rig_sample(types[rig_random(rig, 5)]);
+    static const enum record_type types[] = {RECORD_LOGIN_SET,    RECORD_SETTINGS_SET,
+                                             RECORD_STATS_ROW,    RECORD_USAGE_ROW,
+                                             RECORD_HISTORY_TRIM, RECORD_QUEUE_PAUSE};
+    struct record record = rig_sample(types[rig_random(rig, 6)]);
     record.queue = q->number;
+    if (record.type == RECORD_QUEUE_PAUSE)
+        record.is_paused = !q->is_paused;
     if (record.type == RECORD_LOGIN_SET)
         record.login.login.n = (uint32_t)rig_random(rig, 1000);
     if (record.type == RECORD_SETTINGS_SET)
