@@ -18,6 +18,15 @@
 #define LIMIT_LIST_COUNT     1600
 #define LIMIT_MESSAGES       1000000
 
+/* Limits of the WebSocket protocol's extended mode. */
+/* The highest value that the queue setting max-message-bytes can have. */
+#define LIMIT_MESSAGE_BYTES        (1u << 20)
+/* The maximum size of a publisher's WebSocket message. It fits the largest message even
+ * if JSON escaping turns every byte into six, and leaves space for the other fields. */
+#define LIMIT_EXTENDED_FRAME_BYTES (6 * LIMIT_MESSAGE_BYTES + (64u << 10))
+/* The longest delivery delay or retry delay, 365 days. */
+#define LIMIT_EXTENDED_DELAY_SECS  31536000
+
 /* The maximum number of publishes that a queue remembers for one producer
  * (queue/producer.h). */
 #define LIMIT_PRODUCER_WINDOW 4096
@@ -99,8 +108,6 @@
 /* The maximum frame size until the connection is open. */
 #define LIMIT_AMQP_FIRST_FRAME_BYTES 8192
 #define LIMIT_AMQP_FRAME_BYTES       65536
-/* The highest value that the queue setting max-message-bytes can have. */
-#define LIMIT_AMQP_MESSAGE_BYTES     (1u << 20)
 /* The maximum total size of all partially received messages. */
 #define LIMIT_AMQP_PARTS_BYTES       (32u << 20)
 #define LIMIT_AMQP_SESSIONS          1024
@@ -130,7 +137,7 @@
  * retains RLOG_TRAILING_ENTRIES entries after each snapshot, so this limit also bounds
  * disk usage. */
 #define LIMIT_ENTRY_CLOSE_BYTES (256u << 10)
-/* The maximum size of a log entry. One message needs at most 6 MiB. */
+/* The maximum size of a log entry. One message needs at most about 6 MiB. */
 #define LIMIT_ENTRY_BYTES       (8u << 20)
 #define LIMIT_QUEUES            10000
 /* The maximum number of subscriptions per topic. */

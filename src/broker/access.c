@@ -1,6 +1,7 @@
 /* Changes access keys and converts them for the network threads. */
 #include "broker/access.h"
 
+#include "broker/authz.h"
 #include "broker/internal.h"
 #include "broker/operate.h"
 #include "queue/record_check.h"
@@ -82,7 +83,12 @@ broker_set_access(struct broker *b,
     record.access = *access;
     if (!record_decodes(&record))
         return ST_CORRUPT;
+    /* Copy the id, because it may be borrowed from the key that the record replaces. */
+    char id[LIMIT_ACCESS_ID_BYTES];
+    struct slice id_copy =
+        slice_of(memcpy(id, access->id.data, access->id.size), access->id.size);
     *ret_batch = operate_apply(b, &record);
+    authz_key_changed(b, id_copy);
     return ST_OK;
 }
 
@@ -98,5 +104,6 @@ broker_delete_access(struct broker *b, struct slice id, uint64_t *ret_batch)
     record.queue = 0;
     record.access.id = id;
     *ret_batch = operate_apply(b, &record);
+    authz_key_changed(b, id);
     return ST_OK;
 }

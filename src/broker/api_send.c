@@ -12,14 +12,14 @@ static void
 apply_defaults(const struct queue *q, struct api_send *send)
 {
     struct message_fields *f = &send->publish.fields;
-    f->durability = (uint8_t)q->settings[SETTING_DEFAULT_DURABILITY];
+    send->publish.uses_default_durability = true;
+    send->publish.uses_default_delay = !send->has_delay;
+    publish_apply_defaults(q, &send->publish);
     f->priority =
         send->priority != 0 ? send->priority : message_fields_default().priority;
-    if (!send->has_delay)
-        f->delay_secs = (uint32_t)q->settings[SETTING_DELAY_SECS];
     f->attributes_size = send->attributes_size;
     f->attributes_kind = send->attributes_size > 0 ? send->attributes_kind : 0;
-    if (f->durability == 0 && q->topic == NULL)
+    if (f->durability == 0)
         /* Durability-0 messages are not deduplicated. They are not in the log, so a new
          * leader would not know their deduplication ids. */
         send->dedup_size = 0;
@@ -30,7 +30,7 @@ apply_defaults(const struct queue *q, struct api_send *send)
 static unsigned
 check(const struct queue *q, const struct api_send *send)
 {
-    bool is_long = send->counted_bytes > q->settings[SETTING_MAX_MESSAGE_BYTES];
+    bool is_long = send->publish.counted_bytes > q->settings[SETTING_MAX_MESSAGE_BYTES];
     if (send->is_body_dedup && q->settings[SETTING_CONTENT_DEDUP] == 0)
         return FAILURE_NO_DEDUP;
     return is_long ? FAILURE_BODY_SIZE : 0;

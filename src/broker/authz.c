@@ -1,10 +1,11 @@
-/* Checks the permissions of admin clients. A login that matches no access key is
+/* Checks the permissions of WebSocket clients. A login that matches no access key is
  * checked against the queue's passwords next, so a wrong secret is throttled and
  * rejected like a wrong password. */
 #include "broker/authz.h"
 
 #include "base/mem.h"
 #include "broker/access.h"
+#include "broker/client.h"
 #include "broker/internal.h"
 
 #include <string.h>
@@ -30,7 +31,7 @@ authz_check_key(const struct broker *b,
                 struct client *c,
                 const struct login_fields *login)
 {
-    if (login->role != ROLE_ADMIN || find_key(b, login) == NULL)
+    if (find_key(b, login) == NULL)
         return false;
     c->key_login = mem_alloc(sizeof *login);
     *c->key_login = *login;
@@ -107,8 +108,9 @@ authz_needed_for(enum admin_command command)
     return ACCESS_MANAGE;
 }
 
-bool
-authz_allow(const struct broker *b, const struct client *c, enum admin_command command)
+/* Returns true if the client has any of the permissions in `needed` on its queue. */
+static bool
+has_permission(const struct broker *b, const struct client *c, uint8_t needed)
 {
     const struct queue *q = c->lq->queue;
     struct access_verdict verdict;
@@ -116,7 +118,53 @@ authz_allow(const struct broker *b, const struct client *c, enum admin_command c
     if (c->key_login == NULL)
         return true;
     authz_permissions_of(b, c, &key);
-    return access_check(&key, slice_from_text(q->name), authz_needed_for(command),
-                        &verdict) &&
+    return access_check(&key, slice_from_text(q->name), needed, &verdict) &&
            !access_denies(b->state, q, &verdict);
+}
+
+bool
+authz_allow(const struct broker *b, const struct client *c, enum admin_command command)
+{
+    return has_permission(b, c, authz_needed_for(command));
+}
+
+bool
+authz_allow_role(const struct broker *b, const struct client *c)
+{
+    static const uint8_t needed[ROLE_COUNT] = {
+        [ROLE_PUBLISHER] = ACCESS_PUBLISH,
+        [ROLE_SUBSCRIBER] = ACCESS_CONSUME,
+        [ROLE_ADMIN] = ACCESS_TO_SEE,
+    };
+    return has_permission(b, c, needed[c->role]);
+}
+
+void
+authz_enforce(struct broker *b, struct client *c)
+{
+    const struct login_fields *login = c->key_login;
+    if (login == NULL || c->role == ROLE_ADMIN || c->phase != CLIENT_OPEN)
+        return;
+    const struct record_access *key = find_key(b, login);
+    if (key == NULL || !authz_allow_role(b, c))
+        client_disconnect(b, c, batch_required_for_read(b));
+    else if (!access_is_same_secret(key->secrets[0],
+                                    slice_of(login->password, login->password_size)))
+        timer_set(b, &c->secret_expiry, key->until_ms);
+}
+
+void
+authz_key_changed(struct broker *b, struct slice id)
+{
+    LIST_FOREACH (in_state, &b->state->queues) {
+        struct leader_queue *lq =
+            leader_queue_of(CONTAINER_OF(in_state, struct queue, in_state));
+        LIST_FOREACH (node, &lq->clients) {
+            struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
+            const struct login_fields *login = c->key_login;
+            if (login != NULL &&
+                slice_equal(id, slice_of(login->username, login->username_size)))
+                authz_enforce(b, c);
+        }
+    }
 }

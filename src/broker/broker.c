@@ -237,6 +237,9 @@ fire(struct broker *b, struct timer *timer)
     case TIMER_RECOVERY:
         recovery_step(b);
         break;
+    case TIMER_SECRET:
+        authz_enforce(b, timer->owner);
+        break;
     case TIMER_PUSH:
         admin_push(b, timer->owner);
         break;
@@ -343,6 +346,7 @@ handle_closed(struct broker *b, struct client *c, struct signal *signal)
 {
     if (c != NULL) {
         struct leader_queue *lq = c->lq;
+        c->is_timed_out = signal->is_timed_out;
         client_gone(b, c, signal->frames_sent);
         dispatch(b, lq);
     } else {

@@ -4,8 +4,10 @@
 #include "broker/client.h"
 
 #include "base/mem.h"
+#include "broker/dispatch.h"
 #include "broker/internal.h"
 #include "broker/link.h"
+#include "broker/outbox.h"
 #include "broker/producer.h"
 #include "broker/session.h"
 #include "broker/timer.h"
@@ -74,6 +76,7 @@ client_new(struct broker *b,
         .lq = lq,
         .phase = CLIENT_VERIFYING,
         .is_link = reattach_state->is_link,
+        .is_extended = reattach_state->is_extended,
         .is_paused = origin_is_paused(b, from->origin),
         .role = reattach_state->role,
         .type = reattach_state->type,
@@ -82,6 +85,7 @@ client_new(struct broker *b,
         .frames_sent = reattach_state->frames_sent,
         .sent = reattach_state->bytes_sent,
         .push = {.kind = TIMER_PUSH, .owner = c},
+        .secret_expiry = {.kind = TIMER_SECRET, .owner = c},
     };
     assert((unsigned)c->role < ROLE_COUNT && (unsigned)c->type < QUEUE_TYPE_COUNT);
     map_insert(&b->clients, &c->in_clients,
@@ -94,10 +98,12 @@ client_new(struct broker *b,
 struct client *
 client_log_in(struct broker *b, struct leader_queue *lq, struct request *login)
 {
-    const struct reattach_state reattach_state = {.role = login->login->role,
-                                                  .type = login->login->type,
-                                                  .is_link =
-                                                      login->login->link.name_size > 0};
+    const struct reattach_state reattach_state = {
+        .role = login->login->role,
+        .type = login->login->type,
+        .is_link = login->login->link.name_size > 0,
+        .is_extended = login->login->is_extended,
+    };
     struct client *c = client_new(b, lq, &login->rpc, &reattach_state);
     login->login->login_token.queue = lq->queue->number;
     if (c->is_link) {
@@ -129,6 +135,16 @@ client_set_presettled_bytes(struct broker *b, struct client *c, uint64_t bytes)
 }
 
 void
+client_disconnect(struct broker *b, struct client *c, uint64_t required_batch)
+{
+    assert(c->phase == CLIENT_OPEN);
+    outbox_close(b, c, required_batch);
+    c->phase = CLIENT_ENDING;
+    if (c->consumer != NULL)
+        consumer_update(b, c->consumer); /* Stops further deliveries. */
+}
+
+void
 client_gone(struct broker *b, struct client *c, uint64_t frames_sent)
 {
     if (frames_sent > c->frames_sent)
@@ -154,6 +170,7 @@ client_free(struct broker *b, struct client *c)
     client_set_presettled_bytes(b, c, 0);
     c->lq->used_ms = b->clock.time_ms;
     timer_cancel(b, &c->push);
+    timer_cancel(b, &c->secret_expiry);
     parked_forget_client(c);
     if (list_is_linked(&c->in_copy))
         list_remove(&c->in_copy);

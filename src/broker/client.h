@@ -37,6 +37,10 @@ void client_open(struct client *c);
  * are not sent yet. Also updates the totals of its queue and of the broker, which count
  * towards the memory limits. */
 void client_set_presettled_bytes(struct broker *b, struct client *c, uint64_t bytes);
+/* Closes the connection of a logged-in client once required_batch is committed. From now
+ * on, the client gets no deliveries and its requests are discarded. The client is freed
+ * when its connection reports that it has closed. */
+void client_disconnect(struct broker *b, struct client *c, uint64_t required_batch);
 /* Saves or ends the session of a client whose connection has closed, and frees the
  * client. frames_sent is the number of deliveries that were sent. The caller must call
  * dispatch(). */

@@ -86,7 +86,7 @@ delivery_of(const struct client *c, const struct message *m)
     struct delivery *d = delivery_new(c, m->body, &m->fields);
     d->id = m->id;
     d->has_id = true;
-    if (c->is_link || (m->deliveries > 1 && counts_deliveries(m)))
+    if (c->is_link || c->is_extended || (m->deliveries > 1 && counts_deliveries(m)))
         d->deliveries = m->deliveries;
     if (m->delivery.source_queue == 0)
         return d;

@@ -207,11 +207,17 @@ struct client {
     /* A copy of the login if the client used an access key (broker/authz.h), otherwise
      * NULL. */
     struct login_fields *key_login;
+    /* Runs while the secret in key_login is valid only for a limited time, because the
+     * access key was rotated. */
+    struct timer secret_expiry;
     enum client_phase phase;
     enum queue_type type;
     enum login_role role;
     bool is_link;
-    bool is_paused; /* True while deliveries to the client's gateway are paused. */
+    bool
+        is_extended; /* True if the client uses the WebSocket protocol's extended mode. */
+    bool is_timed_out; /* See signal.is_timed_out. */
+    bool is_paused;    /* True while deliveries to the client's gateway are paused. */
 };
 
 struct broker {

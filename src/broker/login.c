@@ -81,10 +81,9 @@ static unsigned
 check(struct broker *b, struct client *c, const struct request *r)
 {
     const struct login_fields *login = r->login;
-    uint64_t max = session_max_capacity(c->lq->queue);
     if (c->role == ROLE_ADMIN && c->type == QUEUE_COPY)
         return FAILURE_ADMIN_COPY;
-    if (!authz_allow(b, c, ADMIN_GETLIVESTATS))
+    if (!authz_allow_role(b, c))
         return FAILURE_DENIED;
     unsigned code = check_session(b, c, login);
     if (code != 0)
@@ -92,7 +91,7 @@ check(struct broker *b, struct client *c, const struct request *r)
     if (r->code != 0)
         return r->code;
     if (c->role == ROLE_SUBSCRIBER && c->type == QUEUE_DISTRIBUTE) {
-        if (login->has_capacity ? login->capacity < 1 || login->capacity > max
+        if (login->has_capacity ? !session_allows_capacity(c, login->capacity)
                                 : !login->has_session)
             return FAILURE_CAPACITY;
         if (c->lq->queue->topic != NULL)
@@ -111,16 +110,29 @@ static void
 open_subscriber(struct broker *b, struct client *c, struct request *r)
 {
     const struct login_fields *login = r->login;
-    uint32_t capacity = login->has_capacity ? login->capacity : 0;
-    if (login->has_session)
-        session_continue(b, c, session_find_saved(b, c->lq, &login->session), capacity,
+    if (login->has_session) {
+        struct consumer *saved = session_find_saved(b, c->lq, &login->session);
+        session_continue(b, c, saved,
+                         login->has_capacity ? login->capacity
+                                             : saved->session->capacity,
                          login->replay);
-    else
-        session_begin(b, c, capacity);
+    } else {
+        session_begin(b, c, login->capacity);
+    }
     r->reply.id = c->consumer->session->id;
     reply_ok(b, c, r, REPLY_SESSION, batch_open_number(b));
     consumer_update(b, c->consumer);
     dispatch(b, c->lq);
+}
+
+static struct login_settings
+settings_of(const struct queue *q)
+{
+    return (struct login_settings){
+        .max_message_bytes = (uint32_t)q->settings[SETTING_MAX_MESSAGE_BYTES],
+        .consumer_timeout_secs = (uint32_t)q->settings[SETTING_CONSUMER_TIMEOUT_SECS],
+        .max_capacity = (uint32_t)session_max_capacity(q),
+    };
 }
 
 static void
@@ -128,6 +140,9 @@ open_client(struct broker *b, struct client *c, struct request *r)
 {
     struct current_request outer = reply_log_begin(b, &r->rpc, false);
     client_open(c);
+    authz_enforce(b, c);
+    if (c->is_extended)
+        r->login->settings = settings_of(c->lq->queue);
     if (c->key_login == NULL)
         r->login->login_token.login_fingerprint =
             authz_login_fingerprint(&c->lq->queue->logins[c->role]);
@@ -191,6 +206,7 @@ broker_verified(struct broker *b, uint64_t conn, bool is_valid)
         client_free(b, c);
         return;
     }
+    publish_apply_defaults(c->lq->queue, &r->login->publish);
     unsigned code = check(b, c, r);
     if (code != 0)
         refuse(b, c, r, code);

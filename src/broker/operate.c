@@ -361,12 +361,10 @@ broker_close_role(struct broker *b,
         return 0;
     LIST_FOREACH (node, &leader_queue_of(q)->clients) {
         struct client *c = CONTAINER_OF(node, struct client, in_leader_queue);
-        if (c->role != role || c->phase != CLIENT_OPEN || c->is_link)
+        if (c->role != role || c->phase != CLIENT_OPEN || c->is_link ||
+            c->key_login != NULL)
             continue;
-        outbox_close(b, c, batch);
-        c->phase = CLIENT_ENDING;
-        if (c->consumer != NULL)
-            consumer_update(b, c->consumer); /* Stops further deliveries. */
+        client_disconnect(b, c, batch);
         count++;
     }
     return count;

@@ -87,6 +87,24 @@ publish_may_add_dedup(const struct broker *b)
     return b->state->dedups * DEDUP_COST_BYTES < b->messages_max / DEDUPS_SHARE;
 }
 
+void
+publish_apply_defaults(const struct queue *q, struct publish_fields *publish)
+{
+    struct message_fields *f = &publish->fields;
+    if (publish->uses_default_delay)
+        f->delay_secs = (uint32_t)q->settings[SETTING_DELAY_SECS];
+    if (!publish->uses_default_durability)
+        return;
+    f->durability = (uint8_t)q->settings[SETTING_DEFAULT_DURABILITY];
+    if (f->durability == 0 && q->topic != NULL) {
+        f->durability = 1; /* Topic messages are always logged. */
+    } else if (f->durability == 0) {
+        /* The message is not in the log, so a new leader could not recognize a retry. */
+        publish->producer.seq = 0;
+        publish->dedup_size = 0;
+    }
+}
+
 unsigned
 publish_check(const struct broker *b,
               const struct leader_queue *lq,
@@ -95,10 +113,12 @@ publish_check(const struct broker *b,
 {
     assert(publish->body != NULL);
     const struct queue *q = lq->queue;
+    if (type != QUEUE_COPY && find_first(b, q, publish) != NULL)
+        return 0; /* A duplicate needs no capacity. */
+    if (publish->counted_bytes > q->settings[SETTING_MAX_MESSAGE_BYTES])
+        return FAILURE_BODY_SIZE;
     if (type == QUEUE_COPY)
         return b->has_memory_pressure ? FAILURE_NO_MEMORY : 0;
-    if (find_first(b, q, publish) != NULL)
-        return 0; /* A duplicate needs no capacity. */
     if (!publish_fits_entry(q, 1, publish->body->size))
         return FAILURE_REQUEST_SIZE;
     if (q->counts.messages >= q->settings[SETTING_MAX_MESSAGES])
@@ -271,6 +291,7 @@ admit_sequence(struct broker *b, struct client *c, struct request *r)
 void
 publish_handle(struct broker *b, struct client *c, struct request *r)
 {
+    publish_apply_defaults(c->lq->queue, &r->publish);
     if (r->publish.producer.seq != 0 && !admit_sequence(b, c, r))
         return;
     unsigned code = publish_check(b, c->lq, c->type, &r->publish);

@@ -20,10 +20,13 @@ uint64_t publish_resident_max(const struct broker *b, const struct queue *q);
 /* Returns true if the deduplication ids of all queues are below their share of the node's
  * message memory. publish_check() tests this for the id in its publish argument. */
 bool publish_may_add_dedup(const struct broker *b);
+/* Fills in the durability and the delay if the publish leaves them to the settings of q.
+ * If that gives durability 0, removes the sequence number and the deduplication id. */
+void publish_apply_defaults(const struct queue *q, struct publish_fields *publish);
 /* Returns 0 if the queue can accept the message now, or else an error code. A
  * message is rejected if it is too large or has invalid fields, if the queue is
  * full, if memory is low, or if it needs a record and the disks are full. Copy mode
- * checks only memory. */
+ * checks only max-message-bytes and memory. */
 unsigned publish_check(const struct broker *b,
                        const struct leader_queue *lq,
                        enum queue_type type,

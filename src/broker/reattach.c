@@ -50,7 +50,7 @@ is_still_valid(const struct broker *b, struct client *c, const struct reattach *
                                  .password_size = (uint8_t)strlen(a->key.secret)};
     memcpy(login.username, a->key.id, login.username_size);
     memcpy(login.password, a->key.secret, login.password_size);
-    bool is_valid = authz_check_key(b, c, &login);
+    bool is_valid = authz_check_key(b, c, &login) && authz_allow_role(b, c);
     explicit_bzero(&login, sizeof login);
     return is_valid;
 }
@@ -173,6 +173,7 @@ restore_client(struct broker *b, struct leader_queue *lq, const struct reattach 
         return false;
     }
     client_open(c);
+    authz_enforce(b, c);
     if (consumer != NULL)
         attach_session(b, c, consumer, a);
     if (c->role == ROLE_ADMIN && s->push_secs > 0)

@@ -44,6 +44,13 @@ session_max_capacity(const struct queue *q)
     return max < LIMIT_CAPACITY ? max : LIMIT_CAPACITY;
 }
 
+bool
+session_allows_capacity(const struct client *c, uint32_t capacity)
+{
+    return (capacity > 0 || c->is_extended) &&
+           capacity <= session_max_capacity(c->lq->queue);
+}
+
 void
 session_begin(struct broker *b, struct client *c, uint32_t capacity)
 {
@@ -124,7 +131,7 @@ session_continue(struct broker *b,
     struct record_session fields = {
         .session = x->number,
         .id = clock_session_id(&b->clock),
-        .capacity = capacity > 0 ? capacity : x->capacity,
+        .capacity = capacity,
     };
     session_resume(b->state, x, &fields.id, fields.capacity);
     batch_add_session(b, consumer->lq, RECORD_SESSION_RESUME, &fields);
@@ -288,14 +295,16 @@ mark_sent(const struct session *x, uint64_t frames_sent)
     }
 }
 
+/* Saves the session of a consumer that has lost its client. If expires_at_once is true,
+ * the session cannot be resumed, and sessions_expire() ends it as soon as possible. */
 static void
-consumer_save(struct broker *b, struct consumer *consumer)
+consumer_save(struct broker *b, struct consumer *consumer, bool expires_at_once)
 {
     uint64_t timestamp_ms = batch_begin_now(b, false);
     session_save(b->state, consumer->session, timestamp_ms);
     struct record_session fields = {.session = consumer->session->number};
     batch_add_session(b, consumer->lq, RECORD_SESSION_SAVE, &fields);
-    consumer->expires_at_once = consumer->session->is_link;
+    consumer->expires_at_once = expires_at_once;
     tree_insert(&consumer->lq->saved, &consumer->in_saved);
     sessions_schedule(b, consumer->lq);
 }
@@ -308,7 +317,7 @@ session_end_link(struct broker *b, struct client *c)
     if (b->released < TICK_RELEASES_MAX || consumer->session->unacked_count == 0)
         consumer_end(b, consumer, RECORD_SESSION_END);
     else
-        consumer_save(b, consumer);
+        consumer_save(b, consumer, true);
 }
 
 void
@@ -323,7 +332,7 @@ session_drop(struct broker *b, struct client *c)
     if (x->unacked_count == 0 && !(x->has_received && has_capacity))
         consumer_end(b, consumer, RECORD_SESSION_END);
     else
-        consumer_save(b, consumer);
+        consumer_save(b, consumer, c->is_timed_out);
 }
 
 void

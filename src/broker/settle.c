@@ -145,7 +145,7 @@ void
 capacity_handle(struct broker *b, struct client *c, struct request *r)
 {
     struct session *x = c->consumer->session;
-    if (r->capacity < 1 || r->capacity > session_max_capacity(x->queue)) {
+    if (!session_allows_capacity(c, r->capacity)) {
         reply_refuse(b, c, r, FAILURE_CAPACITY, batch_required_for_read(b));
         return;
     }

@@ -21,6 +21,7 @@ enum timer_kind {
     TIMER_PAGE_IN,        /* Queue: the next page-in step is due. */
     TIMER_COMPACT,        /* Queue: the next compaction step is due. */
     TIMER_PUSH,           /* Client: live statistics are due. */
+    TIMER_SECRET,         /* Client: the secret of its access key expires. */
     TIMER_POLL,           /* Long poll: the wait times out. */
     TIMER_SCAN,           /* Scan window: data has arrived, or a check is due. */
     TIMER_PARKED,         /* Broker: the parked requests are handled again. */

@@ -154,6 +154,7 @@ record_signal(struct gateway_client *client, const struct signal *signal)
     client->reattach_state.frames_sent = signal->frames_sent;
     client->reattach_state.bytes_sent = signal->bytes_sent;
     client->is_closed = signal->rpc.kind == RPC_CLOSED;
+    client->is_timed_out = signal->is_timed_out;
 }
 
 void
@@ -220,7 +221,8 @@ gateway_client_put_closed(struct gateway *g, const struct gateway_client *client
     struct signal *signal = mem_alloc(sizeof *signal);
     *signal = (struct signal){{.conn = client->conn, .kind = RPC_CLOSED},
                               client->reattach_state.frames_sent,
-                              client->reattach_state.bytes_sent};
+                              client->reattach_state.bytes_sent,
+                              client->is_timed_out};
     channel_put(&g->channel, &signal->rpc);
 }
 
@@ -309,6 +311,7 @@ record_login(struct gateway_client *client,
     s->type = login->type;
     s->is_link = login->link.name_size > 0;
     s->is_presettled = login->link.is_presettled;
+    s->is_extended = login->is_extended;
     s->session = replied->reply.id;
     if (client->phase == GATEWAY_CLIENT_OPEN && !s->is_link &&
         s->login_token.login_fingerprint == 0 &&

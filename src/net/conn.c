@@ -92,6 +92,9 @@ on_timer(struct timer *timer)
             conn_drop(c, "no response to the liveness probe");
         c->probed_ms = 0;
         break;
+    case CONN_DUE_SILENCE:
+        conn_check_silence(c);
+        break;
     case CONN_DUE_PROTOCOL:
         conn_tick(c);
         break;

@@ -10,6 +10,7 @@
  *   conn_output_limit.c  memory limit for pending output
  *   conn_preauth.c       memory limit before login
  *   conn_reserve.c       reservations for large replies
+ *   conn_silence.c       timeout for silent consumers
  *   conn_state.c         the state machine and shared helpers
  *
  * conn_steps.h declares the functions that these files share. Only the thread of
@@ -46,6 +47,8 @@ enum conn_due {
     CONN_DUE_STUCK,
     /* The client had to respond to a liveness probe (conn_probe()) by now. */
     CONN_DUE_PROBE,
+    /* It is time to check whether a consumer has exceeded its timeout. */
+    CONN_DUE_SILENCE,
     CONN_DUE_PROTOCOL, /* The protocol's stream.due_ms has arrived. */
 };
 
@@ -94,6 +97,12 @@ struct conn {
     /* The time at which the unanswered liveness probe was sent, or 0 if there is
      * none. */
     uint64_t probed_ms;
+    /* The time from which the client's silence counts towards its consumer timeout, as of
+     * the last check. */
+    uint64_t silent_since_ms;
+    /* The time of the next check of the consumer timeout, or 0 if the connection has no
+     * such timeout. */
+    uint64_t silence_check_ms;
     /* The entry in admission control, or NULL from CONN_OPEN onwards. */
     struct admission_entry *admission;
     /* The first queue that the protocol looked up, whose limits apply to the

@@ -11,7 +11,11 @@
  * forever. The full length of such a message is therefore reserved at its start. If
  * the memory cannot be reserved, the connection stops reading and joins a wait list.
  * While others are waiting, a connection that has a reservation but is idle or very
- * slow is closed. */
+ * slow is closed.
+ *
+ * A compressed message can be too short for a reservation and still become a request of
+ * several megabytes. A connection that may send such messages joins the wait list
+ * whenever the budget is exhausted, even if it has no pending request. */
 #include "net/conn_steps.h"
 
 /* An incomplete message counts as long if more than this many bytes of it are
@@ -50,6 +54,15 @@ conn_reserve_input(struct conn *c)
     w->budget.pending_bytes += max;
     list_push_back(&w->budget.long_messages, &c->in_long);
     return true;
+}
+
+bool
+conn_may_expand_input(struct conn *c)
+{
+    if (!c->stream.input_expands || c->reserved_bytes > 0)
+        return true;
+    c->wanted_bytes = 0;
+    return budget_has_capacity(&c->worker->budget, 0);
 }
 
 void

@@ -31,8 +31,11 @@ act_on(struct conn *c, uint64_t start)
     struct stream *s = &c->stream;
     if (s->pending_bytes != c->budgeted_bytes)
         conn_account_pending(c);
-    if (s->is_authenticated && c->state == CONN_PREAUTH)
+    if (s->is_authenticated && c->state == CONN_PREAUTH) {
         conn_set_state(c, CONN_OPEN);
+        if (s->consumer_timeout_secs != 0)
+            conn_watch_silence(c);
+    }
     if (s->large_reply_bytes != 0)
         conn_request_reservation(c);
     else if (c->reserved_reply_bytes != 0)

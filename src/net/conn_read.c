@@ -72,6 +72,11 @@ feed(struct conn *c, uint8_t *data, size_t size)
         }
         if (used == 0 || at == size)
             break;
+        if (!conn_may_expand_input(c)) {
+            stall(c);
+            conn_join_wait_list(c);
+            break;
+        }
         used = conn_parse(c, data + at, size - at);
         at += used;
     }

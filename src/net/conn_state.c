@@ -172,12 +172,18 @@ probe_deadline(const struct conn *c)
 }
 
 static uint64_t
+silence_deadline(const struct conn *c)
+{
+    return c->silence_check_ms != 0 ? c->silence_check_ms : UINT64_MAX;
+}
+
+static uint64_t
 next_deadline(const struct conn *c)
 {
     if (c->state == CONN_FLUSH || c->state == CONN_LINGER)
         return c->ends_ms;
     uint64_t at = earlier(message_deadline(c), login_deadline(c));
-    at = earlier(at, probe_deadline(c));
+    at = earlier(at, earlier(probe_deadline(c), silence_deadline(c)));
     return earlier(at, earlier(stuck_deadline(c), c->stream.due_ms));
 }
 
@@ -202,6 +208,8 @@ conn_next_due(const struct conn *c, uint64_t now_ms)
         return CONN_DUE_MESSAGE;
     if (probe_deadline(c) <= now_ms)
         return CONN_DUE_PROBE;
+    if (silence_deadline(c) <= now_ms)
+        return CONN_DUE_SILENCE;
     return stuck_deadline(c) <= now_ms ? CONN_DUE_STUCK : CONN_DUE_PROTOCOL;
 }
 

@@ -73,6 +73,9 @@ bool conn_reserve_input(struct conn *c);
 /* Adds c, which has paused reading, to the end of the list of connections that wait for
  * request memory. */
 void conn_join_wait_list(struct conn *c);
+/* Returns false if the connection must wait before more of its input is parsed, because
+ * that input can expand (stream.input_expands) and the request budget is exhausted. */
+bool conn_may_expand_input(struct conn *c);
 /* Resumes the first connections in the wait list while the budget allows. Called at the
  * end of an iteration. */
 void conn_wake_wait_list(struct worker *w);
@@ -128,6 +131,14 @@ void conn_request_reservation(struct conn *c);
 void conn_grant_reservations(struct worker *w);
 /* Releases the reservation of c, if it has one. Frees a request that still waits. */
 void conn_end_reservation(struct conn *c);
+
+/* --- conn_silence.c --- */
+
+/* Checks the consumer timeout when silence_check_ms is reached. Drops the connection if
+ * the timeout has expired, and otherwise sets the time of the next check. */
+void conn_check_silence(struct conn *c);
+/* Starts the consumer timeout of a connection that has just logged in. */
+void conn_watch_silence(struct conn *c);
 
 /* --- conn_state.c --- */
 

@@ -12,6 +12,7 @@ src_net_libnet_a_SOURCES = \
 	src/net/conn_protocol.c \
 	src/net/conn_read.c \
 	src/net/conn_reserve.c \
+	src/net/conn_silence.c \
 	src/net/conn_state.c \
 	src/net/conn_steps.h \
 	src/net/conn_write.c \

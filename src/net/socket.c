@@ -158,6 +158,23 @@ socket_last_received_ms(int fd)
     return now_monotonic_ms() - info.tcpi_last_data_recv;
 }
 
+void
+socket_peer_text(int fd, char ret_text[SOCKET_PEER_TEXT_BYTES])
+{
+    struct sockaddr_storage address = {0};
+    socklen_t size = sizeof(address);
+    char host[INET6_ADDRSTRLEN];
+    char port[8];
+    if (getpeername(fd, (struct sockaddr *)&address, &size) != 0 ||
+        getnameinfo((struct sockaddr *)&address, size, host, sizeof host, port,
+                    sizeof port, NI_NUMERICHOST | NI_NUMERICSERV) != 0)
+        (void)snprintf(ret_text, SOCKET_PEER_TEXT_BYTES, "unknown");
+    else if (address.ss_family == AF_INET6)
+        (void)snprintf(ret_text, SOCKET_PEER_TEXT_BYTES, "[%s]:%s", host, port);
+    else
+        (void)snprintf(ret_text, SOCKET_PEER_TEXT_BYTES, "%s:%s", host, port);
+}
+
 uint16_t
 socket_port(int fd)
 {

@@ -87,6 +87,12 @@ struct stream {
     bool is_input_closed;
     /* If true, src/net calls tick() when the socket has accepted the output. */
     bool wants_output_space;
+    /* If true, a short input can decompress to a request of several megabytes. The input
+     * is then not parsed while the thread's request budget is exhausted. */
+    bool input_expands;
+    /* If not 0, the connection is closed when the client has sent nothing for this long
+     * (net/conn_silence.c). The protocol sets it together with is_authenticated. */
+    uint32_t consumer_timeout_secs;
     /* The time of the next tick(), or UINT64_MAX for none. tick() runs at the end of
      * the event loop iteration in which this time is reached. */
     uint64_t due_ms;

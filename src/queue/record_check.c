@@ -207,7 +207,7 @@ session_is_valid(enum record_type type, const struct record_session *session)
         return is_number(session->order) && is_number(session->dead_order);
     if (type == RECORD_SESSION_OPEN || type == RECORD_LINK_OPEN ||
         type == RECORD_SESSION_RESUME || type == RECORD_SESSION_CAPACITY)
-        return session->capacity > 0 && session->capacity <= LIMIT_CAPACITY;
+        return session->capacity <= LIMIT_CAPACITY;
     return true;
 }
 

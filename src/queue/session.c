@@ -28,7 +28,7 @@ session_open(struct state *s,
 {
     assert(fields->session >= q->next_session && "session numbers must increase");
     assert(queue_session(q, &fields->id) == NULL && "the session id is in use");
-    assert(fields->capacity > 0 && fields->capacity <= LIMIT_CAPACITY);
+    assert(fields->capacity <= LIMIT_CAPACITY);
     struct session *x = mem_calloc(1, sizeof *x);
     x->queue = q;
     x->id = fields->id;
@@ -66,7 +66,7 @@ session_resume(struct state *s,
 {
     assert(x->is_saved && "only a saved session can be resumed");
     assert(queue_session(x->queue, id) == NULL && "the session id is in use");
-    assert(capacity > 0 && capacity <= LIMIT_CAPACITY);
+    assert(capacity <= LIMIT_CAPACITY);
     struct session_fields fields = session_fields(x);
     fields.prev_id = x->id;
     fields.has_prev = true;
@@ -97,7 +97,7 @@ session_forget_prev(struct session *x)
 void
 session_set_capacity(struct state *s, struct session *x, uint32_t capacity)
 {
-    assert(capacity > 0 && capacity <= LIMIT_CAPACITY);
+    assert(capacity <= LIMIT_CAPACITY);
     struct session_fields fields = session_fields(x);
     fields.capacity = capacity;
     change(s, x, &fields);

@@ -283,9 +283,9 @@ load_queue(struct snapshot_loader *l, struct reader *r)
 static bool
 session_is_valid(const struct queue *q, const struct session *x, uint8_t flags)
 {
-    return x->number < q->next_session && flags < 16 && x->capacity > 0 &&
-           x->capacity <= LIMIT_CAPACITY && x->saved_ms < RECORD_TIME_LIMIT &&
-           x->next_unacked > 0 && x->next_unacked <= RECORD_NUMBER_LIMIT &&
+    return x->number < q->next_session && flags < 16 && x->capacity <= LIMIT_CAPACITY &&
+           x->saved_ms < RECORD_TIME_LIMIT && x->next_unacked > 0 &&
+           x->next_unacked <= RECORD_NUMBER_LIMIT &&
            (x->has_prev || uuid_is_zero(&x->prev_id)) &&
            queue_session_by_number(q, x->number) == NULL &&
            queue_session(q, &x->id) == NULL &&

@@ -91,9 +91,6 @@ struct api_send {
     uint8_t dedup_size;
     /* The deduplication id. dedup_size is 0 if there is none. */
     char dedup[API_DEDUP_BYTES];
-    /* The message size as its protocol defines it, which is compared with
-     * max-message-bytes. */
-    uint32_t counted_bytes;
 };
 
 /* A received or peeked message. */

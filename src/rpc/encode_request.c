@@ -32,6 +32,9 @@ code_publish(struct codec *c, struct publish_fields *p)
     CODE_UP_TO(c, p->kind_size, LIMIT_KIND_BYTES);
     CODE(c, p->path_size);
     CODE(c, p->has_bad_labels);
+    CODE(c, p->uses_default_durability);
+    CODE(c, p->uses_default_delay);
+    CODE(c, p->counted_bytes);
     size_t extra = (size_t)p->dedup_size + p->kind_size + p->path_size;
     size_t size =
         code_number(c, p->body == NULL ? 0 : p->body->size, reader_left(&c->in));
@@ -89,6 +92,7 @@ code_login(struct codec *c, struct login_fields *l)
     CODE(c, l->has_session_id);
     CODE_ID(c, l->session);
     CODE(c, l->replay);
+    CODE(c, l->is_extended);
     if (CODE(c, l->has_producer))
         CODE_ID(c, l->producer_id);
     code_publish(c, &l->publish);
@@ -101,7 +105,7 @@ code_settle(struct codec *c, struct settle_fields *s)
     CODE(c, s->has_id);
     CODE_UP_TO(c, s->outcome, OUTCOME_UNSEEN);
     if (CODE(c, s->has_retry))
-        CODE_UP_TO(c, s->retry_ms, (uint64_t)1000 * UINT32_MAX);
+        CODE_UP_TO(c, s->retry_ms, UINT64_C(1000) * LIMIT_EXTENDED_DELAY_SECS);
     code_blob(c, &s->reason);
 }
 
@@ -202,7 +206,6 @@ code_send(struct codec *c, struct api_send *s)
     CODE(c, s->has_delay);
     CODE(c, s->is_body_dedup);
     CODE_TEXT(c, s->dedup, s->dedup_size);
-    CODE(c, s->counted_bytes);
     c->in.bad |= s->publish.body == NULL;
 }
 
@@ -282,6 +285,7 @@ code_attach(struct codec *c, struct reattach *a)
     CODE_UP_TO(c, s->type, QUEUE_COPY);
     CODE(c, s->is_link);
     CODE(c, s->is_presettled);
+    CODE(c, s->is_extended);
     CODE(c, s->is_listening);
     CODE(c, s->push_secs);
     CODE(c, s->last_event);
@@ -304,6 +308,7 @@ code_signal(struct codec *c, struct signal *signal)
 {
     CODE(c, signal->frames_sent);
     CODE(c, signal->bytes_sent);
+    CODE(c, signal->is_timed_out);
 }
 
 /* --- Dispatch by kind. Fields that determine the allocation size come first --- */

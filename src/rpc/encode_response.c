@@ -158,6 +158,15 @@ code_admin_reply(struct codec *c, struct reply *r, struct admin_fields *admin)
 }
 
 static void
+code_login_reply(struct codec *c, struct login_fields *login)
+{
+    code_login_token(c, &login->login_token);
+    CODE(c, login->settings.max_message_bytes);
+    CODE(c, login->settings.consumer_timeout_secs);
+    CODE(c, login->settings.max_capacity);
+}
+
+static void
 code_reply(struct codec *c, struct request *request)
 {
     struct reply *r = &request->reply;
@@ -182,7 +191,7 @@ code_reply(struct codec *c, struct request *request)
     CODE(c, r->number);
     CODE_UP_TO(c, r->setting, SETTING_COUNT);
     if (kind == RPC_LOGIN)
-        code_login_token(c, &request->login->login_token);
+        code_login_reply(c, request->login);
     if (kind == RPC_ADMIN)
         code_admin_reply(c, r, request->admin);
 }

@@ -102,8 +102,8 @@ enum failure_kind {
       "No incoming messages are allowed after successful login for copy queue "        \
       "subscribers.")                                                                  \
     X(FAILURE_RETRY, 307, REQUEST,                                                     \
-      "Invalid retry. Must be true or an integer from 0 to 604800. "                   \
-      "requeue and unseen must be booleans.")                                          \
+      "Invalid retry. Must be true or an integer from 0 to 604800 (31536000 in "       \
+      "extended mode). requeue and unseen must be booleans.")                          \
     X(FAILURE_REASON, 308, REQUEST, "Invalid reason. Must be a string.")               \
     /* Administrators */                                                               \
     X(FAILURE_COMMAND, 400, REQUEST, "Invalid command (cmd).")                         \

@@ -19,6 +19,7 @@ struct reattach_state {
     enum queue_type type;
     bool is_link;
     bool is_presettled;
+    bool is_extended;
     bool is_listening;  /* True if the client is subscribed to notifications. */
     uint32_t push_secs; /* The interval of live statistics, or 0 if they are off. */
     /* If is_listening, the number of the last notification received. */
@@ -44,7 +45,7 @@ struct sent_message {
 struct reattach {
     struct rpc_msg rpc; /* The kind is RPC_REATTACH. */
     struct reattach_state state;
-    struct access_login key; /* The access key of an admin login, or empty. */
+    struct access_login key; /* The access key that the client used, or empty. */
     uint32_t sent_count;     /* At most REATTACH_SENT_MAX. */
     struct sent_message sent[];
 };

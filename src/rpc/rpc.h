@@ -135,6 +135,14 @@ struct publish_fields {
     /* True if the client's kind or subject label was invalid. A topic then rejects the
      * message. A queue ignores labels. */
     bool has_bad_labels;
+    /* If set, the broker replaces fields.durability with the queue's
+     * default-durability. */
+    bool uses_default_durability;
+    /* If set, the broker replaces fields.delay_secs with the queue's delay-secs. */
+    bool uses_default_delay;
+    /* The size that the queue's max-message-bytes limits, as the client's protocol
+     * defines it. 0 if the broker does not apply that limit to the client. */
+    uint32_t counted_bytes;
     /* Lets the broker recognize a retried publish. The client supplies `seq`, the
      * sequence number of this publish, and `forgotten`, the sequence number up to which
      * it has received all replies. The broker fills in the number that identifies the
@@ -352,6 +360,13 @@ struct login_token {
     uint64_t producer_generation;
 };
 
+/* The queue settings that the reply to a login in extended mode reports. */
+struct login_settings {
+    uint32_t max_message_bytes;
+    uint32_t consumer_timeout_secs;
+    uint32_t max_capacity;
+};
+
 struct login_fields {
     /* The login of an AMQP link. For a link, `role` is the only other field that is
      * used. */
@@ -379,6 +394,10 @@ struct login_fields {
     /* Set by the broker after a successful login, for reattaching the client after a
      * failover. */
     struct login_token login_token;
+    /* True if a publisher or subscriber asks for the WebSocket protocol's extended mode.
+     * The broker then fills in `settings` when the login succeeds. */
+    bool is_extended;
+    struct login_settings settings;
 };
 
 enum reply_shape {
@@ -514,6 +533,9 @@ struct signal {
      * sum of their charge_bytes. Replies and other frames are not counted. */
     uint64_t frames_sent;
     uint64_t bytes_sent;
+    /* For RPC_CLOSED, true if the node closed the connection because the client was
+     * silent for consumer-timeout-secs. The client's session then cannot be resumed. */
+    bool is_timed_out;
 };
 
 #define DELIVERY_EXTRA_BYTES 128

@@ -109,7 +109,8 @@ check_api_request(const struct api_request *api_request)
         struct slice wire =
             slice_of(s->publish.body->data, s->publish.body->size - beside);
         require(utf8_is_valid(wire) && json_unescaped_size(wire, &size) == ST_OK);
-        require(size <= s->counted_bytes && s->counted_bytes <= SQS_MESSAGE_BYTES);
+        require(size <= s->publish.counted_bytes &&
+                s->publish.counted_bytes <= SQS_MESSAGE_BYTES);
     }
 }
 

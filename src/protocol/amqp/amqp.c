@@ -227,8 +227,7 @@ report_partial(struct amqp *a, struct slice rest, bool consumed_any)
     bool is_long = a->partial != NULL || (rest.size >= AMQP_FRAME_HEADER_BYTES &&
                                           frame_size(rest.data) > OUTPUT_RECORD_BYTES);
     s->partial.held_bytes = a->partial == NULL ? 0 : a->partial->parts.size;
-    s->partial.max_bytes =
-        is_long ? LIMIT_AMQP_MESSAGE_BYTES + LIMIT_AMQP_FRAME_BYTES : 0;
+    s->partial.max_bytes = is_long ? LIMIT_MESSAGE_BYTES + LIMIT_AMQP_FRAME_BYTES : 0;
     if (a->partial == NULL && rest.size == 0)
         s->partial.since_ms = 0;
     else if (s->partial.since_ms == 0 || (consumed_any && !s->partial.continues))

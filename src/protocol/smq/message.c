@@ -93,7 +93,7 @@ use_body(struct smq_request_state *a,
     }
     send->publish.fields.type = 1;
     parts->body = body_of(e->text, &a->thread_context->text);
-    send->counted_bytes = (uint32_t)e->text.size;
+    send->publish.counted_bytes = (uint32_t)e->text.size;
     hash_md5(&a->thread_context->hasher, e->text, md5);
     bytes_put(&a->x->saved_state, md5, sizeof md5);
     return publish_set_parts(&send->publish, parts);

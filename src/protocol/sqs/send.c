@@ -196,7 +196,7 @@ fill_send(struct request_state *a,
     send->publish.fields.type = 1;
     send->attributes_size = (uint32_t)parts.attributes.size;
     send->attributes_kind = ATTRIBUTES_SQS;
-    send->counted_bytes = (uint32_t)counted_size(e);
+    send->publish.counted_bytes = (uint32_t)counted_size(e);
     send->has_delay = e->delay.is_present && !a->is_fifo;
     send->publish.fields.delay_secs = send->has_delay ? (uint32_t)e->delay.value : 0;
     return true;

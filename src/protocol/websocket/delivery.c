@@ -64,7 +64,7 @@ put_additions(const struct delivery *d, const struct content *c, struct bytes *o
 {
     if (d->fields.envelope_size > 0)
         put_system_attributes(d, out);
-    if (d->deliveries > 1) {
+    if (d->deliveries > 0) {
         bytes_put_text(out, ",\"deliveries\":");
         bytes_put_decimal(out, d->deliveries);
     }
@@ -97,8 +97,8 @@ delivery_format_around(const struct delivery *d, struct body_gap gap, struct byt
     }
     if (c.key.size > 0) {
         bytes_put_text(out, KEY_FIELD);
-        /* Escape the message key, because a key that was published with another
-         * protocol can contain characters that JSON must escape. */
+        /* Escape the message key, because a key that was published in extended mode or
+         * with another protocol can contain characters that JSON must escape. */
         json_escape(out, c.key);
         bytes_put_text(out, NEXT);
     }

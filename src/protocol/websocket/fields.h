@@ -55,7 +55,7 @@ struct slice field_context(const struct json_member *m, uint16_t *code);
 /* Reads the publish fields in p->object and adds any failure to *code. out->body is
  * allocated only if *code is 0 afterwards. Returns false if out of memory. */
 bool publish_read(struct request_parser *p,
-                  enum queue_type type,
+                  const struct request_source *source,
                   struct publish_fields *out,
                   uint16_t *code) MUST_USE;
 

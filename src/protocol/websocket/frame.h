@@ -90,7 +90,7 @@ void ws_decoder_init(struct ws_decoder *d, bool may_compress);
 /* Frees the decoder's buffers. */
 void ws_decoder_fini(struct ws_decoder *d);
 /* Decodes the next event from data, which it may unmask in place. Sets *ret_used to the
- * number of bytes consumed. max_message_bytes is the current max-ws-msg-len.
+ * number of bytes consumed. max_message_bytes is the current limit on a message.
  *
  * Call it again with the remaining input until it returns WS_EVENT_NONE, which means
  * that all input is consumed. Do so even if no input remains, because that call

@@ -52,6 +52,20 @@ put_setting_range(const struct reply *reply, struct bytes *out)
                  (unsigned long long)info->min, (unsigned long long)info->max);
 }
 
+/* Explains why the access key of a login does not allow its role. */
+static void
+put_denied_role(enum login_role role, struct bytes *out)
+{
+    if (role == ROLE_PUBLISHER)
+        bytes_put_text(
+            out, "The access key lacks the publish permission on this queue or topic.");
+    else if (role == ROLE_SUBSCRIBER)
+        bytes_put_text(
+            out,
+            "The access key lacks the consume permission on this queue. For a "
+            "subscription's dead letters (NAME.dlq), it needs the manage permission.");
+}
+
 void
 reason_put(const struct request *request, struct bytes *out)
 {
@@ -84,6 +98,10 @@ reason_put(const struct request *request, struct bytes *out)
     case FAILURE_READ_ONLY:
         bytes_printf(out, "Read only parameter %s specified.",
                      reason_setting_name(reply->setting));
+        break;
+    case FAILURE_DENIED:
+        if (request->rpc.kind == RPC_LOGIN)
+            put_denied_role(request->login->role, out);
         break;
     default:
         break;

@@ -289,6 +289,23 @@ put_result(const struct admin_remote *remote, struct bytes *out)
     bytes_put_u8(out, '"');
 }
 
+/* Completes a successful reply. The reply to a login in extended mode ends with the
+ * queue's settings. */
+static void
+put_end(const struct request *r, struct bytes *out)
+{
+    if (r->rpc.kind == RPC_LOGIN && r->login->is_extended) {
+        const struct login_settings *settings = &r->login->settings;
+        put_number_field(
+            out, ",\"settings\":{\"max-message-bytes\":", settings->max_message_bytes);
+        put_number_field(
+            out, ",\"consumer-timeout-secs\":", settings->consumer_timeout_secs);
+        put_number_field(out, ",\"max-subscriber-capacity\":", settings->max_capacity);
+        bytes_put_u8(out, '}');
+    }
+    bytes_put_u8(out, '}');
+}
+
 void
 reply_format(const struct request *request,
              const struct reply_names *names,
@@ -355,5 +372,5 @@ reply_format(const struct request *request,
         put_history_report(reply->history_report, out);
         break;
     }
-    bytes_put_u8(out, '}');
+    put_end(request, out);
 }

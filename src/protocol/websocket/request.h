@@ -10,11 +10,12 @@
 #include "base/json.h"
 #include "rpc/rpc.h"
 
-/* The connection, role and queue type that the login established. */
+/* The connection, role, queue type and mode that the login established. */
 struct request_source {
     uint64_t conn;
     enum login_role role;
     enum queue_type type;
+    bool is_extended;
 };
 
 /* The tables and buffers that a network thread reuses for every request. */

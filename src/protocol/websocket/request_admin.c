@@ -113,7 +113,8 @@ read_message(struct request_parser *p, struct request *r, uint16_t *code)
 static bool
 read_addmsg(struct request_parser *p, struct request *r, uint16_t *code)
 {
-    return publish_read(p, QUEUE_DISTRIBUTE, &r->admin->publish, code);
+    const struct request_source source = {.role = ROLE_ADMIN, .type = QUEUE_DISTRIBUTE};
+    return publish_read(p, &source, &r->admin->publish, code);
 }
 
 /* Reads one field of a setcfg command. If several settings are invalid, the reply

@@ -53,7 +53,8 @@ read_subscriber(struct request_parser *p, struct login_fields *f, uint16_t *code
     const struct json_member *replay = json_find(&p->object, "replay");
     f->has_session = session != NULL;
     f->has_session_id = field_id(p, session, &f->session);
-    f->has_capacity = field_integer(capacity, 1, LIMIT_CAPACITY, &f->capacity);
+    f->has_capacity =
+        field_integer(capacity, f->is_extended ? 0 : 1, LIMIT_CAPACITY, &f->capacity);
     if (!f->has_capacity && (capacity != NULL || session == NULL))
         code_add(code, FAILURE_CAPACITY);
     if (replay != NULL && !field_bool(replay, &f->replay))
@@ -94,11 +95,15 @@ read_login(struct request_parser *p, struct login_fields *f, uint16_t *code)
         return true;
     f->role = (enum login_role)role;
     f->type = (enum queue_type)type;
+    if (f->role != ROLE_ADMIN)
+        (void)field_bool(json_find(&p->object, "extended"), &f->is_extended);
+    const struct request_source source = {
+        .role = f->role, .type = f->type, .is_extended = f->is_extended};
     switch (f->role) {
     case ROLE_PUBLISHER:
         read_producer(p, f, code);
         return json_find(&p->object, "body") == NULL ||
-               publish_read(p, f->type, &f->publish, code);
+               publish_read(p, &source, &f->publish, code);
     case ROLE_SUBSCRIBER:
         if (f->type == QUEUE_DISTRIBUTE)
             read_subscriber(p, f, code);

@@ -105,11 +105,20 @@ is_key_char(uint8_t c)
     return c != 0 && strchr("-_.:/+=", c) != NULL;
 }
 
+/* Returns true if a control character (U+0000 to U+001F, or U+007F to U+009F) starts at
+ * `at`, which points into valid UTF-8. */
 static bool
-is_valid_key(struct slice key)
+is_control_at(const uint8_t *at)
+{
+    return at[0] < ' ' || at[0] == 0x7f || (at[0] == 0xc2 && at[1] < 0xa0);
+}
+
+/* Checks a message key, which must be valid UTF-8. */
+static bool
+is_valid_key(struct slice key, bool is_extended)
 {
     for (size_t i = 0; i < key.size; i++)
-        if (!is_key_char(key.data[i]))
+        if (is_extended ? is_control_at(key.data + i) : !is_key_char(key.data[i]))
             return false;
     return key.size > 0;
 }
@@ -133,11 +142,24 @@ read_base64(struct request_parser *p, struct slice *body, uint16_t *code)
     return true;
 }
 
+/* Returns the number of bytes that valid base64 encodes. */
+static size_t
+decoded_size(struct slice base64)
+{
+    size_t size = base64.size;
+    while (size > 0 && base64.data[size - 1] == '=')
+        size--;
+    return size * 3 / 4;
+}
+
+/* Reads the body in its stored form, and adds its decoded size to *counted_bytes. Returns
+ * false if out of memory. */
 static bool
 read_body(struct request_parser *p,
           const struct json_member *m,
           uint8_t type,
           struct slice *ret_body,
+          size_t *counted_bytes,
           uint16_t *code)
 {
     size_t size;
@@ -150,7 +172,10 @@ read_body(struct request_parser *p,
         return true;
     }
     *ret_body = m->value;
-    return type != BODY_BINARY || read_base64(p, ret_body, code);
+    if (type == BODY_BINARY && !read_base64(p, ret_body, code))
+        return false;
+    *counted_bytes += type == BODY_BINARY ? decoded_size(*ret_body) : size;
+    return true;
 }
 
 static bool
@@ -166,10 +191,13 @@ field_byte(const struct json_member *m, uint8_t min, uint8_t max, uint8_t *ret_v
 /* Reads the fields that are allowed only for the queue type "distribute". */
 static void
 read_options(const struct members *m,
-             enum queue_type type,
+             const struct request_source *source,
              struct message_fields *f,
              uint16_t *code)
 {
+    enum queue_type type = source->type;
+    uint32_t max_delay_secs =
+        source->is_extended ? LIMIT_EXTENDED_DELAY_SECS : LIMIT_DELAY_SECS;
     if (type == QUEUE_COPY) {
         if (m->delay != NULL)
             code_add(code, FAILURE_COPY_DELAY);
@@ -181,7 +209,7 @@ read_options(const struct members *m,
             code_add(code, FAILURE_COPY_PRIORITY);
     } else {
         if (m->delay != NULL &&
-            !field_integer(m->delay, 0, LIMIT_DELAY_SECS, &f->delay_secs))
+            !field_integer(m->delay, 0, max_delay_secs, &f->delay_secs))
             code_add(code, FAILURE_DELAY);
         if (m->durability != NULL &&
             !field_byte(m->durability, 0, DURABILITY_MAX, &f->durability))
@@ -219,20 +247,24 @@ read_sequence(const struct members *m, struct publish_fields *f, uint16_t *code)
 }
 
 /* Validates the attributes, which must be an object of strings, and returns their
- * original JSON text. Returns an empty slice if the object is empty or invalid. */
+ * original JSON text. Adds the decoded size of their names and values to *counted_bytes.
+ * Returns an empty slice if the object is empty or invalid. */
 static struct slice
-read_attributes(const struct json_member *m, uint16_t *code)
+read_attributes(const struct json_member *m, size_t *counted_bytes, uint16_t *code)
 {
     struct json_walk walk;
     struct json_item item;
-    size_t size;
+    size_t name_size = 0;
+    size_t value_size = 0;
     size_t count = 0;
     json_walk_begin(&walk, m->value);
     bool is_valid = m->type == JSON_OBJECT && json_walk_next(&walk, &item);
-    for (; is_valid && json_walk_next(&walk, &item); count++)
+    for (; is_valid && json_walk_next(&walk, &item); count++) {
         is_valid = item.type == JSON_STRING && item.key.size > 0 &&
-                   json_unescaped_size(item.key, &size) == ST_OK &&
-                   json_unescaped_size(item.raw, &size) == ST_OK;
+                   json_unescaped_size(item.key, &name_size) == ST_OK &&
+                   json_unescaped_size(item.raw, &value_size) == ST_OK;
+        *counted_bytes += name_size + value_size;
+    }
     if (!is_valid)
         code_add(code, FAILURE_ATTRIBUTES);
     return is_valid && count > 0 ? m->value : slice_of(NULL, 0);
@@ -267,25 +299,55 @@ copy_label(struct request_parser *p,
     return label.size > 0 || is_empty ? label : LABEL_BAD;
 }
 
+/* Returns the fields of a publish that specifies no options. */
+static struct publish_fields
+default_fields(const struct request_source *source)
+{
+    bool uses_defaults = source->is_extended && source->type == QUEUE_DISTRIBUTE;
+    return (struct publish_fields){.fields = message_fields_default(),
+                                   .uses_default_durability = uses_defaults,
+                                   .uses_default_delay = uses_defaults};
+}
+
+/* In extended mode, records the decoded size of the message, which the broker compares
+ * with max-message-bytes. A message that exceeds every possible value of that setting
+ * fails here, so that it is neither copied nor forwarded to the leader. */
+static void
+set_counted_bytes(const struct request_source *source,
+                  struct publish_fields *f,
+                  size_t counted_bytes,
+                  uint16_t *code)
+{
+    if (!source->is_extended)
+        return;
+    if (counted_bytes > LIMIT_MESSAGE_BYTES)
+        code_add(code, FAILURE_BODY_SIZE);
+    f->counted_bytes = (uint32_t)counted_bytes;
+}
+
 static bool
 read_fields(struct request_parser *p,
             const struct members *m,
-            enum queue_type type,
+            const struct request_source *source,
             struct publish_fields *out,
             uint16_t *code)
 {
-    struct publish_fields f = {.fields = message_fields_default()};
+    enum queue_type type = source->type;
+    struct publish_fields f = default_fields(source);
     struct publish_parts parts = {0};
+    size_t counted_bytes = 0;
     uint8_t key[LIMIT_KEY_BYTES];
     uint8_t dedup[DEDUP_BYTES];
     uint8_t kind[LIMIT_KIND_BYTES];
     uint8_t path[LIMIT_PATH_BYTES];
     if (m->type != NULL && !field_byte(m->type, BODY_TEXT, BODY_BINARY, &f.fields.type))
         code_add(code, FAILURE_TYPE);
-    read_options(m, type, &f.fields, code);
+    read_options(m, source, &f.fields, code);
+    f.uses_default_durability &= m->durability == NULL;
+    f.uses_default_delay &= m->delay == NULL;
     if (m->key != NULL && type == QUEUE_DISTRIBUTE) {
         parts.key = copy_text(p, m->key, key, sizeof key);
-        if (!is_valid_key(parts.key))
+        if (!is_valid_key(parts.key, source->is_extended))
             code_add(code, FAILURE_KEY);
     }
     if (m->dedup != NULL) {
@@ -300,11 +362,12 @@ read_fields(struct request_parser *p,
     if (m->path != NULL)
         parts.labels.subject = copy_label(p, m->path, path, sizeof path);
     if (m->attributes != NULL)
-        parts.attributes = read_attributes(m->attributes, code);
+        parts.attributes = read_attributes(m->attributes, &counted_bytes, code);
     if (parts.attributes.size > 0)
         f.fields.attributes_kind = ATTRIBUTES_JSON;
-    if (!read_body(p, m->body, f.fields.type, &parts.body, code))
+    if (!read_body(p, m->body, f.fields.type, &parts.body, &counted_bytes, code))
         return false;
+    set_counted_bytes(source, &f, counted_bytes, code);
     if (*code == 0 && !publish_set_parts(&f, &parts))
         return false;
     *out = f;
@@ -313,14 +376,14 @@ read_fields(struct request_parser *p,
 
 bool
 publish_read(struct request_parser *p,
-             enum queue_type type,
+             const struct request_source *source,
              struct publish_fields *out,
              uint16_t *code)
 {
     struct members m = find_members(&p->object);
     if (m.seq != NULL) /* A login or an addmsg command has no producer. */
         code_add(code, FAILURE_SEQUENCE);
-    return read_fields(p, &m, type, out, code);
+    return read_fields(p, &m, source, out, code);
 }
 
 static struct request *
@@ -342,7 +405,11 @@ publish_request(const struct request_source *source,
 static struct request *
 parse_binary(const struct request_source *source, struct slice payload)
 {
-    struct publish_fields f = {.fields = message_fields_default()};
+    struct publish_fields f = default_fields(source);
+    uint16_t code = 0;
+    set_counted_bytes(source, &f, payload.size, &code);
+    if (code != 0)
+        return publish_request(source, slice_of(NULL, 0), &f, code);
     f.fields.type = BODY_BINARY;
     f.body = blob_try_new(base64_encoded_size(payload.size));
     if (f.body == NULL)
@@ -356,7 +423,11 @@ parse_plain(struct request_parser *p,
             const struct request_source *source,
             struct slice text)
 {
-    struct publish_fields f = {.fields = message_fields_default()};
+    struct publish_fields f = default_fields(source);
+    uint16_t code = 0;
+    set_counted_bytes(source, &f, text.size, &code);
+    if (code != 0)
+        return publish_request(source, slice_of(NULL, 0), &f, code);
     if (json_plain_size(text) < text.size) {
         bytes_clear(&p->scratch);
         if (!bytes_try_reserve(&p->scratch,
@@ -377,7 +448,7 @@ parse_object(struct request_parser *p, const struct request_source *source)
     struct publish_fields f = {0};
     uint16_t code = 0;
     struct slice context = field_context(m.context, &code);
-    if (!read_fields(p, &m, source->type, &f, &code))
+    if (!read_fields(p, &m, source, &f, &code))
         return NULL;
     return publish_request(source, context, &f, code);
 }

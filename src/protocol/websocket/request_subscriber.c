@@ -34,7 +34,10 @@ read_flag(const struct request_parser *p, const char *name, uint16_t *code)
 /* Reads the nack fields "unseen", "requeue", "retry" and "reason", which extend the base
  * protocol. The first of the first three that is present determines the outcome. */
 static void
-read_nack(struct request_parser *p, struct settle_fields *settle, uint16_t *code)
+read_nack(struct request_parser *p,
+          const struct request_source *source,
+          struct settle_fields *settle,
+          uint16_t *code)
 {
     if (read_flag(p, "unseen", code)) {
         settle->outcome = OUTCOME_UNSEEN;
@@ -48,9 +51,11 @@ read_nack(struct request_parser *p, struct settle_fields *settle, uint16_t *code
     const struct json_member *reason = json_find(&p->object, "reason");
     struct slice text;
     uint32_t secs = 0;
+    uint32_t max_secs =
+        source->is_extended ? LIMIT_EXTENDED_DELAY_SECS : LIMIT_RETRY_DELAY_SECS;
     settle->outcome = retry != NULL ? OUTCOME_RELEASE : OUTCOME_REJECT;
     settle->has_retry = retry != NULL && retry->type != JSON_TRUE;
-    if (settle->has_retry && !field_integer(retry, 0, LIMIT_RETRY_DELAY_SECS, &secs))
+    if (settle->has_retry && !field_integer(retry, 0, max_secs, &secs))
         code_add(code, FAILURE_RETRY);
     settle->retry_ms = (uint64_t)1000 * secs;
     if (field_text(p, reason, LIMIT_ENTRY_BYTES, &text))
@@ -76,7 +81,7 @@ parse_settle(struct request_parser *p,
     if (value == 1)
         r->settle.outcome = OUTCOME_ACK;
     else
-        read_nack(p, &r->settle, &code);
+        read_nack(p, source, &r->settle, &code);
     r->code = code;
     return r;
 }
@@ -90,7 +95,8 @@ parse_capacity(const struct request_source *source,
     struct request *r = request_new(RPC_CAPACITY, source->conn, context);
     if (r == NULL)
         return NULL;
-    if (!field_integer(capacity, 1, LIMIT_CAPACITY, &r->capacity))
+    if (!field_integer(capacity, source->is_extended ? 0 : 1, LIMIT_CAPACITY,
+                       &r->capacity))
         code_add(&code, FAILURE_CAPACITY);
     r->code = code;
     return r;

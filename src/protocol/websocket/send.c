@@ -36,10 +36,27 @@ end_frame(struct stream *s, size_t begin)
 
 /* --- Replies --- */
 
+/* Applies the connection limits of the extended mode. The consumer timeout is the one in
+ * the login reply, from which the client derives its heartbeat interval. A later change
+ * of the setting therefore does not affect this connection. */
 static void
-open_protocol(struct stream *s)
+begin_extended_mode(struct stream *s, const struct login_fields *login)
 {
     struct websocket *ws = s->state;
+    if (login->role == ROLE_SUBSCRIBER) {
+        s->consumer_timeout_secs = login->settings.consumer_timeout_secs;
+    } else {
+        ws->has_extended_limit = true;
+        s->input_expands = ws->decoder.may_compress;
+    }
+}
+
+static void
+open_protocol(struct stream *s, const struct request *r)
+{
+    struct websocket *ws = s->state;
+    if (r->rpc.kind == RPC_LOGIN && r->login->is_extended)
+        begin_extended_mode(s, r->login);
     ws->phase = WEBSOCKET_OPEN;
     ws->decoder.pending.is_secret = ws->decoder.message.is_secret = false;
     s->is_authenticated = true;
@@ -77,7 +94,7 @@ reply(struct stream *s, const struct request *r)
     reply_format(r, &context->options.names, out);
     end_frame(s, begin);
     if (ws->phase == WEBSOCKET_LOGIN_WAIT && r->reply.code == 0)
-        open_protocol(s);
+        open_protocol(s, r);
     if (request_is_remote(r))
         s->is_busy = false;
     after_reply(s, r);

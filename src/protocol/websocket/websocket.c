@@ -79,7 +79,11 @@ on_login(struct stream *s, const struct ws_event *e)
         return;
     }
     ws->source = (struct request_source){
-        .conn = s->number, .role = r->login->role, .type = r->login->type};
+        .conn = s->number,
+        .role = r->login->role,
+        .type = r->login->type,
+        .is_extended = r->login->is_extended,
+    };
     ws->login = s->ops->log_in(s, r);
     ws->phase = WEBSOCKET_LOGIN_WAIT;
     if (ws->login == NULL)
@@ -183,6 +187,8 @@ static uint32_t
 max_message_bytes(const struct stream *s)
 {
     const struct websocket *ws = s->state;
+    if (ws->has_extended_limit)
+        return LIMIT_EXTENDED_FRAME_BYTES;
     return ws->control != NULL ? CONTROL_MESSAGE_BYTES : stream_max_message_bytes(s);
 }
 

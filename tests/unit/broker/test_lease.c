@@ -457,7 +457,7 @@ START_TEST(an_oversized_message_fails_alone_or_fails_an_atomic_batch)
         api_request->flags = flags;
         for (uint32_t i = 0; i < 2; i++) {
             fill_send(&api_request->send[i], "x");
-            api_request->send[i].counted_bytes = 1024 + i;
+            api_request->send[i].publish.counted_bytes = 1024 + i;
         }
         struct api_request *reply = execute(&w, api_request);
         ck_assert_uint_eq(reply->code, flags == 0 ? 0 : FAILURE_BODY_SIZE);

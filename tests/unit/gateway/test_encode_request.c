@@ -80,7 +80,8 @@ fill_publish(struct publish_fields *p)
         {slice_from_text("kind"), slice_from_text("some/path")}};
     p->fields = (struct message_fields){1, 2, 3, 4, 5, 6, 0, 0, 3, 2, 16, 1, 1, 7};
     ck_assert(publish_set_parts(p, &parts) && p->kind_size > 0 && p->path_size > 0);
-    p->has_bad_labels = true;
+    p->has_bad_labels = p->uses_default_durability = p->uses_default_delay = true;
+    p->counted_bytes = 400;
 }
 
 /* Checks that the blobs are equal, then releases both and clears the pointers so that
@@ -122,6 +123,7 @@ START_TEST(a_login_round_trips)
         .has_session_id = true,
         .session = ID(9),
         .replay = true,
+        .is_extended = true,
     };
     struct request *r = request_of(RPC_LOGIN);
     memcpy(r->login, &sample, sizeof sample);
@@ -256,8 +258,7 @@ fill_entry(struct api_request *api_request, uint8_t i)
                                            .has_delay = true,
                                            .is_body_dedup = true,
                                            .dedup_size = API_DEDUP_BYTES,
-                                           .dedup = {[API_DEDUP_BYTES - 1] = 'd'},
-                                           .counted_bytes = 400};
+                                           .dedup = {[API_DEDUP_BYTES - 1] = 'd'}};
     if (api_request->operation == API_SEND) {
         memcpy(&api_request->send[i], &sample, sizeof sample);
         fill_publish(&api_request->send[i].publish);
@@ -336,6 +337,7 @@ START_TEST(a_reattach_round_trips)
                                                  true,
                                                  true,
                                                  true,
+                                                 true,
                                                  30,
                                                  2,
                                                  ID(5),
@@ -364,9 +366,11 @@ END_TEST
 
 START_TEST(a_signal_round_trips)
 {
-    struct signal signal = {{.conn = CONN, .kind = (enum rpc_kind)_i}, 1, UINT64_MAX};
+    struct signal signal = {
+        {.conn = CONN, .kind = (enum rpc_kind)_i}, 1, UINT64_MAX, true};
     struct signal *decoded = round_trip(&signal.rpc);
     ck_assert(decoded->frames_sent == 1 && decoded->bytes_sent == UINT64_MAX);
+    ck_assert(decoded->is_timed_out);
     rpc_free(&decoded->rpc);
 }
 END_TEST

@@ -534,8 +534,9 @@ START_TEST(a_request_that_fits_no_entry_is_rejected)
     memset(body->data, 'x', body->size);
     for (unsigned i = 0; i < api_request->entries; i++)
         api_request->send[i] =
-            (struct api_send){{.body = blob_get(body), .fields.type = BODY_TEXT},
-                              .counted_bytes = body->size / 2};
+            (struct api_send){.publish = {.body = blob_get(body),
+                                          .fields.type = BODY_TEXT,
+                                          .counted_bytes = body->size / 2}};
     blob_put(body);
     api_request->flags = API_IS_ATOMIC;
     rig_send(OLD, api_request);

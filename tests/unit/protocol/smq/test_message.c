@@ -24,7 +24,7 @@ START_TEST(send_preserves_body_delay_and_priority)
                      "send q \" \\\"a\\\" <b>\\n\xf0\x9f\x92\x9a\" "
                      "delay 604800 priority 16");
     ck_assert_uint_eq(api_request->send[0].publish.fields.type, 1);
-    ck_assert_uint_eq(api_request->send[0].counted_bytes, 13);
+    ck_assert_uint_eq(api_request->send[0].publish.counted_bytes, 13);
     api_request->results[0].id = id;
     rig_reply(&r, api_request);
     ck_assert_uint_eq(rig_status(&r), 201);

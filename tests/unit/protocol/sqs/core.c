@@ -98,7 +98,7 @@ send_one(struct core *core,
          unsigned at)
 {
     struct api_send *send = &api_request->send[at];
-    if (send->counted_bytes > q->info.settings[SETTING_MAX_MESSAGE_BYTES]) {
+    if (send->publish.counted_bytes > q->info.settings[SETTING_MAX_MESSAGE_BYTES]) {
         api_request->results[at].code = FAILURE_BODY_SIZE;
         return;
     }

@@ -112,7 +112,7 @@ START_TEST(json_and_form_requests_produce_the_same_message)
                        blob_slice(m[2].send.publish.body));
     ck_assert_uint_eq(m[0].send.publish.fields.delay_secs, 5);
     ck_assert(m[0].send.has_delay && !m[1].send.has_delay);
-    ck_assert_uint_eq(m[0].send.counted_bytes, 23 + 20 + 20 + 17);
+    ck_assert_uint_eq(m[0].send.publish.counted_bytes, 23 + 20 + 20 + 17);
     rig_fini(&r);
 }
 END_TEST

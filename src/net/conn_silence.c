@@ -1,0 +1,80 @@
+/* Closes the connection of a consumer that has sent nothing for its timeout
+ * (stream.consumer_timeout_secs), so that other consumers get its messages.
+ *
+ * A timer checks the connection several times per timeout, so reading input costs nothing
+ * extra. Each check asks the kernel when the socket last received data. A heartbeat
+ * therefore counts even if this thread has not read it yet.
+ *
+ * The client is not blamed for two kinds of delay. While the node has paused reading for
+ * its own reasons, the client may be unable to send. If a check runs late, the node's
+ * process or machine was suspended, and may have been unable to receive. */
+#include "net/conn_steps.h"
+
+#include "base/log.h"
+#include "base/minmax.h"
+#include "net/socket.h"
+
+/* A suspension is noticed only from the next check on, so up to one interval between
+ * checks can count as silence. Clients send a heartbeat after a third of the timeout,
+ * which leaves enough time for that. */
+#define CHECKS_PER_TIMEOUT 4
+
+static uint64_t
+timeout_ms(const struct conn *c)
+{
+    return UINT64_C(1000) * c->stream.consumer_timeout_secs;
+}
+
+static void
+schedule_check(struct conn *c, uint64_t now_ms)
+{
+    c->silence_check_ms = min_u64(c->silent_since_ms + timeout_ms(c),
+                                  now_ms + timeout_ms(c) / CHECKS_PER_TIMEOUT);
+}
+
+void
+conn_watch_silence(struct conn *c)
+{
+    c->silent_since_ms = worker_now_ms(c->worker);
+    schedule_check(c, c->silent_since_ms);
+    conn_set_deadline(c);
+}
+
+/* Returns true if the node does not read from the connection, unless the client caused
+ * that by not reading its output. */
+static bool
+is_paused_by_node(const struct conn *c)
+{
+    return c->stream.is_input_closed || (c->is_stalled && !c->is_blocked);
+}
+
+/* The connection is dropped without a close frame. The client is not reading, and the
+ * broker would have to wait for the output to be flushed. */
+static void
+time_out(struct conn *c)
+{
+    char address[SOCKET_PEER_TEXT_BYTES];
+    socket_peer_text(c->fd, address);
+    log_limited(LOG_WARN, "consumer.timed_out",
+                "conn=%llu address=%s queue=%s timeout_secs=%u",
+                (unsigned long long)c->stream.number, address,
+                log_quote(c->queue == NULL ? "" : c->queue->name),
+                (unsigned)c->stream.consumer_timeout_secs);
+    LIST_FOREACH (node, &c->logins)
+        CONTAINER_OF(node, struct login, in_conn)->account.is_timed_out = true;
+    conn_drop(c, "silent for consumer-timeout-secs");
+}
+
+void
+conn_check_silence(struct conn *c)
+{
+    uint64_t now_ms = worker_now_ms(c->worker);
+    uint64_t late_ms = now_ms - c->silence_check_ms;
+    uint64_t received_ms =
+        is_paused_by_node(c) ? now_ms : socket_last_received_ms(c->fd);
+    c->silent_since_ms = max_u64(c->silent_since_ms + late_ms, received_ms);
+    if (now_ms >= c->silent_since_ms + timeout_ms(c))
+        time_out(c);
+    else
+        schedule_check(c, now_ms);
+}
