@@ -15,7 +15,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#define SPARKLINE_MINUTES    20
+#define SPARKLINE_STEPS      (15 * MINUTE_MS / DEPTHS_STEP_MS)
 #define SESSIONS_LISTED      100
 #define SUBSCRIPTIONS_LISTED 200
 #define GROUPED_MESSAGES     5000
@@ -286,6 +286,7 @@ put_row(struct report *r, const struct queue *q, const struct monitored_queue *s
         json_put_string(w, "kind",
                         subscription_of_dlq(r->state, q) != NULL ? "dlq" : "queue");
     }
+    json_put_bool(w, "paused", q->is_paused);
     sum_add(&sum, sq);
     put_counts(r, &sum);
     json_put_u64(w, "oldest_age_ms", sq->sample.oldest_age_ms);
@@ -337,11 +338,11 @@ report_queues(struct report *r, const char *match)
     json_array_begin(&r->w, "queues");
     for (uint32_t i = 0; i < ranking.count; i++) {
         sq = ranking.top[i].item;
+        const struct queue *q = state_queue(r->state, sq->number);
         sum_add(&listed, sq);
         json_object_begin(&r->w, NULL);
-        put_row(r, state_queue(r->state, sq->number), sq);
-        if (r->monitor->cluster.is_serving)
-            rates_put_history(&r->w, &sq->rates, SPARKLINE_MINUTES);
+        put_row(r, q, sq);
+        depths_put_history(&r->w, r->depths, q, SPARKLINE_STEPS, r->now_ms);
         json_object_end(&r->w);
     }
     json_array_end(&r->w);
@@ -414,6 +415,7 @@ report_queue(struct report *r, const struct queue *q)
     struct groups groups;
     put_row(r, q, &sq);
     rates_put_history(&r->w, &sq.rates, RATES_MINUTES);
+    depths_put_history(&r->w, r->depths, q, DEPTHS_STEPS, r->now_ms);
     report_problems(r, q, NULL);
     put_consumers(r, q, &sq.sample);
     if (!r->can_read_cb(r->ctx, q))

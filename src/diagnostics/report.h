@@ -5,11 +5,13 @@
 #ifndef HF_DIAGNOSTICS_REPORT_H
 #define HF_DIAGNOSTICS_REPORT_H
 
+#include "diagnostics/depths.h"
 #include "diagnostics/monitor.h"
 
 struct report {
     struct json_writer w;
     const struct monitor *monitor;
+    const struct depths *depths;
     const struct state *state;
     const struct broker *broker;
     uint64_t now_ms;

@@ -1,7 +1,8 @@
 /* Collects this node's health values and drives the health monitor.
  *
- * A node that is not the leader scans its queues only on request, so that scanning adds
- * no work during an election. */
+ * A node that is not the leader scans its queues for the monitor only on request, so that
+ * scanning adds no work during an election. Every node that is in contact with a leader
+ * records the depth history. */
 #include "node/diagnostics.h"
 
 #include "base/text.h"
@@ -221,12 +222,14 @@ diagnostics_init(struct diagnostics *r)
 {
     *r = (struct diagnostics){.leadership = 0};
     monitor_init(&r->monitor);
+    depths_init(&r->depths);
 }
 
 void
 diagnostics_fini(struct diagnostics *r)
 {
     monitor_clear(&r->monitor);
+    depths_fini(&r->depths);
 }
 
 uint64_t
@@ -267,6 +270,18 @@ measure_disk(struct node *n, uint64_t now_ms)
         forecast_add(&n->diagnostics.forecast, now_ms, disk.free_bytes, disk.log_bytes);
 }
 
+/* Samples the queues for the depth history, unless this node's state may be out of date.
+ * A node that is isolated or catching up would record messages that are long gone. */
+static void
+measure_depths(struct node *n, const struct replica_status *status)
+{
+    const struct rlog_status *log = &status->log;
+    if (!replica_accepts_clients(n->replica) || log->is_recovering || log->is_rejoining)
+        return;
+    uint64_t time_ms = (uint64_t)((int64_t)node_wall_ms() - status->node_skew_ms);
+    depths_sample(&n->diagnostics.depths, replica_state(n->replica), time_ms);
+}
+
 bool
 node_diagnostics_tick(struct node *n, uint64_t now_ms)
 {
@@ -278,6 +293,7 @@ node_diagnostics_tick(struct node *n, uint64_t now_ms)
     r->due_ms = now_ms + MONITOR_SCAN_MS;
     measure_disk(n, now_ms);
     replica_get_status(n->replica, &status);
+    measure_depths(n, &status);
     if (r->leadership == 0 && status.log.leader != 0 && !n->is_removed) {
         monitor_clear(&r->monitor);
         return false;

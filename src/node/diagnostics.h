@@ -7,6 +7,7 @@
 #define HF_NODE_DIAGNOSTICS_H
 
 #include "base/histogram.h"
+#include "diagnostics/depths.h"
 #include "diagnostics/forecast.h"
 #include "diagnostics/monitor.h"
 
@@ -37,12 +38,13 @@ struct diagnostics {
     struct histogram syncs; /* The fsync histogram when sync_us was last computed. */
     uint64_t sync_us;
     struct forecast forecast; /* Every node measures its own disk, in any role. */
+    struct depths depths;     /* Every node also records the depths of the queues. */
 };
 
 /* Initializes the diagnostics state with an empty monitor. */
 void diagnostics_init(struct diagnostics *r);
 
-/* Frees the monitor's data. */
+/* Frees the monitor's data and the depth history. */
 void diagnostics_fini(struct diagnostics *r);
 /* Runs a scan if one is due. Call it in every event loop iteration. Returns true if the
  * caller should now request the health values of the monitored nodes. */

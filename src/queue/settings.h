@@ -110,7 +110,7 @@ enum queue_tier {
     TIER_DEV = 1, /* The base protocol's Dev/test tier. */
 };
 
-/* The name, range and defaults of a setting. */
+/* The name, range, defaults and explanation of a setting. */
 struct setting_info {
     const char *name; /* The name in getcfg and setcfg. */
     bool is_writable;
@@ -123,6 +123,8 @@ struct setting_info {
      * existed also gets this default, so the value must never change. */
     uint64_t standard;
     uint64_t dev;
+    /* The explanation that the console and "queue explain" show, in complete sentences. */
+    const char *help;
 };
 
 /* Returns the static definition of a setting. id must be below SETTING_COUNT. */

@@ -59,8 +59,9 @@ for (const kind of ["queue", "subscription"]) {
     await until(async () => (await problem("dead-letters", name))?.text === text);
     assert.ok((await t.ctl("problems")).out.includes(text));
     const { queues, leader } = await ask("overview show");
-    assert.deepEqual([queues[0].queue, queues[0].kind, sum(queues[0].history.dead)], [name, kind, 7]);
-    assert.ok(sum(queues[0].history.in) > 0);
+    const { history } = await ask(`queue inspect ${name}`);
+    assert.deepEqual([queues[0].queue, queues[0].kind, sum(history.dead)], [name, kind, 7]);
+    assert.ok(sum(history.in) > 0);
     assert.equal(value(await scrape(t.cluster.info.nodes[leader - 1]), "holdfast_problems", { kind: "dead-letters", severity: "warn" }), 1);
 
     const dead = await ask(`msg inspect ${ids[0]}`);
@@ -108,7 +109,10 @@ test("messages are searched by state and text, in pages, without being consumed"
   assert.deepEqual([q.waiting, q.in_flight, q.delayed, q.consumers, q.history.in.length], [4, 1, 1, 1, 60]);
   assert.deepEqual(q.sessions.map((s) => [s.state, s.capacity, s.in_flight, s.longest_age_ms >= 0]), [["connected", 1, 1, true]]);
   assert.deepEqual(q.keys.top[0], { key: "k0", count: 2 });
-  assert.deepEqual(q.settings.find((s) => s.name === "lease-secs"), { name: "lease-secs", may_set: true, value: 30, min: 0, max: 43200 });
+  const { help, ...leaseSecs } = q.settings.find((s) => s.name === "lease-secs");
+  assert.match(help, /visibility timeout/);
+  assert.match((await t.ctl("queue explain jobs")).out, /^lease-secs=30\n {4}The visibility timeout/m);
+  assert.deepEqual(leaseSecs, { name: "lease-secs", may_set: true, value: 30, min: 0, max: 43200 });
 
   await consumer.ask({ id: ids[0], ack: 1 });
   assert.match((await ask(`msg inspect ${ids[0]}`)).error, /acknowledged/);
@@ -172,8 +176,14 @@ test("a key sees no other queues, and needs inspect or manage to read messages",
   for (const queue of [undefined, "private", "private.dlq"]) assert.equal((await reader("msg/inspect", { id, queue })).body, "secret body");
 });
 
-test("a new leader restarts its measurements, and an isolated node reports that there is no leader", async () => {
+test("a new leader keeps the depth history but restarts the rates, and an isolated node reports that there is no leader", async () => {
   await reject("jobs", ["broken"]);
+  // The queue "burst" has a message only under the first leader. It stays for long enough that every node samples it.
+  const peakDepth = async () => Math.max(...(await ask("queue inspect burst")).depth_history.depth);
+  await ask("queue create burst");
+  await ask("admin request --queue burst", JSON.stringify({ cmd: "addmsg", body: "hello" }));
+  await until(async () => Math.max(...(await ask("queue inspect burst")).depth_history.oldest_age_secs) >= 3);
+  await ask("msg purge --queue burst");
   const first = await ask("overview show");
   await t.cluster.command("kill", String(first.leader));
   await t.cluster.waitLeader(first.leader);
@@ -182,6 +192,7 @@ test("a new leader restarts its measurements, and an isolated node reports that 
   const second = await ask("queue inspect jobs");
   assert.ok(second.measured_since_ms > first.measured_since_ms);
   assert.equal(sum(second.history.in), 0);
+  assert.equal(await peakDepth(), 1);
 
   await t.cluster.command("kill", String(second.leader));
   t.node = [1, 2, 3].findIndex((id) => id !== first.leader && id !== second.leader);

@@ -47,6 +47,7 @@ test("queues, messages and sessions", async () => {
   const subscriber = await cluster.subscriber(1);
   await subscriber.message();
   await api.ok("queue/inspect", { name: queue });
+  await api.ok("queue/explain", { name: queue });
   await until(async () => (await api.ok("problem/list")).problems.length > 0);
   assert.equal((await api.ok("dlq/purge", { queue, "dry-run": true })).purged, 1);
   await api.ok("dlq/redrive", { queue, count: 1, filter: "reason=moved" });
@@ -103,6 +104,7 @@ test("keys, events and the cluster", async () => {
   for (const path of ["", "/audit", "/notifications"]) (await api.watch(path)).close();
   for (const id of [1, 2, 3]) await api.at(id).ok("cluster/status");
   await api.ok("node/health");
+  await api.ok("node/ports");
   for (const verb of ["leader", "digest", "members"]) await api.ok(`cluster/${verb}`);
   await api.ok("cluster/format-version", { format_version: (await api.ok("cluster/format-version")).format_version });
   await api.ok("cluster/invite", { id: 4, address: "127.0.0.1:1" });

@@ -17,6 +17,7 @@
 #include "diagnostics/report.h"
 #include "queue/subscription.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #define TASKS_LISTED   20
@@ -25,6 +26,7 @@
 #define EVENTS_LISTED  5
 #define SEARCH_COUNT   20
 #define ALSO_IN_LISTED 100
+#define HELP_COLUMNS   76
 
 static bool
 sees_cb(const void *command, const struct queue *q)
@@ -45,6 +47,7 @@ begin(struct command *command)
     struct node *n = command->node;
     struct report r = {
         .monitor = diagnostics_monitor(n),
+        .depths = &n->diagnostics.depths,
         .state = replica_state(n->replica),
         .broker = replica_broker(n->replica),
         .now_ms = diagnostics_time_ms(n),
@@ -178,6 +181,31 @@ handle_node_health(struct command *command)
     command_done(command);
 }
 
+/* Reports only ports. A client needs a host name that the certificate contains, which the
+ * listen address usually is not. */
+void
+handle_node_ports(struct command *command)
+{
+    struct json_writer w;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_array_begin(&w, "listeners");
+    for (enum listener_id id = 0; id < LISTENER_COUNT; id++) {
+        const struct config_listen *listen = &command->node->config->listen[id];
+        const char *colon =
+            listen->count > 0 ? strrchr(listen->addresses[0], ':') : NULL;
+        if (colon == NULL)
+            continue;
+        json_object_begin(&w, NULL);
+        json_put_string(&w, "key", LISTENER_INFO[id].key);
+        json_put_u64(&w, "port", strtoul(colon + 1, NULL, 10));
+        json_object_end(&w);
+    }
+    json_array_end(&w);
+    json_object_end(&w);
+    command_done(command);
+}
+
 /* Stores a peer's reply to "node health". A peer with an older version does not know
  * that command, and is shown without health values. */
 static void
@@ -204,18 +232,18 @@ diagnostics_tick(struct node *n, uint64_t now_ms)
 
 static void
 put_setting(const struct command *command,
-            struct report *r,
+            struct json_writer *w,
             const struct queue *q,
             enum setting_id id)
 {
     struct setting_permission needed = command_setting_permission(q, id);
     uint64_t value = q->settings[id];
     const struct setting_info *info = setting_info(id);
-    struct json_writer *w = &r->w;
     char text[COMMAND_SETTING_BYTES];
-    command_format_setting(r->state, id, value, text);
+    command_format_setting(replica_state(command->node->replica), id, value, text);
     json_object_begin(w, NULL);
     json_put_string(w, "name", info->name);
+    json_put_string(w, "help", info->help);
     json_put_bool(w, "may_set", caller_has(command, needed.permissions, needed.name));
     if (id == SETTING_DEAD_LETTER_QUEUE) {
         json_put_string(w, "value", text);
@@ -255,10 +283,50 @@ handle_queue_inspect(struct command *command)
     json_array_begin(&r.w, "settings");
     for (enum setting_id id = 0; id < SETTING_COUNT; id++)
         if (command_has_setting(kind, id))
-            put_setting(command, &r, q, id);
+            put_setting(command, &r.w, q, id);
     json_array_end(&r.w);
     json_object_end(&r.w);
     command_done(command);
+}
+
+/* Appends a setting's value and, on indented lines, its explanation. */
+static void
+print_setting(struct command *command, const struct queue *q, enum setting_id id)
+{
+    const char *help = setting_info(id)->help;
+    char value[COMMAND_SETTING_BYTES];
+    command_format_setting(replica_state(command->node->replica), id, q->settings[id],
+                           value);
+    bytes_printf(&command->text, "%s%s=%s", command->text.size > 0 ? "\n" : "",
+                 setting_info(id)->name, value);
+    while (*help != '\0') {
+        size_t size = strnlen(help, HELP_COLUMNS);
+        while (help[size] != '\0' && help[size] != ' ' && size > 1)
+            size--;
+        bytes_printf(&command->text, "\n    %.*s", (int)size, help);
+        help += size + (help[size] == ' ');
+    }
+}
+
+void
+handle_queue_explain(struct command *command)
+{
+    const struct queue *q = command_find(command, KIND_QUEUE, command->args[0]);
+    struct json_writer w;
+    if (q == NULL)
+        return;
+    json_write_begin(&w, &command->json);
+    json_object_begin(&w, NULL);
+    json_array_begin(&w, "settings");
+    for (enum setting_id id = 0; id < SETTING_COUNT; id++) {
+        if (!command_has_setting(command_kind_of(command, q), id))
+            continue;
+        put_setting(command, &w, q, id);
+        print_setting(command, q, id);
+    }
+    json_array_end(&w);
+    json_object_end(&w);
+    command_reply_query(command);
 }
 
 void

@@ -12,6 +12,7 @@
 
 static struct world w;
 static struct monitor monitor;
+static struct depths depths;
 static struct report report;
 static struct bytes out;
 
@@ -23,6 +24,7 @@ pass(uint64_t ms)
     world_commit(&w);
     world_drain(&w);
     monitor_queues(&monitor, w.state, w.b, broker_cluster_time_ms(w.b));
+    depths_sample(&depths, w.state, broker_cluster_time_ms(w.b));
 }
 
 static void
@@ -30,6 +32,7 @@ setup(void)
 {
     fixture_begin(&w);
     monitor_init(&monitor);
+    depths_init(&depths);
     monitor_cluster(
         &monitor, &(struct cluster_sample){.is_serving = true, .has_disk_space = true},
         WORLD_WALL_MS);
@@ -40,6 +43,7 @@ static void
 teardown(void)
 {
     monitor_clear(&monitor);
+    depths_fini(&depths);
     bytes_fini(&out);
     fixture_end(&w);
 }
@@ -56,6 +60,7 @@ static struct report *
 new_report(void)
 {
     report = (struct report){.monitor = &monitor,
+                             .depths = &depths,
                              .state = w.state,
                              .broker = w.b,
                              .now_ms = broker_cluster_time_ms(w.b),
@@ -150,6 +155,50 @@ START_TEST(missing_consumer_growth_and_stuck_consumer_are_reported)
 }
 END_TEST
 
+/* Writes the last `steps` steps of the depth history of the queue "demo". */
+static void
+put_depths(uint32_t steps)
+{
+    depths_put_history(&new_report()->w, &depths,
+                       state_queue_by_name(w.state, slice_from_text("demo")), steps,
+                       broker_cluster_time_ms(w.b));
+}
+
+START_TEST(the_depth_history_has_peaks_and_gaps_and_is_freed_when_unused)
+{
+    uint64_t batch;
+    pass(DEPTHS_STEP_MS - broker_cluster_time_ms(w.b) % DEPTHS_STEP_MS);
+    ck_assert_uint_eq(depths.queues.count, 0);
+    send_text(&w, "x", 0);
+    send_text(&w, "y", 0);
+    pass(DEPTHS_STEP_MS);
+    pass(1000);
+    pass(2 * DEPTHS_STEP_MS);
+    put_depths(4);
+    expect("'depth':[0,2,null,2],'dead':[0,0,null,0],'oldest_age_secs':[0,16,null,46]");
+
+    /* The values of an earlier hour do not reappear in steps that were not measured. */
+    pass(DEPTHS_STEPS * DEPTHS_STEP_MS);
+    put_depths(4);
+    expect("'depth':[null,null,null,2]");
+
+    ck_assert_int_eq(broker_delete_queue(w.b, slice_from_text("demo"), &batch), ST_OK);
+    pass(1000);
+    ck_assert_uint_eq(depths.queues.count, 0);
+
+    create_queue(&w, "demo");
+    send_text(&w, "x", 0);
+    pass(1000);
+    struct api_receipt_handle handle = receive(&w);
+    ck_assert_uint_eq(delete_message(&w, &handle), 0);
+    pass(1000);
+    put_depths(1);
+    expect("'depth':[1]");
+    pass(DEPTHS_STEPS * DEPTHS_STEP_MS);
+    ck_assert_uint_eq(depths.queues.count, 0);
+}
+END_TEST
+
 START_TEST(the_worst_queues_are_listed_and_the_rest_is_summed)
 {
     uint64_t batch;
@@ -168,7 +217,7 @@ START_TEST(the_worst_queues_are_listed_and_the_rest_is_summed)
     ck_assert_uint_eq(monitor.queues.count, 61);
     ck_assert_ptr_null(monitor_next(&monitor, NULL)->rates.minutes);
     report_queues(new_report(), "");
-    expect("'queues':[{'queue':'demo','kind':'queue','waiting':1,");
+    expect("'queues':[{'queue':'demo','kind':'queue','paused':false,'waiting':1,");
     expect("'total':{'queues':61,'waiting':1,'in_flight':0,'dead':0,'delayed':0,'in':1."
            "00,");
     expect("'rest':{'queues':11,'waiting':0,");
@@ -237,6 +286,7 @@ suite_monitor(void)
     tcase_add_test(tc, per_minute_rates_start_at_the_first_reading);
     tcase_add_test(tc, a_filling_disk_names_the_queue_that_grows);
     tcase_add_test(tc, missing_consumer_growth_and_stuck_consumer_are_reported);
+    tcase_add_test(tc, the_depth_history_has_peaks_and_gaps_and_is_freed_when_unused);
     tcase_add_test(tc, the_worst_queues_are_listed_and_the_rest_is_summed);
     tcase_add_test(tc, a_long_queue_is_sampled_and_searched_in_steps);
     tcase_add_test(tc, certificate_expiry_ignores_the_skew_of_cluster_time);

@@ -4,12 +4,15 @@
 
 #include "suites.h"
 
-START_TEST(every_setting_is_found_by_its_name_and_has_a_range)
+#include <string.h>
+
+START_TEST(every_setting_is_found_by_its_name_and_has_a_range_and_help)
 {
     for (unsigned id = 0; id < SETTING_COUNT; id++) {
         const struct setting_info *info = setting_info((enum setting_id)id);
         ck_assert_int_eq((int)setting_find(slice_from_text(info->name)), (int)id);
         ck_assert(info->min <= info->max);
+        ck_assert(info->help != NULL && strchr(info->help, '.') != NULL);
         ck_assert(info->standard == 0 ||
                   (info->standard >= info->min && info->standard <= info->max));
         ck_assert(info->is_writable == (id < SETTING_MAX_TASKS));
@@ -165,7 +168,7 @@ suite_settings(void)
 {
     Suite *suite = suite_create("settings");
     TCase *tc = tcase_create("settings");
-    tcase_add_test(tc, every_setting_is_found_by_its_name_and_has_a_range);
+    tcase_add_test(tc, every_setting_is_found_by_its_name_and_has_a_range_and_help);
     tcase_add_test(tc, defaults_match_the_base_protocol);
     tcase_add_test(tc, max_tasks_scales_with_memory_and_is_clamped);
     tcase_add_test(tc, a_new_queue_has_no_limit_on_its_messages);

@@ -1,0 +1,47 @@
+/* Records the depth, the number of dead letters and the oldest age of every queue for the
+ * last hour.
+ *
+ * Every node samples its own copy of the replicated state once per second, whether it
+ * leads or follows. A new leader therefore already has the history, and nothing is added
+ * to the log. Each step of the history stores the highest values of its samples. A step
+ * without a sample is reported as not measured. The history is lost at a restart.
+ *
+ * A queue needs about 3 KiB while it has had a message within the last hour, and no memory
+ * otherwise. Core thread only. */
+#ifndef HF_DIAGNOSTICS_DEPTHS_H
+#define HF_DIAGNOSTICS_DEPTHS_H
+
+#include "base/json.h"
+#include "queue/state.h"
+
+#define DEPTHS_STEP_MS 15000
+#define DEPTHS_STEPS   240
+
+struct depths {
+    struct tree queues; /* The queues that have a history, ordered by queue number. */
+    /* Steps are numbered from 1970, and a step's position in every ring is its number
+     * modulo DEPTHS_STEPS. This ring has the number of the step that each position
+     * currently holds. */
+    uint64_t steps[DEPTHS_STEPS];
+};
+
+/* Initializes an empty history. */
+void depths_init(struct depths *d);
+
+/* Frees the history of all queues. */
+void depths_fini(struct depths *d);
+
+/* Samples all queues at the cluster time now_ms. Frees the history of queues that were
+ * deleted or have been empty for an hour. The cost is proportional to the number of queues
+ * and backlog segments. If memory is short, a queue's history starts at a later sample. */
+void depths_sample(struct depths *d, const struct state *s, uint64_t now_ms);
+
+/* Writes the JSON member "depth_history" for the given number of steps (at most
+ * DEPTHS_STEPS), ending with the step that contains the cluster time now_ms. */
+void depths_put_history(struct json_writer *w,
+                        const struct depths *d,
+                        const struct queue *q,
+                        uint32_t step_count,
+                        uint64_t now_ms);
+
+#endif
