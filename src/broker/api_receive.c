@@ -81,6 +81,7 @@ static uint64_t
 lease_messages(struct broker *b, const struct queue *q, struct api_request *request)
 {
     uint64_t secs = lease_secs(q, request);
+    uint64_t poller = poller_note_request(b, leader_queue_of(q), &request->identity);
     uint64_t required_batch = BATCH_NONE;
     struct message *m = NULL;
     while (has_reply_space(request)) {
@@ -88,6 +89,7 @@ lease_messages(struct broker *b, const struct queue *q, struct api_request *requ
         if (m == NULL)
             break;
         uint64_t batch = lease_begin(b, m, secs);
+        m->poller = poller;
         required_batch = batch > required_batch ? batch : required_batch;
         describe(b, m, &request->messages[request->message_count++]);
     }
@@ -450,6 +452,9 @@ api_receive(struct broker *b, struct leader_queue *lq, struct api_request *reque
     api_catch_up(b, lq);
     bool has_messages = !expiry_is_due(b, lq) && has_any(b, q, request);
     bool is_paged = q->counts.paged > 0;
+    if (request->operation == API_RECEIVE && (request->flags & API_BROWSES) == 0)
+        /* A consumer is listed even if it receives nothing. */
+        (void)poller_note_request(b, lq, &request->identity);
     if (is_paged && needs_page_in(b, lq, request, has_messages))
         poll_begin(b, lq, request, &lq->pager.polls, wait_secs);
     else if (has_messages && !origin_is_paused(b, request->rpc.origin))

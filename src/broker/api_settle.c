@@ -220,6 +220,9 @@ extend(struct broker *b, struct message *m, struct api_request *request, unsigne
     request->results[i].lease = m->delivery.lease;
     if (secs > 0) {
         uint64_t batch = lease_extend(b, m, secs, is_renewed);
+        /* This also attributes a lease that an earlier leader granted. */
+        m->poller =
+            poller_note_request(b, leader_queue_of(m->queue), &request->identity);
         request->results[i].lease = m->delivery.lease;
         return batch;
     }

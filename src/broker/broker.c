@@ -56,6 +56,8 @@ broker_new(struct state *state, const struct broker_options *options)
     batches_init(&b->batches);
     map_init(&b->clients);
     map_init(&b->polls);
+    map_init(&b->pollers.table);
+    list_init(&b->pollers.recent);
     list_init(&b->verify);
     list_init(&b->listeners);
     list_init(&b->dirty);
@@ -76,6 +78,7 @@ broker_free(struct broker *b)
     batches_fini(&b->batches);
     map_fini(&b->clients);
     map_fini(&b->polls);
+    map_fini(&b->pollers.table);
     heap_fini(&b->timers);
     mem_free(b);
 }

@@ -47,6 +47,7 @@ src_broker_libbroker_a_SOURCES = \
 	src/broker/page_selection.c \
 	src/broker/pager.c src/broker/pager.h \
 	src/broker/paging.h \
+	src/broker/poller.c src/broker/poller.h \
 	src/broker/parked.c src/broker/parked.h \
 	src/broker/publish.c src/broker/publish.h \
 	src/broker/reads.c src/broker/reads.h \

@@ -30,6 +30,7 @@
 #include "broker/events.h"
 #include "broker/pager.h"
 #include "broker/parked.h"
+#include "broker/poller.h"
 #include "broker/rejections.h"
 #include "broker/scan_window.h"
 #include "broker/timer.h"
@@ -75,7 +76,8 @@ struct leader_queue {
     struct tree saved;
     /* The producers without a client, longest idle first (broker/producer.h). */
     struct list idle_producers;
-    struct list polls; /* Long polls, in order of arrival. */
+    struct list pollers; /* The SQS and SMQ consumers, by number (broker/poller.h). */
+    struct list polls;   /* Long polls, in order of arrival. */
     /* Long polls whose gateway is paused, in order of arrival. */
     struct list paused_polls;
     uint64_t poll_count; /* The polls in `polls`, `paused_polls` and pager.polls. */
@@ -135,6 +137,9 @@ struct consumer {
     struct client *client;
     struct tree_node in_ready;
     struct tree_node in_saved;
+    /* The identity of the current or last client. It is empty if no client has connected to
+     * the session under this leader. */
+    struct client_identity identity;
     /* The next unacked message to send to the connection, or NULL. */
     struct message *next_emit;
     /* Deliveries of durable messages wait for this batch, which has the session's last
@@ -231,6 +236,7 @@ struct broker {
     /* Caches the result of the last client_find(). May be NULL. */
     struct client *last_client;
     struct map polls;
+    struct pollers pollers;
     struct parking parking;
     struct scans scans;
     /* Limits the rate at which the segments of large queues are read to find expired

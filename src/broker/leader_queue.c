@@ -61,6 +61,7 @@ leader_queue_new(struct broker *b, struct queue *q)
     q->leader = lq;
     list_init(&lq->clients);
     list_init(&lq->copy_subscribers);
+    list_init(&lq->pollers);
     list_init(&lq->polls);
     list_init(&lq->paused_polls);
     list_init(&lq->draining);
@@ -98,6 +99,7 @@ leader_queue_free(struct broker *b, struct leader_queue *lq)
     struct queue *q = lq->queue;
     assert(list_is_empty(&lq->clients) && list_is_empty(&lq->copy_subscribers));
     polls_drop(b, lq);
+    pollers_drop(b, lq);
     purge_drop(lq);
     backlog_expiry_end(b, lq);
     task_runners_drop(b, lq);

@@ -86,6 +86,7 @@ link_attach(struct broker *b, struct request *login)
         c->consumer->is_presettled = login->login->link.is_presettled;
         c->consumer->round_robin_seq = ++lq->round_robin_seq;
         login->reply.id = c->consumer->session->id;
+        session_set_identity(c, &login->login->identity);
     }
     login->reply.number = lq->queue->settings[SETTING_MAX_MESSAGE_BYTES];
     reply_ok(b, c, login, REPLY_STATUS, batch_required_for_read(b));

@@ -120,6 +120,7 @@ open_subscriber(struct broker *b, struct client *c, struct request *r)
         session_begin(b, c, login->capacity);
     }
     r->reply.id = c->consumer->session->id;
+    session_set_identity(c, &login->identity);
     reply_ok(b, c, r, REPLY_SESSION, batch_open_number(b));
     consumer_update(b, c->consumer);
     dispatch(b, c->lq);

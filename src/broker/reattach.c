@@ -137,6 +137,7 @@ attach_session(struct broker *b,
                const struct reattach *a)
 {
     session_reattach(b, c, consumer);
+    session_set_identity(c, &a->identity);
     if (c->is_link) {
         consumer->is_presettled = a->state.is_presettled;
         consumer->round_robin_seq = ++c->lq->round_robin_seq;

@@ -70,6 +70,23 @@ session_begin(struct broker *b, struct client *c, uint32_t capacity)
     c->consumer = consumer;
 }
 
+void
+session_set_identity(struct client *c, const struct client_identity *identity)
+{
+    const struct login_fields *key = c->key_login;
+    c->consumer->identity = *identity;
+    if (key != NULL)
+        IDENTITY_SET(c->consumer->identity.access_key,
+                     slice_of(key->username, key->username_size));
+}
+
+const struct client_identity *
+session_identity(const struct session *x)
+{
+    static const struct client_identity unknown;
+    return consumer_of(x) != NULL ? &consumer_of(x)->identity : &unknown;
+}
+
 uint64_t
 session_deadline_ms(const struct session *x)
 {

@@ -29,6 +29,12 @@ bool session_allows_capacity(const struct client *c, uint32_t capacity);
 /* Opens a session for the client, last in the consumer order. Does not dispatch,
  * because the login reply must be posted first. */
 void session_begin(struct broker *b, struct client *c, uint32_t capacity);
+/* Stores the identity of the client, which must have a session, with that session. The
+ * access key of a WebSocket client is taken from its verified login. */
+void session_set_identity(struct client *c, const struct client_identity *identity);
+/* Returns the identity of the session's current or last client, borrowed from the session.
+ * Its strings are empty if this node does not know the client. */
+const struct client_identity *session_identity(const struct session *x);
 /* Returns the saved consumer that a login with this session id may resume. Returns NULL
  * if the session is unknown, connected or expired. */
 struct consumer *

@@ -2,6 +2,8 @@
 #include "diagnostics/problem_text.h"
 
 #include "base/text.h"
+#include "broker/session.h"
+#include "diagnostics/consumers.h"
 #include "diagnostics/forecast.h"
 #include "diagnostics/groups.h"
 #include "diagnostics/rates.h"
@@ -496,8 +498,11 @@ backlog(struct problem_text *s, const struct problem_subject *of)
 static void
 stuck_consumer(struct problem_text *s, const struct problem_subject *of)
 {
-    bytes_printf(&s->text, "Session %" PRIu64 " has had a message in flight for %s.",
-                 of->queue->slowest_session, duration(of->queue->slowest_age_ms).text);
+    bytes_printf(&s->text, "Session %" PRIu64, of->queue->slowest_session);
+    if (of->slowest != NULL)
+        consumer_put_label(&s->text, session_identity(of->slowest));
+    bytes_printf(&s->text, " has had a message in flight for %s.",
+                 duration(of->queue->slowest_age_ms).text);
     bytes_put_text(&s->cause,
                    "The consumer has neither acknowledged nor returned the message.");
     s->next = "If the consumer is stuck, end its session to requeue its messages.";

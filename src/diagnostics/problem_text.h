@@ -17,6 +17,8 @@ struct problem_subject {
     const struct node_sample *node;
     const struct queue_sample *queue;
     const struct state *state;
+    /* The session that queue->slowest_session names, or NULL if it has ended. */
+    const struct session *slowest;
     /* The affected queue if the caller may read its message keys and dead-letter
      * reasons, and NULL otherwise. */
     const struct queue *readable;

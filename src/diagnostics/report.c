@@ -2,8 +2,9 @@
  * untruncated count. */
 #include "diagnostics/report.h"
 
+#include "base/mem.h"
 #include "broker/operate.h"
-#include "broker/session.h"
+#include "diagnostics/consumers.h"
 #include "diagnostics/forecast.h"
 #include "diagnostics/groups.h"
 #include "diagnostics/problem_text.h"
@@ -67,6 +68,7 @@ find_subject(const struct report *r,
         CONTAINER_OF(p, struct monitored_queue, problems);
     const struct queue *q = state_queue(r->state, sq->number);
     ret_of->queue = &sq->sample;
+    ret_of->slowest = queue_session_by_number(q, sq->sample.slowest_session);
     ret_of->readable = r->can_read_cb(r->ctx, q) ? q : NULL;
     return q;
 }
@@ -365,44 +367,31 @@ resample(const struct report *r, const struct queue *q)
     return sq;
 }
 
-static void
-put_session(struct report *r, const struct session *x)
-{
-    struct json_writer *w = &r->w;
-    uint64_t in_flight_ms = sample_in_flight_since_ms(x);
-    json_object_begin(w, NULL);
-    json_put_u64(w, "session", x->number);
-    json_put_string(w, "protocol", x->is_link ? "amqp" : "websocket");
-    json_put_string(w, "state", broker_session_is_live(x) ? "connected" : "saved");
-    json_put_u64(w, "since_ms", x->is_saved ? x->saved_ms : uuid7_ms(&x->id));
-    if (x->is_saved)
-        json_put_u64(w, "until_ms", session_deadline_ms(x));
-    json_put_u64(w, "capacity", x->capacity);
-    json_put_u64(w, "in_flight", x->unacked_count);
-    if (in_flight_ms != 0)
-        json_put_u64(w, "longest_age_ms", sample_age_ms(in_flight_ms, r->now_ms));
-    json_object_end(w);
-}
-
-/* Writes the sessions and leases of a queue. The list always includes the slowest
+/* Writes the consumers and leases of a queue. The list always includes the slowest
  * session, because a problem text can refer to it. */
 static void
 put_consumers(struct report *r, const struct queue *q, const struct queue_sample *f)
 {
     const struct session *slowest = queue_session_by_number(q, f->slowest_session);
     const struct tree_node *node = tree_first(&q->session_order);
+    struct poller_rows pollers = consumer_find_pollers(q, r->now_ms);
     struct json_writer *w = &r->w;
     json_array_begin(w, "sessions");
     for (int i = 1; node != NULL && i <= SESSIONS_LISTED; i++, node = tree_next(node)) {
         const struct session *x = CONTAINER_OF(node, struct session, in_session_order);
         if (i == SESSIONS_LISTED && slowest != NULL && slowest->number > x->number)
             x = slowest;
-        put_session(r, x);
+        struct consumer_row row = consumer_row_of(x);
+        consumer_put(w, &row, r->now_ms);
     }
+    for (size_t i = 0; i < pollers.count && i < SESSIONS_LISTED; i++)
+        consumer_put(w, &pollers.rows[i], r->now_ms);
+    mem_free(pollers.rows);
     json_array_end(w);
-    json_put_u64(w, "session_count", q->session_order.count);
+    json_put_u64(w, "session_count", q->session_order.count + pollers.count);
     json_object_begin(w, "leases");
     json_put_u64(w, "count", q->counts.leased);
+    json_put_u64(w, "unattributed", pollers.unattributed);
     if (q->counts.leased > 0)
         json_put_u64(w, "next_end_ms", leased_first(q)->until_ms);
     json_object_end(w);

@@ -93,8 +93,13 @@ sample_in_flight_since_ms(const struct session *x)
 {
     if (x->unacked_count == 0)
         return 0;
-    const struct message *m =
-        CONTAINER_OF(list_first(&x->unacked), struct message, in_unacked);
+    return sample_delivered_ms(
+        CONTAINER_OF(list_first(&x->unacked), struct message, in_unacked));
+}
+
+uint64_t
+sample_delivered_ms(const struct message *m)
+{
     if (m->history == NULL)
         return m->deliveries == 1 ? m->delivery.first_ms : 0;
     const struct msg_history_event *newest = &m->history->events[m->history->count - 1];

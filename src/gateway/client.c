@@ -68,6 +68,7 @@ gateway_client_free(struct gateway *g, struct gateway_client *client)
     g->status.clients--;
     g->orphaned_bytes -= client->orphaned_bytes;
     mem_free_secret(client->key);
+    mem_free(client->identity);
     mem_free(client->sent);
     mem_free(client);
 }
@@ -209,6 +210,8 @@ gateway_client_put_reattach(struct gateway *g, const struct gateway_client *clie
     a->state = client->reattach_state;
     if (client->key != NULL)
         a->key = *client->key;
+    if (client->identity != NULL)
+        a->identity = *client->identity;
     a->sent_count = count;
     if (count > 0)
         memcpy(a->sent, client->sent + client->sent_from, count * sizeof *a->sent);
@@ -313,6 +316,8 @@ record_login(struct gateway_client *client,
     s->is_presettled = login->link.is_presettled;
     s->is_extended = login->is_extended;
     s->session = replied->reply.id;
+    if (s->role == ROLE_SUBSCRIBER && client->identity == NULL)
+        client->identity = mem_copy(&login->identity, sizeof login->identity);
     if (client->phase == GATEWAY_CLIENT_OPEN && !s->is_link &&
         s->login_token.login_fingerprint == 0 &&
         login->username_size <= ACCESS_ID_BYTES &&

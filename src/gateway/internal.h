@@ -34,6 +34,8 @@ struct gateway_client {
     /* The access key that the client logged in with, or NULL. It is presented again to
      * a new leader. */
     struct access_login *key;
+    /* The identity of a consumer for a new leader, or NULL for other clients. */
+    struct client_identity *identity;
     /* The client's unacked deliveries are sent[sent_from] to sent[sent_end - 1], oldest
      * first. Most acks remove the first of them. */
     struct sent_message *sent;

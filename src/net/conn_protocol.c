@@ -7,6 +7,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "net/socket.h"
 
 #include <string.h>
 
@@ -63,6 +64,7 @@ act_on(struct conn *c, uint64_t start)
 bool
 conn_open_protocol(struct conn *c)
 {
+    socket_peer_text(c->fd, c->stream.peer_address);
     c->stream.state = c->listener->protocol->open(&c->stream);
     if (c->stream.state == NULL)
         conn_drop(c, "out of memory");
@@ -203,6 +205,7 @@ log_in(struct stream *s, struct request *r)
         admission_copy_key(c->admission, c->source);
     conn_check_login(c, r);
     memcpy(r->login->source, c->source, sizeof(c->source));
+    IDENTITY_SET(r->login->identity.address, slice_from_text(s->peer_address));
     if (c->login_ms == 0)
         c->login_ms = worker_now_ms(c->worker);
     /* Before authentication, the login's memory is charged to the source address

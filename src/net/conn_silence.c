@@ -53,11 +53,9 @@ is_paused_by_node(const struct conn *c)
 static void
 time_out(struct conn *c)
 {
-    char address[SOCKET_PEER_TEXT_BYTES];
-    socket_peer_text(c->fd, address);
     log_limited(LOG_WARN, "consumer.timed_out",
                 "conn=%llu address=%s queue=%s timeout_secs=%u",
-                (unsigned long long)c->stream.number, address,
+                (unsigned long long)c->stream.number, c->stream.peer_address,
                 log_quote(c->queue == NULL ? "" : c->queue->name),
                 (unsigned)c->stream.consumer_timeout_secs);
     LIST_FOREACH (node, &c->logins)

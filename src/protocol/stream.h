@@ -120,6 +120,8 @@ struct stream {
     struct stream_tick *tick;
     void *thread_context; /* The result of protocol.thread_new(). */
     bool is_plaintext;    /* True if the connection does not use TLS. */
+    /* The client's address and port, such as "192.0.2.1:50000" or "[2001:db8::1]:50000". */
+    char peer_address[IDENTITY_ADDRESS_BYTES + 1];
     /* The id of the connection and of its first client. See rpc_client_id(). */
     uint64_t number;
     uint64_t active_ms; /* The time of the last byte sent or received. */

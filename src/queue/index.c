@@ -236,8 +236,9 @@ index_move_message(struct message *m, const struct message_position *to)
     m->consumer = to->consumer;
     m->unacked_order = to->since;
     m->dead_reason = to->dead_reason;
+    if (m->state != MESSAGE_LEASED || to->state != MESSAGE_LEASED)
+        m->sent_seq = 0; /* Also resets m->poller, which lasts as long as the lease. */
     m->state = to->state;
-    m->sent_seq = 0;
     m->was_sent = m->is_unseen = false;
     link_to_state(q, m);
     if (keys_are_used(q))

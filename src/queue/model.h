@@ -78,10 +78,15 @@ struct message {
     struct queue *queue;
     /* The session to which the message is delivered. Set only for MESSAGE_UNACKED. */
     struct session *consumer;
-    /* Leader only. The sequence number of this delivery among all deliveries on the
-     * consumer's connection, or 0 if the message has not been sent on that
-     * connection. */
-    uint64_t sent_seq;
+    /* Leader only. Every change of state resets these fields to 0. */
+    union {
+        /* The sequence number of this delivery among all deliveries on the consumer's
+         * connection, or 0 if the message has not been sent on that connection. */
+        uint64_t sent_seq;
+        /* For MESSAGE_LEASED, the number of the consumer that has the lease
+         * (broker/poller.h), or 0 if it is unknown. */
+        uint64_t poller;
+    };
     /* The body, message key, attributes and envelope, in that order. */
     struct blob *body;
     /* The message's requeues, dead-letterings and other events

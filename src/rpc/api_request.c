@@ -99,8 +99,15 @@ api_request_set_actor(struct api_request *api_request,
                       const struct access_key *key,
                       enum actor_via via)
 {
-    if (api_request != NULL && api_request->operation >= API_QUEUE_CREATE)
-        actor_set(&api_request->actor, ACTOR_KEY, via, slice_of(key->id, key->id_size));
+    if (api_request == NULL)
+        return;
+    struct slice id = slice_of(key->id, key->id_size);
+    if (api_request->operation >= API_QUEUE_CREATE) {
+        actor_set(&api_request->actor, ACTOR_KEY, via, id);
+    } else if (api_has_identity(api_request)) {
+        api_request->identity.via = (uint8_t)via;
+        IDENTITY_SET(api_request->identity.access_key, id);
+    }
 }
 
 struct api_request *

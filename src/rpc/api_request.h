@@ -159,6 +159,7 @@ struct api_request {
     char queue[API_NAME_BYTES];
     struct actor actor; /* For the audit log. Operations on messages need no actor. */
     struct access_verdict verdict;
+    struct client_identity identity; /* See api_has_identity(). */
 
     /* For RECEIVE and PEEK, which return at most `entries` messages: */
     bool has_wait;  /* If false, the queue's wait-secs applies. */
@@ -236,8 +237,18 @@ struct api_request *api_request_new(enum api_operation verb,
 struct api_request *api_new_release(const struct rpc_msg *reply) MUST_USE;
 /* Returns true if api_new_release() created the RPC message. */
 bool api_is_release(const struct rpc_msg *rpc);
-/* Records the access key that signed the request, for the audit log. Does nothing if
- * api_request is NULL or is an operation on messages. */
+
+/* Returns true if the request can start or extend a lease. Only such a request carries the
+ * identity of its client. */
+static inline bool
+api_has_identity(const struct api_request *api_request)
+{
+    return api_request->operation == API_RECEIVE ||
+           api_request->operation == API_EXTEND;
+}
+
+/* Records the protocol and the access key that signed the request, for the audit log or in
+ * the client's identity. Does nothing if api_request is NULL. */
 void api_request_set_actor(struct api_request *api_request,
                            const struct access_key *key,
                            enum actor_via via);

@@ -55,6 +55,16 @@ code_actor(struct codec *c, struct actor *actor)
 }
 
 static void
+code_identity(struct codec *c, struct client_identity *identity)
+{
+    CODE_UP_TO(c, identity->via, VIA_COUNT - 1);
+    code_string(c, identity->address, sizeof identity->address);
+    code_string(c, identity->name, sizeof identity->name);
+    code_string(c, identity->library, sizeof identity->library);
+    code_string(c, identity->access_key, sizeof identity->access_key);
+}
+
+static void
 code_verdict(struct codec *c, struct access_verdict *verdict)
 {
     CODE(c, verdict->denies_queue);
@@ -80,6 +90,7 @@ code_login(struct codec *c, struct login_fields *l)
     CODE(c, l->link.may_create);
     CODE(c, l->link.is_presettled);
     code_verdict(c, &l->link.verdict);
+    code_identity(c, &l->identity);
     CODE(c, l->queue);
     code_bytes(c, l->source, sizeof l->source);
     CODE_UP_TO(c, l->type, QUEUE_COPY);
@@ -252,6 +263,8 @@ code_api(struct codec *c, struct api_request *api_request)
     CODE(c, api_request->flags);
     CODE_TEXT(c, api_request->queue, api_request->queue_size);
     code_verdict(c, &api_request->verdict);
+    if (api_has_identity(api_request))
+        code_identity(c, &api_request->identity);
     if (api_request->operation >= API_QUEUE_CREATE) {
         code_about_queues(c, api_request);
     } else if (api_request->operation == API_RECEIVE ||
@@ -295,6 +308,7 @@ code_attach(struct codec *c, struct reattach *a)
     CODE(c, s->charged_bytes);
     CODE(c, s->frames_sent);
     CODE(c, s->bytes_sent);
+    code_identity(c, &a->identity);
     code_string(c, a->key.id, sizeof a->key.id);
     code_string(c, a->key.secret, sizeof a->key.secret);
     for (uint32_t i = 0; i < a->sent_count; i++) {

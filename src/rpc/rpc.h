@@ -25,6 +25,7 @@
 #include "queue/record_fields.h"
 #include "rpc/access.h"
 #include "rpc/error.h"
+#include "rpc/identity.h"
 #include "rpc/message_history.h"
 
 enum rpc_kind {
@@ -368,10 +369,11 @@ struct login_settings {
 };
 
 struct login_fields {
-    /* The login of an AMQP link. For a link, `role` is the only other field that is
-     * used. */
+    /* The login of an AMQP link. For a link, `identity` and `role` are the only other
+     * fields that are used. */
     struct link_fields link;
-    uint32_t queue; /* The queue number, derived from the host name. */
+    struct client_identity identity; /* Only used for a consumer. */
+    uint32_t queue;                  /* The queue number, derived from the host name. */
     uint8_t source[LOGIN_SOURCE_BYTES]; /* The client's address. */
     enum queue_type type;
     enum login_role role;

@@ -210,7 +210,7 @@ test("session list distinguishes links from sessions, and session end requeues a
   await receiver.receive();
   const subscriber = await cluster.subscriber(1);
   const sessions = ctl("session", "list", "--queue", "demo").sessions.sort((a, b) => a.session - b.session);
-  assert.deepEqual(sessions.map((s) => [s.kind, s.state, s.in_flight]), [["link", "connected", 1], ["session", "connected", 0]]);
+  assert.deepEqual(sessions.map((s) => [s.protocol, s.state, s.in_flight]), [["amqp", "connected", 1], ["websocket", "connected", 0]]);
   ctl("session", "end", String(sessions[0].session), "--queue", "demo", "--yes");
   assert.match(await receiver.ended(), /amqp:link:detach-forced/);
   assert.equal((await subscriber.message()).body, "held");

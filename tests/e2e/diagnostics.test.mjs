@@ -107,7 +107,7 @@ test("messages are searched by state and text, in pages, without being consumed"
 
   const q = await ask("queue inspect jobs");
   assert.deepEqual([q.waiting, q.in_flight, q.delayed, q.consumers, q.history.in.length], [4, 1, 1, 1, 60]);
-  assert.deepEqual(q.sessions.map((s) => [s.state, s.capacity, s.in_flight, s.longest_age_ms >= 0]), [["connected", 1, 1, true]]);
+  assert.deepEqual(q.sessions.map((s) => [s.state, s.capacity, s.in_flight, s.oldest_in_flight_ms >= 0]), [["connected", 1, 1, true]]);
   assert.deepEqual(q.keys.top[0], { key: "k0", count: 2 });
   const { help, ...leaseSecs } = q.settings.find((s) => s.name === "lease-secs");
   assert.match(help, /visibility timeout/);

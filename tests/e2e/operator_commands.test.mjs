@@ -190,8 +190,8 @@ test("sessions are listed and ended, and their messages go to others", async () 
   await s.message();
   const { sessions } = await done("session", "list", "--queue", "demo");
   assert.equal(sessions.length, 1);
-  const { session, since_ms, ...rest } = sessions[0];
-  assert.deepEqual(rest, { queue: "demo", kind: "session", state: "connected", in_flight: 1, capacity: 3 });
+  const { session, since_ms, address, oldest_in_flight_ms, ...rest } = sessions[0];
+  assert.deepEqual(rest, { queue: "demo", protocol: "websocket", state: "connected", in_flight: 1, capacity: 3 });
   assert.ok(Math.abs(since_ms - Date.now()) < 60000);
   assert.equal((await done("session", "end", String(session))).returned, 1);
   await s.closed;

@@ -1,47 +1,61 @@
-/* Implements the session commands for connected and saved consumer sessions. The
+/* Implements the session commands. session list shows the consumers of all protocols. The
  * commands identify a session by its number. The session id is never shown, because a
  * consumer can resume the session with it. */
 #include "admin/args.h"
 #include "admin/commands/table.h"
 #include "base/json.h"
+#include "base/mem.h"
 #include "broker/operate.h"
+#include "diagnostics/consumers.h"
 
-/* The limit per queue in one reply, which must fit in LIMIT_CONTROL_LINE_BYTES. */
-#define SESSIONS_MAX 20000
+/* A list ends when its JSON reaches this size, because the JSON and the text together must
+ * fit in LIMIT_CONTROL_LINE_BYTES. */
+#define LIST_MAX_BYTES (LIMIT_CONTROL_LINE_BYTES * 3 / 8)
 
-static void
-put_session(struct command *command, struct json_writer *w, const struct session *x)
+static uint64_t
+now_ms(const struct command *command)
 {
-    char since[COMMAND_TIME_BYTES];
-    bool is_live = broker_session_is_live(x);
-    const char *kind = x->is_link ? "link" : "session";
-    uint64_t since_ms = x->is_saved ? x->saved_ms : uuid7_ms(&x->id);
-    command_time(since_ms, since);
-    json_object_begin(w, NULL);
-    json_put_string(w, "queue", x->queue->name);
-    json_put_u64(w, "session", x->number);
-    json_put_string(w, "kind", kind);
-    json_put_string(w, "state", is_live ? "connected" : "saved");
-    json_put_u64(w, "since_ms", since_ms);
-    json_put_u64(w, "in_flight", x->unacked_count);
-    json_put_u64(w, "capacity", x->capacity);
-    json_object_end(w);
-    bytes_printf(&command->text,
-                 "%s%-24s %8llu  %-7s  %-9s since %s  in flight %u of %u",
-                 command->text.size > 0 ? "\n" : "", x->queue->name,
-                 (unsigned long long)x->number, kind, is_live ? "connected" : "saved",
-                 since, x->unacked_count, x->capacity);
+    return broker_cluster_time_ms(replica_broker(command->node->replica));
+}
+
+/* Adds a consumer to the reply. Returns false without adding it if the reply is full. */
+static bool
+put_row(struct command *command,
+        struct json_writer *w,
+        const struct queue *q,
+        const struct consumer_row *row)
+{
+    struct bytes *text = &command->text;
+    if (command->json.size >= LIST_MAX_BYTES)
+        return false;
+    consumer_put(w, row, now_ms(command));
+    bytes_printf(text, "%s%s: %s", text->size > 0 ? "\n" : "", q->name,
+                 consumer_protocol(row));
+    if (row->session != NULL)
+        bytes_printf(text, " session %llu", (unsigned long long)row->session->number);
+    consumer_put_label(text, row->identity);
+    bytes_printf(text, ", %s, in flight %llu", consumer_state(row),
+                 (unsigned long long)row->in_flight);
+    return true;
 }
 
 static void
 list_of_queue(struct command *command, struct json_writer *w, const struct queue *q)
 {
-    uint32_t left = SESSIONS_MAX;
-    struct tree_node *n = tree_first(&q->session_order);
-    for (; n != NULL && left > 0 && command->json.size < LIMIT_CONTROL_LINE_BYTES / 4;
-         n = tree_next(n), left--)
-        put_session(command, w, CONTAINER_OF(n, struct session, in_session_order));
-    if (n != NULL)
+    struct poller_rows pollers = {.count = 0};
+    bool fits = command->json.size < LIST_MAX_BYTES;
+    for (struct tree_node *n = tree_first(&q->session_order); n != NULL && fits;
+         n = tree_next(n)) {
+        struct consumer_row row =
+            consumer_row_of(CONTAINER_OF(n, struct session, in_session_order));
+        fits = put_row(command, w, q, &row);
+    }
+    if (fits)
+        pollers = consumer_find_pollers(q, now_ms(command));
+    for (size_t i = 0; i < pollers.count && fits; i++)
+        fits = put_row(command, w, q, &pollers.rows[i]);
+    mem_free(pollers.rows);
+    if (!fits && (q->session_order.count > 0 || poller_next(q, NULL) != NULL))
         bytes_printf(&command->text, "\n... and more in queue %s", q->name);
 }
 

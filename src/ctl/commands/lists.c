@@ -11,9 +11,11 @@
 
 enum cell {
     CELL_TEXT,
-    CELL_NUMBER, /* Shown as "-" if it is missing. */
-    CELL_YES,    /* A boolean. */
-    CELL_TIME,   /* Milliseconds since 1970, or "-" if missing. */
+    CELL_NUMBER,   /* Shown as "-" if it is missing. */
+    CELL_OPTIONAL, /* A text that is shown as "-" if it is missing. */
+    CELL_DURATION, /* Milliseconds, or "-" if missing. */
+    CELL_YES,      /* A boolean. */
+    CELL_TIME,     /* Milliseconds since 1970, or "-" if missing. */
 };
 
 struct column {
@@ -56,12 +58,15 @@ static const struct list SESSIONS = {{"session", "list"},
                                      "sessions",
                                      {{"queue", "queue", CELL_TEXT},
                                       {"session", "session", CELL_NUMBER},
-                                      {"kind", "kind", CELL_TEXT},
+                                      {"protocol", "protocol", CELL_TEXT},
                                       {"state", "state", CELL_TEXT},
-                                      {"since (UTC)", "since_ms", CELL_TIME},
-                                      {"unacked", "in_flight", CELL_NUMBER},
-                                      {"capacity", "capacity", CELL_NUMBER}},
-                                     7};
+                                      {"in flight", "in_flight", CELL_NUMBER},
+                                      {"oldest", "oldest_in_flight_ms", CELL_DURATION},
+                                      {"name", "client_name", CELL_OPTIONAL},
+                                      {"address", "address", CELL_OPTIONAL},
+                                      {"library", "client_library", CELL_OPTIONAL},
+                                      {"access key", "access_key", CELL_OPTIONAL}},
+                                     10};
 static const struct list LOGINS = {{"login", "list"},
                                    "logins",
                                    {{"queue", "queue", CELL_TEXT},
@@ -126,15 +131,23 @@ put_cell(struct grid *g, const struct json_object *row, const struct column *c)
 {
     char time[TERMINAL_TIME_BYTES];
     uint64_t number = reply_u64(row, c->key);
+    bool is_present = json_find(row, c->key) != NULL;
     switch (c->kind) {
     case CELL_TEXT:
         grid_put(g, reply_text(row, c->key));
         break;
     case CELL_NUMBER:
-        if (json_find(row, c->key) != NULL)
+        if (is_present)
             grid_put_u64(g, number);
         else
             grid_put_text(g, "-");
+        break;
+    case CELL_OPTIONAL:
+        grid_put(g, is_present ? reply_text(row, c->key) : slice_from_text("-"));
+        break;
+    case CELL_DURATION:
+        terminal_duration(number / 1000, time);
+        grid_put_text(g, is_present && number < 1000 ? "0s" : time);
         break;
     case CELL_YES:
         grid_put_text(g, reply_bool(row, c->key) ? "yes" : "NO");

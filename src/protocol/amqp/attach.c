@@ -211,11 +211,15 @@ send_broker_login(struct amqp *a, struct amqp_link *link, struct slice performat
     if (r == NULL)
         return;
     struct link_fields *fields = &r->login->link;
+    struct client_identity *identity = &r->login->identity;
     r->login->role = link->is_producer ? ROLE_PUBLISHER : ROLE_SUBSCRIBER;
     fields->name_size = (uint8_t)strlen(link->queue);
     memcpy(fields->name, link->queue, fields->name_size);
     actor_set(&fields->actor, a->identity.id_size > 0 ? ACTOR_KEY : ACTOR_ANONYMOUS,
               VIA_AMQP, slice_of(a->identity.id, a->identity.id_size));
+    IDENTITY_SET(identity->access_key, slice_of(a->identity.id, a->identity.id_size));
+    IDENTITY_SET(identity->name, slice_from_text(a->client_name));
+    IDENTITY_SET(identity->library, slice_from_text(a->client_library));
     fields->verdict = link->verdict;
     fields->is_topic = link->is_topic;
     fields->may_create = a->context->options.may_create;

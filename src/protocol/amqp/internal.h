@@ -169,6 +169,9 @@ struct amqp {
     enum amqp_phase phase;
     bool is_logged_in;
     struct amqp_identity identity;
+    /* The client's container id, and the product and version from its open frame. */
+    char client_name[IDENTITY_NAME_BYTES + 1];
+    char client_library[IDENTITY_LIBRARY_BYTES + 1];
     uint32_t max_frame_bytes; /* The size limit for frames to the client. */
     /* The interval between heartbeats to the client, or 0 if the client does not want
      * any. */

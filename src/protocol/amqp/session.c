@@ -8,22 +8,60 @@
 
 #include "base/mem.h"
 
+/* The maximum number of connection properties that are examined. */
+#define PROPERTIES_READ 64
+
 static void
 close_malformed(struct amqp *a, struct amqp_error error)
 {
     amqp_close(a, ENDING_MALFORMED, error);
 }
 
+/* Returns the text of a string or symbol, or an empty slice for any other value. */
+static struct slice
+text_of(struct amqp_value value)
+{
+    return value.type == AMQP_STRING || value.type == AMQP_SYMBOL ? value.data
+                                                                  : slice_of(NULL, 0);
+}
+
+/* Stores the conventional connection properties "product" and "version" as the client's
+ * library. They only inform operators, so malformed properties are ignored. */
+static void
+read_library(struct amqp *a, struct amqp_value properties)
+{
+    struct amqp_fields f = amqp_fields_of(&properties);
+    struct slice product = {NULL, 0};
+    struct slice version = {NULL, 0};
+    struct bytes library = {0};
+    for (unsigned i = 0; i < PROPERTIES_READ && f.left > 0 && !f.is_bad; i++) {
+        struct amqp_value key = amqp_next(&f);
+        struct slice text = text_of(amqp_next(&f));
+        if (amqp_is_text(&key, "product"))
+            product = text;
+        else if (amqp_is_text(&key, "version"))
+            version = text;
+    }
+    bytes_put_slice(&library, product);
+    bytes_put_text(&library, product.size > 0 && version.size > 0 ? "/" : "");
+    bytes_put_slice(&library, version);
+    IDENTITY_SET(a->client_library, slice_of(library.data, library.size));
+    bytes_fini(&library);
+}
+
 static void
 on_open(struct amqp *a, struct amqp_fields *f)
 {
-    amqp_skip(f, 2); /* container-id, hostname */
+    IDENTITY_SET(a->client_name, text_of(amqp_next(f))); /* container-id */
+    amqp_skip(f, 1);                                     /* hostname */
     uint32_t frame_bytes = amqp_next_uint(f, UINT32_MAX);
     /* channel-max is irrelevant, because the server never initiates a session. */
     amqp_skip(f, 1);
     uint32_t idle_ms = amqp_next_uint(f, 0);
     if (!amqp_check_fields(a, f))
         return;
+    amqp_skip(f, 4); /* The locales and the capabilities. */
+    read_library(a, amqp_next(f));
     if (frame_bytes < AMQP_MIN_FRAME_BYTES)
         /* Every peer must accept frames of this size. */
         frame_bytes = AMQP_MIN_FRAME_BYTES;

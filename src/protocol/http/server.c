@@ -258,6 +258,19 @@ step_handler(struct http_conn *c,
     }
 }
 
+/* Adds the client's address and User-Agent to its identity. The port is omitted, because one
+ * consumer uses many connections. */
+static void
+identify(struct client_identity *identity,
+         const struct http_request *request,
+         const char *address)
+{
+    const char *port = address != NULL ? strrchr(address, ':') : NULL;
+    if (port != NULL)
+        IDENTITY_SET(identity->address, slice_of(address, (size_t)(port - address)));
+    identity_read_user_agent(identity, http_header(request, "user-agent"));
+}
+
 /* Passes a complete request to its handler. */
 static void
 dispatch(struct http_conn *c, const struct http_request *request, struct http_io *io)
@@ -288,6 +301,8 @@ dispatch(struct http_conn *c, const struct http_request *request, struct http_io
     bytes_fini(&x.response.headers);
     bytes_fini(&x.response.body);
     c->saved_state = x.saved_state;
+    if (api_has_identity(api_request))
+        identify(&api_request->identity, request, io->peer_address);
     send_to_core(c, &api_request->rpc,
                  large_request_bytes(api_request, &c->saved_state), io);
 }

@@ -44,6 +44,18 @@ read_name_and_password(struct request_parser *p, struct login_fields *f, uint16_
         OPENSSL_cleanse(p->scratch.data, p->scratch.size);
 }
 
+/* Reads the optional name and library with which a client describes itself. A value that is
+ * not a string is ignored, like any field that the base protocol does not know. */
+static void
+read_identity(struct request_parser *p, struct client_identity *identity)
+{
+    struct slice text;
+    if (field_text(p, json_find(&p->object, "clientname"), SIZE_MAX, &text))
+        IDENTITY_SET(identity->name, text);
+    if (field_text(p, json_find(&p->object, "clientlibrary"), SIZE_MAX, &text))
+        IDENTITY_SET(identity->library, text);
+}
+
 /* Reads the login fields of a subscriber whose queue type is "distribute". */
 static void
 read_subscriber(struct request_parser *p, struct login_fields *f, uint16_t *code)
@@ -51,6 +63,7 @@ read_subscriber(struct request_parser *p, struct login_fields *f, uint16_t *code
     const struct json_member *capacity = json_find(&p->object, "capacity");
     const struct json_member *session = json_find(&p->object, "sessionid");
     const struct json_member *replay = json_find(&p->object, "replay");
+    read_identity(p, &f->identity);
     f->has_session = session != NULL;
     f->has_session_id = field_id(p, session, &f->session);
     f->has_capacity =

@@ -8,6 +8,7 @@
 #include "queue/waiting.h"
 #include "rpc/api_request.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static struct world w;
@@ -33,6 +34,45 @@ START_TEST(a_message_is_leased_once_and_deleted_by_its_handle)
     ck_assert_uint_eq(delete_message(&w, &handle), 0);
     ck_assert_uint_eq(delete_message(&w, &handle), FAILURE_GONE);
     ck_assert_uint_eq(world_queue(&w)->counts.messages, 0);
+}
+END_TEST
+
+/* Sends a receive request with this User-Agent, and discards the reply. */
+static void
+poll_as(const char *user_agent)
+{
+    struct api_request *request = demo_request(API_RECEIVE, 1, 1);
+    identity_read_user_agent(&request->identity, slice_from_text(user_agent));
+    rpc_free(&execute(&w, request)->rpc);
+}
+
+START_TEST(a_poller_is_identified_by_the_stable_parts_of_its_user_agent)
+{
+    struct uuid id = send_text(&w, "one", 0);
+    poll_as("sdk/1\xff\t m/A app/pod-1 cfg/x");
+    poll_as("sdk/1\xff\t m/B app/pod-1");
+    const struct poller *p = poller_next(world_queue(&w), NULL);
+    ck_assert_str_eq(p->identity.library, "sdk/1??");
+    ck_assert_str_eq(p->identity.name, "pod-1");
+    ck_assert_ptr_null(poller_next(world_queue(&w), p));
+    ck_assert_uint_eq(queue_message(world_queue(&w), &id)->poller, p->number);
+}
+END_TEST
+
+START_TEST(a_full_poller_table_evicts_the_least_recently_seen)
+{
+    struct leader_queue *lq = leader_queue_of(world_queue(&w));
+    const struct client_identity busy = {.name = "busy"};
+    uint64_t number = poller_note_request(w.b, lq, &busy);
+    for (unsigned i = 0; i < POLLERS_MAX + 10; i++) {
+        struct client_identity other = {0};
+        snprintf(other.name, sizeof other.name, "%u", i);
+        (void)poller_note_request(w.b, lq, &other);
+        ck_assert_uint_eq(poller_note_request(w.b, lq, &busy), number);
+    }
+    ck_assert_uint_eq(w.b->pollers.table.count, POLLERS_MAX);
+    const struct poller *second = poller_next(lq->queue, poller_next(lq->queue, NULL));
+    ck_assert_str_eq(second->identity.name, "11");
 }
 END_TEST
 
@@ -520,6 +560,8 @@ suite_lease(void)
     tcase_add_test(tc, a_released_lease_is_not_renewed);
     tcase_add_test(tc, a_reply_has_fewer_messages_when_they_are_large);
     tcase_add_test(tc, a_peek_changes_nothing);
+    tcase_add_test(tc, a_poller_is_identified_by_the_stable_parts_of_its_user_agent);
+    tcase_add_test(tc, a_full_poller_table_evicts_the_least_recently_seen);
     tcase_add_test(tc, a_message_is_dead_lettered_or_discarded_at_max_deliveries);
     tcase_add_test(tc, dead_letters_go_to_the_configured_queue_while_it_exists);
     tcase_add_test(tc, the_retry_delay_doubles_up_to_its_maximum);

@@ -109,6 +109,7 @@ START_TEST(a_login_round_trips)
 {
     static const struct login_fields sample = {
         .link = {4, "name", ACTOR, true, true, true, {true, true, true}},
+        .identity = {VIA_COUNT - 1, "[::1]:2", "name", "library/1", "key"},
         .queue = UINT32_MAX,
         .source = {6, 1, 2, 3, 4, 5, 6, 7, 8},
         .type = QUEUE_COPY,
@@ -351,6 +352,7 @@ START_TEST(a_reattach_round_trips)
     a->rpc.conn = CONN;
     a->rpc.kind = RPC_REATTACH;
     memcpy(&a->state, &sample, sizeof sample);
+    memset(a->identity.name, 'n', IDENTITY_NAME_BYTES);
     memset(a->key.id, 'i', ACCESS_ID_BYTES);
     memset(a->key.secret, 's', ACCESS_SECRET_BYTES);
     a->sent[a->sent_count++] = (struct sent_message){ID(6), 49};

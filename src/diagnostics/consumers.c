@@ -1,0 +1,158 @@
+/* Builds the rows that describe consumers. The leases of each poller are counted here, when
+ * an operator asks, so that the broker needs no counters for them. */
+#include "diagnostics/consumers.h"
+
+#include "base/mem.h"
+#include "broker/operate.h"
+#include "broker/session.h"
+#include "diagnostics/sample.h"
+#include "queue/leased.h"
+
+#include <stdlib.h>
+
+/* A poller without leases is listed for this long after its last request. That is longer
+ * than a long poll can wait. */
+#define POLLER_IDLE_MS 60000
+/* The maximum number of a queue's leases that are attributed to pollers in one report. */
+#define LEASES_SCANNED 100000
+
+struct consumer_row
+consumer_row_of(const struct session *x)
+{
+    return (struct consumer_row){.session = x,
+                                 .identity = session_identity(x),
+                                 .in_flight = x->unacked_count,
+                                 .in_flight_since_ms = sample_in_flight_since_ms(x)};
+}
+
+/* --- Pollers --- */
+
+static int
+compare_number(const void *key, const void *element)
+{
+    uint64_t wanted = *(const uint64_t *)key;
+    uint64_t number = ((const struct consumer_row *)element)->poller->number;
+    return (wanted > number) - (wanted < number);
+}
+
+/* Orders rows by their oldest lease, and then by number. */
+static int
+compare_oldest(const void *left, const void *right)
+{
+    const struct consumer_row *a = left;
+    const struct consumer_row *b = right;
+    if (a->in_flight_since_ms == b->in_flight_since_ms)
+        return compare_number(&a->poller->number, b);
+    if (a->in_flight_since_ms == 0 || b->in_flight_since_ms == 0)
+        return a->in_flight_since_ms == 0 ? 1 : -1;
+    return a->in_flight_since_ms < b->in_flight_since_ms ? -1 : 1;
+}
+
+/* Adds each lease to the row of its poller. The rows must be sorted by number. */
+static void
+count_leases(const struct queue *q, struct poller_rows *found)
+{
+    const struct message *m = leased_first(q);
+    for (unsigned i = 0; m != NULL && i < LEASES_SCANNED; i++, m = leased_next(m)) {
+        struct consumer_row *row =
+            bsearch(&m->poller, found->rows, found->count, sizeof *row, compare_number);
+        if (row == NULL)
+            continue;
+        uint64_t since_ms = sample_delivered_ms(m);
+        found->unattributed--;
+        row->in_flight++;
+        if (since_ms != 0 &&
+            (row->in_flight_since_ms == 0 || since_ms < row->in_flight_since_ms))
+            row->in_flight_since_ms = since_ms;
+    }
+}
+
+struct poller_rows
+consumer_find_pollers(const struct queue *q, uint64_t now_ms)
+{
+    struct poller_rows found = {.unattributed = q->counts.leased};
+    size_t total = 0;
+    for (const struct poller *p = poller_next(q, NULL); p != NULL;
+         p = poller_next(q, p))
+        total++;
+    if (total == 0)
+        return found;
+    found.rows = mem_calloc(total, sizeof *found.rows);
+    for (const struct poller *p = poller_next(q, NULL); p != NULL;
+         p = poller_next(q, p))
+        found.rows[found.count++] =
+            (struct consumer_row){.poller = p, .identity = &p->identity};
+    count_leases(q, &found);
+    found.count = 0;
+    for (size_t i = 0; i < total; i++)
+        if (found.rows[i].in_flight > 0 ||
+            sample_age_ms(found.rows[i].poller->seen_ms, now_ms) < POLLER_IDLE_MS)
+            found.rows[found.count++] = found.rows[i];
+    qsort(found.rows, found.count, sizeof *found.rows, compare_oldest);
+    return found;
+}
+
+/* --- Output --- */
+
+const char *
+consumer_protocol(const struct consumer_row *row)
+{
+    if (row->session != NULL)
+        return row->session->is_link ? "amqp" : "websocket";
+    return row->identity->via == VIA_SMQ ? "smq" : "sqs";
+}
+
+const char *
+consumer_state(const struct consumer_row *row)
+{
+    if (row->session == NULL)
+        return "polling";
+    return broker_session_is_live(row->session) ? "connected" : "saved";
+}
+
+static void
+put_known(struct json_writer *w, const char *name, const char *text)
+{
+    if (text[0] != '\0')
+        json_put_string(w, name, text);
+}
+
+void
+consumer_put(struct json_writer *w, const struct consumer_row *row, uint64_t now_ms)
+{
+    const struct session *x = row->session;
+    json_object_begin(w, NULL);
+    json_put_string(w, "queue", x != NULL ? x->queue->name : row->poller->queue->name);
+    if (x != NULL) {
+        json_put_u64(w, "session", x->number);
+        json_put_u64(w, "capacity", x->capacity);
+        json_put_u64(w, "since_ms", x->is_saved ? x->saved_ms : uuid7_ms(&x->id));
+        if (x->is_saved)
+            json_put_u64(w, "until_ms", session_deadline_ms(x));
+    } else {
+        json_put_u64(w, "poller", row->poller->number);
+        json_put_u64(w, "since_ms", row->poller->since_ms);
+        json_put_u64(w, "last_seen_ms", row->poller->seen_ms);
+    }
+    json_put_string(w, "protocol", consumer_protocol(row));
+    json_put_string(w, "state", consumer_state(row));
+    put_known(w, "address", row->identity->address);
+    put_known(w, "client_name", row->identity->name);
+    put_known(w, "client_library", row->identity->library);
+    put_known(w, "access_key", row->identity->access_key);
+    json_put_u64(w, "in_flight", row->in_flight);
+    if (row->in_flight_since_ms != 0)
+        json_put_u64(w, "oldest_in_flight_ms",
+                     sample_age_ms(row->in_flight_since_ms, now_ms));
+    json_object_end(w);
+}
+
+void
+consumer_put_label(struct bytes *out, const struct client_identity *identity)
+{
+    const char *name = identity->name;
+    const char *address = identity->address;
+    if (name[0] != '\0' || address[0] != '\0')
+        bytes_printf(out, " (%s%s%s)", name,
+                     name[0] != '\0' && address[0] != '\0' ? " at " : "", address);
+}
